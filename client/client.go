@@ -815,12 +815,18 @@ func (c *Client) PlanSubmission(ctx context.Context, s Submission) (*volleyv1.Pl
 // UsedInPlace returns the paths that earlier jobs with the name and project of spec have used in place, for
 // ReadTracking.states. ok is false if the coordinator does not track reads.
 func (c *Client) UsedInPlace(ctx context.Context, spec *volleyv1.JobSpec) (paths []string, ok bool, err error) {
+	r, err := c.EarlierReads(ctx, spec)
+	return r.GetUsedInPlace(), r.GetKnowsReads(), err
+}
+
+// EarlierReads is UsedInPlace with the whole answer, which is nil from an older coordinator.
+func (c *Client) EarlierReads(ctx context.Context, spec *volleyv1.JobSpec) (*volleyv1.PlanJobResponse, error) {
 	brief := &volleyv1.JobSpec{Name: spec.GetName(), SubmitDir: spec.GetSubmitDir(), Provenance: &volleyv1.Provenance{Project: spec.GetProvenance().GetProject()}}
 	r, err := call(ctx, c, "plan job", c.jobs.PlanJob, &volleyv1.PlanJobRequest{Spec: brief, ReadsOnly: true})
 	if err != nil && Kind(err) == Invalid { // an older coordinator misses the command
-		return nil, false, nil
+		return nil, nil
 	}
-	return r.GetUsedInPlace(), r.GetKnowsReads(), err
+	return r, err
 }
 
 // Resolve finds the job that a user means: an id, "id:index" or "id#rank". A

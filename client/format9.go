@@ -32,6 +32,8 @@ func featureOfFormat9(spec *volleyv1.JobSpec) string {
 		return "`checkpoint.match`"
 	case hasMapKeyOfFormat9(spec.GetSpace().GetMap()):
 		return "a map with `batch`, `columns`, `typed`, `copy`, a list or WebDataset"
+	case spec.GetDeferred().GetProbe() != nil:
+		return "data that only the nodes have"
 	case len(spec.GetMetric().GetOver()) > 0:
 		return "`metric.over`"
 	case spec.GetHasFormats() && (hasFormatForFalse(spec.GetRun()) || slices.ContainsFunc(spec.GetCommand(), hasFormatForFalse)):

@@ -67,7 +67,7 @@ func (a *app) printError(w io.Writer, status int, err error) {
 		return // already reported, or caused by the user
 	}
 	if a.script != nil {
-		a.script.Send("error", err.Error())
+		a.script.Send("error", a.script.formatError(err))
 		return
 	}
 	s := a.errStyle()

@@ -151,7 +151,7 @@ func loadJob(ctx context.Context, a *app, from *jobSource) (_ *submit.Job, err e
 	}
 	for _, w := range j.Warnings {
 		w.Message = "warning: " + w.Message
-		fmt.Fprintln(a.err, w.Format(a.errStyle().Color))
+		fmt.Fprintln(a.err, a.script.formatDiagnostic(w, a.errStyle().Color))
 	}
 	return j, nil
 }

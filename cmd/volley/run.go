@@ -525,6 +525,9 @@ func sizeText(spec *volleyv1.JobSpec, tasks uint64) string {
 	if spec.GetDeferred().GetRecords().GetWhyEmpty() != "" {
 		return "no records"
 	}
+	if d := spec.GetDeferred(); d.GetRecords() != nil && d.GetProbe() != nil {
+		return render.Clean(spec.GetSpace().GetMap().GetOver()) + " is not on this machine: a node reads its records"
+	}
 	if spec.GetDeferred().GetRecords() != nil {
 		return "its records are read when its dependencies have ended"
 	}

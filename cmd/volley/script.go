@@ -16,6 +16,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/cmd/internal/script"
 	"github.com/volley-batch/volley/internal/image"
+	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -39,9 +40,32 @@ type scriptLink struct {
 	*script.Link
 	// onFollow, unless nil, is called for each connection over which a job is followed, and finish before that ends.
 	onFollow func(ctx context.Context, s *session, id string) (finish func(ended bool))
+	// runsFunction says that the Python package has written the job file.
+	runsFunction bool
 	// mapsFunction says that the job is the map of a function. recordFiles is its jobfile.Options.RecordFiles.
 	mapsFunction bool
 	recordFiles  []string
+}
+
+// formatDiagnostic leaves out positions in the job of a function, which its user has never seen. l may be nil.
+func (l *scriptLink) formatDiagnostic(d jobfile.Diagnostic, colour bool) string {
+	if l == nil || !l.runsFunction {
+		return d.Format(colour)
+	}
+	return strings.TrimSuffix(d.Message+"; "+d.Hint, "; ")
+}
+
+// formatError is formatDiagnostic for any error.
+func (l *scriptLink) formatError(err error) string {
+	e, ok := errors.AsType[*jobfile.Error](err)
+	if !ok || !l.runsFunction {
+		return err.Error()
+	}
+	var lines []string
+	for _, d := range e.Diagnostics {
+		lines = append(lines, l.formatDiagnostic(d, false))
+	}
+	return strings.Join(lines, "\n")
 }
 
 // warnOfDoubleWork takes the place of the plan, which a script does not show.

@@ -52,7 +52,7 @@ type functionRun struct {
 const recordFilesFlag = "--record-files="
 
 func (r functionRun) run(ctx context.Context, a *app, args []string) error {
-	a.script.mapsFunction = r.isMap
+	a.script.runsFunction, a.script.mapsFunction = true, r.isMap
 	if i := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg, recordFilesFlag) }); i >= 0 {
 		list, err := os.ReadFile(strings.TrimPrefix(args[i], recordFilesFlag))
 		if err != nil {

@@ -169,6 +169,7 @@ func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) err
 	f.add("resources", "%s", resourcesText(d.Spec.GetResources()))
 	f.add("exclusive", "%s", exclusiveText(d.Spec.GetResources()))
 	f.add("placement", "%s", placementText(d.Spec.GetPlacement()))
+	addNodeFacts(ctx, s, &f, client.Ref{ID: j.Id}, d.Spec)
 	f.add("step of job", "%s", j.FlowId)
 	f.add("runs task", "%s", j.SweepTask)
 	f.add("nodes", "%s", multiNodeText(d.Spec.GetMultiNode()))
@@ -303,6 +304,7 @@ func showTask(ctx context.Context, a *app, s *session, ref client.Ref, d *volley
 	f := facts{style: st}
 	f.add("parameters", "%s", render.Params(c.Params))
 	addTaskFacts(&f, c)
+	addNodeFacts(ctx, s, &f, ref, d.Spec)
 	addMetricFacts(ctx, a, s, &f, d)
 	if d.Job.Hidden {
 		addOwnershipFacts(&f, d)

@@ -4,7 +4,9 @@ package api
 
 import (
 	"context"
+	"crypto/sha256"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -64,6 +66,24 @@ func checkCompanionServes(ctx context.Context, eng Engine, id string) error {
 	return refusal
 }
 
+// checkProbedCompletion keeps a node from choosing what the machine of a .volley directory does for the job: where it
+// writes results, and with which variables. Only placeholders may have been rewritten.
+func checkProbedCompletion(spec, old *volleyv1.JobSpec) error {
+	isKept := func(is, was string) bool {
+		fixed, _, hasPlaceholder := strings.Cut(was, "{")
+		return is == was || hasPlaceholder && strings.HasPrefix(is, fixed) && strings.Count(is, "..") <= strings.Count(was, "..")
+	}
+	isKeptVariable := func(is, was *volleyv1.EnvVar) bool {
+		return is.GetName() == was.GetName() && isKept(is.GetValue(), was.GetValue())
+	}
+	if old.GetDeferred().GetProbe() == nil || spec.GetSubmitDir() == old.GetSubmitDir() && spec.GetWorkdir() == old.GetWorkdir() &&
+		slices.Equal(spec.GetBaseEnv(), old.GetBaseEnv()) && slices.EqualFunc(spec.GetEnv(), old.GetEnv(), isKeptVariable) &&
+		isKept(spec.GetResults().GetTo(), old.GetResults().GetTo()) && isKept(spec.GetOutputs().GetTo(), old.GetOutputs().GetTo()) {
+		return nil
+	}
+	return request.Invalid("completes_job: the job must keep its folders and variables")
+}
+
 // planDeferred is PlanJob for a deferred spec with these dependencies.
 func planDeferred(ctx context.Context, eng Engine, spec *volleyv1.JobSpec, depends []*journalv1.Depend) (*volleyv1.PlanJobResponse, error) {
 	out := &volleyv1.PlanJobResponse{KnowsProvenance: true, Deferred: &volleyv1.DeferredPlan{DependsOn: dependenciesWithIDs(spec, depends)}}
@@ -72,13 +92,13 @@ func planDeferred(ctx context.Context, eng Engine, spec *volleyv1.JobSpec, depen
 	err := eng.View(ctx, func(st *state.State) {
 		out.Deferred.SatisfiedMs = satisfiedForMS(st, depends)
 		j := st.Job(who.JobNamed(st, spec.GetName()))
-		if j != nil && who.Owns(j) && j.Live() && j.IsDeferred() && slices.EqualFunc(j.Depends(), depends, func(a, b *journalv1.Depend) bool { return proto.Equal(a, b) }) {
+		if j != nil && who.Owns(j) && j.Live() && (j.IsDeferred() || hasSameWorkOnNodes(j.Spec, spec)) && slices.EqualFunc(j.Depends(), depends, func(a, b *journalv1.Depend) bool { return proto.Equal(a, b) }) {
 			out.LiveJobId, waiting = j.IDString(), j.Spec
 		}
 	})
-	out.SameWork = waiting != nil && provenance.SameProject(waiting, spec) && sharding.JobIdentity(waiting) == sharding.JobIdentity(spec) && hasSameExtraFiles(waiting, spec) &&
-		waiting.GetProvenance().GetVersion() == spec.GetProvenance().GetVersion() && proto.Equal(deferredWork(waiting), deferredWork(spec)) &&
-		planner.WriteSameTable(waiting, spec)
+	out.SameWork = waiting != nil && provenance.SameProject(waiting, spec) && hasSameExtraFiles(waiting, spec) &&
+		waiting.GetProvenance().GetVersion() == spec.GetProvenance().GetVersion() && planner.WriteSameTable(waiting, spec) &&
+		(hasSameWorkOnNodes(waiting, spec) || sharding.JobIdentity(waiting) == sharding.JobIdentity(spec) && proto.Equal(deferredWork(waiting), deferredWork(spec)))
 	return out, request.ToStatus(err)
 }
 
@@ -103,6 +123,9 @@ func satisfiedForMS(st *state.State, depends []*journalv1.Depend) *int64 {
 func deferredWork(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
 	work := proto.CloneOf(&volleyv1.JobSpec{Space: spec.GetSpace(), Deferred: spec.GetDeferred(), JobInputs: spec.GetJobInputs()})
 	work.Deferred.Reuse, work.Deferred.KeepDone = false, false
+	if work.Deferred.GetProbe() != nil { // the nodes decide
+		work.Deferred.Probe, work.Placement = nil, spec.GetPlacement()
+	}
 	if records, m := work.Deferred.GetRecords(), work.GetSpace().GetMap(); records != nil {
 		records.ReadAt = 0
 		if len(m.GetData().GetCopies()) == 0 && m.GetData().GetBundle() == nil { // a copy is kept if workers do not have the table
@@ -110,6 +133,22 @@ func deferredWork(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
 		}
 	}
 	return work
+}
+
+// identifyWorkOnNodes returns NodeCheck.submitted_work, by which the same command finds a map that has read its records.
+func identifyWorkOnNodes(spec *volleyv1.JobSpec) []byte {
+	if spec.GetDeferred().GetProbe() == nil || spec.GetDeferred().GetRecords() == nil {
+		return nil
+	}
+	program := sharding.JobIdentity(spec)
+	work, _ := proto.MarshalOptions{Deterministic: true}.MarshalAppend(program[:], deferredWork(spec)) // it came in a message
+	sum := sha256.Sum256(work)
+	return sum[:]
+}
+
+func hasSameWorkOnNodes(live, now *volleyv1.JobSpec) bool {
+	work := live.GetProvenance().GetNodeCheck().GetSubmittedWork()
+	return len(work) > 0 && slices.Equal(work, identifyWorkOnNodes(now))
 }
 
 // hasSameExtraFiles reports whether no file but a README has changed among those that a waiting job may yet read.

@@ -81,6 +81,9 @@ func (e *explainer) explainOne(ctx context.Context, req *volleyv1.ExplainJobRequ
 			} else if j.Size == 1 || len(waits) == 1 && out.GetState() != volleyv1.JobState_JOB_STATE_RUNNING && j.Counts().GetRunning() == 0 {
 				subject = "job " + j.IDString()
 			}
+			if !req.GetBrief() {
+				out.NodeFacts = visibleNodeFacts(ctx, st, j, task)
+			}
 			if req.GetBrief() {
 				out.Failures, out.Turn = nil, nil
 			} else if point != nil {

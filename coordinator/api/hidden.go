@@ -110,7 +110,7 @@ func publicStatus(reason string) string {
 
 // redactExplanation removes what the tasks of a job have said, and the paths that it mounts.
 func redactExplanation(e *volleyv1.ExplainJobResponse, j *state.Job, task *uint64) {
-	e.Remarks, e.Reads = nil, nil
+	e.Remarks, e.Reads, e.NodeFacts = nil, nil, nil
 	for i, w := range e.GetWaits() {
 		e.Waits[i] = redact(w)
 	}

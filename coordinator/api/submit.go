@@ -252,6 +252,9 @@ func (s *submitter) prepareEntry(ctx context.Context, who request.Caller, req *v
 	}
 	if d := spec.GetDeferred(); d != nil { // it is compared with earlier jobs when it is completed
 		d.Reuse, d.KeepDone = req.GetReuse(), req.GetKeepDone()
+		if check := spec.GetProvenance().GetNodeCheck(); check != nil {
+			check.SubmittedWork = identifyWorkOnNodes(spec)
+		}
 		return op, s.encryptSecrets(spec)
 	}
 	switch {
@@ -397,6 +400,9 @@ func (s *submitter) prepareCompletion(ctx context.Context, who request.Caller, r
 	}
 	if spec == nil {
 		return nil, nil, request.Invalid("spec is missing")
+	}
+	if err := checkProbedCompletion(spec, old); err != nil {
+		return nil, nil, err
 	}
 	spec.Name, spec.Queue, spec.Group, spec.Priority, spec.Placement = old.GetName(), old.GetQueue(), old.GetGroup(), old.GetPriority(), old.GetPlacement()
 	spec.StepOf, spec.Firing, spec.Notify, spec.Flow = old.GetStepOf(), old.GetFiring(), old.GetNotify(), nil

@@ -97,6 +97,8 @@ func explainCompanion(s *state.State, c *state.Job, shown volleyv1.JobState) *vo
 	work, table := "read its records", tableWrittenBy(s, c)
 	if table != "" {
 		work = "write its table of results"
+	} else if c.Spec.GetCompanion().GetProbesNode() {
+		work = "look at the data and packages there"
 	}
 	if l := s.Lease(c.FirstLease()); l != nil {
 		r.Reason = fmt.Sprintf("%s waits for node %s to %s", what, s.Worker(l.Worker).Name(), work)

@@ -38,7 +38,8 @@ func companionSpec(j *Job, kind volleyv1.CompanionKind) *volleyv1.JobSpec {
 			Rules:    []*volleyv1.RetryRule{{OnExitCode: "1", Action: volleyv1.RetryAction_RETRY_ACTION_EXIT}},
 		},
 	}
-	if len(of.GetBaseEnv()) > 0 && of.GetPlacement().GetPool() != "" { // its paths are on the machine of .volley
+	spec.Companion.ProbesNode = kind == recordsCompanion && of.GetDeferred().GetProbe() != nil
+	if len(of.GetBaseEnv()) > 0 && of.GetPlacement().GetPool() != "" && !spec.Companion.GetProbesNode() { // its paths are on the machine of .volley
 		spec.Queue, spec.Placement = builtin.Queue, nil
 	}
 	if kind == tableCompanion {

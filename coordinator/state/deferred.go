@@ -57,7 +57,7 @@ func checkCompletion(jobs *jobTable, j *Job, op *journalv1.Submit) error {
 
 // pathsOfRecords returns the paths that the companion of a deferred map looks at, each up to its first wildcard.
 func pathsOfRecords(spec *volleyv1.JobSpec) (paths []string) {
-	if spec.GetDeferred().GetRecords() == nil {
+	if spec.GetDeferred().GetRecords() == nil && spec.GetDeferred().GetProbe() == nil {
 		return nil
 	}
 	add := func(dir, name string) {
@@ -69,7 +69,9 @@ func pathsOfRecords(spec *volleyv1.JobSpec) (paths []string) {
 		}
 		paths = append(paths, name)
 	}
-	add(spec.GetSubmitDir(), spec.GetSpace().GetMap().GetOver())
+	if spec.GetDeferred().GetRecords() != nil {
+		add(spec.GetSubmitDir(), spec.GetSpace().GetMap().GetOver())
+	}
 	for _, w := range spec.GetProvenance().GetWatched() {
 		if !w.GetCopied() {
 			add(cmp.Or(spec.GetLayout().GetStartDir(), spec.GetSubmitDir()), w.GetPath())

@@ -18,7 +18,7 @@ func needsFormat9(spec *volleyv1.JobSpec) bool {
 	if c := spec.GetCheckpoint(); len(c.GetResumeArgs()) > 0 || c.GetWholeDir() || c.GetRank0Saves() {
 		return true
 	}
-	if spec.GetResults().GetWrittenByTasks() || spec.GetCompanion().GetForParts() {
+	if spec.GetResults().GetWrittenByTasks() || spec.GetCompanion().GetForParts() || spec.GetCompanion().GetProbesNode() {
 		return true
 	}
 	return sharding.SweepFeatureOfFormat9(spec) != "" || sharding.MapFeatureOfFormat9(spec) != "" ||

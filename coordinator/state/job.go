@@ -1267,7 +1267,7 @@ func (j *Job) snapshot() *journalv1.SnapshotJob {
 		Cancel: j.cancel, Terminate: j.terminate, CancelReason: j.cancelReason, CancelledBy: j.cancelledBy, Preempted: j.preempted, PreemptedFor: j.preemptedFor,
 		Depends: j.depends, Satisfied: j.satisfied, Dependents: j.dependents,
 		HasBest: j.best.OK, BestIndex: j.best.Index, BestValue: j.best.Value,
-		TaskUs: j.taskUS, StageTimes: j.stageTimes, Attempts: j.attempts, Reads: j.reads, Stale: j.stale, LostRuns: j.lostRuns, Fence: j.fence, Stopping: j.stopping.AppendPacked(nil),
+		TaskUs: j.taskUS, StageTimes: j.stageTimes, Attempts: j.attempts, Reads: j.reads, NodeFacts: j.nodeFacts, Stale: j.stale, LostRuns: j.lostRuns, Fence: j.fence, Stopping: j.stopping.AppendPacked(nil),
 		Gang: j.multiNode.snapshot(), Tally: j.countInterruptions, ShownReasons: j.shownReasons, ReusesDetails: j.reusesDetails, KeptDone: j.KeptDone, Pinned: j.Pinned, Interrupted: j.interruptions, RepeatedUs: j.repeatedUS,
 		Cost: j.cost.total, CostAgain: j.cost.repeated, PricedUs: j.cost.pricedUS, TimedSaves: j.timedSaves, SavingMs: j.savingMS, Taken: packOrigins(j.origins),
 	}
@@ -1297,7 +1297,7 @@ func readJob(m *journalv1.SnapshotJob, epoch uint64) (*Job, error) {
 		shownReasons: m.GetShownReasons(), reusesDetails: m.GetReusesDetails(), KeptDone: m.GetKeptDone(), Pinned: m.GetPinned(),
 	}
 	j.jobProgress = &jobProgress{
-		Started: m.GetStarted(), Stopped: m.GetStopped(), cancelReason: m.GetCancelReason(), cancelledBy: m.GetCancelledBy(), fence: m.GetFence(), reads: m.GetReads(),
+		Started: m.GetStarted(), Stopped: m.GetStopped(), cancelReason: m.GetCancelReason(), cancelledBy: m.GetCancelledBy(), fence: m.GetFence(), reads: m.GetReads(), nodeFacts: m.GetNodeFacts(),
 		best: Best{OK: m.GetHasBest(), Index: m.GetBestIndex(), Value: m.GetBestValue()}, partsReleased: m.GetPartsReleased(),
 		jobStats: jobStats{
 			taskUS: m.GetTaskUs(), stageTimes: m.GetStageTimes(), attempts: m.GetAttempts(), stale: m.GetStale(), lostRuns: m.GetLostRuns(),

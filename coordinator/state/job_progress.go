@@ -38,6 +38,8 @@ type jobProgress struct {
 
 	// reads is what workers have seen its tasks use; nil: none has said. It is replaced, and never written to.
 	reads *volleyv1.Reads
+	// nodeFacts are sorted by nodefacts.Compare, and never changed in place.
+	nodeFacts []*volleyv1.NodeFact
 
 	// points is set for a sweep of multi-node jobs, and flow for a flow.
 	points *sweepPoints
@@ -82,7 +84,7 @@ func newJobProgress(countInterruptions bool) *jobProgress {
 
 // isBlank reports whether p says the same as newJobProgress(true).
 func (p *jobProgress) isBlank() bool {
-	return p.reads == nil && p.points == nil && p.flow == nil && len(p.drawnPoints) == 0 && p.leases.Len() == 0 && len(p.chunks) == 0 && len(p.origins) == 0 && len(p.reasons) == 1 && p.reasons[0] == reason{} &&
+	return p.reads == nil && len(p.nodeFacts) == 0 && p.points == nil && p.flow == nil && len(p.drawnPoints) == 0 && p.leases.Len() == 0 && len(p.chunks) == 0 && len(p.origins) == 0 && len(p.reasons) == 1 && p.reasons[0] == reason{} &&
 		p.cancelled.Empty() && p.depFailed.Empty() && p.killing.Empty() && p.stopping.Empty() && p.reclaimed == nil && p.cancelReason == "" && p.cancelledBy == "" &&
 		p.otherReasons == nil && p.hostOutcomes == nil && len(p.postponed) == 0 && p.fence|p.leased|p.running|p.succeeded|p.failed|p.skipped|p.slots == 0 && p.leasesWaitingForPermits == 0 &&
 		p.jobStats == jobStats{countInterruptions: true} && p.best == Best{} && p.changedTags == nil && p.Started == 0 && p.Stopped == 0 && !p.partsReleased

@@ -59,6 +59,7 @@ func (rr *resultRecorder) recordReport(op *journalv1.WorkerReport) (Result, erro
 		j := rr.jobs.writable(l.Job)
 		recordCheckpoints(j, l, lr, rr.step.now) // first: the end of an attempt needs its checkpoints
 		recordReads(rr.jobs, j, lr)
+		recordNodeFacts(rr.jobs, j, w, lr.GetReads().GetNodeFacts())
 		applyRecordReports(j, l, lr, repeated, rr.step.now)
 		recordHistories(rr.jobs, j, l, lr)
 		recordStageTimes(j, l, lr)

@@ -34,8 +34,8 @@ type Lease[T any] struct {
 	// slotQueue is nil unless it shares its slot with other leases. queued: it waits for the slot.
 	slotQueue *slotQueue[T]
 	queued    bool
-	// reportedReads is how many paths of Result.Reads it has reported.
-	reportedReads int
+	// reportedReads is how much of Result.Reads it has reported.
+	reportedReads readsPosition
 }
 
 // attemptQueue is the unstarted indexes of a lease that have the same attempt number. A lease

@@ -129,8 +129,11 @@ func (n *leaseNews) addStageTimes(more *volleyv1.StageTimes) {
 	sum.WritingUs += more.GetWritingUs()
 }
 
+// readsPosition counts the entries at the start of a volleyv1.Reads.
+type readsPosition struct{ paths, nodeFacts int }
+
 // addReads adds the paths of a record, which may be nil, that come after those reported, and counts them.
-func (n *leaseNews) addReads(all *volleyv1.Reads, reported *int) {
+func (n *leaseNews) addReads(all *volleyv1.Reads, reported *readsPosition) {
 	if all == nil {
 		return
 	}
@@ -138,10 +141,15 @@ func (n *leaseNews) addReads(all *volleyv1.Reads, reported *int) {
 		n.report.Reads = &volleyv1.Reads{}
 	}
 	n.report.Reads.Gaps |= all.GetGaps()
-	for ; *reported < len(all.GetPaths()); *reported++ {
-		use := all.GetPaths()[*reported]
+	for ; reported.paths < len(all.GetPaths()); reported.paths++ {
+		use := all.GetPaths()[reported.paths]
 		n.report.Reads.Paths = append(n.report.Reads.Paths, use)
 		n.bytes += 20 + len(use.GetPath())
+	}
+	for ; reported.nodeFacts < len(all.GetNodeFacts()); reported.nodeFacts++ {
+		fact := all.GetNodeFacts()[reported.nodeFacts]
+		n.report.Reads.NodeFacts = append(n.report.Reads.NodeFacts, fact)
+		n.bytes += 40 + len(fact.GetName()) + len(fact.GetValue()) + len(fact.GetText())
 	}
 }
 

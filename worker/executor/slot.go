@@ -132,7 +132,7 @@ func (s *Slot) Run(t *Task, r *Result) {
 		return
 	}
 	defer s.removeDeadLink()
-	s.reads.beginTask(&s.p.readMonitor, t)
+	s.reads.beginTask(s.p, t)
 	defer s.reads.endTask(t, r)
 	s.outputs = newTaskOutputs(s, t)
 	defer s.outputs.close(r)

@@ -3,8 +3,12 @@
 package executor
 
 import (
+	"context"
+
+	"github.com/volley-batch/volley/internal/job/nodefacts"
 	"github.com/volley-batch/volley/internal/job/reads"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/internal/outputfiles"
 	"github.com/volley-batch/volley/worker/internal/taskreads"
 	"github.com/volley-batch/volley/worker/stage"
 )
@@ -25,13 +29,23 @@ func tracksReads(spec *volleyv1.JobSpec) bool {
 // unobservedReads returns the reads of a task that an earlier agent has started.
 func unobservedReads(spec *volleyv1.JobSpec) *volleyv1.Reads {
 	if !tracksReads(spec) {
+		return untrackedReads(spec)
+	}
+	unknown := reads.Unknown()
+	unknown.NodeFacts = untrackedReads(spec).GetNodeFacts()
+	return unknown
+}
+
+// untrackedReads returns what any task takes from its node: the variables of the setup.
+func untrackedReads(spec *volleyv1.JobSpec) *volleyv1.Reads {
+	if !spec.GetProvenance().GetNodeCheck().GetRemote() {
 		return nil
 	}
-	return reads.Unknown()
+	return &volleyv1.Reads{NodeFacts: []*volleyv1.NodeFact{nodefacts.OwnSetup()}}
 }
 
 // beginTask is called for each task whose job is prepared.
-func (r *slotReads) beginTask(monitor *taskreads.Monitor, t *Task) {
+func (r *slotReads) beginTask(p *Processes, t *Task) {
 	if r.job != t.job {
 		r.observer.Close()
 		*r = slotReads{job: t.job}
@@ -41,8 +55,9 @@ func (r *slotReads) beginTask(monitor *taskreads.Monitor, t *Task) {
 					t.Prepared.inputCheck.Changed() // its first check opens every input, which is no task's doing
 				}
 				t.job.recorder = taskreads.NewRecorder(t.Spec)
+				t.job.recorder.Node = nodefacts.NewRecorder(context.Background(), t.Spec, taskUser(p, &outputfiles.Dir{}, "").Call)
 			})
-			r.observer = monitor.NewObserver(t.job.recorder)
+			r.observer = p.readMonitor.NewObserver(t.job.recorder)
 		}
 	}
 	t.observer.Store(r.observer)
@@ -59,5 +74,8 @@ func (r *slotReads) beginProcess(c *execution, tree *stage.Tree, env taskreads.E
 // endTask gives a result the reads of its job so far.
 func (r *slotReads) endTask(t *Task, result *Result) {
 	result.reads = r.observer.Record()
+	if !tracksReads(t.Spec) {
+		result.reads = untrackedReads(t.Spec)
+	}
 	t.observer.Store(nil)
 }

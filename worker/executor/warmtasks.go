@@ -44,7 +44,7 @@ func (ts *warmTasks) oldest() *warmTask { return ts.open[0] }
 // add opens a task. It returns nil if that has ended at once.
 func (ts *warmTasks) add(task *Task) *warmTask {
 	var r Result
-	ts.slot.reads.beginTask(&ts.slot.p.readMonitor, task)
+	ts.slot.reads.beginTask(ts.slot.p, task)
 	t := newWarmTask(ts.slot, task, &r)
 	if t == nil {
 		ts.report(task, &r)

@@ -95,6 +95,7 @@ func Complete(ctx context.Context, c *client.Client, id string) error {
 		}
 	}
 	wasSent := jobfile.SendsFiles(m) || m.GetData().GetBundle() != nil
+	jobfile.ProbeNode(ctx, spec)
 	warnings, err := finishSpec(ctx, c, j, d.GetDependsOn())
 	if e, ok := errors.AsType[*jobfile.Error](err); ok {
 		return errors.New("on the worker: " + withoutPosition(e.Diagnostics[0]))

@@ -52,6 +52,8 @@ type Job struct {
 	runOnceNote string
 	// hasJoined says that SubmitOrJoin has found a job that does the same work.
 	hasJoined bool
+	// mayNeedProbe says that it runs on other machines, and so did an earlier job that it is compared with.
+	mayNeedProbe bool
 }
 
 // Reuses reports whether results of earlier jobs count for this one.

@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/embedded"
 	"github.com/volley-batch/volley/internal/image"
+	"github.com/volley-batch/volley/internal/job/builtin"
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -55,6 +56,7 @@ type Submitter struct {
 	checkedQueues map[string]bool
 	// knowsReads is set once the coordinator has said that it tracks reads.
 	knowsReads bool
+	localFacts localFacts
 }
 
 func (s *Submitter) withRetry(ctx context.Context, call func() error) error {
@@ -123,18 +125,22 @@ func (s *Submitter) prepareForNodes(ctx context.Context, j *jobfile.Loaded, o Op
 	return warnings, s.withRetry(ctx, func() error { return s.storeLocalImage(ctx, j) })
 }
 
-// trackReads gives a job its extra files, and the state of what its earlier runs have read, unless the coordinator is
-// too old to tell which of those count.
+// trackReads gives a job its extra files, the state of what its earlier runs have read, and its NodeCheck, unless the
+// coordinator is too old to tell which of those count.
 func (s *Submitter) trackReads(ctx context.Context, j *Job) (warnings []string, err error) {
 	defer j.listFiles()
 	for _, part := range j.withSteps() {
-		if !part.CanTrackReads() {
+		spec, comparesNow := part.Spec, j.Reuses() && !j.options.Stored
+		o := jobfile.TrackingOptions{Remote: s.Embedded == nil || spec.GetPlacement().GetPool() != "", Jobs: len(j.Steps)}
+		mayRunElsewhere := o.Remote || cmp.Or(spec.GetQueue(), builtin.Queue) != builtin.Queue
+		isReusable := spec.GetProvenance().GetWatchedAt() != 0 && spec.GetFlow() == nil && spec.GetAws() == nil
+		if !part.CanTrackReads() && (!isReusable || !comparesNow && !mayRunElsewhere) {
 			continue
 		}
-		o := jobfile.TrackingOptions{Remote: s.Embedded == nil || part.Spec.GetPlacement().GetPool() != "", Jobs: len(j.Steps)}
-		comparesNow := j.Reuses() && !j.options.Stored
+		var earlier *volleyv1.PlanJobResponse
 		if comparesNow || !s.knowsReads {
-			o.UsedInPlace, s.knowsReads, err = s.Client.UsedInPlace(ctx, part.Spec)
+			earlier, err = s.Client.EarlierReads(ctx, spec)
+			s.knowsReads = earlier.GetKnowsReads()
 		}
 		if err != nil && client.Kind(err) != client.Refused { // the submit reports that
 			return nil, err
@@ -143,18 +149,28 @@ func (s *Submitter) trackReads(ctx context.Context, j *Job) (warnings []string, 
 			return nil, nil
 		}
 		if !comparesNow {
-			o.UsedInPlace = nil
+			earlier = nil
 		}
-		if err := part.TrackReads(ctx, o); err != nil {
-			return nil, err
+		if part.CanTrackReads() {
+			o.UsedInPlace = earlier.GetUsedInPlace()
+			if err := part.TrackReads(ctx, o); err != nil {
+				return nil, err
+			}
 		}
+		if mayRunElsewhere || earlier.GetHasNodeFacts() {
+			s.localFacts.addNodeCheck(ctx, spec, mayRunElsewhere, j.options.Stored)
+		}
+		if probe := spec.GetDeferred().GetProbe(); probe != nil {
+			probe.Pythons = earlier.GetProbe().GetPythons()
+		}
+		j.mayNeedProbe = mayRunElsewhere && earlier.GetHasNodeFacts() && len(j.Steps) == 0
 	}
 	return nil, nil
 }
 
 // finishUnlessWaiting finishes a deferred spec, unless a companion task will have to.
 func (s *Submitter) finishUnlessWaiting(ctx context.Context, j *Job) (warnings []string, _ error) {
-	if j.Spec.GetDeferred() == nil || j.options.Stored {
+	if j.Spec.GetDeferred() == nil || j.Spec.GetDeferred().GetProbe() != nil || j.options.Stored {
 		return nil, nil
 	}
 	info, err := s.Client.ServerInfo(ctx)
@@ -295,6 +311,20 @@ func (s *Submitter) Plan(ctx context.Context, j *Job) (plan *volleyv1.PlanJobRes
 	return plan, j.withSourcePosition(err)
 }
 
+// planOrDefer is Plan, but defers a job whose earlier results a node has to confirm.
+func (s *Submitter) planOrDefer(ctx context.Context, j *Job) (*volleyv1.PlanJobResponse, error) {
+	assumed, err := s.Plan(ctx, j)
+	if assumed.GetProbe() == nil || assumed.GetSameWork() || j.options.DryRun {
+		return assumed, err
+	}
+	j.Spec.Deferred = &volleyv1.Deferred{Probe: assumed.GetProbe()}
+	plan, err := s.Plan(ctx, j)
+	if err == nil {
+		plan.Hints = assumed.GetHints()
+	}
+	return plan, err
+}
+
 // SubmitOrJoin submits a job, or finds a running one that does the same work, and returns its id. Before either,
 // onPlan gets the plan, which is nil if the job reuses nothing. An error of onPlan ends the call, and so does a dry
 // run. After onPlan the end of ctx is ignored: the caller must know whether the job exists.
@@ -318,7 +348,7 @@ func (s *Submitter) SubmitOrJoin(ctx context.Context, j *Job, onPlan func(*volle
 	}
 	var plan *volleyv1.PlanJobResponse
 	if j.Reuses() {
-		if plan, err = s.Plan(ctx, j); err != nil {
+		if plan, err = s.planOrDefer(ctx, j); err != nil {
 			return "", false, err
 		}
 	}
@@ -348,6 +378,9 @@ func (s *Submitter) Submit(ctx context.Context, jobs ...*Job) error {
 		calls.Go(func() error {
 			if failed.Load() {
 				return nil
+			}
+			if j.mayNeedProbe {
+				_, _ = s.planOrDefer(ctx, j) // the submit reports the error
 			}
 			err := s.submitOne(ctx, j)
 			if err != nil && len(jobs) > 1 {

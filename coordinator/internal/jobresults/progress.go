@@ -37,6 +37,8 @@ type Progress struct {
 	// InputsChanged is set if some tasks ran with other inputs than were
 	// submitted.
 	InputsChanged bool
+	// StaleWorkers go with InputsChanged: all that ran on these had other inputs.
+	StaleWorkers map[uint32]bool
 	// OtherStopRule is set if its tasks that were stopped early do not count as done.
 	OtherStopRule bool
 
@@ -78,6 +80,7 @@ func ReadProgress(ctx context.Context, eng request.Engine, jobs []*Progress, wit
 					}
 					if p.job.InputsChanged {
 						job.AddChangedInput(p.job.Repeated, b)
+						state.AddResultsOfWorkers(p.job.Repeated, job, b, p.job.StaleWorkers)
 					}
 					if withFailedTasks {
 						job.AddFailed(p.job.Failed, b)

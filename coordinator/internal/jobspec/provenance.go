@@ -13,6 +13,7 @@ const (
 	maxWatchedPaths = 50_000
 	maxIgnored      = 1000
 	maxProjectMarks = 64
+	maxNodeFacts    = 20_000
 )
 
 func checkProvenance(spec *volleyv1.JobSpec) error {
@@ -20,6 +21,8 @@ func checkProvenance(spec *volleyv1.JobSpec) error {
 	switch {
 	case len(p.GetWatched()) > maxWatchedPaths:
 		return request.Invalid("provenance.watched has %d paths, at most %d are allowed", len(p.GetWatched()), maxWatchedPaths)
+	case max(len(p.GetNodeCheck().GetSubmitter()), len(p.GetNodeCheck().GetProbed()), len(p.GetNodeCheck().GetInherited())) > maxNodeFacts:
+		return request.Invalid("provenance.node_check has more than %d facts", maxNodeFacts)
 	case len(p.GetIgnore()) > maxIgnored:
 		return request.Invalid("provenance.ignore has %d paths, at most %d are allowed", len(p.GetIgnore()), maxIgnored)
 	case max(len(p.GetProject()), len(p.GetFolder())) > maxProjectMarks:

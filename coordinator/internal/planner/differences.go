@@ -86,6 +86,9 @@ func differences(now *volleyv1.JobSpec, before *earlierJob, byRecord bool) (out 
 		}
 	}
 	out = append(out, before.verdict.Changes...)
+	if before.verdict.NodeChange != "" {
+		out = append(out, before.verdict.NodeChange)
+	}
 	if a, b := now.GetSpace().GetMap(), before.Spec.GetSpace().GetMap(); a != nil && b != nil && !proto.Equal(a.GetShard(), b.GetShard()) && !byRecord {
 		out = append(out, "the shards of the map changed "+since)
 	}

@@ -308,7 +308,7 @@ func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 	if i := slices.IndexFunc(jobs, func(j *earlierJob) bool { return j.Live }); i >= 0 {
 		j := jobs[i]
 		out.response.LiveJobId = request.FormatID(j.ID)
-		out.response.SameWork = j.program == now.program && !j.OtherStopRule && len(j.verdict.Stale) == 0 && !j.verdict.MayYetDiffer && j.hasPairsOf(now) && (j.Size == now.Size() || now.Set != nil) &&
+		out.response.SameWork = j.program == now.program && !j.OtherStopRule && len(j.verdict.Stale) == 0 && !j.verdict.MayYetDiffer && j.verdict.NodeChange == "" && j.hasPairsOf(now) && (j.Size == now.Size() || now.Set != nil) &&
 			WriteSameTable(j.Spec, now.Spec) && proto.Equal(j.Spec.GetJobInputs(), now.Spec.GetJobInputs()) &&
 			!reuse.HasOtherPattern(now.Spec, j.Spec) && !reuse.AddsOutputs(now.Spec, j.Spec) &&
 			proto.Equal(submittedSpace(j.Spec), submittedSpace(now.Spec))

@@ -27,6 +27,10 @@ func factsOf(st *state.State, j *state.Job) *reuse.Job {
 	}
 	facts.Started, facts.Stopped = timesOf(j)
 	facts.Reads, facts.IsLive = state.ReadsOf(j), j.Live()
+	facts.NodeFacts = state.NodeFactsOf(j)
+	if j.Live() && j.Spec.GetProvenance().GetNodeCheck() != nil {
+		facts.Setups = state.SetupsFor(st, j.Spec)
+	}
 	recorded := j.Spec.GetProvenance().GetUpstream()
 	for _, d := range j.Depends() {
 		if d.GetJob() == 0 {
@@ -72,7 +76,7 @@ func timesOf(j *state.Job) (started, stopped int64) {
 // newJobFacts is factsOf for a job that is not submitted yet. It records the results of its dependencies in
 // its provenance, and resets the other fields that only the coordinator sets.
 func newJobFacts(st *state.State, who request.Caller, spec *volleyv1.JobSpec) *reuse.Job {
-	facts := &reuse.Job{Spec: spec}
+	facts := &reuse.Job{Spec: spec, Setups: state.SetupsFor(st, spec)}
 	var upstream []*volleyv1.Upstream
 	for n, d := range spec.GetDependsOn() {
 		job, index, isTask, ok := request.LookupJobInProject(st, who, d.GetJobId(), spec)
@@ -180,6 +184,9 @@ func judgeEarlierJobs(now *comparison, jobs []*earlierJob, out *plan) []*earlier
 		out.response.Reasons = append(out.response.Reasons, "accepted: "+cmp.Or(firstReasons(changes), fmt.Sprintf("the results of job %d", jobs[i].ID)))
 		verdicts = reuse.Compare(now.facts, facts)
 	}
+	if p.GetNodeCheck() != nil {
+		p.NodeCheck.Inherited = reuse.InheritNodeFacts(facts, verdicts)
+	}
 	if p.GetTracking() != nil {
 		p.Tracking.Inherited = reuse.InheritReads(now.facts, facts, verdicts)
 	}
@@ -191,8 +198,10 @@ func judgeEarlierJobs(now *comparison, jobs []*earlierJob, out *plan) []*earlier
 			copy(j.program[:], sum[:])
 		}
 		j.Foreign = j.Foreign || j.verdict.OwnResultsOnly && !now.keepDone
-		j.InputsChanged = j.InputsChanged && !j.verdict.Accepted
+		j.InputsChanged = j.InputsChanged && !j.verdict.Accepted || len(j.verdict.StaleWorkers) > 0
+		j.StaleWorkers = j.verdict.StaleWorkers
 	}
+	askForProbe(out.response, now, jobs)
 	out.response.Hints = slices.Concat(out.response.Hints, jobs[0].verdict.Hints)
 	if jobs[0].verdict.Same {
 		out.response.Hints = append(out.response.Hints, reuse.OutputHints(now.facts, facts)...)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/job/nodefacts"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/reads"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -20,10 +21,15 @@ const maxUsedInPlace = 20_000
 // ListUsedInPlace answers PlanJobRequest.reads_only. Only the client can tell whether those paths have changed.
 func ListUsedInPlace(ctx context.Context, eng request.Engine, spec *volleyv1.JobSpec) (*volleyv1.PlanJobResponse, error) {
 	var records []*volleyv1.Reads
+	var facts []*volleyv1.NodeFact
+	out := &volleyv1.PlanJobResponse{KnowsReads: state.MaxFormat() >= state.FormatReads}
 	if err := eng.View(ctx, func(st *state.State) {
 		for _, id := range comparableJobs(st, request.RightsOf(ctx), spec.GetName()) {
 			if provenance.SameProject(st.Job(id).Spec, spec) {
 				records = append(records, state.ReadsOf(st.Job(id))...)
+				check := st.Job(id).Spec.GetProvenance().GetNodeCheck()
+				facts = append(append(facts, state.NodeFactsOf(st.Job(id))...), check.GetInherited()...)
+				out.HasNodeFacts = out.GetHasNodeFacts() || check != nil
 			}
 		}
 	}); err != nil {
@@ -37,5 +43,9 @@ func ListUsedInPlace(ctx context.Context, eng request.Engine, spec *volleyv1.Job
 			}
 		}
 	}
-	return &volleyv1.PlanJobResponse{KnowsReads: state.MaxFormat() >= state.FormatReads, UsedInPlace: slices.Sorted(maps.Keys(names))}, nil
+	out.UsedInPlace = slices.Sorted(maps.Keys(names))
+	if out.GetHasNodeFacts() {
+		out.Probe = &volleyv1.NodeProbe{Pythons: nodefacts.ListInterpreters(facts)}
+	}
+	return out, nil
 }

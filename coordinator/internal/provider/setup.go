@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/job/nodefacts"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
@@ -53,5 +54,5 @@ func SetupScript(setup string) string {
 			names.WriteString(" " + m[1])
 		}
 	}
-	return fmt.Sprintf(setupScript, setup, names.String())
+	return fmt.Sprintf(setupScript+"export %s=%s\n", setup, names.String(), nodefacts.SetupVariable, nodefacts.SetupDigest(setup))
 }

@@ -32,6 +32,14 @@ type Verdict struct {
 	MayYetDiffer bool
 	// Hints say for users which changes were in doubt.
 	Hints []string
+	// NodeChange says for users why results do not count that come from some or all of the job's nodes.
+	// StaleWorkers has the numbers of those nodes, unless they are all.
+	NodeChange   string
+	StaleWorkers map[uint32]bool
+	// NeedsProbe names something that the results depend on, and that only a node can look at.
+	NeedsProbe string
+
+	validFacts []*volleyv1.NodeFact
 }
 
 // StaleTasks are tasks of the new job that cannot have a job's results.
@@ -51,7 +59,7 @@ func Compare(now *Job, earlier []*Job) []Verdict {
 	for _, id := range now.Spec.GetProvenance().GetAcceptedJobs() {
 		acceptedAs[id] = Verdict{Same: true}
 	}
-	verdicts := make([]Verdict, len(earlier))
+	verdicts, nodes := make([]Verdict, len(earlier)), newNodeJudge(&c)
 	for i, j := range earlier {
 		v := c.comparePaths(j)
 		if version := now.Spec.GetProvenance().GetVersion(); version != j.Spec.GetProvenance().GetVersion() {
@@ -64,6 +72,7 @@ func Compare(now *Job, earlier []*Job) []Verdict {
 			v.Changes = append(v.Changes, jobInputsChange(j.ID))
 		}
 		v.Same = len(v.Changes) == 0 && commandIdentity(j.Spec, now.Spec) == command
+		nodes.compareNodes(j, &v)
 		if as, ok := acceptedAs[j.ID]; ok && as.Same {
 			v = Verdict{Same: true, Accepted: true, Stale: as.Stale, OwnResultsOnly: as.OwnResultsOnly}
 		}
@@ -95,7 +104,7 @@ func DependencyChange(d Dependency, since uint64) string {
 // jobs that had the same inputs as that. It returns none if a job has succeeded with the new inputs since.
 func JobsToAccept(earlier []*Job, verdicts []Verdict, changedWhileRunning func(*Job) bool) []uint64 {
 	for i, j := range earlier {
-		isSame := verdicts[i].Same && len(verdicts[i].Stale) == 0 && !verdicts[i].OwnResultsOnly && !changedWhileRunning(j)
+		isSame := verdicts[i].Same && verdicts[i].NodeChange == "" && len(verdicts[i].Stale) == 0 && !verdicts[i].OwnResultsOnly && !changedWhileRunning(j)
 		switch {
 		case isSame && j.Succeeded:
 			return nil

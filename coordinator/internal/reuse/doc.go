@@ -7,6 +7,8 @@
 // What tasks were seen to read corrects the guesses of clients in both directions: see readsJudge. Where that record has
 // gaps, all that a client has found counts.
 //
+// All of that is about the submitter's machine. Where a node had something else, nodeJudge decides.
+//
 // Nobody traces what tasks write. Clients record the state of each path at the submit, the coordinator
 // knows when each job ran, and a change is explained by its time:
 //

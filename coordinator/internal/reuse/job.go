@@ -4,12 +4,14 @@ package reuse
 
 import (
 	"bytes"
+	"cmp"
 	"math"
 	"path/filepath"
 	"slices"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/volley-batch/volley/internal/job/builtin"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -37,6 +39,10 @@ type Job struct {
 	IsLive bool
 	// Reads are the records of what its results come from, for reads.MergeAll.
 	Reads []*volleyv1.Reads
+	// NodeFacts are what the nodes of its own attempts had.
+	NodeFacts []*volleyv1.NodeFact
+	// Setups are the digests of those with which its tasks would run now. Only new and live jobs have them.
+	Setups []string
 	// Steps is the same for all jobs of one comparison.
 	Steps OtherSteps
 
@@ -272,6 +278,19 @@ func (j *Job) KnowsDependencies() bool {
 
 // BeganAfter reports whether the job has run, and only after that time.
 func (j *Job) BeganAfter(at int64) bool { return j.Started != Never && at <= j.Started }
+
+// inheritedFacts returns what the nodes of the results that it has reused may have had.
+func (j *Job) inheritedFacts() []*volleyv1.NodeFact {
+	if !j.Reuses {
+		return nil
+	}
+	return j.Spec.GetProvenance().GetNodeCheck().GetInherited()
+}
+
+// hasPlaceOf reports whether two jobs ask for the same nodes.
+func (j *Job) hasPlaceOf(now *Job) bool {
+	return j.Spec.GetPlacement().GetPool() == now.Spec.GetPlacement().GetPool() && cmp.Or(j.Spec.GetQueue(), builtin.Queue) == cmp.Or(now.Spec.GetQueue(), builtin.Queue)
+}
 
 func (j *Job) pairsTasks() bool {
 	return slices.ContainsFunc(j.Dependencies, func(d Dependency) bool { return d.PairsTasks })

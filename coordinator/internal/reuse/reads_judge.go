@@ -178,6 +178,20 @@ func (r *readsJudge) compareExtraFiles(v *Verdict) {
 	}
 }
 
+// compareFileOfNode judges a path that tasks have used on their node, and that the new job's state does not match.
+func (r *readsJudge) compareFileOfNode(use *volleyv1.PathUse, v *Verdict) {
+	now := r.comparer.now
+	check := now.Spec.GetProvenance().GetNodeCheck()
+	switch {
+	case check == nil, !r.job.Spec.GetProvenance().GetNodeCheck().GetRemote():
+	case use.GetUses()&(reads.Read|reads.Listed) == 0, strings.Contains(use.GetPath(), "/."): // libraries read their settings there
+	case check.GetRemote() && len(check.GetProbed()) == 0:
+		v.NeedsProbe = use.GetPath()
+	case !check.GetRemote() || !r.job.hasPlaceOf(now) && use.GetStamp() != reads.Varies:
+		v.Changes = append(v.Changes, fmt.Sprintf("job %d has read %s on another machine", r.job.ID, use.GetPath()))
+	}
+}
+
 // compareUsedInPlace adds the changes of the paths that only the record knows.
 func (r *readsJudge) compareUsedInPlace(v *Verdict) {
 	tracking := r.comparer.now.Spec.GetProvenance().GetTracking()
@@ -190,6 +204,7 @@ func (r *readsJudge) compareUsedInPlace(v *Verdict) {
 		case use.GetStamp() == 0, use.GetStamp() == state.GetStamp(), use.GetUses()&(reads.Written|reads.Crowded) != 0:
 		case r.isJudgedElsewhere(name), r.was.inputs[name] != nil:
 		case isRemote && state.GetChangedAt() <= r.job.Created && (!isGone || filepath.IsAbs(name)): // the node has its own
+			r.compareFileOfNode(use, v)
 		case use.GetUses()&(reads.Read|reads.Missed|reads.Listed) == 0:
 			v.Hints = append(v.Hints, fmt.Sprintf("warning: %s was opened while job %d ran, and has changed; if tasks read it, add `reuse: {watch: [%s]}`", name, r.job.ID, strconv.Quote(name)))
 		case isGone:

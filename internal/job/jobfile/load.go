@@ -196,6 +196,9 @@ func (l *loader) resolveWorkdir(root *node) (base string, ok bool) {
 	switch {
 	case err != nil && strings.ContainsAny(n.text, "{}"):
 		l.report.errorf(n, "workdir", "it is the same for all tasks; write `cd` into `run:`", "workdir cannot contain placeholders")
+	case isOnlyOnNodes(l.o, l.Spec, n.text):
+		l.Spec.Workdir = dir
+		return dir, true
 	case errors.Is(err, fs.ErrNotExist):
 		hint := "create it, or write `workdir: .`"
 		if near := sharding.NearestFile(dir, true); near != "" {
@@ -228,7 +231,9 @@ func (l *loader) loadSpace(ctx context.Context, root *node) error {
 		k.Sweep.Table = points
 		l.size = checkSweep(l.report, l.Spec, root, k.Sweep)
 	case *volleyv1.Space_Map:
-		if !l.o.Register && mayDeferRecords(l.Spec, l.report.late) {
+		waits := !l.o.Register && mayDeferRecords(l.Spec, l.report.late)
+		isOnNodes := leaveRecordsToNodes(l.o, l.Spec, waits)
+		if waits || isOnNodes {
 			return l.deferMap(ctx, root, k.Map)
 		}
 		if over := root.get("map").get("over"); over.get("job") != nil {
@@ -275,7 +280,7 @@ func (l *loader) deferMap(ctx context.Context, root *node, m *volleyv1.Map) erro
 	l.Spec.Deferred.Records, l.size = records, 1
 	late := l.report.late
 	records.Stored, records.MayBeEmpty = late != nil, late != nil && late.isScheduled
-	if root.get("map").get("over").get("job") != nil || len(late.placeholdersIn(m.GetOver())) > 0 {
+	if root.get("map").get("over").get("job") != nil || len(late.placeholdersIn(m.GetOver())) > 0 || l.Spec.Deferred.GetProbe() != nil {
 		return nil
 	}
 	written, trial := proto.CloneOf(l.Spec), *l

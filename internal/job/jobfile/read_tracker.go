@@ -128,7 +128,8 @@ func (t *readTracker) observeUsedPaths() (states []*volleyv1.PathState) {
 			abs = filepath.Dir(abs)
 		}
 		info, err := os.Stat(abs)
-		if t.isMap && (err != nil || info.IsDir()) { // files come and go with their records
+		mayBeOnNodes := err != nil && t.options.Remote && filepath.IsAbs(name)
+		if t.isMap && !mayBeOnNodes && (err != nil || info.IsDir()) { // files come and go with their records
 			continue
 		}
 		if err == nil {

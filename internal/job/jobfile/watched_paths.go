@@ -133,7 +133,7 @@ func (w *pathWatcher) addUserLists() {
 	}
 	for i, n := range listItems(w.root.get("reuse").get("watch")) {
 		abs := w.absolutePath(n.text)
-		if len(project.GlobAll(abs)) == 0 {
+		if len(project.GlobAll(abs)) == 0 && !isOnlyOnNodes(w.o, w.spec, n.text) {
 			w.programs.report.warn(n.diag(indexPath("reuse.watch", i), clip(n.text, 200)+" does not exist on this machine", "for data that only the nodes have, change reuse.version when it changes"))
 		}
 		w.addPath(abs, namedPath{why: "in reuse.watch", pinned: true, expected: true})

@@ -9,3 +9,11 @@ type User struct {
 	// OfSlot says that other tasks of the job have other users.
 	OfSlot bool
 }
+
+// Call calls f with the user's rights to files, or not at all if the worker cannot take them.
+func (u User) Call(f func()) {
+	_ = runAs(u, func() error {
+		f()
+		return nil
+	})
+}

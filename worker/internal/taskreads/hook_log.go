@@ -29,7 +29,9 @@ const (
 	recordSearched = "s" // the import system has listed a folder
 	recordWritten  = "w"
 	recordModule   = "i"
+	recordAtStart  = "b" // a module that Python has loaded before the program began
 	recordPlugins  = "e" // entry points were read
+	recordPython   = "y" // see nodefacts.Recorder.AddPython
 	recordStarted  = "p" // a program of this name has loaded the hook
 	recordForeign  = "x" // one that will not was started; without a name: the hook has missed something
 )

@@ -3,9 +3,11 @@
 package taskreads
 
 import (
+	"context"
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -113,6 +115,7 @@ func (o *Observer) collectUses(goesOn bool) {
 		o.job.addGaps(reads.OpensUnknown)
 	}
 	isIntact := o.log != nil && o.readHookLog()
+	o.job.Node.DescribeImports(context.Background())
 	if !isIntact || !o.hasHook {
 		o.job.addGaps(reads.LookupsUnknown)
 	}
@@ -142,8 +145,13 @@ func (o *Observer) readHookLog() bool {
 			if !reads.UsesNoFiles(record.name) && record.name != "git" { // loggers ask git for the commit
 				o.job.addGaps(reads.LookupsUnknown)
 			}
+		case recordAtStart:
+			o.job.addUse(reads.ModuleOf(record.name), reads.Module, 0)
 		case recordModule:
 			o.job.addUse(reads.ModuleOf(record.name), reads.Module, 0)
+			o.job.Node.AddImport(reads.ModuleOf(record.name))
+		case recordPython:
+			o.job.Node.AddPython(record.name, o.isOfJob)
 		case recordPlugins:
 			o.job.addUse(reads.PluginModule, reads.Module, 0)
 		default:
@@ -152,6 +160,19 @@ func (o *Observer) readHookLog() bool {
 			}
 			o.addPathRecord(record, at)
 		}
+	})
+}
+
+// isOfJob reports whether a path was sent or built for the job, and is not the node's own.
+func (o *Observer) isOfJob(abs string) bool {
+	folders := []string{o.monitor.DataDir, o.monitor.CacheDir}
+	if o.job.spec.GetWorkdir() == "" {
+		folders = append(folders, o.dir)
+	}
+	return slices.ContainsFunc(folders, func(dir string) bool {
+		spellings := withRealPath(dir)
+		_, isWithin := relativeTo(abs, spellings[:]...)
+		return isWithin
 	})
 }
 

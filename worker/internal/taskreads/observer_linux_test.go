@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/volley-batch/volley/internal/job/nodefacts"
 	"github.com/volley-batch/volley/internal/job/reads"
 	"github.com/volley-batch/volley/internal/testing/waittest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -108,6 +109,21 @@ os.wait()
 		"README.md": 0, "absent": reads.Missed, "gone": reads.Missed, "sized": reads.Read, "forked": reads.Read, "listed": reads.Listed,
 		"optional": reads.Module, "made": reads.Missed | reads.Written, "native/a.csv": reads.Read, "native/*.csv": reads.Listed,
 	})
+}
+
+// The hook and the submitter's probe must agree on one Python.
+func TestFactsOfPython(t *testing.T) {
+	t.Parallel()
+	k := newTask(t, map[string]string{"site-packages/scorer.py": "", "site-packages/scorer-2.dist-info/RECORD": ""}, "python3", "-c", "import json, scorer")
+	k.env["PYTHONPATH"] = k.dir + "/site-packages"
+	k.spec.Provenance.NodeCheck = &volleyv1.NodeCheck{Remote: true, Submitter: nodefacts.ProbePython(t.Context(), "python3")}
+	o := k.beginObserving()
+	o.job.Node = nodefacts.NewRecorder(t.Context(), k.spec, func(f func()) { f() })
+	k.runCommand()
+	facts := o.Record().GetNodeFacts()
+	if len(facts) < 3 || facts[1].GetDiffers() || facts[len(facts)-1].GetText() != "scorer 2" || !facts[len(facts)-1].GetDiffers() {
+		t.Errorf("got %v", facts)
+	}
 }
 
 func TestUnobservedLookupsAreGaps(t *testing.T) {

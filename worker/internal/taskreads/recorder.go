@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/volley-batch/volley/internal/data/environment"
+	"github.com/volley-batch/volley/internal/job/nodefacts"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/reads"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -37,6 +38,9 @@ const (
 
 // Recorder has the record of one job on this node.
 type Recorder struct {
+	// Node, unless nil, learns of the Python and the modules that tasks use. It is set before the first task, and used under mu.
+	Node *nodefacts.Recorder
+
 	spec *volleyv1.JobSpec
 	// program must load the hook, or the record has a gap.
 	program string
@@ -136,6 +140,9 @@ func relativeTo(abs string, dirs ...string) (string, bool) {
 func (r *Recorder) Record() *volleyv1.Reads {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.Node != nil && len(r.Node.Facts()) > len(r.record.GetNodeFacts()) {
+		r.record = &volleyv1.Reads{Paths: r.record.GetPaths(), Gaps: r.record.GetGaps(), NodeFacts: r.Node.Facts()}
+	}
 	return r.record
 }
 

@@ -184,7 +184,7 @@ class ModuleObserver:
     def find_spec(name: str, path: object = None, target: object = None) -> None:
         try:
             folder = str(path[0]) if isinstance(path, list) and len(path) == 1 else ""
-            if "/site-packages/" not in folder and not folder.startswith(log.library):
+            if "/site-packages/" not in folder and "/dist-packages/" not in folder and not folder.startswith(log.library):
                 log.add("i", name.rpartition(".")[2])
         except OWN_ERRORS as error:
             give_up(error)
@@ -206,8 +206,9 @@ def install_hook() -> None:
         setattr(os, name, ObservedLookup(name))
     for program in [sys.executable, *getattr(sys, "argv", ())[:1]]:
         log.add("p", os.path.basename(program))
+    log.add("y", "\n".join([sys.version.split()[0], sys.executable or "", *(path for path in sys.path if path.endswith("-packages"))]))
     for name in list(sys.modules):  # .pth files have imported some
-        log.add("i", name.partition(".")[0])
+        log.add("b", name.partition(".")[0])
 
 
 try:

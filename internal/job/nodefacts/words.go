@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package nodefacts
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// Describe returns the object of "the node had …".
+func Describe(f *volleyv1.NodeFact) string {
+	switch kind := f.GetKind(); {
+	case kind == Setup:
+		return "the setup `" + cmp.Or(f.GetText(), f.GetValue()) + "`"
+	case kind == Python:
+		return fmt.Sprintf("Python %s (%s)", f.GetText(), cmp.Or(f.GetName(), "of the job"))
+	case kind == Module:
+		return cmp.Or(f.GetText(), "no module "+f.GetName())
+	case kind == Path:
+		return cmp.Or(f.GetText(), "no files") + " at " + f.GetName()
+	default:
+		return "more than a job can record"
+	}
+}
+
+// NameNodes returns the subject of that sentence.
+func NameNodes(f *volleyv1.NodeFact) string {
+	return cmp.Or(strings.Join(f.GetNodes(), ", "), "a node")
+}
+
+// Warnings tells where the nodes of a job had other data or packages than its submitter: once for each of the two.
+// What only the nodes have is no surprise.
+func Warnings(spec *volleyv1.JobSpec, facts []*volleyv1.NodeFact) (warnings []string) {
+	p := spec.GetProvenance()
+	var paths, packages []string
+	for _, f := range facts {
+		if pin := findOtherPin(spec.GetEnvironment(), f); pin != "" {
+			packages = append(packages, fmt.Sprintf("%s had %s, and %s has %s", NameNodes(f), Describe(f), spec.GetEnvironment().GetSource(), pin))
+			continue
+		}
+		own := FindCounterpart(p.GetNodeCheck().GetSubmitter(), f)
+		if !f.GetDiffers() || own.GetValue() == "" || HoldsOn(p.GetNodeCheck().GetSubmitter(), f, 0) {
+			continue
+		}
+		text := fmt.Sprintf("%s had %s, the submitter %s", NameNodes(f), Describe(f), own.GetText())
+		if own.GetText() == f.GetText() {
+			text = fmt.Sprintf("%s had %s, which differ from the submitter's", NameNodes(f), Describe(f))
+		}
+		if f.GetKind() != Path {
+			packages = append(packages, text)
+		} else if f.GetChangedAt() <= p.GetWatchedAt() { // else a task may have written to a shared folder
+			paths = append(paths, text)
+		}
+	}
+	add := func(list []string, remedy string) {
+		const most = 3
+		if len(list) > most {
+			list = append(slices.Clip(list[:most]), fmt.Sprintf("and %d more", len(list)-most))
+		}
+		if len(list) > 0 {
+			warnings = append(warnings, strings.Join(list, "; ")+": "+remedy)
+		}
+	}
+	add(paths, "copy the data with `rsync -a` and run again, or move it into the project, which is sent")
+	add(packages, "the key `environment` makes nodes install the versions that you name")
+	return warnings
+}
+
+// findOtherPin returns the requirement in a job's file of packages that pins a module to another version, or "".
+func findOtherPin(env *volleyv1.Environment, f *volleyv1.NodeFact) string {
+	if f.GetKind() != Module || env.GetRecipe().GetPlatform() != "" {
+		return ""
+	}
+	name, version, _ := strings.Cut(f.GetText(), " ")
+	version, _, _ = strings.Cut(version, "+")
+	for _, line := range env.GetRecipe().GetPackages().GetRequirements() {
+		pinned, want, _ := strings.Cut(strings.ReplaceAll(line, "-", "_"), "==")
+		isPlain := want != "" && strings.Trim(want, "0123456789.") == "" // no marker or wildcard
+		if isPlain && strings.EqualFold(pinned, name) && !slices.Contains([]string{want, want + ".0", strings.TrimSuffix(want, ".0")}, version) {
+			return line
+		}
+	}
+	return ""
+}
