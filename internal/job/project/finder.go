@@ -53,6 +53,7 @@ type Finder struct {
 	// FoundProgram says that a command names a script or an executable by a
 	// relative path, a module or a makefile, and that it exists.
 	FoundProgram bool
+	Python       PythonUse
 
 	uv uvProjects
 	// words are those of the current command, givenOptions its options.
@@ -127,6 +128,9 @@ func (f *Finder) AddEditableInstalls(top, dir string) {
 		f.searchOutside(dir, true)
 	}
 }
+
+// AddEditableDirs adds folders to Python's search path, as editable installs do.
+func (f *Finder) AddEditableDirs(dirs ...string) { f.editableDirs = append(f.editableDirs, dirs...) }
 
 // Command scans a program and its arguments.
 func (f *Finder) Command(words []string) { f.scanCommand(words, f.Base, nil, "") }
@@ -236,6 +240,7 @@ func (f *Finder) scanCommand(words []string, cwd string, env map[string]string, 
 				f.Log.addIfExists(filepath.Join(cwd, name), "read by "+base)
 			}
 			if base == "uv" {
+				f.Python.noteUvCommand(words[i+1:])
 				f.scanUvCommand(words[i+1:], cwd, env)
 				paths = slices.Concat(paths, f.uv.editableDirs)
 			}
@@ -420,11 +425,13 @@ func (f *Finder) addEnvironments(words []string, cwd string, env map[string]stri
 		why := "has the program " + filepath.Base(w)
 		switch {
 		case filepath.IsAbs(w):
+			f.Python.noteProgram(w, w)
 			f.addEnvironmentOf(filepath.Clean(w), why, false)
 		case strings.Contains(w, "/"):
 			f.addEnvironmentOf(filepath.Join(cwd, w), why, false)
 		default:
 			file := f.lookPath(w, cwd, env)
+			f.Python.noteProgram(w, file)
 			_, set := f.Env["PATH"]
 			f.addEnvironmentOf(file, why+", by PATH", !set && slices.Contains(filepath.SplitList(f.Path), filepath.Dir(file)))
 		}

@@ -15,6 +15,8 @@ type pyImport struct {
 	module string
 	// names are imported from it. They may be modules themselves, or "*".
 	names []string
+	// isUnconditional: it is at the top of its module. isGuarded: it is in a try statement.
+	isUnconditional, isGuarded bool
 }
 
 // pyBinding is an expression that is assigned to a name.
@@ -48,11 +50,18 @@ func parsePython(path string, src []byte) *pyFile {
 		bound: map[int]map[string][]pyBinding{}, aliases: map[string]pyImport{}, defined: map[string]bool{},
 	}
 	f.assignScopes()
+	try := -1 // indentation of the outermost open `try`
 	for i := range f.tokens {
 		if f.nested[i] || f.skip[i] || !f.startsStatement(i) {
 			continue
 		}
-		switch t := f.tokens[i]; {
+		t, startsLine, known := f.tokens[i], f.at(i-1).kind == pyNewline, len(f.imports)
+		if startsLine && t.indent <= try && !t.isName("except") {
+			try = -1
+		}
+		switch {
+		case t.isName("try") && try < 0:
+			try = t.indent
 		case t.isName("def"), t.isName("class"):
 			f.defined[f.at(i+1).text] = true
 		case t.isName("import"):
@@ -61,6 +70,9 @@ func parsePython(path string, src []byte) *pyFile {
 			f.importFrom(i + 1)
 		case t.kind == pyName:
 			f.assignment(i)
+		}
+		for n := known; n < len(f.imports); n++ {
+			f.imports[n].isUnconditional, f.imports[n].isGuarded = t.indent == 0 && !f.at(i-1).is(":"), try >= 0
 		}
 	}
 	return f

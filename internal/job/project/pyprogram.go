@@ -97,7 +97,9 @@ func (p *pyProgram) runModule(name, why string) {
 		files = main
 	}
 	p.FoundProgram = p.FoundProgram || len(files) > 0
+	p.Python.noteImport(pyImport{module: name, isUnconditional: true}, len(files) > 0)
 	for _, file := range files {
+		noteEditableImport(p.Finder, name, file, p.cwd)
 		p.Log.addSource(file, why)
 		p.scanModule(file)
 	}
@@ -157,12 +159,14 @@ func (p *pyProgram) scanModule(path string) {
 // followImport finds the modules of an import, adds them, and reads them.
 func (p *pyProgram) followImport(f *pyFile, m pyImport) {
 	files := p.resolveImport(f, m)
+	p.Python.noteImport(m, len(files) > 0)
 	if len(files) == 0 {
 		if m.level == 0 {
 			p.missing = append(p.missing, missingImport{f, m})
 		}
 		return
 	}
+	noteEditableImport(p.Finder, m.module, files[0], filepath.Dir(f.path))
 	why := "imported by " + p.displayName(f.path)
 	for _, file := range files {
 		p.Log.addSource(file, why)

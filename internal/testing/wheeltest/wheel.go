@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package wheeltest
+
+import (
+	"archive/zip"
+	"bytes"
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// Files returns the files of a package by their paths in site-packages, after prefix.
+func Files(prefix, name, version string, requires ...string) map[string]string {
+	info := prefix + name + "-" + version + ".dist-info/"
+	files := map[string]string{
+		prefix + name + ".py":     fmt.Sprintf("VERSION = %q\ndef main():\n    print(VERSION)\n", version),
+		info + "METADATA":         fmt.Sprintf("Metadata-Version: 2.1\nName: %s\nVersion: %s\n", name, version),
+		info + "WHEEL":            "Wheel-Version: 1.0\nGenerator: test\nRoot-Is-Purelib: true\nTag: py3-none-any\n",
+		info + "entry_points.txt": fmt.Sprintf("[console_scripts]\n%s = %[1]s:main\n", name),
+	}
+	for _, requirement := range requires {
+		files[info+"METADATA"] += "Requires-Dist: " + requirement + "\n"
+	}
+	record := info[len(prefix):] + "RECORD,,\n"
+	for _, path := range slices.Sorted(maps.Keys(files)) {
+		record += fmt.Sprintf("%s,,%d\n", path[len(prefix):], len(files[path]))
+	}
+	files[info+"RECORD"] = record
+	return files
+}
+
+// Wheel returns the name and the content of a package's wheel.
+func Wheel(name, version string, requires ...string) (file, content string) {
+	var buffer bytes.Buffer
+	archive := zip.NewWriter(&buffer)
+	for path, text := range Files("", name, version, requires...) {
+		w, _ := archive.Create(path) // a buffer takes everything
+		fmt.Fprint(w, text)
+	}
+	_ = archive.Close() // as above
+	return name + "-" + version + "-py3-none-any.whl", buffer.String()
+}
