@@ -303,6 +303,7 @@ func (c *Client) upload(ctx context.Context, spec *volleyv1.JobSpec, files []str
 			inputs, startDirs[in] = append(inputs, in), step.GetSpec().GetLayout().GetStartDir()
 		}
 	}
+	inputs = append(inputs, environmentInputs(spec)...)
 	var uploads []upload
 	for i, in := range inputs {
 		if in.External != "" || in.Link != "" || in.Directory {

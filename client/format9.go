@@ -20,6 +20,8 @@ func featureOfFormat9(spec *volleyv1.JobSpec) string {
 		return "`sampler: tpe`"
 	case slices.ContainsFunc(spec.GetSpace().GetSweep().GetParams(), hasDistribution):
 		return "distributions of parameters"
+	case spec.GetEnvironment().GetChosen():
+		return "`environment`"
 	case spec.GetMetric().GetScore() != volleyv1.Score_SCORE_UNSPECIFIED:
 		return "`metric.score`"
 	case len(spec.GetCheckpoint().GetResumeArgs()) > 0:

@@ -27,7 +27,8 @@ type Submission struct {
 
 	// Files are the local paths of Spec.Inputs, in the same order. For an archive
 	// it is the directory. External inputs are not read. For a flow they are those of
-	// one step after the other.
+	// one step after the other. Those of each Spec.Environment follow: the files of
+	// its recipe, its sources and its tools.
 	Files []string
 
 	// Blobs are those that the data set of a map names (Map.data). They are stored

@@ -16,6 +16,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // blobGuard decides which blobs exist for a user: those that the user has uploaded, and those of
@@ -129,6 +130,9 @@ func blobsOutsideBundles(spec *volleyv1.JobSpec) [][]byte {
 		if hasBlob(spec, in) {
 			digests = append(digests, in.GetDigest())
 		}
+	}
+	for _, file := range sharding.EnvironmentFiles(spec.GetEnvironment()) {
+		digests = append(digests, file.GetDigest())
 	}
 	for _, step := range spec.GetFlow().GetSteps() {
 		digests = append(digests, blobsOutsideBundles(step.GetSpec())...)

@@ -29,6 +29,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/bundle"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // BlobService stores and serves the files of jobs, and removes those that no
@@ -185,6 +186,12 @@ func (s *BlobService) checkInputsStored(ctx context.Context, spec *volleyv1.JobS
 			return err
 		}
 		digests = append(digests, in.GetDigest())
+	}
+	for _, file := range sharding.EnvironmentFiles(spec.GetEnvironment()) {
+		if err := s.checkStored(ctx, hidden, file.GetDigest(), "environment: "+request.Clip(file.GetPath())); err != nil {
+			return err
+		}
+		digests = append(digests, file.GetDigest())
 	}
 	for _, digest := range layerBlobs(spec.GetContainer().GetImage()) {
 		if err := s.checkStored(ctx, hidden, digest, "image "+request.Clip(spec.GetContainer().GetImage().GetName())); err != nil {
@@ -469,7 +476,7 @@ func (s *BlobService) findReferenced(ctx context.Context, withBundles bool) (map
 					}
 					last = j.Spec.GetInputs()
 					others := layerBlobs(j.Spec.GetContainer().GetImage())
-					if j.Spec.GetFlow() != nil {
+					if j.Spec.GetFlow() != nil || j.Spec.GetEnvironment() != nil {
 						others = blobsOutsideBundles(j.Spec)
 					}
 					for _, digest := range others {

@@ -112,7 +112,7 @@ func (s *submitter) submitAll(ctx context.Context, requests ...*volleyv1.SubmitJ
 func checksMayWait(req *volleyv1.SubmitJobRequest) bool {
 	spec := req.GetSpec()
 	return req.GetReuse() || len(spec.GetDependsOn()) > 0 || len(spec.GetInputs()) > 0 || len(spec.GetProvenance().GetWatched()) > 0 || len(requestLimits(spec)) > 0 ||
-		len(spec.GetNotify()) > 0 || spec.GetContainer() != nil || spec.GetCheckpoint().GetFrom() != "" || spec.GetSpace().GetMap() != nil
+		len(spec.GetNotify()) > 0 || spec.GetEnvironment() != nil || spec.GetContainer() != nil || spec.GetCheckpoint().GetFrom() != "" || spec.GetSpace().GetMap() != nil
 }
 
 // admit gives a job its journal entry, or settles it.

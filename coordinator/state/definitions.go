@@ -187,7 +187,7 @@ func (t *Definitions) treesWith(d *volleyv1.Definition) []*definitionTree {
 	switch {
 	case d.GetDeregisteredAt() != 0:
 		return []*definitionTree{t.all, t.inactive, t.expiring}
-	case len(spec.GetInputs()) > 0, spec.GetSpace().GetMap() != nil, len(spec.GetContainer().GetImage().GetVariants()) > 0:
+	case len(spec.GetInputs()) > 0, spec.GetEnvironment() != nil, spec.GetSpace().GetMap() != nil, len(spec.GetContainer().GetImage().GetVariants()) > 0:
 		return []*definitionTree{t.all, t.active, t.withFiles}
 	}
 	return []*definitionTree{t.all, t.active}

@@ -10,6 +10,9 @@ import (
 // FormatScores adds Metric.score and Metric.over.
 const FormatScores = 9
 
+// FormatEnvironments adds JobSpec.environment.
+const FormatEnvironments = 9
+
 // needsFormat9 reports whether a worker without Hello.knows_format9 would ignore something that the tasks of a job need.
 func needsFormat9(spec *volleyv1.JobSpec) bool {
 	if len(spec.GetBundles()) > 0 || spec.GetSpace().GetMap().GetData().GetBundle() != nil {
@@ -19,6 +22,9 @@ func needsFormat9(spec *volleyv1.JobSpec) bool {
 		return true
 	}
 	if spec.GetResults().GetWrittenByTasks() || spec.GetCompanion().GetForParts() || spec.GetCompanion().GetProbesNode() {
+		return true
+	}
+	if spec.GetEnvironment().GetChosen() {
 		return true
 	}
 	return sharding.SweepFeatureOfFormat9(spec) != "" || sharding.MapFeatureOfFormat9(spec) != "" ||

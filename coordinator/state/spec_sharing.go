@@ -36,6 +36,7 @@ func shareSpecParts(spec, earlier *volleyv1.JobSpec) {
 	shareList(&spec.Limits, earlier.GetLimits(), shareMessage)
 	shareList(&spec.DependsOn, earlier.GetDependsOn(), shareMessage)
 	shareMessage(&spec.Resources, earlier.GetResources())
+	shareMessage(&spec.Environment, earlier.GetEnvironment())
 	shareMessage(&spec.Retry, earlier.GetRetry())
 	shareMessage(&spec.Metric, earlier.GetMetric())
 	shareMessage(&spec.Placement, earlier.GetPlacement())

@@ -17,6 +17,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/internal/taskreads"
 	"github.com/volley-batch/volley/worker/limit"
 	"github.com/volley-batch/volley/worker/runner"
@@ -77,7 +78,7 @@ func NewJob(m *volleyv1.WorkerJob) *Job {
 
 // isPlainCommand reports whether the job is one process that needs no files from the coordinator.
 func (j *Job) isPlainCommand() bool {
-	return j.Size == 1 && !j.isArray && len(j.Spec.GetCommand()) > 0 && len(j.Spec.GetInputs()) == 0 && j.Spec.GetMultiNode() == nil
+	return j.Size == 1 && !j.isArray && len(j.Spec.GetCommand()) > 0 && len(j.Spec.GetInputs()) == 0 && j.Spec.GetMultiNode() == nil && j.Spec.GetEnvironment() == nil
 }
 
 // isPreparedWith reports whether other may be prepared after j, in one goroutine. What one of them may have to
@@ -120,7 +121,7 @@ func (j *Job) addSecrets(env *runner.EnvBuilder, t *Task) error {
 		return ErrStoppedBeforeStart
 	}
 	for _, v := range list {
-		if v.GetName() == remote.CredentialsSecret && t.Spec.GetCompanion() == nil || v.GetName() == imagespec.LoginSecret {
+		if v.GetName() == remote.CredentialsSecret && t.Spec.GetCompanion() == nil || v.GetName() == imagespec.LoginSecret || v.GetName() == sharding.PackageSettingsSecret {
 			continue
 		}
 		value, ok := j.secrets[v.GetName()]

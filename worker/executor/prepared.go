@@ -19,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/internal/aws/awsid"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/job/builtin"
+	"github.com/volley-batch/volley/internal/job/envbuild"
 	"github.com/volley-batch/volley/internal/job/outputpaths"
 	"github.com/volley-batch/volley/internal/sys/hostcache"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -77,6 +78,8 @@ type Prepared struct {
 	startSubdir string
 	podDir      string            // Container.directory, if the worker is in the image itself
 	uv          *uvproject.Copies // nil: tasks share no environment of uv
+
+	environment *envbuild.Environment // nil: tasks get no other Python than they name
 
 	err       error // every task fails with it
 	retryable bool  // preparing again may succeed
@@ -217,7 +220,7 @@ func (p *Prepared) For(t *Task) *Prepared {
 
 func (p *Prepared) parseCommand(spec *volleyv1.JobSpec) error {
 	if spec.GetRun() != "" {
-		t, err := sharding.ParseRun(spec.GetRun())
+		t, err := sharding.ParseRun(p.environment.RewriteCommand(spec.GetRun()))
 		if err != nil {
 			return fmt.Errorf("run: %w", err)
 		}
@@ -229,7 +232,7 @@ func (p *Prepared) parseCommand(spec *volleyv1.JobSpec) error {
 	}
 	p.words = make([]*sharding.Template, 0, len(spec.GetCommand()))
 	for i, w := range spec.GetCommand() {
-		t, err := parseTemplate(spec, w)
+		t, err := parseTemplate(spec, p.environment.RewriteCommand(w))
 		if err != nil {
 			return fmt.Errorf("command[%d]: %w", i, err)
 		}
@@ -343,6 +346,8 @@ func (p *Prepared) buildBaseEnv(j *Job, spec *volleyv1.JobSpec, worker *workerEn
 			p.path = v
 		}
 	}
+	activation, path := p.environment.Variables(p.path)
+	p.baseEnv, p.path = append(p.baseEnv, activation...), path
 	p.awsJobID, p.baseEnv = multinode.AwsJobID(spec, j.ID), append(p.baseEnv, regionVariables(spec, p.baseEnv)...)
 	size := strconv.FormatUint(j.Size, 10)
 	p.baseEnv = append(p.baseEnv,
@@ -455,7 +460,7 @@ func (p *Prepared) stagedFiles() []*volleyv1.Input {
 
 // HoldsFiles reports whether the job keeps files in the worker's cache. p may be nil.
 func (p *Prepared) HoldsFiles() bool {
-	return p != nil && p.err == nil && (len(p.inputs)+len(p.dataBlobs) > 0 || p.script.File() != nil)
+	return p != nil && p.err == nil && (len(p.inputs)+len(p.dataBlobs) > 0 || p.script.File() != nil || p.environment != nil)
 }
 
 func paramVariable(name string) string { return "VOLLEY_PARAM_" + strings.ToUpper(name) + "=" }

@@ -72,7 +72,7 @@ type preparer struct {
 }
 
 // prepareJob prepares j. The inputs are checked for changes until ctx ends.
-func (p *preparer) prepareJob(ctx context.Context, j *Job, env *workerEnv) (*Prepared, error) {
+func (p *preparer) prepareJob(ctx context.Context, j *Job, env *workerEnv) (_ *Prepared, err error) {
 	spec := j.Spec
 	if reason := spec.GetAws().GetStartError(); reason != "" {
 		return nil, errors.New(reason)
@@ -89,6 +89,14 @@ func (p *preparer) prepareJob(ctx context.Context, j *Job, env *workerEnv) (*Pre
 	for _, r := range spec.GetRetry().GetRules() {
 		prep.bisectOnFailure = prep.bisectOnFailure || r.GetAction() == volleyv1.RetryAction_RETRY_ACTION_EXIT
 	}
+	if prep.environment, err = provideEnvironment(ctx, p, j, env); err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			prep.environment.Release()
+		}
+	}()
 	if err := prep.parseCommand(spec); err != nil {
 		return nil, err
 	}
@@ -101,7 +109,6 @@ func (p *preparer) prepareJob(ctx context.Context, j *Job, env *workerEnv) (*Pre
 	if err := p.prepareTools(spec, prep); err != nil {
 		return nil, err
 	}
-	var err error
 	if prep.outputs, err = outputpaths.Parse(spec); err != nil {
 		return nil, err
 	}
@@ -186,7 +193,7 @@ func (p *preparer) fetchDataBlobs(ctx context.Context, j *Job, prep *Prepared, d
 
 // prepareInputs fetches the input files of j and builds its project from them.
 func (p *preparer) prepareInputs(ctx context.Context, j *Job, prep *Prepared) error {
-	prep.inputs = withRealNames(j.Spec.GetInputs())
+	prep.inputs = withRealNames(prep.environment.RewriteInputs(j.Spec.GetInputs()))
 	placed, err := newBundleFetcher(p, j, prep).placeInputs(ctx, prep.inputs)
 	if err != nil {
 		return err

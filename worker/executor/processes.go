@@ -417,6 +417,7 @@ func (p *Processes) prepare(j *Job, ready func(*Prepared) bool) {
 	p.space.notePrepared(prep)
 	if !ready(prep) && prep.err == nil {
 		// Forget was called before the inputs were known.
+		prep.environment.Release()
 		if err := errors.Join(p.stage.Release(prep.stagedFiles()), prep.removeObjects()); err != nil {
 			p.log.Warn("cannot remove input files", "job", j.ID, "error", err)
 		}
@@ -513,6 +514,7 @@ func (p *Processes) Forget(jobs map[*Job]*Prepared) {
 func (p *Processes) ReleaseFiles(j *Job, prep *Prepared) {
 	err := p.stage.Release(p.space.takeAdoptedFiles(j.Number))
 	if prep != nil && prep.err == nil {
+		prep.environment.Release()
 		err = errors.Join(err, p.stage.Release(prep.stagedFiles()), prep.removeObjects(), prep.uv.RemoveAll())
 	}
 	if err != nil {

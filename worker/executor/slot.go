@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/internal/aws/awsid"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/filelist"
+	"github.com/volley-batch/volley/internal/job/envbuild"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -546,6 +547,9 @@ func (s *Slot) buildCommand(c *execution) error {
 	if err := passWandbConfig(b, c); err != nil {
 		return err
 	}
+	if path := s.prep.environment.EditablePath(c.dir); path != "" {
+		s.command.env.Set(envbuild.EditableVariable, path)
+	}
 	if err := s.setUvEnv(c); err != nil {
 		return err
 	}
@@ -890,6 +894,9 @@ func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
 	}
 	if r.Outcome == volleyv1.Outcome_OUTCOME_FAILED {
 		merged.Remark(s.unreadableFileRemark(c))
+		if env := s.prep.environment; env != nil && env.BuildError != nil {
+			merged.Remark(env.BuildError.Error())
+		}
 	}
 	if r.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED {
 		if awsid.RunsAsOnAws(c.task.Spec) {

@@ -34,7 +34,7 @@ func openEnclosure(s *Sandbox, number int) (_ *enclosure, err error) {
 	if s.opts.User.None {
 		return &enclosure{box: s, number: number, id: s.own, tmp: &scratch{}}, nil // only for images
 	}
-	e := &enclosure{box: s, number: number, id: s.own, tmpDir: filepath.Join(s.opts.Home, "tmp", strconv.Itoa(number))}
+	e := &enclosure{box: s, number: number, id: s.own, tmpDir: filepath.Join(s.opts.Home, "tmp", s.opts.TmpPrefix+strconv.Itoa(number))}
 	if s.switchesUser {
 		if e.id, err = s.identity(number); err != nil {
 			return nil, err

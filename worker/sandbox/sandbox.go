@@ -47,6 +47,8 @@ type Options struct {
 	// Work is the directory below which tasks have working directories of
 	// their own; those become the task's. Empty: none.
 	Work string
+	// TmpPrefix begins the names of its folders in Home/tmp, so that a second sandbox can have the same Home.
+	TmpPrefix string `json:"-"`
 	// User is the user that tasks run as; see ParseUser.
 	User User
 	// AllowMetadata leaves the metadata services reachable.

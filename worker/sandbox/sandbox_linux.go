@@ -296,7 +296,7 @@ func (s *Sandbox) openFiles(st states) error {
 // openTmpLink gives the temporary directories of tasks a short path, if theirs leaves no room for sockets.
 func (s *Sandbox) openTmpLink() {
 	parent := filepath.Join(s.opts.Home, "tmp")
-	if s.hasNamespaces || len(parent) <= maxTmpParent {
+	if s.hasNamespaces || s.opts.TmpPrefix != "" || len(parent) <= maxTmpParent {
 		return
 	}
 	var err error
@@ -326,7 +326,7 @@ func (s *Sandbox) tryNamespace() error {
 	if err != nil {
 		return err
 	}
-	tmp := filepath.Join(s.opts.Home, "tmp", "probe")
+	tmp := filepath.Join(s.opts.Home, "tmp", s.opts.TmpPrefix+"probe")
 	w, err := s.layout(id, tmp).build()
 	if err != nil {
 		return err

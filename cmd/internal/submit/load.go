@@ -73,6 +73,9 @@ func (j *Job) listFiles() {
 			j.submission.Files = append(j.submission.Files, in.Path)
 		}
 	}
+	for _, part := range j.withSteps() {
+		j.submission.Files = append(j.submission.Files, part.EnvironmentFiles...)
+	}
 }
 
 // listBlobs makes the blobs of the job's records part of its submission.

@@ -74,6 +74,11 @@ func (s *Submitter) Prepare(ctx context.Context, j *Job) (warnings []string, err
 		warnings = append(warnings, j.runOnceNote)
 	}
 	if !j.options.Register {
+		ofEnvironments, err := fitEnvironments(ctx, s.Client, j)
+		if err != nil {
+			return warnings, err
+		}
+		warnings = append(warnings, ofEnvironments...)
 		for _, step := range []func(context.Context, *Job) ([]string, error){s.trackReads, s.finishUnlessWaiting, s.fitToCluster} {
 			more, err := step(ctx, j)
 			if warnings = append(warnings, more...); err != nil {

@@ -295,6 +295,9 @@ func checkDepends(spec *volleyv1.JobSpec) error {
 }
 
 func checkInputs(spec *volleyv1.JobSpec) error {
+	if err := checkEnvironment(spec); err != nil {
+		return err
+	}
 	if len(spec.GetBundles()) > len(spec.GetInputs()) {
 		return request.Invalid("bundles: there are %d for %d inputs", len(spec.GetBundles()), len(spec.GetInputs()))
 	}
@@ -545,6 +548,7 @@ func CheckSecrets(spec *volleyv1.JobSpec) error {
 		forWorker := v.GetName() == remote.CredentialsSecret && remote.IsURL(spec.GetSpace().GetMap().GetOver()) ||
 			v.GetName() == remote.CredentialsSecret && remote.IsURL(spec.GetOutputs().GetTo()) ||
 			v.GetName() == remote.CredentialsSecret && remote.IsURL(spec.GetResults().GetTo()) ||
+			v.GetName() == sharding.PackageSettingsSecret && spec.GetEnvironment() != nil ||
 			v.GetName() == imagespec.LoginSecret && spec.GetContainer().GetImage().GetRepository() != ""
 		if err := checkVariable("secrets", n, v.GetName()); err != nil && !forWorker {
 			return err

@@ -65,6 +65,10 @@ func Compare(now *Job, earlier []*Job) []Verdict {
 		if version := now.Spec.GetProvenance().GetVersion(); version != j.Spec.GetProvenance().GetVersion() {
 			v.Changes = append(v.Changes, fmt.Sprintf("reuse.version changed since job %d", j.ID))
 		}
+		if is := now.Spec.GetEnvironment(); hasOtherEnvironmentFile(j.Spec.GetEnvironment(), is) {
+			change := fmt.Sprintf("%s changed since job %d", is.GetSource(), j.ID)
+			v.Changes = append(slices.DeleteFunc(v.Changes, func(known string) bool { return known == change }), change)
+		}
 		if d, changed := j.changedDependency(now); changed {
 			v.Changes = append(v.Changes, DependencyChange(d, j.ID))
 		}
@@ -93,6 +97,15 @@ func Compare(now *Job, earlier []*Job) []Verdict {
 	}
 	markOverwritten(now, earlier, verdicts)
 	return verdicts
+}
+
+// hasOtherEnvironmentFile reports whether the file that nodes build from has changed. An installed environment, and
+// the files of `uv run`, are inputs and count as such.
+func hasOtherEnvironmentFile(was, is *volleyv1.Environment) bool {
+	isFromFile := func(e *volleyv1.Environment) bool {
+		return e.GetChosen() || e != nil && e.GetRecipe().GetPlatform() == "" && !e.GetRecipe().GetProvidesUv()
+	}
+	return isFromFile(was) && isFromFile(is) && sharding.EnvironmentIdentity(was) != sharding.EnvironmentIdentity(is)
 }
 
 // DependencyChange is the reason for a dependency whose results are not those that an earlier job had.

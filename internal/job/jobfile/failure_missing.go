@@ -239,6 +239,9 @@ func missingModuleHint(spec *volleyv1.JobSpec, module string) string {
 // one only if their command names it, or if it is on their PATH.
 func unusedEnvironmentHint(spec *volleyv1.JobSpec, module string) string {
 	top, _, _ := strings.Cut(module, ".")
+	if hint := builtEnvironmentHint(spec.GetEnvironment(), top); hint != "" {
+		return hint
+	}
 	found, _ := fs.Glob(os.DirFS(sharding.StartDir(spec)), "*/lib/python3*/site-packages/"+top+"*") // the pattern is valid
 	for _, at := range found {
 		if rest, _, _ := strings.Cut(path.Base(at)[len(top):], "."); rest != "" {

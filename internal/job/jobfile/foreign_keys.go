@@ -43,8 +43,7 @@ var foreignKeyHints = map[string]map[string]string{
 		"after":     "it belongs in one of the `steps` of a flow; for another job write `dependsOn: [name]`",
 		"notbefore": onlyInStep, "mayfail": onlyInStep, "late": onlyInStep, "jobs": writeSteps, "stages": writeSteps, "flow": writeSteps, "dag": writeSteps,
 
-		"environment": "write `env: {NAME: value}`, or `passEnv: [NAME]` to pass on a variable",
-		"export":      "write `passEnv: [NAME]`", "envfrom": "write `passEnv: [NAME]`",
+		"export": "write `passEnv: [NAME]`", "envfrom": "write `passEnv: [NAME]`",
 		"secret": "write `secrets: [NAME]`",
 
 		"cpu": writeCPU, "cpus": writeCPU, "cpuspertask": writeCPU, "vcpus": writeCPU, "numcpus": writeCPU,

@@ -117,6 +117,8 @@ type Loaded struct {
 	LocalImage *image.Local
 	// Inputs are the files behind Spec.Inputs, in the same order.
 	Inputs []InputFile
+	// EnvironmentFiles are the paths of sharding.EnvironmentFiles, in the same order.
+	EnvironmentFiles []string
 	// Watched are the paths that count for reuse beside the inputs.
 	Watched []WatchedPath
 	// NoReuse is set by `reuse: false`.

@@ -48,6 +48,11 @@ var jobFields = []field[jobSpec]{
 		example: "image: python:3.12", read: readImage,
 	},
 	{
+		key: "environment", typ: "file | folder | node", def: "found by itself",
+		doc:     "Python environment that every node builds for the tasks, this machine too: a requirements.txt, uv.lock, pyproject.toml or environment.yml, or the folder of an installed environment. With `node`, nothing is built. See docs/environments.md.",
+		example: "environment: node", read: readEnvironment,
+	},
+	{
 		key: "env", typ: "mapping of name to value", doc: "Environment variables of the tasks. `{name}` is replaced in values; `$HOME` is not, because no shell reads them.",
 		example: `env: {OMP_NUM_THREADS: 4, MODE: "fast"}`, read: readEnv,
 	},

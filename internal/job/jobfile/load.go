@@ -160,12 +160,17 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	if !l.o.Register { // each job of a definition has its own shell
 		warnOfUnsentVariables(l.report, l.o, spec, root, texts)
 	}
+	environmentFiles := addEnvironment(ctx, l.programs, root, texts)
+	if l.report.failed() {
+		return nil, l.report.error()
+	}
 	out := &Loaded{Spec: spec, Size: l.size, Array: spec.Space != nil, Warnings: sortDiagnostics(l.report.warnings), LeftOut: l.leftOut, LocalImage: l.localImage, doc: l.doc}
 	out.Watched, out.NoReuse, out.Schedule = l.watched, forbidsReuse(root), schedule
 	if hasReadsToTrack(spec, inputs) {
 		out.programs = l.programs
 	}
 	out.SendPolicy, out.largeInputs = sendPolicyOf(root), findLargeInputs(l.programs, inputs)
+	out.EnvironmentFiles = environmentFiles
 	spec.FindsOpened = true
 	for _, it := range inputs {
 		spec.Inputs = append(spec.Inputs, it.input)

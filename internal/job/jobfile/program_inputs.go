@@ -3,6 +3,7 @@
 package jobfile
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -33,6 +34,9 @@ type programInputs struct {
 
 	// logs have what the programs were seen to read and write.
 	logs []*project.AccessLog
+	// finders have scanned the commands, which use foundEnvironments.
+	finders           []*project.Finder
+	foundEnvironments []project.Found
 	// inferredBytes is the size of the copied files that no program names
 	// directly.
 	inferredBytes int64
@@ -74,7 +78,7 @@ func (pi *programInputs) addProgram(ctx context.Context, root *node, path string
 	layout := layoutFinder{pi}
 	reached := layout.extendToPrograms(ctx, root, above)
 	f := pi.scanProgram(ctx, root, above)
-	pi.logs = append(pi.logs, f.Log)
+	pi.logs, pi.finders = append(pi.logs, f.Log), append(pi.finders, f)
 	if records := pi.spec.GetDeferred().GetRecords(); records != nil {
 		records.SidecarEndings = f.Log.Endings()
 	}
@@ -146,6 +150,9 @@ func (pi *programInputs) scanProgram(ctx context.Context, root, above *node) *pr
 				f.SetVariable(e.key.text, pi.withMountSources(e.val.text))
 			}
 		}
+	}
+	for _, dir := range chosenEditableDirs(pi.projectDir, cmp.Or(above, root)) {
+		f.AddEditableDirs(pi.finderPath(dir))
 	}
 	for _, env := range pi.inputs.environments {
 		f.AddEditableInstalls(pi.finderPath(pi.dir), pi.finderPath(env))
@@ -541,14 +548,7 @@ func (pi *programInputs) addFoundDirectory(ctx context.Context, dir string, n *n
 // project is neither copied nor read, because it is shared and may be of any
 // size.
 func (pi *programInputs) addFoundEnvironment(found project.Found, n *node, path string) {
-	if found.Active && pi.o.Remote {
-		python := filepath.Join(found.Path, "bin", "python")
-		hint := fmt.Sprintf("write `%s` in place of `python`, if the nodes have it at that path", python)
-		if rel, ok := relWithin(pi.base, python); ok {
-			hint = fmt.Sprintf("write `%s` in place of `python`", rel)
-		}
-		pi.report.warn(n.diag(path, "the environment "+found.Path+" is active here, but tasks use their worker's PATH", hint))
-	}
+	pi.foundEnvironments = append(pi.foundEnvironments, found)
 	if pi.contains(found.Path) {
 		pi.inputs.addEnvironment(found.Path, n, path)
 	} else if pi.inputs.items[found.Path] == nil {

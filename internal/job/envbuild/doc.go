@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package envbuild gives a job its Python environment on a node. [Provide] takes the first of these that will do: the
+// node's own Python, the submitter's environment as it is, and one that is built from the job's recipe.
+//
+// A build runs uv, pip or conda, and resolves nothing itself. It happens once for each recipe, in an entry of the
+// host's cache, which is used only when it is complete:
+//
+//	env/    the environment
+//	files/  the recipe's files, in which editable packages are built
+//	tools/  uv and pip, if the node has none
+//
+// Packages run code when they are built. So where tasks have a sandbox, all commands of a build run in
+// a [Sandbox], and this process writes to the entry only before the first of them.
+//
+// Provide blocks until the build has ended, and may be called concurrently, also by other processes. Installers end
+// with this process, however it ends.
+package envbuild

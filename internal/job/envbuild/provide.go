@@ -1,0 +1,271 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package envbuild
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/volley-batch/volley/internal/job/pyenv"
+	"github.com/volley-batch/volley/internal/sys/hostcache"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// cacheKind is that of environments and of the sources of editable packages.
+const cacheKind = "envs"
+
+// Sandbox calls build, whose commands may write to dir if start starts them. Afterwards all tasks can read dir, and none can write there.
+type Sandbox func(dir string, build func(start func(*exec.Cmd) error) error) error
+
+// Request asks for the environment of a job.
+type Request struct {
+	Spec *volleyv1.JobSpec
+	// Settings is the value of sharding.PackageSettingsSecret, if the job has it.
+	Settings string
+	Cache    *hostcache.Cache
+	// Fetch returns the path of a blob, or of an unpacked archive. It must stay until Provide returns. Calls overlap.
+	Fetch func(context.Context, *volleyv1.Input) (string, error)
+	// Progress gets the installers' lines. It may be nil.
+	Progress func(line string)
+	// Env has the node's variables for installers, and TaskEnv those with which its own Python is tried. Default: those of this process.
+	Env, TaskEnv []string
+	// Sandbox is nil if tasks have none. HasOtherUser says that their user is not that of this process.
+	Sandbox      Sandbox
+	HasOtherUser bool
+	// LeavesUvToTasks says that `uv run` makes its own environment, if the node has uv.
+	LeavesUvToTasks bool
+}
+
+// Provide returns the environment for the tasks of a job; nil: they run as they would without one.
+func Provide(ctx context.Context, r Request) (*Environment, error) {
+	want := r.Spec.GetEnvironment()
+	if want == nil {
+		return nil, nil
+	}
+	if r.Env == nil {
+		r.Env = os.Environ()
+	}
+	if r.TaskEnv == nil {
+		r.TaskEnv = r.Env
+	}
+	env, reason, mayDoWithout := &Environment{spec: want}, "", false
+	if !want.GetChosen() {
+		var lacking string
+		lacking, mayDoWithout = r.findLacking(ctx)
+		switch {
+		case lacking == "" && !want.GetInstalled().GetNamed() && want.GetInstalled() != nil && !r.canRunInstalled():
+			return env, nil
+		case lacking == "":
+			return nil, nil
+		case r.seesInstalled():
+			env.Dir = want.GetInstalled().GetDir()
+			return env, nil
+		}
+		reason = ", which lacks " + lacking
+	}
+	err := r.acquire(ctx, env)
+	if err == nil {
+		return env, nil
+	}
+	env.Release()
+	err = fmt.Errorf("cannot build the environment of %s on the node%s: %w", want.GetSource(), reason, err)
+	if mayDoWithout && ctx.Err() == nil {
+		return &Environment{spec: want, BuildError: err}, nil
+	}
+	return nil, err
+}
+
+// findLacking names what tasks would miss if nothing were provided; empty: nothing.
+func (r *Request) findLacking(ctx context.Context) (lacking string, mayDoWithout bool) {
+	want, variables := r.Spec.GetEnvironment(), pyenv.Variables(r.TaskEnv)
+	installed, path := want.GetInstalled(), variables["PATH"]
+	if installed.GetNamed() {
+		if r.Spec.GetWorkdir() != "" || r.canRunInstalled() {
+			return "", false
+		}
+		return cmp.Or(installed.GetBasePython(), installed.GetDir()), false
+	}
+	for _, text := range installed.GetSpellings() {
+		home := variables["HOME"]
+		if pyenv.FindProgram(strings.NewReplacer("~", home, "$HOME", home, "${HOME}", home).Replace(text)+"/bin", "python") == "" {
+			return text, false
+		}
+	}
+	python := ""
+	for _, program := range want.GetPrograms() {
+		found := pyenv.FindProgram(path, program)
+		if want.GetSamePython() { // as the script of a function looks for it
+			found = pyenv.FindProgram(path, program, "python"+want.GetRecipe().GetPython(), "python3")
+		}
+		if found == "" && len(installed.GetSpellings()) == 0 {
+			return program, false
+		}
+		if strings.HasPrefix(filepath.Base(found), "python") {
+			python = cmp.Or(python, found)
+		}
+	}
+	if want.GetRecipe().GetProvidesUv() && want.GetRecipe().GetUvProject() != "" && !r.LeavesUvToTasks {
+		return "its packages", true
+	}
+	modules := slices.Concat(want.GetModules(), want.GetLateModules())
+	python = cmp.Or(python, pyenv.FindProgram(path, "python3"))
+	isJobsChoice := !slices.Contains(filepath.SplitList(path), filepath.Dir(python))
+	if len(installed.GetSpellings()) > 0 || len(modules) == 0 && !want.GetSamePython() || isJobsChoice && (r.Sandbox != nil || r.seesInstalled()) {
+		return "", false
+	}
+	searchPath := ""
+	for _, v := range r.Spec.GetEnv() {
+		if v.GetName() == "PYTHONPATH" {
+			searchPath = v.GetValue()
+		}
+	}
+	own, err := pyenv.Probe(ctx, python, "/", r.TaskEnv, searchPath, modules...)
+	switch {
+	case err != nil:
+		return "", false // tasks tell what is wrong with it
+	case want.GetSamePython() && own.Version != want.GetRecipe().GetPython():
+		return "Python " + want.GetRecipe().GetPython(), false
+	case len(own.Missing) > 0:
+		return own.Missing[0], !slices.Contains(want.GetModules(), own.Missing[0])
+	}
+	return "", false
+}
+
+// seesInstalled reports whether tasks can use the submitter's environment at its own path.
+func (r *Request) seesInstalled() bool {
+	want := r.Spec.GetEnvironment()
+	dir := want.GetInstalled().GetDir()
+	return !r.HasOtherUser && want.GetRecipe().GetPlatform() == pyenv.Platform && dir != "" && pyenv.FindProgram(dir+"/bin", "python") != "" &&
+		bytes.Equal(pyenv.Fingerprint(dir), want.GetInstalled().GetFingerprint())
+}
+
+// canRunInstalled reports whether the input with the submitter's environment works on this node.
+func (r *Request) canRunInstalled() bool {
+	installed := r.Spec.GetEnvironment().GetInstalled()
+	if r.installedArchive() == nil {
+		return pyenv.FindProgram(installed.GetDir()+"/bin", "python") != ""
+	}
+	return installed.GetBasePython() == "" || pyenv.FindProgram("", installed.GetBasePython()) != ""
+}
+
+// installedArchive returns the input with a copy of the submitter's environment, if that is for this platform.
+func (r *Request) installedArchive() *volleyv1.Input {
+	want := r.Spec.GetEnvironment()
+	for _, in := range r.Spec.GetInputs() {
+		if in.GetArchive() && in.GetPath() == want.GetInstalled().GetInput() && want.GetRecipe().GetPlatform() == pyenv.Platform {
+			return in
+		}
+	}
+	return nil
+}
+
+// acquire fills env from the cache, and builds what is not there.
+func (r *Request) acquire(ctx context.Context, env *Environment) (err error) {
+	want, settings := env.spec, pyenv.Settings{}
+	if want.GetProblem() != "" {
+		return errors.New(want.GetProblem())
+	}
+	if err := json.Unmarshal([]byte(cmp.Or(r.Settings, "{}")), &settings); err != nil {
+		return errors.New("the settings for package indexes are not valid")
+	}
+	if sources := want.GetSources(); len(sources) > 0 {
+		env.sources, err = r.Cache.Acquire(ctx, cacheKind, cacheKey(&volleyv1.Environment{Sources: sources}), func(dir string) error { return r.writeFiles(ctx, dir, sources) })
+		if err != nil {
+			return err
+		}
+	}
+	key := cacheKey(want.GetRecipe(), pyenv.Platform, publicSettings(settings))
+	if r.HasOtherUser { // users share the cache, so all counts by which a job can influence the build
+		key = cacheKey(&volleyv1.Environment{Recipe: want.GetRecipe(), Tools: want.GetTools()}, r.Settings, string(r.installedArchive().GetDigest()))
+	}
+	// An entry is of no use once its Python is gone, or on another kind of machine that shares the home.
+	for try := range 8 {
+		env.entry, err = r.Cache.Acquire(ctx, cacheKind, fmt.Sprint(key, "-", try), func(dir string) error { return buildEnvironment(ctx, r, settings, dir) })
+		if err != nil {
+			return err
+		}
+		env.Dir = filepath.Join(env.entry.Path, "env")
+		if _, err := os.Lstat(env.Dir + "/bin/python"); err != nil || pyenv.FindProgram(env.Dir+"/bin", "python") != "" {
+			return nil
+		}
+		env.entry.Release()
+	}
+	return fmt.Errorf("the Python of %s is gone: delete that folder", env.entry.Path)
+}
+
+// publicSettings leaves out the credentials, since a renewed token is no reason to build again.
+func publicSettings(settings pyenv.Settings) string {
+	var lines []string
+	for name, value := range settings {
+		if !isCredential(name) {
+			lines = append(lines, name+"="+pyenv.HideLogins(value))
+		}
+	}
+	slices.Sort(lines)
+	return strings.Join(lines, "\n")
+}
+
+func isCredential(name string) bool {
+	return slices.ContainsFunc([]string{"PASS", "TOKEN", "SECRET", "KEY", "NETRC"}, func(word string) bool { return strings.Contains(name, word) })
+}
+
+func cacheKey(m proto.Message, more ...string) string {
+	encoded, _ := proto.MarshalOptions{Deterministic: true}.Marshal(m) // it has arrived in this form
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q", encoded, more))
+	return hex.EncodeToString(sum[:16])
+}
+
+// writeFiles makes dir, and copies the files there.
+func (r *Request) writeFiles(ctx context.Context, dir string, files []*volleyv1.EnvironmentFile) error {
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(16) // hides the round trips of small files
+	for _, file := range files {
+		group.Go(func() error {
+			if !filepath.IsLocal(file.GetPath()) {
+				return fmt.Errorf("%q leads out of the environment", file.GetPath())
+			}
+			from, err := r.Fetch(ctx, &volleyv1.Input{Path: file.GetPath(), Digest: file.GetDigest(), Size: file.GetSize()})
+			if err != nil {
+				return err
+			}
+			return copyFile(from, filepath.Join(dir, file.GetPath()), file.GetExecutable())
+		})
+	}
+	return cmp.Or(group.Wait(), os.MkdirAll(dir, 0o755))
+}
+
+func copyFile(from, to string, isExecutable bool) error {
+	source, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer source.Close() // opened for reading
+	mode := os.FileMode(0o644)
+	if isExecutable {
+		mode = 0o755
+	}
+	if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil {
+		return err
+	}
+	target, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(target, source)
+	return errors.Join(err, target.Close())
+}
