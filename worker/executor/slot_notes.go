@@ -5,7 +5,6 @@ package executor
 import (
 	"errors"
 	"fmt"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +13,8 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/job/visit"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/internal/taskdir"
 	"github.com/volley-batch/volley/worker/script"
@@ -26,6 +27,9 @@ const (
 	// maxNotedFile is the size in bytes up to which a note has the file of records, or the script.
 	maxNotedFile = 256 << 10
 )
+
+// credentialName is for variables that nobody has declared: those of a pool's setup, or of the submitter of an sbatch script.
+var credentialName = lazyregexp.New(`(?i)(TOKEN|SECRET|PASSWORD|PASSWD|_KEY|JWT)(_|$)`)
 
 // slotNotes writes the notes from which `volley shell` learns how the processes of a slot were started.
 type slotNotes struct {
@@ -49,9 +53,7 @@ func (n *slotNotes) begin(s *Slot, c *execution) {
 	defer n.mu.Unlock()
 	n.p, n.job, n.attempt = s.p, c.task.job, visit.Attempt{Job: c.task.Job, Index: c.index, Number: c.task.Attempt}
 	n.note = taskdir.Note{Count: c.count, Dir: c.dir, Top: c.attemptDir, Args: s.command.args, Env: s.command.env.Env(), InImage: s.prep.inImage}
-	if c.task.Spec.GetSpace().GetMap().GetServe() {
-		n.note.Count = math.MaxUint64
-	}
+	n.note.IsWarm = c.task.Spec.GetSpace().GetMap().GetServe()
 	if n.timer == nil {
 		n.timer = time.AfterFunc(taskdir.NoteDelay, n.noteRunning)
 	} else {
@@ -72,10 +74,12 @@ func (n *slotNotes) write(path string) error {
 	note := n.note
 	note.Env = slices.DeleteFunc(slices.Clone(note.Env), func(variable string) bool {
 		name, _, _ := strings.Cut(variable, "=")
-		if n.job.hasSecret(name) {
+		isSecret := n.job.hasSecret(name) || credentialName.MatchString(name) && !strings.HasPrefix(name, "VOLLEY_") &&
+			!slices.ContainsFunc(n.job.Spec.GetEnv(), func(v *volleyv1.EnvVar) bool { return v.GetName() == name })
+		if isSecret {
 			note.Secrets = append(note.Secrets, name)
 		}
-		return n.job.hasSecret(name)
+		return isSecret
 	})
 	return taskdir.WriteJSON(path, note)
 }

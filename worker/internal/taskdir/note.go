@@ -3,10 +3,12 @@
 package taskdir
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 
 	"github.com/volley-batch/volley/internal/job/visit"
@@ -22,8 +24,9 @@ const (
 
 // Note says how a process was started.
 type Note struct {
-	// Count is how many consecutive tasks it may have served.
-	Count uint64
+	// Count is how many consecutive tasks it has served. A warm program may have served any.
+	Count  uint64
+	IsWarm bool
 	// Dir is where it started, and Top the directory of its attempt; empty: the job has a workdir.
 	Dir, Top  string
 	Args, Env []string
@@ -68,18 +71,17 @@ func findNote(work string, a visit.Attempt, kind string) *Note {
 	if dir := findDir(work, a); dir != "" {
 		_, _ = fmt.Sscanf(filepath.Base(dir), "%d.%d", &a.Index, &a.Number)
 	}
-	var nearest *Note
-	var distance uint64
-	for _, first := range listNotes(work, a.Job, kind) {
+	firsts := listNotes(work, a.Job, kind)
+	slices.SortFunc(firsts, func(x, y visit.Attempt) int { // the nearest below a, since the others wrap around
+		return cmp.Or(cmp.Compare(a.Index-x.Index, a.Index-y.Index), cmp.Compare(y.Number, x.Number))
+	})
+	for _, first := range firsts {
 		note := &Note{}
-		if first.Index > a.Index || first.Number != a.Number || nearest != nil && a.Index-first.Index > distance {
-			continue
-		}
-		if err := readJSON(NotePath(work, first, kind), note); err == nil && a.Index-first.Index < note.Count {
-			nearest, distance = note, a.Index-first.Index
+		if err := readJSON(NotePath(work, first, kind), note); err == nil && (note.IsWarm || first.Number == a.Number && a.Index-first.Index < note.Count) {
+			return note
 		}
 	}
-	return nearest
+	return nil
 }
 
 func listNotes(work string, job uint64, kind string) (list []visit.Attempt) {

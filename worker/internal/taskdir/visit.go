@@ -65,7 +65,7 @@ func awaitKeeping(r visit.Request) {
 func findWorkRoot(r visit.Request, a visit.Attempt) string {
 	live, kept := filepath.Join(r.DataDir, workName), filepath.Join(r.KeptDir, workName)
 	switch {
-	case isOwnDir(r.KeptDir) && (!hasDataDir(r) || findDir(live, a) == "" && findDir(kept, a) != ""):
+	case isOwnDir(r.KeptDir) && (!hasDataDir(r) || findDir(kept, a) != ""):
 		return kept
 	case hasDataDir(r):
 		return live
