@@ -84,7 +84,8 @@ through this worker restart, without using up an attempt. So do warm programs.
 
 A pool starts its workers with --launch. Such a worker adds a suffix to its name, makes
 its own directory below --data (default: $TMPDIR or /var/tmp), and removes it at the
-end. It exits when it is drained and at SIGHUP. --gossip and --http are off by default.
+end. With SSH, Slurm and PBS, the files of tasks are kept for up to 14 days.
+It exits when it is drained and at SIGHUP. --gossip and --http are off by default.
 ` + sandboxHelp,
 		Example: `  volley worker --coordinator 127.0.0.1:7480 --cpus 8 --label disk=fast
   volley worker --join 10.0.0.1:7480,10.0.0.2:7480 --token volley1.… --data /var/lib/volley-worker`,
@@ -168,6 +169,11 @@ func runWorker(ctx context.Context, a *app, o workerOptions) error {
 		return usagef("--price %v: want the price of an hour, as in 0.41", p)
 	}
 	c.Machine = o.machine
+	if o.launch.id != "" && (o.launch.onSSHHost || isInAllocation(a.getenv)) {
+		if c.Login, err = planLogin(a.getenv, o.data); err != nil {
+			return err
+		}
+	}
 	reloaded := a.signals.restart.Load() != nil // main has enabled it already
 	restart := a.signals.enableRestartOnHangup()
 	if o.notices.End, err = workerEnd(a.getenv, time.Duration(o.maxRuntime), time.Now(), a.serverLogger()); err != nil {

@@ -21,7 +21,9 @@ import (
 	"github.com/volley-batch/volley/internal/cluster/gossip"
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/sys/dirlock"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
+	"github.com/volley-batch/volley/worker/executor"
 	"github.com/volley-batch/volley/worker/stage"
 )
 
@@ -105,6 +107,23 @@ func prepareLaunch(ctx context.Context, a *app, o *workerOptions) (removeData fu
 	return nil, fmt.Errorf("worker directory: %w; name another place with --data", err)
 }
 
+func isInAllocation(getenv func(string) string) bool {
+	return getenv("SLURM_JOB_ID") != "" || getenv("PBS_JOBID") != ""
+}
+
+// planLogin chooses where the files of tasks stay after the worker has ended, and says how a user gets there.
+func planLogin(getenv func(string) string, data string) (login *volleyv1.NodeLogin, err error) {
+	login = &volleyv1.NodeLogin{Uid: uint32(os.Geteuid()), Program: executablePath(), SlurmJob: getenv("SLURM_JOB_ID"), SlurmNode: getenv("SLURMD_NODENAME")}
+	shared := ""
+	if cache, err := os.UserCacheDir(); err == nil && isInAllocation(getenv) {
+		shared = filepath.Join(cache, "volley-tasks") // the node's own disk is out of reach after the allocation
+	}
+	if login.DataDir, err = filepath.Abs(data); err == nil {
+		login.KeptDir, err = executor.PlanKeepingTaskFiles(login.DataDir, shared)
+	}
+	return login, err
+}
+
 // shortHostName returns a host's name without its domain, if that can be the name of a node.
 func shortHostName(host string) string {
 	short, _, _ := strings.Cut(host, ".")
@@ -142,6 +161,9 @@ func removerOfLaunchDir(dir string) func() {
 		was, _ := held.Stat()
 		now, _ := os.Lstat(dir)
 		if os.SameFile(was, now) {
+			if err := executor.KeepTaskFiles(dir); err != nil {
+				fmt.Fprintln(os.Stderr, "volley: not all files of tasks are kept:", err)
+			}
 			aside := filepath.Join(filepath.Dir(dir), launchDirPrefix+rand.Text())
 			if err := os.Rename(dir, aside); err != nil && !errors.Is(err, os.ErrNotExist) {
 				aside = dir
