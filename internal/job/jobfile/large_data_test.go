@@ -32,7 +32,7 @@ func TestLargeData(t *testing.T) {
 		{"run: 'true'\ninputs: [many, many/1, model.bin]", "many 30;model.bin 2000;", true},
 		{"run: 'true'\ninputs: ['many/*/*.jpg']", "many 30;", false},
 		{"run: 'true'\ninputs: ['*.bin']", "a.bin and other files 2700;", false},
-		{"run: 'true'\ninputs: [.]", "a.bin and other files 2700;big 1603;many/0 15;", false},
+		{"run: 'true'\ninputs: [.]", "a.bin and other files 2700;big 1603;many/0 15;many/1 15;", false},
 	} {
 		o := Options{FileBytes: 1000, SnapshotBytes: 1000, SnapshotFiles: 21, Remote: true, SendData: true}
 		l, got := loadIn(t, dir, tt.job, o), ""
