@@ -476,17 +476,17 @@ func (s *inputSet) fitSnapshot() {
 }
 
 // shareLargestFolder replaces the items in one folder by an externalDirectory, and reports whether that has made room
-// below a limit on their weight. On this machine tasks then get the original, so `inputs` must have named the folder.
+// below a limit on their weight. On this machine tasks then get the original, so not if `inputs` names only some of its files.
 func (s *inputSet) shareLargestFolder(weigh func(*inputItem) int64, limit int64) bool {
-	weights, examples := map[string]int64{}, map[string]*inputItem{}
+	weights, examples, hasDeclared := map[string]int64{}, map[string]*inputItem{}, map[string]bool{}
 	for abs, it := range s.items {
 		for dir := filepath.Dir(abs); !s.inPlace && it.kind == plainFile && !s.isTop(dir) && s.contains(dir); dir = filepath.Dir(dir) {
-			weights[dir], examples[dir] = weights[dir]+weigh(it), it
+			weights[dir], examples[dir], hasDeclared[dir] = weights[dir]+weigh(it), it, hasDeclared[dir] || it.isDeclared()
 		}
 	}
 	best := ""
 	for _, dir := range slices.Sorted(maps.Keys(weights)) {
-		isAllowed := s.o.Remote || slices.Contains(s.declaredFolders, dir)
+		isAllowed := s.o.Remote || !hasDeclared[dir] || slices.Contains(s.declaredFolders, dir)
 		if !isAllowed || slices.ContainsFunc(s.environments, func(env string) bool { return dirContains(dir, env) }) {
 			continue
 		}

@@ -26,6 +26,7 @@ func TestLargeData(t *testing.T) {
 	}{
 		{"run: cat model.bin", "model.bin 2000;", true},
 		{"run: cat model.bin\nworkdir: .", "", true},
+		{"run: cat many/*/*.jpg", "many 30;", true},
 		{"run: ls big", "big 1600;", true},
 		{"run: ls big; cat big/z.log", "big 1605;", true},
 		{"run: 'true'\ninputs: [many]", "many 30;", true},
