@@ -490,8 +490,9 @@ func (s *inputSet) shareLargestFolder(weigh func(*inputItem) int64, limit int64)
 		if !isAllowed || slices.ContainsFunc(s.environments, func(env string) bool { return dirContains(dir, env) }) {
 			continue
 		}
-		// src/data is better than src, unless the user has named that.
-		hasNearlyAll := dirContains(best, dir) && weights[dir]*10 > weights[best]*9 && !slices.Contains(s.declaredFolders, best)
+		// src/data is better than src, unless the user has named that. The search in programs ends after some number of
+		// files, so of what it finds, folders beside the largest may be missing.
+		hasNearlyAll := hasDeclared[dir] && dirContains(best, dir) && weights[dir]*10 > weights[best]*9 && !slices.Contains(s.declaredFolders, best)
 		if weights[dir] > weights[best] || hasNearlyAll {
 			best = dir
 		}
