@@ -380,7 +380,7 @@ func (a *Agent) readActivity() activity {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return activity{
-		connected: a.link.session != nil, drained: a.link.drained, acknowledged: a.core.Acknowledged(),
+		connected: a.link.session != nil, drained: a.link.drained || a.sched.allocation.isTaken, acknowledged: a.core.Acknowledged(),
 		busy: a.sched.busy > 0 || a.core.Unstarted() > 0 || a.core.Pending() > 0,
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/core"
 	"github.com/volley-batch/volley/worker/executor"
 	"github.com/volley-batch/volley/worker/logs"
 	"github.com/volley-batch/volley/worker/runner"
@@ -170,7 +171,9 @@ func (w *machineWatcher) handleNotices(n *notices) time.Duration {
 		if c := spec.GetCheckpoint(); c.GetSignal() != "" || c.GetHook() != "" {
 			need *= 2 // the signal or hook gets a grace period first
 		}
-		if left <= need+endMargin || spec.GetCheckpoint() != nil && left <= o.saveBefore {
+		if spec.GetSbatch().GetFailsAtTimeLimit() && s.hasAllTime && w.isTimeLimitWithin(need+endMargin) {
+			s.stop(core.TimedOut, "the script's #SBATCH --time is over") // no allocation would be longer
+		} else if left <= need+endMargin || spec.GetCheckpoint() != nil && left <= o.saveBefore {
 			w.log.Warn("stopping a task", "job", s.task.JobID, "index", s.task.Index, "reason", reason, "left", left.Round(time.Second))
 			w.sched.preemptSlot(s, reason)
 		}
@@ -180,6 +183,10 @@ func (w *machineWatcher) handleNotices(n *notices) time.Duration {
 		w.overOnce.Do(func() { close(w.timeOver) })
 	}
 	return time.Second
+}
+
+func (w *machineWatcher) isTimeLimitWithin(d time.Duration) bool {
+	return w.cfg.Notices != nil && !w.cfg.Notices.End.IsZero() && time.Until(w.cfg.Notices.End) <= d
 }
 
 // setEnd records when the machine ends (zero: it does not), and whether the cloud reclaims it. Called under mu.

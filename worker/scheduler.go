@@ -73,7 +73,8 @@ type scheduler struct {
 	afterSpooled      []func()             // to call when the next report is in the spool
 	closing           bool                 // slots end when they become idle
 	// No task starts while one of these is set.
-	stopping            bool                   // the worker is shutting down
+	stopping            bool // the worker is shutting down
+	allocation          allocation
 	diskShortage        *volleyv1.DiskShortage // a disk is nearly full
 	replacingSupervisor bool
 }
@@ -229,7 +230,7 @@ func (sc *scheduler) grant(g *volleyv1.Grant) {
 		return
 	}
 	l := held.Data
-	if err := sc.acceptGrant(l, g); err != nil || sc.stopping {
+	if err := sc.acceptGrant(l, g); err != nil || sc.stopping || sc.allocation.isTaken {
 		if err != nil {
 			sc.log.Error("handing back tasks that cannot run on this node", "lease", l.ID(), "job", g.GetJob(), "error", err)
 		}
@@ -385,7 +386,7 @@ func (sc *scheduler) startTasks() {
 
 // mayStartTasks reports whether nothing keeps all tasks from starting.
 func (sc *scheduler) mayStartTasks() bool {
-	return !sc.stopping && sc.diskShortage == nil && !sc.replacingSupervisor
+	return !sc.stopping && !sc.allocation.isTaken && sc.diskShortage == nil && !sc.replacingSupervisor
 }
 
 // wakeStarved has the warm programs that wait for a further task try again, if their leases have one.
@@ -514,6 +515,13 @@ func (sc *scheduler) assignTask(s *slot, l *lease, warm *executor.WarmProgram) {
 	sc.free.subtract(s.reserved)
 	sc.busy++
 	sc.setUpTask(s, l)
+	if l.job.Spec.GetSbatch() != nil && sc.cfg.Launch != "" {
+		s.hasAllTime = sc.allocation.noteStart(l.job.Spec, sc.busy)
+	}
+	if sc.allocation.isTaken {
+		sc.link.drainLocked()
+		sc.handBackAll()
+	}
 	sc.reserveDevices(l, &s.task, warm)
 	if l.job.warm {
 		s.overlap = newOverlap(s)

@@ -27,6 +27,8 @@ type slot struct {
 	held     core.Task // the task as the core knows it
 	reserved resources
 	wait     taskWait
+	// hasAllTime is the answer of allocation.noteStart.
+	hasAllTime bool
 	// overlap is set while it runs tasks of a warm program. It is then busy even without a lease.
 	overlap *overlap
 	// permitReleased ends the goroutine that watches the task's permit; nil: there is none.

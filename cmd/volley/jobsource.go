@@ -16,6 +16,7 @@ import (
 
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/cmd/internal/submit"
+	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -114,6 +115,7 @@ func hasJobFileName(path string) bool {
 // loadJob reads a job and prints its warnings. The caller closes it.
 func loadJob(ctx context.Context, a *app, from *jobSource) (_ *submit.Job, err error) {
 	from.Input = a.in
+	from.FindSlurmPool = func(ctx context.Context, pool string) *jobfile.SlurmPool { return findSlurmPool(ctx, a, from, pool) }
 	from.LoadedImages = func(ctx context.Context) (images []*volleyv1.Image, err error) {
 		err = askExistingCoordinator(ctx, a, nil, func(s *session) (err error) {
 			images, err = s.LoadedImages(ctx)

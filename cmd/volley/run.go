@@ -160,11 +160,12 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 	if err != nil {
 		return err
 	}
-	o.from.Pool, r.options.from.Pool = target.GetName(), target.GetName()
+	o.from.Pool = target.GetName()
 	o.from.SendData = target != nil && !pools.SharesFiles(target.GetProvider())
 	if a.script != nil {
 		o.from.RecordFiles = a.script.recordFiles
 	}
+	o.from.Target, o.from.On = target, o.on
 	l, err := loadJob(ctx, a, &o.from)
 	if o.from.Stdin != "" {
 		defer os.Remove(o.from.Stdin) // best effort
@@ -176,7 +177,7 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 	if o.from.Accept && !l.Reuses() {
 		return usagef("--accept has no effect on a job that runs every time: a command, a definition, or a job file with `reuse: false`")
 	}
-	r.job = l
+	r.job, r.options.from.Pool = l, target.GetName()
 	forPeople := r.format == render.FormatTable || r.format == render.FormatWide
 	if !o.logsGiven {
 		o.logs = forPeople && !o.from.isFile() && l.Size == 1

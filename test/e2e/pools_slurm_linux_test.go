@@ -81,3 +81,35 @@ run: |
 	awaitEndOfWorkers(t, login.nodes...)
 	login.wantOutput("cd work; volley logs 1", "moved on")
 }
+
+func TestSbatchScript(t *testing.T) {
+	t.Parallel()
+	login := newLoginNode(t)
+	const shell = `cd work; module() { LOADED=$2; }; export -f module; export LD_LIBRARY_PATH=/opt/lib; `
+	const on = " --on 'slurm" + withoutNotices + "'"
+
+	// The ranks of one task are on both nodes.
+	login.WriteFile(hoststest.Home+"/.profile", "SITE=profile")
+	login.WriteFile(hoststest.Home+"/work/job.sbatch", `#!/bin/bash -l
+#SBATCH --partition=short --time=9 -J solve
+#SBATCH -N 2 --ntasks-per-node=2
+module load mpi/4
+echo $SITE $LOADED $LD_LIBRARY_PATH $SLURM_JOB_NAME $SLURM_NTASKS $(srun hostname | sort) $(squeue -h -j $SLURM_JOB_ID -o '%P %l') > answer
+`)
+	login.wantOutput(shell+"volley "+strings.Replace(documentedCommand(t, "run --on slurm -- "), " --on slurm", on, 1)+"; cat answer",
+		"profile mpi/4 /opt/lib solve 4 n1 n1 n2 n2 short 9:00\n")
+
+	// Files that are named after the job id stay apart, though the pool has one machine at a time.
+	login.WriteFile(hoststest.Home+"/work/job.yaml", "command: [bash, job.sbatch]\narray: 2\n")
+	login.WriteFile(hoststest.Home+"/work/job.sbatch", "#SBATCH --mem=500\nsrun echo task $SLURM_ARRAY_TASK_ID > out.$SLURM_JOB_ID\n")
+	login.wantOutput(shell+"volley run job.yaml"+on+"' --max 1'; sort out.*", "task 0\ntask 1\n")
+
+	// Two tasks have steps at once in an allocation of a named pool. A variable that they read counts for reuse.
+	login.WriteFile(hoststest.Home+"/work/job.sbatch", `#SBATCH -n 1
+srun sh -c 'touch /tmp/at.$SLURM_ARRAY_TASK_ID; until [ -e /tmp/at.0 -a -e /tmp/at.1 ]; do sleep 0.2; done; echo rate $RATE'
+`)
+	login.wantOutput(shell+"volley pool create hpc slurm --max 1"+withoutNotices+" -- -c 2; RATE=3 volley run job.yaml --on hpc; volley logs 3:1", "rate 3\n")
+	login.wantOutput(shell+"RATE=3 OTHER=1 volley run job.yaml --on hpc --dry-run", "2 done before")
+	login.wantOutput(shell+"RATE=4 volley run job.yaml --on hpc --dry-run", "SUBMITTED_RATE")
+	awaitEndOfWorkers(t, login.nodes...)
+}

@@ -531,6 +531,10 @@ func (c *Core[T]) Finish(l *Lease[T], t *Task, r *Result) (succeeded bool) {
 			killed.ExitCode = noExitCode // it had no process, and 0 would look like a success
 		}
 		n.addResult(t.First, t.Count, &killed, l.HasMetric)
+	case cause == TimedOut && !succeeded:
+		late := *r
+		late.Outcome = volleyv1.Outcome_OUTCOME_TIMED_OUT
+		n.addResult(t.First, t.Count, &late, l.HasMetric)
 	case r.Outcome == volleyv1.Outcome_OUTCOME_POSTPONED:
 		n.addPostponed(t, r, l.HasMetric)
 		c.setUrgent()

@@ -34,6 +34,8 @@ const (
 	Moved
 	// Returned tasks are ranks that were still waiting to start. They are handed back as not started.
 	Returned
+	// TimedOut tasks have used up their time, and are reported as OUTCOME_TIMED_OUT unless they succeed first.
+	TimedOut
 )
 
 // Stop notes why the driver stops the task. The first cause stays: a task that the coordinator

@@ -56,6 +56,9 @@ func (b *commandBuilder) setTaskEnv(c *execution, sock *tasksocket.Socket, rank 
 	b.env.Add("VOLLEY_ATTEMPT=" + attempt)
 	b.env.Add("VOLLEY_LEASE=" + strconv.FormatUint(t.Lease, 10))
 	b.env.Add("VOLLEY_WORKDIR=" + c.dir)
+	if b.prep.isSubmittedElsewhere {
+		b.env.Add("SLURM_SUBMIT_DIR=" + c.dir)
+	}
 	b.env.Add("AWS_BATCH_JOB_ATTEMPT=" + attempt)
 	if t.Pool == "" {
 		b.env.Add("AWS_BATCH_CE_NAME=volley") // a constant, so nothing is allocated

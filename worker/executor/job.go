@@ -16,6 +16,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/image/imagespec"
+	"github.com/volley-batch/volley/internal/job/sbatch"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/internal/taskreads"
@@ -123,6 +124,9 @@ func (j *Job) addSecrets(env *runner.EnvBuilder, t *Task) error {
 	for _, v := range list {
 		if v.GetName() == remote.CredentialsSecret && t.Spec.GetCompanion() == nil || v.GetName() == imagespec.LoginSecret || v.GetName() == sharding.PackageSettingsSecret {
 			continue
+		}
+		if v.GetName() == sbatch.EnvSecret {
+			continue // see prepareSbatch
 		}
 		value, ok := j.secrets[v.GetName()]
 		if !ok {

@@ -123,6 +123,11 @@ type Prepared struct {
 	// wrapper is the command line that starts the task's program; nil: it is started directly.
 	wrapper []string
 
+	// sbatchEnv is nil unless tasks get what sbatch gives. If they were submitted elsewhere than on a login node,
+	// their directory stands for the submitter's.
+	sbatchEnv            []string
+	isSubmittedElsewhere bool
+
 	gpusByNumber bool // see GpuRequest.by_number
 
 	inputs           []*volleyv1.Input
@@ -319,13 +324,14 @@ func (p *Prepared) buildBaseEnv(j *Job, spec *volleyv1.JobSpec, worker *workerEn
 	// Later entries win.
 	p.baseEnv = appendEnvDefaults(make([]string, 0, len(base)+len(spec.GetEnv())+jobVariables), spec)
 	p.baseEnv = append(p.baseEnv, base...)
+	p.baseEnv = append(p.baseEnv, p.sbatchEnv...)
 	p.baseEnv = append(p.baseEnv, multinode.BindingDefaults(spec)...)
 	for _, v := range p.baseEnv {
 		if path, ok := strings.CutPrefix(v, "PATH="); ok {
 			p.path = path
 		}
 	}
-	for i, e := range withSlurmVariables(spec, strings.TrimPrefix(worker.node, "VOLLEY_NODE=")) {
+	for i, e := range withSlurmVariables(spec, strings.TrimPrefix(worker.node, "VOLLEY_NODE="), p.sbatchEnv) {
 		if (strings.HasPrefix(e.GetName(), upstreamVariable) || e.GetName() == crawlVariable) && !slices.Contains(p.upstreams, e.GetName()) {
 			p.upstreams = append(p.upstreams, e.GetName())
 		}

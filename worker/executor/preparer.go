@@ -100,6 +100,9 @@ func (p *preparer) prepareJob(ctx context.Context, j *Job, env *workerEnv) (_ *P
 	if err := prep.parseCommand(spec); err != nil {
 		return nil, err
 	}
+	if err := prepareSbatch(ctx, j, p.cfg, prep); err != nil {
+		return nil, err
+	}
 	if err := prep.parseSpace(spec); err != nil {
 		return nil, err
 	}

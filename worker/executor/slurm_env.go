@@ -4,24 +4,65 @@ package executor
 
 import (
 	"cmp"
+	"context"
+	"fmt"
+	"os"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/volley-batch/volley/internal/job/builtin"
+	"github.com/volley-batch/volley/internal/job/sbatch"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
+var rankCountVariables = []string{"SLURM_NTASKS", "SLURM_NPROCS", "SLURM_NTASKS_PER_NODE"}
+
+// prepareSbatch heeds JobSpec.sbatch. It needs the parsed command, and blocks as addSecrets does.
+func prepareSbatch(ctx context.Context, j *Job, cfg *Config, prep *Prepared) error {
+	if j.Spec.GetSbatch() == nil || !cfg.Launched || os.Getenv("SLURM_JOB_ID") == "" || j.Spec.GetContainer() != nil {
+		return nil
+	}
+	var submitter []string
+	if j.hasSecret(sbatch.EnvSecret) {
+		packed, err := j.awaitCredentials(ctx, sbatch.EnvSecret)
+		if err == nil {
+			submitter, err = sbatch.UnpackSubmitterEnv(packed)
+		}
+		if err != nil {
+			return fmt.Errorf("the submitter's variables: %w", err)
+		}
+	}
+	// Without --task-user=none, the account of the pool may not be the submitter's.
+	isOwnAccount := cfg.Sandbox == nil || cfg.Sandbox.User.None
+	prep.sbatchEnv = sbatch.TaskEnv(j.Spec, submitter, os.Environ(), submitter == nil && isOwnAccount)
+	prep.isSubmittedElsewhere = submitter == nil
+	if option := j.Spec.GetSbatch().GetShellOption(); option != "" && len(prep.words) > 0 {
+		word, err := parseTemplate(j.Spec, sharding.EscapeTemplate(option))
+		prep.words = slices.Insert(prep.words, 1, word)
+		return err
+	}
+	return nil
+}
+
 // withSlurmVariables returns the job's variables, as templates. With JobSpec.slurm_env it adds those that
-// sbatch sets and the job does not (Slurm 23.02, sbatch(1), "OUTPUT ENVIRONMENT VARIABLES").
-func withSlurmVariables(spec *volleyv1.JobSpec, node string) []*volleyv1.EnvVar {
+// sbatch sets and the job does not (Slurm 23.02, sbatch(1), "OUTPUT ENVIRONMENT VARIABLES"). In a job of
+// Slurm, sbatchEnv has the real ones, which are not imitated.
+func withSlurmVariables(spec *volleyv1.JobSpec, node string, sbatchEnv []string) []*volleyv1.EnvVar {
 	if !spec.GetSlurmEnv() {
 		return spec.GetEnv()
 	}
-	env := slices.Clone(spec.GetEnv())
+	isReal := func(name string) bool {
+		return slices.ContainsFunc(sbatchEnv, func(v string) bool { return strings.HasPrefix(v, name+"=") })
+	}
+	// The client guesses the number of ranks, so that a job has one identity wherever it runs.
+	env := slices.DeleteFunc(slices.Clone(spec.GetEnv()), func(v *volleyv1.EnvVar) bool {
+		return spec.GetSbatch().GetOwnAllocation() && slices.Contains(rankCountVariables, v.GetName()) && (isReal(v.GetName()) || !slices.Contains(sbatchEnv, "SLURM_TASKS_PER_NODE=1"))
+	})
 	set := func(template string, names ...string) {
 		for _, name := range names {
-			if !slices.ContainsFunc(spec.GetEnv(), func(v *volleyv1.EnvVar) bool { return v.GetName() == name }) {
+			if !isReal(name) && !slices.ContainsFunc(spec.GetEnv(), func(v *volleyv1.EnvVar) bool { return v.GetName() == name }) {
 				env = append(env, &volleyv1.EnvVar{Name: name, Value: template})
 			}
 		}
@@ -44,7 +85,7 @@ func withSlurmVariables(spec *volleyv1.JobSpec, node string) []*volleyv1.EnvVar 
 	}
 	resources := spec.GetResources()
 	set(strconv.FormatInt(max(resources.GetCpuMilli()/1000, 1), 10), "SLURM_CPUS_PER_TASK", "SLURM_CPUS_ON_NODE", "SLURM_JOB_CPUS_PER_NODE")
-	if mebibytes := resources.GetMemoryBytes() >> 20; mebibytes > 0 {
+	if mebibytes := resources.GetMemoryBytes() >> 20; mebibytes > 0 && sbatchEnv == nil { // srun refuses two kinds of limit
 		set(strconv.FormatInt(mebibytes, 10), "SLURM_MEM_PER_NODE")
 	}
 	if gpus := resources.GetGpu(); gpus > 0 {
@@ -54,7 +95,8 @@ func withSlurmVariables(spec *volleyv1.JobSpec, node string) []*volleyv1.EnvVar 
 	set(cmp.Or(spec.GetQueue(), builtin.Queue), "SLURM_JOB_PARTITION")
 	set(sharding.EscapeTemplate(node), "SLURMD_NODENAME", "SLURM_JOB_NODELIST", "SLURM_NODELIST")
 	set("1", "SLURM_JOB_NUM_NODES", "SLURM_NNODES")
-	// Open MPI would see these variables and look for srun.
-	set("^slurm", "OMPI_MCA_plm", "OMPI_MCA_ras", "PRTE_MCA_plm", "PRTE_MCA_ras")
+	if !spec.GetSbatch().GetOwnAllocation() { // Open MPI would see these variables and look for srun
+		set("^slurm", "OMPI_MCA_plm", "OMPI_MCA_ras", "PRTE_MCA_plm", "PRTE_MCA_ras")
+	}
 	return env
 }

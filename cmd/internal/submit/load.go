@@ -33,6 +33,8 @@ type Options struct {
 	Stored bool
 	// Pool replaces placement.pool, also in each step. It goes with Remote.
 	Pool string
+	// Target is that pool, if --on has named it. Load may change the options and the name of a new one.
+	Target *volleyv1.Pool
 	// Steps chooses among the steps of a flow.
 	Steps client.StepChoice
 	// Key is the idempotency key. Default: a new one for each submit.
@@ -134,10 +136,11 @@ func (l *Loader) Load(ctx context.Context, o Options) (_ *Job, err error) {
 	j.submission = client.Submission{
 		Spec: j.Spec, FilesStored: o.Definition != nil, Key: o.Key, Reuse: o.Reuse && !j.NoReuse || o.KeepDone, KeepDone: o.KeepDone && hasOwnName,
 	}
+	addScriptToPool(o.Target, j.Loaded)
 	for _, part := range j.withSteps() {
 		if o.Pool != "" && part.Spec.GetFlow() == nil {
 			part.Spec.Placement = cmp.Or(part.Spec.Placement, &volleyv1.Placement{})
-			part.Spec.Placement.Pool = o.Pool
+			part.Spec.Placement.Pool = cmp.Or(o.Target.GetName(), o.Pool)
 		}
 	}
 	j.listFiles()

@@ -8,6 +8,7 @@ import (
 	"math"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -326,9 +327,19 @@ func IdentityBeforeMove(spec *volleyv1.JobSpec) sharding.ID {
 	return sharding.JobIdentity(before)
 }
 
+// ranOnSlurm reports whether an earlier job was in a pool of `--on slurm`, or in that of a job that is on Slurm now.
+func ranOnSlurm(earlier, now *volleyv1.JobSpec) bool {
+	pool := earlier.GetPlacement().GetPool()
+	return strings.HasPrefix(pool, "on.slurm-") || pool != "" && pool == now.GetPlacement().GetPool()
+}
+
 // WorkdirAfterMove returns where the workdir of an earlier job is now, if it has moved with the project.
 func WorkdirAfterMove(earlier, now *volleyv1.JobSpec) string {
 	dir := earlier.GetWorkdir()
+	// Older clients gave the tasks of an sbatch script directories of their own. Their results in a pool still count.
+	if dir == "" && now.GetSbatch().GetImpliedWorkdir() && earlier.GetSbatch() == nil && ranOnSlurm(earlier, now) {
+		return now.GetWorkdir()
+	}
 	if dir == "" || dir == now.GetWorkdir() || !provenance.SameFolder(earlier, now) {
 		return dir
 	}

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/job/sbatch"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -36,8 +37,7 @@ var (
 		{"Grid Engine", "#$", lazyregexp.New(`(?m)^#\$ +-`), []arrayOption{{[]string{"-t"}, "SGE_TASK_ID"}}},
 		{"LSF", "#BSUB", lazyregexp.New(`(?m)^#BSUB\s`), []arrayOption{{[]string{"-J"}, "LSB_JOBINDEX"}}},
 	}
-	// directiveWord matches a word of a directive, with the parts of it that are in quotes.
-	directiveWord = lazyregexp.New(`("[^"]*"|'[^']*'|\S)+`)
+	onSlurmRE = lazyregexp.New(`^slurm([:\s]|$)`)
 )
 
 // optionValue returns the value of an option in the directives of a script, or "". The last one counts.
@@ -51,7 +51,7 @@ func (b *batchSystem) optionValue(script string, flags ...string) (value string)
 		if !ok {
 			continue
 		}
-		words := directiveWord.FindAllString(options, -1)
+		words := sbatch.DirectiveWord.FindAllString(options, -1)
 		if comment := slices.IndexFunc(words, func(w string) bool { return w[0] == '#' }); comment >= 0 {
 			words = words[:comment]
 		}
@@ -73,8 +73,8 @@ func (b *batchSystem) optionValue(script string, flags ...string) (value string)
 }
 
 // runFlags returns the flags of `volley run` that give the tasks of a script their indexes, each followed by
-// a space. ok is false if the indexes cannot be read.
-func (b *batchSystem) runFlags(script string) (_ string, ok bool) {
+// a space. ok is false if the indexes cannot be read. on is the value of --on, or empty.
+func (b *batchSystem) runFlags(script, on string) (_ string, ok bool) {
 	var flags []string
 	for _, option := range b.arrays {
 		text := b.optionValue(script, option.flags...)
@@ -94,10 +94,17 @@ func (b *batchSystem) runFlags(script string) (_ string, ok bool) {
 			flags = append(flags, "--set", fmt.Sprint("concurrency=", n))
 		}
 	}
-	if cpus, err := strconv.Atoi(slurm.optionValue(script, "--cpus-per-task", "-c")); err == nil && cpus > 1 {
-		flags = append(flags, "--set", fmt.Sprint("resources.cpu=", min(cpus, runtime.NumCPU()))) // more would not start here
+	cpus, _ := strconv.Atoi(slurm.optionValue(script, "--cpus-per-task", "-c"))
+	if cpus > 1 && !onSlurmRE.MatchString(on) { // there the script's own line counts
+		if on == "" {
+			cpus = min(cpus, runtime.NumCPU()) // more would not start here
+		}
+		flags = append(flags, "--set", fmt.Sprint("resources.cpu=", cpus))
 	}
 	var line strings.Builder
+	if on != "" {
+		line.WriteString("--on " + sharding.ShellQuote(on) + " ")
+	}
 	for _, flag := range flags {
 		if !strings.HasSuffix(flag, "}") { // shells leave {i} alone
 			flag = sharding.ShellQuote(flag)

@@ -27,7 +27,7 @@ func TestOfferedIndexes(t *testing.T) {
 		"#SBATCH --array=1-$N":                                    "none",
 		"#SBATCH --array=9-1":                                     "none",
 	} {
-		_, hint := describeOtherFile("job", []byte(script+"\n"), nil)
+		_, hint := describeOtherFile("job", []byte(script+"\n"), nil, "")
 		got := "none"
 		if _, line, ok := strings.Cut(hint, "`volley run "); ok {
 			line, _, _ = strings.Cut(line, "-- ")

@@ -81,6 +81,11 @@ type Options struct {
 	// Remote says that the job is submitted to a remote coordinator, whose
 	// workers have neither the PATH nor the files of this process.
 	Remote bool
+	// On is the value of --on, for hints.
+	On string
+	// FindSlurmPool returns the pool in which a job with that placement.pool will run, or nil if that is none of
+	// Slurm. Default: none is.
+	FindSlurmPool func(ctx context.Context, pool string) *SlurmPool
 	// Output are the files that this process prints to. They change during
 	// submission, so they are inputs only if the job file names them. Default:
 	// stdout and stderr.
@@ -99,6 +104,8 @@ type Loaded struct {
 	// Spec is complete: it has absolute directories, inputs with digests, the
 	// table or data set, and the values of secrets. If it is deferred, see ReadRecords.
 	Spec *volleyv1.JobSpec
+	// SbatchOptions are the #SBATCH lines of its script that a new pool of Slurm takes.
+	SbatchOptions []string
 	// Definition is what to register. It is nil without Options.Register.
 	Definition *volleyv1.Definition
 	// Schedule is what the key `schedule` says, with the name of the job and without a spec; nil without the key.

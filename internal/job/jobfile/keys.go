@@ -181,6 +181,11 @@ var jobFields = []field[jobSpec]{
 		example: "reuse: {ignore: [/scratch/cache]}", read: readReuse,
 	},
 	{
+		key: "sbatch", typ: "true | false", def: "true for a script with #SBATCH lines", example: "sbatch: false",
+		doc:  "In a pool of Slurm, tasks get what sbatch gives: your variables, this folder, the real job id and srun. See docs/pools-ssh-slurm.md.",
+		read: func(d *decoder, n *node, path string, _ jobSpec) { d.boolean(n, path) }, // for newSbatchLoader
+	},
+	{
 		key: "metric", typ: "mapping", doc: "A number that the tasks report, to rank results by.", example: "metric: {name: val_loss, goal: min}",
 		read: func(d *decoder, n *node, path string, s jobSpec) {
 			s.Metric = &volleyv1.Metric{}

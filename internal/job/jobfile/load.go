@@ -125,6 +125,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	}
 	checkGPUVariables(l.report, spec, root)
 	resolveResultTable(l.report, spec, root)
+	onSlurm := newSbatchLoader(ctx, l)
 	l.size = l.doc.size
 	base, ok := l.resolveWorkdir(root)
 	if err := l.loadSpace(ctx, root); err != nil {
@@ -147,6 +148,10 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	l.loadCredentials(ctx, root)
 	schedule := loadSchedule(l.report, root, spec.Name, l.dir)
 	bindSamples(l.report, spec, root)
+	var sbatchOptions []string
+	if onSlurm != nil {
+		sbatchOptions = onSlurm.completeSpec(ctx, inputs)
+	}
 	if l.report.failed() {
 		return nil, l.report.error()
 	}
@@ -171,6 +176,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	}
 	out.SendPolicy, out.largeInputs = sendPolicyOf(root), findLargeInputs(l.programs, inputs)
 	out.EnvironmentFiles = environmentFiles
+	out.SbatchOptions = sbatchOptions
 	spec.FindsOpened = true
 	for _, it := range inputs {
 		spec.Inputs = append(spec.Inputs, it.input)

@@ -15,16 +15,16 @@ import (
 
 // diagnoseOtherFile recognizes files that users pass instead of a job file, and
 // says how to run them. It returns nil for a job file, even an invalid one.
-// root is nil if the text is not YAML.
-func diagnoseOtherFile(name string, src []byte, root *node) *Diagnostic {
-	what, hint := describeOtherFile(name, src, root)
+// root is nil if the text is not YAML. on is Options.On.
+func diagnoseOtherFile(name string, src []byte, root *node, on string) *Diagnostic {
+	what, hint := describeOtherFile(name, src, root, on)
 	if what == "" {
 		return nil
 	}
 	return &Diagnostic{File: name, Message: fmt.Sprintf("this is %s, not a job file", what), Hint: hint}
 }
 
-func describeOtherFile(name string, src []byte, root *node) (what, hint string) {
+func describeOtherFile(name string, src []byte, root *node, on string) (what, hint string) {
 	file := "FILE"
 	if name != stdinName {
 		file = sharding.ShellQuote(name)
@@ -45,7 +45,7 @@ func describeOtherFile(name string, src []byte, root *node) (what, hint string) 
 		if program == "" {
 			program = "bash"
 		}
-		flags, ok := s.runFlags(string(src))
+		flags, ok := s.runFlags(string(src), on)
 		if !ok {
 			return "a script for " + s.name, "its array indexes cannot be read; docs/migrating.md shows how to write a job file for it"
 		}

@@ -32,7 +32,7 @@ func parse(name string, src []byte, o Options) (*File, error) {
 		root, ds = parseYAML(lines, text)
 		invisible = findInvisible(lines)
 	}
-	if other := diagnoseOtherFile(name, src, root); other != nil {
+	if other := diagnoseOtherFile(name, src, root, o.On); other != nil {
 		return nil, &Error{[]Diagnostic{*other}}
 	}
 	isFlow := root.get("steps") != nil

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/job/sbatch"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -16,10 +17,7 @@ import (
 // maxScriptBytes bounds what is read of a script, and the other files that are searched for variables.
 const maxScriptBytes = 256 << 10
 
-var (
-	shellNameRE = lazyregexp.New(`^((ba|da|k|z|c|tc)?sh|source|\.|exec)$`)
-	srunRE      = lazyregexp.New(`(?m)^[^#\n]*\bsrun\s`)
-)
+var shellNameRE = lazyregexp.New(`^((ba|da|k|z|c|tc)?sh|source|\.|exec)$`)
 
 // addSlurmVariables sets JobSpec.slurm_env if the job runs a script for Slurm. Other jobs get none of Slurm's
 // variables: by those MPI, PyTorch Lightning and submitit decide how to start processes. base is the directory
@@ -42,8 +40,8 @@ func addSlurmVariables(r *report, spec *volleyv1.JobSpec, root *node, base strin
 			}
 		}
 	}
-	if at := cmp.Or(root.get("command"), root.get("run")); at != nil && srunRE.MatchString(script) {
-		r.warn(at.diag("command", "the script calls srun, which does not work in a task", "start the program without it; for several ranks, write `multiNode: {nodes: 2, slurm: true}`"))
+	if at := cmp.Or(root.get("command"), root.get("run")); at != nil && spec.GetSbatch() == nil && sbatch.SrunCall.MatchString(script) {
+		r.warn(at.diag("command", "the script calls srun, which does not work in a task", "run it with `--on slurm`, or start the program without srun; for several ranks, write `multiNode: {nodes: 2, slurm: true}`"))
 	}
 }
 
@@ -100,11 +98,7 @@ func findSlurmScript(spec *volleyv1.JobSpec, base string) string {
 			continue
 		}
 		if isRun || spec.GetRun() != "" && strings.HasPrefix(word, "./") {
-			file := word
-			if !filepath.IsAbs(file) {
-				file = filepath.Join(base, file)
-			}
-			if text := string(readPrefix(file, maxScriptBytes)); slurm.directive.MatchString(text) || filepath.Ext(word) == ".sbatch" || filepath.Ext(word) == ".slurm" {
+			if text := string(readPrefix(pathFrom(base, word), maxScriptBytes)); slurm.directive.MatchString(text) || filepath.Ext(word) == ".sbatch" || filepath.Ext(word) == ".slurm" {
 				return text
 			}
 		}

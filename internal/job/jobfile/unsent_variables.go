@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/job/sbatch"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -49,22 +50,8 @@ var (
 // warnOfUnsentVariables names the submitter's variables that the job's code or its libraries seem to read, and
 // that tasks do not get. With a default in their place, a task would succeed with other settings than by hand.
 func warnOfUnsentVariables(r *report, o Options, spec *volleyv1.JobSpec, root *node, texts []programText) {
-	// The Python package has its own warning for what the code of a function reads, and so has its launcher for Hydra.
-	isFromPython := strings.Contains(texts[0].text, ".volley-function/") || strings.Contains(texts[0].text, "/.launcher-")
-	unsent := slices.DeleteFunc(shellVariables(o), func(name string) bool {
-		isOfGroup := func(g *volleyv1.NodeGroup) bool { return hasVariable(&volleyv1.JobSpec{Env: g.GetEnv()}, name) }
-		return hasVariable(spec, name) || launchVariableRE.MatchString(name) || slices.ContainsFunc(spec.GetMultiNode().GetGroups(), isOfGroup)
-	})
-	readers := libraryReaders(unsent, texts)
-	var names, described []string
-	for _, name := range unsent {
-		file, isSet := findVariableUse(name, texts)
-		reader := cmp.Or(file, readers[name])
-		if reader != "" && !isSet && (!isFromPython || file == "") {
-			names, described = append(names, name), append(described, fmt.Sprintf("%s (read by %s)", name, reader))
-		}
-	}
-	if len(names) == 0 {
+	names, described := findUnsentVariables(o, spec, texts)
+	if len(names) == 0 || hasVariable(spec, sbatch.EnvSecret) {
 		return
 	}
 	var keys []string
@@ -80,6 +67,25 @@ func warnOfUnsentVariables(r *report, o Options, spec *volleyv1.JobSpec, root *n
 		hint = "add --env NAME, or --secret NAME for a token or a key"
 	}
 	r.warn(programDiagnostic(root, "set in your shell, but not sent to tasks: "+strings.Join(described, ", "), hint))
+}
+
+// findUnsentVariables returns the variables of the shell that the job reads and does not name, and who reads each.
+func findUnsentVariables(o Options, spec *volleyv1.JobSpec, texts []programText) (names, described []string) {
+	// The Python package has its own warning for what the code of a function reads, and so has its launcher for Hydra.
+	isFromPython := strings.Contains(texts[0].text, ".volley-function/") || strings.Contains(texts[0].text, "/.launcher-")
+	unsent := slices.DeleteFunc(shellVariables(o), func(name string) bool {
+		isOfGroup := func(g *volleyv1.NodeGroup) bool { return hasVariable(&volleyv1.JobSpec{Env: g.GetEnv()}, name) }
+		return hasVariable(spec, name) || launchVariableRE.MatchString(name) || slices.ContainsFunc(spec.GetMultiNode().GetGroups(), isOfGroup)
+	})
+	readers := libraryReaders(unsent, texts)
+	for _, name := range unsent {
+		file, isSet := findVariableUse(name, texts)
+		reader := cmp.Or(file, readers[name])
+		if reader != "" && !isSet && (!isFromPython || file == "") {
+			names, described = append(names, name), append(described, fmt.Sprintf("%s (read by %s)", name, reader))
+		}
+	}
+	return names, described
 }
 
 // programDiagnostic points at the key that says what a job runs.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/provider"
 	"github.com/volley-batch/volley/coordinator/internal/provider/shell"
+	"github.com/volley-batch/volley/internal/job/sbatch"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
@@ -33,7 +34,7 @@ var (
 // runCommand runs a command of the batch system. Its variables become those of the job.
 func runCommand(ctx context.Context, stdin string, args ...string) (string, error) {
 	env := slices.DeleteFunc(os.Environ(), func(v string) bool { return foreignVariable.MatchString(v) && !siteVariable.MatchString(v) })
-	out, err := shell.Run(ctx, env, strings.NewReader(stdin), args...)
+	out, err := shell.Run(ctx, sbatch.MarkInherited(env), strings.NewReader(stdin), args...)
 	if errors.Is(err, exec.ErrNotFound) {
 		err = fmt.Errorf("%w: %s is not on the coordinator's PATH: run it on a login node", provider.ErrSettings, args[0])
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/internal/provider"
+	"github.com/volley-batch/volley/internal/job/sbatch"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
@@ -31,20 +32,20 @@ type pbs struct {
 
 func newPBS(args []string) (batchSystem, userOptions, error) {
 	p := &pbs{jobWide: map[string]string{}, chunk: map[string]string{}}
-	options, err := splitOptions(args)
+	options, err := sbatch.SplitOptions(args)
 	for _, o := range options {
-		switch o.name {
+		switch o.Name {
 		case "-N", "-J", "-I", "-z":
-			err = reservedOption(o.name)
+			err = reservedOption(o.Name)
 		case "-q":
-			p.queue = o.value
+			p.queue = o.Value
 		case "-o":
 			p.given.hasOutput = true
 		case "-l":
-			parseResources(p.jobWide, o.value, ",")
+			parseResources(p.jobWide, o.Value, ",")
 			continue
 		}
-		p.args = append(p.args, o.args...)
+		p.args = append(p.args, o.Args...)
 	}
 	selection := p.jobWide["select"]
 	if strings.Contains(selection, "+") || p.jobWide["nodes"] != "" {
@@ -53,7 +54,7 @@ func newPBS(args []string) (batchSystem, userOptions, error) {
 	parseResources(p.chunk, selection, ":")
 	delete(p.chunk, "mpiprocs") // pbsdsh would start so many workers on each node
 	p.given.allocation = readResources(p.chunk, "").withDefaults(readResources(p.jobWide, ""))
-	p.given.nodes = leadingNumber(selection)
+	p.given.nodes = sbatch.LeadingNumber(selection)
 	if p.hasJobWideSize() {
 		p.given.nodes = 1
 	}
@@ -85,8 +86,8 @@ func formatResources(defaults, given map[string]string, separator string) string
 
 func readResources(values map[string]string, prefix string) allocation {
 	return allocation{
-		cpus: leadingNumber(values[prefix+"ncpus"]), memory: parseMebibytes(values[prefix+"mem"], "b"),
-		gpus: leadingNumber(values[prefix+"ngpus"]), seconds: parseSeconds(values[prefix+"walltime"]),
+		cpus: sbatch.LeadingNumber(values[prefix+"ncpus"]), memory: sbatch.ParseMebibytes(values[prefix+"mem"], "b"),
+		gpus: sbatch.LeadingNumber(values[prefix+"ngpus"]), seconds: sbatch.ParseSeconds(values[prefix+"walltime"]),
 	}
 }
 

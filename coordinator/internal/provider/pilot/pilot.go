@@ -67,7 +67,7 @@ func newBatchSystem(settings *volleyv1.Provider) (batchSystem, userOptions, erro
 	if settings.GetPbs() != nil {
 		return newPBS(settings.GetPbs().GetOptions())
 	}
-	return newSlurm(settings.GetSlurm().GetOptions())
+	return newSlurm(settings.GetSlurm())
 }
 
 // FixedByOptions reports whether options of sbatch or qsub give each machine all CPUs and all GPUs of its offer,

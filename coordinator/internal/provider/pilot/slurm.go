@@ -13,19 +13,39 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/internal/provider"
+	"github.com/volley-batch/volley/internal/job/sbatch"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 type slurm struct {
 	args   []string
-	values sbatchValues
+	values sbatch.Values
 	given  userOptions
+	// hasOneWorker is PilotProvider.one_worker.
+	hasOneWorker bool
 	// ignoresMemory is set when sinfo shows nodes without RealMemory, which refuse any --mem.
 	ignoresMemory atomic.Bool
 }
 
-func newSlurm(args []string) (batchSystem, userOptions, error) {
-	values, err := parseSbatchOptions(args)
-	s := &slurm{args: args, values: values, given: values.interpret()}
+func newSlurm(settings *volleyv1.PilotProvider) (batchSystem, userOptions, error) {
+	values, err := sbatch.ParseValues(settings.GetOptions())
+	values["--partition"] = cmp.Or(values["--partition"], os.Getenv("SBATCH_PARTITION"))
+	for _, name := range []string{"--job-name", "--array", "--wait", "--wrap", "--test-only", "--quiet"} {
+		if values.HasAny(name) {
+			return nil, userOptions{}, reservedOption(name)
+		}
+	}
+	if least, most, isRange := strings.Cut(values["--nodes"], "-"); isRange && least != most && !settings.GetOneWorker() {
+		return nil, userOptions{}, fmt.Errorf("--nodes %s: want one number; --max bounds the machines of the pool", values["--nodes"])
+	}
+	size := values.Size()
+	s := &slurm{args: settings.GetOptions(), values: values, hasOneWorker: settings.GetOneWorker(), given: userOptions{
+		allocation:   allocation{size.CPUs, size.Memory, size.GPUs, size.Nodes, size.Seconds},
+		memoryPerCPU: size.MemoryPerCPU, memoryPerGPU: size.MemoryPerGPU, wholeNodes: size.WholeNodes, hasOutput: values.HasAny("--output", "--error"),
+	}}
+	if s.hasOneWorker {
+		s.given.nodes = 1 // to the pool it is one machine, over however many nodes Slurm spreads it
+	}
 	return s, s.given, err
 }
 
@@ -55,8 +75,8 @@ func (s *slurm) listNodeKinds(ctx context.Context) (kinds []nodeKind, err error)
 		names = append(names, name)
 		if wanted == "" && isDefault || slices.Contains(strings.Split(wanted, ","), name) {
 			a := allocation{
-				cpus: lowerLimit(leadingNumber(row[1]), leadingNumber(row[2])), memory: leadingNumber(row[3]),
-				gpus: countGPUs(row[4]), nodes: leadingNumber(row[5]), seconds: parseSlurmTime(row[6]),
+				cpus: lowerLimit(sbatch.LeadingNumber(row[1]), sbatch.LeadingNumber(row[2])), memory: sbatch.LeadingNumber(row[3]),
+				gpus: sbatch.CountGPUs(row[4]), nodes: sbatch.LeadingNumber(row[5]), seconds: sbatch.ParseTime(row[6]),
 			}
 			if a.memory == 1 {
 				a.memory = 0
@@ -87,11 +107,11 @@ func (s *slurm) submitCommand(name string, a allocation) []string {
 		}
 	}
 	askFor("--nodes=%d", a.nodes, s.given.nodes > 0)
-	askFor("--time=%d", divideUp(a.seconds, 60), s.values.hasAny("--time"))
-	askFor("--cpus-per-task=%d", a.cpus, s.given.cpus > 0 || s.values.hasAny("--cpus-per-gpu"))
-	askFor("--gres=gpu:%d", a.gpus, s.given.gpus > 0 || s.values.hasAny("--gres"))
-	askFor("--gpus-per-node=%d", a.gpus, s.given.gpus > 0 || !s.values.hasAny("--gres"))
-	hasMemory := s.values.hasAny("--mem", "--mem-per-cpu", "--mem-per-gpu") || s.ignoresMemory.Load()
+	askFor("--time=%d", divideUp(a.seconds, 60), s.values.HasAny("--time"))
+	askFor("--cpus-per-task=%d", a.cpus, s.given.cpus > 0 || s.values.HasAny("--cpus-per-gpu"))
+	askFor("--gres=gpu:%d", a.gpus, s.given.gpus > 0 || s.values.HasAny("--gres"))
+	askFor("--gpus-per-node=%d", a.gpus, s.given.gpus > 0 || !s.values.HasAny("--gres"))
+	hasMemory := s.values.HasAny("--mem", "--mem-per-cpu", "--mem-per-gpu") || s.ignoresMemory.Load()
 	askFor("--mem=%dM", a.memory, hasMemory || s.given.wholeNodes)
 	if s.given.wholeNodes && !hasMemory {
 		args = append(args, "--mem=0") // all of it
@@ -133,6 +153,9 @@ func (*slurm) spawnCommand() string {
 }
 
 // sizeFlags leaves the memory to the worker, which reads it from Slurm's variables.
-func (*slurm) sizeFlags(a allocation) string {
+func (s *slurm) sizeFlags(a allocation) string {
+	if s.hasOneWorker && !s.given.wholeNodes { // its task must fit, even if some of the CPUs are on other nodes
+		return fmt.Sprintf(`--cpus %d --memory= --gpus "${SLURM_GPUS_ON_NODE:-%d}"`, a.cpus, a.gpus)
+	}
 	return fmt.Sprintf(`--cpus "$SLURM_CPUS_ON_NODE" --memory= --gpus "${SLURM_GPUS_ON_NODE:-%d}"`, a.gpus)
 }

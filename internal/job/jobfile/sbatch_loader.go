@@ -1,0 +1,197 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/job/sbatch"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// SlurmPool is a pool of Slurm whose jobs run in the submitter's own account.
+type SlurmPool struct {
+	Provider *volleyv1.Provider
+	// IsNew says that it is made for this submit, and takes Loaded.SbatchOptions.
+	IsNew bool
+	// IsElsewhere says that this machine is not its login node, so it has no use for this folder and shell.
+	IsElsewhere bool
+}
+
+const withoutSbatchHint = "with `sbatch: false`, or --set sbatch=false, the script runs as it does outside of Slurm"
+
+var shebangOptionRE = lazyregexp.New(`^#![ \t]*\S*/(\w*sh)[ \t]+(-\S+)[ \t]*\r?\n`)
+
+// sbatchLoader gives a script that runs on Slurm what sbatch would give it.
+type sbatchLoader struct {
+	*loader
+	pool       *SlurmPool
+	script     string
+	directives sbatch.Values
+	// text is the script and the files that it names.
+	text             string
+	isWorkdirImplied bool
+}
+
+// newSbatchLoader returns nil unless the job runs such a script. It may add `workdir` to the job file.
+func newSbatchLoader(ctx context.Context, l *loader) *sbatchLoader {
+	spec, root, base := l.Spec, l.doc.root, l.dir
+	key := root.get("sbatch")
+	if key != nil && !new(decoder).boolean(key, "sbatch") || spec.GetMultiNode() != nil || spec.GetContainer() != nil || l.o.Register {
+		return nil
+	}
+	if workdir := root.get("workdir"); workdir != nil {
+		base = pathFrom(base, workdir.text)
+	}
+	s := &sbatchLoader{loader: l, script: findSlurmScript(spec, base)}
+	command := strings.Join(spec.GetCommand(), " ") + spec.GetRun()
+	if s.script == "" && key == nil && !sbatch.SrunCall.MatchString(command) {
+		return nil
+	}
+	if l.o.FindSlurmPool != nil {
+		s.pool = l.o.FindSlurmPool(ctx, spec.GetPlacement().GetPool())
+	}
+	if key != nil && l.o.Remote { // the user knows that the cluster's workers run in Slurm
+		s.pool = cmp.Or(s.pool, &SlurmPool{})
+	}
+	if s.pool == nil {
+		return nil
+	}
+	if s.script == "" && key == nil {
+		s.warn("srun will wait for an allocation of its own", "with `sbatch: true`, or --set sbatch=true, it runs in that of the task")
+		return nil
+	}
+	var err error
+	if s.directives, err = sbatch.ParseDirectives(s.script); err != nil {
+		s.warn("the #SBATCH lines are ignored: "+err.Error(), "")
+	}
+	texts := []string{command, s.script}
+	for _, word := range slices.Compact(slices.Sorted(slices.Values(shellWords(command + "\n" + s.script)))) {
+		if interpreter(word, "") != "" {
+			texts = append(texts, string(readPrefix(pathFrom(base, word), maxScriptBytes)))
+		}
+	}
+	s.text = strings.Join(texts, "\n")
+	s.implyWorkdir()
+	return s
+}
+
+func pathFrom(dir, path string) string {
+	if filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(dir, path)
+}
+
+func (s *sbatchLoader) warn(message, hint string) {
+	s.report.warn(programDiagnostic(s.doc.root, message, hint))
+}
+
+// implyWorkdir starts tasks where sbatch would, unless the job makes use of a directory for each task.
+func (s *sbatchLoader) implyWorkdir() {
+	root := s.doc.root
+	if s.pool.IsElsewhere || root.firstOf("workdir", "inputs", "outputs", "checkpoint", "metric", "map") != nil || strings.Contains(s.text, "results.json") {
+		return
+	}
+	dir := "."
+	if words := s.Spec.GetCommand(); s.directives["--chdir"] != "" && pathFrom(s.dir, s.directives["--chdir"]) != s.dir {
+		// The script must be found from there.
+		if i := slices.IndexFunc(words, func(w string) bool { return string(readPrefix(pathFrom(s.dir, w), maxScriptBytes)) == s.script }); i >= 0 {
+			dir, words[i] = s.directives["--chdir"], pathFrom(sharding.EscapeTemplate(s.dir), words[i])
+			root.get("command").items[i].text = words[i]
+		}
+	}
+	at := root.firstOf("command", "run").key
+	word := func(text string) *node {
+		return &node{kind: kindString, src: at.src, line: at.line, col: at.col, text: text}
+	}
+	root.entries, s.isWorkdirImplied = append(root.entries, entry{word("workdir"), word(dir)}), true
+}
+
+// completeSpec needs the loaded inputs. It returns Loaded.SbatchOptions.
+func (s *sbatchLoader) completeSpec(ctx context.Context, inputs []*inputItem) []string {
+	spec := s.Spec
+	plan := sbatch.NewPlan(sbatch.Job{
+		Text: s.text, Directives: s.directives, Resources: spec.GetResources(), HasManyTasks: spec.GetSpace() != nil, IsMap: spec.GetSpace().GetMap() != nil,
+		Pool: s.pool.Provider, OwnsPool: s.pool.IsNew && (s.report.late == nil || s.report.late.steps == nil),
+	})
+	spec.SlurmEnv, spec.Sbatch, spec.Resources = true, plan.Sbatch, plan.Resources
+	spec.Sbatch.ImpliedWorkdir = s.isWorkdirImplied
+	spec.Sbatch.FailsAtTimeLimit = spec.Sbatch.FailsAtTimeLimit && spec.GetCheckpoint() == nil
+	if m, words := shebangOptionRE.FindStringSubmatch(s.script), spec.GetCommand(); m != nil && len(words) > 1 && filepath.Base(words[0]) == m[1] && !strings.HasPrefix(words[1], "-") {
+		spec.Sbatch.ShellOption = m[2]
+	}
+	for item := range strings.SplitSeq(s.directives["--export"], ",") {
+		if strings.Contains(item, "=") {
+			spec.Sbatch.Env = append(spec.Sbatch.Env, item)
+		}
+	}
+	if name := s.directives["--job-name"]; name != "" && s.doc.root.get("name") == nil {
+		spec.Sbatch.Env = append(spec.Sbatch.Env, "SLURM_JOB_NAME="+name)
+	}
+	if !s.pool.IsElsewhere {
+		s.addSubmitterEnv(ctx, inputs)
+	}
+	s.tellPlan(plan)
+	return plan.PoolOptions
+}
+
+// addSubmitterEnv sends all variables as a secret, which is no part of a result's identity. So it also records the
+// loaded modules and the variables that the job reads, under names that cannot overrule a pool's setup.
+func (s *sbatchLoader) addSubmitterEnv(ctx context.Context, inputs []*inputItem) {
+	spec, environ := s.Spec, s.o.environ
+	if environ == nil {
+		environ = os.Environ()
+	}
+	packed, err := sbatch.PackSubmitterEnv(ctx, environ, s.directives["--export"])
+	if err != nil {
+		s.report.errors = append(s.report.errors, programDiagnostic(s.doc.root, err.Error(), withoutSbatchHint))
+		return
+	}
+	texts := append(readProgramTexts(spec, inputs), programText{"the script", withoutCommentLines(s.script), true})
+	read, _ := findUnsentVariables(s.o, spec, texts)
+	read = append(read, "LOADEDMODULES")
+	slices.Sort(read)
+	plain, _ := splitSecrets(s.o, slices.Compact(read))
+	for _, name := range plain {
+		if value, _ := s.o.Getenv(name); value != "" {
+			spec.Env = append(spec.Env, &volleyv1.EnvVar{Name: "SUBMITTED_" + name, Value: sharding.EscapeTemplate(strings.ToValidUTF8(value, "?"))})
+		}
+	}
+	spec.Secrets = append(spec.Secrets, &volleyv1.Secret{Name: sbatch.EnvSecret, Value: packed})
+}
+
+// tellPlan says what the script decides, unless the job file has asked for that, and what it cannot decide.
+func (s *sbatchLoader) tellPlan(plan sbatch.Plan) {
+	if s.doc.root.get("sbatch") == nil {
+		message := "the script runs as under sbatch"
+		if s.isWorkdirImplied {
+			message += ", in " + s.Spec.GetWorkdir()
+		} else if s.Spec.GetWorkdir() == "" {
+			message += ", but in a directory for each task"
+		}
+		if len(plan.PoolOptions) > 0 {
+			message += ", with " + strings.Join(plan.PoolOptions, " ")
+		}
+		s.warn(message, withoutSbatchHint)
+	}
+	if dir := s.directives["--chdir"]; dir != "" && pathFrom(s.dir, dir) != s.Spec.GetWorkdir() {
+		plan.Ignored = append(plan.Ignored, "--chdir")
+	}
+	if len(plan.Ignored) > 0 {
+		s.warn("these #SBATCH options have no effect: "+strings.Join(plan.Ignored, ", "), "docs/pools-ssh-slurm.md says what takes their place")
+	}
+	if s.directives.HasAny("--array") && s.Spec.GetSpace() == nil {
+		s.warn("the script has --array, but the job has one task", "`volley run SCRIPT` prints the command for all indexes")
+	}
+	if plan.SharesJobID {
+		s.warn("tasks in one allocation have the same SLURM_JOB_ID", "name files after VOLLEY_JOB_ID and VOLLEY_INDEX instead")
+	}
+}

@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestScriptOnSlurm(t *testing.T) {
+	t.Parallel()
+	const script = "command: [bash, job.sbatch]\n"
+	shell := map[string]string{"LR": "0.5", "HF_TOKEN": "hidden", "UNREAD": "1", "LOADEDMODULES": "gcc/13"}
+	for _, tt := range []struct {
+		job, line string
+		pool      *SlurmPool
+		want      string // workdir, shell option, secrets, variables
+		warning   string
+	}{
+		{script, "", &SlurmPool{IsNew: true}, "DIR -l 1 [LOADEDMODULES]", "in DIR, with --cpus-per-task=2"},
+		{script, "LR=${LR:-1}; echo $HF_TOKEN", &SlurmPool{}, "DIR -l 1 [LOADEDMODULES LR]", ""},
+		{script, "#SBATCH -D sub -a 1-2", &SlurmPool{}, "DIR/sub -l 1 [LOADEDMODULES]", "has --array"},
+		{script + "outputs: [model]", "#SBATCH -D sub", &SlurmPool{}, " -l 1 [LOADEDMODULES]", "no effect: --chdir"},
+		{script, "python3 sub/train.py", &SlurmPool{}, " -l 1 [LOADEDMODULES]", "a directory for each task"},
+		{script, "#SBATCH hetjob", &SlurmPool{IsElsewhere: true}, " -l 0 []", "hetjob"},
+		{script + "sbatch: false", "srun a", &SlurmPool{}, "  0 []", "does not work in a task"},
+		{script, "echo $LR", nil, "  0 []", "not sent to tasks: LR"},
+		{"run: srun a", "", &SlurmPool{}, "  0 []", "an allocation of its own"},
+		{"run: srun a\nsbatch: true", "", &SlurmPool{}, "DIR  1 [LOADEDMODULES]", ""},
+	} {
+		dir := tree(t, map[string]string{"job.yaml": tt.job, "job.sbatch": "#!/bin/bash -l\n#SBATCH -c 2\n" + tt.line + "\n", "sub/train.py": "open('results.json', 'w')"})
+		o := Options{
+			FindSlurmPool: func(context.Context, string) *SlurmPool { return tt.pool },
+			Getenv:        func(name string) (string, bool) { return shell[name], shell[name] != "" },
+		}
+		for name, value := range shell {
+			o.environ = append(o.environ, name+"="+value)
+		}
+		l, err := Load(t.Context(), filepath.Join(dir, "job.yaml"), o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var names []string
+		for _, v := range l.Spec.GetEnv() {
+			names = append(names, strings.TrimPrefix(v.GetName(), "SUBMITTED_"))
+		}
+		got := fmt.Sprintf("%s %s %d %s", l.Spec.GetWorkdir(), l.Spec.GetSbatch().GetShellOption(), len(l.Spec.GetSecrets()), names)
+		if warnings := strings.ReplaceAll(fmt.Sprint(l.Warnings), dir, "DIR"); strings.ReplaceAll(got, dir, "DIR") != tt.want || !strings.Contains(warnings, tt.warning) {
+			t.Errorf("%q, %q: %q with %s, want %q with %q", tt.job, tt.line, got, warnings, tt.want, tt.warning)
+		}
+	}
+}
+
+func TestHintKeepsTarget(t *testing.T) {
+	t.Parallel()
+	for on, want := range map[string]string{
+		"slurm --max 2": "run --on 'slurm --max 2' -- bash job", "slurm:login": "run --on slurm:login -- bash job", "ssh:a": "run --on ssh:a --set resources.cpu=999 --",
+	} {
+		if _, hint := describeOtherFile("job", []byte("#SBATCH -c 999\n"), nil, on); !strings.Contains(hint, want) {
+			t.Errorf("%s: %s", on, hint)
+		}
+	}
+}

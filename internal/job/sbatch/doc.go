@@ -1,0 +1,10 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package sbatch reads the options of sbatch, and gives a script in a pool of Slurm what sbatch would give it.
+//
+// The client calls [ParseDirectives] and [NewPlan], which divide a script's options between job and pool, and
+// [PackSubmitterEnv]. The variables travel with the job, because the coordinator that submits the workers may
+// belong to another shell. The worker calls [TaskEnv].
+//
+// syntax.go also serves qsub, which writes options, sizes and times alike.
+package sbatch
