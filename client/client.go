@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"net"
 	"os"
 	"slices"
 	"strconv"
@@ -68,6 +69,10 @@ type Options struct {
 	// coordinator for 1.5 s, with the reason and the time left. It may be called
 	// from several goroutines. May be nil.
 	Waiting func(why error, left time.Duration)
+
+	// Dial makes the connections, for example through ssh. Addr is then only a name
+	// for messages, and Token is required. May be nil.
+	Dial func(context.Context) (net.Conn, error)
 
 	// Also returns more addresses for KeepRenewed, which keeps running while
 	// coordinators change their addresses. May be nil.
@@ -139,6 +144,9 @@ func New(conn grpc.ClientConnInterface) *Client {
 	c.coordinators = volleyv1.NewCoordinatorServiceClient(conn)
 	return c
 }
+
+// Conn is the connection, for calls that the client has no method for.
+func (c *Client) Conn() grpc.ClientConnInterface { return c.conn }
 
 // Dial connects, and calls GetServerInfo to check that the coordinator is up
 // and accepts the credential.

@@ -3,6 +3,7 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -24,6 +25,13 @@ import (
 func Connect(o Options, extra ...grpc.DialOption) (*grpc.ClientConn, error) {
 	if o.Identity != "" {
 		return connectTLS(o, extra)
+	}
+	if o.Dial != nil {
+		return connect(o.Addr, "passthrough:///coordinator", insecure.NewCredentials(), append(extra,
+			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return o.Dial(ctx) }),
+			grpc.WithPerRPCCredentials(credential.PerRPC(o.Token)),
+			// A login takes long, and sites block a client that tries many.
+			grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.Config{BaseDelay: time.Second, Multiplier: 1.6, MaxDelay: 10 * time.Second}, MinConnectTimeout: 5 * time.Minute})))
 	}
 	target, err := grpcTarget(o.Addr, false)
 	if err != nil {

@@ -45,6 +45,8 @@ type Config struct {
 	LentDir string
 	// LocalNode is the node beside the coordinator, whose space is measured without its worker. Default: none.
 	LocalNode api.LocalNode
+	// RunOnHost replaces ssh for SSH pools, whose workers then join directly. Default: none.
+	RunOnHost HostRunner
 	// ExpectNoWorkers keeps readers of logs from waiting for workers to reconnect after the start.
 	ExpectNoWorkers bool
 

@@ -31,6 +31,8 @@ type launchServer struct {
 	// dir has the authority, and the ports of the last process.
 	dir string
 	log *slog.Logger
+	// hasNoTunnels says that SSH hosts connect as other machines do.
+	hasNoTunnels bool
 
 	mu        sync.Mutex
 	listeners map[string]net.Listener // by the address that was asked for; nil once closed
@@ -51,6 +53,9 @@ func (s *launchServer) listen(settings *volleyv1.Provider) (scaler.Endpoint, err
 		if err := s.startServer(); err != nil {
 			return scaler.Endpoint{}, fmt.Errorf("make certificates for workers: %w", err)
 		}
+	}
+	if s.hasNoTunnels {
+		settings = &volleyv1.Provider{JoinAddrs: settings.GetJoinAddrs()}
 	}
 	wanted := listenAddrFor(settings)
 	if s.listeners[wanted] == nil {

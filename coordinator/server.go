@@ -256,10 +256,10 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	a.Histories = s.dispatch.Histories()
 	a.OpenStore, a.LentDir = c.OpenStore, c.LentDir
 	a.Scaler = scaler.Config{CA: c.CA, Addr: replaceAnyHost(s.addr, "127.0.0.1"), JoinAddrs: s.joinAddrs, Dir: filepath.Join(c.DataDir, "pools"), Log: c.Logger}
-	a.Scaler.WantedPools, a.Scaler.LimitInfo = c.WantedPools, s.dispatch.LimitInfo
+	a.Scaler.WantedPools, a.Scaler.LimitInfo, a.Scaler.RunOnHost = c.WantedPools, s.dispatch.LimitInfo, c.RunOnHost
 	if c.CA == nil && c.Cluster == nil {
 		s.launchServer = &launchServer{engine: s.engine, newGRPC: s.newGRPC, dir: filepath.Join(c.DataDir, "launched"), log: c.Logger, listeners: map[string]net.Listener{}}
-		a.Scaler.Listen = s.launchServer.listen
+		a.Scaler.Listen, s.launchServer.hasNoTunnels = s.launchServer.listen, c.RunOnHost != nil
 	}
 	a.HoldSchedules = c.HoldSchedules
 	rules := awsbatch.NewRuleRunner(s.conn)

@@ -72,6 +72,8 @@ type endpoint struct {
 	Worker bool `json:"worker"`
 	// Serves is set if the owner has Config.Listen, and so stays when jobs have ended.
 	Serves bool `json:"serves,omitempty"`
+	// Stays is set if the owner has Config.RunOnHost, and so sees jobs to their end without a worker.
+	Stays bool `json:"stays,omitempty"`
 }
 
 // directory is the .volley directory.

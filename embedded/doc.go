@@ -14,6 +14,9 @@
 //	  images-lock    held by volley image while no worker runs
 //	  pools/         a lock for each pool, shared by the commands that want its machines
 //	  pools-lock     held while those are examined
+//	  remote.json    the host that has the coordinator, while it has moved there
+//	  move-lock      held while it moves, and while a command connects to it
+//	  hosts/         how to reach the hosts of its pools
 //	  runs/          a lock for each job that ends with a Python script
 //	  stdin/         what volley run --stdin gives to tasks, until it ends
 //	  worker/        spool, output of tasks, work directories

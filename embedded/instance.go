@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io/fs"
 	"iter"
+	"net"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -55,6 +56,14 @@ func (in *Instance) ListenAddr() string {
 		return ""
 	}
 	return in.owner.srv.Addr()
+}
+
+// DialSocket returns a plain connection to the coordinator on this machine, for a relay.
+func (in *Instance) DialSocket(ctx context.Context) (net.Conn, error) {
+	if path, ok := strings.CutPrefix(in.endpoint.Addr, "unix:"); ok {
+		return new(net.Dialer).DialContext(ctx, "unix", path)
+	}
+	return new(net.Dialer).DialContext(ctx, "tcp", in.endpoint.Addr)
 }
 
 // HTTPURL is where an owner serves Config.HTTP; empty if it does not.

@@ -124,6 +124,11 @@ type Config struct {
 	// HTTP, HTTPCert and HTTPKey are those of coordinator.Config. They are ignored like Listen.
 	HTTP, HTTPCert, HTTPKey string
 
+	// Remote reaches the coordinator of a directory that has a PointerFile. Open joins it as it would an owner without a worker.
+	Remote *client.Options
+	// RunOnHost is that of coordinator.Config. It is for the owner at the other end of Remote, which stays without a worker.
+	RunOnHost coordinator.HostRunner
+
 	// Token authenticates clients. Default: a new one for each owner.
 	Token string
 
@@ -158,6 +163,9 @@ func openOrJoin(ctx context.Context, c Config) (*Instance, error) {
 	d := directory(abs)
 	if err := d.prepare(); err != nil {
 		return nil, err
+	}
+	if c.Remote != nil {
+		return joinAt(ctx, d, c, &endpoint{}, *c.Remote)
 	}
 	begin := time.Now()
 	told := c.startUnresponsiveTimer(d)
@@ -276,7 +284,10 @@ func join(ctx context.Context, d directory, c Config, attach bool) (*Instance, e
 	if c.Worker && !ep.Worker && !attach {
 		return nil, errNoWorker
 	}
-	o := client.Options{Addr: ep.Addr, Token: ep.Token, RetryFor: retryFor}
+	return joinAt(ctx, d, c, ep, client.Options{Addr: ep.Addr, Token: ep.Token, RetryFor: retryFor})
+}
+
+func joinAt(ctx context.Context, d directory, c Config, ep *endpoint, o client.Options) (*Instance, error) {
 	cl, err := client.Dial(ctx, o)
 	if err != nil {
 		return nil, err
@@ -287,6 +298,10 @@ func join(ctx context.Context, d directory, c Config, attach bool) (*Instance, e
 		// own tasks under the supervisor too, so that they survive that.
 		c.Own = &OwnJobs{}
 		agent, err := newJoinedAgent(ctx, workerConfig(d, c, dialer(o)))
+		if c.Remote != nil && errors.Is(err, worker.ErrInUse) { // no owner here could hand its worker over
+			err = &client.Error{Kind: client.Refused, Err: err, Msg: fmt.Sprintf(
+				"while the coordinator is on %s, one command at a time runs tasks on this machine: wait for the other, or use `volley submit`", o.Addr)}
+		}
 		if err != nil {
 			return nil, errors.Join(err, cl.Close())
 		}

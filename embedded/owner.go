@@ -39,10 +39,13 @@ type owner struct {
 
 // startOwner starts the coordinator and the worker in this process, which holds the lock.
 func startOwner(ctx context.Context, d directory, lock *dirlock.Lock, c Config) (in *Instance, err error) {
+	if HasMoved(string(d)) {
+		return nil, movedError(d)
+	}
 	if c.Token == "" {
 		c.Token = credential.Generate()
 	}
-	ep := &endpoint{Token: c.Token, PID: os.Getpid(), Version: c.Version, Worker: c.Worker, Serves: c.Listen != ""}
+	ep := &endpoint{Token: c.Token, PID: os.Getpid(), Version: c.Version, Worker: c.Worker, Serves: c.Listen != "", Stays: c.RunOnHost != nil}
 	socket, listen := d.path("socket"), c.Listen
 	if len(socket) > maxSocketPath {
 		socket = ""
@@ -63,6 +66,9 @@ func startOwner(ctx context.Context, d directory, lock *dirlock.Lock, c Config) 
 		LentDir:            d.path(lentDir),
 		NotifyDir:          filepath.Dir(string(d)),
 		LeaveNotifications: !c.Worker, // `volley ls` must not wait for a receiver that hangs
+	}
+	if ep.Stays {
+		config.RunOnHost, config.EndFull, config.ExpectNoWorkers, config.LeaveNotifications, config.NotifyDir = c.RunOnHost, false, false, false, ""
 	}
 	idle := &idleNode{workerDir: workerDir(d.path("worker"))}
 	if !c.Worker {

@@ -46,7 +46,7 @@ func watchWantedPools(d directory, owner *endpoint, isOpen *atomic.Bool) func() 
 	const listingTime = 3 * time.Second
 	firstAsked := sync.OnceValue(time.Now)
 	return func() func(string) bool {
-		if !isOpen.Load() || !owner.Worker && time.Since(firstAsked()) < listingTime {
+		if !isOpen.Load() || !owner.Worker && !owner.Stays && time.Since(firstAsked()) < listingTime {
 			return nil
 		}
 		return findWantedPools(d, owner)

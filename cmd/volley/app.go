@@ -349,6 +349,17 @@ func (a *app) openEmbedded(ctx context.Context, n sessionOptions) (*session, err
 		surviveClosedPipes()
 		a.signals.hasLastCall.Store(true) // to give the files back to their owner
 	}
+	link, err := placeCoordinator(ctx, a, dir, n.placement)
+	if err != nil {
+		return nil, err
+	}
+	var remote *client.Options
+	if link != nil {
+		remote, n.worker = new(link.ClientOptions()), n.worker && n.placement.isLocal
+		if err := a.configureRetry(remote); err != nil {
+			return nil, err
+		}
+	}
 	stored := storedLogs(a.getenv, "")
 	in, err := embedded.Open(ctx, embedded.Config{
 		Store: store, StoredLogs: stored, OpenWorkerStore: stored.OpenStore, Supervisor: supervisor, Own: n.ownJobs, KeepAge: n.keep.age, KeepJobs: n.keep.givenJobs(),
@@ -357,8 +368,11 @@ func (a *app) openEmbedded(ctx context.Context, n sessionOptions) (*session, err
 			fmt.Fprintf(a.err, "%s was in use by %s, which shows no sign of life; taking it over in %s (Ctrl-C to stop)\n", dir, owner, render.Duration(left.Round(time.Second)))
 		},
 		OnImagesBusy: func() { fmt.Fprintf(a.err, "`volley image` is at work in %s; waiting (Ctrl-C to stop)\n", dir) },
-		Version:      version(), Logger: a.logger(), RemoteShell: executablePath(), OnUndelivered: a.warnOfUndelivered,
+		Version:      version(), Logger: a.logger(), RemoteShell: executablePath(), OnUndelivered: a.warnOfUndelivered, Remote: remote,
 	})
+	if errors.Is(err, embedded.ErrMoved) { // while this command has waited for the directory
+		return a.openEmbedded(ctx, n)
+	}
 	if err != nil {
 		if temporary != "" {
 			_ = os.RemoveAll(temporary)
@@ -368,7 +382,10 @@ func (a *app) openEmbedded(ctx context.Context, n sessionOptions) (*session, err
 	if in.RunsTasks() {
 		a.signals.working.Store(&localWorker{in, n})
 	}
-	return &session{Client: in.Client(), embedded: in, onlyReads: !n.worker, tempDir: temporary, reopen: a.openSession}, nil
+	if link != nil && !n.placement.isLocal {
+		return &session{Client: in.Client(), folder: in, link: link, reopen: a.openSession}, nil
+	}
+	return &session{Client: in.Client(), embedded: in, folder: in, link: link, onlyReads: !n.worker, tempDir: temporary, reopen: a.openSession}, nil
 }
 
 // warnOfUnseenGPUs bypasses the log, which embedded instances show only with --verbose.

@@ -94,7 +94,7 @@ func backgroundMain(args []string) int {
 	}
 	ctx, stop := a.signals.interruptible(context.Background())
 	defer stop()
-	n := sessionOptions{worker: true, fakeGPUs: *fake, maxOutput: *kept}
+	n := sessionOptions{worker: true, fakeGPUs: *fake, maxOutput: *kept, placement: placement{isLocal: true}}
 	if cpus > 0 {
 		n.capacity = &volleyv1.Resources{CpuMilli: cpus}
 	}

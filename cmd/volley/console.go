@@ -59,17 +59,17 @@ func runConsole(ctx context.Context, a *app, listen string, onlyPrint bool) erro
 		return err
 	}
 	options := console.Options{Connect: console.Connect(s.Client), Name: s.Addr()}
-	if s.embedded == nil {
+	if s.folder == nil {
 		defer func() { _ = s.Close() }()
 	} else {
 		folder := &folderConnector{app: a}
 		defer folder.awaitClosed()
-		options = console.Options{Connect: folder.connect, Name: filepath.Base(filepath.Dir(s.embedded.Dir()))}
+		options = console.Options{Connect: folder.connect, Name: filepath.Base(filepath.Dir(s.folder.Dir()))}
 		if err := s.close(); err != nil {
 			return err
 		}
 	}
-	options.Checkpoints = newCheckpointLister(a, s.embedded)
+	options.Checkpoints = newCheckpointLister(a, s.folder)
 	link, stop := startConsole(a, listener, options)
 	defer stop()
 	a.printf("%s\n", link)

@@ -18,7 +18,7 @@ import (
 const longRequest = 3 * time.Second
 
 // A folderConnector keeps a .volley directory open only while the console answers a request, as `volley ls` would.
-// So other commands can own the directory in between.
+// So other commands can own the directory in between. A link to a host stays open, since each costs a login.
 type folderConnector struct {
 	app *app
 	// inUse is held for reading by each request.
@@ -42,6 +42,9 @@ func (f *folderConnector) connect(ctx context.Context, use func(console.Session)
 		return err
 	}
 	defer f.release(s, &err)
+	if s.link != nil {
+		return use(console.Session{Client: s.Client, Logs: s.logs, Explain: s.Explain, RunTasks: func() { s.link.ConnectHosts(ctx) }})
+	}
 	return use(console.Session{
 		Client: s.Client, Logs: s.embedded.Logs, Explain: s.Explain,
 		RunTasks: func() { s.needsWorker.Store(!s.embedded.HasWorker()) },
@@ -51,6 +54,10 @@ func (f *folderConnector) connect(ctx context.Context, use func(console.Session)
 func (f *folderConnector) acquire(ctx context.Context) (*folderSession, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if s := f.current; s != nil && s.link != nil && !s.link.IsCurrent() {
+		f.current = nil
+		_ = s.Close() // which ends its requests
+	}
 	if f.current == nil {
 		s, err := f.app.openEmbedded(ctx, sessionOptions{joinableAfter: longRequest})
 		if err != nil {
@@ -67,6 +74,9 @@ func (f *folderConnector) release(s *folderSession, err *error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	s.requests--
+	if s.link != nil {
+		return
+	}
 	isOwnerGone := *err != nil && s.embedded.IsOwnerGone(*err)
 	if isOwnerGone {
 		*err = &client.Error{Kind: client.Unreachable, Msg: "the command that served " + s.embedded.Dir() + " has just ended: try again"}

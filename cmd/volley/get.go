@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/companion"
 	"github.com/volley-batch/volley/cmd/internal/download"
 	"github.com/volley-batch/volley/cmd/internal/query"
 	"github.com/volley-batch/volley/internal/data/destination"
@@ -30,7 +31,7 @@ type getOptions struct {
 }
 
 func (o getOptions) restoresTable(spec *volleyv1.JobSpec) bool {
-	return o.restore && !o.list && spec.GetResults().GetWrittenByTasks()
+	return o.restore && !o.list && (spec.GetResults().GetWrittenByTasks() || companion.LeavesRowsToClient(spec))
 }
 
 func newGetCommand(a *app) *cobra.Command {

@@ -8,6 +8,7 @@ import (
 	"runtime"
 
 	"github.com/volley-batch/volley/cmd/internal/companion"
+	"github.com/volley-batch/volley/cmd/internal/detached"
 	"github.com/volley-batch/volley/internal/job/visit"
 	_ "github.com/volley-batch/volley/internal/sys/firstgc" // short commands end before they collect garbage
 	tasks "github.com/volley-batch/volley/worker/runner"
@@ -49,6 +50,9 @@ func mainExit() int {
 	}
 	ctx, stop := a.signals.interruptible(context.Background())
 	defer stop()
+	if len(os.Args) > 2 && os.Args[1] == detached.Command {
+		return detachedMain(ctx, os.Args[2])
+	}
 	if len(os.Args) > 2 && os.Args[1] == scriptName {
 		return executeForScript(ctx, a, os.Args[2:])
 	}

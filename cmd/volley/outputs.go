@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/companion"
 	"github.com/volley-batch/volley/cmd/internal/download"
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/internal/data/filelist"
@@ -38,8 +39,8 @@ func restoreOutputs(ctx context.Context, a *app, s *session, job *volleyv1.Job, 
 	if job.GetFlow() {
 		return restoreStepOutputs(ctx, a, s, job, spec)
 	}
-	if isTableLeftToClient(job) {
-		if err := publishTable(ctx, a, s, job, spec.GetResults().GetTo()); err != nil {
+	if isTableLeftToClient(job) || companion.LeavesRowsToClient(spec) && client.Terminal(job.GetState()) && hasResults(job) {
+		if err := publishTable(ctx, a, s, job, spec); err != nil {
 			return err
 		}
 	}
@@ -64,7 +65,7 @@ func restoreOutputs(ctx context.Context, a *app, s *session, job *volleyv1.Job, 
 func restoreStepOutputs(ctx context.Context, a *app, s *session, job *volleyv1.Job, spec *volleyv1.JobSpec) error {
 	steps := spec.GetFlow().GetSteps()
 	hasDestination := func(step *volleyv1.FlowStep) bool {
-		return step.GetSpec().GetOutputs().GetTo() != "" || step.GetSpec().GetResults().GetWrittenByTasks()
+		return step.GetSpec().GetOutputs().GetTo() != "" || step.GetSpec().GetResults().GetWrittenByTasks() || companion.LeavesRowsToClient(step.GetSpec())
 	}
 	if !slices.ContainsFunc(steps, hasDestination) {
 		return nil

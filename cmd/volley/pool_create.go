@@ -58,7 +58,7 @@ created and the exit status is 5.`,
 }
 
 func createPool(ctx context.Context, a *app, pool *volleyv1.Pool, dryRun, replace bool) (err error) {
-	s, err := a.openSession(ctx, sessionOptions{create: !dryRun, allowTemp: dryRun})
+	s, err := a.openSession(ctx, sessionOptions{create: !dryRun, allowTemp: dryRun, placement: placement{isLocal: true, startsMachines: true}})
 	if err != nil {
 		return err
 	}

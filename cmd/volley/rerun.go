@@ -53,6 +53,9 @@ A flow continues with the steps that fail it and those that follow them, unless
 func runRerun(ctx context.Context, a *app, name string, all bool, steps client.StepChoice) error {
 	return a.withSession(ctx, func(s *session) error {
 		ref, err := resolveJob(ctx, s, a.err, name)
+		if err == nil {
+			err = reopenForJob(ctx, a, s, &sessionOptions{}, ref.ID, true)
+		}
 		if err != nil {
 			return err
 		}

@@ -118,7 +118,7 @@ A flow has day, events and steps.`,
 	f.BoolVar(&o.logs, "logs", false, "stream the output of the tasks, and print that of reused ones")
 	f.BoolVar(&o.from.stdin, "stdin", false, "read standard input to its end, and give it to each task of COMMAND")
 	c.MarkFlagsMutuallyExclusive("stdin", "keep-done")
-	f.Var((*nonEmptyString)(&o.on), "on", "run on this `pool`, or on machines from ssh:HOST,HOST, slurm, pbs, kubernetes, ec2 or command")
+	f.Var((*nonEmptyString)(&o.on), "on", "run on this `pool`, or on machines from ssh:HOST,HOST, slurm[:LOGIN], pbs[:LOGIN], kubernetes, ec2 or command")
 	registerFlagCompleter(a, c, "on", offerListedPools)
 	f.BoolVar(&o.from.DryRun, "dry-run", false, "print what would run and why, and all that is watched; run nothing")
 	return c
@@ -160,8 +160,12 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 	if err != nil {
 		return err
 	}
+	hosts, err := chooseHosts(ctx, a, o.on, target, false, o.from.DryRun)
+	if err != nil {
+		return err
+	}
 	o.from.Pool = target.GetName()
-	o.from.SendData = target != nil && !pools.SharesFiles(target.GetProvider())
+	o.from.SendData = hosts != nil || target != nil && !pools.SharesFiles(target.GetProvider())
 	if a.script != nil {
 		o.from.RecordFiles = a.script.recordFiles
 	}
@@ -205,6 +209,9 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 	if o.jobs > 0 {
 		r.sessionOptions.capacity = &volleyv1.Resources{CpuMilli: int64(o.jobs) * 1000}
 	}
+	if !o.from.DryRun {
+		r.sessionOptions.placement = placementFor(l.Spec, hosts)
+	}
 	first := r.sessionOptions
 	scripts := newScriptRuns(a, o.from.StateDir, l.Spec)
 	defer scripts.releaseJob(&err)
@@ -229,13 +236,13 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 	defer r.session.closeWithError(&err)
 	defer func() { handOverJobs(ctx, a, r.session, r.sessionOptions, &err, r.ownJobID) }()
 	defer releaseMachines(ctx, a, r.session, &machines)
-	if o.jobs > 0 && (r.session.embedded == nil || !r.session.embedded.IsOwner()) {
+	if o.jobs > 0 && (r.session.embedded == nil || !r.session.embedded.RunsTasks()) {
 		fmt.Fprintln(a.err, "--jobs is ignored: the worker of another process runs the tasks")
 	}
-	if o.fakeGPUs != "" && (r.session.embedded == nil || !r.session.embedded.IsOwner()) {
+	if o.fakeGPUs != "" && (r.session.embedded == nil || !r.session.embedded.RunsTasks()) {
 		fmt.Fprintln(a.err, "--fake-gpus is ignored: the worker of another process runs the tasks")
 	}
-	if o.maxOutput != "" && (r.session.embedded == nil || !r.session.embedded.IsOwner()) {
+	if o.maxOutput != "" && (r.session.embedded == nil || !r.session.embedded.RunsTasks()) {
 		fmt.Fprintln(a.err, "--max-output is ignored: the worker of another process runs the tasks; set `maxOutput` in the job file instead")
 	}
 	submitter := newSubmitter(a, r.session)
@@ -265,7 +272,13 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 	if err := takeOverOrSupersede(ctx, r, submitter); err != nil {
 		return err
 	}
-	if err := r.preparePool(ctx, target); err != nil {
+	switch {
+	case hosts != nil && !o.from.DryRun:
+		err = prepareHosts(ctx, a, r.session, submitter, *hosts, l)
+	case hosts == nil && r.session.link == nil:
+		err = r.preparePool(ctx, target)
+	}
+	if err != nil {
 		return err
 	}
 	for {
@@ -312,6 +325,13 @@ func (r *runner) preparePool(ctx context.Context, target *volleyv1.Pool) error {
 
 // submitOrJoin prints the plan, and returns the id of the job to follow.
 func (r *runner) submitOrJoin(ctx context.Context, submitter *submit.Submitter) (string, error) {
+	if r.sessionOptions.placement.hosts != nil { // as the submitter does for an embedded coordinator
+		release, err := r.session.folder.LockSubmit(ctx)
+		if err != nil {
+			return "", err
+		}
+		defer release()
+	}
 	id, joined, err := submitter.SubmitOrJoin(ctx, r.job, func(p *volleyv1.PlanJobResponse) error {
 		if err := r.printPlan(ctx, p); err != nil || r.options.from.DryRun || p.GetSameWork() {
 			return err

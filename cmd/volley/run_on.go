@@ -64,7 +64,7 @@ func releaseMachines(ctx context.Context, a *app, s *session, machines *pools.Ru
 
 // awaitEndOfMachines keeps an embedded coordinator alive until it has ended the machines that nobody wants.
 func awaitEndOfMachines(ctx context.Context, a *app, s *session) error {
-	if s.embedded == nil {
+	if s.embedded == nil || s.link != nil {
 		return nil
 	}
 	return s.retryOnRejoin(ctx, sessionOptions{}, func() error {

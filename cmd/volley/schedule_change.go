@@ -55,7 +55,7 @@ func createSchedules(ctx context.Context, a *app, from *jobSource, files []strin
 		}
 		fileByName[j.Spec.GetName()] = from.File
 	}
-	s, err := a.openSession(ctx, sessionOptions{create: true})
+	s, err := a.openSession(ctx, sessionOptions{create: true, placement: placement{isLocal: true, startsMachines: true}})
 	if err != nil {
 		return err
 	}

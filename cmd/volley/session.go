@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/detached"
 	"github.com/volley-batch/volley/embedded"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
@@ -23,7 +24,10 @@ import (
 // session is a connection to a coordinator, or an embedded instance.
 type session struct {
 	*client.Client
-	embedded *embedded.Instance // nil when connected by address
+	embedded *embedded.Instance // nil when connected by address, or by link for jobs that do not run here
+	// folder is the .volley, wherever its coordinator is. link is nil unless that has moved to a host.
+	folder *embedded.Instance
+	link   *detached.Link
 	// onlyReads is set if embedded was opened for a command that runs no tasks.
 	onlyReads bool
 	// tempDir is a state directory to remove on close, or empty.
@@ -43,6 +47,7 @@ type sessionOptions struct {
 	allowTemp bool
 	// joinableAfter is embedded.Config.JoinableAfter.
 	joinableAfter time.Duration
+	placement     placement
 	// worker runs tasks.
 	worker   bool
 	capacity *volleyv1.Resources
@@ -89,6 +94,9 @@ func (s *session) closeWithError(err *error) {
 }
 
 func (s *session) close() error {
+	if s.embedded == nil && s.folder != nil {
+		return s.folder.Close()
+	}
 	if s.embedded == nil {
 		return s.Client.Close()
 	}
@@ -108,6 +116,9 @@ func (s *session) logs(ctx context.Context, ref client.Ref, req *volleyv1.ReadLo
 		return resumeLogs(ctx, s, req, func(req *volleyv1.ReadLogsRequest) iter.Seq2[*volleyv1.ReadLogsResponse, error] {
 			return s.embedded.Logs(ctx, ref, req)
 		})
+	}
+	if s.folder != nil && !req.GetFollow() { // the output of local tasks has stayed here
+		return s.folder.Logs(ctx, ref, req)
 	}
 	req.JobId = ref.String()
 	return s.Client.Logs(ctx, req)

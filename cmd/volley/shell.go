@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/detached"
 	"github.com/volley-batch/volley/cmd/internal/taskshell"
 	"github.com/volley-batch/volley/internal/job/visit"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -149,7 +150,9 @@ func routeToTask(a *app, spec *volleyv1.JobSpec, place *volleyv1.TaskPlace) *tas
 	case place.GetConnected() && login.SlurmJob == "": // PBS
 		return nil
 	default:
-		// LOGINOF
+		if dir != "" {
+			login.SshHost = detached.LoginOf(dir, spec.GetPlacement().GetPool())
+		}
 		if !place.GetConnected() {
 			login.SlurmJob = ""
 		}

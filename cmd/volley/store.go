@@ -142,6 +142,9 @@ func openSessionStore(ctx context.Context, a *app, s *session, where string) (ob
 	if store != nil || err != nil {
 		return store, err
 	}
+	if s.link != nil {
+		return nil, refusedf("the checkpoints are on %s: `volley recall` fetches them when the jobs there have ended", s.link.Host())
+	}
 	if s.embedded == nil {
 		return nil, errStoreUnknown
 	}

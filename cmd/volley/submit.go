@@ -11,8 +11,10 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/pools"
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -24,6 +26,7 @@ type submitOptions struct {
 	// files is set if there are several job files. Flags apply to each.
 	files []string
 	key   string
+	on    string
 }
 
 func newSubmitCommand(a *app) *cobra.Command {
@@ -37,13 +40,17 @@ The embedded coordinator keeps the job; it runs as soon as a worker does:
 with the next run, wait or dev in this directory. A flow starts at once, in a background
 process that lasts until it has ended.
 
+With --on ssh:HOST,HOST or --on slurm:LOGIN the job starts at once and needs this machine
+no longer: the coordinator of .volley moves to the first host, or to the login node. Later
+commands in this directory reach it by ssh. The other hosts must reach the first one.
+
 Several files that end in .yaml, .yml or .json are all read first, then submitted in
 their order until one is refused. More than 64 go side by side and get their ids in
 any order, unless --reuse is given or one names a job, as in dependsOn. Flags apply
 to each file; with --key, repeating the command submits those that are missing.
 
 ` + sourceHelp,
-		Example:           "  volley submit sweep.yaml\n  volley wait $(volley submit sweep.yaml -o name)\n  volley submit jobs/*.yaml\n  volley submit --definition align --param sample=s17\n  volley submit -- python3 train.py --epochs 10",
+		Example:           "  volley submit sweep.yaml\n  volley submit sweep.yaml --on ssh:gpu1,gpu2\n  volley wait $(volley submit sweep.yaml -o name)\n  volley submit jobs/*.yaml\n  volley submit --definition align --param sample=s17\n  volley submit -- python3 train.py --epochs 10",
 		Args:              o.parseArgs,
 		ValidArgsFunction: completeFile,
 		RunE:              func(cmd *cobra.Command, _ []string) error { return runSubmit(cmd.Context(), a, o) },
@@ -55,6 +62,8 @@ to each file; with --key, repeating the command submits those that are missing.
 	c.Flags().BoolVar(&o.from.Reuse, "reuse", false, "reuse the results of tasks that succeeded in earlier jobs of the same name and project")
 	c.Flags().BoolVar(&o.from.KeepDone, "keep-done", false, "--reuse, and "+keepDoneHelp)
 	c.Flags().StringVar(&o.key, "key", "", "idempotency `key`: submitting again with the same key returns the first job")
+	c.Flags().Var((*nonEmptyString)(&o.on), "on", "run on this `pool`, or on ssh:HOST,HOST, slurm:LOGIN or pbs:LOGIN, with the flags of volley pool create")
+	registerFlagCompleter(a, c, "on", offerListedPools)
 	return c
 }
 
@@ -72,6 +81,18 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 		return err
 	}
 	o.from.Reuse = o.from.Reuse || !o.from.Steps.IsZero() // the other steps stay as they were
+	target, err := parseRunTarget(runOptions{on: o.on})
+	if err != nil {
+		return err
+	}
+	hosts, err := chooseHosts(ctx, a, o.on, target, true, false)
+	if err != nil {
+		return err
+	}
+	if hosts == nil && target.GetProvider() != nil {
+		return usagef("--on: submit takes the name of a pool or, with .volley, ssh:HOST,HOST, slurm:LOGIN or pbs:LOGIN; `volley run --on` takes all providers")
+	}
+	o.from.Pool, o.from.SendData = target.GetName(), target != nil
 	files := o.files
 	if files == nil {
 		files = []string{o.from.File}
@@ -87,13 +108,14 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 		if o.from.Key = o.key; o.key != "" && o.files != nil {
 			o.from.Key = fmt.Sprintf("%x", sha256.Sum256([]byte(o.key+"\x00"+o.from.File))) // a path may be longer than a key may
 		}
+		o.from.Target, o.from.On = proto.CloneOf(target), o.on
 		j, err := loadJob(ctx, a, &o.from)
 		if err != nil {
 			return err
 		}
 		jobs = append(jobs, j)
 	}
-	s, err := a.openSession(ctx, sessionOptions{create: true})
+	s, err := a.openSession(ctx, sessionOptions{create: true, placement: placementFor(jobs[0].Spec, hosts)})
 	if err != nil {
 		return err
 	}
@@ -116,6 +138,14 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 			}
 			printPlanHints(a.err, j.Loaded, p)
 		}
+	}
+	if hosts != nil {
+		err = prepareHosts(ctx, a, s, submitter, *hosts, jobs...)
+	} else if target != nil {
+		_, err = pools.Prepare(ctx, s.Client, s.embedded, target, false)
+	}
+	if err != nil {
+		return err
 	}
 	refusal := submitter.Submit(ctx, jobs...)
 	submitted := slices.DeleteFunc(slices.Clone(jobs), func(j *submit.Job) bool { return j.Response == nil })
@@ -179,6 +209,8 @@ func printSubmitted(a *app, s *session, format render.Format, jobs []*submit.Job
 		}
 	}
 	switch {
+	case s.embedded == nil && s.link != nil:
+		fmt.Fprintf(a.err, "the coordinator runs on %s, so this machine may leave; `volley wait %s` follows the job\n", s.link.Host(), ids[0])
 	case s.embedded == nil || s.embedded.HasWorker() || s.afterClose != nil:
 	case len(ids) == 1:
 		fmt.Fprintf(a.err, "no worker runs in %s: `volley wait %s` runs it\n", s.embedded.Dir(), ids[0])

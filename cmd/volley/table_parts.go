@@ -19,12 +19,18 @@ func isTableLeftToClient(job *volleyv1.Job) bool {
 	return job.GetHasUnpublishedParts() && job.GetCompanionError() == "" && client.Terminal(job.GetState()) && !job.GetReadOnly()
 }
 
-// publishTable makes the table of an ended job from the parts that its tasks have written, and notes that in job.
-func publishTable(ctx context.Context, a *app, s *session, job *volleyv1.Job, to string) error {
+// publishTable makes the table of an ended job from its rows or the parts that its tasks have written, and notes that in job.
+func publishTable(ctx context.Context, a *app, s *session, job *volleyv1.Job, spec *volleyv1.JobSpec) (err error) {
+	to := spec.GetResults().GetTo()
 	fmt.Fprintf(a.err, "fetching the table of job %s into %s\n", job.GetId(), render.Clean(to))
 	unlock := tablefolder.LockFolder(to)
 	defer unlock()
-	if err := companion.PublishParts(ctx, s.Client, job.GetId()); err != nil {
+	if companion.LeavesRowsToClient(spec) {
+		err = companion.WriteRows(ctx, companion.Task{Job: job.GetId(), User: job.GetUser(), Spec: spec, Client: s.Client, Conn: s.Conn()})
+	} else {
+		err = companion.PublishParts(ctx, s.Client, job.GetId())
+	}
+	if err != nil {
 		return fmt.Errorf("the table of results is incomplete: %w; `volley get %s --restore` tries again", err, job.GetId())
 	}
 	job.HasUnpublishedParts = false
@@ -40,7 +46,7 @@ func publishAwaitedTables(ctx context.Context, a *app, s *session, jobs []*volle
 		d, jobErr := s.Job(ctx, client.Ref{ID: job.GetId()})
 		me, userErr := certifiedUser(ctx, s)
 		if table := d.GetSpec().GetResults(); userErr == nil && isOwnJob(me, job) && tablefolder.HasMarker(ctx, table.GetTo(), table.GetFolderId()) {
-			jobErr = publishTable(ctx, a, s, job, table.GetTo())
+			jobErr = publishTable(ctx, a, s, job, d.GetSpec())
 		} else {
 			fmt.Fprintf(a.err, "warning: the nodes of job %s could not write its table: `volley get %[1]s --restore` does, on the machine with the folder\n", job.GetId())
 		}
@@ -49,16 +55,18 @@ func publishAwaitedTables(ctx context.Context, a *app, s *session, jobs []*volle
 	return err
 }
 
-// restoreTable is `get --restore` for a job whose tasks write its table.
+// restoreTable is `get --restore` for a job whose tasks write its table, or that leaves it to a client.
 func restoreTable(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) error {
 	job, to := d.GetJob(), d.GetSpec().GetResults().GetTo()
 	switch {
 	case !client.Terminal(job.GetState()):
 		return refusedf("job %s has not ended: `volley wait %[1]s` writes its table then", job.GetId())
+	case companion.LeavesRowsToClient(d.GetSpec()) && hasResults(job):
+		return publishTable(ctx, a, s, job, d.GetSpec())
 	case job.GetRecords().GetDone()+job.GetRecords().GetReused() == 0:
 		return refusedf("job %s has no record that is done, so its table stays as it is", job.GetId())
 	}
-	if err := publishTable(ctx, a, s, job, to); err != nil {
+	if err := publishTable(ctx, a, s, job, d.GetSpec()); err != nil {
 		return err
 	}
 	a.printf("table in %s/*.parquet\n", render.Clean(to))

@@ -27,7 +27,7 @@ func newWaitCommand(a *app) *cobra.Command {
 
 If no process runs the tasks of .volley, this one runs them while it waits. Progress
 and a table of failures go to stderr. Ctrl-C stops waiting and does not cancel
-the jobs.`,
+the jobs. For a job of "volley submit --on", it then writes results.to and outputs.to here.`,
 		Example:           "  volley wait 3 4",
 		Args:              cobra.MinimumNArgs(1),
 		ValidArgsFunction: completeJob(a, 0),
@@ -65,6 +65,9 @@ func runWait(ctx context.Context, a *app, names []string) (err error) {
 	defer releaseMachines(ctx, a, s, &machines)
 	if err := s.retryOnRejoin(ctx, n, func() (err error) {
 		ids, err = resolveJobIDs(ctx, s, a.err, "wait", names)
+		for i := 0; i < len(ids) && err == nil; i++ {
+			err = reopenForJob(ctx, a, s, &n, ids[i], false)
+		}
 		if err == nil && s.embedded != nil {
 			err = holdPoolsOfJobs(ctx, a, s.Client, &machines, ids...)
 		}
@@ -92,8 +95,9 @@ func runWait(ctx context.Context, a *app, names []string) (err error) {
 			return err
 		}
 	}
-	warnOfMissingCopies(ctx, a, s, jobs)
-	err = publishAwaitedTables(ctx, a, s, jobs)
+	others, err := deliverResults(ctx, a, s, jobs)
+	warnOfMissingCopies(ctx, a, s, others)
+	err = errors.Join(err, publishAwaitedTables(ctx, a, s, others))
 	for _, j := range jobs {
 		err = errors.Join(err, jobExitError(j))
 	}

@@ -401,9 +401,9 @@ def test_limits_of_a_map_are_for_each_item():
         list(volley.map(abs, [1], limits=["api", {"name": "nope"}]))
 
 
-def test_submit_takes_only_a_pool_that_stays():
+def test_submit_refuses_an_unknown_pool():
     with pytest.raises(volley.VolleyError, match="volley pool create"):
-        volley.submit({"run": "true"}, on="ssh:127.0.0.1")
+        volley.submit({"run": "true"}, on="no-such-pool")
 
 
 @pytest.mark.parametrize("needs", [{}, pytest.param({"timeout": 600}, marks=pytest.mark.long)], ids=["warm", "jobs"])

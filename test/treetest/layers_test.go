@@ -435,6 +435,10 @@ var layers = []layer{
 		reason: "it passes on what a command prints and shows, and makes no call",
 	},
 	{
+		folder: "cmd/internal/detached", allow: []string{"proto", "sharding", "internal/...", "embedded", "client", "coordinator", "cmd/internal/pools"},
+		reason: "it moves and serves a state directory, and knows no command or terminal",
+	},
+	{
 		folder: "cmd/internal/pools", allow: []string{"proto", "internal", "internal/job/jobfile", "embedded", "client"},
 		reason: "every caller gets machines for a run in the same way; it knows no command or terminal",
 	},
@@ -447,7 +451,7 @@ var layers = []layer{
 		folder: "cmd", allow: []string{
 			"proto", "sharding", "internal/...", "embedded", "console", "bench/load", "cmd/internal/query",
 			"cmd/internal/ratespec", "cmd/internal/tasklog", "cmd/internal/taskshell", "cmd/internal/progress", "cmd/internal/taskclient", "cmd/internal/doctor", "cmd/internal/submit",
-			"client", "coordinator/...", "worker/...", "cmd/internal/companion", "cmd/internal/pools", "cmd/internal/script", "cmd/internal/runlock",
+			"client", "coordinator/...", "worker/...", "cmd/internal/companion", "cmd/internal/pools", "cmd/internal/script", "cmd/internal/runlock", "cmd/internal/detached",
 		},
 		reason: "commands sit on top; benchmarks and examples are not part of the binary",
 	},

@@ -15,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/destination"
 	"github.com/volley-batch/volley/internal/data/export"
 	"github.com/volley-batch/volley/internal/data/tablefolder"
+	"github.com/volley-batch/volley/internal/job/builtin"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -34,6 +35,20 @@ func WriteTable(ctx context.Context, t Task) error {
 	if t.Spec.GetResults().GetWrittenByTasks() {
 		return publishIfReachable(ctx, t)
 	}
+	if LeavesRowsToClient(t.Spec) {
+		return nil
+	}
+	return WriteRows(ctx, t)
+}
+
+// LeavesRowsToClient reports whether a job's table of rows is a folder of a machine that may be away while the job runs.
+func LeavesRowsToClient(spec *volleyv1.JobSpec) bool {
+	table := spec.GetResults()
+	return table != nil && !table.GetWrittenByTasks() && !destination.IsURL(table.GetTo()) && builtin.IsRemotePool(spec.GetPlacement().GetPool())
+}
+
+// WriteRows writes the rows of a job into its table, and returns when its tasks have ended.
+func WriteRows(ctx context.Context, t Task) error {
 	ctx = remote.WithWaitForServer(ctx)
 	for {
 		if err := writeUntilColumnsChange(ctx, t); !errors.Is(err, tablefolder.ErrColumnsChanged) {

@@ -61,10 +61,22 @@ func Prepare(ctx context.Context, c *client.Client, in *embedded.Instance, targe
 			_ = c.DeletePool(ctx, name) // it only clutters the list
 		}
 	}
-	if _, err := c.PutPool(ctx, target); err != nil {
-		return "", err
+	return "", putAndResume(ctx, c, target)
+}
+
+// PrepareRemote is Prepare for a coordinator that has moved to a host.
+func PrepareRemote(ctx context.Context, c *client.Client, target *volleyv1.Pool) error {
+	if _, err := c.TryPool(ctx, target, false); err != nil {
+		return err
 	}
-	return "", c.ResumePool(ctx, target.GetName())
+	return putAndResume(ctx, c, target)
+}
+
+func putAndResume(ctx context.Context, c *client.Client, pool *volleyv1.Pool) error {
+	if _, err := c.PutPool(ctx, pool); err != nil {
+		return err
+	}
+	return c.ResumePool(ctx, pool.GetName())
 }
 
 // Run holds the pools of a state directory for a command that waits for jobs. The zero value is ready.

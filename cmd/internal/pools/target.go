@@ -3,6 +3,7 @@
 package pools
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"io"
@@ -34,13 +35,26 @@ func ParseTarget(text string) (*volleyv1.Pool, error) {
 	if err := set.Parse(words[1:]); err != nil {
 		return nil, ExplainFlagError(err)
 	}
-	pool, err := flags.NewPool(words[0], flags.Args())
+	login := LoginNode(text)
+	if strings.Contains(login, ",") {
+		return nil, invalidf("%s: want one login node", words[0])
+	}
+	pool, err := flags.NewPool(strings.TrimSuffix(words[0], ":"+login), flags.Args())
 	if err != nil {
 		return nil, err
 	}
 	settings, err := proto.MarshalOptions{Deterministic: true}.Marshal(pool)
-	pool.Name = fmt.Sprintf("%s%s-%.3x", embedded.RunPoolPrefix, KindOf(pool.Provider), sha256.Sum256(settings))
+	pool.Name = fmt.Sprintf("%s%s-%.3x", embedded.RunPoolPrefix, KindOf(pool.Provider), sha256.Sum256(append(settings, login...)))
 	return pool, err
+}
+
+// LoginNode returns the LOGIN of a target that begins with slurm:LOGIN or pbs:LOGIN, or is empty.
+func LoginNode(target string) string {
+	words, _ := splitWords(target) // ParseTarget reports the error
+	if kind, login, _ := strings.Cut(cmp.Or(words...), ":"); SharesFiles(newProvider(kind)) {
+		return login
+	}
+	return ""
 }
 
 // SharesFiles reports whether the machines of a provider are known to see the submitter's files.

@@ -67,6 +67,19 @@ func (j *Job) NoteTableChanged() { j.hasJoined = true }
 // withSteps returns the job and, if it is a flow, its steps.
 func (j *Job) withSteps() []*jobfile.Loaded { return append([]*jobfile.Loaded{j.Loaded}, j.Steps...) }
 
+// Target is that of the job's Options.
+func (j *Job) Target() *volleyv1.Pool { return j.options.Target }
+
+// SpecsWithEnvironment returns those of the job and its steps for which a node may have to build an environment.
+func (j *Job) SpecsWithEnvironment() (specs []*volleyv1.JobSpec) {
+	for _, part := range j.withSteps() {
+		if part.Spec.GetEnvironment() != nil {
+			specs = append(specs, part.Spec)
+		}
+	}
+	return specs
+}
+
 // listFiles makes the files of the job's inputs part of its submission.
 func (j *Job) listFiles() {
 	j.submission.Files = nil

@@ -121,7 +121,7 @@ func (s *Submitter) prepareForNodes(ctx context.Context, j *jobfile.Loaded, o Op
 	if s.Embedded == nil || o.Remote {
 		warnings = append(warnings, warnOfInputsInPlace(j)...)
 	}
-	if to := j.Spec.GetResults().GetTo(); s.Embedded == nil && !j.Spec.GetResults().GetWrittenByTasks() && sandbox.PathToShow(to+"/part", "") != "" {
+	if to := j.Spec.GetResults().GetTo(); s.Embedded == nil && !builtin.IsRemotePool(o.Pool) && !j.Spec.GetResults().GetWrittenByTasks() && sandbox.PathToShow(to+"/part", "") != "" {
 		warnings = append(warnings, "warning: results.to is "+render.Clean(to)+", and the job fails on nodes whose tasks have temporary directories of their own: choose a shared folder or s3://")
 	}
 	if j.LocalImage == nil || o.DryRun {
@@ -292,6 +292,11 @@ func (s *Submitter) StoreLayers(ctx context.Context, img *volleyv1.Image, local 
 		}
 		return local.OpenLayer(layer.GetDigest())
 	})
+}
+
+// Upload stores the files of a job before its submit.
+func (s *Submitter) Upload(ctx context.Context, j *Job) error {
+	return j.withSourcePosition(s.Client.UploadFiles(ctx, j.submission))
 }
 
 // Register uploads a job that was loaded with Options.Register, and stores it as a definition.

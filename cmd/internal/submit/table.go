@@ -15,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/companion"
 	"github.com/volley-batch/volley/internal/cluster/credential"
 	"github.com/volley-batch/volley/internal/data/tablefolder"
+	"github.com/volley-batch/volley/internal/job/builtin"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/sandbox"
@@ -44,7 +45,7 @@ func openTables(ctx context.Context, s *Submitter, j *Job) (warnings []string, _
 			return warnings, err
 		}
 		o := j.options
-		opener := tableOpener{client: s.Client, user: user, isForCluster: s.Embedded == nil, onlyLooks: o.DryRun || o.Stored, reuses: j.Reuses() || o.Stored}
+		opener := tableOpener{client: s.Client, user: user, isForCluster: s.Embedded == nil && !builtin.IsRemotePool(o.Pool), onlyLooks: o.DryRun || o.Stored, reuses: j.Reuses() || o.Stored}
 		more, err := opener.openTable(ctx, part.Spec)
 		if o.Stored {
 			table.Inventory = nil

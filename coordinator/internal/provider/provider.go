@@ -5,6 +5,7 @@ package provider
 import (
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"strings"
 	"time"
@@ -65,7 +66,12 @@ type Config struct {
 	// Dir is a private directory of the pool on this coordinator. It may not exist yet.
 	Dir string
 	Log *slog.Logger
+	// RunOnHost, unless nil, replaces ssh and its tunnels.
+	RunOnHost HostRunner
 }
+
+// HostRunner is coordinator.HostRunner.
+type HostRunner = func(ctx context.Context, host string, stdin io.Reader, line string) (stdout string, err error)
 
 // Request is a launch, and what its workers need to join.
 type Request struct {

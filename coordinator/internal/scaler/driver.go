@@ -44,6 +44,8 @@ type Config struct {
 	LimitInfo func(ctx context.Context, name string) *volleyv1.LimitInfo
 	// Dir has a directory for each pool.
 	Dir string
+	// RunOnHost is that of provider.Config.
+	RunOnHost provider.HostRunner
 	// NewProvider is nil except in tests.
 	NewProvider func(provider.Config) (provider.Provider, error)
 	// Log may be nil.
@@ -169,7 +171,7 @@ func (d *Driver) Try(ctx context.Context, clusterID string, pool *volleyv1.Pool,
 func (d *Driver) openProvider(clusterID, pool string, settings *volleyv1.Provider, addr string) (provider.Provider, error) {
 	digest := sha256.Sum256([]byte(clusterID))
 	return d.cfg.NewProvider(provider.Config{
-		Cluster: hex.EncodeToString(digest[:6]), Pool: pool, Settings: settings, Addr: addr,
+		Cluster: hex.EncodeToString(digest[:6]), Pool: pool, Settings: settings, Addr: addr, RunOnHost: d.cfg.RunOnHost,
 		Dir: filepath.Join(d.cfg.Dir, "pool-"+pool), Log: d.cfg.Log.With("pool", pool),
 	})
 }

@@ -3,7 +3,7 @@
 // Package builtin names what every cluster has from the start, without settings.
 //
 // Neither can be deleted. The names are stored in journals and written in job files, so they never change.
-// The package imports nothing: coordinator, worker, commands and the AWS Batch endpoint all use it.
+// The package imports no other of Volley: coordinator, worker, commands and the AWS Batch endpoint all use it.
 package builtin
 
 const (

@@ -177,17 +177,19 @@ def run(job: JobSource, *, set: Mapping[str, Any] | None = None, fresh: bool = F
 
 
 def submit(job: JobSource, *, set: Mapping[str, Any] | None = None, reuse: bool = False, on: str | None = None) -> Job:
-    """Submit a job and return at once. It goes on when the script ends. `on` is the name of a pool."""
+    """Submit a job and return at once. It goes on when the script ends. `on` is a pool, "ssh:HOST,HOST" or "slurm:LOGIN"."""
+    hosts, on = (on, None) if ":" in (on or "") else (None, on)
     try:
         if on:
             call("pool", "show", "--", on)
     except VolleyError as error:
-        error.args = (f"{error}\nsubmit needs the name of a pool from `volley pool create`; volley.run also takes machines",)
+        error.args = (f"{error}\nsubmit needs the name of a pool from `volley pool create`, ssh:HOST or slurm:LOGIN",)
         raise
     if on and {"remote": False} in list(Connection(["describe-target"])):
         print_message(f"unless `volley dev` runs in this folder, the pool {on} starts machines only during wait() or `volley wait`\n")
     args, text = _to_arguments(job, {**(set or {}), "placement.pool": on} if on else set)
-    submitted = call("submit", *_to_flags(reuse=reuse, key=os.urandom(16).hex(), output="name"), *args, input=text.encode(), quiet=False)
+    flags = _to_flags(reuse=reuse, on=hosts, key=os.urandom(16).hex(), output="name")
+    submitted = call("submit", *flags, *args, input=text.encode(), quiet=False)
     return Job(_describe_job(submitted.decode().strip(), os.getcwd()), os.getcwd())
 
 

@@ -39,7 +39,11 @@ func Run(ctx context.Context, env []string, stdin io.Reader, args ...string) (st
 
 // ExitCode returns the status in an error of Run, or -1 if the program did not exit by itself.
 func ExitCode(err error) int {
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+	type exitError interface {
+		error
+		ExitCode() int
+	}
+	if exit, ok := errors.AsType[exitError](err); ok {
 		return exit.ExitCode()
 	}
 	return -1

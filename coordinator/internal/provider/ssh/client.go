@@ -32,6 +32,8 @@ type client struct {
 	prefix string
 	// tunnelTo is this coordinator. Empty: workers connect directly.
 	tunnelTo string
+	// runWithoutSSH is nil unless there is a provider.Config.RunOnHost.
+	runWithoutSSH func(ctx context.Context, stdin io.Reader, line string) (string, error)
 }
 
 // hostSyntax is [USER@]HOST[:PORT], where HOST may be an IPv6 address, in brackets if a port follows.
@@ -51,15 +53,26 @@ func newClient(cfg provider.Config, name string) (*client, error) {
 	}
 	c.options = append(c.options, cfg.Settings.GetSsh().GetOptions()...)
 	c.defaults = sync.OnceValue(func() []string { return defaultOptions(readUserSettings(c.options, c.destination)) })
-	if len(cfg.Settings.GetJoinAddrs()) == 0 {
+	if cfg.RunOnHost != nil {
+		c.runWithoutSSH = func(ctx context.Context, stdin io.Reader, line string) (string, error) {
+			return cfg.RunOnHost(ctx, name, stdin, line)
+		}
+	} else if len(cfg.Settings.GetJoinAddrs()) == 0 {
 		c.tunnelTo = cfg.Addr
 	}
 	return c, nil
 }
 
 func (c *client) runCommand(ctx context.Context, stdin io.Reader, line string, options ...string) (string, error) {
+	if c.runWithoutSSH != nil {
+		return c.runWithoutSSH(ctx, stdin, line)
+	}
 	env := append([]string{"SSH_ASKPASS_REQUIRE=never"}, os.Environ()...) // BatchMode does not reach the ssh of a ProxyJump
-	return shell.Run(ctx, env, stdin, slices.Concat([]string{"ssh"}, options, c.defaults(), c.options, []string{"-oBatchMode=yes", "--", c.destination, line})...)
+	return shell.Run(ctx, env, stdin, c.sshArgs(line, options)...)
+}
+
+func (c *client) sshArgs(line string, options []string) []string {
+	return slices.Concat([]string{"ssh"}, options, c.defaults(), c.options, []string{"-oBatchMode=yes", "--", c.destination, line})
 }
 
 // answers are the values that remote.sh has printed, by key.

@@ -1,0 +1,275 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package detached
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/gofrs/flock"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/coordinator"
+	"github.com/volley-batch/volley/embedded"
+	"github.com/volley-batch/volley/internal/cluster/credential"
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
+	"github.com/volley-batch/volley/internal/sys/mirror"
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// Pool says how this machine reaches the hosts of a pool.
+type Pool struct {
+	Name string
+	// Hosts has only the login node if IsLoginNode.
+	Hosts       []string
+	IsLoginNode bool
+	// Options are those of ssh. Binary and Join are the flags of the pool.
+	Options, Join []string
+	Binary        string
+}
+
+// NewPool describes an SSH pool, or one of a batch system with its login node.
+func NewPool(pool *volleyv1.Pool, login string) Pool {
+	settings := pool.GetProvider()
+	p := Pool{Name: pool.GetName(), Hosts: settings.GetSsh().GetHosts(), Options: settings.GetSsh().GetOptions(), Join: settings.GetJoinAddrs(), Binary: settings.GetBinary()}
+	if login != "" {
+		p.Hosts, p.IsLoginNode = []string{login}, true
+	}
+	return p
+}
+
+// pointer is the content of embedded.PointerFile.
+type pointer struct {
+	Place place
+	// Pool has moved the state, and says how to reach its host.
+	Pool Pool
+}
+
+// Folder is a .volley on the user's machine.
+type Folder struct {
+	Dir string
+	// Note tells the user a line, and OnProgress the bytes of a move. Only calls that take a context need them.
+	Note       func(string)
+	OnProgress func(done, total int64)
+}
+
+func readJSON(path string, value any) error {
+	text, err := credential.ReadFile(path, maxRequestBytes) // it may name a command, so it must be the user's own
+	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal(text, value); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return nil
+}
+
+func writeJSON(path string, value any) error {
+	text, err := json.Marshal(value)
+	if err := cmp.Or(err, os.MkdirAll(filepath.Dir(path), 0o700)); err != nil {
+		return err
+	}
+	return atomicfile.Write(path, append(text, '\n'), 0o600)
+}
+
+func (f Folder) pointerPath() string { return filepath.Join(f.Dir, embedded.PointerFile) }
+
+func (f Folder) recordPath(name string) string {
+	return filepath.Join(f.Dir, "hosts", url.PathEscape(name)+".json")
+}
+
+// Host returns the host that has the state, or is empty.
+func (f Folder) Host() string {
+	var p pointer
+	_ = readJSON(f.pointerPath(), &p) // embedded.Open refuses a directory with a damaged one
+	return p.Place.Host
+}
+
+// HasHosts reports whether the state has ever moved.
+func (f Folder) HasHosts() bool {
+	_, err := os.Stat(filepath.Dir(f.recordPath("")))
+	return err == nil
+}
+
+// RecordPool stores a pool for FindPool.
+func (f Folder) RecordPool(p Pool) error { return writeJSON(f.recordPath(p.Name), p) }
+
+// FindPool returns a pool that RecordPool or Connect has been given, or nil.
+func (f Folder) FindPool(name string) *Pool {
+	var p Pool
+	if err := readJSON(f.recordPath(name), &p); err != nil {
+		return nil
+	}
+	return &p
+}
+
+// LoginOf returns the login node of a pool of a state directory, or is empty.
+func LoginOf(stateDir, pool string) string {
+	if p := (Folder{Dir: stateDir}).FindPool(pool); p != nil && p.IsLoginNode {
+		return p.Hosts[0]
+	}
+	return ""
+}
+
+// Lock keeps other processes from moving the state. MoveTo, Recall and Abandon need it.
+func (f Folder) Lock(ctx context.Context) (unlock func(), err error) {
+	if err := os.MkdirAll(f.Dir, 0o700); err != nil {
+		return nil, err
+	}
+	defer time.AfterFunc(3*time.Second, func() { f.Note("waiting for another command, which moves the state of " + f.Dir) }).Stop()
+	lock := flock.New(filepath.Join(f.Dir, "move-lock"), flock.SetPermissions(0o600))
+	_, err = lock.TryLockContext(ctx, retryPause)
+	return func() { _ = lock.Close() }, err
+}
+
+// installation is where this program is on a host. It is remembered, which saves each command a login.
+type installation struct {
+	// Of tells programs and settings apart.
+	Of      string
+	Program string
+}
+
+// callHost performs an operation on a host. It copies this program there if the host lacks it.
+func (f Folder) callHost(ctx context.Context, pool Pool, host, operation string, r request) (*process, reply, error) {
+	var known installation
+	call := func() (*process, reply, error) {
+		ssh, err := coordinator.SSHCommand(host, pool.Options, sharding.ShellQuote(known.Program)+" "+Command+" "+operation)
+		if err != nil {
+			return nil, reply{}, err
+		}
+		return callProcess(ctx, ssh, r)
+	}
+	own, _ := os.Executable() // InstallOnHost reports the error
+	current, record := fmt.Sprint(pool.Options, pool.Binary), f.recordPath("program-"+host)
+	if info, err := os.Stat(cmp.Or(pool.Binary, own)); err == nil {
+		current += fmt.Sprint(info.Size(), info.ModTime().UnixNano())
+	}
+	if err := readJSON(record, &known); err == nil && known.Of == current {
+		p, answer, err := call()
+		if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() == exitOfSSH { // else the host's cache may have been emptied
+			return p, answer, err
+		}
+	}
+	program, err := coordinator.InstallOnHost(ctx, host, pool.Options, pool.Binary)
+	if err != nil {
+		return nil, reply{}, err
+	}
+	known = installation{current, program}
+	_ = writeJSON(record, known) // it only saves time
+	return call()
+}
+
+// hostError gives an error its kind, and the remedy for a full disk.
+func hostError(err error, format string, args ...any) error {
+	if err == nil || errors.Is(err, context.Canceled) {
+		return err
+	}
+	e := &client.Error{Kind: client.Unreachable, Err: err, Msg: fmt.Sprintf(format, args...) + ": " + render.Clean(err.Error())}
+	if errors.Is(err, ErrBusy) {
+		e.Kind = client.Refused
+	} else if lower := strings.ToLower(e.Msg); strings.Contains(lower, "no space left") || strings.Contains(lower, "quota exceeded") {
+		e.Msg += "; make room there, and repeat the command"
+	}
+	return e
+}
+
+// unreachableError is for a host that has the state.
+func unreachableError(err error, host string) error {
+	if err != nil && !errors.Is(err, ErrBusy) {
+		return fmt.Errorf("%w\nmeanwhile, `--dir OTHER` runs jobs with a state of their own; if %s has lost the state for good, see `volley recall --help`",
+			hostError(err, "the coordinator of this folder is on %s", host), host)
+	}
+	return hostError(err, "on %s", host)
+}
+
+// MoveTo copies the state to the first host of a pool, and makes that copy the one that counts.
+func (f Folder) MoveTo(ctx context.Context, pool Pool) (err error) {
+	to := place{Host: pool.Hosts[0], Token: credential.Generate(), IsLoginNode: pool.IsLoginNode}
+	to.Dir = fmt.Sprintf("%.30s-%.4x", filepath.Base(filepath.Dir(f.Dir)), sha256.Sum256([]byte(f.Dir)))
+	defer func() { err = hostError(err, "move the coordinator to %s", to.Host) }()
+	f.Note("moving the coordinator of this folder to " + to.Host)
+	p, answer, err := f.callHost(ctx, pool, to.Host, opReceive, request{Place: to})
+	if err != nil {
+		return err
+	}
+	to.Dir = answer.Dir
+	return f.copyState(ctx, p, func(tree mirror.Tree) error {
+		if err := mirror.Send(p, tree); err != nil {
+			return err
+		}
+		return writeJSON(f.pointerPath(), pointer{to, pool})
+	})
+}
+
+// copyState calls transfer while no coordinator can open the directory, and ends the process.
+func (f Folder) copyState(ctx context.Context, p *process, transfer func(mirror.Tree) error) error {
+	defer p.cutAtEnd(ctx)()
+	lock, err := lockState(ctx, f.Dir)
+	if err == nil {
+		tree := stateTree(f.Dir)
+		tree.OnProgress = f.OnProgress
+		tree.Merge = []string{"worker/objects"} // local tasks may have saved checkpoints meanwhile
+		err = errors.Join(transfer(tree), lock.Release())
+	}
+	return cmp.Or(ctx.Err(), p.closeAndExplain(err))
+}
+
+// Recall brings the state back, unless it is here. While the host needs it, the error wraps ErrBusy.
+func (f Folder) Recall(ctx context.Context) error {
+	var from pointer
+	if err := readJSON(f.pointerPath(), &from); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	p, _, err := f.callHost(ctx, from.Pool, from.Place.Host, opReturn, request{Place: from.Place})
+	if err != nil {
+		return unreachableError(err, from.Place.Host)
+	}
+	f.Note("fetching the jobs and results of this folder from " + from.Place.Host)
+	err = f.copyState(ctx, p, func(tree mirror.Tree) error { return mirror.Receive(p, tree, f.Abandon) })
+	return hostError(err, "fetch the state from %s, which keeps it", from.Place.Host)
+}
+
+// Abandon makes the copy here the one that counts, whatever the host has.
+func (f Folder) Abandon() error {
+	if err := os.RemoveAll(f.pointerPath()); err != nil {
+		return err
+	}
+	return atomicfile.SyncPath(f.Dir)
+}
+
+// Connect reaches the coordinator on the host. next is the pool in which the caller is about to run a job, or nil.
+// With pin the state stays there as long as the caller is connected.
+func (f Folder) Connect(ctx context.Context, next *Pool, pin bool) (*Link, error) {
+	l := &Link{folder: f, pin: pin}
+	err := readJSON(f.pointerPath(), &l.pointer)
+	if err == nil && next != nil {
+		err = f.RecordPool(*next)
+	}
+	if err != nil {
+		return nil, err
+	}
+	p, answer, err := l.callServer(ctx, next)
+	if err != nil {
+		return nil, unreachableError(err, l.Host())
+	}
+	if err := l.startLaunchers(ctx, answer.Invitations, next); err != nil {
+		return nil, errors.Join(err, p.Close())
+	}
+	l.unused.Store(p)
+	return l, nil
+}
