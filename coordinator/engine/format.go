@@ -72,8 +72,7 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 		u.CpuLoans = nil // waiting tasks keep their CPUs
 	}
 	if h := e.GetWorkerHello(); h.GetHello().GetLogin() != nil && mayWrite(j, state.FormatLogins) != nil {
-		h.Hello = proto.CloneOf(h.Hello) // its session reads it
-		h.Hello.Login = nil
+		h.Hello.Login = nil // in place: its session knows the Hello by its address
 	}
 	if l := e.GetWorkerLost(); l.GetSilentMs() != 0 && mayWrite(j, state.FormatInterruptionTimes) != nil {
 		l.SilentMs = 0

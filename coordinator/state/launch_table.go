@@ -136,7 +136,10 @@ func (t *LaunchTable) hello(h *volleyv1.Hello) (Result, error) {
 	if LaunchHasEnded(l) {
 		return Result{}, fmt.Errorf("hello of %q: %w: its launch has ended", h.GetName(), ErrConflict)
 	}
-	r, err := t.nodes.hello(withLoginOfLaunch(h, l, t.providerOf(l.GetPool())))
+	r, err := t.nodes.hello(h)
+	if err == nil && h.GetLogin() != nil {
+		completeLogin(t.nodes.workers.byNodeID(h.GetNodeId()).Hello, l, t.providerOf(l.GetPool()))
+	}
 	if err != nil || l == nil || slices.Contains(l.NodeIds, h.GetNodeId()) {
 		return r, err
 	}

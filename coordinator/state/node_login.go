@@ -3,21 +3,15 @@
 package state
 
 import (
-	"google.golang.org/protobuf/proto"
-
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // FormatLogins adds how users reach the node of a launched worker.
 const FormatLogins = 9
 
-// withLoginOfLaunch completes Hello.login, which outlasts launch and pool. A worker has no say in where a user's ssh
-// goes. l and provider may be nil.
-func withLoginOfLaunch(h *volleyv1.Hello, l *volleyv1.Launch, provider *volleyv1.Provider) *volleyv1.Hello {
-	if h.GetLogin() == nil {
-		return h
-	}
-	h = proto.CloneOf(h)
+// completeLogin changes the state's own copy of a Hello, whose login outlasts launch and pool. A worker has no say in
+// where a user's ssh goes. l and provider may be nil.
+func completeLogin(h *volleyv1.Hello, l *volleyv1.Launch, provider *volleyv1.Provider) {
 	switch {
 	case provider.GetSsh() != nil:
 		h.Login.SshHost, h.Login.SshOptions = l.GetOffer().GetName(), provider.GetSsh().GetOptions()
@@ -26,5 +20,4 @@ func withLoginOfLaunch(h *volleyv1.Hello, l *volleyv1.Launch, provider *volleyv1
 	default:
 		h.Login = nil
 	}
-	return h
 }
