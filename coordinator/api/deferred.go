@@ -19,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/internal/cluster/credential"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/reads"
+	"github.com/volley-batch/volley/internal/sys/clock"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -82,6 +83,18 @@ func checkProbedCompletion(spec, old *volleyv1.JobSpec) error {
 		return nil
 	}
 	return request.Invalid("completes_job: the job must keep its folders and variables")
+}
+
+// awaitProbe returns once a job has its final tasks and reused rows, or never will. The caller's next view reports errors.
+func awaitProbe(ctx context.Context, eng Engine, id string) {
+	const pause = 50 * time.Millisecond
+	for {
+		waits := false
+		_ = request.ViewWholeJob(ctx, eng, id, func(_ *state.State, j *state.Job) { waits = j.Spec.GetDeferred().GetProbe() != nil && !j.Terminal() })
+		if !waits || clock.Sleep(ctx, pause) != nil {
+			return
+		}
+	}
 }
 
 // planDeferred is PlanJob for a deferred spec with these dependencies.

@@ -99,6 +99,9 @@ func (l *resultLister) ListResults(req *volleyv1.ListResultsRequest, stream grpc
 		return request.Invalid("order %s is not known", req.GetOrder())
 	}
 	ctx := stream.Context()
+	if req.GetFollow() {
+		awaitProbe(ctx, l.engine, req.GetJobId())
+	}
 	r, err := l.newReader(ctx, request.ReadJob, req.GetJobId(), 0, req.GetStates())
 	if err != nil {
 		return err

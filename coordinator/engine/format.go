@@ -135,7 +135,7 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 }
 
 func tracksReads(spec *volleyv1.JobSpec) bool {
-	return spec.GetProvenance().GetTracking() != nil ||
+	return spec.GetProvenance().GetTracking() != nil || spec.GetProvenance().GetNodeCheck() != nil ||
 		slices.ContainsFunc(spec.GetFlow().GetSteps(), func(step *volleyv1.FlowStep) bool { return tracksReads(step.GetSpec()) })
 }
 
@@ -144,7 +144,7 @@ func dropReadTracking(e *journalv1.Entry) {
 	e.Op = proto.CloneOf(e).GetOp()
 	for _, part := range state.SpecAndSteps(specWithNamesOf(e)) {
 		if part.GetProvenance() != nil {
-			part.Provenance.Tracking = nil
+			part.Provenance.Tracking, part.Provenance.NodeCheck = nil, nil
 		}
 		part.Inputs = slices.DeleteFunc(part.Inputs, func(in *volleyv1.Input) bool { return in.GetRole() == volleyv1.InputRole_INPUT_ROLE_EXTRA })
 		for _, in := range part.Inputs {

@@ -14,8 +14,8 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// FormatNodeFacts adds what the nodes of a job had, and Deferred.probe.
-const FormatNodeFacts = 9
+// FormatNodeFacts adds what the nodes of a job had, and Deferred.probe. Facts come and go with the reads.
+const FormatNodeFacts = FormatReads
 
 // These bound what workers can add to a job.
 const (

@@ -157,6 +157,7 @@ func (p *preparer) prepareData(ctx context.Context, j *Job, prep *Prepared) (err
 	if err != nil {
 		return err
 	}
+	dataset.AdoptEqualCopy(ctx, j.Spec, set)
 	if prep.data.Set, err = set.OnThisNode(ctx, fetcher.extract); err != nil {
 		return err
 	}

@@ -95,7 +95,7 @@ func Summary(w io.Writer, r Report) error {
 	var b strings.Builder
 	b.WriteString(titleLine(r.Style, j, time.Now()) + "\n")
 	if j.GetDeferred() { // its counts are provisional
-		b.WriteString("  no tasks: they are made from what its dependencies leave\n")
+		b.WriteString("  no tasks: they are made from what its dependencies leave, or its nodes have\n")
 	}
 	if text := RecordsText(r); text != "" && !j.GetDeferred() {
 		if fmt.Fprintf(&b, "  %s\n", text); r.Noun == "record" {

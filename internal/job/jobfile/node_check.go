@@ -36,6 +36,8 @@ func ListNodePaths(spec *volleyv1.JobSpec) (facts []*volleyv1.NodeFact) {
 		switch {
 		case len(facts) == maxNodePaths, w.GetMayWrite(), err == nil && holdsSecret(spec, abs, info):
 			continue
+		case filepath.Base(filepath.Dir(abs)) == "bin" && pythonWordRE.MatchString(filepath.Base(abs)+" "), environment.Containing("/", abs) != "": // it counts by its version
+			continue
 		case strings.Contains(text, abs):
 		case in != nil && (filepath.Ext(name) == ".py" || !in.GetDirectory() && name != abs): // it is sent, or its worker checks it
 			continue
