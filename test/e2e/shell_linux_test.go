@@ -41,7 +41,7 @@ func startTraining(t *testing.T, lab *hoststest.Lab, on string) (u hostsUser, aw
 	u.addr = ""
 	u.write("train.py", failingTraining)
 	job := u.write("job.yaml", "command: [python3, train.py]\nenv: {RATE: fast}\noutputs: [model.pt]\n")
-	run := waittest.Command(t, volley, "run", job, "--on", on+u.workerFlags)
+	run := waittest.Command(t, volley, "run", job, "--logs", "--on", on+u.workerFlags)
 	log := new(logBuffer)
 	run.Dir, run.Env, run.Stdout, run.Stderr = u.dir, u.env(), log, log
 	must(t, run.Start())
@@ -120,7 +120,7 @@ func TestFilesOfTasksAfterReboot(t *testing.T) {
 	u, awaitEnd := startTraining(t, lab, "ssh:box")
 	host.Cut()
 	host.Reboot()
-	u.mustRun("cancel", "1")
+	u.mustRun("cancel", "1", "--terminate")
 	host.Restore()
 	_ = awaitEnd()
 	u.wantOutput("1 file", "get", "1", "model.pt")

@@ -47,7 +47,7 @@ func (r Route) commandLine(req visit.Request, withTerminal bool) []string {
 		srunMode, sshMode = "--pty", "-t"
 	}
 	if l.GetSlurmJob() != "" {
-		args = slices.Concat(strings.Fields("srun --overlap --whole --nodes=1 --ntasks=1 --cpu-bind=none --mpi=none --chdir=/ --quiet"),
+		args = slices.Concat(strings.Fields("srun --overlap --whole --nodes=1 --ntasks=1 --mpi=none --chdir=/ --quiet"),
 			[]string{"--jobid=" + l.GetSlurmJob(), "--nodelist=" + l.GetSlurmNode(), srunMode}, args)
 	}
 	if l.GetSshHost() == "" {

@@ -26,8 +26,8 @@ var remoteFunctions string
 type client struct {
 	destination string
 	options     []string
-	// defaults are our options for what the user has not set. The first call runs ssh.
-	defaults func() []string
+	// userSettings returns the result of readUserSettings. The first call runs ssh.
+	userSettings func() map[string]string
 	// prefix and the id of a launch make its directory on the host.
 	prefix string
 	// tunnelTo is this coordinator. Empty: workers connect directly.
@@ -52,7 +52,7 @@ func newClient(cfg provider.Config, name string) (*client, error) {
 		c.options = append(c.options, "-p", m[3])
 	}
 	c.options = append(c.options, cfg.Settings.GetSsh().GetOptions()...)
-	c.defaults = sync.OnceValue(func() []string { return defaultOptions(readUserSettings(c.options, c.destination)) })
+	c.userSettings = sync.OnceValue(func() map[string]string { return readUserSettings(c.options, c.destination) })
 	if cfg.RunOnHost != nil {
 		c.runWithoutSSH = func(ctx context.Context, stdin io.Reader, line string) (string, error) {
 			return cfg.RunOnHost(ctx, name, stdin, line)
@@ -72,7 +72,15 @@ func (c *client) runCommand(ctx context.Context, stdin io.Reader, line string, o
 }
 
 func (c *client) sshArgs(line string, options []string) []string {
-	return slices.Concat([]string{"ssh"}, options, c.defaults(), c.options, []string{"-oBatchMode=yes", "--", c.destination, line})
+	return slices.Concat([]string{"ssh"}, options, defaultOptions(c.userSettings()), c.options, []string{"-oBatchMode=yes", "--", c.destination, line})
+}
+
+// userConnectTimeout is how long the user lets ssh try to connect; 0: they have not said.
+func (c *client) userConnectTimeout() (timeout time.Duration) {
+	if c.runWithoutSSH == nil {
+		timeout, _ = time.ParseDuration(c.userSettings()["connecttimeout"] + "s")
+	}
+	return timeout
 }
 
 // answers are the values that remote.sh has printed, by key.

@@ -87,7 +87,7 @@ func (h *host) beginProbe(fresh bool) *probe {
 }
 
 func (h *host) runProbe() (answers, error) {
-	ctx, cancel := context.WithTimeout(h.pool.lifetime, probeLife)
+	ctx, cancel := context.WithTimeout(h.pool.lifetime, probeLife+h.client.userConnectTimeout())
 	defer cancel()
 	program, err := h.pool.program()
 	if err != nil {
