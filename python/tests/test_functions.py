@@ -401,6 +401,11 @@ def test_limits_of_a_map_are_for_each_item():
         list(volley.map(abs, [1], limits=["api", {"name": "nope"}]))
 
 
+def test_error_does_not_quote_the_generated_job():
+    with pytest.raises(volley.VolleyError, match=r'^resources\.memory must be a size .* not "lots"$'):
+        list(volley.map(abs, [1], memory="lots"))
+
+
 def test_submit_refuses_an_unknown_pool():
     with pytest.raises(volley.VolleyError, match="volley pool create"):
         volley.submit({"run": "true"}, on="no-such-pool")

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/data/environment"
@@ -39,7 +40,9 @@ func ListNodePaths(spec *volleyv1.JobSpec) (facts []*volleyv1.NodeFact) {
 		case filepath.Base(filepath.Dir(abs)) == "bin" && pythonWordRE.MatchString(filepath.Base(abs)+" "), environment.Containing("/", abs) != "": // it counts by its version
 			continue
 		case strings.Contains(text, abs):
-		case in != nil && (filepath.Ext(name) == ".py" || !in.GetDirectory() && name != abs): // it is sent, or its worker checks it
+		case name == abs && err == nil && isInstalledSoftware(spec, abs, info):
+			continue
+		case in != nil && !in.GetDirectory() && name != abs: // it is sent, or its worker checks it
 			continue
 		case name != abs && spec.GetWorkdir() == "" && (in != nil || w.GetAlwaysInput()): // tasks have their own directory
 			continue
@@ -52,6 +55,17 @@ func ListNodePaths(spec *volleyv1.JobSpec) (facts []*volleyv1.NodeFact) {
 	}
 	return facts
 }
+
+// isInstalledSoftware reports whether a path outside the project is a tool, a library, their settings, or a part of an
+// editable package. Nodes have those in other places.
+func isInstalledSoftware(spec *volleyv1.JobSpec, abs string, info fs.FileInfo) bool {
+	tail := filepath.Join("/", filepath.Base(filepath.Dir(abs)), filepath.Base(abs)) + "/"
+	isSent := func(f *volleyv1.EnvironmentFile) bool { return strings.Contains(f.GetPath()+"/", tail) }
+	isCode := info.Mode()&0o100 != 0 && filepath.Ext(abs) == "" || codeFileRE.MatchString(abs)
+	return !info.IsDir() && isCode || strings.Contains(abs, "/.") || slices.ContainsFunc(spec.GetEnvironment().GetSources(), isSent)
+}
+
+var codeFileRE = lazyregexp.New(`\.(py|dylib|so[.0-9]*)$`)
 
 func joinTexts(spec *volleyv1.JobSpec) string {
 	var all strings.Builder

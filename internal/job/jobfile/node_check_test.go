@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+func TestNodesLookAtDataAndNotAtSoftware(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	spec := &volleyv1.JobSpec{
+		SubmitDir: "/project", Run: dir + "/bin/python3 train.py " + dir + "/.named", Provenance: &volleyv1.Provenance{},
+		Environment: &volleyv1.Environment{Sources: []*volleyv1.EnvironmentFile{{Path: "0/mylib/words.txt"}}},
+	}
+	for name := range strings.FieldsSeq("labels.csv .named out.csv bin/python3 bin/tool lib/libpython3.so.1.0 .config/a.ini mylib/words.txt") {
+		path := filepath.Join(dir, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, nil, 0o755)); err != nil {
+			t.Fatal(err)
+		}
+		spec.Provenance.Watched = append(spec.Provenance.Watched, &volleyv1.WatchedPath{Path: path, MayWrite: name == "out.csv"})
+	}
+	var got []string
+	for _, f := range ListNodePaths(spec) {
+		got = append(got, filepath.Base(f.GetName()))
+	}
+	if want := []string{"labels.csv", ".named"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestOnlyRemoteJobsMayLackTheirData(t *testing.T) {
+	t.Parallel()
+	for key, mayLack := range map[string]bool{"workdir: /not/here": true, "map: {over: /not/here/*.wav}": true, "workdir: typo": false, "map: {over: typo/*.wav}": false} {
+		path := filepath.Join(t.TempDir(), "job.yaml")
+		if err := os.WriteFile(path, []byte("run: ls\n"+key), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		for _, isRemote := range []bool{false, true} {
+			if _, err := Load(t.Context(), path, Options{Remote: isRemote}); (err == nil) != (isRemote && mayLack) {
+				t.Errorf("%s, remote %t: %v", key, isRemote, err)
+			}
+		}
+	}
+}
