@@ -17,7 +17,6 @@ const withoutNotices = " --worker-arg=--notices=none"
 type loginNode struct {
 	*hoststest.Host
 	t     *testing.T
-	lab   *hoststest.Lab
 	nodes []*hoststest.Host
 }
 
@@ -25,7 +24,7 @@ func newLoginNode(t *testing.T) loginNode {
 	lab := hoststest.New(t)
 	login := lab.AddSlurm("login")
 	login.Install(volley)
-	return loginNode{login, t, lab, []*hoststest.Host{lab.Host("n1"), lab.Host("n2")}}
+	return loginNode{login, t, []*hoststest.Host{lab.Host("n1"), lab.Host("n2")}}
 }
 
 func (l loginNode) wantOutput(script string, parts ...string) {
@@ -112,4 +111,21 @@ srun sh -c 'touch /tmp/at.$SLURM_ARRAY_TASK_ID; until [ -e /tmp/at.0 -a -e /tmp/
 	login.wantOutput(shell+"RATE=3 OTHER=1 volley run job.yaml --on hpc --dry-run", "2 done before")
 	login.wantOutput(shell+"RATE=4 volley run job.yaml --on hpc --dry-run", "SUBMITTED_RATE")
 	awaitEndOfWorkers(t, login.nodes...)
+}
+
+func TestSbatchScriptThroughLoginNode(t *testing.T) {
+	t.Parallel()
+	lab := hoststest.New(t)
+	lab.AddSlurm("login").WriteFile(hoststest.Home+"/.profile", "module() { LOADED=$2; }; export -f module")
+	u := newHostsUser(t, "slurm", append(lab.Env, "OF_LAPTOP=wrong"))
+	u.write("data.txt", "sent\n")
+	u.write("job.sbatch", `#!/bin/bash -e
+#SBATCH -p short
+module load mpi/4
+cd $SLURM_SUBMIT_DIR
+echo $LOADED $OF_LAPTOP $(srun cat data.txt) $(squeue -h -j $SLURM_JOB_ID -o %P)
+`)
+	u.runEmbedded("command: [bash, job.sbatch]\n", "slurm:login")
+	u.addr = ""
+	u.wantOutput("mpi/4 sent short\n", "logs", "1")
 }
