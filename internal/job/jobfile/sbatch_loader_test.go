@@ -27,7 +27,7 @@ func TestScriptOnSlurm(t *testing.T) {
 		{script, "python3 sub/train.py", &SlurmPool{}, " -l 1 [LOADEDMODULES]", "a directory for each task"},
 		{script, "#SBATCH hetjob", &SlurmPool{IsElsewhere: true}, " -l 0 []", "hetjob"},
 		{script + "sbatch: false", "srun a", &SlurmPool{}, "  0 []", "does not work in a task"},
-		{script, "srun a", nil, "  0 []", "--on slurm"},
+		{script, "srun a", nil, "  0 []", "does not work in a task"},
 		{"run: srun a", "", &SlurmPool{}, "  0 []", "an allocation of its own"},
 		{"run: srun a\nsbatch: true", "", &SlurmPool{}, "DIR  1 [LOADEDMODULES]", ""},
 	} {
