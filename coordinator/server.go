@@ -550,6 +550,11 @@ func (s *Server) Collect(ctx context.Context) error {
 	return errors.Join(err, s.api.Blobs.SweepDeleted(ctx), workerstore.Collect(ctx, s.workerStore))
 }
 
+// DataBlobs is api.OutputStore.OnlyInBundles.
+func (s *Server) DataBlobs(ctx context.Context) ([]string, error) {
+	return s.api.Outputs.OnlyInBundles(ctx)
+}
+
 // Unneeded returns those of the jobs that were deleted and whose output no
 // other job needs. On an error it returns none.
 func (s *Server) Unneeded(ctx context.Context, jobs []uint64) (gone []uint64) {

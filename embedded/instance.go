@@ -66,6 +66,19 @@ func (in *Instance) DialSocket(ctx context.Context) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "tcp", in.endpoint.Addr)
 }
 
+// DataFiles returns the paths, within the directory, of the files that only hold large data of jobs. Only an owner knows them.
+func (in *Instance) DataFiles(ctx context.Context) (map[string]bool, error) {
+	paths := map[string]bool{}
+	if in.owner == nil {
+		return paths, nil
+	}
+	digests, err := in.owner.srv.DataBlobs(ctx)
+	for _, digest := range digests {
+		paths[fmt.Sprintf("coordinator/blobs/%x", digest)] = true
+	}
+	return paths, err
+}
+
 // HTTPURL is where an owner serves Config.HTTP; empty if it does not.
 func (in *Instance) HTTPURL() string {
 	if in.owner == nil {

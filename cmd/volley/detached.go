@@ -88,7 +88,9 @@ func chooseHosts(ctx context.Context, a *app, on string, target *volleyv1.Pool, 
 	}
 	target.Name = builtin.RemotePoolPrefix + target.GetName()[len(embedded.RunPoolPrefix):]
 	hosts := detached.NewPool(target, login)
-	target.Provider.Binary = "" // the coordinator there is that program
+	if _, err := os.Stat(hosts.Binary); err == nil || login != "" {
+		target.Provider.Binary = "" // the coordinator there is that program
+	}
 	return &hosts, nil
 }
 

@@ -4,6 +4,7 @@ package api
 
 import (
 	"context"
+	"errors"
 
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -46,4 +47,23 @@ func (s *OutputStore) Digests(ctx context.Context) ([][]byte, error) {
 		return nil, err
 	}
 	return s.store.Digests(ctx, outputs)
+}
+
+// OnlyInBundles returns the blobs that are the large data of ended jobs and nothing else. All results can be read without them.
+func (s *OutputStore) OnlyInBundles(ctx context.Context) (digests []string, _ error) {
+	all, allErr := s.blobs.findReferenced(ctx, true)
+	needed, neededErr := s.blobs.findReferenced(ctx, false)
+	ofBackup, backupErr := s.Digests(ctx)
+	if err := errors.Join(allErr, neededErr, backupErr); err != nil {
+		return nil, err
+	}
+	for _, digest := range ofBackup {
+		needed[string(digest)] = true
+	}
+	for digest := range all {
+		if !needed[digest] {
+			digests = append(digests, digest)
+		}
+	}
+	return digests, nil
 }

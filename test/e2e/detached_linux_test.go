@@ -60,7 +60,9 @@ func TestSubmitAndLeave(t *testing.T) {
 	lab := hoststest.New(t)
 	gpu1, gpu2, u := lab.AddHost("gpu1"), lab.AddHost("gpu2"), newLaptopUser(t, lab)
 	gpu1.WriteFile(hoststest.Home+"/.bashrc", "printf welcome\n")
-	const on = "ssh:gpu1,gpu2" + detachedFlags
+	gpu1.Install(volley) // copying it costs seconds, and the other test does that
+	gpu2.Install(volley)
+	const on = "ssh:gpu1,gpu2 --binary volley" + detachedFlags
 	u.mustRun("run", "local.yaml")
 	u.wantOutput("job 2 submitted", "submit", "job.yaml", "--on", on)
 	waittest.File(t, gpu1.Path(hoststest.Home+"/began"))
@@ -111,10 +113,29 @@ func TestSubmitThroughLoginNode(t *testing.T) {
 	wantDeliveredFiles(u)
 	u.wantOutput("2 done before", "run", "local.yaml", "--on", "slurm:login"+detachedFlags)
 
+	// Large data does not come back, and is still there after the next move.
+	if err := os.Truncate(u.write("big.bin", "large"), 65<<20); err != nil {
+		t.Fatal(err)
+	}
+	u.mustRun("run", u.write("big.yaml", "name: big\nrun: head -c 5 big.bin\n"), "--on", "slurm:login"+detachedFlags)
+	u.mustRun("recall")
+	blobs, _ := os.ReadDir(u.dir + "/.volley/coordinator/blobs")
+	for _, blob := range blobs {
+		if info, err := blob.Info(); err != nil || info.Size() > 1<<20 {
+			t.Errorf("the blob %s has come back: %v", blob.Name(), err)
+		}
+	}
+	before := u.mustRun("ls", "-o", "name")
+	login.Run("chmod -R u+w .cache/volley/host-cache; rm -rf .cache/volley/host-cache")
+	u.mustRun("rerun", "--all", "big")
+	u.mustRun("wait", "big")
+	u.wantOutput("large", "logs", "big")
+	u.mustRun("submit", "--reuse", "local.yaml", "--on", "slurm:login"+detachedFlags)
+
 	login.Cut()
 	wantRefusal(u, 3, "volley recall --help", "run", "local.yaml")
 	u.mustRun("recall", "--abandon")
-	if jobs := u.mustRun("ls", "-o", "name"); jobs != "1\n" {
-		t.Errorf("the jobs are %q, want the one from before the move", jobs)
+	if jobs := u.mustRun("ls", "-o", "name"); jobs != before {
+		t.Errorf("the jobs are %q, want those from before the move: %q", jobs, before)
 	}
 }

@@ -374,7 +374,7 @@ var layers = []layer{
 	},
 	{
 		folder: "coordinator", allow: []string{
-			"coordinator/internal/scaler", "coordinator/internal/workerstore",
+			"coordinator/internal/scaler", "coordinator/internal/workerstore", "coordinator/internal/provider",
 			"proto", "sharding", "internal",
 			"coordinator/blob", "coordinator/journal", "coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/eventlog",
 			"coordinator/engine", "coordinator/rpccode", "coordinator/auth", "coordinator/forward", "coordinator/dispatch", "coordinator/api", "coordinator/awsbatch",
@@ -435,12 +435,12 @@ var layers = []layer{
 		reason: "it passes on what a command prints and shows, and makes no call",
 	},
 	{
-		folder: "cmd/internal/detached", allow: []string{"proto", "sharding", "internal/...", "embedded", "client", "coordinator", "cmd/internal/pools"},
-		reason: "it moves and serves a state directory, and knows no command or terminal",
-	},
-	{
 		folder: "cmd/internal/pools", allow: []string{"proto", "internal", "internal/job/jobfile", "embedded", "client"},
 		reason: "every caller gets machines for a run in the same way; it knows no command or terminal",
+	},
+	{
+		folder: "cmd/internal/detached", allow: []string{"proto", "sharding", "internal/...", "embedded", "client", "coordinator", "cmd/internal/pools"},
+		reason: "it moves and serves a state directory, and knows no command or terminal",
 	},
 	{
 		folder: "cmd/internal/submit",

@@ -221,7 +221,7 @@ func (f Folder) copyState(ctx context.Context, p *process, transfer func(mirror.
 	if err == nil {
 		tree := stateTree(f.Dir)
 		tree.OnProgress = f.OnProgress
-		tree.Merge = []string{"worker/objects"} // local tasks may have saved checkpoints meanwhile
+		tree.Merge = append(tree.Merge, "worker/objects") // local tasks may have saved checkpoints meanwhile
 		err = errors.Join(transfer(tree), lock.Release())
 	}
 	return cmp.Or(ctx.Err(), p.closeAndExplain(err))

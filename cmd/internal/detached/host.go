@@ -202,7 +202,7 @@ func receiveState(ctx context.Context, conn io.ReadWriter, r request) error {
 
 func (h Host) returnState(ctx context.Context, conn io.ReadWriter, r request) error {
 	r.Stop = true
-	server, _, err := h.reachServer(ctx, r)
+	server, answer, err := h.reachServer(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -215,7 +215,9 @@ func (h Host) returnState(ctx context.Context, conn io.ReadWriter, r request) er
 	if err := writeMessage(conn, reply{}); err != nil {
 		return err
 	}
-	if err := mirror.Send(conn, stateTree(r.Place.Dir)); err != nil {
+	tree := stateTree(r.Place.Dir)
+	tree.Omit = answer.DataFiles
+	if err := mirror.Send(conn, tree); err != nil {
 		return err
 	}
 	return os.Remove(filepath.Join(r.Place.Dir, tokenFile))

@@ -10,6 +10,7 @@ import (
 	"net"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
@@ -21,6 +22,9 @@ import (
 
 // loginsAtOnce stays below the MaxStartups of a jump host.
 const loginsAtOnce = 8
+
+// notePause is the least time between two lines of an installer that are shown.
+const notePause = 2 * time.Second
 
 // ErrHostsApart is wrapped by the error for a host that cannot reach the first one.
 var ErrHostsApart = errors.New("the hosts cannot reach each other")
@@ -77,8 +81,11 @@ func (l *Link) buildEnvironment(ctx context.Context, spec *volleyv1.JobSpec, set
 	}
 	defer p.cutAtEnd(ctx)()
 	answer, err := exchange(p, encoded)
-	for ; answer.Note != ""; answer, err = readReply(p) {
-		l.folder.Note(l.Host() + ": " + render.Clean(answer.Note))
+	for noted := (time.Time{}); answer.Note != ""; answer, err = readReply(p) {
+		if time.Since(noted) > notePause {
+			noted = time.Now()
+			l.folder.Note("building the environment on " + l.Host() + ": " + render.Clean(answer.Note))
+		}
 	}
 	return p.closeAndExplain(err)
 }

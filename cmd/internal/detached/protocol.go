@@ -51,6 +51,8 @@ type reply struct {
 	Error, Note string
 	// IsBusy marks the Error of a Stop.
 	IsBusy bool
+	// DataFiles answers a Stop. They stay on the host, since the user's machine has the originals.
+	DataFiles map[string]bool
 	// Dir is where opReceive puts the state.
 	Dir         string
 	Invitations []invitation
@@ -144,5 +146,6 @@ func stateTree(dir string) mirror.Tree {
 	return mirror.Tree{
 		Dir: dir, Include: []string{"coordinator", "worker/objects"}, Exclude: []string{"coordinator/journal/LOCK", "coordinator/journal/LOCK.owner"},
 		Immutable: []string{"coordinator/blobs"}, Last: []string{"coordinator/journal"},
+		Merge: []string{"coordinator/blobs"}, // for reply.DataFiles; a coordinator removes what no job needs
 	}
 }

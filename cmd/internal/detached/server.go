@@ -277,7 +277,8 @@ func (s *server) stopUnlessBusy(ctx context.Context, conn net.Conn) error {
 		return err
 	}
 	defer s.stop()
-	return writeMessage(conn, reply{})
+	data, _ := s.instance.DataFiles(ctx) // without them, all is sent
+	return writeMessage(conn, reply{DataFiles: data})
 }
 
 // UnfinishedJobError is the ErrBusy for a job.

@@ -36,6 +36,8 @@ type Tree struct {
 	Last []string
 	// Merge is where the receiver keeps the files that the sender lacks.
 	Merge []string
+	// Omit are single files to exclude, which may be many.
+	Omit map[string]bool
 	// OnProgress gets bytes. It may be nil.
 	OnProgress func(done, total int64)
 }
@@ -56,7 +58,7 @@ func isWithin(path string, folders []string) bool {
 }
 
 func (t Tree) has(path string) bool {
-	return fs.ValidPath(path) && isWithin(path, t.Include) && !isWithin(path, t.Exclude)
+	return fs.ValidPath(path) && isWithin(path, t.Include) && !isWithin(path, t.Exclude) && !t.Omit[path]
 }
 
 func (t Tree) listFiles() (files []file, err error) {
@@ -176,7 +178,7 @@ func (t Tree) update(in *gob.Decoder, out *gob.Encoder) error {
 		return err
 	}
 	for path := range surplus {
-		if !isWithin(path, t.Merge) {
+		if !isWithin(path, t.Merge) || strings.HasPrefix(filepath.Base(path), atomicfile.Prefix) {
 			err = errors.Join(err, os.Remove(filepath.Join(t.Dir, path)))
 			os.Remove(filepath.Join(t.Dir, filepath.Dir(path))) // if it is empty now
 		}
