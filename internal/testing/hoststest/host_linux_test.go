@@ -22,7 +22,7 @@ func TestHosts(t *testing.T) {
 		}
 	}
 	b.WriteFile(Home+"/of-b", "")
-	ssh(true, 1<<20, "cat >kept && [ ! -e of-b -a ! -e "+lab.Dir+" -a $UID != 0 ] && ! python3 -m pip && : </dev/tcp/b/22")
+	ssh(true, 1<<20, "cat >kept && [ ! -e of-b -a ! -e "+lab.Dir+" -a $UID != 0 ] && ! python3 -m pip && ! python3 -c 'import numpy' && : </dev/tcp/b/22")
 	if toA, toB := a.BytesReceived(), b.BytesReceived(); toA>>20 != 1 || toB>>20 != 0 {
 		t.Errorf("the hosts have received %d and %d bytes", toA, toB)
 	}

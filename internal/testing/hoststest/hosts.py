@@ -42,7 +42,7 @@ mount --bind "$2" home
 mount --bind .local usr/local
 echo 'raise ModuleNotFoundError("No module named ensurepip")' > .ensurepip/__init__.py
 for path in usr/lib/python3*/ensurepip; do [ ! -d $path ] || mount --bind .ensurepip $path; done
-[ ! -d usr/lib/python3/dist-packages ] || mount --bind .python usr/lib/python3/dist-packages
+for path in usr/lib/python3*/dist-packages; do [ ! -d $path ] || mount --bind .python $path; done
 mount --rbind /dev dev
 mount -t tmpfs shm dev/shm
 mount --rbind /sys sys  # slurmd looks for the cgroups
