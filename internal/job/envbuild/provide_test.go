@@ -151,6 +151,8 @@ func TestWhenNodesBuild(t *testing.T) {
 	for _, c := range []struct{ job, program, want string }{
 		{"run: python3 p.py", "import own, scorer", "scorer"},
 		{"run: python3 -m scorer", "", "scorer"},
+		{"run: deepspeed p.py", "", "deepspeed"},
+		{"run: ~/of-node/bin/python p.py", "import scorer", ""},
 		{"run: python3.0 p.py", "", "python3.0"},
 		{"run: python3 p.py", "def f():\n  import scorer", "scorer, perhaps"},
 		{"run: python3 p.py", "import own, ofnode", ""},

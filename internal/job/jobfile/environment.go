@@ -147,11 +147,16 @@ func (f *environmentFinder) findInstalled() {
 		delete(f.use.Modules, "volley")
 		delete(f.use.Modules, "cloudpickle")
 	}
+	for _, p := range f.use.Programs {
+		if dir := filepath.Dir(filepath.Dir(p.Path)); strings.HasPrefix(p.Word, "~/") && environment.Is(dir) {
+			f.foundEnvironments = append(f.foundEnvironments, project.Found{Path: dir})
+		}
+	}
 	for _, found := range f.foundEnvironments {
-		it, dir := f.inputs.items[found.Path], found.Path
+		it, dir := cmp.Or(f.inputs.items[found.Path], &inputItem{}), found.Path
 		_, err := os.Lstat(dir + "/bin/python")
 		isCondaBase := pyenv.FindProgram(dir+"/condabin", "conda") != "" // it counts as the machine's own Python
-		if it == nil || err != nil || isCondaBase || env.SamePython && !strings.Contains(f.spec.GetRun(), dir+"/bin/") {
+		if err != nil || isCondaBase || env.SamePython && !strings.Contains(f.spec.GetRun(), dir+"/bin/") {
 			continue
 		}
 		installed := &volleyv1.InstalledEnvironment{Dir: dir, Input: it.input.GetPath(), Fingerprint: pyenv.Fingerprint(dir)}
@@ -181,7 +186,7 @@ func (f *environmentFinder) mayNeedBuild() bool {
 	}
 	return len(f.use.Programs)+len(f.use.UvArgs) > 0 &&
 		!slices.ContainsFunc(f.use.Programs, func(p project.PythonProgram) bool {
-			return filepath.IsAbs(p.Word) && pyenv.FindProgram("", p.Word) == ""
+			return p.Word[0] == '~' || filepath.IsAbs(p.Word) && pyenv.FindProgram("", p.Word) == ""
 		}) &&
 		!slices.ContainsFunc(f.spec.GetEnv(), func(v *volleyv1.EnvVar) bool { return v.GetName() == "PATH" }) &&
 		(f.use.UvArgs != nil || !slices.ContainsFunc(f.texts, func(t programText) bool { return t.isShell && ownEnvironmentRE.MatchString(t.text) }))
@@ -217,7 +222,7 @@ func (f *environmentFinder) probePython(ctx context.Context) {
 func (f *environmentFinder) chooseSource() string {
 	env := f.describer.Environment
 	if f.use.UvArgs != nil && !isNamedByJob(env.Installed) {
-		env.Installed, env.Programs = nil, []string{"uv"}
+		env.Programs = []string{"uv"}
 		dir := f.spec.GetLayout().GetUvProject()
 		isWorkspaceMember := filepath.Base(pyenv.FindFile(filepath.Join(f.dir, dir))) != "uv.lock"
 		if dir == "" || isWorkspaceMember || uvOwnOptionRE.MatchString(strings.Join(f.use.UvArgs, " ")) {
@@ -269,6 +274,9 @@ func (f *environmentFinder) describe(ctx context.Context, source string) (files 
 	case f.python.Path == "":
 		env.Recipe.Platform, err = pyenv.Platform, errors.New("its Python does not run on the submitter's machine")
 	default:
+		for _, p := range f.use.Programs { // such as pytest, which is named after its module
+			f.use.Modules[p.Word] = true
+		}
 		err = d.ReadInstalled(f.installedDir, f.python, f.use.Modules)
 	}
 	if env.SamePython && len(f.use.Programs) > 0 {

@@ -427,6 +427,8 @@ func (f *Finder) addEnvironments(words []string, cwd string, env map[string]stri
 		case filepath.IsAbs(w):
 			f.Python.noteProgram(w, w)
 			f.addEnvironmentOf(filepath.Clean(w), why, false)
+		case strings.HasPrefix(w, "~/"):
+			f.Python.noteProgram(w, f.expandHome(w))
 		case strings.Contains(w, "/"):
 			f.addEnvironmentOf(filepath.Join(cwd, w), why, false)
 		default:

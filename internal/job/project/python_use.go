@@ -6,7 +6,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/data/environment"
 )
+
+// pythonLaunchers count as Python programs even if this machine has them in no environment.
+var pythonLaunchers = strings.Fields("accelerate deepspeed ipython jupyter papermill pytest torchrun")
 
 // PythonUse is what the scanned commands need of a Python environment.
 type PythonUse struct {
@@ -33,8 +38,8 @@ func IsInterpreter(program string) bool {
 
 func (u *PythonUse) noteProgram(word, path string) {
 	p := PythonProgram{word, path}
-	if !slices.Contains(u.Programs, p) && (IsInterpreter(word) || !strings.Contains(word, "/") && word != "volley" && path != "" &&
-		isFile(filepath.Join(filepath.Dir(path), "python3")) && !IsSystemPath(path)) {
+	isInstalled := !strings.Contains(word, "/") && word != "volley" && path != "" && environment.Is(filepath.Dir(filepath.Dir(path)))
+	if (isInstalled || IsInterpreter(word) || slices.Contains(pythonLaunchers, word)) && !slices.Contains(u.Programs, p) {
 		u.Programs = append(u.Programs, p)
 	}
 }
