@@ -64,3 +64,7 @@ def test_ssh(monkeypatch):
         lab.add_host("gpu1")
         monkeypatch.setenv("PATH", lab.env["PATH"])
         assert run_and_get_node("ssh:gpu1 --worker-arg=--notices=none").startswith("gpu1")
+        Path("requirements.txt").write_text("# no packages")
+        on = "ssh:gpu1 --worker-arg=--notices=none"
+        (prefix,) = volley.map(lambda _: sys.prefix, [1], environment="requirements.txt", on=on)
+        assert "/host-cache/envs/" in prefix

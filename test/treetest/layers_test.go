@@ -55,7 +55,6 @@ var layers = []layer{
 		reason: "the records of a map are the same for client, coordinator and worker; it knows none of them",
 	},
 	{folder: "internal/job/pyenv", allow: []string{"proto", "sharding", "internal", "internal/job/project"}, reason: "it describes a Python environment, and knows no job file"},
-	{folder: "internal/job/envbuild", allow: []string{"proto", "internal", "internal/job/pyenv"}, tests: []string{"sharding", "internal/job/jobfile"}, reason: "workers and login nodes build environments"},
 	{folder: "internal/job/resumeargs", allow: []string{"proto", "sharding", "internal"}, reason: "client and coordinator check what the worker will do"},
 	{
 		folder: "internal/job/outputpaths", allow: []string{"proto", "sharding", "internal", "internal/data/dataset", "internal/data/destination"},
@@ -67,6 +66,7 @@ var layers = []layer{
 	},
 	{folder: "cmd/internal/query", allow: []string{"internal/data/export", "proto", "sharding", "internal"}, reason: "results in, results out; it makes no call"},
 	{folder: "cmd/internal/runlock", reason: "files and their locks; it makes no call"},
+	{folder: "internal/job/envbuild", allow: []string{"proto", "internal", "internal/job/pyenv"}, tests: []string{"sharding", "internal/job/jobfile"}, reason: "workers and login nodes build environments"},
 	{folder: "cmd/internal/ratespec", allow: []string{"proto", "internal", "internal/job/jobfile"}, reason: "a window is written like a duration of a job file"},
 	{
 		folder: "worker/core", allow: []string{"proto", "sharding", "internal"},

@@ -95,6 +95,13 @@ func (r *Request) findLacking(ctx context.Context) (lacking string, mayDoWithout
 	want, variables := r.Spec.GetEnvironment(), pyenv.Variables(r.TaskEnv)
 	installed, path := want.GetInstalled(), variables["PATH"]
 	if installed.GetNamed() {
+		for _, in := range r.Spec.GetInputs() { // a copy imports editable packages from the submitter's paths
+			if file := in.GetExternal(); len(want.GetSources()) > 0 && strings.HasSuffix(file, ".py") {
+				if _, err := os.Stat(file); err != nil {
+					return file, false
+				}
+			}
+		}
 		if r.Spec.GetWorkdir() != "" || r.canRunInstalled() {
 			return "", false
 		}

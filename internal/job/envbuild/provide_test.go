@@ -204,6 +204,24 @@ func TestInstalledEnvironment(t *testing.T) {
 	if got := m.provide(shared).Dir; got != m.project+"/.venv" {
 		t.Errorf("a node that sees the environment uses %s", got)
 	}
+
+	copied := m.request("run: .venv/bin/python t.py")
+	copied.Spec.Environment.Installed.BasePython = "/usr/bin/python3"
+	if env := m.provide(copied); env != nil {
+		t.Errorf("a node that can run the copy uses %s", env.Dir)
+	}
+	m.must(os.RemoveAll(m.home + "/lib"))
+	m.wantOutput(m.provide(copied), "python t.py", "hand inner edited")
+}
+
+func TestEditableRequirement(t *testing.T) {
+	m := newMachines(t)
+	m.giveNodeUv()
+	m.write(m.project, files{
+		"pyproject.toml":   "[project]\nname = 'net'\nversion = '1'\ndependencies = ['scorer']\n[build-system]\nrequires = ['uv_build']\nbuild-backend = 'uv_build'",
+		"requirements.txt": "-e .", "src/net/__init__.py": "", "src/net/model.py": "import scorer; scorer.main()",
+	})
+	m.wantOutput(m.provide(m.request("run: python3 -m net.model")), "rm -r src; python3 -m net.model", "2")
 }
 
 func TestPackageThatNoIndexHas(t *testing.T) {

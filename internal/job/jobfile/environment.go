@@ -282,8 +282,9 @@ func (f *environmentFinder) describe(ctx context.Context, source string) (files 
 	if env.SamePython && len(f.use.Programs) > 0 {
 		env.Recipe.Python, env.Recipe.AnyPython, env.Programs = f.python.Version, false, []string{f.use.Programs[0].Word}
 	}
+	wereScanned := env.Chosen || env.Recipe.ProvidesUv || source == f.installedDir // else tasks get no modules from there
 	for _, dir := range slices.Compact(d.EditableDirs) {
-		if rel, relErr := filepath.Rel(f.base, dir); relErr == nil && f.contains(dir) {
+		if rel, relErr := filepath.Rel(f.base, dir); relErr == nil && f.contains(dir) && (wereScanned || rel == ".") {
 			env.EditableDirs = append(env.EditableDirs, rel)
 		} else {
 			err = cmp.Or(err, d.SendSources(dir))

@@ -120,7 +120,7 @@ func TestCodeOutside(t *testing.T) {
 		"by the first line":    {files: venv, job: "command: [./t.py]", want: "../env, t.py"},
 		"activated":            {files: venv, job: "run: . TOP/env/bin/activate; python3 t.py", want: "../env, t.py", remote: true},
 		"active, remote":       {files: venv, job: python, want: "../env, t.py", remote: true},
-		"active here, remote":  {files: files{"p/.venv/pyvenv.cfg": "", "p/.venv/bin/python3*": "", "p/t.py": ""}, job: python, want: ".venv, t.py", remote: true, warning: "write `.venv/bin/python`"},
+		"active here, remote":  {files: files{"p/.venv/pyvenv.cfg": "", "p/.venv/bin/python3*": "", "p/t.py": ""}, job: python, want: ".venv, t.py", remote: true},
 		"linked, Python":       {files: files{"p/t.py -> ../s/m.py": "", "s/m.py": "import h", "s/h.py": ""}, job: python, want: "../s/h.py, t.py@"},
 		"linked, data":         {files: files{"p/t.py -> ../s/m.py": "", "s/m.py": "open(Path(__file__).resolve().parent / 'x')", "s/x": ""}, job: python, want: "../s/x, t.py@"},
 		"linked, shell":        {files: files{"p/t.sh -> ../s/m.sh": "", "s/m.sh": `. "$(dirname "$(readlink -f "$0")")/h.sh"`, "s/h.sh": ""}, job: "run: sh t.sh", want: "../s/h.sh, t.sh@"},
