@@ -202,7 +202,9 @@ func (f Folder) MoveTo(ctx context.Context, pool Pool) (err error) {
 	defer func() { err = hostError(err, "move the coordinator to %s", to.Host) }()
 	f.Note("moving the coordinator of this folder to " + to.Host)
 	p, answer, err := f.callHost(ctx, pool, to.Host, opReceive, request{Place: to})
-	if err != nil {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == exitOfSSH && pool.IsLoginNode {
+		return fmt.Errorf("%w; the word after the colon is a login node, and a partition follows --, as in `slurm -- -p gpu`", err)
+	} else if err != nil {
 		return err
 	}
 	to.Dir = answer.Dir

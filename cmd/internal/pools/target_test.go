@@ -46,7 +46,7 @@ func TestBadTargets(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		" ": "empty", "ssh": "needs hosts", "ssh:,": "no host", "ssh:hosts.txt": "@hosts.txt", "slrum --max 1": "want ssh, slurm",
-		"slurm -p gpu": "follow --", "slurm:gpu": "follow --", "slurm --region x": "is for ec2", "ec2 -- x": "no options",
+		"slurm -p gpu": "follow --", "slurm gpu": "follow --", "slurm --region x": "is for ec2", "ec2 -- x": "no options",
 		"slurm --time 30": "duration", "slurm --max -1": "whole number", "ec2 --budget ''": "number", "ec2 --budget NaN": "number",
 		"slurm --join http://a": "HOST:PORT", "slurm --setup 'a": "quotes",
 	} {
@@ -86,5 +86,20 @@ func TestTargetsOfManual(t *testing.T) {
 		if _, err := ParseTarget(example[1]); err != nil {
 			t.Errorf("%s: %v", example[0], err)
 		}
+	}
+}
+
+func TestLoginNode(t *testing.T) {
+	t.Parallel()
+	names := map[string]bool{}
+	for target, want := range map[string]string{"slurm": "", "slurm:a": "a", "Slurm:me@b:22": "me@b:22", "pbs:a --max 2": "a", "ssh:a": ""} {
+		pool, err := ParseTarget(target)
+		if got := LoginNode(target); err != nil || got != want || names[pool.GetName()] {
+			t.Errorf("%s: login node %q, pool %s, %v; want %q and a pool of its own", target, got, pool.GetName(), err, want)
+		}
+		names[pool.GetName()] = true
+	}
+	if _, err := ParseTarget("slurm:a,b"); err == nil {
+		t.Error("two login nodes were accepted")
 	}
 }
