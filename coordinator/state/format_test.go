@@ -371,7 +371,7 @@ func TestFormatOfReport(t *testing.T) {
 	}
 	report := &journalv1.WorkerReport{Report: &volleyv1.Report{Leases: []*volleyv1.LeaseReport{{}, {PreemptedAgoMs: []uint64{1}}}}}
 	walk(report.ProtoReflect().Descriptor())
-	if !slices.Equal(newer, []protoreflect.Name{"preempted_ago_ms", "records", "index", "done", "failed", "rows", "tasks", "histories", "lease_id", "index", "history", "whole", "resumed", "at_rung", "postponed", "runs", "pause", "limit", "key", "until", "reason", "job", "reads", "paths", "path", "uses", "stamp", "gaps", "stage_times", "reading_us", "preparing_us", "model_us", "writing_us"}) {
+	if !slices.Equal(newer, []protoreflect.Name{"preempted_ago_ms", "records", "index", "done", "failed", "rows", "tasks", "histories", "lease_id", "index", "history", "whole", "resumed", "at_rung", "postponed", "runs", "pause", "limit", "key", "until", "reason", "job", "reads", "paths", "path", "uses", "stamp", "gaps", "node_facts", "kind", "name", "value", "text", "modified_s", "created_at", "changed_at", "differs", "workers", "nodes", "stage_times", "reading_us", "preparing_us", "model_us", "writing_us"}) {
 		t.Errorf("the newer fields of a report are %v: teach FormatOf, and this test", newer)
 	}
 	if got, want := FormatOf(&journalv1.Entry{Op: &journalv1.Entry_WorkerReport{WorkerReport: report}}), messageFormat(report.ProtoReflect()); got != want {
