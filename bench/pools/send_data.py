@@ -14,7 +14,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "internal/testing/hoststest"))
 
-import hosts  # noqa: E402
+import hosts
 
 SCRIPT = "date +%s.%N; find data/ -type f | wc -l\n"
 
