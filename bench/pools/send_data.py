@@ -16,7 +16,7 @@ sys.path.insert(0, str(ROOT / "internal/testing/hoststest"))
 
 import hosts
 
-SCRIPT = "date +%s.%N; find data/ -type f | wc -l\n"
+SCRIPT = "date +%s.%N; find -L data -type f | wc -l\n"
 
 
 def write_data(folder: Path, mib: int, files: int) -> None:
