@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/volley-batch/volley/internal/sys/dirsize"
 	"github.com/volley-batch/volley/internal/testing/hoststest"
 )
 
@@ -41,13 +42,13 @@ func TestCacheOfAHost(t *testing.T) {
 	host.LimitDisk(hoststest.Home+"/scratch", 1<<20)
 	wantSent("with a full cache", size, size*7/4)
 
-	// The worker may start tasks with this much, but the files do not fit.
+	// Beside its copy of the program, the worker has enough to take tasks, but the files do not fit.
 	awaitEndOfWorkers(t, host)
-	host.LimitDisk("/var/tmp", 70<<20)
-	for _, name := range []string{"a", "b", "c"} {
+	host.LimitDisk("/var/tmp", dirsize.Bytes(t.Context(), volley)+90<<20)
+	for _, name := range []string{"a", "b", "c", "d"} {
 		u.write(name+".bin", name+string(weights))
 	}
-	u.write("job.yaml", "run: cat a.bin b.bin c.bin >/dev/null")
+	u.write("job.yaml", "run: cat a.bin b.bin c.bin d.bin >/dev/null")
 	_, errs, code := u.run(nil, args...)
 	if code != 1 || !strings.Contains(errs, "/scratch/host-cache on gpu1") || !strings.Contains(errs, "set VOLLEY_CACHE_DIR") {
 		t.Errorf("with both disks full: exit %d: %s", code, errs)
