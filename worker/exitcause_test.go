@@ -23,14 +23,15 @@ func TestExitCause(t *testing.T) {
 		"idle":          {func(s uint64) activity { return activity{connected: true, busy: s < 100} }, 130, exitCause{reason: idle}},
 		"short tasks":   {func(s uint64) activity { return activity{connected: true, acknowledged: min(s, 100)} }, 130, exitCause{reason: idle}},
 		"drained":       {func(s uint64) activity { return activity{connected: true, drained: true, busy: s < 100} }, 100, exitCause{reason: "its node is drained"}},
-		"lost":          {func(s uint64) activity { return activity{connected: s < 10, busy: true} }, 70, exitCause{err: ErrCoordinatorLost}},
+		"lost":          {func(s uint64) activity { return activity{connected: s < 10} }, 70, exitCause{err: ErrCoordinatorLost}},
+		"lost and busy": {func(s uint64) activity { return activity{connected: s < 10, busy: true} }, 310, exitCause{err: ErrCoordinatorLost}},
 		"short outages": {func(s uint64) activity { return activity{connected: s%50 == 0} }, never, exitCause{}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), never*time.Second)
 			defer cancel()
 			start := time.Now()
-			cfg := &Config{IdleExit: 30 * time.Second, LostExit: time.Minute}
+			cfg := &Config{IdleExit: 30 * time.Second, LostExit: time.Minute, BusyLostExit: 5 * time.Minute}
 			got := awaitExitCause(ctx, cfg, func() activity { return tt.at(uint64(time.Since(start).Seconds())) })
 			if took := time.Since(start).Round(time.Second).Seconds(); took != tt.seconds || got.reason != tt.want.reason || !errors.Is(got.err, tt.want.err) {
 				t.Errorf("%s: %v after %v s, want %v after %v s", name, got, took, tt.want, tt.seconds)
