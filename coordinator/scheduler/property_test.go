@@ -25,6 +25,7 @@ func TestPlanProperties(t *testing.T) {
 		c := newCluster(t, Options{MaxLease: uint64(rapid.SampledFrom([]int{1, 3, 1 << 16}).Draw(t, "max lease"))})
 		nodes := rapid.IntRange(1, quickWorkerOneIn).Draw(t, "nodes")
 		names := []string{"a", "b", "c", "d", "e"}[:nodes]
+		failedOn := map[string]bool{}
 		hello := func(n string) {
 			if nodes == quickWorkerOneIn { // equal ones, of which one may become a quick worker
 				c.hello(n, 6)
@@ -63,6 +64,7 @@ func TestPlanProperties(t *testing.T) {
 						lr.Finished = append(lr.Finished, i, 1)
 						lr.DurationUs = append(lr.DurationUs, uint64(rapid.SampledFrom([]int{1, 10_000, 1_000_000}).Draw(t, "us")))
 						outcome := rapid.SampledFrom([]int{0, 0, 0, 1, 5, 6, 7}).Draw(t, "outcome")
+						failedOn[n] = failedOn[n] || outcome != 0
 						lr.Outcome = append(lr.Outcome, uint32(outcome))
 						lr.GpuPeakMib = append(lr.GpuPeakMib, uint64(rapid.SampledFrom([]int{0, 10_000, 20_000, 50_000}).Draw(t, "peak")))
 						lr.GpuSmMilli = append(lr.GpuSmMilli, uint32(rapid.IntRange(0, 300).Draw(t, "sm")))
@@ -86,8 +88,9 @@ func TestPlanProperties(t *testing.T) {
 			for len(c.p.unfinished) > 0 {
 				t.Log(c.plan(false), c.p.reservations.kept)
 			}
-			conserved(t, c)
+			conserved(t, c, failedOn)
 		}
+		c.p.SetTime(c.st.Now() + retryWait) // no retry waits for room that the same plan gives to another
 		// A full look finds idle workers again, for whom a part was asked back
 		// that is not there yet, and asks for half of what is left.
 		// Among several owners, a first task may end its owner's claim on a kept worker, which the next plan sees.
@@ -159,6 +162,9 @@ func (c *cluster) deviceEvent(t *rapid.T, node string) {
 			Uuid: uuid, Health: volleyv1.DeviceHealth(rapid.IntRange(0, 2).Draw(t, "health")), Xid: uint32(rapid.IntRange(0, 1).Draw(t, "xid") * 79),
 		}}}}}
 	}
+	if change := e.GetDeviceChange(); change != nil {
+		change.ForeignUses = []*volleyv1.ForeignUse{{Uuid: uuid, MemoryBytes: rapid.SampledFrom([]int64{0, 30 << 30, 90 << 30}).Draw(t, "foreign")}}
+	}
 	if _, err := c.apply(e); err != nil {
 		t.Fatal(err)
 	}
@@ -173,7 +179,7 @@ func (c *cluster) preempt(t *rapid.T, node string) {
 	}
 }
 
-func conserved(t *rapid.T, c *cluster) {
+func conserved(t *rapid.T, c *cluster, failedOn map[string]bool) {
 	for _, id := range c.st.JobIDs() {
 		j := c.st.Job(id)
 		if j.Ready() == 0 || j.ConcurrencyLeft() == 0 {
@@ -186,6 +192,9 @@ func conserved(t *rapid.T, c *cluster) {
 			}
 			if !j.Place.Matches(w) || c.st.KeptForDevices(w, j.Spec.GetQueue(), j.Shape, &j.Place) {
 				continue
+			}
+			if failedOn[w.Name()] {
+				continue // a job may have avoided it, and then its class comes back with the next full plan
 			}
 			if w.Status == state.NodeReady && fits(w.Room(), j.Shape) > 0 && !kept {
 				t.Fatalf("job %d has %d tasks ready and room for %d; worker %s has room for %d", id, j.Ready(), j.ConcurrencyLeft(), w.Name(), fits(w.Room(), j.Shape))

@@ -33,8 +33,8 @@ func (o HostOutcomes) IsSuspect() bool {
 // endedByItself tells the status of an attempt that ended by itself from that of one which was stopped, requeued or lost.
 func endedByItself(status string) bool { return status == reasonExited || status == reasonNotStarted }
 
-// noteHostOutcome counts the attempt of task i that has just succeeded or failed on a worker.
-func noteHostOutcome(launches *LaunchTable, j *Job, w *Worker, i uint64, succeeded bool) {
+// noteHostOutcome counts an attempt that has just succeeded or failed on a worker. earlier are those of its task before it.
+func noteHostOutcome(launches *LaunchTable, j *Job, w *Worker, earlier []record, succeeded bool) {
 	if succeeded && j.succeeded+j.failed+1 >= j.Size {
 		return // nothing is left to place
 	}
@@ -43,9 +43,8 @@ func noteHostOutcome(launches *LaunchTable, j *Job, w *Worker, i uint64, succeed
 	next := HostOutcomes{HasSucceeded: true, LastAt: now}
 	if !succeeded {
 		next = HostOutcomes{old.HasSucceeded, old.Failures + 1, old.Disproved, cmp.Or(old.FailingSince, now), now}
-	} else if attempt := j.attemptOf(i); attempt > 1 {
-		num, _, _ := j.AttemptNode(i, uint32(attempt)-1)
-		before := launches.HostOf(launches.nodes.workers.get(num))
+	} else if len(earlier) > 0 {
+		before := launches.HostOf(launches.nodes.workers.get(earlier[len(earlier)-1].worker))
 		if o := j.hostOutcomes[before]; o.Failures > 0 {
 			o.Disproved++
 			j.hostOutcomes[before] = o

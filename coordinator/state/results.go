@@ -184,7 +184,7 @@ func (rr *resultRecorder) finishAttempt(j *Job, l *Lease, w *Worker, i uint64, e
 	if e.uncharged || stopped {
 		c.addUncharged(k, 1)
 	} else if endedByItself(status) {
-		noteHostOutcome(rr.launches, j, w, i, e.outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED)
+		noteHostOutcome(rr.launches, j, w, c.history[k], e.outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED)
 	}
 	if e.outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED {
 		r.setPhase(phaseSucceeded)
