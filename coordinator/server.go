@@ -207,7 +207,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	}
 	e := engine.Config{
 		Options: engine.Options{
-			WorkerLease: c.WorkerLease, ReconnectGrace: c.ReconnectGrace, ProbeGrace: c.ProbeGrace, ReturnGrace: c.ReturnGrace,
+			WorkerLease: c.WorkerLease, ReconnectGrace: c.ReconnectGrace, ProbeGrace: c.ProbeGrace, ReturnGrace: c.ReturnGrace, AmongHosts: c.RunOnHost != nil,
 			KeepAge: c.KeepAge, KeepJobs: c.KeepJobs, SnapshotRecords: c.snapshotRecords,
 			Events: eventlog.NewWithFile(eventlog.DefaultCapacity, filepath.Join(c.DataDir, "events", "saved")),
 		},

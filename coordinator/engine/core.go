@@ -64,6 +64,8 @@ type Options struct {
 	// was away: a restart, a new leader, a stopped process or machine. Default:
 	// DefaultReturnGrace, and not less than WorkerLease.
 	ReturnGrace time.Duration
+	// AmongHosts: the coordinator runs on one of its SSH hosts, so their silence is not put down to a laptop without a network.
+	AmongHosts bool
 	// ConfirmReads reports whether another node may have become the leader unnoticed, as after a
 	// pause of this process. Then a read is answered only when a majority has committed a batch
 	// proposed after it. Nil: never, as with one coordinator.

@@ -164,7 +164,7 @@ func (t *livenessTracker) declareLost(s *state.State, propose proposeFunc, now t
 // canMoveWork reports whether another worker of the pool is in contact, or a job of the worker may run outside of the
 // pool. If not, it is probably this machine that has lost its network, and giving up the tasks would gain nothing.
 func (t *livenessTracker) canMoveWork(s *state.State, w *state.Worker, now time.Duration) bool {
-	if len(s.Pools().Get(w.Pool()).Settings().GetProvider().GetJoinAddrs()) > 0 || builtin.IsRemotePool(w.Pool()) {
+	if t.opts.AmongHosts || len(s.Pools().Get(w.Pool()).Settings().GetProvider().GetJoinAddrs()) > 0 || builtin.IsRemotePool(w.Pool()) {
 		return true // a coordinator with a fixed address does not travel
 	}
 	return slices.ContainsFunc(w.Leases(), func(id uint64) bool {

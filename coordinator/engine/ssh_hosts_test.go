@@ -73,3 +73,11 @@ func TestSSHHostIsNotAwaitedForCancelledJob(t *testing.T) {
 	r.do(cancel(1))
 	between(t, "lost", r.lostAfter("n1", time.Hour), DefaultReconnectGrace, DefaultReconnectGrace+time.Second)
 }
+
+func TestCoordinatorAmongHostsGivesUpTheLastOne(t *testing.T) {
+	t.Parallel()
+	r := sshRig(t, time.Minute)
+	r.core.opts.AmongHosts = true
+	r.disconnect("n1")
+	between(t, "lost", r.lostAfter("n1", time.Hour), time.Minute, time.Minute+time.Second)
+}

@@ -104,6 +104,7 @@ func TestPlanProperties(t *testing.T) {
 				}
 			}
 		}
+		clear(c.p.slowLeases.deadlines) // one may fall on just this plan
 		for n, line := range c.plan(true) {
 			t.Fatalf("a tenth plan decides more: %d: %s", n, line)
 		}
