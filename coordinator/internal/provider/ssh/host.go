@@ -197,6 +197,9 @@ func (h *host) noteEnd(l *launch, reason string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	l.status.Phase, l.status.Reason = provider.Ended, reason
+	if h.lastError != nil {
+		h.latest = nil // the error may be from an outage that is over, and would refuse the next launch
+	}
 }
 
 func (h *host) setError(err error) {
