@@ -81,7 +81,7 @@ func unpackOne(at *dirOpener, path string, h *tar.Header, content io.Reader) err
 	if err == nil {
 		err = f.Chmod(readOnlyMode(h.FileInfo().Mode()))
 	}
-	if err = errors.Join(err, f.Close()); err != nil {
+	if err = errors.Join(err, closeWrittenFile(root, name, f, h.FileInfo().Mode())); err != nil {
 		return err
 	}
 	return root.Chtimes(name, time.Now(), h.ModTime)

@@ -222,7 +222,7 @@ func copyFile(root *os.Root, name string, e *entry) error {
 	if err == nil {
 		err = dst.Chmod(e.mode)
 	}
-	if err = errors.Join(err, dst.Close()); err != nil {
+	if err = errors.Join(err, closeWrittenFile(root, name, dst, e.mode)); err != nil {
 		return err
 	}
 	return root.Chtimes(name, e.modified, e.modified)
