@@ -46,7 +46,7 @@ test-python-futures: .bin/host/volley ## Run CPython's tests of concurrent.futur
 CHECKED_PYTHON := bench/batches examples/inference bench/functions bench/pools bench/tables examples/paper internal/job/envbuild internal/job/pyenv internal/testing/hoststest test/browser worker/internal/taskreads
 
 # These too, but one by one: their modules have equal names.
-CHECKED_ALONE := examples/ask-llm examples/finetune examples/lightning
+CHECKED_ALONE := examples/ask-llm examples/finetune examples/hosts examples/lightning
 
 .PHONY: lint-python
 lint-python: ## Lint and type-check Python
