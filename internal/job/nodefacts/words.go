@@ -13,14 +13,14 @@ import (
 
 // Describe returns the object of "the node had …".
 func Describe(f *volleyv1.NodeFact) string {
-	switch kind := f.GetKind(); {
-	case kind == Setup:
+	switch f.GetKind() {
+	case Setup:
 		return "the setup `" + cmp.Or(f.GetText(), f.GetValue()) + "`"
-	case kind == Python:
+	case Python:
 		return fmt.Sprintf("Python %s (%s)", f.GetText(), cmp.Or(f.GetName(), "of the job"))
-	case kind == Module:
+	case Module:
 		return cmp.Or(f.GetText(), "no module "+f.GetName())
-	case kind == Path:
+	case Path:
 		return cmp.Or(f.GetText(), "no files") + " at " + f.GetName()
 	default:
 		return "more than a job can record"

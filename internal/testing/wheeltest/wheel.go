@@ -22,11 +22,12 @@ func Files(prefix, name, version string, requires ...string) map[string]string {
 	for _, requirement := range requires {
 		files[info+"METADATA"] += "Requires-Dist: " + requirement + "\n"
 	}
-	record := info[len(prefix):] + "RECORD,,\n"
+	var record bytes.Buffer
+	record.WriteString(info[len(prefix):] + "RECORD,,\n")
 	for _, path := range slices.Sorted(maps.Keys(files)) {
-		record += fmt.Sprintf("%s,,%d\n", path[len(prefix):], len(files[path]))
+		fmt.Fprintf(&record, "%s,,%d\n", path[len(prefix):], len(files[path]))
 	}
-	files[info+"RECORD"] = record
+	files[info+"RECORD"] = record.String()
 	return files
 }
 
