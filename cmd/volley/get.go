@@ -49,7 +49,8 @@ A file with other content is replaced only with --to or --restore.
 --list shows the parameters of each index.
 
 If no output matches, as after a failure, it fetches the files that the tasks have
-left in their directories. Those come from their nodes, if need be with your ssh.`,
+left in their directories. Those come from their nodes, if need be with your ssh.
+For a job that names outputs, the exit status is then 4, unless you pass --left.`,
 		Example:           "  volley get train --best 1 model.pt\n  volley get train:3 'plots/*' --to figures\n  volley get masks --restore",
 		Args:              cobra.MinimumNArgs(1),
 		ValidArgsFunction: completeTask(a, 1),

@@ -27,7 +27,8 @@ import (
 )
 
 // getLeftFiles is `volley get` for the files that tasks have left in their directories. noOutputs is the error if there
-// are none, and nil with --left.
+// are none, and nil with --left. Where they stand in for missing outputs, they replace no file and the command fails,
+// because a script would take half a file for a result.
 func getLeftFiles(ctx context.Context, a *app, s *session, selection download.Selection, o getOptions, noOutputs error) error {
 	job, spec := selection.Job.GetJob(), selection.Job.GetSpec()
 	switch {
@@ -51,6 +52,7 @@ func getLeftFiles(ctx context.Context, a *app, s *session, selection download.Se
 	}
 	found, unmatched := map[string]*volleyv1.Child{}, slices.Clone(query.Names)
 	reader := taskshell.FileReader{Client: s.Client, Query: query, RouteTo: func(p *volleyv1.TaskPlace) *taskshell.Route { return routeToTask(a, spec, p) }}
+	lacksOutputs := noOutputs != nil && spec.GetOutputs() != nil
 	var clash error // the other files are still fetched
 	reader.OnFile = func(task *volleyv1.Child, f *volleyv1.OutputFile, content io.Reader) error {
 		f.Destination = destination.Join(folder, path.Join(strconv.FormatUint(task.GetIndex(), 10), f.Name))
@@ -59,7 +61,7 @@ func getLeftFiles(ctx context.Context, a *app, s *session, selection download.Se
 		}
 		row := &volleyv1.Child{Index: task.GetIndex(), State: task.GetState(), Params: task.GetParams(), Metric: task.Metric, Files: []*volleyv1.OutputFile{f}}
 		if !o.list {
-			isWritten, err := saveLeftFile(ctx, f, content, o.to != "")
+			isWritten, err := saveLeftFile(ctx, f, content, o.to != "" && !lacksOutputs)
 			if err != nil {
 				return err
 			}
@@ -76,8 +78,10 @@ func getLeftFiles(ctx context.Context, a *app, s *session, selection download.Se
 		err = cmp.Or(err, reader.ReadTasks(ctx, part))
 	}
 	switch {
-	case err != nil && len(found) == 0:
+	case err != nil && (len(found) == 0 || lacksOutputs):
 		return errors.Join(noOutputs, err)
+	case clash != nil && lacksOutputs:
+		return fmt.Errorf("%w\nwhat tasks have left replaces your files only with --left and --to", noOutputs)
 	case err != nil || clash != nil:
 		return errors.Join(clash, err)
 	case len(found) == 0:
@@ -85,7 +89,10 @@ func getLeftFiles(ctx context.Context, a *app, s *session, selection download.Se
 	case len(unmatched) > 0:
 		return &client.Error{Kind: client.NotFound, Msg: fmt.Sprintf("no file that tasks have left matches %q; outputs are fetched apart from those", unmatched[0])}
 	}
-	return printLeftFiles(a, slices.Collect(maps.Values(found)), folder, o)
+	if err := printLeftFiles(a, slices.Collect(maps.Values(found)), folder, o); err != nil || !lacksOutputs {
+		return err
+	}
+	return &client.Error{Kind: client.NotFound, Msg: "these files are not outputs of the job, so the exit status is 4; with --left it is 0"}
 }
 
 // selectTasksWithFiles returns the ids of the selected tasks that have ended. With --left, a task that is named may still run.

@@ -90,7 +90,7 @@ func TestShellOnHosts(t *testing.T) {
 			u.run(nil, "shell", "1", "--", "touch", "stop") // the allocation may end first
 			_ = awaitEnd()
 			waittest.Until(t, "the end of the worker", func() bool { return strings.Contains(u.mustRun("show", "1"), "any that it left are on") })
-			u.wantOutput("2 files", "get", "1")
+			u.wantOutput("2 files", "get", "1", "--left")
 			if model, err := os.ReadFile(u.dir + "/model.pt"); string(model) != "weights" {
 				t.Errorf("the model is %q, %v", model, err)
 			}
@@ -123,9 +123,9 @@ func TestFilesOfTasksAfterReboot(t *testing.T) {
 	u.mustRun("cancel", "1", "--terminate")
 	host.Restore()
 	_ = awaitEnd()
-	u.wantOutput("1 file", "get", "1", "model.pt")
+	u.wantOutput("1 file", "get", "1", "model.pt", "--left")
 	u.runEmbedded("run: 'true'", "ssh:box") // its worker clears the directory of the killed one
-	u.wantOutput("1 file", "get", "1", "model.pt", "--to", "later")
+	u.wantOutput("1 file", "get", "1", "model.pt", "--left", "--to", "later")
 }
 
 func TestFilesOfTasksThatDoNotFitTheHome(t *testing.T) {
