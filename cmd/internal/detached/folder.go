@@ -209,10 +209,16 @@ func (f Folder) MoveTo(ctx context.Context, pool Pool) (err error) {
 	}
 	to.Dir = answer.Dir
 	return f.copyState(ctx, p, func(tree mirror.Tree) error {
+		if err := unmarkJournal(f.Dir); err != nil { // the user may have deleted the pointer
+			return err
+		}
 		if err := mirror.Send(p, tree); err != nil {
 			return err
 		}
-		return writeJSON(f.pointerPath(), pointer{to, pool})
+		if err := writeJSON(f.pointerPath(), pointer{to, pool}); err != nil {
+			return err
+		}
+		return markJournalOutdated(f.Dir)
 	})
 }
 
@@ -248,6 +254,9 @@ func (f Folder) Recall(ctx context.Context) error {
 
 // Abandon makes the copy here the one that counts, whatever the host has.
 func (f Folder) Abandon() error {
+	if err := unmarkJournal(f.Dir); err != nil {
+		return err
+	}
 	if err := os.RemoveAll(f.pointerPath()); err != nil {
 		return err
 	}
