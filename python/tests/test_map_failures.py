@@ -5,6 +5,7 @@ import asyncio
 import contextlib
 import functools
 import os
+import pickle
 import re
 import signal
 import subprocess
@@ -128,8 +129,16 @@ class StatusError(Exception):
 def test_large_exception_keeps_its_class(message, response):
     text = Failure.capture(StatusError(message, response=response)).to_text()
     error = Failure.parse(text).to_exception("a test")
-    assert len(text.encode()) <= 4096 and type(error) is StatusError and str(error).startswith(message[:100])
+    assert len(text.encode()) <= 4096 and isinstance(error, StatusError) and str(error).startswith(message[:100])
     assert (error.status_code, error.body["code"], error.response, error.headers) == (400, "too_long", None, None)
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("kind", [Exception, KeyError, FileNotFoundError, volley.RemoteError])
+def test_large_exception_is_a_remote_error_too(kind):
+    error = Failure.parse(Failure.capture(kind("x" * 5000)).to_text()).to_exception("a test")
+    for copy in error, pickle.loads(pickle.dumps(error)):
+        assert isinstance(copy, kind) and isinstance(copy, volley.RemoteError) and copy.args[0].startswith("xxx")
 
 
 class Model:

@@ -98,7 +98,7 @@ func (s *chatServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // checkError continues the loop at the end of the guide's script.
 const checkError = `    if isinstance(answer, volley.ItemError):
         error = answer.error
-        assert (type(error), error.status_code, error.code) == (openai.BadRequestError, 400, "context_length_exceeded")
+        assert isinstance(error, openai.BadRequestError) and (error.status_code, error.code) == (400, "context_length_exceeded")
 `
 
 // TestAskLLM kills the script of docs/language-models.md halfway, together with its coordinator and worker.

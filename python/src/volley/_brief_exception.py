@@ -4,14 +4,32 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import re
 from typing import Any
 
-from ._pickling import Classes, _restore_exception, dumps, is_plain, loads
+from ._pickling import Classes, RemoteError, _restore_exception, dumps, is_plain, loads
 
 # Errors are stored, and shown to all who may read the job.
 _MAY_HOLD_CREDENTIALS = re.compile(r"header|hdrs|cookie|auth|secret|password|api_?key", re.IGNORECASE)
 _TEXT_LENGTHS = (1000, 300, 100)
+
+
+@functools.lru_cache(256)
+def _mix_with_remote_error(kind: type[BaseException]) -> type[BaseException]:
+    """Return a class that both `except kind` and `except RemoteError` catch."""
+    if issubclass(kind, RemoteError):
+        return kind
+
+    def reduce(error: BaseException) -> tuple[Any, ...]:
+        return _restore_brief, (kind, error.args), vars(error)
+
+    bases = (RemoteError,) if issubclass(RemoteError, kind) else (kind, RemoteError)
+    return type(kind.__name__, bases, {"__module__": kind.__module__, "__qualname__": kind.__qualname__, "__reduce__": reduce})
+
+
+def _restore_brief(kind: type[BaseException], args: tuple[Any, ...]) -> BaseException:
+    return _restore_exception(_mix_with_remote_error(kind), args)
 
 
 class _Brief:
@@ -23,7 +41,7 @@ class _Brief:
 
     def __reduce__(self) -> tuple[Any, ...]:
         state = {name: self._clip(value) if name in self._kept else None for name, value in vars(self._error).items()}
-        return _restore_exception, (type(self._error), tuple(map(self._clip, self._error.args))), state
+        return _restore_brief, (type(self._error), tuple(map(self._clip, self._error.args))), state
 
     def _clip(self, value: object) -> object:
         if type(value) is dict:

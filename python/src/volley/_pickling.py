@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import base64
+import builtins
 import contextlib
 import functools
 import inspect
@@ -44,7 +45,7 @@ class RemoteTraceback(Exception):
 
 
 class RemoteError(VolleyError):
-    """Stands for an exception that could not travel, or for the end of the process that ran a call."""
+    """Stands for an exception that could not travel whole, or for the end of the process that ran a call."""
 
 
 @functools.lru_cache(1024)
@@ -74,7 +75,7 @@ def _restore_cached_function(function: Any, parameters: dict[str, Any]) -> Any:
 def _restore_exception(kind: type[BaseException], args: tuple[Any, ...]) -> BaseException:
     """Leave out the class's own __init__, which seldom takes the `args` that it has made."""
     error = kind.__new__(kind, *args)
-    base: Any = next(base for base in kind.__mro__ if base.__module__ == "builtins")
+    base: Any = next(base for base in kind.__mro__ if getattr(builtins, base.__name__, None) is base)
     base.__init__(error, *args)
     return error
 
