@@ -123,7 +123,7 @@ func (e *processEnd) describe() warmEnd {
 	case e.status.Wrong != nil:
 		return warmEnd{cause: "it wrote a wrong line", isCrash: true}
 	case e.replaced:
-		return warmEnd{cause: "it failed record after record, so those are tried in a new process"}
+		return warmEnd{cause: "it failed record after record, so those are tried in a new process", isCrash: true}
 	case e.Outcome == volleyv1.Outcome_OUTCOME_KILLED && !e.checked:
 		return warmEnd{cause: "its task was stopped"}
 	case e.checked:
