@@ -147,10 +147,16 @@ func (r *Request) findLacking(ctx context.Context) (lacking string, mayDoWithout
 		return "", false // tasks tell what is wrong with it
 	case want.GetSamePython() && own.Version != want.GetRecipe().GetPython():
 		return "Python " + want.GetRecipe().GetPython(), false
-	case len(own.Missing) > 0:
-		return own.Missing[0], !slices.Contains(want.GetModules(), own.Missing[0])
+	case len(own.Missing) == 0:
+		return "", false
 	}
-	return "", false
+	// A Python with some of the modules may have been set up for this job, and a program can extend its search path.
+	hasOthers := slices.ContainsFunc(modules, func(name string) bool { return !slices.Contains(own.Missing, name) })
+	isNeeded := slices.Contains(want.GetModules(), own.Missing[0])
+	if hasOthers && !isNeeded {
+		return "", false
+	}
+	return own.Missing[0], hasOthers || !isNeeded
 }
 
 // seesInstalled reports whether tasks can use the submitter's environment at its own path.

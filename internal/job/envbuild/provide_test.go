@@ -146,7 +146,7 @@ func (m *machines) wantOutput(env *Environment, script, want string) {
 
 func TestWhenNodesBuild(t *testing.T) {
 	m := newMachines(t)
-	m.write(m.project, files{"requirements.txt": "scorer", "own.py": "import json"})
+	m.write(m.project, files{"requirements.txt": "scorer", "own.py": "import json", "plots.py": "import scorer", "tool.py": "def main():\n  import scorer"})
 	m.write(m.shell(nil, "python3 -m site --user-site"), files{"ofnode.py": ""})
 	for _, c := range []struct{ job, program, want string }{
 		{"run: python3 p.py", "import own, scorer", "scorer"},
@@ -155,7 +155,11 @@ func TestWhenNodesBuild(t *testing.T) {
 		{"run: ~/of-node/bin/python p.py", "import scorer", ""},
 		{"run: python3.0 p.py", "", "python3.0"},
 		{"run: python3 p.py", "def f():\n  import scorer", "scorer, perhaps"},
-		{"run: python3 p.py", "import own, ofnode", ""},
+		{"run: python3 p.py", "import own, ofnode, tool", ""},
+		{"run: python3 p.py", "import ofnode\ndef main():\n  if x:\n    import scorer, plots", ""},
+		{"run: python3 p.py", "import ofnode\ndef main():\n  import scorer", "scorer, perhaps"},
+		{"run: python3 p.py", "if x: import plots", "scorer, perhaps"},
+		{"run: python3 p.py", "if x: import plots\nif __name__ == '__main__':\n  import plots", "scorer"},
 		{"run: python3 p.py", "try:\n  import scorer\nexcept ImportError:\n  import other\nimport ofnode", ""},
 		{"run: python3 p.py\nenvironment: node", "import scorer", ""},
 		{"run: python3 p.py\nenv: {PATH: /opt/lab/bin}", "import scorer", ""},

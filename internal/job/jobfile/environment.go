@@ -235,6 +235,9 @@ func (f *environmentFinder) chooseSource() string {
 	isComplete := f.python.Path != "" && !slices.ContainsFunc(lacking, func(name string) bool { return f.use.Modules[name] })
 	if source == "" || isNamedByJob(env.Installed) || f.installedDir != "" && isComplete {
 		source = cmp.Or(f.installedDir, f.python.Path)
+		if !isComplete { // the job counts on the node's packages, which a branch must not cost it
+			maps.DeleteFunc(f.use.Modules, func(_ string, isNeeded bool) bool { return !isNeeded })
+		}
 		for _, name := range lacking { // a build would not bring them
 			delete(f.use.Modules, name)
 		}

@@ -17,6 +17,8 @@ type pyImport struct {
 	names []string
 	// isUnconditional: it is at the top of its module. isGuarded: it is in a try statement.
 	isUnconditional, isGuarded bool
+	// isInMain: it runs whenever its module is the program.
+	isInMain bool
 }
 
 // pyBinding is an expression that is assigned to a name.
@@ -50,7 +52,7 @@ func parsePython(path string, src []byte) *pyFile {
 		bound: map[int]map[string][]pyBinding{}, aliases: map[string]pyImport{}, defined: map[string]bool{},
 	}
 	f.assignScopes()
-	try := -1 // indentation of the outermost open `try`
+	try, branch := -1, -1 // indentation of the outermost open `try`, and of the outermost block that a program may skip
 	for i := range f.tokens {
 		if f.nested[i] || f.skip[i] || !f.startsStatement(i) {
 			continue
@@ -58,6 +60,12 @@ func parsePython(path string, src []byte) *pyFile {
 		t, startsLine, known := f.tokens[i], f.at(i-1).kind == pyNewline, len(f.imports)
 		if startsLine && t.indent <= try && !t.isName("except") {
 			try = -1
+		}
+		if startsLine && t.indent <= branch {
+			branch = -1
+		}
+		if branch < 0 && f.opensBranch(i) {
+			branch = t.indent
 		}
 		switch {
 		case t.isName("try") && try < 0:
@@ -73,9 +81,23 @@ func parsePython(path string, src []byte) *pyFile {
 		}
 		for n := known; n < len(f.imports); n++ {
 			f.imports[n].isUnconditional, f.imports[n].isGuarded = t.indent == 0 && !f.at(i-1).is(":"), try >= 0
+			f.imports[n].isInMain = branch < 0
 		}
 	}
 	return f
+}
+
+// functionUses is the file in which the Python package gathers the code that a function refers to.
+const functionUses = "volley_function_uses.py"
+
+var branchKeywords = strings.Fields("if elif else for while try except finally match def async class")
+
+// opensBranch reports whether the statement at token i begins a block that may not run although the file is the program.
+func (f *pyFile) opensBranch(i int) bool {
+	t, next := f.at(i), f.at(i+1)
+	isDefinition := t.isName("def") || t.isName("async") || t.isName("class")
+	alwaysRuns := t.isName("if") && next.isName("__name__") || isDefinition && (next.isName("main") || strings.HasSuffix(f.path, functionUses))
+	return !alwaysRuns && slices.ContainsFunc(branchKeywords, t.isName)
 }
 
 func (f *pyFile) at(i int) pyToken {

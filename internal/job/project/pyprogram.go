@@ -29,6 +29,8 @@ type pyProgram struct {
 	// paths are the directories of sys.path in which code is followed.
 	paths []string
 	seen  map[string]bool // files that were scanned
+	// alwaysImported has the files that imports lead to, with false for those that a run may do without.
+	alwaysImported map[string]bool
 	// missing are the imports that were not found yet: sys.path may grow.
 	missing   []missingImport
 	evaluator *pyEvaluator
@@ -40,7 +42,7 @@ type missingImport struct {
 }
 
 func newPyProgram(f *Finder, cwd string, paths []string) *pyProgram {
-	p := &pyProgram{Finder: f, cwd: cwd, seen: map[string]bool{}}
+	p := &pyProgram{Finder: f, cwd: cwd, seen: map[string]bool{}, alwaysImported: map[string]bool{}}
 	p.evaluator = &pyEvaluator{program: p, options: map[string][]string{}}
 	for _, d := range paths {
 		p.addSearchDir(d, false)
@@ -159,7 +161,7 @@ func (p *pyProgram) scanModule(path string) {
 // followImport finds the modules of an import, adds them, and reads them.
 func (p *pyProgram) followImport(f *pyFile, m pyImport) {
 	files := p.resolveImport(f, m)
-	p.Python.noteImport(m, len(files) > 0)
+	p.noteImportedFiles(f, m, files)
 	if len(files) == 0 {
 		if m.level == 0 {
 			p.missing = append(p.missing, missingImport{f, m})
@@ -173,6 +175,26 @@ func (p *pyProgram) followImport(f *pyFile, m pyImport) {
 	}
 	for _, file := range files {
 		p.scanModule(file)
+	}
+}
+
+// noteImportedFiles records whether each run needs an import of f, which leads to files.
+func (p *pyProgram) noteImportedFiles(f *pyFile, m pyImport, files []string) {
+	always, isImported := p.alwaysImported[f.path]
+	isProgram := !isImported || filepath.Base(f.path) == functionUses
+	m.isUnconditional = isProgram && m.isInMain || always && m.isUnconditional
+	p.Python.noteImport(m, len(files) > 0)
+	for _, file := range files {
+		was, isKnown := p.alwaysImported[file]
+		if was || !isKnown && p.seen[file] { // the latter is the program
+			continue
+		}
+		p.alwaysImported[file] = m.isUnconditional
+		if scanned := p.pyFiles[file]; scanned != nil && isKnown && m.isUnconditional {
+			for _, inner := range scanned.imports {
+				p.noteImportedFiles(scanned, inner, p.resolveImport(scanned, inner))
+			}
+		}
 	}
 }
 
