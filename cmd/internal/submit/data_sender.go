@@ -97,12 +97,14 @@ func (s dataSender) sendBundle(ctx context.Context, data *jobfile.LargeData) (ob
 	update, end := s.beginTransfer("reading " + data.Name)
 	x, err := data.Cut(ctx, update)
 	end()
-	switch {
-	case err != nil:
+	if err != nil {
 		return err.Error(), context.Cause(ctx)
-	case s.Embedded != nil && !data.IsSnapshot && !s.isStored():
+	}
+	mayLend := s.Embedded != nil && !data.IsSmallMap() && !s.isStored()
+	if mayLend {
 		err = bundle.Lend(s.Embedded.LentDir(), x)
-	default:
+	}
+	if !mayLend || err != nil { // some file systems keep no owners
 		err = s.uploadBundle(ctx, data.Name, x)
 	}
 	if err == nil {

@@ -268,6 +268,30 @@ func TestLender(t *testing.T) {
 	}
 }
 
+func TestLenderIgnoresIndexesOfOthers(t *testing.T) {
+	t.Parallel()
+	root := t.TempDir()
+	writeFile(t, root+"/a", []byte("one"))
+	x := cutFolder(t, root)
+	changes := map[string]func(path string) error{
+		"writable": func(path string) error { return os.Chmod(path, 0o660) },
+		"a link": func(path string) error {
+			return errors.Join(os.Rename(path, path+"-blob"), os.Symlink(path+"-blob", path))
+		},
+	}
+	if os.Geteuid() == 0 {
+		changes["of another user"] = func(path string) error { return os.Chown(path, 1, 1) }
+	}
+	for name, change := range changes {
+		lender := &Lender{Dir: t.TempDir()}
+		must(t, Lend(lender.Dir, x))
+		must(t, change(fmt.Sprintf("%s/%x", lender.Dir, x.digest)))
+		if content, _ := lender.ReadBlob(digestOf([]byte("one"))); content != nil || lender.Lends(x.digest) {
+			t.Errorf("an index that is %s lends %q", name, content)
+		}
+	}
+}
+
 func TestTooLargeIsRefusedUnread(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()

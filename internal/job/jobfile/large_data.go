@@ -39,9 +39,8 @@ func sendPolicyOf(root *node) SendPolicy {
 type LargeData struct {
 	// Name is for messages. A node that can read Path most likely has all of the data.
 	Name, Path string
-	// After Cut: IsSnapshot says that the job needs the content even after the files have changed. Warning may be empty.
-	IsSnapshot bool
-	Warning    string
+	// Warning may be set by Cut.
+	Warning string
 
 	spec *volleyv1.JobSpec
 	// Either records is set, or project and items.
@@ -75,7 +74,8 @@ func findLargeInputs(programs *programInputs, items []*inputItem) (all []*LargeD
 	return all
 }
 
-// IsSmallMap reports whether these are records that any coordinator may keep on its disk.
+// IsSmallMap reports whether these are records that any coordinator may keep on its disk. The job
+// gets them as they were at the submit, even if the files change.
 func (d *LargeData) IsSmallMap() bool {
 	return d.records != nil && (d.records.Bytes <= 1<<30 || d.spec.GetSpace().GetMap().GetCopy())
 }
@@ -132,7 +132,6 @@ func (d *LargeData) cutRecords(ctx context.Context, o bundle.Options) (*bundle.I
 	if err != nil {
 		return nil, err
 	}
-	d.IsSnapshot = set.IsSnapshot() || d.spec.GetSpace().GetMap().GetCopy()
 	sidecars := d.records.Sidecars
 	namesakes, err := findNamesakes(ctx, set)
 	switch {
