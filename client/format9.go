@@ -22,6 +22,8 @@ func featureOfFormat9(spec *volleyv1.JobSpec) string {
 		return "distributions of parameters"
 	case spec.GetEnvironment().GetChosen():
 		return "`environment`"
+	case spec.GetSbatch() != nil:
+		return "`sbatch`"
 	case spec.GetMetric().GetScore() != volleyv1.Score_SCORE_UNSPECIFIED:
 		return "`metric.score`"
 	case len(spec.GetCheckpoint().GetResumeArgs()) > 0:

@@ -76,6 +76,12 @@ type endpoint struct {
 	Stays bool `json:"stays,omitempty"`
 }
 
+// MayHaveOwner reports, without opening a state directory, whether a process serves it or was killed while it did.
+func MayHaveOwner(dir string) bool {
+	_, err := directory(dir).readEndpoint()
+	return err == nil
+}
+
 // directory is the .volley directory.
 type directory string
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/cmd/internal/submit"
+	"github.com/volley-batch/volley/embedded"
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -116,6 +117,7 @@ func hasJobFileName(path string) bool {
 func loadJob(ctx context.Context, a *app, from *jobSource) (_ *submit.Job, err error) {
 	from.Input = a.in
 	from.FindSlurmPool = func(ctx context.Context, pool string) *jobfile.SlurmPool { return findSlurmPool(ctx, a, from, pool) }
+	from.IsClusterOld = func(ctx context.Context) bool { return isClusterOld(ctx, a, from.StateDir) }
 	from.LoadedImages = func(ctx context.Context) (images []*volleyv1.Image, err error) {
 		err = askExistingCoordinator(ctx, a, nil, func(s *session) (err error) {
 			images, err = s.LoadedImages(ctx)
@@ -156,6 +158,19 @@ func loadJob(ctx context.Context, a *app, from *jobSource) (_ *submit.Job, err e
 		fmt.Fprintln(a.err, a.script.formatDiagnostic(w, a.errStyle().Color))
 	}
 	return j, nil
+}
+
+// isClusterOld is jobfile.Options.IsClusterOld. stateDir is empty for a coordinator elsewhere.
+func isClusterOld(ctx context.Context, a *app, stateDir string) (isOld bool) {
+	if stateDir != "" && !embedded.MayHaveOwner(stateDir) { // this program will be the coordinator
+		return false
+	}
+	_ = askExistingCoordinator(ctx, a, nil, func(s *session) error { // the submit reports a lasting error
+		info, err := s.ServerInfo(ctx)
+		isOld = err == nil && !info.GetKnowsFormat9()
+		return err
+	})
+	return isOld
 }
 
 // askExistingCoordinator calls ask, or returns ifNone where that would create a state directory.

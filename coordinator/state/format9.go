@@ -13,6 +13,12 @@ const FormatScores = 9
 // FormatEnvironments adds JobSpec.environment.
 const FormatEnvironments = 9
 
+// FormatSbatch adds JobSpec.sbatch and PilotProvider.one_worker.
+const FormatSbatch = 9
+
+// FormatBundles adds the bundles of jobs and maps.
+const FormatBundles = 9
+
 // needsFormat9 reports whether a worker without Hello.knows_format9 would ignore something that the tasks of a job need.
 func needsFormat9(spec *volleyv1.JobSpec) bool {
 	if len(spec.GetBundles()) > 0 || spec.GetSpace().GetMap().GetData().GetBundle() != nil {
@@ -24,7 +30,7 @@ func needsFormat9(spec *volleyv1.JobSpec) bool {
 	if spec.GetResults().GetWrittenByTasks() || spec.GetCompanion().GetForParts() || spec.GetCompanion().GetProbesNode() {
 		return true
 	}
-	if spec.GetEnvironment().GetChosen() {
+	if spec.GetEnvironment().GetChosen() || spec.GetSbatch() != nil {
 		return true
 	}
 	return sharding.SweepFeatureOfFormat9(spec) != "" || sharding.MapFeatureOfFormat9(spec) != "" ||

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -48,6 +49,8 @@ type BuildOptions struct {
 	// Send: nodes may not see local files, so the caller makes a bundle of them (Set.CutBundle). Only a table
 	// that is too small to be worth fetching in parts is copied.
 	Send bool
+	// SendCopies is Send for a cluster that knows no bundles: up to 1 GiB of local files are copied to blobs.
+	SendCopies bool
 
 	// CopyBytes is the size of all files of a table up to which they are copied to blobs. Default: 64 MiB.
 	CopyBytes int64
@@ -102,7 +105,7 @@ func Build(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions) (_ 
 	if isTable {
 		m.Format = mapFormats[b.index.dialects[0].Format]
 	}
-	return &Built{data: b.data, blobs: b.blobs, warnings: b.warnings, ModifiedAt: b.newest / 1e6, Bytes: b.bytes}, nil
+	return &Built{firstPath: b.firstPath(), data: b.data, blobs: b.blobs, warnings: b.warnings, ModifiedAt: b.newest / 1e6, Bytes: b.bytes}, nil
 }
 
 // tableOptions says how the files are read. isTable is false if they are the records.
@@ -279,6 +282,34 @@ func (b *builder) countRecord(size uint32) error {
 	return nil
 }
 
+func (b *builder) sendsCopies() bool {
+	return b.o.SendCopies && b.at.bucketURL == "" && b.bytes <= maxSnapshotBytes
+}
+
+// copyRecordFiles copies all files of a map over files to blobs, or none if one cannot be opened: a node may be able to.
+func (b *builder) copyRecordFiles() error {
+	buf := make([]byte, 128<<10)
+	for i := range b.found.n {
+		f := b.found.at(i)
+		content, err := b.at.open(b.ctx, f)
+		if err != nil {
+			b.blobs.endBlob()
+			b.data.Copies = nil
+			b.warnings = append(b.warnings, table.Warning{Error: table.Error{Name: f.name, Msg: "cannot be read, so no file of the map is sent"}})
+			return nil //nolint:nilerr // it is a warning
+		}
+		_, err = io.CopyBuffer(b.blobs, io.NewSectionReader(content, 0, f.size), buf)
+		_ = content.Close() // opened for reading
+		if err != nil {
+			return fileError(f.name, err)
+		}
+		if endsCopy(f) || i+1 == b.found.n {
+			b.data.Copies = append(b.data.Copies, b.blobs.endBlob())
+		}
+	}
+	return nil
+}
+
 // addFiles makes each file a record.
 func (b *builder) addFiles() error {
 	b.index.files, b.data.Columns = b.found, slices.Clone(fileColumns)
@@ -292,6 +323,11 @@ func (b *builder) addFiles() error {
 	if b.at.bucketURL == "" && b.bytes <= limitOr(b.o.HashBytes, maxHashedBytes) && int64(b.found.n) <= limitOr(b.o.HashFiles, maxHashedFiles) {
 		var err error
 		if contents, err = hashFiles(b.ctx, b.at, &b.found); err != nil {
+			return err
+		}
+	}
+	if b.sendsCopies() {
+		if err := b.copyRecordFiles(); err != nil {
 			return err
 		}
 	}

@@ -24,9 +24,11 @@ type Built struct {
 	// Bytes is the size of all files.
 	Bytes int64
 
-	data     *volleyv1.DataSet
-	blobs    *blobFile
-	warnings []table.Warning
+	// firstPath is what DataSet.shared_path is without copies.
+	firstPath string
+	data      *volleyv1.DataSet
+	blobs     *blobFile
+	warnings  []table.Warning
 }
 
 // Warnings returns some of those about the files of a table, no two with the same message.
@@ -123,3 +125,6 @@ func (b *Built) Close() error {
 	}
 	return b.blobs.f.Close()
 }
+
+// ReadInPlace undoes BuildOptions.SendCopies for a map over files.
+func (b *Built) ReadInPlace() { b.data.Copies, b.data.SharedPath = nil, b.firstPath }

@@ -234,7 +234,9 @@ func (s *tableScanner) copyFiles() ([]copiedFile, error) {
 		if s.areWorkbooks {
 			return nil, overError(s.m.GetOver(), "workbooks may have %d MiB in all; save the sheets as CSV UTF-8", limit>>20)
 		}
-		return nil, nil
+		if !s.sendsCopies() {
+			return nil, nil
+		}
 	}
 	if s.o.Send && s.bytes > maxWholeTableBytes && s.at.bucketURL == "" && !s.areWorkbooks && s.m.GetGrow() == nil {
 		return nil, nil

@@ -81,6 +81,8 @@ type Options struct {
 	// Remote says that the job is submitted to a remote coordinator, whose
 	// workers have neither the PATH nor the files of this process.
 	Remote bool
+	// IsClusterOld reports whether a coordinator, or all workers, lack format 9. Default: none does.
+	IsClusterOld func(context.Context) bool
 	// On is the value of --on, for hints.
 	On string
 	// FindSlurmPool returns the pool in which a job with that placement.pool will run, or nil if that is none of

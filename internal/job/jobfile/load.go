@@ -260,7 +260,10 @@ func (l *loader) loadSpace(ctx context.Context, root *node) error {
 // columns.
 func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error {
 	options := buildOptions(l.Spec, newDeferredRecords(root, m))
-	options.Send = l.o.SendData && l.Spec.GetDeferred().GetRecords() == nil && sendPolicyOf(root) != SendNever
+	if l.o.SendData && sendPolicyOf(root) != SendNever {
+		options.SendCopies = l.o.IsClusterOld != nil && l.o.IsClusterOld(ctx)
+		options.Send = !options.SendCopies && l.Spec.GetDeferred().GetRecords() == nil
+	}
 	options.Temporary = m.GetCopy() && (l.o.Remote || l.o.SendData)
 	built, err := dataset.Build(ctx, l.dir, m, options)
 	if err != nil {

@@ -68,6 +68,10 @@ func newSbatchLoader(ctx context.Context, l *loader) *sbatchLoader {
 		s.warn("srun will wait for an allocation of its own", "with `sbatch: true`, or --set sbatch=true, it runs in that of the task")
 		return nil
 	}
+	if key == nil && l.o.IsClusterOld != nil && l.o.IsClusterOld(ctx) {
+		s.warn("a coordinator or all workers run an older volley: until their upgrade, the script runs as it does outside of Slurm", "")
+		return nil
+	}
 	var err error
 	if s.directives, err = sbatch.ParseDirectives(s.script); err != nil {
 		s.warn("the #SBATCH lines are ignored: "+err.Error(), "")
