@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/data/bundle"
+	"github.com/volley-batch/volley/internal/job/nodefacts"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	"github.com/volley-batch/volley/internal/sys/hostcache"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -54,7 +55,8 @@ func (f bundleFetcher) placeInputs(ctx context.Context, inputs []*volleyv1.Input
 			return nil, err
 		}
 		dir := x.Root
-		if !x.IsInPlace(ctx, writtenAfter) {
+		usesOwn := slices.ContainsFunc(inputs, func(in *volleyv1.Input) bool { return int(in.GetBundle()) == n+1 && nodefacts.UsesOwnFolder(in) })
+		if !usesOwn && !x.IsInPlace(ctx, writtenAfter) {
 			if dir, err = f.extract(ctx, x); err != nil {
 				return nil, err
 			}

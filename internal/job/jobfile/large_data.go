@@ -5,7 +5,6 @@ package jobfile
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"syscall"
@@ -47,12 +46,14 @@ type LargeData struct {
 	records *dataset.Built
 	project *projectDir
 	items   []*inputItem
-	// wantsAll: the files beside the records are sent even if no program is seen to read them.
+	// wantsAll is SendAlways. It also sends the files beside the records if no program is seen to read them.
 	wantsAll bool
+	// prefersNodeFolder is that of the input, after Cut.
+	prefersNodeFolder bool
 }
 
 // findLargeInputs groups the inputs that are used in place only because of their size, or of a link.
-func findLargeInputs(programs *programInputs, items []*inputItem) (all []*LargeData) {
+func findLargeInputs(programs *programInputs, items []*inputItem, policy SendPolicy) (all []*LargeData) {
 	groups := map[any]*LargeData{}
 	for _, it := range items {
 		if programs.inPlace || !it.canBeSent() {
@@ -64,7 +65,7 @@ func findLargeInputs(programs *programInputs, items []*inputItem) (all []*LargeD
 			key = stat.Dev
 		}
 		if groups[key] == nil {
-			groups[key] = &LargeData{Name: it.name, Path: it.input.GetExternal(), spec: programs.spec, project: programs.projectDir}
+			groups[key] = &LargeData{Name: it.name, Path: it.input.GetExternal(), spec: programs.spec, project: programs.projectDir, wantsAll: policy == SendAlways}
 			all = append(all, groups[key])
 		} else {
 			groups[key].Name = groups[key].items[0].name + " and other files"
@@ -120,8 +121,10 @@ func (d *LargeData) cutFolder(ctx context.Context, it *inputItem, o bundle.Optio
 	for _, abs := range it.namedFiles {
 		paths = append(paths, root+abs[len(it.abs):])
 	}
-	if _, err := os.Readlink(it.abs); err == nil {
-		d.Warning = fmt.Sprintf("nodes that lack the files of %s get a copy for %s, and what tasks write there is not kept: with `sendData: false`, each node uses its own %[1]s", root, it.name)
+	// A folder outside the project belongs to the machine: nodes may have all of a data set there, or keep what tasks write.
+	if real, err := filepath.EvalSymlinks(it.abs); err == nil && !d.project.containsReal(real) && !d.wantsAll {
+		d.prefersNodeFolder = true
+		d.Warning = fmt.Sprintf("nodes that lack %s get a copy for %s, and what tasks write to a copy is not kept: `sendData` chooses for all nodes", root, it.name)
 	}
 	o.WholeFolder = true
 	return bundle.Cut(ctx, root, paths, o)
@@ -173,6 +176,6 @@ func (d *LargeData) Attach(b *volleyv1.Bundle) {
 	}
 	d.spec.Bundles = append(d.spec.Bundles, b)
 	for _, it := range d.items {
-		it.input.Bundle = uint32(len(d.spec.Bundles))
+		it.input.Bundle, it.input.PrefersNodeFolder = uint32(len(d.spec.Bundles)), d.prefersNodeFolder
 	}
 }

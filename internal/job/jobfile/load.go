@@ -174,7 +174,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	if hasReadsToTrack(spec, inputs) {
 		out.programs = l.programs
 	}
-	out.SendPolicy, out.largeInputs = sendPolicyOf(root), findLargeInputs(l.programs, inputs)
+	out.SendPolicy, out.largeInputs = sendPolicyOf(root), findLargeInputs(l.programs, inputs, sendPolicyOf(root))
 	out.EnvironmentFiles = environmentFiles
 	out.SbatchOptions = sbatchOptions
 	spec.FindsOpened = true

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -24,18 +25,25 @@ import (
 // maxNodePaths bounds the paths that each node looks at before its first task.
 const maxNodePaths = 256
 
-// ListNodePaths returns facts, with nothing but names, for the watched paths that tasks read on their node.
+// ListNodePaths returns facts, with nothing but names, for the watched paths and shared folders that tasks read on their node.
 func ListNodePaths(spec *volleyv1.JobSpec) (facts []*volleyv1.NodeFact) {
 	inputs, text := map[string]*volleyv1.Input{}, joinTexts(spec)
 	for _, in := range spec.GetInputs() {
 		inputs[sharding.InputName(in)] = in
 	}
 	text = strings.NewReplacer("$HOME/", "~/", "${HOME}/", "~/", "${{HOME}}/", "~/").Replace(text)
+	folders := nodefacts.FindSharedFolders(spec)
+	for _, name := range slices.Sorted(maps.Keys(folders)) {
+		isWritten := slices.ContainsFunc(spec.GetProvenance().GetWatched(), func(w *volleyv1.WatchedPath) bool { return w.GetPath() == name && w.GetMayWrite() })
+		if len(facts) < maxNodePaths && !isWritten && !environment.Is(folders[name].GetExternal()) {
+			facts = append(facts, &volleyv1.NodeFact{Kind: nodefacts.Path, Name: name})
+		}
+	}
 	for _, w := range spec.GetProvenance().GetWatched() {
 		name, abs, in := w.GetPath(), provenance.AbsolutePath(spec, w.GetPath()), inputs[w.GetPath()]
 		info, err := os.Stat(abs)
 		switch {
-		case len(facts) == maxNodePaths, w.GetMayWrite(), err == nil && holdsSecret(spec, abs, info):
+		case len(facts) == maxNodePaths, folders[name] != nil, w.GetMayWrite(), err == nil && holdsSecret(spec, abs, info):
 			continue
 		case filepath.Base(filepath.Dir(abs)) == "bin" && pythonWordRE.MatchString(filepath.Base(abs)+" "), environment.Containing("/", abs) != "": // it counts by its version
 			continue

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/volley-batch/volley/internal/job/nodefacts"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -47,6 +48,40 @@ func TestOnlyRemoteJobsMayLackTheirData(t *testing.T) {
 			if _, err := Load(t.Context(), path, Options{Remote: isRemote}); (err == nil) != (isRemote && mayLack) {
 				t.Errorf("%s, remote %t: %v", key, isRemote, err)
 			}
+		}
+	}
+}
+
+func TestNodeWithItsOwnLinkedFolder(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		key                     string
+		isSent, hasOwn, usesOwn bool
+	}{
+		{"", false, true, true}, {"", true, true, true}, {"", true, false, false}, {"sendData: true", true, true, false},
+	} {
+		dir, onNode := t.TempDir(), tree(t, map[string]string{"labels": "old"})
+		if err := os.Symlink(tree(t, map[string]string{"labels": "new"}), dir+"/data"); err != nil {
+			t.Fatal(err)
+		}
+		l := loadIn(t, dir, "run: cat data/labels\ninputs: [data]\n"+tt.key, Options{Remote: true})
+		l.Spec.Provenance.NodeCheck = &volleyv1.NodeCheck{Remote: true, Submitter: ListNodePaths(l.Spec)}
+		l.Spec.Provenance.NodeCheck.Submitter = nodefacts.ObservePaths(t.Context(), l.Spec)
+		if data := l.UnsentData()[0]; tt.isSent {
+			x, err := data.Cut(t.Context(), nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			data.Attach(x.Bundle())
+		}
+		in := nodefacts.FindSharedFolders(l.Spec)["data"]
+		in.External, l.Spec.Provenance.WatchedAt = onNode, 1<<60
+		if !tt.hasOwn {
+			in.External += "/none"
+		}
+		warnings := nodefacts.Warnings(l.Spec, nodefacts.NewRecorder(t.Context(), l.Spec, func(f func()) { f() }).Facts())
+		if nodefacts.UsesOwnFolder(in) != tt.usesOwn || (len(warnings) == 1) != tt.usesOwn {
+			t.Errorf("%+v: input %v, warnings %q", tt, in, warnings)
 		}
 	}
 }

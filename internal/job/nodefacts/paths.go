@@ -41,6 +41,13 @@ func ObservePaths(ctx context.Context, spec *volleyv1.JobSpec) (facts []*volleyv
 		return path == start || provenance.Ignores(own, path) || provenance.Ignores(p.GetIgnore(), strings.TrimPrefix(path, start+"/")) ||
 			info.IsDir() && environment.Is(path)
 	}
+	folders := FindSharedFolders(spec)
+	observe := func(named *volleyv1.NodeFact, abs string) (*volleyv1.NodeFact, error) {
+		if in := folders[named.GetName()]; in != nil {
+			return observeSharedFolder(ctx, spec, in, named, isLeftOut)
+		}
+		return observePath(ctx, abs, isLeftOut)
+	}
 	for _, named := range p.GetNodeCheck().GetSubmitter() {
 		if named.GetKind() != Path {
 			continue
@@ -49,7 +56,7 @@ func ObservePaths(ctx context.Context, spec *volleyv1.JobSpec) (facts []*volleyv
 		if rest, ok := strings.CutPrefix(named.GetName(), "~/"); ok {
 			abs = filepath.Join(os.Getenv("HOME"), rest)
 		}
-		if f, err := observePath(ctx, abs, isLeftOut); err == nil {
+		if f, err := observe(named, abs); err == nil {
 			f.Name = named.GetName()
 			facts = append(facts, f)
 		}

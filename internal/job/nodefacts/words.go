@@ -32,11 +32,12 @@ func NameNodes(f *volleyv1.NodeFact) string {
 	return cmp.Or(strings.Join(f.GetNodes(), ", "), "a node")
 }
 
-// Warnings tells where the nodes of a job had other data or packages than its submitter: once for each of the two.
+// Warnings tells where the nodes of a job had other data or packages than its submitter: once for each remedy.
 // What only the nodes have is no surprise.
 func Warnings(spec *volleyv1.JobSpec, facts []*volleyv1.NodeFact) (warnings []string) {
 	p := spec.GetProvenance()
-	var paths, packages []string
+	var paths, folders, packages []string
+	shared := FindSharedFolders(spec)
 	for _, f := range facts {
 		if pin := findOtherPin(spec.GetEnvironment(), f); pin != "" {
 			packages = append(packages, fmt.Sprintf("%s had %s, and %s has %s", NameNodes(f), Describe(f), spec.GetEnvironment().GetSource(), pin))
@@ -50,9 +51,12 @@ func Warnings(spec *volleyv1.JobSpec, facts []*volleyv1.NodeFact) (warnings []st
 		if own.GetText() == f.GetText() {
 			text = fmt.Sprintf("%s had %s, which differ from the submitter's", NameNodes(f), Describe(f))
 		}
-		if f.GetKind() != Path {
+		switch {
+		case f.GetKind() != Path:
 			packages = append(packages, text)
-		} else if f.GetChangedAt() <= p.GetWatchedAt() { // else a task may have written to a shared folder
+		case shared[f.GetName()] != nil:
+			folders = append(folders, text)
+		case f.GetChangedAt() <= p.GetWatchedAt(): // else a task may have written to a shared folder
 			paths = append(paths, text)
 		}
 	}
@@ -66,6 +70,7 @@ func Warnings(spec *volleyv1.JobSpec, facts []*volleyv1.NodeFact) (warnings []st
 		}
 	}
 	add(paths, "copy the data with `rsync -a` and run again, or move it into the project, which is sent")
+	add(folders, "with `sendData: true`, tasks get the submitter's files")
 	add(packages, "the key `environment` makes nodes install the versions that you name")
 	return warnings
 }

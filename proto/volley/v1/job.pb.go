@@ -5062,9 +5062,12 @@ type Input struct {
 	OfRecord bool `protobuf:"varint,611,opt,name=of_record,json=ofRecord,proto3" json:"of_record,omitempty"`
 	// With `external`: which of JobSpec.bundles has the content for nodes that do
 	// not see that path, counted from 1. 0: none.
-	Bundle        uint32 `protobuf:"varint,740,opt,name=bundle,proto3" json:"bundle,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Bundle uint32 `protobuf:"varint,740,opt,name=bundle,proto3" json:"bundle,omitempty"`
+	// With `bundle`: a node that has a folder at `external` uses that one,
+	// whatever is in it.
+	PrefersNodeFolder bool `protobuf:"varint,741,opt,name=prefers_node_folder,json=prefersNodeFolder,proto3" json:"prefers_node_folder,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Input) Reset() {
@@ -5193,6 +5196,13 @@ func (x *Input) GetBundle() uint32 {
 		return x.Bundle
 	}
 	return 0
+}
+
+func (x *Input) GetPrefersNodeFolder() bool {
+	if x != nil {
+		return x.PrefersNodeFolder
+	}
+	return false
 }
 
 // Files of any size and number, cut into blobs of a few MiB. Needs
@@ -7462,7 +7472,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x05score\x18\x88\x04 \x01(\x0e2\x10.volley.v1.ScoreB\x04\x80\xd3\x18\tR\x05score\x12'\n" +
 	"\fmean_of_last\x18\x89\x04 \x01(\rB\x04\x80\xd3\x18\tR\n" +
 	"meanOfLast\x12\x19\n" +
-	"\x04over\x18\x8a\x04 \x03(\tB\x04\x80\xd3\x18\tR\x04over\"\xb2\x03\n" +
+	"\x04over\x18\x8a\x04 \x03(\tB\x04\x80\xd3\x18\tR\x04over\"\xe9\x03\n" +
 	"\x05Input\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\fR\x06digest\x12\x12\n" +
@@ -7479,7 +7489,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\aescaped\x18\x14 \x01(\bB\x04\x80\xd3\x18\bR\aescaped\x12/\n" +
 	"\x04role\x18\xe2\x04 \x01(\x0e2\x14.volley.v1.InputRoleB\x04\x80\xd3\x18\tR\x04role\x12\"\n" +
 	"\tof_record\x18\xe3\x04 \x01(\bB\x04\x80\xd3\x18\tR\bofRecord\x12\x1d\n" +
-	"\x06bundle\x18\xe4\x05 \x01(\rB\x04\x80\xd3\x18\tR\x06bundle\"B\n" +
+	"\x06bundle\x18\xe4\x05 \x01(\rB\x04\x80\xd3\x18\tR\x06bundle\x125\n" +
+	"\x13prefers_node_folder\x18\xe5\x05 \x01(\bB\x04\x80\xd3\x18\tR\x11prefersNodeFolder\"B\n" +
 	"\x06Bundle\x12\x1a\n" +
 	"\x05index\x18\x01 \x01(\fB\x04\x80\xd3\x18\tR\x05index\x12\x1c\n" +
 	"\x06chunks\x18\x02 \x03(\fB\x04\x80\xd3\x18\tR\x06chunks\"\x91\x03\n" +
