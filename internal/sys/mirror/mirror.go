@@ -3,6 +3,7 @@
 package mirror
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/gob"
 	"errors"
@@ -21,6 +22,7 @@ import (
 )
 
 const (
+	// pieceBytes is the size of the pieces of a file. They travel without their last zeros, which fill most of a new journal.
 	pieceBytes = 256 << 10
 	// syncsAtOnce lets small files share the waits for the disk.
 	syncsAtOnce = 32
@@ -122,7 +124,7 @@ func Send(conn io.ReadWriter, t Tree) error {
 		for left := files[i].Size; left > 0 && err == nil && writeErr == nil; left -= pieceBytes {
 			piece := buffer[:min(left, pieceBytes)]
 			if _, err = io.ReadFull(source, piece); err == nil {
-				writeErr = out.Encode(piece)
+				writeErr = out.Encode(bytes.TrimRight(piece, "\x00"))
 				count(len(piece))
 			}
 		}
@@ -227,6 +229,8 @@ func (t Tree) receiveFile(in *gob.Decoder, f file, count func(int)) (*atomicfile
 	var piece []byte
 	for left := f.Size; left > 0 && err == nil; left -= int64(len(piece)) {
 		if err = in.Decode(&piece); err == nil {
+			zeros := max(int(min(left, pieceBytes))-len(piece), 0)
+			piece = append(piece, make([]byte, zeros)...)
 			_, err = target.Write(piece)
 			count(len(piece))
 		}

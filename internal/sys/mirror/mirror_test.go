@@ -85,6 +85,16 @@ func TestCopySendsTheDifference(t *testing.T) {
 	}
 }
 
+func TestUnusedSpaceDoesNotTravel(t *testing.T) {
+	t.Parallel()
+	zeros := strings.Repeat("\x00", 2*pieceBytes)
+	files, to := contents{"s/a-log": "head" + zeros + "tail" + zeros, "s/zero": "\x00"}, newTree(t, 1, nil)
+	if _, sendErr, receiveErr := copyTree(newTree(t, 1, files), to, 1000, nil); sendErr != nil || receiveErr != nil {
+		t.Fatal(sendErr, receiveErr)
+	}
+	wantContents(t, to, files)
+}
+
 func TestCutLeavesTheOldLog(t *testing.T) {
 	t.Parallel()
 	files := contents{"s/a-log": "new", "s/blobs/1": "first", "s/blobs/2": strings.Repeat("x", 2*pieceBytes+1)}
