@@ -89,7 +89,8 @@ bench-pools: build deps ## Time to the first result from an empty pool by SSH an
 	.bench/venv/bin/python -B bench/pools/first_result.py $(POOLS)
 
 .PHONY: bench-send
-bench-send: build deps ## Send 2 GiB to an SSH host, and run again after an edit, beside rsync (root, rsync; SEND='--mib 200 --files 10000')
+bench-send: EXTRA_DEPS = rsync:rsync
+bench-send: build deps ## Send 2 GiB to an SSH host, and run again after an edit, beside rsync (root; SEND='--mib 200 --files 10000')
 	python3 -B bench/pools/send_data.py $(SEND)
 
 .PHONY: bench-tables

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Sends a data folder to a bare SSH host with rsync and with `volley run --on`, and again after an edit of the script."""
+"""Sends a data folder to a bare SSH host with rsync, `volley run --on` and `submit --on`, and again after an edit of the script."""
 
 import argparse
 import os
@@ -33,6 +33,7 @@ def write_data(folder: Path, mib: int, files: int) -> None:
 def measure(lab: hosts.Lab, command: list[str], project: Path, files: int) -> tuple[float, float]:
     """Returns the seconds until the script began, and the MB that the host received."""
     env = {**os.environ, **lab.env, "XDG_CACHE_HOME": str(lab.dir / "client-cache")}
+    os.sync()  # or this command would wait for what the last one has written
     before, began = lab.call("bytes_received", "gpu1"), time.time()
     done = subprocess.run(command, cwd=project, env=env, capture_output=True, text=True, timeout=1800, check=False)
     if done.returncode or done.stdout.split()[1:] != [str(files)]:
@@ -41,20 +42,22 @@ def measure(lab: hosts.Lab, command: list[str], project: Path, files: int) -> tu
 
 
 def measure_round(volley: str, project: Path, files: int) -> dict[str, tuple[float, float]]:
-    on = ["--logs", "--on", "ssh:gpu1 --worker-arg=--notices=none"]
+    on = ["--on", "ssh:gpu1 --worker-arg=--notices=none"]
     commands = {
         "rsync and ssh": ["sh", "-c", "rsync -a data task.sh gpu1: && ssh gpu1 sh task.sh"],
-        "Volley": [volley, "run", "job.yaml", *on],
+        "volley run": [volley, "run", "job.yaml", "--logs", *on],
+        "volley submit": ["sh", "-ec", 'job=$("$0" submit job.yaml -o name "$@"); "$0" wait $job >&2; "$0" logs $job', volley, *on],
     }
-    shutil.rmtree(project / ".volley", ignore_errors=True)
     (project / "job.yaml").write_text("command: [sh, task.sh]\ninputs: [data]\n")
     (project / "empty.yaml").write_text("run: date +%s.%N; echo 0\n")
-    with hosts.Lab() as lab:
-        lab.call("add_host", "gpu1")
-        figures = {"Volley's program, once": measure(lab, [volley, "run", "empty.yaml", *on], project, 0)}
-        for when in ("first run", "after an edit"):
-            (project / "task.sh").write_text(f"{SCRIPT}# {when}\n")
-            for tool, command in commands.items():
+    figures = {}
+    for tool, command in commands.items():
+        shutil.rmtree(project / ".volley", ignore_errors=True)
+        with hosts.Lab() as lab:
+            lab.call("add_host", "gpu1")
+            figures["Volley's program, once"] = measure(lab, [volley, "run", "empty.yaml", "--logs", *on], project, 0)
+            for when in ("first run", "after an edit"):
+                (project / "task.sh").write_text(f"{SCRIPT}# {when}\n")
                 figures[f"{tool}, {when}"] = measure(lab, command, project, files)
     return figures
 
@@ -67,12 +70,12 @@ def main() -> None:
     parser.add_argument("--volley", default=str(ROOT / "bin/volley"))
     args = parser.parse_args()
     if not shutil.which("rsync"):
-        sys.exit("install rsync first")
+        sys.exit("rsync is missing: `make bench-send` installs it on Debian")
     if missing := hosts.find_missing():
         sys.exit(missing)
     with tempfile.TemporaryDirectory() as project:
         write_data(Path(project, "data"), args.mib, args.files)
-        rounds = [measure_round(args.volley, Path(project), args.files) for _ in range(args.rounds)]
+        rounds = [measure_round(os.path.abspath(args.volley), Path(project), args.files) for _ in range(args.rounds)]
     print(f"| {args.mib} MiB in {args.files} files, median (range) | until the task starts | sent |\n|---|---|---|")
     for name in rounds[0]:
         seconds, sent = zip(*(figures[name] for figures in rounds))
