@@ -43,6 +43,9 @@ type Config struct {
 	// LentDir lists files that are served from their places, see package bundle. No call can add to it. It is only for
 	// a coordinator inside a command of the user who owns the files. Empty: there are none.
 	LentDir string
+	// HostCacheDir is the cache of the workers on this machine. Large data that is there needs no upload. It is only for a
+	// coordinator whose clients are all the user of that cache. Empty: there is none.
+	HostCacheDir string
 	// LocalNode is the node beside the coordinator, whose space is measured without its worker. Default: none.
 	LocalNode api.LocalNode
 	// RunOnHost replaces ssh for SSH pools, whose workers then join directly. Default: none.

@@ -254,7 +254,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	s.workerFiles = workerstore.NewJobFiles(s.workerStore, c.LocalNode == nil)
 	a.DataDir, a.WorkerFiles, a.LocalNode = c.DataDir, s.workerFiles, c.LocalNode
 	a.Histories = s.dispatch.Histories()
-	a.OpenStore, a.LentDir = c.OpenStore, c.LentDir
+	a.OpenStore, a.LentDir, a.HostCacheDir = c.OpenStore, c.LentDir, c.HostCacheDir
 	a.Scaler = scaler.Config{CA: c.CA, Addr: replaceAnyHost(s.addr, "127.0.0.1"), JoinAddrs: s.joinAddrs, Dir: filepath.Join(c.DataDir, "pools"), Log: c.Logger}
 	a.Scaler.WantedPools, a.Scaler.LimitInfo, a.Scaler.RunOnHost = c.WantedPools, s.dispatch.LimitInfo, c.RunOnHost
 	if c.CA == nil && c.Cluster == nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/coordinator"
 	"github.com/volley-batch/volley/internal/cluster/credential"
 	"github.com/volley-batch/volley/internal/sys/dirlock"
+	"github.com/volley-batch/volley/internal/sys/hostcache"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
 	"github.com/volley-batch/volley/worker/saver"
@@ -69,6 +70,7 @@ func startOwner(ctx context.Context, d directory, lock *dirlock.Lock, c Config) 
 	}
 	if ep.Stays {
 		config.RunOnHost, config.EndFull, config.ExpectNoWorkers, config.LeaveNotifications, config.NotifyDir = c.RunOnHost, false, false, false, ""
+		config.HostCacheDir = hostcache.UserDir(os.Getenv)
 	}
 	idle := &idleNode{workerDir: workerDir(d.path("worker"))}
 	if !c.Worker {

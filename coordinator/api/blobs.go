@@ -47,6 +47,8 @@ type BlobService struct {
 	lender  bundle.Lender
 	claims  *filesweep.Claims
 	sweeper *filesweep.Sweeper
+	// hostCacheDir may be empty.
+	hostCacheDir string
 }
 
 // FindMissingBlobs implements BlobService.
@@ -54,6 +56,7 @@ func (s *BlobService) FindMissingBlobs(ctx context.Context, req *volleyv1.FindMi
 	out := &volleyv1.FindMissingBlobsResponse{}
 	s.claimForCaller(ctx, req.GetDigests()...)
 	if req.GetOfBundle() {
+		importCachedBlobs(ctx, s, req.GetDigests())
 		missing, err := findMissingBundleBlobs(ctx, s, req.GetDigests())
 		return &volleyv1.FindMissingBlobsResponse{Digests: missing}, err
 	}

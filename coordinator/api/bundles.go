@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
@@ -44,6 +45,36 @@ func findMissingBundleBlobs(ctx context.Context, s *BlobService, digests [][]byt
 	}
 	hidden, err := s.hiddenFromSubmit(ctx, slices.DeleteFunc(slices.Clone(digests), func(d []byte) bool { return isMissing[string(d)] }))
 	return slices.DeleteFunc(slices.Clone(digests), func(d []byte) bool { return !isMissing[string(d)] && !hidden[string(d)] }), err
+}
+
+// importsAtOnce lets chunks share the waits for the disk.
+const importsAtOnce = 8
+
+// importCachedBlobs stores the blobs that earlier runs have left in this host's cache. They are copied, since the
+// cache may evict them while a job waits.
+func importCachedBlobs(ctx context.Context, s *BlobService, digests [][]byte) {
+	if s.hostCacheDir == "" {
+		return
+	}
+	var readCached func(digest []byte) []byte
+	imports, ctx := errgroup.WithContext(ctx)
+	imports.SetLimit(importsAtOnce)
+	for _, digest := range digests {
+		if has, err := s.store.KeepUnverified(digest); has || err != nil || ctx.Err() != nil {
+			continue
+		}
+		if readCached == nil {
+			readCached = bundle.OpenCachedBlobs(s.hostCacheDir)
+		}
+		imports.Go(func() error {
+			content := readCached(digest)
+			if err := s.engine.CheckSpace(); content == nil || err != nil {
+				return err
+			}
+			return receiveBlob(s, digest, &volleyv1.PutBlobRequest{Data: content}, func() (*volleyv1.PutBlobRequest, error) { return nil, io.EOF })
+		})
+	}
+	_ = imports.Wait() // the upload of the rest meets the error again
 }
 
 // receiveIntoObjectStore stores the data of m and of the messages after it. It verifies them itself, since the store

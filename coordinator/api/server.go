@@ -90,8 +90,8 @@ type Config struct {
 	StoredLogs StoredLogs
 	// OpenStore opens the object store for outputs. If it is nil, they are kept in Blobs.
 	OpenStore func(context.Context) (objstore.Store, error)
-	// LentDir is that of coordinator.Config.
-	LentDir string
+	// LentDir and HostCacheDir are those of coordinator.Config.
+	LentDir, HostCacheDir string
 	// Events is the engine's log of events. If it is nil, EventService is not served.
 	Events *eventlog.Log
 	// LeadingSince returns when the coordinator last began to lead. If it is nil, its start counts.
@@ -199,7 +199,7 @@ func New(c Config) *Server {
 		cache     = points.NewCache(c.Secrets)
 		followers = newFollowers()
 		awsCache  = &AwsCache{engine: c.Engine}
-		blobs     = &BlobService{engine: c.Engine, store: c.Blobs, peers: c.Peers, receipts: uploadReceipts{c.Blobs, c.Peers, c.Secrets}, outputs: newOutputObjectStore(c), lender: bundle.Lender{Dir: c.LentDir}}
+		blobs     = &BlobService{engine: c.Engine, store: c.Blobs, peers: c.Peers, receipts: uploadReceipts{c.Blobs, c.Peers, c.Secrets}, outputs: newOutputObjectStore(c), lender: bundle.Lender{Dir: c.LentDir}, hostCacheDir: c.HostCacheDir}
 		outputs   = jobresults.NewOutputStore(c.Engine, blobs, c.Blobs, c.Peers)
 		watches   = &WatchService{engine: c.Engine, hub: hub, followers: followers}
 		fetcher   = &logFetcher{workers: c.Workers, stored: c.StoredLogs, leadingSince: c.LeadingSince}

@@ -42,6 +42,14 @@ func TestModelIsSentOnce(t *testing.T) {
 		t.Errorf("the folder's coordinator has a copy of %d bytes", kept)
 	}
 	u.wantOutput("done before", "run", "job.yaml")
+
+	before := host.BytesReceived()
+	u.mustRun("submit", u.write("job.yaml", "name: away\nrun: tail -c 4 model.bin"), "--on", "ssh:gpu1"+detachedFlags)
+	u.mustRun("wait", "away")
+	u.wantOutput("last", "logs", "away")
+	if sent := host.BytesReceived() - before; sent > 1e6 {
+		t.Errorf("%d bytes were sent to a coordinator on the host that has the model", sent)
+	}
 }
 
 func TestClusterSendsDataThroughItsStore(t *testing.T) {

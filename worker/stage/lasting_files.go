@@ -17,7 +17,7 @@ import (
 
 const (
 	// The kinds of a store's entries in the host's cache.
-	kindFiles, kindArchives = "files", "archives"
+	kindFiles, kindArchives = hostcache.KindFiles, "archives"
 	// retryCacheAfter is how long no file is added to a cache that has refused one.
 	retryCacheAfter = time.Minute
 )

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/volley-batch/volley/internal/data/bundle"
 	"github.com/volley-batch/volley/internal/sys/hostcache"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -59,6 +60,16 @@ func TestContentOutlastsTheStore(t *testing.T) {
 			other.Trim(t.Context(), 1)
 			runWorker("after an eviction", 1)
 		})
+	}
+}
+
+func TestCoordinatorFindsFetchedChunk(t *testing.T) {
+	t.Parallel()
+	dir, chunk := t.TempDir(), input("a", "content", 0o644)
+	_, err := launchedStore(t, dir, hostcache.Options{}).Fetch(t.Context(), chunk, give("content"))
+	must(t, err)
+	if got := bundle.OpenCachedBlobs(dir)(chunk.GetDigest()); string(got) != "content" {
+		t.Errorf("got %q", got)
 	}
 }
 

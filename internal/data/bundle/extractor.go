@@ -31,15 +31,7 @@ const (
 // hard links to those. makeRoom gets the bytes that are left to write, and addBytes the size of each finished chunk.
 // Nothing is synced.
 func Extract(ctx context.Context, x *Index, dir string, source Source, makeRoom func(int64) error, addBytes func(int64)) error {
-	e := extractor{extracted: extracted{x, filepath.Join(dir, FilesDir)}, source: source}
-	for _, other := range listNewestFirst(filepath.Dir(dir)) {
-		if other == dir || len(e.neighbours) == maxNeighbours {
-			continue
-		}
-		if index, err := readIndexFile(filepath.Join(other, indexName)); err == nil {
-			e.neighbours = append(e.neighbours, extracted{index, filepath.Join(other, FilesDir)})
-		}
-	}
+	e := extractor{extracted: extracted{x, filepath.Join(dir, FilesDir)}, source: source, neighbours: listExtracted(filepath.Dir(dir), dir)}
 	if err := e.layOut(ctx); err != nil {
 		return err
 	}
@@ -75,6 +67,19 @@ func Salvage(ctx context.Context, x *Index, dir, spare string) {
 type extracted struct {
 	*Index
 	dir string
+}
+
+// listExtracted returns the newest bundles in parent, without the one in the directory except.
+func listExtracted(parent, except string) (all []extracted) {
+	for _, dir := range listNewestFirst(parent) {
+		if dir == except || len(all) == maxNeighbours {
+			continue
+		}
+		if index, err := readIndexFile(filepath.Join(dir, indexName)); err == nil {
+			all = append(all, extracted{index, filepath.Join(dir, FilesDir)})
+		}
+	}
+	return all
 }
 
 func (e extracted) lacksFile(f *file) bool {

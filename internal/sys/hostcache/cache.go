@@ -29,6 +29,8 @@ const (
 	// KindTasks is the kind for what tasks have left. That cannot be made again, so it is evicted last, and never for
 	// a full disk. Other users cannot enter it.
 	KindTasks = "tasks"
+	// KindFiles has input files with the keys DIGEST-MODE, and KindData the extracted bundles of large data.
+	KindFiles, KindData = "files", "data"
 
 	// Names in the directory of a cache.
 	markersDir   = ".markers"
