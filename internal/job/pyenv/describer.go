@@ -43,6 +43,8 @@ type Describer struct {
 	Environment *volleyv1.Environment
 	// EditableDirs are the absolute search paths of editable packages.
 	EditableDirs []string
+	// TaskVariables are the `variables` of an environment.yml.
+	TaskVariables map[string]string
 
 	recipe    *volleyv1.EnvironmentRecipe
 	variables map[string]string // the submitter's
@@ -103,6 +105,7 @@ func (d *Describer) readCondaFile(dir, text string) error {
 	var file struct {
 		Channels     []string
 		Dependencies []any
+		Variables    map[string]string
 	}
 	if err := yaml.Unmarshal([]byte(text), &file); err != nil {
 		return errors.New(yaml.FormatError(err, false, false))
@@ -123,7 +126,7 @@ func (d *Describer) readCondaFile(dir, text string) error {
 	if len(lists.Conda) == 0 {
 		return errors.New("it has no `dependencies`")
 	}
-	d.recipe.CondaChannels = file.Channels
+	d.recipe.CondaChannels, d.TaskVariables = file.Channels, file.Variables
 	return d.addRequirements(&lists.Requirements, dir, strings.Join(forPip, "\n"))
 }
 
@@ -227,7 +230,8 @@ func (d *Describer) ReadInstalled(dir string, python Interpreter, modules map[st
 				}
 			case isOwn && len(p.files) == 0:
 				continue // its files are sent below
-			case p.requirement == "" || p.entries["volley"] || isOwn && len(conda.exact) == 0 && p.isEdited():
+			case p.requirement == "" || p.entries["volley"] || isOwn && len(conda.exact) == 0 && p.isEdited(),
+				isOwn && len(d.files.paths)+len(p.files) < maxSentFiles/2 && p.isPortableCheckout(all):
 				err = cmp.Or(err, d.sendDistribution(p))
 			case (p.name == "setuptools" || p.name == "wheel" || p.name == "uv") && !isImported: // they come with a venv, and a private index may lack them
 				exact.Optional = append(exact.Optional, p.requirement)
@@ -312,6 +316,7 @@ func (d *Describer) Finish(settings Settings, dir string) {
 		}
 		text = append(text, list...)
 	}
+	addGitVersions(settings, d.recipe.Files, d.files.paths)
 	settings.addLogins(cmp.Or(d.variables["NETRC"], d.variables["HOME"]+"/.netrc"), strings.Join(text, "\n"))
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		words := strings.Split(settings[name], separatorOf(name))

@@ -54,6 +54,7 @@ func TestReadFile(t *testing.T) {
 	others := files{
 		"more/base.txt": "-r ../r.txt\nb>=2", "pins.txt": "c<3", "wheels/a.whl": "", "wheels/notes.csv": "", "torch/x.py": "",
 		"lib/setup.py": "", "lib/net/__init__.py": "", "lib/net/model.py": "", "lib/.env": "", "lib/runs/1.ckpt": "",
+		"lib/net/conf/model/a.yaml": "", "lib/net/runs/1/a.ckpt": "", "lib/runs/1.yaml": "",
 	}
 	for name, c := range map[string]struct{ file, text, requirements, constraints, conda, sent, err string }{
 		"Windows":          {file: "r.txt", text: "\ufeffa==1 # why\r\n\r\n# all\r\nb \\\r\n--hash=sha256:0\r\n", requirements: "a==1|b  --hash=sha256:0"},
@@ -61,7 +62,7 @@ func TestReadFile(t *testing.T) {
 		"includes":         {file: "r.txt", text: "-rmore/base.txt\n--constraint=pins.txt", requirements: "b>=2", constraints: "c<3"},
 		"name of a folder": {file: "r.txt", text: "torch; os_name == 'posix'\n-f /only/on/nodes", requirements: "torch; os_name == 'posix'|-f /only/on/nodes"},
 		"wheels":           {file: "r.txt", text: "-f wheels\nwheels/a.whl[x]", requirements: "-f file://${VOLLEY_FILES}/local/0/wheels|./local/1/a.whl[x]", sent: "local/0/wheels/a.whl|local/1/a.whl"},
-		"package":          {file: "r.txt", text: "./lib", requirements: "./local/0", sent: "local/0/net/__init__.py|local/0/net/model.py|local/0/setup.py"},
+		"package":          {file: "r.txt", text: "./lib", requirements: "./local/0", sent: "local/0/net/__init__.py|local/0/net/conf/model/a.yaml|local/0/net/model.py|local/0/setup.py"},
 		"editable":         {file: "r.txt", text: "-e lib[gpu]", requirements: "-e ./local/0[gpu]", sent: "local/0/net/__init__.py|local/0/setup.py"},
 		"password":         {file: "r.txt", text: "-i https://me:p@ss@index.invalid/simple", requirements: "-i https://${VOLLEY_PASSWORD_1}@index.invalid/simple"},
 		"conda":            {file: "e.yml", text: "dependencies:\n- numpy=2\n- pip:\n  - -r pins.txt", requirements: "c<3", conda: "numpy=2|python"},
@@ -88,14 +89,15 @@ func TestReadFile(t *testing.T) {
 func TestReadInstalled(t *testing.T) {
 	t.Parallel()
 	const site = "env/lib/python3.12/site-packages/"
-	trees := []files{wheeltest.Files(site, "Kernel_Kit", "1", "appnope; platform_system == 'Darwin'"), wheeltest.Files("system/", "used", "2"), wheeltest.Files("system/", "unused", "2")}
-	for name := range strings.FieldsSeq("appnope fork mine patched pip setuptools") {
+	trees := []files{wheeltest.Files(site, "Kernel_Kit", "1", "appnope; platform_system == 'Darwin'", "fork"), wheeltest.Files("system/", "used", "2"), wheeltest.Files("system/", "unused", "2")}
+	for name := range strings.FieldsSeq("appnope fork mine patched pip private setuptools") {
 		trees = append(trees, wheeltest.Files(site, name, "1"))
 	}
 	dir := writeTree(t, append(trees, files{
 		site + "patched.py": "edited", site + "byhand/a.py": "", site + "byhand/__pycache__/a.pyc": "", site + "_virtualenv.pth": "",
-		site + "mine-1.dist-info/direct_url.json": `{"url": "file:///src/mine"}`,
-		site + "fork-1.dist-info/direct_url.json": `{"url": "https://git.invalid/fork", "vcs_info": {"vcs": "git", "commit_id": "abc"}}`,
+		site + "private-1.dist-info/direct_url.json": `{"url": "ssh://git@git.invalid/private", "vcs_info": {"vcs": "git", "commit_id": "abc"}}`,
+		site + "mine-1.dist-info/direct_url.json":    `{"url": "file:///src/mine"}`,
+		site + "fork-1.dist-info/direct_url.json":    `{"url": "https://git.invalid/fork", "vcs_info": {"vcs": "git", "commit_id": "abc"}}`,
 	})...)
 	d := NewDescriber(nil)
 	if err := d.ReadInstalled(dir+"/env", Interpreter{Sites: []string{dir + "/" + site, dir + "/system"}}, map[string]bool{"used": true}); err != nil {
@@ -105,7 +107,7 @@ func TestReadInstalled(t *testing.T) {
 	wantList(t, "elsewhere", d.recipe.PortablePackages.Requirements, "kernel-kit==1|fork @ git+https://git.invalid/fork@abc|used==2")
 	wantList(t, "constraints", d.recipe.PortablePackages.Constraints, "appnope==1|unused==2")
 	wantList(t, "optional", d.recipe.Packages.Optional, "setuptools==1")
-	wantList(t, "files", sentNames(d), "site/byhand/a.py|site/mine.py|site/patched.py")
+	wantList(t, "files", sentNames(d), "site/byhand/a.py|site/mine.py|site/patched.py|site/private.py")
 }
 
 func TestListCondaPackages(t *testing.T) {
@@ -140,4 +142,10 @@ func TestSettings(t *testing.T) {
 	}, s.ForBothInstallers()); diff != "" {
 		t.Error(diff)
 	}
+}
+
+func TestPipTakesThePlainIndexOfUv(t *testing.T) {
+	t.Parallel()
+	s := Settings{"UV_INDEX": "lab=http://me:pw@a.invalid:3141/simple https://b.invalid", "PIP_INDEX_URL": "http://c.invalid"}
+	wantList(t, "trusted", strings.Fields(s.ForBothInstallers()["PIP_TRUSTED_HOST"]), "a.invalid:3141")
 }

@@ -19,6 +19,7 @@ var (
 	requiresRE  = lazyregexp.New(`(?m)^Requires-Dist: *([\w.-]+)(.*)`)
 	nameRE      = lazyregexp.New(`(?m)^Name: *(\S+)`)
 	versionRE   = lazyregexp.New(`(?m)^Version: *(\S+)`)
+	compiledRE  = lazyregexp.New(`\.(so[.\d]*|dylib)$`)
 	separatorRE = lazyregexp.New(`[-_.]+`)
 	// condaRequestRE matches the names in a line such as: # update specs: ['numpy', 'conda-forge::scipy>=1']
 	condaRequestRE = lazyregexp.New(`[\[ ]['"](?:[^'"]*::)?([\w.-]+)`)
@@ -96,6 +97,18 @@ func (d *distribution) isEdited() bool {
 		info, err := os.Stat(filepath.Join(d.site, row[0]))
 		return err == nil && strconv.FormatInt(info.Size(), 10) != row[2]
 	})
+}
+
+// isPortableCheckout reports whether it comes from a repository, for which nodes may have no key, and a copy of its files will do.
+// That is not so if a package from an index requires it, since an installer would look for it there.
+func (d *distribution) isPortableCheckout(all []*distribution) bool {
+	isCheckout := func(p *distribution) bool { return strings.Contains(p.requirement, " @ git+") }
+	return isCheckout(d) && len(d.files) > 0 &&
+		!slices.ContainsFunc(d.files, func(row []string) bool { return compiledRE.MatchString(row[0]) }) &&
+		!slices.ContainsFunc(all, func(p *distribution) bool {
+			return p.requirement != "" && !isCheckout(p) &&
+				slices.ContainsFunc(requiresRE.FindAllStringSubmatch(p.metadata, -1), func(m []string) bool { return normalizeName(m[1]) == d.name })
+		})
 }
 
 func (d *distribution) providesAny(modules map[string]bool) bool {

@@ -73,7 +73,15 @@ func mayHoldSources(dir string) bool {
 // isSource tells the files of a package from the data, results and credentials beside them.
 func isSource(path string) bool {
 	dir, name := filepath.Split(path)
-	return name[0] != '.' && (isBuildFile(path) || filepath.Ext(name) == ".py" || exists(dir+"__init__.py") || exists(dir+"../__init__.py"))
+	levels := 2 // of folders around the file, of which one must be a package
+	if slices.Contains(strings.Fields(".yaml .yml .toml .json .ini .cfg .gin .txt .xml .html .jinja .j2 .sql"), filepath.Ext(name)) {
+		levels = 6 // trees of settings and templates are deep
+	}
+	isInPackage := false
+	for up := range levels {
+		isInPackage = isInPackage || exists(dir+strings.Repeat("../", up)+"__init__.py")
+	}
+	return name[0] != '.' && (isBuildFile(path) || filepath.Ext(name) == ".py" || isInPackage)
 }
 
 // isBuildFile reports whether the build of an editable package may read a file.

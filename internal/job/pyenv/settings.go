@@ -28,6 +28,7 @@ var (
 		`UV_(INDEX(_\w+)?|DEFAULT_INDEX|(ALLOW_)?INSECURE_HOST|NATIVE_TLS|OFFLINE|EXCLUDE_NEWER|TORCH_BACKEND|PYTHON_(INSTALL_MIRROR|DOWNLOADS))|CONDA_CHANNEL(S|_ALIAS))$`)
 	iniEntryRE   = lazyregexp.New(`(?m)^\[(.*)\]|^([\w-]+)[ \t]*[=:](.*(?:\n[ \t]+\S.*)*)`)
 	netrcEntryRE = lazyregexp.New(`machine\s+(\S+)(?:\s+(?:login|password|account)\s+(?:"[^"]*"|\S+))+`)
+	plainHostRE  = lazyregexp.New(`http://(?:[^/\s]*@)?([^/\s]+)`)
 	indexNameRE  = lazyregexp.New(`(^| )[\w.-]+=`)
 	// loginRE matches the user and password of a URL, and the token of a conda channel.
 	loginRE = lazyregexp.New(`(://)([^/\s]+)(@)|(/t/)([\w-]{16,})(/)`)
@@ -159,6 +160,10 @@ func (s Settings) ForBothInstallers() Settings {
 		} else if s[pip] != "" {
 			both[uv] = strings.ReplaceAll(s[pip], " ", separatorOf(uv))
 		}
+	}
+	uvSources := both["PIP_INDEX_URL"] + " " + both["PIP_EXTRA_INDEX_URL"] + " " + both["PIP_FIND_LINKS"]
+	for _, m := range plainHostRE.FindAllStringSubmatch(uvSources, -1) { // uv takes http:// as it is, and pip ignores it
+		both["PIP_TRUSTED_HOST"] = strings.TrimSpace(both["PIP_TRUSTED_HOST"] + " " + m[1])
 	}
 	maps.Copy(both, s)
 	return both
