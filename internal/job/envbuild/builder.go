@@ -143,8 +143,11 @@ func (b *builder) writeInputs(ctx context.Context) error {
 	if err := cmp.Or(b.writeFiles(ctx, b.path("files"), b.recipe.GetFiles()), os.MkdirAll(b.path(uvDir), 0o755), os.Mkdir(b.path("private"), 0o700), b.fetchTools(ctx)); err != nil {
 		return err
 	}
+	if err := b.writeVersions(); err != nil {
+		return err
+	}
 	b.settings[pyenv.FilesVariable] = (&url.URL{Path: b.path("files")}).EscapedPath()
-	files := map[string]string{"requirements.txt": strings.Join(b.lists.GetRequirements(), "\n"), "constraints.txt": strings.Join(b.lists.GetConstraints(), "\n")}
+	files := map[string]string{"requirements.txt": strings.Join(b.requirements(), "\n"), "constraints.txt": strings.Join(b.lists.GetConstraints(), "\n")}
 	for name, value := range b.settings {
 		b.settings[name] = b.expandVariables(value)
 		if slices.Contains(pyenv.FileSettings, name) {
@@ -159,6 +162,29 @@ func (b *builder) writeInputs(ctx context.Context) error {
 	}
 	b.variables["TMPDIR"] = b.path("private") // /tmp may be too small for a wheel
 	return nil
+}
+
+// writeVersions gives each package of pyenv.VersionsSetting the file from which build tools take the version of a released one.
+func (b *builder) writeVersions() error {
+	for line := range strings.Lines(b.settings[pyenv.VersionsSetting]) {
+		release, dir, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
+		name, version, _ := strings.Cut(release, "=")
+		if !filepath.IsLocal(dir) {
+			return fmt.Errorf("%q leads out of the environment", dir)
+		}
+		if err := os.WriteFile(b.path("files/"+dir+"/PKG-INFO"), []byte(strings.TrimSuffix("Metadata-Version: 2.1\nVersion: "+version+"\nName: "+name, "Name: ")), 0o644); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// requirements returns the lines for pip.
+func (b *builder) requirements() []string {
+	if b.recipe.GetUvProject() != "" { // the lock knows the index of each package
+		return b.lists.GetRequirements()
+	}
+	return withTorchLinks(b.lists.GetRequirements(), b.pipSettings())
 }
 
 func (b *builder) expandVariables(text string) string {
@@ -252,7 +278,12 @@ func (b *builder) runConda(ctx context.Context, packages ...string) error {
 	for _, spec := range packages {
 		args = append(args, b.expandVariables(spec))
 	}
-	return b.run(ctx, b.settings, b.conda, args...)
+	if err := b.run(ctx, b.settings, b.conda, args...); err != nil {
+		return err
+	}
+	env := b.path("env")
+	_ = b.run(ctx, nil, "/usr/bin/env", "-i", "CONDA_PREFIX="+env, "PATH="+env+"/bin:/usr/bin:/bin", "bash", "-c", activationScript, b.path(activationFile)) // most packages need none
+	return ctx.Err()
 }
 
 func (b *builder) installPackages(ctx context.Context) error {
@@ -265,7 +296,7 @@ func (b *builder) installPackages(ctx context.Context) error {
 		if b.lists.GetComplete() && (len(b.lists.GetConda()) == 0 || b.conda != "") { // wheels may need more than conda's builds
 			args = append(args, "--no-deps")
 		}
-		if err := b.installWithPip(ctx, python, args...); err != nil {
+		if err := b.installRequirements(ctx, python, args); err != nil {
 			return err
 		}
 		if len(b.lists.GetOptional()) > 0 {
@@ -275,8 +306,27 @@ func (b *builder) installPackages(ctx context.Context) error {
 	return b.run(ctx, nil, python, "-I", "-c", finishScript)
 }
 
-// installWithPip runs `uv pip install`, or else `pip install`.
-func (b *builder) installWithPip(ctx context.Context, python string, args ...string) error {
+// installRequirements is installWithPip for the recipe's list. If a setup.py imports another package of that list, as
+// extensions of torch do, it installs that package first and lets builds see it.
+func (b *builder) installRequirements(ctx context.Context, python string, args []string) error {
+	err := b.installWithPip(ctx, python, args...)
+	for tried := map[string]bool{"": true}; err != nil; {
+		first := b.expandVariables(strings.Join(buildRequirements(b.requirements(), err), "\n"))
+		if tried[first] {
+			break
+		}
+		tried[first] = true
+		const file = "../private/first.txt" // by now, only commands may write in the entry
+		if b.run(ctx, pyenv.Settings{"TEXT": first}, "/bin/sh", "-c", `printf '%s\n' "$TEXT" >`+file) != nil || b.installWithPip(ctx, python, "-r", file) != nil {
+			break
+		}
+		err = b.installWithPip(ctx, python, append([]string{"--no-build-isolation"}, args...)...)
+	}
+	return err
+}
+
+// pipSettings returns the node's settings, overruled by the submitter's.
+func (b *builder) pipSettings() pyenv.Settings {
 	settings := pyenv.Settings{}
 	if !b.HasOtherUser { // else this process may read more than the job
 		settings = pyenv.ReadSettings(b.variables).ForBothInstallers()
@@ -287,6 +337,12 @@ func (b *builder) installWithPip(ctx context.Context, python string, args ...str
 		settings["UV_DEFAULT_INDEX"] = own["PIP_INDEX_URL"]
 	}
 	maps.Copy(settings, own)
+	return settings
+}
+
+// installWithPip runs `uv pip install`, or else `pip install`.
+func (b *builder) installWithPip(ctx context.Context, python string, args ...string) error {
+	settings := b.pipSettings()
 	if b.uv != "" {
 		if settings["UV_INDEX"]+b.settings["UV_EXTRA_INDEX_URL"] == "" { // lists that were written for pip rely on its search of all indexes
 			settings["UV_INDEX_STRATEGY"] = cmp.Or(settings["UV_INDEX_STRATEGY"], "unsafe-first-match")

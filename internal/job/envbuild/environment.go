@@ -23,6 +23,7 @@ type Environment struct {
 
 	spec           *volleyv1.Environment
 	entry, sources *hostcache.Entry
+	activation     []string // see activationFile
 }
 
 // Release lets the cache evict the environment.
@@ -51,7 +52,7 @@ func (e *Environment) Variables(path string) (variables []string, newPath string
 		name = "CONDA_PREFIX="
 	}
 	path = e.Dir + "/bin:" + path
-	return append(variables, name+e.Dir, "PATH="+path, "PYTHONNOUSERSITE=1"), path
+	return append(slices.Concat(e.activation, variables), name+e.Dir, "PATH="+path, "PYTHONNOUSERSITE=1"), path
 }
 
 // isOnlyUv reports whether tasks make their environments themselves, and only need uv for that.

@@ -80,10 +80,14 @@ func Provide(ctx context.Context, r Request) (*Environment, error) {
 	}
 	err := r.acquire(ctx, env)
 	if err == nil {
+		env.activation = readActivation(env.entry.Path, &r)
 		return env, nil
 	}
 	env.Release()
 	err = fmt.Errorf("cannot build the environment of %s on the node%s: %w", want.GetSource(), reason, err)
+	if want.GetInstalled() != nil && unavailableRE.MatchString(err.Error()) {
+		err = fmt.Errorf("%w; put its index into pip.conf, or list only what the job needs in `environment: requirements.txt`", err)
+	}
 	if mayDoWithout && ctx.Err() == nil {
 		return &Environment{spec: want, BuildError: err}, nil
 	}

@@ -236,6 +236,7 @@ func TestPackageThatNoIndexHas(t *testing.T) {
 	m.wantOutput(m.provide(r), "python -c 'import inhouse; inhouse.main()'", "7")
 	r.Spec.Environment.Recipe.Platform = "darwin/other"
 	m.wantFailure(r, "inhouse")
+	m.wantFailure(r, "put its index into pip.conf")
 	r.Spec.Environment.Recipe.Python = "3.99"
 	m.wantFailure(r, "lacks /laptop/python3: install Python 3.99")
 }

@@ -129,6 +129,11 @@ func addEnvironment(ctx context.Context, pi *programInputs, root *node, texts []
 		env.Problem, env.Sources, env.Tools = strings.ToValidUTF8(err.Error(), "?"), nil, nil
 		env.Recipe = &volleyv1.EnvironmentRecipe{Python: env.Recipe.Python, Platform: env.Recipe.Platform, ProvidesUv: env.Recipe.ProvidesUv}
 	}
+	for _, name := range slices.Sorted(maps.Keys(f.describer.TaskVariables)) {
+		if env.Chosen && !slices.ContainsFunc(pi.spec.Env, func(v *volleyv1.EnvVar) bool { return v.GetName() == name }) {
+			pi.spec.Env = append(pi.spec.Env, &volleyv1.EnvVar{Name: name, Value: sharding.EscapeTemplate(f.describer.TaskVariables[name])})
+		}
+	}
 	pi.spec.Environment = env
 	return files
 }
@@ -170,9 +175,21 @@ func (f *environmentFinder) findInstalled() {
 			(!found.Active || slices.ContainsFunc(f.texts, func(t programText) bool { return strings.Contains(t.text, filepath.Base(dir)+"/bin") }))
 		if env.Installed == nil || !isNamedByJob(env.Installed) && isNamedByJob(installed) {
 			installed.BasePython = pyenv.BasePython(dir)
+			if f.activatesOriginal(dir) {
+				installed.BasePython = dir + "/bin/python"
+			}
 			env.Installed, f.installedDir = installed, dir
 		}
 	}
+}
+
+// activatesOriginal reports whether the job sources an activate script that knows dir by another path, such as
+// through a link. A copy of that script does not lead to the copy of dir.
+func (f *environmentFinder) activatesOriginal(dir string) bool {
+	script := string(readPrefix(dir+"/bin/activate", maxScriptBytes))
+	return strings.Contains(script, "VIRTUAL_ENV=") && !strings.Contains(script, `"$SCRIPT_PATH")`) && // a relocatable one of uv finds itself
+		!slices.ContainsFunc([]string{"=", `"`, "'"}, func(before string) bool { return strings.Contains(script, before+dir) }) &&
+		slices.ContainsFunc(f.texts, func(t programText) bool { return strings.Contains(t.text, filepath.Base(dir)+"/bin/activate") })
 }
 
 func isNamedByJob(e *volleyv1.InstalledEnvironment) bool {
@@ -189,7 +206,7 @@ func (f *environmentFinder) mayNeedBuild() bool {
 			return p.Word[0] == '~' || filepath.IsAbs(p.Word) && pyenv.FindProgram("", p.Word) == ""
 		}) &&
 		!slices.ContainsFunc(f.spec.GetEnv(), func(v *volleyv1.EnvVar) bool { return v.GetName() == "PATH" }) &&
-		(f.use.UvArgs != nil || !slices.ContainsFunc(f.texts, func(t programText) bool { return t.isShell && ownEnvironmentRE.MatchString(t.text) }))
+		(f.use.UvArgs != nil || !slices.ContainsFunc(f.texts, func(t programText) bool { return t.isShell && findOwnEnvironment(t.text) != "" }))
 }
 
 // probePython sets python, and removes its library from the modules.

@@ -49,12 +49,17 @@ func missingInputHint(spec *volleyv1.JobSpec, output string) string {
 				hint = imageModuleHint(spec, m[1])
 			}
 			if hint == "" {
-				hint = unusedEnvironmentHint(spec, m[1])
+				hint = cmp.Or(unusedEnvironmentHint(spec, m[1]), ownEnvironmentHint(spec))
 			}
 			if hint != "" {
 				return hint
 			}
 			continue
+		}
+		if missingPythonRE.MatchString(line) {
+			if hint := ownEnvironmentHint(spec); hint != "" {
+				return hint
+			}
 		}
 		if hint := mistypedFileHint(spec, line); hint != "" {
 			return hint
