@@ -19,12 +19,14 @@ func explainSharedHosts(s *state.State, j *state.Job, what string, now int64, r 
 	if j.WaitingIn() == nil || r.GetTier() == volleyv1.WaitTier_WAIT_TIER_LIMIT {
 		return
 	}
-	var taken, avoided []string
+	var taken, avoided, full []string
 	for _, w := range s.Workers() {
 		if w.Status != state.NodeReady || !j.Place.Matches(w) {
 			continue
 		}
-		if len(avoided) < maxNamedObstacles && AvoidsWorker(s, j, w, now) {
+		if w.HasFullDisk() {
+			full = append(full, s.Launches().HostOf(w))
+		} else if len(avoided) < maxNamedObstacles && AvoidsWorker(s, j, w, now) {
 			avoided = append(avoided, s.Launches().HostOf(w))
 		}
 		if !AwaitsTakenDevices(j, w) {
@@ -44,6 +46,9 @@ func explainSharedHosts(s *state.State, j *state.Job, what string, now int64, r 
 		r.Tier, r.BlockCause = volleyv1.WaitTier_WAIT_TIER_CAPACITY, notBlocked
 		r.Reason = what + " waits for a GPU that others use: " + strings.Join(taken, "; ")
 		r.Remedy = "wait, or ask for a share that fits; a worker with VOLLEY_USE_BUSY_GPUS=1 uses such GPUs all the same"
+	}
+	if len(full) > 0 {
+		r.Reason += "; a full disk keeps tasks from starting on " + strings.Join(full[:min(len(full), maxNamedObstacles)], ", ") + " (see `volley nodes`)"
 	}
 	if len(avoided) > 0 {
 		r.Reason += "; the job avoids " + strings.Join(avoided, ", ") + ", where its tasks have failed"

@@ -39,6 +39,9 @@ const (
 // findAvoidance avoids a host only while another does better, so a job that fails everywhere is not held up. Every wait
 // is bounded by retryWait, by a task of the job that runs elsewhere, or by a launch. now is in Unix milliseconds.
 func findAvoidance(s *state.State, j *state.Job, w *state.Worker, now int64) avoidance {
+	if avoidsFullDisk(s, j, w, now) {
+		return avoidAll
+	}
 	host := s.Launches().HostOf(w)
 	here := j.OutcomesOn(host)
 	if here.Failures == 0 && (j.NextAttempt() <= 1 || !here.HasSucceeded) {
@@ -70,7 +73,7 @@ func findAvoidance(s *state.State, j *state.Job, w *state.Worker, now int64) avo
 func isBetterHost(s *state.State, j *state.Job, w *state.Worker, than string) bool {
 	host := s.Launches().HostOf(w)
 	o := j.OutcomesOn(host)
-	return host != than && w.Status == state.NodeReady && (o.Failures == 0 || o.HasSucceeded && !o.IsSuspect())
+	return host != than && w.Status == state.NodeReady && !w.HasFullDisk() && (o.Failures == 0 || o.HasSucceeded && !o.IsSuspect())
 }
 
 // hasBetterRoom reports whether a better host has room for a task. Without evenOld, the host must have just joined or ended a
@@ -134,8 +137,8 @@ func (a avoidance) nextAttempt(j *state.Job, w *state.Worker) uint32 {
 	return attempt
 }
 
-// AvoidsWorker reports whether the worker gets none of the job's ready tasks now, because tasks have failed on its host.
-// now is in Unix milliseconds.
+// AvoidsWorker reports whether the worker gets none of the job's ready tasks now, because tasks have failed on its host
+// or its disk is full. now is in Unix milliseconds.
 func AvoidsWorker(s *state.State, j *state.Job, w *state.Worker, now int64) bool {
 	a := findAvoidance(s, j, w, now)
 	return a != avoidNothing && a.nextAttempt(j, w) == 0

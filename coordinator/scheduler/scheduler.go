@@ -155,6 +155,7 @@ func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
 	backlogClaims{r}.takeBack()
 	if all {
 		p.slowLeases.takeBack(r)
+		takeBackFromFullDisks(r)
 	}
 	r.emptyIdleLeases()
 	p.rebalancer.takeBack(s, r.dirty, all, emit)

@@ -80,6 +80,7 @@ func (nl *nodeLifecycle) hello(h *volleyv1.Hello) (Result, error) {
 	nl.workers.updateOrder(w)
 	nl.workers.dirty.add(w.Num)
 	w.Session++
+	w.hasFullDisk = false
 	nl.step.emit(HelloEffect{Worker: w.Num, Hello: h, Session: w.Session})
 	nl.announceDrain(w)
 	for _, i := range failed {

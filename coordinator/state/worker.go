@@ -44,6 +44,8 @@ type Worker struct {
 	slots, exclusiveSlots uint64
 	// slotChanges is in no snapshot.
 	slotChanges uint64
+	// hasFullDisk is what the current session has said. It is in no entry and no snapshot.
+	hasFullDisk bool
 	// drain is replaced, never written to: frozen copies share it.
 	drain *Drain
 	// leaving: the worker process asked for no more work.
@@ -70,6 +72,13 @@ func PlannedWorker(h *volleyv1.Hello) *Worker {
 
 // SlotChanges grows whenever a lease takes or frees slots, so that a task between two looks is noticed.
 func (w *Worker) SlotChanges() uint64 { return w.slotChanges }
+
+// SetFullDisk notes, until the next Hello, whether a full disk keeps tasks from starting. It is only a hint for the
+// scheduler, and may be called where the state is read.
+func (w *Worker) SetFullDisk(isFull bool) { w.hasFullDisk = isFull }
+
+// HasFullDisk returns what SetFullDisk has noted.
+func (w *Worker) HasFullDisk() bool { return w.hasFullDisk }
 
 // NodeID is the stable id of the worker's node.
 func (w *Worker) NodeID() string { return w.Hello.GetNodeId() }
