@@ -23,7 +23,8 @@ type job struct {
 	// Guarded by the state lock.
 	ready bool               // it is prepared, so its tasks can start
 	prep  *executor.Prepared // set with ready; nil with Config.Executor
-	// grantedAt is when it last got tasks. isReleased: its files have made room, so the next grant prepares it again.
+	// grantedAt is when it last got tasks. isReleased: its files have made room or its build was stopped,
+	// so the next grant prepares it again.
 	grantedAt  time.Time
 	isReleased bool
 	// image is nil if the job has none, awaits it, or has had no task here for a while; see imageKeeper.

@@ -33,6 +33,9 @@ import (
 // ranks start at the same time, but one may be faster.
 const execWait = 30 * time.Second
 
+// buildGrace is how long an environment is still built after the job's last task here was revoked. Others may follow.
+const buildGrace = 3 * time.Second
+
 // maxPrefetchTasks limits how many tasks of a lease have their S3 objects fetched ahead.
 const maxPrefetchTasks = 4096
 
@@ -113,6 +116,13 @@ func (sc *scheduler) prepareJobs(jobs ...*job) {
 func (sc *scheduler) jobReady(j *job, p *executor.Prepared) bool {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
+	if p.WasStopped() {
+		j.isReleased = true
+		if sc.jobsWithTasks()[j] { // a grant came meanwhile
+			sc.prepareJobs(j)
+		}
+		return sc.jobs[j.Number] == j
+	}
 	j.prep = p
 	if p.IsFusable() {
 		j.fuser.Target = sharding.FuseTarget(j.Spec)
@@ -342,6 +352,18 @@ func (sc *scheduler) revoke(r *volleyv1.Revoke) {
 		}
 	}
 	sc.multiNode.end(l)
+	if j := l.job; j != nil && !j.ready && j.Spec.GetEnvironment() != nil {
+		time.AfterFunc(buildGrace, func() { sc.stopUnneededBuild(j) })
+	}
+}
+
+// stopUnneededBuild takes the lock.
+func (sc *scheduler) stopUnneededBuild(j *job) {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	if !j.ready && !sc.jobsWithTasks()[j] {
+		j.StopBuild()
+	}
 }
 
 // handBack reports the unstarted indexes of l (those in set; nil: all) as returned.

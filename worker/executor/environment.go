@@ -4,6 +4,7 @@ package executor
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -22,6 +23,8 @@ import (
 // installerVariableRE matches the worker's variables that installers get, beside those of tasks.
 var installerVariableRE = lazyregexp.New(`^((PIP|UV|MAMBA|XDG|SSL_CERT)_|CONDA|REQUESTS_CA_BUNDLE=|LD_LIBRARY_PATH=|(?i:\w+_proxy=))`)
 
+var errBuildStopped = errors.New("no task waits for the environment")
+
 // provideEnvironment returns the Python environment of a job, which it may have to build; nil: nothing changes for the
 // job. The caller releases it.
 func provideEnvironment(ctx context.Context, p *preparer, j *Job, worker *workerEnv) (_ *envbuild.Environment, err error) {
@@ -29,6 +32,14 @@ func provideEnvironment(ctx context.Context, p *preparer, j *Job, worker *worker
 	if want == nil || cfg.UseBaseEnvOfJobs && !want.GetChosen() { // this is the submitter's machine
 		return nil, nil
 	}
+	ctx, stop := context.WithCancelCause(ctx)
+	j.stopBuild.Store(&stop)
+	defer func() {
+		if err != nil && ctx.Err() != nil {
+			err = context.Cause(ctx)
+		}
+		stop(nil)
+	}()
 	var own Prepared
 	if err := own.buildBaseEnv(j, j.Spec, worker); err != nil {
 		return nil, err

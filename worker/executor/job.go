@@ -46,8 +46,9 @@ type Job struct {
 	hasSpecFile atomic.Bool
 	warmHistory warmHistory
 	preparation preparation
-	downloads   transfers // of its inputs
-	partUploads transfers // a part may be that of several tasks
+	stopBuild   atomic.Pointer[context.CancelCauseFunc] // of its latest environment
+	downloads   transfers                               // of its inputs
+	partUploads transfers                               // a part may be that of several tasks
 	// crawlLimit is the value of crawlVariable. shardIsOneResult: a part of a shard has printed or reported one result
 	// for all its records, so shards are postponed whole.
 	crawlLimit        string
@@ -193,4 +194,11 @@ func (j *Job) InputWait() *volleyv1.Wait {
 // PreparationWait returns InputWait, or else how far the node is with preparing the job, or nil.
 func (j *Job) PreparationWait(now time.Time) *volleyv1.Wait {
 	return cmp.Or(j.InputWait(), j.preparation.currentWait(now))
+}
+
+// StopBuild ends the build of the job's environment, if one is under way. See Prepared.WasStopped.
+func (j *Job) StopBuild() {
+	if stop := j.stopBuild.Load(); stop != nil {
+		(*stop)(errBuildStopped)
+	}
 }

@@ -160,6 +160,9 @@ type envTemplate struct {
 // IsRetryable reports whether the preparation failed for a reason that may go away.
 func (p *Prepared) IsRetryable() bool { return p.retryable }
 
+// WasStopped reports whether Job.StopBuild has ended the preparation. Tasks then need a new one.
+func (p *Prepared) WasStopped() bool { return errors.Is(p.err, errBuildStopped) }
+
 // IsFusable reports whether one process may run several indexes.
 func (p *Prepared) IsFusable() bool { return p.fusable }
 

@@ -407,7 +407,9 @@ func (p *Processes) prepare(j *Job, ready func(*Prepared) bool) {
 		}
 		prep, err = p.prepareOnce(j)
 	}
-	if err != nil {
+	if errors.Is(err, errBuildStopped) {
+		prep = &Prepared{err: err}
+	} else if err != nil {
 		p.log.Error("job cannot be prepared; its tasks fail", "job", j.ID, "error", err)
 		// Only a failed fetch may succeed next time.
 		prep = &Prepared{err: err, retryable: errors.Is(err, errFetch)}
