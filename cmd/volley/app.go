@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/mattn/go-isatty"
@@ -262,8 +263,13 @@ func (a *app) configureRetry(o *client.Options) error {
 	if wait == 0 {
 		o.RetryFor = -1
 	}
+	var toldAt atomic.Int64 // Unix milliseconds; parallel uploads fail together
 	o.Waiting = func(why error, left time.Duration) {
-		fmt.Fprintf(a.err, "volley: %s; retrying for %s (--retry-for)\n", why, render.Duration(left.Round(time.Second)))
+		now := time.Now().UnixMilli()
+		before := toldAt.Swap(now)
+		if now-before > 1000 {
+			fmt.Fprintf(a.err, "volley: %s; retrying for %s (--retry-for)\n", why, render.Duration(left.Round(time.Second)))
+		}
 	}
 	return nil
 }

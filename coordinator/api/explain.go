@@ -284,8 +284,9 @@ const maxWaitingNodes = 1000
 
 // waitingNode is a node with tasks of a job.
 type waitingNode struct {
-	worker uint32
-	name   string
+	worker     uint32
+	name       string
+	isLaunched bool
 }
 
 // nodesOfLeases returns the nodes that hold tasks of the job, or the given task.
@@ -295,7 +296,7 @@ func nodesOfLeases(st *state.State, j *state.Job, task *uint64) (list []waitingN
 			break
 		}
 		if l := st.Lease(id); task == nil || l.Holds(*task) {
-			list = append(list, waitingNode{l.Worker, st.Worker(l.Worker).Name()})
+			list = append(list, waitingNode{l.Worker, st.Worker(l.Worker).Name(), st.Worker(l.Worker).IsLaunched()})
 		}
 	}
 	return list
@@ -307,7 +308,11 @@ func (e *explainer) explainDisconnected(out *volleyv1.ExplainJobResponse, places
 	for _, p := range places {
 		if connected, _ := e.workers.LastHeard(p.worker); !connected {
 			out.Reason += fmt.Sprintf("; node %s is disconnected, and keeps its tasks until it is back or counts as lost", p.name)
-			out.Remedy = fmt.Sprintf("start its worker again; if its machine is gone, `volley node rm --force %s` frees its tasks at once", p.name)
+			out.Remedy = "start its worker again"
+			if p.isLaunched {
+				out.Remedy = "wait, since its pool connects or replaces it"
+			}
+			out.Remedy += fmt.Sprintf("; if its machine is gone, `volley node rm --force %s` frees its tasks at once", p.name)
 			return
 		}
 	}
