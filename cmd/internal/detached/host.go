@@ -251,5 +251,9 @@ func (h Host) runLauncher(ctx context.Context, parent io.ReadWriter, r request) 
 
 // serve ends at once, without an error, if another server has been quicker.
 func (h Host) serve(ctx context.Context, parent io.ReadWriter, r request) error {
-	return newServer(h.Version, r.Place).run(ctx, func() { _ = writeMessage(parent, reply{}) })
+	restoreReserve := releaseDiskReserve(r.Place.Dir)
+	return newServer(h.Version, r.Place).run(ctx, func() {
+		restoreReserve()
+		_ = writeMessage(parent, reply{})
+	})
 }
