@@ -444,7 +444,7 @@ var layers = []layer{
 	},
 	{
 		folder: "cmd/internal/submit",
-		allow:  []string{"proto", "internal/data/tablefolder", "cmd/internal/companion", "sharding", "internal", "internal/data/dataset", "internal/data/partrows", "internal/job/binding", "internal/job/jobfile", "embedded", "client", "coordinator/blob", "worker/executor", "worker/sandbox"},
+		allow:  []string{"proto", "internal/data/tablefolder", "cmd/internal/companion", "sharding", "internal", "internal/data/dataset", "internal/data/partrows", "internal/job/binding", "internal/job/flow", "internal/job/outputpaths", "internal/job/jobfile", "embedded", "client", "coordinator/blob", "worker/executor", "worker/sandbox"},
 		reason: "the way from a job file to a job is the same for every caller, and knows no command or terminal",
 	},
 	{

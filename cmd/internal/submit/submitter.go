@@ -214,7 +214,8 @@ func (s *Submitter) warnOfMistakes(ctx context.Context, j *Job) []string {
 	if s.prepared == nil {
 		s.prepared, s.checkedQueues = map[string]*volleyv1.JobSpec{}, map[string]bool{}
 	}
-	warnings, queue := earlyReadWarnings(ctx, s.Client, j.Loaded, s.prepared), j.Spec.GetQueue()
+	warnings, queue := earlyReadWarnings(ctx, s.Client, j.Loaded, j.options, s.prepared), j.Spec.GetQueue()
+	warnings = append(warnings, staleOutputWarnings(j)...)
 	if !s.checkedQueues[queue] {
 		if w := UnknownQueueWarning(ctx, s.Client, queue); w != "" && !hasOwnQuota(ctx, s.Client, queue) {
 			warnings = append(warnings, w)

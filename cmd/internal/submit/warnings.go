@@ -28,7 +28,7 @@ func jobOf(d *volleyv1.Dependency) string {
 // earlyReadWarnings names what a job reads at its submit, although a dependency that has not ended may yet write it:
 // copies of files, the points of a table, and the records of a map that is not deferred. before has the jobs that are
 // about to be submitted, by name.
-func earlyReadWarnings(ctx context.Context, c *client.Client, l *jobfile.Loaded, before map[string]*volleyv1.JobSpec) (warnings []string) {
+func earlyReadWarnings(ctx context.Context, c *client.Client, l *jobfile.Loaded, o Options, before map[string]*volleyv1.JobSpec) (warnings []string) {
 	for _, d := range l.Spec.GetDependsOn() {
 		job := jobOf(d)
 		if job == "" {
@@ -52,6 +52,8 @@ func earlyReadWarnings(ctx context.Context, c *client.Client, l *jobfile.Loaded,
 		if len(read) > 0 {
 			warnings = append(warnings, fmt.Sprintf("warning: %s reads %s now, before job %s has ended; if that job writes there, run this one after `volley wait %[3]s`",
 				render.Clean(l.Spec.GetName()), render.FirstNames(read), render.Clean(job)))
+		} else if stale := staleReads(l, destinationsOf(other), o); len(stale) > 0 {
+			warnings = append(warnings, staleOutputWarning(l.Spec.GetName(), stale, job))
 		}
 	}
 	return warnings

@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package submit
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/volley-batch/volley/internal/job/builtin"
+	"github.com/volley-batch/volley/internal/job/flow"
+	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/job/outputpaths"
+	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// staleOutputWarnings names the steps that read the outputs.to or results.to of an earlier step, but get what is
+// there at the submit.
+func staleOutputWarnings(j *Job) (warnings []string) {
+	if len(j.Steps) == 0 {
+		return nil
+	}
+	graph, err := flow.Compile(j.Spec.GetFlow())
+	if err != nil {
+		return nil // the submit reports it
+	}
+	written := map[int][]string{}
+	for i, step := range j.Spec.GetFlow().GetSteps() {
+		written[i] = destinationsOf(step.GetSpec())
+	}
+	for i, step := range j.Steps {
+		for _, earlier := range stepsBefore(graph, i) {
+			if read := staleReads(step, written[earlier], j.options); len(read) > 0 {
+				warnings = append(warnings, staleOutputWarning("step "+graph.Names[i], read, graph.Names[earlier]))
+				break
+			}
+		}
+	}
+	return warnings
+}
+
+func staleOutputWarning(reader string, read []string, writer string) string {
+	return fmt.Sprintf("warning: %s gets %s from before this run, not from %s; for the new content, write `inputs: [{job: %[3]s, files: [FILE]}]` or `map: {over: {job: %[3]s}}`",
+		render.Clean(reader), render.FirstNames(read), render.Clean(writer))
+}
+
+// stepsBefore returns the steps that a step follows, directly or not, the nearest first.
+func stepsBefore(graph *flow.Graph, step int) []int {
+	steps, isSeen := []int{step}, make([]bool, len(graph.Names))
+	for next := 0; next < len(steps); next++ {
+		for _, earlier := range graph.Predecessors(steps[next]) {
+			if !isSeen[earlier] {
+				steps, isSeen[earlier] = append(steps, earlier), true
+			}
+		}
+	}
+	return steps[1:]
+}
+
+// destinationsOf returns globs for the files in a job's outputs.to and results.to.
+func destinationsOf(spec *volleyv1.JobSpec) (globs []string) {
+	globs = []string{spec.GetResults().GetTo()}
+	if outputs, err := outputpaths.Parse(spec); err == nil && outputs != nil {
+		paths := outputs.Globs()
+		for _, name := range paths.Names {
+			globs = append(globs, paths.Destination(name.Path))
+		}
+	}
+	return slices.DeleteFunc(globs, func(glob string) bool { return glob == "" || glob[0] != '/' })
+}
+
+// staleReads returns what a job takes from these destinations at its submit. Hosts that are reached by ssh also get
+// copies of what is otherwise read in place.
+func staleReads(l *jobfile.Loaded, destinations []string, o Options) (names []string) {
+	if len(destinations) == 0 {
+		return nil
+	}
+	isOnHosts := builtin.IsRemotePool(o.Pool) || o.Target.GetProvider().GetSsh() != nil
+	isWritten := func(path string) bool {
+		return provenance.Ignores(destinations, path) || slices.ContainsFunc(destinations, func(to string) bool { return provenance.Ignores([]string{path}, to) })
+	}
+	if over := l.Spec.GetSpace().GetMap().GetOver(); isOnHosts && over != "" && isWritten(provenance.AbsolutePath(l.Spec, over)) {
+		return []string{over}
+	}
+	for i, in := range l.Inputs {
+		sent := l.Spec.GetInputs()[i]
+		isCopy := !in.External && !sent.GetDirectory() || in.CanBeSent && isOnHosts
+		if isCopy && sent.GetRole() != volleyv1.InputRole_INPUT_ROLE_EXTRA && !in.IsProgram() && isWritten(in.Path) {
+			names = append(names, in.Name)
+		}
+	}
+	return names
+}
