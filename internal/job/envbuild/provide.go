@@ -212,7 +212,7 @@ func (r *Request) acquire(ctx context.Context, env *Environment) (err error) {
 	}
 	// An entry is of no use once its Python is gone, or on another kind of machine that shares the home.
 	for try := range 8 {
-		env.entry, err = r.Cache.Acquire(ctx, cacheKind, fmt.Sprint(key, "-", try), func(dir string) error { return buildEnvironment(ctx, r, settings, dir) })
+		env.entry, err = r.Cache.Acquire(ctx, cacheKind, fmt.Sprint(key, "-", try), func(dir string) error { return buildWithDownloads(ctx, *r, settings, dir) })
 		if err != nil {
 			return err
 		}

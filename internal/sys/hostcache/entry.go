@@ -36,6 +36,12 @@ func (e *Entry) Release() {
 	}
 }
 
+// Discard releases the entry, and evicts it unless somebody else holds it.
+func (e *Entry) Discard(ctx context.Context) {
+	e.Release()
+	e.cache.evictor.evict(ctx, []string{e.kind + "/" + e.key})
+}
+
 func (e *Entry) markerPath() string { return markerPath(e.cache.dir, e.kind+"/"+e.key) }
 
 func (e *Entry) checkOrBuild(ctx context.Context, r request) error {
