@@ -182,6 +182,8 @@ func hostError(err error, format string, args ...any) error {
 		e.Kind = client.Refused
 	} else if lower := strings.ToLower(e.Msg); strings.Contains(lower, "no space left") || strings.Contains(lower, "quota exceeded") {
 		e.Msg += "; make room there, and repeat the command"
+	} else if strings.Contains(lower, "closed by remote host") || strings.Contains(lower, "broken pipe") {
+		e.Msg += "; repeat the command to continue"
 	}
 	return e
 }
