@@ -55,7 +55,7 @@ def test_cluster():
                 assert run_and_get_node() == "w1"
 
 
-def test_ssh(monkeypatch):
+def test_ssh(monkeypatch, capfd):
     monkeypatch.syspath_prepend(Path(__file__).parents[2] / "internal/testing/hoststest")
     hosts = importlib.import_module("hosts")
     if missing := hosts.find_missing():
@@ -68,3 +68,19 @@ def test_ssh(monkeypatch):
         on = "ssh:gpu1 --worker-arg=--notices=none"
         (prefix,) = volley.map(lambda _: sys.prefix, [1], environment="requirements.txt", on=on)
         assert "/host-cache/envs/" in prefix
+        check_paths_into_project(on, capfd)
+
+
+def check_paths_into_project(on, capfd):
+    words, item = Path("words").absolute(), Path("item.txt").absolute()
+    words.mkdir()
+    (words / "a.txt").write_text("a")
+    item.write_text("b")
+
+    def read(path):
+        return {path: [file.read_text() for file in (*words.glob("*.txt"), Path(path))]}
+
+    assert list(volley.map(read, [item, str(item)], on=on)) == [{item: ["a", "b"]}, {str(item): ["a", "b"]}]
+    with volley.Executor(on=on) as pool:
+        assert pool.submit(read, item).result() == {item: ["a", "b"]}
+    assert "had no files" not in capfd.readouterr().err

@@ -4,9 +4,12 @@ package nodefacts
 
 import (
 	"context"
+	"os"
+	"path"
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/reads"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -40,10 +43,24 @@ func NewRecorder(ctx context.Context, spec *volleyv1.JobSpec, asUser func(func()
 	}
 	asUser(func() {
 		for _, f := range ObservePaths(ctx, spec) {
-			r.addFact(f, false)
+			if f.GetValue() != "" || !isReadFromCopy(spec, f.GetName()) {
+				r.addFact(f, false)
+			}
 		}
 	})
 	return r
+}
+
+// isReadFromCopy reports whether a path of the project has come with a Python function, and this machine lacks the project's
+// folder. The Python package then leads the function to the task's copy.
+func isReadFromCopy(spec *volleyv1.JobSpec, name string) bool {
+	for provenance.IsGlob(name) {
+		name = path.Dir(name)
+	}
+	_, err := os.Stat(spec.GetSubmitDir())
+	return err != nil && strings.Contains(spec.GetRun(), ".volley-function/") && slices.ContainsFunc(spec.GetInputs(), func(in *volleyv1.Input) bool {
+		return strings.HasPrefix(in.GetPath()+"/", name+"/") || strings.HasPrefix(name, in.GetPath()+"/")
+	})
 }
 
 // addFact marks a fact that differs. What has come with the job does so only if the submitter has another version.

@@ -29,8 +29,9 @@ import cloudpickle
 
 from ._connection import Connection
 from ._job import Job, start
-from ._pickling import RemoteError, Uses, dumps
+from ._pickling import RemoteError, Uses, dumps, dumps_for_node
 from ._progress import print_message
+from ._project_paths import call_with_moved_paths
 from ._sending import Shipment, scratch_folder, to_job_keys
 from ._settings import attach_settings, find_settings, follow_script
 from ._snapshots import reloads, watch_modules
@@ -72,7 +73,7 @@ class Executor(concurrent.futures.Executor):
         self._initializer = functools.partial(initializer, *initargs) if initializer else tuple
         watch_modules()
         uses = Uses(self._initializer)
-        self._initializer_data = dumps(attach_settings(self._initializer, find_settings(uses.modules, uses.variables)))
+        self._initializer_data = dumps_for_node(attach_settings(self._initializer, find_settings(uses.modules, uses.variables)))
         self._initialized_modules = find_sources(uses.modules)  # calls leave these as the initializer has
         self._compared_modules: set[str] = set()  # their large values are compared only for the first call
         self._needs = {"name": "executor", **needs, "reuse": False}
@@ -100,7 +101,8 @@ class Executor(concurrent.futures.Executor):
             settings = find_settings(uses.modules, uses.variables, self._initialized_modules, uses.modules <= self._compared_modules)
             self._compared_modules |= uses.modules
             call = attach_settings(bound, settings, is_temporary=True)
-            calls.append(_Call(future, dumps(call), None if self._is_warm else self._survey_call(call)))
+            data = dumps(call) if self._is_warm else dumps_for_node(functools.partial(call_with_moved_paths, call, os.getcwdb()))
+            calls.append(_Call(future, data, None if self._is_warm else self._survey_call(call)))
         except Exception as error:
             future.set_exception(error)
         with self._changed:

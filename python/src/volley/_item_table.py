@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from ._pickling import to_pickled_row, to_plain_json
+from ._project_paths import is_path_in
 from ._survey import Survey
 
 _MAX_ITEM_BYTES = 16 << 20
@@ -36,13 +37,16 @@ class ItemTable:
                 table.write(line)
         self.count, survey.texts = count, of_function
 
-    def declare_files(self, *, in_place: bool) -> list[str]:
+    def declare_files(self, *, in_place: bool, on: str | None) -> list[str]:
         """Return the flags that tell volley of the items' files. `in_place` says that tasks need no copies."""
-        covered = []
+        covered, project = [], os.getcwd()
+        may_lack_project = on and on.partition(" ")[0] not in ("slurm", "pbs")
         for name in sorted(self._named):
             # A pattern has no stamp, and a plain word may be the name of a folder by chance: these count for all items.
             if self._stamp_path(name) != b"[]" and ("/" in name or not os.path.isdir(name)):
                 path = os.path.expanduser(name)
+                if may_lack_project and is_path_in(project, os.path.dirname(path)):
+                    path = os.path.relpath(path, project)
                 covered.append(os.path.abspath(path) if in_place else path)
             elif not os.path.isabs(name):
                 self._survey.texts.add(name)

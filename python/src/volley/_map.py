@@ -74,7 +74,7 @@ def _run_map(
                 warnings.warn("there are no items, so no table is written: results.to keeps what an earlier run has left", stacklevel=3)
             yield None
             return
-        shipment.flags += table.declare_files(in_place=bool(needs.get("workdir")) and not needs.get("image"))
+        shipment.flags += table.declare_files(in_place=bool(needs.get("workdir")) and not needs.get("image"), on=needs.get("on"))
         space: dict[str, Any] = {"over": table.path, "serve": True}
         entry = functools.partial(serve_items, batch=batch or _DEFAULT_BATCH)
         if is_async(function):

@@ -25,6 +25,7 @@ from typing import Any, ClassVar, NamedTuple
 import cloudpickle
 
 from ._errors import VolleyError
+from ._project_paths import PathId, from_path_id, to_path_id
 from ._stable_pickles import reduce_stably
 
 # The classes of a script, by names that are the same in its next run. Values refer to them by those.
@@ -134,6 +135,13 @@ class _ValuePickler(Pickler):
         return self.class_names.get(id(value))
 
 
+class _NodePickler(Pickler):
+    project: str
+
+    def persistent_id(self, value: object) -> PathId | None:
+        return to_path_id(self.project, value)
+
+
 class _ValueUnpickler(pickle.Unpickler):
     classes: Classes
 
@@ -155,6 +163,9 @@ class TaskUnpickler(pickle.Unpickler):
     def __init__(self, data: bytes, main_globals: dict[str, Any] | None = None) -> None:
         super().__init__(io.BytesIO(data))
         self._main_globals = main_globals or vars(sys.modules["__main__"])
+
+    def persistent_load(self, path_id: PathId) -> Any:
+        return from_path_id(path_id)
 
     def find_class(self, module: str, name: str) -> Any:
         found, main_globals = super().find_class(module, name), self._main_globals
@@ -193,6 +204,15 @@ def dumps(value: object, classes: Classes | None = None) -> bytes:
     file = io.BytesIO()
     pickler = _ValuePickler(file) if classes else Pickler(file)
     pickler.class_names = {id(kind): name for name, kind in (classes or {}).items()}
+    pickler.dump(value)
+    return file.getvalue()
+
+
+def dumps_for_node(value: object) -> bytes:
+    """Return a pickle for a TaskUnpickler, which moves the paths that lead into the current folder."""
+    file = io.BytesIO()
+    pickler = _NodePickler(file)
+    pickler.project = os.getcwd()
     pickler.dump(value)
     return file.getvalue()
 

@@ -28,8 +28,9 @@ import cloudpickle
 from ._errors import VolleyError
 from ._follower import EventHandler
 from ._job import Job, start
-from ._pickling import dumps
+from ._pickling import dumps, dumps_for_node
 from ._preload_list import list_preloads
+from ._project_paths import serve_with_moved_paths
 from ._scratch import scratch_folder as scratch_folder
 from ._settings import attach_settings, find_settings
 from ._snapshots import Place, watch_modules
@@ -122,6 +123,8 @@ class Shipment:
             code = [self._digest + settings_digest, of_items] if version is None else repr(version).encode()
             reuse["version"] = self.survey.digest([code, repr([_VERSION, workdir, reuse.get("version")]).encode()]).hex()[:32]
             reuse["ignore"] = [*reuse.get("ignore", ()), _FOLDER]
+        if operation in ("run-map", "run-sweep"):
+            entry = functools.partial(serve_with_moved_paths, entry, os.getcwdb())
         files = {
             "main.py": _MAIN.encode(),
             "runtime.zip": _pack_runtime(),
@@ -135,8 +138,8 @@ class Shipment:
             return start(keys, fresh=bool(fresh), on=on, flags=self.flags, operation=operation, on_event=on_event)
 
     def _pickle_with(self, entry: object, workdir: str | None, settings: dict[Place, Any]) -> bytes:
-        parts = entry, self._function, self.survey.classes, workdir
-        data = dumps(attach_settings(parts, settings) if settings else parts)
+        parts = entry, self._function, self.survey.classes, workdir and os.fsencode(workdir)  # as bytes it is never moved
+        data = dumps_for_node(attach_settings(parts, settings) if settings else parts)
         if len(data) >= _WARN_BYTES:
             message = f"{name_function(self._function)} brings {len(data) / 1e6:.0f} MB along{self._advise_on_variables()}"
             if len(data) > _MAX_BYTES:
