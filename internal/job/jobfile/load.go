@@ -111,7 +111,8 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	if spec.SubmitDir = l.dir; !utf8.ValidString(l.dir) {
 		return nil, &Error{[]Diagnostic{{File: l.Name, Message: fmt.Sprintf("the path of its directory, %q, is not UTF-8", l.dir), Hint: "rename the directory"}}}
 	}
-	if l.o.Register || l.o.singleCommand || forbidsReuse(root) { // such jobs run every time
+	// Such jobs run every time. The paths of a command for other hosts are still compared with what those have.
+	if l.o.Register || l.o.singleCommand && !l.o.SendData || forbidsReuse(root) {
 		spec.Provenance = nil
 	} else {
 		spec.Provenance = cmp.Or(spec.Provenance, &volleyv1.Provenance{})

@@ -61,6 +61,14 @@ func ListNodePaths(spec *volleyv1.JobSpec) (facts []*volleyv1.NodeFact) {
 		}
 		facts = append(facts, &volleyv1.NodeFact{Kind: nodefacts.Path, Name: name})
 	}
+	for _, in := range spec.GetInputs() { // tasks do not read their copy of a file that the job names by its absolute path
+		name := sharding.InputName(in)
+		isListed := func(f *volleyv1.NodeFact) bool { return f.GetName() == name }
+		isCopy := in.GetExternal() == "" && !in.GetArchive() && !in.GetDirectory()
+		if len(facts) < maxNodePaths && isCopy && strings.Contains(text, provenance.AbsolutePath(spec, name)) && !slices.ContainsFunc(facts, isListed) {
+			facts = append(facts, &volleyv1.NodeFact{Kind: nodefacts.Path, Name: name})
+		}
+	}
 	return facts
 }
 

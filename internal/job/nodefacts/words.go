@@ -69,7 +69,7 @@ func Warnings(spec *volleyv1.JobSpec, facts []*volleyv1.NodeFact) (warnings []st
 			warnings = append(warnings, strings.Join(list, "; ")+": "+remedy)
 		}
 	}
-	add(paths, "copy the data with `rsync -a` and run again, or move it into the project, which is sent")
+	add(paths, "copy the data with `rsync -a` and run again, or name it by a relative path in the project, which is sent (a link will do)")
 	add(folders, "with `sendData: true`, tasks get the submitter's files")
 	add(packages, "the key `environment` makes nodes install the versions that you name")
 	return warnings
