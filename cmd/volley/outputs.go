@@ -94,6 +94,10 @@ func warnOfMissingCopies(ctx context.Context, a *app, s *session, jobs []*volley
 	}
 }
 
+func isCopyLeftToClient(remark *volleyv1.FailureGroup) bool {
+	return strings.HasPrefix(remark.GetReason(), outputpaths.NotCopied)
+}
+
 // clashWarner returns an OnClash that names the first few.
 func clashWarner(a *app) func(string, uint64, uint64) {
 	left := 5

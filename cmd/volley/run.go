@@ -487,6 +487,7 @@ func (r *runner) printPlan(ctx context.Context, p *volleyv1.PlanJobResponse) err
 		}
 		if r.options.from.DryRun {
 			printContainer(r.messages, r.style(r.messages), l.Spec)
+			printEnvironment(r.messages, l.Spec.GetEnvironment())
 		}
 		return nil
 	}
@@ -523,11 +524,24 @@ func (r *runner) printPlan(ctx context.Context, p *volleyv1.PlanJobResponse) err
 	}
 	if r.options.from.DryRun {
 		printContainer(r.messages, r.style(r.messages), l.Spec)
+		printEnvironment(r.messages, l.Spec.GetEnvironment())
 		printColumns(r.messages, l.Spec)
 		style := r.style(r.messages)
 		return errors.Join(printRunReasons(r.messages, style, l.Spec, p), printFiles(r.messages, style, l), printWatched(r.messages, style, l, p))
 	}
 	return nil
+}
+
+// printEnvironment says what nodes would build. env may be nil.
+func printEnvironment(w io.Writer, env *volleyv1.Environment) {
+	if env == nil {
+		return
+	}
+	who := "a node that lacks what the job needs"
+	if env.GetChosen() {
+		who = "each node"
+	}
+	fmt.Fprintf(w, "%s builds the environment of %s\n", who, render.Clean(env.GetSource()))
 }
 
 // printFlowPlan says how much is done, and for a dry run what becomes of each step and which files it gets.
@@ -675,6 +689,7 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 		return err
 	}
 	report := buildReport(ctx, r.app, r.session, job, r.job.Spec)
+	report.Remarks = slices.DeleteFunc(report.Remarks, isCopyLeftToClient) // restoreOutputs has made it, or says why not
 	report.Remarks = append(report.Remarks, unusableHostRemarks(ctx, r.session, r.job.Spec.GetPlacement().GetPool())...)
 	if r.script != nil {
 		r.script.sendFinished(&report)

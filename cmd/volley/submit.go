@@ -160,6 +160,9 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 	for _, j := range submitted {
 		err = cmp.Or(err, restoreOutputs(ctx, a, s, j.Response.GetJob(), j.Spec))
 	}
+	if len(submitted) > 0 && hosts != nil && !hosts.IsLoginNode && submitted[0].Spec.GetEnvironment() != nil {
+		warnOfFailedStart(ctx, a, s, submitted[0].Response.GetJobId())
+	}
 	return cmp.Or(refusal, err)
 }
 

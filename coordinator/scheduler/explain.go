@@ -84,7 +84,7 @@ func explainState(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1
 		explainDependencies(s, j, task, what, r)
 	case volleyv1.JobState_JOB_STATE_STARTING:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_DISPATCHING
-		r.Reason = what + " is assigned to a worker, which starts it when its current tasks leave room"
+		r.Reason = what + " is assigned to a worker, which starts it when its files are ready and other tasks leave room"
 		explainLimit(what, h, r)
 	case volleyv1.JobState_JOB_STATE_RUNNING:
 		r.Reason = what + " is running"

@@ -42,6 +42,13 @@ func TestEnvironmentOnBareHost(t *testing.T) {
 	if built, _ := filepath.Glob(host.Path(hoststest.Home + "/.cache/volley/host-cache/envs/*")); len(built) != 2 {
 		t.Errorf("the host keeps %q, want the two whole environments", built)
 	}
+
+	u.write("job.yaml", "environment: requirements.txt\nrun: python3 train.py\n")
+	u.wantOutput("each node builds the environment of requirements.txt", "run", "job.yaml", "--dry-run")
+	_, errs, _ := u.run(nil, "submit", "job.yaml", "--on", "ssh:gpu1"+u.workerFlags)
+	if !strings.Contains(errs, "scorer==9") && !strings.Contains(errs, "has not started yet") { // the latter on a slow machine
+		t.Errorf("the submit is silent about a build that fails:\n%s", errs)
+	}
 }
 
 // TestEnvironmentInSandbox has a worker that is root. Its conda stands for the code that packages run when they are built.

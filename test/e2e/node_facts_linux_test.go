@@ -33,6 +33,11 @@ func TestResultsBelongToWhatTheHostHad(t *testing.T) {
 	u.wantOutput("the setup `export FLAVOUR=b`", "show", "setup")
 	wantRuns(job, " --setup 'export FLAVOUR=a'", "")
 
+	job = u.write("model.yaml", "run: touch model\noutputs: {files: [model], to: models}\n")
+	if out := u.mustRun("run", job, "--on", on); strings.Contains(out, "has left the copy") {
+		t.Errorf("the summary warns of a copy that the run has made:\n%s", out)
+	}
+
 	data := t.TempDir()
 	if err := os.WriteFile(data+"/labels", []byte("fresh\n"), 0o644); err != nil {
 		t.Fatal(err)
@@ -41,6 +46,11 @@ func TestResultsBelongToWhatTheHostHad(t *testing.T) {
 	job = u.write("copy.yaml", "command: [grep, -rh, ., "+data+"]\n")
 	u.wantOutput("which differ from the submitter's", "run", job, "--on", on)
 	u.wantOutput("fresh", "run", job, "--logs")
+
+	wantRefusal(u, 0, "which differ from the submitter's", "run", "--on", on, "--", "ls", data)
+	u.write("train.sh", "echo new\n")
+	host.WriteFile(u.dir+"/train.sh", "echo old\n")
+	wantRefusal(u, 0, "at train.sh, which differ", "run", "--on", on, "--", "sh", u.dir+"/train.sh")
 
 	const site = "site=$(python3 -m site --user-site); mkdir -p $site; cd $site; "
 	host.Run(site + "echo 'V = 1' > scorer.py; mkdir scorer-1.dist-info")

@@ -58,9 +58,10 @@ func (s dataSender) isStored() bool { return s.options.Stored || s.options.Regis
 // decideToSend returns an obstacle if the data stays here although nodes may lack it.
 func (s dataSender) decideToSend(ctx context.Context, data *jobfile.LargeData) (send bool, obstacle string, _ error) {
 	spec, policy := s.job.Spec, s.job.SendPolicy
-	isLocal := s.Embedded != nil && spec.GetPlacement().GetPool() == ""
+	isOfFolder := s.Embedded != nil || s.options.DryRun && !s.options.Remote // a dry run leaves a moved coordinator on its host
+	isLocal := isOfFolder && spec.GetPlacement().GetPool() == ""
 	hasQueue := cmp.Or(spec.GetQueue(), builtin.Queue) != builtin.Queue // which may have pools
-	hasOneNode := isLocal && !hasQueue && s.Embedded.OnlyNode()
+	hasOneNode := isLocal && !hasQueue && (s.Embedded == nil || s.Embedded.OnlyNode())
 	sharesFiles := s.options.Pool != "" && !s.options.SendData
 	if hasOneNode || policy == jobfile.SendNever || policy == jobfile.SendIfNeeded && sharesFiles {
 		return false, "", nil

@@ -264,7 +264,7 @@ func (b *builder) makeEnvironment(ctx context.Context) error {
 	case b.conda != "":
 		return b.runConda(ctx, "python="+version)
 	}
-	return fmt.Errorf("install Python %s there (its python3 is %s), since it cannot be fetched: %w", version, cmp.Or(b.python.Version, "missing"), err)
+	return fmt.Errorf("install Python %s there (its python3 is %s), or use its version here, since %[1]s cannot be fetched: %[3]w", version, cmp.Or(b.python.Version, "missing"), err)
 }
 
 func (b *builder) runConda(ctx context.Context, packages ...string) error {
