@@ -25,7 +25,7 @@ import (
 
 const (
 	// bundleKind is the kind of the extracted bundles in the cache.
-	bundleKind = "data"
+	bundleKind = hostcache.KindData
 	// partialSuffix ends the key of one that is not complete. It stays after a failure, for the next try.
 	partialSuffix = ".part"
 )
@@ -97,7 +97,10 @@ func (f bundleFetcher) extract(ctx context.Context, x *bundle.Index) (string, er
 			return err
 		}
 		defer target.Release(bundleKind, partialKey)
-		err := bundle.Extract(ctx, x, path+partialSuffix, f.downloadBlob, func(bytes int64) error { return target.MakeRoom(ctx, bytes) }, step.addBytes)
+		download := func(ctx context.Context, digest []byte) ([]byte, error) {
+			return f.downloadBlob(ctx, digest, x.BlobBytes(digest))
+		}
+		err := bundle.Extract(ctx, x, path+partialSuffix, download, func(bytes int64) error { return target.MakeRoom(ctx, bytes) }, step.addBytes)
 		if hostcache.IsNoSpace(err) {
 			os.RemoveAll(path + partialSuffix)
 		}
@@ -117,22 +120,21 @@ func (f bundleFetcher) extract(ctx context.Context, x *bundle.Index) (string, er
 }
 
 // downloadBlob gets a chunk past the store of inputs, so that extracted data takes its space only once.
-func (f bundleFetcher) downloadBlob(ctx context.Context, digest []byte) ([]byte, error) {
+func (f bundleFetcher) downloadBlob(ctx context.Context, digest []byte, size int64) ([]byte, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	read := f.job.downloads.watchSource(ctx, f.preparer.cfg.Agent.ReadBlob)
 	for try := 1; ; try++ {
-		var parts [][]byte
-		size := 0
+		content := make([]byte, 0, size)
 		err := read(ctx, digest, func(part []byte) error {
-			parts, size = append(parts, slices.Clone(part)), size+len(part)
-			if size > bundle.MaxChunkBytes {
+			content = append(content, part...)
+			if len(content) > bundle.MaxChunkBytes {
 				return stage.ErrCorrupt
 			}
 			return nil
 		})
 		if err == nil || try == fetchTries || !isTransient(err) {
-			return slices.Concat(parts...), err
+			return content, err
 		}
 		if err := clock.Sleep(ctx, fetchBackoff<<(try-1)); err != nil {
 			return nil, err
