@@ -12,14 +12,13 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/provenance"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/sharding"
 )
 
 // FindSharedFolders returns, by name, the folders of a project to which tasks get a link in place of a copy.
 func FindSharedFolders(spec *volleyv1.JobSpec) map[string]*volleyv1.Input {
 	folders := map[string]*volleyv1.Input{}
 	for _, in := range spec.GetInputs() {
-		if spec.GetWorkdir() == "" && in.GetDirectory() && in.GetExternal() != "" && in.GetSize() > 0 && !sharding.IsOutside(in) {
+		if spec.GetWorkdir() == "" && in.GetDirectory() && in.GetExternal() != "" && in.GetSize() > 0 && in.GetExternal() != "/"+in.GetPath() {
 			folders[in.GetPath()] = in
 		}
 	}
