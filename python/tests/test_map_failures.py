@@ -117,6 +117,11 @@ def test_scratch_folders_of_killed_scripts_go():
     wait_until(lambda: not folder.exists())
 
 
+def test_repeated_calls_are_told(capsys):
+    assert len(list(volley.map(lambda n: n / 0, range(8), errors="return", concurrency=1))) == 8
+    assert "were run again in a new process" in capsys.readouterr().err
+
+
 class StatusError(Exception):
     def __init__(self, message, *, response):
         super().__init__(message)
