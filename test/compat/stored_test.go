@@ -57,7 +57,8 @@ func runScript(t *testing.T, release, name string) {
 		Files:               []string{filepath.Join(testdata, "script", name+".txt")},
 		RequireExplicitExec: true,
 		// A command waits for ever for a server that has died. This ends it, and shows the server's log.
-		Deadline: time.Now().Add(waittest.Patience),
+		// The time counts from here, also while the script waits for its turn among parallel tests.
+		Deadline: time.Now().Add(3 * waittest.Patience),
 		Setup: func(e *testscript.Env) error {
 			e.Setenv("PATH", filepath.Dir(volley)+string(filepath.ListSeparator)+e.Getenv("PATH"))
 			e.Setenv("HOME", e.WorkDir)

@@ -105,9 +105,11 @@ func TestFullDisks(t *testing.T) {
 	alive()
 	disk.clear(c.data(second))
 
-	// From here on, the array is what runs.
+	// From here on, the array is what runs. Its second half waits until the disks are full, so that there is something to write then.
+	script := fmt.Sprintf("echo $VOLLEY_INDEX $VOLLEY_NODE >> %s; sleep %v; until [ $(wc -l < %[1]s) -lt %[3]d ] || [ -e %s ]; do sleep 0.2; done",
+		c.data("array.txt"), seconds, size/2, c.data("full"))
 	r, err := c.admin.Submit(ctx, client.Submission{Spec: &volleyv1.JobSpec{
-		Name: "array", Command: []string{"sh", "-c", fmt.Sprintf("echo $VOLLEY_INDEX $VOLLEY_NODE >> %s; sleep %v", c.data("array.txt"), seconds)},
+		Name: "array", Command: []string{"sh", "-c", script},
 		Resources: &volleyv1.Resources{CpuMilli: 1000},
 		Space:     &volleyv1.Space{Kind: &volleyv1.Space_Array{Array: size}},
 	}})
@@ -155,7 +157,7 @@ func TestFullDisks(t *testing.T) {
 	at := done()
 	c.until("what runs goes on", func() bool {
 		now := done()
-		return now > at+size/12 || now == size
+		return now > at+size/12 || now >= size/3
 	})
 	t.Logf("without room for new jobs, %d tasks of the array were recorded, then %d", at, done())
 	acked := l.acked.Load()
@@ -163,6 +165,7 @@ func TestFullDisks(t *testing.T) {
 	for _, name := range threeNames {
 		disk.fill(c.data(name), 0)
 	}
+	c.write("full", "")
 	c.until("a majority stands still", func() bool {
 		n := 0
 		for _, name := range threeNames {
