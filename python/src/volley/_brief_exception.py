@@ -28,7 +28,7 @@ def _mix_with_remote_error(kind: type[BaseException]) -> type[BaseException]:
     return type(kind.__name__, bases, {"__module__": kind.__module__, "__qualname__": kind.__qualname__, "__reduce__": reduce})
 
 
-def _restore_brief(kind: type, args: tuple[Any, ...]) -> BaseException:
+def _restore_brief(kind: Any, args: tuple[Any, ...]) -> BaseException:
     return _restore_exception(_mix_with_remote_error(kind), args)
 
 
