@@ -18,7 +18,7 @@ func TestWrittenProgramCanRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer root.Close() //nolint:errcheck // only read
+	defer root.Close() // only read
 	f, err := root.OpenFile("program", os.O_CREATE|os.O_WRONLY, 0o755)
 	if err != nil {
 		t.Fatal(err)
