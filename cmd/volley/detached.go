@@ -211,6 +211,7 @@ func deliverResults(ctx context.Context, a *app, s *session, jobs []*volleyv1.Jo
 	for _, job := range jobs {
 		d, jobErr := s.Job(ctx, client.Ref{ID: job.GetId()})
 		if builtin.IsRemotePool(detached.PoolOfJob(d.GetSpec())) {
+			warnOfMovedFolder(a, d)
 			jobErr = restoreOutputs(ctx, a, s, job, d.GetSpec())
 		} else {
 			others = append(others, job)
@@ -218,4 +219,12 @@ func deliverResults(ctx context.Context, a *app, s *session, jobs []*volleyv1.Jo
 		err = errors.Join(err, jobErr)
 	}
 	return others, err
+}
+
+// warnOfMovedFolder says where the files of a job go if its folder was renamed while the job ran.
+func warnOfMovedFolder(a *app, d *volleyv1.JobDetail) {
+	dir, id := d.GetSpec().GetSubmitDir(), d.GetJob().GetId()
+	if _, err := os.Stat(dir); dir != "" && errors.Is(err, os.ErrNotExist) {
+		fmt.Fprintf(a.err, "warning: job %s was submitted in %q, which has been moved or removed; outputs.to and results.to still lead there\n", id, dir)
+	}
 }

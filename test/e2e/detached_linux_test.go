@@ -97,6 +97,15 @@ func TestSubmitAndLeave(t *testing.T) {
 	gpu1.LimitDisk(hoststest.Home+"/.local/state", 16<<10)
 	wantRefusal(u, 3, "no space left", "submit", "job.yaml", "--on", on)
 	u.wantOutput("away", "ls")
+
+	old := u.dir
+	u.dir = t.TempDir() + "/renamed"
+	if err := os.Rename(old, u.dir); err != nil {
+		t.Fatal(err)
+	}
+	if _, errs, code := u.run(nil, "wait", "2"); code != 0 || !strings.Contains(errs, "has been moved or removed") {
+		t.Errorf("wait in a renamed folder: exit %d\n%s", code, errs)
+	}
 }
 
 func TestSubmitThroughLoginNode(t *testing.T) {
