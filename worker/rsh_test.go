@@ -43,7 +43,7 @@ func TestRemoteShellFullStdin(t *testing.T) {
 				}
 				at := filepath.Join(dir, name)
 				line, err := (&rsh.Request{Host: multinode.HostName(1, n), Line: strings.ReplaceAll(
-					"trap 'touch AT.usr1' USR1; trap 'touch AT.term; exit 3' TERM; touch AT.up; while :; do sleep 1000 & wait $!; done", "AT", at)}).Append(nil)
+					"trap 'touch AT.usr1' USR1; trap 'touch AT.term; exit 3' TERM; touch AT.up; while :; do sleep 0.2 & wait $!; done", "AT", at)}).Append(nil)
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -130,7 +130,7 @@ func TestBeside(t *testing.T) {
 func TestBesideStopped(t *testing.T) {
 	t.Parallel()
 	r := newRunner(t, Options{})
-	spec := shell(`trap 'exit 0' TERM; echo up; while :; do sleep 1000 & wait $!; done`)
+	spec := shell(`trap 'exit 0' TERM; echo up; while :; do sleep 0.2 & wait $!; done`)
 	spec.Host = true
 	task, out, results := start(t, r, spec)
 	line(t, out)

@@ -112,13 +112,13 @@ func TestTimeout(t *testing.T) {
 		{"obeys SIGTERM", "echo ready; sleep 1000", 0, Result{
 			Outcome: timedOut, ExitCode: 143, Signal: syscall.SIGTERM, Reason: ReasonTimeout,
 		}},
-		{"cleans up and says success", "trap 'exit 0' TERM; echo ready; sleep 1000 & wait", 0, Result{
+		{"cleans up and says success", "trap 'exit 0' TERM; echo ready; while :; do sleep 0.05 & wait; done", 0, Result{
 			Outcome: timedOut, Reason: ReasonTimeout,
 		}},
 		{"ignores SIGTERM", "trap '' TERM; echo ready; while :; do sleep 1; done", 50 * time.Millisecond, Result{
 			Outcome: timedOut, ExitCode: 137, Signal: syscall.SIGKILL, Reason: ReasonTimeout,
 		}},
-		{"no grace", "trap 'exit 0' TERM; echo ready; sleep 1000 & wait", -1, Result{
+		{"no grace", "trap 'exit 0' TERM; echo ready; while :; do sleep 0.05 & wait; done", -1, Result{
 			Outcome: timedOut, ExitCode: 137, Signal: syscall.SIGKILL, Reason: ReasonTimeout,
 		}},
 		{"in time", "echo ready", 0, Result{}},
@@ -152,7 +152,7 @@ func TestStopAndKill(t *testing.T) {
 	r := newRunner(t, Options{})
 	t.Run("stop is gentle, its first reason stays", func(t *testing.T) {
 		t.Parallel()
-		task, out, results := start(t, r, shell("trap 'exit 7' TERM; echo ready; sleep 1000 & wait"))
+		task, out, results := start(t, r, shell("trap 'exit 7' TERM; echo ready; while :; do sleep 0.05 & wait; done"))
 		line(t, out)
 		task.Stop("cancelled by user")
 		task.Stop("again")
@@ -198,7 +198,7 @@ echo the shell goes on`))
 	})
 	t.Run("stopped process", func(t *testing.T) {
 		t.Parallel()
-		task, out, results := start(t, r, shell("trap 'exit 7' TERM; echo ready; kill -STOP $$; sleep 1000 & wait"))
+		task, out, results := start(t, r, shell("trap 'exit 7' TERM; echo ready; kill -STOP $$; while :; do sleep 0.05 & wait; done"))
 		line(t, out)
 		task.Stop("cancelled")
 		if got := <-results; got.Outcome != killed || got.Signal == syscall.SIGKILL {
