@@ -50,13 +50,13 @@ func TestLongOutage(t *testing.T) {
 		if n := c.dials.Load(); n < int64(outage/backoffMax) || n > int64(4*outage/backoffMax) {
 			t.Errorf("%d tries to connect in %s", n, outage)
 		}
+		ran := uint64(x.since(time.Time{})) // now, since the welcome starts more tasks
 		c.away.Store(false)
 		s = c.welcomed()
 		held := s.hello.GetHeld()
 		if len(held) != 1 || len(held[0].GetRunning()) != 0 {
 			t.Fatalf("held: %v", held)
 		}
-		ran := uint64(x.since(time.Time{}))
 		if d := cmp.Diff([]uint64{known, ran - known}, held[0].GetFinished()); d != "" || ran < known+4 {
 			t.Errorf("finished and not acknowledged, of %d that ran: %s", ran, d)
 		}
