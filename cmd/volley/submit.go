@@ -96,6 +96,7 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 		return usagef("--on: submit takes the name of a pool or, with .volley, ssh:HOST,HOST, slurm:LOGIN, pbs:LOGIN or ec2 without a launch template; `volley run --on` takes all providers")
 	}
 	o.from.Pool, o.from.SendData = target.GetName(), target != nil
+	o.from.loader.SharesReads = o.files != nil
 	files := o.files
 	if files == nil {
 		files = []string{o.from.File}

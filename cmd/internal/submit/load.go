@@ -7,12 +7,14 @@ import (
 	"context"
 	"errors"
 	"io"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/job/project"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -126,7 +128,24 @@ func (j *Job) withSourcePosition(err error) error {
 }
 
 // Loader loads jobs, and asks git only once about each repository. The zero value is ready.
-type Loader struct{ projects provenance.Projects }
+type Loader struct {
+	// SharesReads says that job files which follow each other in one folder share what is read from the disk, as the
+	// steps of a flow do. It is for jobs that are submitted together: later changes to the folder would be missed.
+	SharesReads bool
+
+	projects provenance.Projects
+	// cache has what was read for the job files in cachedFolder.
+	cache        project.Cache
+	cachedFolder string
+}
+
+// cacheFor returns the cache for a job file, or nil if it shares none.
+func (l *Loader) cacheFor(file string) project.Cache {
+	if folder := filepath.Dir(file); l.SharesReads && folder != l.cachedFolder {
+		l.cache, l.cachedFolder = project.Cache{}, folder
+	}
+	return l.cache
+}
 
 // Load reads a job with its files and records, and finds its project. The caller closes the job.
 func (l *Loader) Load(ctx context.Context, o Options) (_ *Job, err error) {
@@ -140,6 +159,7 @@ func (l *Loader) Load(ctx context.Context, o Options) (_ *Job, err error) {
 	case o.File == "-":
 		j.Loaded, err = jobfile.LoadText(ctx, o.Input, o.Options)
 	default:
+		o.Cache = l.cacheFor(o.File)
 		j.Loaded, err = jobfile.Load(ctx, o.File, o.Options)
 	}
 	if err != nil {

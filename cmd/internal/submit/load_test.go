@@ -3,8 +3,10 @@
 package submit
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -94,5 +96,49 @@ steps:
 `, Options{})
 	if got := staleOutputWarnings(job); len(got) != 1 || !strings.Contains(got[0], "step read gets table.csv from before this run, not from write") {
 		t.Errorf("got %q", got)
+	}
+}
+
+// Otherwise each of 10,000 job files would list their folder and hash their program again.
+func TestJobFilesOfOneFolderShareReads(t *testing.T) {
+	t.Parallel()
+	write := func(path, text string) {
+		t.Helper()
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, sharesReads := range []bool{false, true} {
+		loader, folder, otherFolder := Loader{SharesReads: sharesReads}, t.TempDir(), t.TempDir()
+		// loadInputs writes a job file, and returns the names of its inputs.
+		loadInputs := func(file, argument string) string {
+			t.Helper()
+			write(file, "command: [sh, main.sh, "+argument+"]\n")
+			job, err := loader.Load(t.Context(), Options{File: file})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer job.Close()
+			var inputs []string
+			for _, input := range job.Spec.GetInputs() {
+				inputs = append(inputs, fmt.Sprintf("%s (%d)", input.GetPath(), input.GetSize()))
+			}
+			return strings.Join(inputs, ", ")
+		}
+		for _, name := range []string{"main.sh", "a.txt", "b.txt"} {
+			write(filepath.Join(folder, name), "x")
+			write(filepath.Join(otherFolder, name), "xyz")
+		}
+		got := []string{loadInputs(filepath.Join(folder, "a.yaml"), "a.txt")}
+		write(filepath.Join(folder, "main.sh"), "xy")
+		got = append(got, loadInputs(filepath.Join(folder, "b.yaml"), "b.txt"), loadInputs(filepath.Join(otherFolder, "a.yaml"), "a.txt"))
+
+		want := []string{"a.txt (1), main.sh (1)", "b.txt (1), main.sh (2)", "a.txt (3), main.sh (3)"}
+		if sharesReads {
+			want[1] = "b.txt (1), main.sh (1)"
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("SharesReads %v: got %q, want %q", sharesReads, got, want)
+		}
 	}
 }

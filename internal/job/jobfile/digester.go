@@ -37,7 +37,7 @@ func (d *digester) digest(ctx context.Context, it *inputItem) error {
 		it.input = in
 		return err
 	}
-	file, err := project.Remember(d.o.cache, "digest of "+it.name, it.abs, func() (hashedFile, error) { return d.hashFile(ctx, it) })
+	file, err := project.Remember(d.o.Cache, "digest of "+it.name, it.abs, func() (hashedFile, error) { return d.hashFile(ctx, it) })
 	if err != nil {
 		return err
 	}

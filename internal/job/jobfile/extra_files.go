@@ -58,7 +58,7 @@ func (f *extraFinder) listTracked() (paths []string) {
 	}
 	for open := []string{top}; len(open) > 0; open = open[1:] {
 		_, err := os.Stat(filepath.Join(open[0], ".gitmodules"))
-		for name := range rememberFact(f.o.cache, "tracked files", open[0], func() map[string]bool { return trackedFiles(open[0]) }) {
+		for name := range rememberFact(f.o.Cache, "tracked files", open[0], func() map[string]bool { return trackedFiles(open[0]) }) {
 			abs := filepath.Join(open[0], name)
 			switch {
 			case !filepath.IsLocal(name) || abs == open[0] || !provenance.IsWithin(abs, f.dir):

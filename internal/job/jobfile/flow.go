@@ -174,7 +174,10 @@ func loadSteps(ctx context.Context, f *File, abs string, o Options, out *Loaded)
 		}
 	}
 	addReceivers(f.Spec, o.Notify)
-	o.cache, o.Notify = project.Cache{}, nil
+	o.Notify = nil
+	if o.Cache == nil {
+		o.Cache = project.Cache{}
+	}
 	for i, file := range f.steps {
 		step := f.Spec.Flow.Steps[i]
 		file.Spec.Name = f.Spec.Name + "." + step.Name
@@ -189,7 +192,7 @@ func loadSteps(ctx context.Context, f *File, abs string, o Options, out *Loaded)
 	if err := flow.Check(f.Spec.Flow); err != nil {
 		return locateFlowError(f.doc.root, err)
 	}
-	inheritDayRules(out, o.cache)
+	inheritDayRules(out, o.Cache)
 	return nil
 }
 

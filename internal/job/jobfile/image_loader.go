@@ -54,7 +54,7 @@ func (il *imageLoader) load(ctx context.Context) error {
 	} else if img, err = il.findLoaded(ctx, n.text); err != nil {
 		return err
 	} else if img == nil {
-		img, err = project.Remember(il.o.cache, "image", n.text, func() (*volleyv1.Image, error) { return il.resolve(ctx, n, key) })
+		img, err = project.Remember(il.o.Cache, "image", n.text, func() (*volleyv1.Image, error) { return il.resolve(ctx, n, key) })
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -138,7 +138,7 @@ func (il *imageLoader) open(ctx context.Context, n *node, key string) (_ *volley
 	if dirContains(il.path, il.dir) {
 		return nil, fmt.Errorf("the image %s contains the job's own directory, so each run would change it", clip(n.text, 200))
 	}
-	if il.local, err = project.Remember(il.o.cache, "local image", name, func() (*image.Local, error) { return image.Open(ctx, name, il.o.CacheDir) }); err != nil {
+	if il.local, err = project.Remember(il.o.Cache, "local image", name, func() (*image.Local, error) { return image.Open(ctx, name, il.o.CacheDir) }); err != nil {
 		return nil, err
 	}
 	img, warnings := il.local.ForJob(il.variablesOfJob())
@@ -172,7 +172,7 @@ func (il *imageLoader) variablesOfJob() map[string]*string {
 func (il *imageLoader) findLoaded(ctx context.Context, name string) (_ *volleyv1.Image, err error) {
 	var images []*volleyv1.Image
 	if il.o.LoadedImages != nil {
-		images, err = project.Remember(il.o.cache, "loaded images", "", func() ([]*volleyv1.Image, error) { return il.o.LoadedImages(ctx) })
+		images, err = project.Remember(il.o.Cache, "loaded images", "", func() ([]*volleyv1.Image, error) { return il.o.LoadedImages(ctx) })
 	}
 	return image.FindLoaded(images, name), err
 }
@@ -298,7 +298,7 @@ func (il *imageLoader) loadLogin(ctx context.Context, img *volleyv1.Image) {
 	if n == nil || n.text != "submitter" || img.GetRepository() == "" {
 		return
 	}
-	login, err := project.Remember(il.o.cache, "login", img.GetName(), func() (string, error) { return image.Login(ctx, img) })
+	login, err := project.Remember(il.o.Cache, "login", img.GetName(), func() (string, error) { return image.Login(ctx, img) })
 	if err != nil {
 		il.report.errorf(n, key, "", "%s: %v", key, err)
 		return

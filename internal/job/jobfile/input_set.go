@@ -656,7 +656,7 @@ func (s *inputSet) listEnvironments(ctx context.Context) error {
 		if it == nil {
 			continue // below an external directory, see dropBelowExternal
 		}
-		l, err := project.Remember(s.o.cache, "environment", dir, func() (*environment.Listing, error) { return environment.List(ctx, dir) })
+		l, err := project.Remember(s.o.Cache, "environment", dir, func() (*environment.Listing, error) { return environment.List(ctx, dir) })
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -694,7 +694,7 @@ func (s *inputSet) dropSecretFiles(spec *volleyv1.JobSpec) {
 		if it.kind != plainFile && it.kind != outsideFile || it.size > maxSecretFileBytes {
 			continue
 		}
-		name := rememberFact(s.o.cache, kind, abs, func() string { return secretIn(spec.GetSecrets(), abs) })
+		name := rememberFact(s.o.Cache, kind, abs, func() string { return secretIn(spec.GetSecrets(), abs) })
 		switch {
 		case name == "":
 		case it.kind == outsideFile, strings.Contains(text, abs) && !strings.Contains(strings.ReplaceAll(text, abs, ""), it.name):

@@ -96,9 +96,10 @@ type Options struct {
 	StateDir string
 	// WatchedEntries bounds the files and folders that are looked at below a watched path. Default: 100,000.
 	WatchedEntries int
+	// Cache keeps what was read for other job files of the same folder. Default: only the steps of a flow share one.
+	Cache project.Cache
 
-	cache         project.Cache // set for the steps of a flow
-	singleCommand bool          // set by LoadCommand: it runs every time, so little is worth watching
+	singleCommand bool // set by LoadCommand: it runs every time, so little is worth watching
 }
 
 // Loaded is a job, ready to be submitted. The caller closes it.

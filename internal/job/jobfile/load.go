@@ -188,7 +188,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 		}
 		out.Inputs = append(out.Inputs, InputFile{Path: it.abs, Name: it.input.Path, External: it.input.External != "", CanBeSent: it.canBeSent(), Why: it.why, Incidental: it.incidental})
 	}
-	applyDayRules(l.report.late, out, l.o.cache)
+	applyDayRules(l.report.late, out, l.o.Cache)
 	return out, nil
 }
 

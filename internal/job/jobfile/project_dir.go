@@ -58,10 +58,10 @@ type projectDir struct {
 	environmentCache map[string]string       // of environmentOf, by directory
 }
 
-func (pd *projectDir) files() cachedFiles { return cachedFiles{pd.o.cache} }
+func (pd *projectDir) files() cachedFiles { return cachedFiles{pd.o.Cache} }
 
 func (pd *projectDir) isProgram(abs string, size int64) bool {
-	return rememberFact(pd.o.cache, "is program", abs, func() bool { return project.IsProgram(abs, size) })
+	return rememberFact(pd.o.Cache, "is program", abs, func() bool { return project.IsProgram(abs, size) })
 }
 
 // jobDir returns the directory of the job file, which the paths in its keys are relative to.
@@ -110,7 +110,7 @@ func (pd *projectDir) isTop(dir string) bool { return dirContains(dir, pd.jobDir
 
 // newFinder returns a Finder for the job's programs that has scanned nothing yet.
 func (pd *projectDir) newFinder() *project.Finder {
-	o := project.Options{Dirs: []string{pd.dir}, Above: pd.above, Base: pd.base, SubmitDir: pd.jobDir(), InPlace: pd.inPlace, Mounts: pd.mountSources(), Cache: pd.o.cache, StopsAtProgram: pd.stopsAtProgram}
+	o := project.Options{Dirs: []string{pd.dir}, Above: pd.above, Base: pd.base, SubmitDir: pd.jobDir(), InPlace: pd.inPlace, Mounts: pd.mountSources(), Cache: pd.o.Cache, StopsAtProgram: pd.stopsAtProgram}
 	if pd.inPlace {
 		o.Dirs = append(o.Dirs, pd.base)
 	}
@@ -239,7 +239,7 @@ func (pd *projectDir) isIgnored(abs string, directory, whole bool) bool {
 		if pd.ignored == nil {
 			pd.ignored = map[string]*ignoreRules{}
 		}
-		pd.ignored[top] = rememberFact(pd.o.cache, "ignore rules", top, func() *ignoreRules { return newIgnoreRules(top, pd.jobFile, pd.o.Getenv) })
+		pd.ignored[top] = rememberFact(pd.o.Cache, "ignore rules", top, func() *ignoreRules { return newIgnoreRules(top, pd.jobFile, pd.o.Getenv) })
 	}
 	return pd.ignored[top].match(abs, directory, whole)
 }
@@ -268,7 +268,7 @@ func (pd *projectDir) environmentOf(dir string) string {
 // linkTarget returns the target of a symbolic link, and whether it is inside
 // the project.
 func (pd *projectDir) linkTarget(link string) (string, bool) {
-	to := rememberFact(pd.o.cache, "link", link, func() string {
+	to := rememberFact(pd.o.Cache, "link", link, func() string {
 		target, _ := os.Readlink(link)
 		return target
 	})

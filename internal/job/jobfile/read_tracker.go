@@ -58,7 +58,7 @@ func (t *readTracker) completeSpec(ctx context.Context) {
 				in.Role, in.OfRecord = volleyv1.InputRole_INPUT_ROLE_EXTRA, true
 			}
 			if it.kind == packageEnvironment || it.kind == watchedDirectory && !it.incidental {
-				tracking.Packages = append(tracking.Packages, rememberFact(t.o.cache, "packages", it.abs, func() []*volleyv1.InstalledPackage {
+				tracking.Packages = append(tracking.Packages, rememberFact(t.o.Cache, "packages", it.abs, func() []*volleyv1.InstalledPackage {
 					return listPackages(sharding.InputName(in), it)
 				})...)
 			}

@@ -259,7 +259,7 @@ func (w *pathWatcher) watchInput(ctx context.Context, it *inputItem) {
 		return
 	}
 	name := sharding.InputName(it.input)
-	state := rememberFact(w.o.cache, "state without "+strings.Join(w.out.Ignore, "\x00"), it.abs, func() provenance.State {
+	state := rememberFact(w.o.Cache, "state without "+strings.Join(w.out.Ignore, "\x00"), it.abs, func() provenance.State {
 		return provenance.Observe(ctx, it.abs, []string{it.abs}, w.o.WatchedEntries, func(path string, _ fs.FileInfo) bool {
 			return provenance.Ignores(w.out.Ignore, w.nameOf(path))
 		})

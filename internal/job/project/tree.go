@@ -30,7 +30,7 @@ type dirList struct {
 	// extensions are the file names of Python extension modules, by module
 	// name.
 	extensions map[string]string
-	// prefixed are the paths of file sets by their common prefix; nil until
+	// prefixed are the names of file sets by their common prefix; nil until
 	// needed.
 	prefixed map[string][]string
 }
@@ -129,11 +129,16 @@ func (t *tree) listDir(dir string) *dirList {
 	if got, ok := t.listings[dir]; ok {
 		return got
 	}
-	l := &dirList{names: map[string]bool{}, extensions: map[string]string{}}
 	if !t.follows(dir) {
-		return l
+		return &dirList{}
 	}
-	t.listings[dir] = l
+	t.listings[dir], _ = Remember(t.Cache, "listing", t.withoutRootLink(dir), func() (*dirList, error) { return readDirList(dir), nil })
+	return t.listings[dir]
+}
+
+// readDirList returns an empty list for a directory that cannot be read.
+func readDirList(dir string) *dirList {
+	l := &dirList{names: map[string]bool{}, extensions: map[string]string{}}
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return l
@@ -204,13 +209,17 @@ func (t *tree) filesWithPrefix(path string) []string {
 		for name := range dir.names {
 			for i, c := range name {
 				if c == '.' && i > 0 && prefixEnding.MatchString(name[i+1:]) {
-					dir.prefixed[name[:i]] = append(dir.prefixed[name[:i]], filepath.Join(filepath.Dir(path), name))
+					dir.prefixed[name[:i]] = append(dir.prefixed[name[:i]], name)
 				}
 			}
 		}
 	}
+	var files []string
+	for _, name := range dir.prefixed[filepath.Base(path)] {
+		files = append(files, filepath.Join(filepath.Dir(path), name))
+	}
 	// A single file, such as train.dat, matches by chance.
-	if files := dir.prefixed[filepath.Base(path)]; !dir.names[filepath.Base(path)] && (len(files) > 1 || len(files) == 1 && extensionOf(files[0]) == "db") && !t.looksLikeOutput(path) {
+	if !dir.names[filepath.Base(path)] && (len(files) > 1 || len(files) == 1 && extensionOf(files[0]) == "db") && !t.looksLikeOutput(path) {
 		return files
 	}
 	return nil
