@@ -351,3 +351,18 @@ func TestVariedColumn(t *testing.T) {
 		}
 	}
 }
+
+func TestHugeCellPadsNoOtherRow(t *testing.T) {
+	t.Parallel()
+	huge := strings.Repeat("x", 100_000)
+	table := Table{Header: []string{"links", "state"}}
+	table.Add(huge, "done")
+	table.Add("a.html", "failed")
+	var out strings.Builder
+	if err := table.Write(&out); err != nil {
+		t.Fatal(err)
+	}
+	if want := "links   state\n" + huge + "  done\na.html  failed\n"; out.String() != want {
+		t.Errorf("got %d bytes that begin with %.40q, want %d", out.Len(), out.String(), len(want))
+	}
+}

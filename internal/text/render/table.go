@@ -7,6 +7,10 @@ import (
 	"strings"
 )
 
+// maxAlignedWidth is the widest cell that widens its column if lines are not cut. A wider one pushes the rest of
+// its own line aside, since padding every row to it could take gigabytes.
+const maxAlignedWidth = 200
+
 // Table is rows of cells under a header. Columns are two blanks apart and as
 // wide as their widest cell; nothing follows the last cell of a line.
 type Table struct {
@@ -55,8 +59,8 @@ func (t *Table) Write(w io.Writer) error {
 	}
 	for _, row := range t.rows {
 		for i, c := range row {
-			if i < len(widths) {
-				widths[i] = max(widths[i], Width(c.text))
+			if width := Width(c.text); i < len(widths) && (t.MaxWidth > 0 || width <= maxAlignedWidth) {
+				widths[i] = max(widths[i], width)
 			}
 		}
 	}
@@ -85,8 +89,11 @@ func (t *Table) line(b *strings.Builder, row []cell, widths []int) {
 		if i < len(row) {
 			c = row[i]
 		}
-		text := Truncate(c.text, widths[i])
-		pad := widths[i] - Width(text)
+		text := c.text
+		if t.MaxWidth > 0 {
+			text = Truncate(text, widths[i])
+		}
+		pad := max(widths[i]-Width(text), 0)
 		if i < len(t.Right) && t.Right[i] {
 			pending += pad
 			pad = 0
