@@ -22,8 +22,8 @@ func NewReader[M Message](first []byte, receive func() (M, error)) *Reader {
 	return &Reader{unread: first, receive: func() (Message, error) { return receive() }}
 }
 
-// fill blocks until there is something unread, or the stream has ended.
-func (r *Reader) fill() {
+// receiveChunk blocks until there is something unread, or the stream has ended.
+func (r *Reader) receiveChunk() {
 	for len(r.unread) == 0 && r.err == nil {
 		var m Message
 		if m, r.err = r.receive(); r.err == nil {
@@ -34,7 +34,7 @@ func (r *Reader) fill() {
 
 // Read implements io.Reader.
 func (r *Reader) Read(p []byte) (int, error) {
-	r.fill()
+	r.receiveChunk()
 	n := copy(p, r.unread)
 	r.unread = r.unread[n:]
 	return n, r.err
@@ -42,7 +42,7 @@ func (r *Reader) Read(p []byte) (int, error) {
 
 // CopyTo writes the rest of the stream to w, a chunk at a time. At most one of the errors is not nil.
 func (r *Reader) CopyTo(w io.Writer) (receiveErr, writeErr error) {
-	for r.fill(); r.err == nil; r.fill() {
+	for r.receiveChunk(); r.err == nil; r.receiveChunk() {
 		if _, err := w.Write(r.unread); err != nil {
 			return nil, err
 		}

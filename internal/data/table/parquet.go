@@ -99,7 +99,7 @@ func openParquet(src Source) (p *parquetReader, err error) {
 	}
 	var pandas pandasMetadata
 	if text, ok := f.Lookup("pandas"); ok && json.Unmarshal([]byte(text), &pandas) == nil { // the rows can be read without it
-		p.warnings = pandas.warnings(src.Name, p.names, p.footer.CreatedBy)
+		p.warnings = pandas.findUnitWarnings(src.Name, p.names, p.footer.CreatedBy)
 		if p.index = pandas.namedRange(p.names, rows); p.index != nil {
 			p.names = append(p.names, p.index.Name)
 		}

@@ -46,9 +46,9 @@ func (m *pandasMetadata) namedRange(columns []string, rows int64) *rangeIndex {
 	return &x
 }
 
-// warnings names the periods, which are stored as plain integers, and the durations that the writer may have stored
+// findUnitWarnings names the periods, which are stored as plain integers, and the durations that the writer may have stored
 // under a wrong unit. The unit of other durations is that of Arrow's schema, which can differ from that of pandas.
-func (m *pandasMetadata) warnings(file string, columns []string, createdBy string) []Warning {
+func (m *pandasMetadata) findUnitWarnings(file string, columns []string, createdBy string) []Warning {
 	var warnings []Warning
 	warn := func(format, hint, numpyType string) {
 		var found []string
