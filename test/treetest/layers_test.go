@@ -449,7 +449,7 @@ var layers = []layer{
 	},
 	{
 		folder: "cmd/internal/submit",
-		allow:  []string{"proto", "internal/data/tablefolder", "cmd/internal/companion", "sharding", "internal", "internal/data/dataset", "internal/data/partrows", "internal/job/binding", "internal/job/flow", "internal/job/outputpaths", "internal/job/jobfile", "embedded", "client", "coordinator/blob", "worker/executor", "worker/sandbox", "coordinator/state"},
+		allow:  []string{"proto", "internal/data/tablefolder", "cmd/internal/companion", "sharding", "internal", "internal/data/dataset", "internal/data/partrows", "internal/job/binding", "internal/job/flow", "internal/job/outputpaths", "internal/job/jobfile", "internal/job/project", "embedded", "client", "coordinator/blob", "worker/executor", "worker/sandbox", "coordinator/state"},
 		reason: "the way from a job file to a job is the same for every caller, and knows no command or terminal",
 	},
 	{
