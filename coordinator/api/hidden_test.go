@@ -26,7 +26,7 @@ var privateFields = map[protoreflect.Name]string{
 	"Wait":         "detail key done_bytes total_bytes",
 	"LimitUse":     "costs key spacing_ms",
 	"NodeGroup":    "command run",
-	"Checkpoint":   "dir keep_last keep_best keep_every from signal hook own_ranks resume_args resume_if whole_dir rank0_saves match_params match_index",
+	"Checkpoint":   "dir keep_last keep_best keep_every from signal hook own_ranks resume_args resume_if whole_dir rank0_saves match_params match_index without_outputs",
 	"Container":    "entrypoint user mounts shared_memory_bytes read_only directory shown_paths",
 	"Image":        "repository variants",
 	"Child":        "files stopped params output metric score_group workdir saved record_name record_task param_types part_rows",

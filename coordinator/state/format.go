@@ -29,7 +29,7 @@ const (
 	// stamps them with any number from here to BaseFormat, and all mean BaseFormat.
 	MinStamp = 1
 
-	newestFormat = 9
+	newestFormat = 10
 )
 
 // Formats of the features that the engine leaves out, or defers, while some coordinator cannot read

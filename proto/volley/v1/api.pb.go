@@ -5597,7 +5597,11 @@ type GetServerInfoResponse struct {
 	// every connected worker, is older and would ignore what they need.
 	KnowsFormat8 bool `protobuf:"varint,40,opt,name=knows_format8,json=knowsFormat8,proto3" json:"knows_format8,omitempty"`
 	// The same for Hello.knows_format9.
-	KnowsFormat9  bool `protobuf:"varint,520,opt,name=knows_format9,json=knowsFormat9,proto3" json:"knows_format9,omitempty"`
+	KnowsFormat9 bool `protobuf:"varint,520,opt,name=knows_format9,json=knowsFormat9,proto3" json:"knows_format9,omitempty"`
+	// The newest format of job that the coordinator and, if any is connected, a
+	// worker know: see Hello.job_format. 0: a coordinator from before format 10, of
+	// which the flags above tell.
+	JobFormat     uint32 `protobuf:"varint,1000,opt,name=job_format,json=jobFormat,proto3" json:"job_format,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5728,6 +5732,13 @@ func (x *GetServerInfoResponse) GetKnowsFormat9() bool {
 		return x.KnowsFormat9
 	}
 	return false
+}
+
+func (x *GetServerInfoResponse) GetJobFormat() uint32 {
+	if x != nil {
+		return x.JobFormat
+	}
+	return 0
 }
 
 // ProcessUsage is what the coordinator's process has used since it started. In
@@ -7024,7 +7035,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x04load\x18\x0e \x01(\rR\x04load\x12\x1f\n" +
 	"\vmemory_free\x18\x0f \x01(\x04R\n" +
 	"memoryFree\"\x16\n" +
-	"\x14GetServerInfoRequest\"\xf1\x03\n" +
+	"\x14GetServerInfoRequest\"\x91\x04\n" +
 	"\x15GetServerInfoResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1d\n" +
 	"\n" +
@@ -7041,7 +7052,9 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\fknows_images\x18\x17 \x01(\bR\vknowsImages\x12!\n" +
 	"\fknows_groups\x18\x18 \x01(\bR\vknowsGroups\x12#\n" +
 	"\rknows_format8\x18( \x01(\bR\fknowsFormat8\x12$\n" +
-	"\rknows_format9\x18\x88\x04 \x01(\bR\fknowsFormat9\"\xcc\x01\n" +
+	"\rknows_format9\x18\x88\x04 \x01(\bR\fknowsFormat9\x12\x1e\n" +
+	"\n" +
+	"job_format\x18\xe8\a \x01(\rR\tjobFormat\"\xcc\x01\n" +
 	"\fProcessUsage\x12\x10\n" +
 	"\x03pid\x18\x01 \x01(\x03R\x03pid\x12\x1e\n" +
 	"\vcpu_user_us\x18\x02 \x01(\x03R\tcpuUserUs\x12\"\n" +

@@ -2095,9 +2095,12 @@ type Checkpoint struct {
 	// that both have and either varies.
 	MatchParams []string `protobuf:"bytes,15,rep,name=match_params,json=matchParams,proto3" json:"match_params,omitempty"`
 	// `from` pairs tasks by index, whatever their parameters.
-	MatchIndex    bool `protobuf:"varint,16,opt,name=match_index,json=matchIndex,proto3" json:"match_index,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	MatchIndex bool `protobuf:"varint,16,opt,name=match_index,json=matchIndex,proto3" json:"match_index,omitempty"`
+	// Checkpoints neither save nor restore the outputs outside `dir`, so each
+	// attempt starts without them. Needs a Hello.job_format of 10.
+	WithoutOutputs bool `protobuf:"varint,17,opt,name=without_outputs,json=withoutOutputs,proto3" json:"without_outputs,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Checkpoint) Reset() {
@@ -2238,6 +2241,13 @@ func (x *Checkpoint) GetMatchParams() []string {
 func (x *Checkpoint) GetMatchIndex() bool {
 	if x != nil {
 		return x.MatchIndex
+	}
+	return false
+}
+
+func (x *Checkpoint) GetWithoutOutputs() bool {
+	if x != nil {
+		return x.WithoutOutputs
 	}
 	return false
 }
@@ -7531,7 +7541,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\bPlaceUse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\bR\x05index\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\bR\x04size\x12\x14\n" +
-	"\x05first\x18\x03 \x01(\bR\x05first\"\x8a\x04\n" +
+	"\x05first\x18\x03 \x01(\bR\x05first\"\xb9\x04\n" +
 	"\n" +
 	"Checkpoint\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x19\n" +
@@ -7554,7 +7564,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"rank0Saves\x12'\n" +
 	"\fmatch_params\x18\x0f \x03(\tB\x04\x80\xd3\x18\tR\vmatchParams\x12%\n" +
 	"\vmatch_index\x18\x10 \x01(\bB\x04\x80\xd3\x18\tR\n" +
-	"matchIndex\"\xc0\x01\n" +
+	"matchIndex\x12-\n" +
+	"\x0fwithout_outputs\x18\x11 \x01(\bB\x04\x80\xd3\x18\n" +
+	"R\x0ewithoutOutputs\"\xc0\x01\n" +
 	"\x10CheckpointSource\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x15\n" +

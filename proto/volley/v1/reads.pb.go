@@ -368,7 +368,11 @@ type InstalledPackage struct {
 	Version string `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
 	Digest  []byte `protobuf:"bytes,4,opt,name=digest,proto3" json:"digest,omitempty"`
 	// The modules by which tasks use it, as in PathUse. Empty: it always counts.
-	Modules       []string `protobuf:"bytes,5,rep,name=modules,proto3" json:"modules,omitempty"`
+	Modules []string `protobuf:"bytes,5,rep,name=modules,proto3" json:"modules,omitempty"`
+	// When it was installed or last changed, in Unix milliseconds. 0: not known.
+	// It only serves to judge earlier jobs that list no packages, so a coordinator
+	// that does not know this field may skip it.
+	ChangedAt     int64 `protobuf:"varint,6,opt,name=changed_at,json=changedAt,proto3" json:"changed_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -438,6 +442,13 @@ func (x *InstalledPackage) GetModules() []string {
 	return nil
 }
 
+func (x *InstalledPackage) GetChangedAt() int64 {
+	if x != nil {
+		return x.ChangedAt
+	}
+	return 0
+}
+
 var File_volley_v1_reads_proto protoreflect.FileDescriptor
 
 const file_volley_v1_reads_proto_rawDesc = "" +
@@ -462,13 +473,15 @@ const file_volley_v1_reads_proto_rawDesc = "" +
 	"\x04path\x18\x01 \x01(\tB\x04\x80\xd3\x18\tR\x04path\x12\x1a\n" +
 	"\x05stamp\x18\x02 \x01(\x06B\x04\x80\xd3\x18\tR\x05stamp\x12#\n" +
 	"\n" +
-	"changed_at\x18\x03 \x01(\x03B\x04\x80\xd3\x18\tR\tchangedAt\"\xb2\x01\n" +
+	"changed_at\x18\x03 \x01(\x03B\x04\x80\xd3\x18\tR\tchangedAt\"\xd1\x01\n" +
 	"\x10InstalledPackage\x12&\n" +
 	"\venvironment\x18\x01 \x01(\tB\x04\x80\xd3\x18\tR\venvironment\x12\x18\n" +
 	"\x04name\x18\x02 \x01(\tB\x04\x80\xd3\x18\tR\x04name\x12\x1e\n" +
 	"\aversion\x18\x03 \x01(\tB\x04\x80\xd3\x18\tR\aversion\x12\x1c\n" +
 	"\x06digest\x18\x04 \x01(\fB\x04\x80\xd3\x18\tR\x06digest\x12\x1e\n" +
-	"\amodules\x18\x05 \x03(\tB\x04\x80\xd3\x18\tR\amodules*p\n" +
+	"\amodules\x18\x05 \x03(\tB\x04\x80\xd3\x18\tR\amodules\x12\x1d\n" +
+	"\n" +
+	"changed_at\x18\x06 \x01(\x03R\tchangedAt*p\n" +
 	"\tInputRole\x12\x1a\n" +
 	"\x16INPUT_ROLE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12INPUT_ROLE_GUESSED\x10\x01\x12\x19\n" +

@@ -1494,6 +1494,10 @@ type Hello struct {
 	KnowsFormat8 bool `protobuf:"varint,40,opt,name=knows_format8,json=knowsFormat8,proto3" json:"knows_format8,omitempty"`
 	// It knows what jobs of format 9 ask of a worker, such as Metric.score.
 	KnowsFormat9 bool `protobuf:"varint,520,opt,name=knows_format9,json=knowsFormat9,proto3" json:"knows_format9,omitempty"`
+	// The newest since_format among the fields of a job that it knows. 0: a worker
+	// from before format 10, of which the flags above tell. A coordinator that
+	// does not know this field keeps it.
+	JobFormat uint32 `protobuf:"varint,1000,opt,name=job_format,json=jobFormat,proto3" json:"job_format,omitempty"`
 	// The launch that has started it. Empty: it was started by hand.
 	LaunchId string `protobuf:"bytes,41,opt,name=launch_id,json=launchId,proto3" json:"launch_id,omitempty"`
 	// Only with launch_id.
@@ -1702,6 +1706,13 @@ func (x *Hello) GetKnowsFormat9() bool {
 		return x.KnowsFormat9
 	}
 	return false
+}
+
+func (x *Hello) GetJobFormat() uint32 {
+	if x != nil {
+		return x.JobFormat
+	}
+	return 0
 }
 
 func (x *Hello) GetLaunchId() string {
@@ -4270,7 +4281,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\tGangReady\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x12.\n" +
-	"\astarted\x18\x03 \x01(\v2\x14.volley.v1.GangStartR\astarted\"\x8f\b\n" +
+	"\astarted\x18\x03 \x01(\v2\x14.volley.v1.GangStartR\astarted\"\xaf\b\n" +
 	"\x05Hello\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -4296,7 +4307,9 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x0eknows_aws_jobs\x18\x1e \x01(\bR\fknowsAwsJobs\x129\n" +
 	"\x18rereads_condemned_blocks\x18\xd4\x02 \x01(\bR\x16rereadsCondemnedBlocks\x12#\n" +
 	"\rknows_format8\x18( \x01(\bR\fknowsFormat8\x12$\n" +
-	"\rknows_format9\x18\x88\x04 \x01(\bR\fknowsFormat9\x12!\n" +
+	"\rknows_format9\x18\x88\x04 \x01(\bR\fknowsFormat9\x12\x1e\n" +
+	"\n" +
+	"job_format\x18\xe8\a \x01(\rR\tjobFormat\x12!\n" +
 	"\tlaunch_id\x18) \x01(\tB\x04\x80\xd3\x18\bR\blaunchId\x121\n" +
 	"\x05login\x18\xa2\x04 \x01(\v2\x14.volley.v1.NodeLoginB\x04\x80\xd3\x18\tR\x05login\x12B\n" +
 	"\x18on_demand_price_per_hour\x18\xfa\x06 \x01(\x01B\x04\x80\xd3\x18\tH\x00R\x14onDemandPricePerHour\x88\x01\x01B\x1b\n" +
