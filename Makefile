@@ -73,7 +73,7 @@ test-guides: ## Run the manual's guides with real libraries, which it installs i
 	@$(MAKE) --no-print-directory -k test-go-guides test-python-guides
 
 .PHONY: lint
-lint: lint-python lint-workflows $(GOLANGCI_LINT) $(BUF) $(GOFUMPT) ## Vet and lint Go, protobuf, Python and the workflows
+lint: lint-conditions lint-python lint-workflows $(GOLANGCI_LINT) $(BUF) $(GOFUMPT) ## Vet and lint Go, protobuf, Python and the workflows
 	CGO_ENABLED=0 GOGC=300 $(GOLANGCI_LINT) run ./...
 	@# With -trimpath, what cgo has generated in another checkout is reused, and names files that may be gone.
 	if [ $(CGO) = 1 ]; then CGO_ENABLED=1 GOFLAGS="$$GOFLAGS -trimpath=false" $(GOLANGCI_LINT) run ./worker/gpu ./bench/gpu; fi

@@ -43,14 +43,17 @@ test-python-futures: .bin/host/volley ## Run CPython's tests of concurrent.futur
 	PYTHONPATH='$(CURDIR)/python/src' VOLLEY_BINARY='$(CURDIR)/.bin/host/volley' .bin/python-futures/bin/python python/tests/cpython_futures.py
 
 # The folders whose Python is checked. Add each new one.
-CHECKED_PYTHON := bench/batches examples/inference bench/functions bench/pools bench/tables docs/site examples/paper internal/job/envbuild internal/job/pyenv internal/testing/hoststest test/browser worker/internal/taskreads
+CHECKED_PYTHON := bench/batches examples/inference bench/functions bench/pools bench/tables docs/site examples/paper internal/job/envbuild internal/job/pyenv internal/testing/hoststest test/browser test/internal/conditions worker/internal/taskreads
 
 # These too, but one by one: their modules have equal names.
 CHECKED_ALONE := examples/ask-llm examples/finetune examples/hosts examples/lightning
 
+.PHONY: .bin/python-lint
+.bin/python-lint:
+	@$(call install-python,$@,internal/tools/lint/requirements.txt,$(WITHOUT_PIP))
+
 .PHONY: lint-python
-lint-python: ## Lint and type-check Python
-	@$(call install-python,.bin/python-lint,internal/tools/lint/requirements.txt,$(WITHOUT_PIP))
+lint-python: .bin/python-lint ## Lint and type-check Python
 	.bin/python-lint/bin/ruff check --no-cache $(CHECKED_PYTHON) $(CHECKED_ALONE) python
 	.bin/python-lint/bin/mypy --cache-dir /dev/null --config-file python/pyproject.toml python/src
 	.bin/python-lint/bin/mypy --cache-dir /dev/null --disallow-untyped-defs --ignore-missing-imports $(CHECKED_PYTHON)

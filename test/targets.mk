@@ -107,6 +107,20 @@ test-long: test-programs ## Run the tests with all their seeds and at full size
 	$(LONG_TEST) ./internal/data/objstore ./internal/data/objstore/s3store -args -objstore.full
 	$(LONG_TEST) ./test/nemesis -run 'TestNemesis$$'
 
+# Lines that are older than this commit, the release 0.4.0, are not checked.
+CONDITIONS_SINCE := 05949873838ee1a6f37807cd4a94cc9f640cd5ef
+
+.PHONY: .bin/conditions
+.bin/conditions:
+	@$(call build-tool,go.mod,./test/internal/conditions)
+
+# No older Python breaks ruff's rule, so ruff may read all files.
+.PHONY: lint-conditions
+lint-conditions: .bin/conditions .bin/python-lint ## Check that the conditions in new and changed lines can be read; takes seconds
+	@code=0; .bin/conditions $(CONDITIONS_SINCE) || code=$$?; \
+	.bin/python-lint/bin/ruff check --no-cache --quiet --isolated --select RUF021 --extend-exclude testdata . || code=$$?; \
+	exit $$code
+
 .PHONY: flaky
 flaky: ## List the tests that failed and ran again in the last make test-system
 	@list=$$(cat '$(RERUNS)'/* 2>/dev/null); \

@@ -393,6 +393,7 @@ var layers = []layer{
 		reason: "end-to-end tests see what a user sees: the binary and the client",
 	},
 	{folder: "test/tiers", allow: []string{"internal"}, reason: "it is built before all tests, and reads only their sources"},
+	{folder: "test/internal/conditions", reason: "it reads the sources, and must build in seconds"},
 	{folder: "test/guides", tests: []string{"internal"}, reason: "it does what a reader of the manual does"},
 	{folder: "test/histories", tests: []string{"internal"}, reason: "it uses only the command line, so that it can judge other versions"},
 	{folder: "test/treetest", reason: "it reads the sources, and runs none of them"},
