@@ -103,6 +103,7 @@ nav:
       - EC2 pools: ec2-pools.md
       - Your AWS account: ec2-account.md
       - AWS Batch: aws-batch.md
+      - Storage: storage.md
       - Performance: performance.md
       - Testing: testing.md
       - Changelog: repository/CHANGELOG.md

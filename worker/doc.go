@@ -41,6 +41,12 @@
 //     seconds, and happens only after a crash. The next process holds no leases, only the results in
 //     its spool.
 //
+// # A new leader
+//
+// A coordinator that does not lead answers with the address of the one that does (noteLeaderRedirect in
+// client/finder.go), and the worker connects there (connectLoop in connector.go). Gossip makes it look sooner
+// (handleGossipEvent in gossiper.go).
+//
 // # Timeouts
 //
 // The worker enforces them: it knows when a process started, and needs no message to end it. The
@@ -102,9 +108,10 @@
 //
 // # Tasks that wait
 //
-// The waitWatcher asks each task for what it waits, reports that, and lends its CPU to others. That is the one
-// exception to promise 3: a task goes on as soon as its wait ends, and then nothing starts until there is room again.
-// A task of a crawl that needs a paused site is given back to the coordinator instead; see postponer in package executor.
+// The waitWatcher asks each task for what it waits (checkTasks in waitwatcher.go), reports that, and lends its CPU to
+// others. That is the one exception to promise 3: a task goes on as soon as its wait ends, and then nothing starts
+// until there is room again. A task of a crawl that needs a paused site is given back to the coordinator instead
+// (holdBack in executor/postponer.go).
 //
 // # Effect on the process
 //

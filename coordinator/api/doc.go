@@ -36,7 +36,8 @@
 // may make passes its response through redact, which keeps only publicFields.
 // Access is checked when a call begins, so a stream outlasts a change of policy.
 // Results are reused from the caller's own jobs only, and blobGuard keeps the
-// files of others from being named by their digest.
+// files of others from being named by their digest. Secrets are masked in the texts of a response on its way out: see
+// secret_mask.go.
 //
 // # Errors
 //

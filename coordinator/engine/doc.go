@@ -34,6 +34,17 @@
 // state holds exactly what the journal has committed. Frozen copies are
 // copy-on-write and are written while the loop goes on.
 //
+// # Two versions side by side
+//
+// The leader writes only what all coordinators can read. A command that needs more is answered with FAILED_PRECONDITION
+// and the names of those that are behind: see format.go. So an upgrade can be undone until the last coordinator has the
+// new program.
+//
+// # Ageing
+//
+// Above the bound on ended jobs, the series with the most jobs loses its oldest run (chooseSurplusRuns in
+// job_series.go). Package filesweep then removes the job's files.
+//
 // # Following and losing leadership
 //
 // On a node that does not lead the engine applies what the leader has
@@ -49,12 +60,12 @@
 //
 // # Lost workers
 //
-// Only a worker's own silence gets it declared lost: see livenessTracker. A hint
-// that it may be dead shortens nothing by itself. It triggers a probe over the worker's
-// session, and the worker is lost if it then stays silent for ProbeGrace, which is
-// shorter than the lease. So a wrong or forged hint costs one message, and an attacker
-// who can only forge hints can move no work. While at least three workers, and more than half, are
-// away, probes shorten nothing either: this machine's network is the likelier cause.
+// Only a worker's own silence gets it declared lost: see livenessTracker in liveness.go, which also decides how long a
+// silent host keeps its tasks. A hint that it may be dead shortens nothing by itself. It triggers a probe over the
+// worker's session, and the worker is lost if it then stays silent for ProbeGrace, which is shorter than the lease. So
+// a wrong or forged hint costs one message, and an attacker who can only forge hints can move no work. While at least
+// three workers, and more than half, are away, probes shorten nothing either: this machine's network is the likelier
+// cause.
 //
 // A worker that is declared lost may still be alive. The engine cannot tell, and need
 // not: the worker's leases have ended in the state, so its results are refused; its tasks

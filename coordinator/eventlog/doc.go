@@ -2,11 +2,11 @@
 
 // Package eventlog keeps the newest events of jobs and tasks in memory.
 //
-// The state derives events from each entry, and the engine appends those of a journal record when it is
-// durable, on the leader and on followers alike. An event is named by the index of its record and its
-// number there (see [Position]). So every coordinator gives it the same id, and neither the journal nor a
-// snapshot stores anything for it. A start replays only the records after the snapshot, so the last events
-// before it are saved in a file, see [Log.SaveUpTo]. A coordinator that gets a snapshot from the leader, or
+// The state derives events from each entry, and the engine appends those of a journal record when it is durable
+// (publishEvents in coordinator/engine/core.go), on the leader and on followers alike. An event is named by the index
+// of its record and its number there (see [Position]). So every coordinator gives it the same id, and neither the
+// journal nor a snapshot stores anything for it. A start replays only the records after the snapshot, so the last
+// events before it are saved in a file, see [Log.SaveUpTo]. A coordinator that gets a snapshot from the leader, or
 // crashes right after its own, has none from before it.
 //
 // A change of consecutive tasks is one event, whatever their number. The log has a fixed capacity and drops

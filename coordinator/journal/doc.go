@@ -3,8 +3,8 @@
 // Package journal is a durable, ordered log of opaque records, with snapshots
 // and leadership. Only the engine interprets the records.
 //
-// Raft is hashicorp/raft over files, with one code path for one node and for
-// several. Package journaltest checks an implementation against this contract.
+// Raft is hashicorp/raft over a bbolt file, with one code path for one node and for several. The simulator has an
+// implementation in memory that injects faults. Package journaltest checks an implementation against this contract.
 //
 // Events are pulled (Ready, Next), not sent through a channel. A channel of
 // events would need a goroutine to feed it, which would make the
@@ -82,6 +82,9 @@
 // The journal stores the format in which records may be written: the highest
 // that all nodes read. See Formats and Stats.Format. This lets two versions run
 // side by side during a rolling upgrade.
+//
+// The directory has a version of its own, 1, in the file FORMAT. Beside that file are LOCK, raft.db and snapshots/.
+// Package state describes what records and snapshots contain.
 //
 // # Disk space
 //

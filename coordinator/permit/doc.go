@@ -48,15 +48,13 @@
 //
 // # Fairness
 //
-// Jobs in queues of a higher tier are served first. Within a tier, groups share a
-// limit by weight, and the users of a group share its part by weight. A user's
-// part goes to the user's jobs of the highest priority, evenly, and a job's part
-// to its workers. So nothing that a request says gets a user more than that part.
-// An unused share is divided among the others. At each level, the one
-// that has had the least of the limit's time is next, so shares are even to
-// within one turn: one permit, or 10 ms of the limit. An expensive permit
-// blocks the requests behind it, or it would never find room. One for more slots
-// than the limit has at all waits aside.
+// Each limit has a queue of requests (serveQueue in authority.go). Jobs in queues of a higher tier are served first.
+// Within a tier, groups share a limit by weight, and the users of a group share its part by weight. A user's part goes
+// to the user's jobs of the highest priority, evenly, and a job's part to its workers. So nothing that a request says
+// gets a user more than that part. An unused share is divided among the others. At each level, the one that has had the
+// least of the limit's time is next, so shares are even to within one turn: one permit, or 10 ms of the limit. An
+// expensive permit blocks the requests behind it, or it would never find room. One for more slots than the limit has at
+// all waits aside.
 //
 // A request for several limits has its turn at the one that is scarce, in whatever order it names them. If
 // several are scarce at once, it has its turn at one, and yields to higher tiers at the others. It holds nothing

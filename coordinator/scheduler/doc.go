@@ -59,15 +59,17 @@
 // # Separate jobs
 //
 // A job with one task has no backlog of its own. Once eight like jobs were short in a row (recentDurations), the
-// prefetcher queues Options.Target of the owner's next ones of that size behind each slot, see state.SlotQueue. They go
-// by age, from any queue (slotKind). As with an array, a slot that was just won gets a backlog, and is topped up only
-// while it would be won again. A backlog may pass short jobs of other sizes, and of owners who are about level, but no
-// older job of its owner that may be long. Queued jobs are taken back when someone else goes first, when a slot is idle for
-// them, and when the job ahead has taken about five times the target. Jobs with GPUs or limits and maps are not queued.
+// prefetcher queues Options.Target of the owner's next ones of that size behind each slot (queueJobs in prefetcher.go),
+// which saves the worker a round trip: see state.SlotQueue. They go by age, from any queue (slotKind). As with an
+// array, a slot that was just won gets a backlog, and is topped up only while it would be won again. A backlog may pass
+// short jobs of other sizes, and of owners who are about level, but no older job of its owner that may be long. Queued
+// jobs are taken back when someone else goes first, when a slot is idle for them, and when the job ahead has taken
+// about five times the target. Jobs with GPUs or limits and maps are not queued.
 //
 // When an array of short tasks has no more to grant, the arrayPrefetcher fills the backlog of a slot with the next
-// arrays, and takes them back in the same cases. Those are the owner's next, or without quotas the only job of the
-// first in line, if that holds nothing. A worker with several slots gets only whole arrays in this way.
+// arrays (nextJob in array_prefetcher.go), and takes them back in the same cases. Those are the owner's next, or
+// without quotas the only job of the first in line, if that holds nothing. A worker with several slots gets only whole
+// arrays in this way.
 //
 // # Hosts on which tasks fail
 //
@@ -124,13 +126,14 @@
 //
 // # Quotas and pools
 //
-// While a job waits for room, smaller tasks may use its quota, unless that room is expected within 5 minutes. Once it
-// has room, the quota is kept for it as they end, and its workers wait up to an hour for that; if that was too short,
-// longer the next time. What an exclusive task or a share of a GPU counts depends on the node (with GPUs of several
-// sizes, on the smallest that would do), so they wait for a node on which they fit into what is left.
+// A quota bounds how many more tasks of a job may start (tasksLeft in quota_keeper.go). While a job waits for room,
+// smaller tasks may use its quota, unless that room is expected within 5 minutes (quotaLoans in quota_loans.go). Once
+// it has room, the quota is kept for it as they end, and its workers wait up to an hour for that; if that was too
+// short, longer the next time. What an exclusive task or a share of a GPU counts depends on the node (with GPUs of
+// several sizes, on the smallest that would do), so they wait for a node on which they fit into what is left.
 //
-// The limit of a pool is kept and freed like a quota. A job whose queue has several pools is tried in each, in
-// their order; room that is reserved for it may be in any.
+// The limit of a pool is kept and freed like a quota. A job whose queue has several pools is tried in each, in their
+// order (offerPoolsInOrder in pool_keeper.go); room that is reserved for it may be in any.
 //
 // FindDemand tells the scaler what more nodes could start. Explain adds the scaler's answer, see state.MachineWaits.
 //
@@ -146,22 +149,28 @@
 //
 // # Preemption
 //
-// Work may preempt if its tier is above 0, or if its owner has long had less than half of an equal part of a pool
-// that reclaims. For each task, or for all nodes of a multi-node job, a victimSearch finds the worker on which the
-// lowest tier, and of that the least unsaved work, makes room, within the preemptionBounds. The work of a multi-node
-// job is the sum over its ranks. Within a tier, a grace of up to 30 s goes first, or else the shortest; one above 5
-// minutes goes last, whatever the tier (stopOrder). For a job at a quota, quotaHolders first chooses victims that
-// hold it, on any node. A compute reservation binds all tiers, so enough is stopped that the reserve stays free. Room
-// that stops under way will free counts first, and tasks that have not started are only taken back. The search is
-// greedy: no victim of its choice could be spared, but a cheaper choice may exist. After 50,000 running tasks it
-// settles for the cheapest so far, which keeps a plan to tens of milliseconds (BenchmarkPreempt).
+// Work may preempt if its tier is above 0, or if its owner has long had less than half of an equal part of a pool that
+// reclaims. For each task, or for all nodes of a multi-node job, a victimSearch finds the worker on which the lowest
+// tier, and of that the least unsaved work, makes room, within the preemptionBounds (offerOf in victim_search.go). The
+// work of a multi-node job is the sum over its ranks. Within a tier, a grace of up to 30 s goes first, or else the
+// shortest; one above 5 minutes goes last, whatever the tier (stopOrder). For a job at a quota, quotaHolders first
+// chooses victims that hold it, on any node. A compute reservation binds all tiers, so enough is stopped that the
+// reserve stays free. Room that stops under way will free counts first, and tasks that have not started are only taken
+// back. The search is greedy: no victim of its choice could be spared, but a cheaper choice may exist. After 50,000
+// running tasks it settles for the cheapest so far, which keeps a plan to tens of milliseconds (BenchmarkPreempt).
 //
-// The room and the quota that come free are kept for the job. That is in the state (KeepRoom), so the next
-// leader goes on with it. A stop is in vain only if the job is cancelled, has its quota lowered, or finds
-// room elsewhere first, or if the worker goes away.
+// The room and the quota that come free are kept for the job (grantKeptRoom in kept_room.go). That is in the state
+// (KeepRoom), so the next leader goes on with it. A stop is in vain only if the job is cancelled, has its quota
+// lowered, or finds room elsewhere first, or if the worker goes away.
 //
 // There are no loops: no victim has a higher tier than the job that it makes way for, and reclaim leaves nobody with
 // less than half of an equal part, with which they could reclaim. So a task or multi-node job that is all its owner
 // has in the pool is never reclaimed, even if it is elastic. Without waiting work of a higher tier and without such
 // pools no task is looked at. Otherwise searches pause in proportion to what they have visited.
+//
+// # Why a job waits
+//
+// The texts of `volley why` are made here (ExplainWith in explain.go). The API adds limits, idle GPUs and the waits of
+// started tasks (ExplainJob in coordinator/api/explain.go). How an attempt has ended is worded elsewhere (Full in
+// internal/text/why/why.go).
 package scheduler

@@ -22,19 +22,53 @@
 // that may be written to a snapshot by another goroutine while the State goes
 // on.
 //
+// # Formats
+//
+// A record of the journal is a Batch of journal.proto: entries that become durable together, each with its time. A
+// snapshot is a series of SnapshotFrames from a header to an end, and one without its end was cut off. Batch.version
+// and SnapshotHeader.version have the same kind of number, the format (newestFormat in format.go). The oldest format is
+// 6, and the numbers 1 to 5 mean 6.
+//
+// Fields are added and never change their meaning. A field that older programs must not skip declares since_format,
+// which raises the format of the record that contains it (TestFieldFormats in format_test.go). A program refuses a
+// newer format.
+//
 // # Jobs
 //
 // The id of a job is an increasing decimal number, not a UUID: people type it, it
 // sorts by age, and it is a few bytes in a grant. A job that has ended is purged
 // after a time, and its idempotency key with it: the same submit creates a second job
 // from then on. A job for which another one waits is kept. In a rerun a dependency
-// that was purged counts as satisfied, since its outcome is not known any more.
+// that was purged counts as satisfied, since its outcome is not known any more. After a restore from a backup the
+// numbers skip ahead, so that no job is mistaken for a lost one (BatchAfterRestore in skip_numbers.go).
 //
 // There may be 10^5 jobs of one task, so nothing that happens often walks them all: JobIndex has
 // them by state and by user, and the counts of queues. A waiting job takes at most 1.5 KB. It
 // shares its empty sets and counters with all others (jobProgress), and the equal parts of its
 // spec with its user's previous job. So a spec is never written to, and a job only after
 // jobTable.writable has returned it.
+//
+// # The states of a task
+//
+//	from       to         when
+//	(submit)   PENDING    it waits for a dependency
+//	           RUNNABLE   it waits only for a slot
+//	           SUCCEEDED  its result is reused from an earlier job
+//	PENDING    RUNNABLE   its dependencies have succeeded
+//	           FAILED     a dependency has failed, or it is cancelled
+//	RUNNABLE   STARTING   it is granted a slot
+//	           FAILED     it is cancelled
+//	STARTING   RUNNING    it is reported as started
+//	           RUNNABLE   it is handed back, or the grant or the worker is lost before the start
+//	           SUCCEEDED  it is so short that its end is reported first
+//	           FAILED     the same, or it could not start, or it is cancelled
+//	RUNNING    SUCCEEDED  its exit code is 0
+//	           RUNNABLE   it is retried, or its worker is lost, which uses up no attempt
+//	           FAILED     no attempt is left, a rule says EXIT, it times out, or it is terminated
+//	FAILED     RUNNABLE   rerun
+//	SUCCEEDED  RUNNABLE   rerun --all
+//
+// SUBMITTED is in the API and never seen, because a submit is applied and planned in one step.
 //
 // # How a task is stored
 //
@@ -54,9 +88,12 @@
 //
 // # Events
 //
-// After each entry, Events has the changes of state that it made to jobs and tasks. They are no part
-// of the state. Code that moves tasks between states must tell the eventRecorder; EventFold, which all
-// scripts, models and simulations run, fails if it does not.
+// After each entry, Events has the changes of state that it made to jobs and tasks. They are no part of the state. Code
+// that moves tasks between states must tell the eventRecorder (attemptEnded, recordJobState in event_recorder.go);
+// EventFold, which all scripts, models and simulations run, fails if it does not.
+//
+// An entry also fills the outboxes of the receivers of notifications, so that none is lost (finishEntry in
+// outbox_table.go).
 //
 // # Records of maps
 //
@@ -82,7 +119,11 @@
 // Accounts never refuse an entry. Snapshots of format 6 have no use, so it is forgotten once, with the
 // first entry of a newer format: from then on all coordinators agree.
 //
-// # Pools
+// # Quotas, pools and limits
+//
+// The state has the counters of quotas (countSlots, checkJobs in quota_table.go), the members and counters of pools
+// (admitsTasks, countSlots in pool_table.go), and the settings and the use of limits (put, reserve in limits.go).
+// Package scheduler decides what may start under a quota or in a pool, and package permit who gets the next permit.
 //
 // The pools of a job are looked up each time, so a change of settings touches no job. Pools may overlap: a grant
 // says in which one its lease is, and the lease counts there until it ends.
@@ -117,12 +158,15 @@
 // and submits each step as an ordinary job; the state lets it start once in a run. A try that has failed is a rerun of
 // that job. The job of a step is purged with the last flow that has started or kept it. See flowJobs.
 //
+// The task of a step follows the step's job (followJob in flow_jobs.go). The counts and warnings of the steps are added
+// up for the flow (Summarize in work_summary.go).
+//
 // # Queued leases
 //
-// A job with one task may be granted to a worker that has no room, behind a like job of its owner, and an
-// array behind an array of any owner: see SlotQueue. State and worker pass the slot on by the same rule, so
-// the worker needs no message between two jobs. The state is a report behind the worker, which changes no
-// sum but those of owners and queues.
+// A job with one task may be granted to a worker that has no room, behind a like job of its owner, and an array behind
+// an array of any owner: see SlotQueue. State (passSlotOn in lease_table.go) and worker (leaveSlot in
+// worker/core/core.go) pass the slot on by the same rule, so the worker needs no message between two jobs. The state is
+// a report behind the worker, which changes no sum but those of owners and queues.
 //
 // # Fencing
 //

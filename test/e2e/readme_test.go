@@ -63,11 +63,11 @@ func TestDocuments(t *testing.T) {
 	}
 }
 
-// checkState wants what is in .volley to be in the table of ARCHITECTURE.md.
+// checkState wants what is in .volley to be in the listing of docs/storage.md.
 func (r *reader) checkState() {
 	r.t.Helper()
 	var table string
-	for _, b := range readBlocks(r.t, "../../ARCHITECTURE.md") {
+	for _, b := range readBlocks(r.t, "../../docs/storage.md") {
 		if b.text[0] == ".volley/" {
 			table = strings.Join(b.text, "\n")
 		}
@@ -82,7 +82,7 @@ func (r *reader) checkState() {
 		for _, name := range names {
 			seen++
 			if !regexp.MustCompile(`(?m)^ *([A-Za-z]+, )?` + regexp.QuoteMeta(path.Base(name)) + `\b`).MatchString(table) {
-				r.t.Errorf("ARCHITECTURE.md does not say what .volley/%s is", name)
+				r.t.Errorf("docs/storage.md does not say what .volley/%s is", name)
 			}
 		}
 	}

@@ -18,19 +18,19 @@
 //
 // # Atomicity and fencing
 //
-// A commit writes the blocks, then the manifest, and then updates the head by compare-and-set. A crash
-// in between leaves only unreferenced objects. Each attempt begins by writing its lease into the head,
-// so an earlier attempt that still runs somewhere gets ErrFenced.
+// A commit writes the blocks, then the manifest, and then updates the head by compare-and-set (commit in history.go). A
+// crash in between leaves only unreferenced objects. Each attempt begins by writing its lease into the head, so an
+// earlier attempt that still runs somewhere gets ErrFenced.
 //
 // A task may start from the checkpoint of another task. Its history then copies the manifest:
 // continuing the other history would fence off that task, which may still run.
 //
 // # Multi-node jobs
 //
-// The ranks of a multi-node job share one history, which each uses through a [Rank]. Each rank adds its
-// share of a step, and the rank that finds all shares merges them into one checkpoint. An incomplete
-// set of shares is garbage. [Rank.Restore] gives all ranks of an attempt the same step, since the first
-// rank to open the history has fenced off earlier attempts.
+// The ranks of a multi-node job share one history, which each uses through a [Rank]. Each rank adds its share of a
+// step, and the rank that finds all shares merges them into one checkpoint ([Rank.Commit]). An incomplete set of shares
+// is garbage. [Rank.Restore] gives all ranks of an attempt the same step, since the first rank to open the history has
+// fenced off earlier attempts.
 //
 // # Contents of a checkpoint
 //

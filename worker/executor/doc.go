@@ -9,10 +9,15 @@
 //
 // A program on the socket that asks for more records than its tasks have left draws further tasks through [Overlap].
 // warmRun drives the process, and warmTasks divides its log and its use among them. A stop of one task stops the
-// process, and the others go on in the next.
+// process, and the others go on in the next. These tasks share one slot (see worker/overlap.go), so a model does not
+// wait at the end of a shard. In Python, reading, preparing and writing run beside the model: see
+// python/src/volley/_batch_pipeline.py.
 //
 // A job's container [Image] is loaded apart from its [Prepared], because it is held only while the job has
 // tasks here.
+//
+// On a full disk the node's caches are evicted, beginning with what is cheapest to get again (evictCachesWhile in
+// space_keeper.go).
 //
 // The package reaches the agent only through the callbacks in [Agent], [MultiNode] and [RecordSink]. These take the
 // agent's lock, so a method that calls them must not be called under it; methods that may be called under

@@ -60,9 +60,10 @@
 // # Standbys
 //
 // A program that is slow to start can fork a copy of itself before it does anything that is particular to its task.
-// That copy, the standby, becomes the next task of the slot, and leaves the next standby in its turn. It is a child of
-// this process with a group of its own, so it is stopped, measured and reaped like any task. This needs Linux and
-// [KeepFirstThread].
+// That copy, the standby, becomes the next task of the slot (becomeTask in standby_linux.go), and leaves the next
+// standby in its turn. It is a child of this process with a group of its own, so it is stopped, measured and reaped
+// like any task. This needs Linux and [KeepFirstThread]. Trials in Python skip their imports in this way: see
+// python/src/volley/_standby.py.
 //
 // A task with a Spec.StandbyKey gets a SOCK_SEQPACKET socket as descriptor 0. To leave a standby, it makes an orphan that
 // leads a process group and has the socket as descriptor 0, and sends one byte. The standby exits when the socket is

@@ -5,8 +5,8 @@
 //
 // # When a checkpoint is made
 //
-// While the task runs, the goroutine of its [Saver] uploads the files that change. It commits a
-// checkpoint
+// While the task runs, the goroutine of its [Saver] uploads the files that change (syncAndCommit in saver.go). It
+// commits a checkpoint
 //
 //   - when the task asks for one ([Saver.RequestCommit]); from then on only the task knows when its
 //     files belong together, and no checkpoint is made by the clock alone while it runs;

@@ -16,5 +16,7 @@
 //
 // Programs store the resolved path of their folder in their checkpoints. So while a task with checkpoints runs, its
 // directory is at ROOT/0/JOB/INDEX.RANK, named after the task that began the training, and its home, the path above, is
-// a link. Afterwards the two change places. A bind mount would need privileges, and programs see through a link.
+// a link. Afterwards the two change places. A bind mount would need privileges, and programs see through a link. So all
+// attempts have one path (see stable_path.go), and an unchanged program resumes from the save that package resumeargs
+// chooses.
 package workdir

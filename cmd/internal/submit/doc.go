@@ -4,7 +4,9 @@
 // [Submitter.Prepare], then Plan, Submit, SubmitOrJoin or Register.
 //
 // A spec that depends on what other jobs make is deferred. Prepare finishes it if they have ended. Otherwise it is
-// submitted as it is, and a companion task calls [Complete] when they have. Both run the steps of finishSpec.
+// submitted as it is, and a companion task calls [Complete] when they have. Both run the steps of finishSpec. The job
+// keeps its id (completeDeferred in coordinator/state/job_lifecycle.go). This is how a map gets the records that a
+// dependency makes.
 //
 // The steps of a flow are loaded and uploaded with it, and never finished here: the coordinator submits them.
 //

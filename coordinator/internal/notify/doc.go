@@ -3,10 +3,10 @@
 // Package notify is the leader's part of notifications: it words and sends what the state has put into the outboxes of
 // receivers, notices jobs that are stuck, and serves NotifyService.
 //
-// A receiver has one message under way. It is journaled before its first try, and its outcome afterwards, so whichever
-// leader repeats it sends the same content under the same id. What happens until the next may be sent, a second later,
-// becomes a digest. A receiver in the format "aws" gets each event by itself, without a pause. A message that the
-// receiver refuses is set aside, and tried again while no other waits.
+// A receiver has one message under way. It is journaled before its first try, and its outcome afterwards (deliverNext
+// in notifier.go), so whichever leader repeats it sends the same content under the same id. What happens until the next
+// may be sent, a second later, becomes a digest. A receiver in the format "aws" gets each event by itself, without a
+// pause. A message that the receiver refuses is set aside, and tried again while no other waits.
 //
 // Receivers wait neither for each other nor make anything wait: Close cancels what is being sent. Pauses between tries,
 // and how long jobs have been idle, are in the leader's memory: the next one tries at once, and counts anew.

@@ -2,7 +2,8 @@
 
 // Package planner decides which results, rows and checkpoints a new job takes from earlier jobs of its
 // name. It matches points and records; package reuse says whether an earlier job's inputs still count.
-// Only the caller's own jobs are compared, since anybody can submit a job of any name.
+// Only the caller's own jobs are compared, since anybody can submit a job of any name. A change that concerns single
+// tasks drops only their results (dropStale in stale_tasks.go).
 //
 // Planning grows with the number of points, so it runs in the caller's goroutine on copies from bounded
 // views, and only a few plans run at a time. The state may change meanwhile: it checks the reused
@@ -10,15 +11,16 @@
 // [Planner.AddReuse] may write blobs, which are collected if no job comes to refer to them. Both
 // complete the provenance in the spec that they are given.
 //
-// A result whose outputs are known to be gone is not reused. A store that does not answer proves nothing.
-// Where tasks write the table, a record is reused only if ResultTable.inventory has its rows, or its part is stored.
+// A result whose outputs are known to be gone is not reused. A store that does not answer proves nothing. Where tasks
+// write the table, a record is reused only if ResultTable.inventory has its rows, or its part is stored. The others run
+// again (findLostRows in table_rows.go).
 //
 // A job with another metric or more outputs reuses results too: their logs and files are read again, through
-// [TaskReader]. A plan then waits for nodes, and a submit for the upload of those outputs.
+// [TaskReader] (rereadResults in reread.go). A plan then waits for nodes, and a submit for the upload of those outputs.
 //
 // # Maps
 //
-// A map with Map.data is planned by record. It refers to the rows that it reuses, so that these outlive
-// the earlier jobs. Comparing many records takes seconds, so the plan of a preview is kept for the
-// submit that follows, unless something that it depends on has changed.
+// A map with Map.data is planned by the identity of each record (planRecords in map_planner.go). It refers to the rows
+// that it reuses, so that these outlive the earlier jobs. Comparing many records takes seconds, so the plan of a
+// preview is kept for the submit that follows, unless something that it depends on has changed.
 package planner

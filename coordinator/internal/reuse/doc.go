@@ -4,10 +4,11 @@
 // files, watched paths and the results of dependencies. It is pure. The caller compares commands and
 // matches points.
 //
-// What tasks were seen to read corrects the guesses of clients in both directions: see readsJudge. Where that record has
-// gaps, all that a client has found counts.
+// What tasks were seen to read corrects the guesses of clients in both directions (readsJudge in reads_judge.go).
+// Workers record it with package taskreads. Where that record has gaps, all that a client has found counts.
 //
-// All of that is about the submitter's machine. Where a node had something else, nodeJudge decides.
+// All of that is about the submitter's machine. Workers report what they had with package nodefacts. Where a node had
+// something else, nodeJudge decides (compareNodes in node_judge.go).
 //
 // Nobody traces what tasks write. Clients record the state of each path at the submit, the coordinator
 // knows when each job ran, and a change is explained by its time:
@@ -27,4 +28,7 @@
 // run gives a new result, so the submit already knows what would be reused once the dependency has
 // ended, and N_TO_N tasks need not wait for its end. A dependency that has made the records of a map does
 // not count by itself: the records do, and the watched paths, if both jobs saw them after its end.
+//
+// The records of a scheduled map may belong to its day. Those of another day are then not reused, however equal they
+// look (HasOtherDaysRecords in days.go).
 package reuse

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package taskwaits knows for what tasks wait that have reached a worker: a store, a disk, the end of a pause.
-// Job.waits, `volley why`, start estimates and `stuck` notifications all read it.
+// Job.waits, `volley why`, start estimates and `stuck` notifications all read it (OfJob in registry.go).
 //
 // A [Registry] joins what the connected workers report with the postponed tasks of the state. Nothing of it is
 // journaled: workers report again after a Hello. It is safe for concurrent use and never blocks, so it may be

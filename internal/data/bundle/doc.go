@@ -7,7 +7,8 @@
 // Each chunk and the [Index] are blobs: a transfer that was cut continues with the blobs that are missing.
 //
 // The submitter uploads the blobs, or lends them to the coordinator of its own folder ([Lend]). A node uses the files
-// in place if it has them ([Index.IsInPlace]). Otherwise it gets them all ([Extract]), or only the chunks that it reads ([Reader]).
+// in place if it has them ([Index.IsInPlace]). Otherwise it gets them all ([Extract]), or only the chunks that it reads
+// ([Reader]). Hosts keep the data for the next run, with package hostcache.
 //
 // Symbolic links are followed, so a bundle has only files and directories. Functions block on the disk and on their
 // [Source]. All exported types are safe for concurrent use.

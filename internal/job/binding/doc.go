@@ -8,4 +8,7 @@
 // over a late name. A map whose columns are not known yet therefore carries the values until [BindRest].
 //
 // A value is always text, as in package definition. In a path it is refused if it would be a wildcard or lead upwards.
+//
+// The operations in the name of a date apply from left to right (computeDate in dates.go). Package flow checks the days
+// of steps against their schedule (CheckYear in internal/job/flow/year_checker.go).
 package binding

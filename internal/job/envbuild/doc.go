@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package envbuild gives a job its Python environment on a node. [Provide] takes the first of these that will do: the
-// node's own Python, the submitter's environment as it is, and one that is built from the job's recipe.
+// node's own Python, the submitter's environment as it is, and one that is built from the job's recipe. The client has
+// chosen what the job says about its environment (addEnvironment in internal/job/jobfile/environment.go).
 //
 // A build runs uv, pip or conda, and resolves nothing itself. It happens once for each recipe, in an entry of the
 // host's cache, which is used only when it is complete:

@@ -20,6 +20,13 @@
 // # Facts
 //
 // A step may book or pay. So with [Graph.KeepsFacts], a step that has succeeded is kept unless it was edited
-// ([FindEdits]) or chosen, even if a step before it runs again. The steps after it then wait for that step.
-// Only a step that answers a failure or the end of the flow is decided anew, since those happen anew.
+// ([FindEdits]) or chosen, even if a step before it runs again (staysFact in continuation.go). The steps after it then
+// wait for that step. Only a step that answers a failure or the end of the flow is decided anew, since those happen
+// anew.
+//
+// # Repairs
+//
+// [PlanRepair] runs one branch of a flow again while others go on, and applies a user's marks. A scheduled run has only
+// one live job, so a second submit for it becomes a repair or is refused (keepOneLiveAttempt in
+// coordinator/api/run_links.go).
 package flow

@@ -4,7 +4,9 @@
 //
 // A Rule makes a task's score of the values that it has reported. The worker applies it at the end of an attempt, the
 // coordinator to resumed and reused tasks, and a stop rule to the values up to a rung. The state keeps only the
-// outcome, so all that reads the state agrees. NaN stands for no score, and such a task is not ranked.
+// outcome, so all that reads the state agrees. NaN stands for no score, and such a task is not ranked. The values may
+// come from a logger's files (package metricfiles). The planner applies a changed metric to finished tasks
+// (rereadResults in coordinator/internal/planner/reread.go).
 //
 // With metric.over, tasks rank in Groups, by their mean score.
 package score

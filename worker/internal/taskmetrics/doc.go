@@ -4,9 +4,10 @@
 // metric.pattern finds in their logs, and, for a task that does not write the job's metric to its socket, those in
 // its metric files.
 //
-// A history leaves the worker on two ways. New values go to the leader's memory, for views and stop rules; a new
-// session gets all again. What must outlive the node goes with the worker's reports: the values up to each
-// checkpoint, and the thinned history at the end of the attempt.
+// A history leaves the worker on two ways. New values go to the leader's memory (package livehistory), for views and
+// stop rules (package earlystop); a new session gets all again. What must outlive the node goes with the worker's
+// reports: the values up to each checkpoint, and the thinned history at the end of the attempt, which the coordinator
+// moves to a blob.
 //
 // Logs are read from their files, so a slow pattern never holds a task up, and the next agent of an adopted task
 // finds the same values.

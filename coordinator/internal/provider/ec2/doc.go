@@ -10,8 +10,9 @@
 // successor, List shows them once EC2 does.
 //
 // With a user's launch template, the user data start the worker, which connects to the coordinator. In a managed pool
-// they only have keys: List logs in to each running instance with the SSH provider, which copies the program, starts
-// the worker and tunnels back. Keys and token are in the pool's directory, so the next process goes on with them.
+// they only have keys: List logs in to each running instance with the SSH provider (followInstances in logins.go),
+// which copies the program, starts the worker and tunnels back. Keys and token are in the pool's directory, so the next
+// process goes on with them.
 //
 // Every offer has a price, since one without would count as free under a budget.
 package ec2
