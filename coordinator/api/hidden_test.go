@@ -19,7 +19,7 @@ import (
 var privateFields = map[protoreflect.Name]string{
 	"JobDetail":    "place",
 	"Job":          "companion_error best metric definition tags share_identifier",
-	"JobSpec":      "warnings environment deadline flow step_of overrides run_link firing named_jobs notify outputs job_inputs stop next_in_score_group max_failures deferred results companion command run space sweep_point metric workdir submit_dir inputs bundles place_use opened finds_opened has_formats has_extended_names description slurm_env sbatch base_env origin tags aws provenance layout",
+	"JobSpec":      "warnings environment deadline flow step_of overrides run_link firing named_jobs notify outputs job_inputs stop next_in_score_group max_failures deferred results companion command run space sweep_point metric workdir submit_dir inputs bundles place_use opened finds_opened needs_metric_files has_formats has_extended_names description slurm_env sbatch base_env origin tags aws provenance layout",
 	"EnvVar":       "value",
 	"Secret":       "value sealed",
 	"Retry":        "rules",

@@ -887,9 +887,13 @@ type PlanJobResponse struct {
 	// reused, and so will be removed from it.
 	DroppedRows uint64 `protobuf:"varint,560,opt,name=dropped_rows,json=droppedRows,proto3" json:"dropped_rows,omitempty"`
 	// A submit makes no job: it repairs the flow live_job_id.
-	Repairs       bool `protobuf:"varint,810,opt,name=repairs,proto3" json:"repairs,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Repairs bool `protobuf:"varint,810,opt,name=repairs,proto3" json:"repairs,omitempty"`
+	// With `same_work`: the keys of the job file, such as "grace" or "secrets.TOKEN",
+	// whose values differ from the live job's. That job keeps its own. Values of
+	// secrets are compared only for its owner. Older coordinators leave it empty.
+	DifferingSettings []string `protobuf:"bytes,1000,rep,name=differing_settings,json=differingSettings,proto3" json:"differing_settings,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *PlanJobResponse) Reset() {
@@ -1095,6 +1099,13 @@ func (x *PlanJobResponse) GetRepairs() bool {
 		return x.Repairs
 	}
 	return false
+}
+
+func (x *PlanJobResponse) GetDifferingSettings() []string {
+	if x != nil {
+		return x.DifferingSettings
+	}
+	return nil
 }
 
 // DeferredPlan says whether a deferred spec can be finished now.
@@ -6595,7 +6606,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\n" +
 	"reads_only\x18\xe2\x04 \x01(\bR\treadsOnly\x12\x1e\n" +
 	"\n" +
-	"find_paths\x18\x8f\x06 \x03(\tR\tfindPaths\"\x8e\a\n" +
+	"find_paths\x18\x8f\x06 \x03(\tR\tfindPaths\"\xbe\a\n" +
 	"\x0fPlanJobResponse\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
 	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x1d\n" +
@@ -6627,7 +6638,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x0ehas_node_facts\x18\xe4\x05 \x01(\bR\fhasNodeFacts\x12+\n" +
 	"\x05probe\x18\xe5\x05 \x01(\v2\x14.volley.v1.NodeProbeR\x05probe\x12\"\n" +
 	"\fdropped_rows\x18\xb0\x04 \x01(\x04R\vdroppedRows\x12\x19\n" +
-	"\arepairs\x18\xaa\x06 \x01(\bR\arepairs\"}\n" +
+	"\arepairs\x18\xaa\x06 \x01(\bR\arepairs\x12.\n" +
+	"\x12differing_settings\x18\xe8\a \x03(\tR\x11differingSettings\"}\n" +
 	"\fDeferredPlan\x124\n" +
 	"\n" +
 	"depends_on\x18\x01 \x03(\v2\x15.volley.v1.DependencyR\tdependsOn\x12&\n" +

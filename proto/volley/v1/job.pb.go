@@ -759,6 +759,9 @@ type JobSpec struct {
 	// sets. Not part of the identity of a point. Not with `multi_node`, which has
 	// its own. Needs Hello.knows_format8.
 	SlurmEnv bool `protobuf:"varint,51,opt,name=slurm_env,json=slurmEnv,proto3" json:"slurm_env,omitempty"`
+	// The client has found no sign that tasks report `metric` themselves, so only
+	// workers that read metric files get them. An older coordinator may ignore it.
+	NeedsMetricFiles bool `protobuf:"varint,1000,opt,name=needs_metric_files,json=needsMetricFiles,proto3" json:"needs_metric_files,omitempty"`
 	// With `slurm_env`. Not part of the identity of a point. Unset: the variables
 	// imitate Slurm, even in a job of Slurm.
 	Sbatch *Sbatch `protobuf:"bytes,790,opt,name=sbatch,proto3" json:"sbatch,omitempty"`
@@ -1060,6 +1063,13 @@ func (x *JobSpec) GetHasFormats() bool {
 func (x *JobSpec) GetSlurmEnv() bool {
 	if x != nil {
 		return x.SlurmEnv
+	}
+	return false
+}
+
+func (x *JobSpec) GetNeedsMetricFiles() bool {
+	if x != nil {
+		return x.NeedsMetricFiles
 	}
 	return false
 }
@@ -7399,7 +7409,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xd5\x15\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\x84\x16\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\vdescription\x18\xa2\a \x01(\tB\x04\x80\xd3\x18\tR\vdescription\x123\n" +
@@ -7428,7 +7438,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\ffinds_opened\x18  \x01(\bR\vfindsOpened\x12%\n" +
 	"\vhas_formats\x182 \x01(\bB\x04\x80\xd3\x18\bR\n" +
 	"hasFormats\x12!\n" +
-	"\tslurm_env\x183 \x01(\bB\x04\x80\xd3\x18\bR\bslurmEnv\x120\n" +
+	"\tslurm_env\x183 \x01(\bB\x04\x80\xd3\x18\bR\bslurmEnv\x12-\n" +
+	"\x12needs_metric_files\x18\xe8\a \x01(\bR\x10needsMetricFiles\x120\n" +
 	"\x06sbatch\x18\x96\x06 \x01(\v2\x11.volley.v1.SbatchB\x04\x80\xd3\x18\tR\x06sbatch\x12\x18\n" +
 	"\aworkdir\x18\x0f \x01(\tR\aworkdir\x12\x1d\n" +
 	"\n" +
