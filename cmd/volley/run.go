@@ -486,7 +486,7 @@ func (r *runner) terminateAbandonedRun(ctx context.Context, c *client.Client, sp
 		if earlier.GetSpec().GetProvenance() != nil && !provenance.SameProject(earlier.GetSpec(), spec) {
 			continue
 		}
-		if r.abandoned == nil && r.job.Reuses() && mayTakeOver(earlier, spec) {
+		if r.abandoned == nil && r.job.Reuses() && mayTakeOver(r, earlier, spec) {
 			r.abandoned = j
 		} else if err := supersedeJob(ctx, r, c, j); err != nil {
 			return err

@@ -6,20 +6,21 @@ import (
 	"context"
 	"fmt"
 	"slices"
-
-	"google.golang.org/protobuf/proto"
+	"strings"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/submit"
+	"github.com/volley-batch/volley/internal/job/fields"
+	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // mayTakeOver reports whether the job of a killed run may still have tasks on the machines of a pool, and runs them as
-// spec asks. Whether it does the same work is for the plan to say.
-func mayTakeOver(earlier *volleyv1.JobDetail, spec *volleyv1.JobSpec) bool {
+// spec asks. Whether it does the same work, and has the same values of secrets, is for the plan to say.
+func mayTakeOver(r *runner, earlier *volleyv1.JobDetail, spec *volleyv1.JobSpec) bool {
 	job := earlier.GetJob()
-	return !job.GetCancelled() && job.GetCounts().GetRunning()+job.GetCounts().GetStarting() > 0 &&
-		namesPool(spec) && proto.Equal(runSettings(earlier.GetSpec()), runSettings(spec))
+	hasTasks := !job.GetCancelled() && job.GetCounts().GetRunning()+job.GetCounts().GetStarting() > 0
+	return hasTasks && namesPool(spec) && hasSameSettings(r, job, fields.DifferingSettings(earlier.GetSpec(), spec))
 }
 
 func namesPool(spec *volleyv1.JobSpec) bool {
@@ -27,16 +28,12 @@ func namesPool(spec *volleyv1.JobSpec) bool {
 		slices.ContainsFunc(spec.GetFlow().GetSteps(), func(step *volleyv1.FlowStep) bool { return namesPool(step.GetSpec()) })
 }
 
-// runSettings returns what a user may change about a job without making it other work.
-func runSettings(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
-	settings := &volleyv1.JobSpec{
-		Placement: spec.GetPlacement(), Resources: spec.GetResources(), Concurrency: spec.GetConcurrency(), Retry: spec.GetRetry(),
-		TimeoutMs: spec.GetTimeoutMs(), MaxFailures: spec.GetMaxFailures(), Limits: spec.GetLimits(), Flow: &volleyv1.Flow{},
+// hasSameSettings tells the user of the settings that keep this run from taking a job over, if there are any.
+func hasSameSettings(r *runner, job *volleyv1.Job, differing []string) bool {
+	if len(differing) > 0 {
+		fmt.Fprintf(r.messages, "the running tasks of job %s cannot be taken over, because these settings differ: %s\n", job.GetId(), render.Clean(strings.Join(differing, ", ")))
 	}
-	for _, step := range spec.GetFlow().GetSteps() {
-		settings.Flow.Steps = append(settings.Flow.Steps, &volleyv1.FlowStep{Spec: runSettings(step.GetSpec())})
-	}
-	return settings
+	return len(differing) == 0
 }
 
 // supersedeJob terminates the job of a killed run.
@@ -48,14 +45,16 @@ func supersedeJob(ctx context.Context, r *runner, c *client.Client, job *volleyv
 	return nil
 }
 
-// takeOverOrSupersede makes r.abandoned the run's own job if it does the same work, and ends it otherwise.
+// takeOverOrSupersede makes r.abandoned the run's own job if it does the same work with the same settings, and ends it otherwise.
 func takeOverOrSupersede(ctx context.Context, r *runner, submitter *submit.Submitter) error {
 	job := r.abandoned
 	if job == nil {
 		return nil
 	}
 	// An error may be about the table that the job still writes. The submit reports any other.
-	if plan, err := submitter.Plan(ctx, r.job); err == nil && plan.GetSameWork() && plan.GetLiveJobId() == job.Id {
+	plan, err := submitter.Plan(ctx, r.job)
+	isSameWork := err == nil && plan.GetSameWork() && plan.GetLiveJobId() == job.Id
+	if isSameWork && hasSameSettings(r, job, plan.GetDifferingSettings()) {
 		r.ownJobID = job.Id
 		r.sessionOptions.ownJobs.Add(job.Id)
 		return nil

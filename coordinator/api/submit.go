@@ -523,6 +523,15 @@ func (s *submitter) PlanJob(ctx context.Context, req *volleyv1.PlanJobRequest) (
 	if req.GetReadsOnly() {
 		return planner.ListUsedInPlace(ctx, s.engine, req.GetSpec())
 	}
+	plan, err := s.planWork(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	return plan, addDifferingSettings(ctx, s.engine, s.secrets, req.GetSpec(), plan)
+}
+
+// planWork compares the work of a job with earlier jobs.
+func (s *submitter) planWork(ctx context.Context, req *volleyv1.PlanJobRequest) (*volleyv1.PlanJobResponse, error) {
 	if err := notify.CheckAsks(ctx, s.engine, req.GetSpec()); err != nil {
 		return nil, err
 	}
