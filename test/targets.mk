@@ -59,7 +59,7 @@ test-go-quick: .bin/tiers .bin/host/volley ## Run only the Go tests of make test
 	@$(call go-test,quick,-p $$(($(CORES) + 2)))
 
 .PHONY: test-processes
-test-processes: test-programs aws-clients uv playwright ## Run only the system tests without the race detector: clusters, simulations, much data
+test-processes: test-programs aws-clients uv playwright last-release .bin/python-tests ## Run only the system tests without the race detector: clusters, simulations, much data
 	@$(call go-test-rerun,processes,$(call only-group,processes),0)
 
 .PHONY: test-concurrent
@@ -159,6 +159,24 @@ uv: ## Install uv for the tests, into .bin
 .PHONY: playwright
 playwright: ## Install Playwright for the console's tests, into .bin
 	@$(call install-python,.bin/browser,test/browser/requirements.txt,$(WITHOUT_PIP)) || echo 'the test in a browser is left out'
+
+# The last entry of the tests' list.
+RELEASE := $(shell sed -n 's/^var releases = .*"\(.*\)"}$$/\1/p' test/compat/main_test.go)
+
+.PHONY: last-release
+last-release: ## Build the last release from the clone's history, into .bin
+	@if [ -x .bin/releases/$(RELEASE)/volley ] || git cat-file -e '$(RELEASE)^{commit}' 2>/dev/null; \
+	then $(MAKE) --no-print-directory -s .bin/releases/$(RELEASE)/volley; \
+	else echo 'this clone lacks the commit $(RELEASE) (git fetch --unshallow): the comparison with that release is left out'; fi
+
+# Only the program, its number and the Python package stay. Releases before 0.4.0 have no file with their number.
+.bin/releases/%/volley:
+	@echo 'building the release $*'
+	rm -rf '$(@D)' && mkdir -p '$(@D)/source' '$(@D)/cmd/volley' '$(@D)/python'
+	git archive $* | tar -x -C '$(@D)/source'
+	cd '$(@D)/source' && CGO_ENABLED=0 $(GO) run -exec=cp ./cmd/volley ../volley.new
+	cd '$(@D)' && { cat source/cmd/volley/VERSION 2>/dev/null || echo 0.0.0; } >cmd/volley/VERSION && mv source/python/src python && rm -rf source
+	mv '$@.new' '$@'
 
 .PHONY: nemesis
 nemesis: ## Faults on a cluster in network namespaces (NEMESIS='-seed 7 -duration 1m -tasks 10000')

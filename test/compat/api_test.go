@@ -36,6 +36,7 @@ var guardedPackages = map[string][]string{
 	"64990c2":  {"./client", "./coordinator", "./proto/volley/v1", "./sharding", "./worker"},
 	"a31f7938": {"./..."},
 	"c7b37c11": {"./..."},
+	"05949873": {"./..."},
 }
 
 // TestGoAPI has apidiff compare the packages that other programs can import with those of each release.

@@ -53,10 +53,13 @@ func TestJobFilesHaveEveryKey(t *testing.T) {
 // collectKeys adds paths such as .retry.rules[].action to used.
 func collectKeys(used map[string]bool, path string, v any) {
 	used[path] = true
+	if ofJob, isInStep := strings.CutPrefix(path, ".steps.NAME"); isInStep {
+		used[ofJob] = true // a step has the keys of a job, and some of these work only there
+	}
 	switch v := v.(type) {
 	case map[string]any:
 		for key, member := range v {
-			if path == ".sweep.params" || path == ".steps" {
+			if strings.HasSuffix(path, ".sweep.params") || path == ".steps" {
 				key = "NAME"
 			}
 			collectKeys(used, path+"."+key, member)

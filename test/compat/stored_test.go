@@ -5,23 +5,31 @@ package compat
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/gofrs/flock"
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/volley-batch/volley/internal/testing/hoststest"
 	"github.com/volley-batch/volley/internal/testing/porttest"
 	"github.com/volley-batch/volley/internal/testing/waittest"
 )
 
 // storedRoot is where the directories were when the release wrote them.
 const storedRoot = "/tmp/volley-stored-0000000000"
+
+// batchesRoot is where a release wrote batches.tar.gz. A job finds its table only at the path where it has written it.
+const batchesRoot = "/tmp/volley-stored-batches"
 
 // TestStoredServers starts a coordinator and a worker on directories that a release left
 // when it was killed. Their journal is raised to today's format.
@@ -42,10 +50,55 @@ func TestStoredProject(t *testing.T) {
 	forEachReleaseWith(t, "project.tar.gz", func(t *testing.T, release string) { runScript(t, release, "project") })
 }
 
+// TestStoredBatches reads and continues a table that volley.map_batches of a release wrote.
+func TestStoredBatches(t *testing.T) {
+	t.Parallel()
+	forEachReleaseWith(t, "batches.tar.gz", func(t *testing.T, release string) {
+		w := todaysWheel(t)
+		if *recorded != "" {
+			w = releasedWheel(t, release)
+		}
+		claimFolder(t, batchesRoot)
+		in := newInstallation(t, filepath.Join(batchesRoot, "env"), w)
+		python := filepath.Base(filepath.Dir(in.sitePackages))
+		runScript(t, release, "batches", "PATH="+in.bin+":/usr/bin:/bin", "PROJECT="+filepath.Join(batchesRoot, "project"), "PYTHON="+python)
+	})
+}
+
+// claimFolder gives the test an empty folder at a fixed path. Other tests wait for it, also in other clones.
+func claimFolder(t *testing.T, path string) {
+	t.Helper()
+	lock := flock.New(path + ".lock")
+	if _, err := lock.TryLockContext(waittest.Context(t), 200*time.Millisecond); err != nil {
+		t.Fatalf("wait for %s: %v", path, err)
+	}
+	t.Cleanup(func() { must(t, errors.Join(os.RemoveAll(path), lock.Close())) })
+	must(t, os.RemoveAll(path)) // a killed test may have left it
+	must(t, os.Mkdir(path, 0o755))
+}
+
+// TestStoredHost goes on with a project whose state a release has moved to an SSH host, in the middle of a job.
+func TestStoredHost(t *testing.T) {
+	t.Parallel()
+	forEachReleaseWith(t, "host.tar.gz", func(t *testing.T, release string) {
+		lab := hoststest.New(t)
+		host := lab.AddHost("gpu1")
+		archive, err := os.ReadFile(filepath.Join("testdata", release, "host.tar.gz"))
+		must(t, err)
+		unpack := host.Command("tar", "-xz", "--strip-components=1", "gpu1")
+		unpack.Stdin = bytes.NewReader(archive)
+		if out, err := unpack.CombinedOutput(); err != nil {
+			t.Fatalf("tar: %v\n%s", err, out)
+		}
+		runScript(t, release, "host", append(lab.Env, "HOST_HOME="+host.Path(hoststest.Home))...)
+	})
+}
+
 // runScript runs testdata/RELEASE/script/NAME.txt, with the stored directories in $STORED. Beside the
 // commands of testscript it has those of answers, `await ARGS…`, which repeats `volley ARGS…` until it succeeds,
 // and `await-text TEXT FILE`. The condition [recording] holds while the release runs it.
-func runScript(t *testing.T, release, name string) {
+// env has more variables as NAME=VALUE, and each of them is a condition too.
+func runScript(t *testing.T, release, name string, env ...string) {
 	t.Helper()
 	testdata, err := filepath.Abs(filepath.Join("testdata", release))
 	if err != nil {
@@ -60,6 +113,10 @@ func runScript(t *testing.T, release, name string) {
 		// The time counts from here, also while the script waits for its turn among parallel tests.
 		Deadline: time.Now().Add(3 * waittest.Patience),
 		Setup: func(e *testscript.Env) error {
+			for _, variable := range env {
+				name, value, _ := strings.Cut(variable, "=")
+				e.Setenv(name, value)
+			}
 			e.Setenv("PATH", filepath.Dir(volley)+string(filepath.ListSeparator)+e.Getenv("PATH"))
 			e.Setenv("HOME", e.WorkDir)
 			e.Setenv("XDG_CONFIG_HOME", filepath.Join(e.WorkDir, "config"))
@@ -69,6 +126,9 @@ func runScript(t *testing.T, release, name string) {
 			return nil
 		},
 		Condition: func(name string) (bool, error) {
+			if strings.Contains(name, "=") {
+				return slices.Contains(env, name), nil
+			}
 			if name != "recording" {
 				return false, fmt.Errorf("unknown condition %q", name)
 			}
