@@ -178,6 +178,10 @@ last-release: ## Build the last release from the clone's history, into .bin
 	cd '$(@D)' && { cat source/cmd/volley/VERSION 2>/dev/null || echo 0.0.0; } >cmd/volley/VERSION && mv source/python/src python && rm -rf source
 	mv '$@.new' '$@'
 
+.PHONY: test-scenarios
+test-scenarios: .bin/releases/$(RELEASE)/volley .bin/python-tests ## Run users' scripts with the last release and with today's code (RELEASE=commit SCENARIO=name)
+	CGO_ENABLED=0 $(GO) test -count=1 $(TEST_FLAGS) -run 'TestScenarios/$(SCENARIO)' ./test/compat -args -release $(RELEASE)
+
 .PHONY: nemesis
 nemesis: ## Faults on a cluster in network namespaces (NEMESIS='-seed 7 -duration 1m -tasks 10000')
 	@mkdir -p .nemesis

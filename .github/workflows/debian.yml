@@ -21,7 +21,7 @@ jobs:
       GOFLAGS: -count=1
     steps:
       - uses: actions/checkout@v5
-        with: {persist-credentials: false}
+        with: {persist-credentials: false, fetch-depth: 0} # the tests build the last release
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - run: apt-get update -qq && apt-get install -y -qq python3-pip python3-venv
       - run: make -k ${{ inputs.targets }}

@@ -3,7 +3,9 @@
 // Package compat has the tests that hold today's program to its releases: what users
 // have stored with them opens whole, and their scripts, job files, and Go and Python programs still work.
 //
-// The releases are not needed to run them, nor is the history of the repository. What they
-// wrote and answered is checked in; testdata/README.md says how each file was made. A
-// failure here is a broken promise: change the product, not the baseline.
+// What the releases wrote and answered is checked in; testdata/README.md says how each file was
+// made. A failure here is a broken promise: change the product, not the baseline.
+//
+// Only TestScenarios runs a release, the last one, which `make last-release` builds from the history of
+// the repository. It compares behaviour: statuses, results, and what runs again. See testdata/scenarios/README.md.
 package compat
