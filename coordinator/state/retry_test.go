@@ -65,6 +65,7 @@ func TestRulesIgnoreRemarks(t *testing.T) {
 		want            bool
 	}{
 		{why.OutOfMemory, why.OutOfMemory + remark, true},
+		{why.Exit(3), why.Exit(3) + "; " + why.RestoredOutputs, true},
 		{why.OutOfMemory, why.OutOfMemory + "; another" + remark, true},
 		{why.OutOfMemory + "; another", why.OutOfMemory + "; another" + remark, true},
 		{why.OutOfMemory + remark, why.OutOfMemory + remark, true},

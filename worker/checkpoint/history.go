@@ -302,6 +302,9 @@ func (h *History) AwaitOutputs(ctx context.Context) (waited bool) {
 	return waited
 }
 
+// HasRestoredOutputs reports whether Restore has put any output, or a folder of outputs, back.
+func (h *History) HasRestoredOutputs() bool { return h.outputs != nil && len(h.outputs.restored) > 0 }
+
 // UntouchedOutputs returns the restored outputs that the task has not changed, relative to Outputs.Dir.
 func (h *History) UntouchedOutputs() []string { return h.outputs.untouchedPaths() }
 

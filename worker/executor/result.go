@@ -3,9 +3,11 @@
 package executor
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
+	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/core"
 	"github.com/volley-batch/volley/worker/limit"
@@ -128,6 +130,16 @@ func (r *Result) addReason(text string) {
 		r.Reason += "; "
 	}
 	r.Reason += text
+}
+
+// noteRestoredOutputs adds why.RestoredOutputs to the reason if the program has failed by itself.
+func (r *Result) noteRestoredOutputs() {
+	if r.Outcome != volleyv1.Outcome_OUTCOME_FAILED || r.ExitCode == 0 || r.requeueRequested {
+		return
+	}
+	// Retry rules match a reason without its remarks, so the remark must not be all of it.
+	r.Reason = cmp.Or(r.Reason, why.Exit(int32(r.ExitCode))) //nolint:gosec // an exit code is small
+	r.addReason(why.RestoredOutputs)
 }
 
 // addCause continues the reason with what has led to it. cause may be empty.

@@ -923,6 +923,9 @@ func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
 	merged.Remark(s.p.Disk.Remark(r.Outcome != volleyv1.Outcome_OUTCOME_UNSPECIFIED))
 	merged.Remark(checkpointRemark)
 	r.setSelfReport(&merged, c.task)
+	if c.foundOutputs && !c.task.IsStopped() {
+		r.noteRestoredOutputs()
+	}
 	if s.outputs != nil && keepsOutputs(c.task, r) {
 		r.Output = filelist.Prepend(s.outputs.files, r.Output)
 	}
@@ -1354,6 +1357,7 @@ func (s *Slot) endSaving(c *execution, r *Result) string {
 		OutputsStored: s.outputs != nil && len(s.outputs.files) > 0,
 	})
 	r.Abandoned = r.Abandoned || sv.IsHandedOver()
+	c.foundOutputs = sv.HasRestoredOutputs()
 	s.outputs.removeRestoredLater(c, sv)
 	s.answerRequeue(c, sv, r)
 	return warning

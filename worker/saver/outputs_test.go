@@ -68,6 +68,9 @@ func TestOutputsComeWithTheCheckpoint(t *testing.T) {
 			finishTask(t, s, end)
 
 			s = startTraining(t, openManager(t, m.cfg.DataDir, nil), Task{JobID: "1", Lease: 2})
+			if !s.HasRestoredOutputs() {
+				t.Error("the next attempt does not know of its restored outputs")
+			}
 			const want = "a b c d e runs/2 best.pt checkpoint last log newest.pt runs samples 1 empty 2.pt"
 			if got := runInTask(t, s, "cat samples/1 best.pt log last/w newest.pt; readlink last; ls -A; ls -A samples; ls -A checkpoint; echo more >> log"); got != want {
 				t.Errorf("the next attempt finds\n%s, want\n%s", got, want)

@@ -28,6 +28,8 @@ type unsavedRecord struct {
 	Spec []byte `json:"spec"`
 	// Outputs is Task.Outputs.
 	Outputs *Outputs `json:"outputs,omitempty"`
+	// RestoredOutputs says that the task began with outputs from a checkpoint.
+	RestoredOutputs bool `json:"restoredOutputs,omitempty"`
 	// Excluded is what the checkpoints leave out; nil: nothing.
 	Excluded *checkpoint.Exclusions `json:"excluded,omitempty"`
 	// MultiNode is set for a rank 0 that saves for all ranks.

@@ -65,6 +65,8 @@ type Saver struct {
 	// beganEmpty: Restore has found no checkpoint.
 	beganEmpty bool
 	handedOver bool // see IsHandedOver
+	// restoredOutputs: see HasRestoredOutputs.
+	restoredOutputs bool
 
 	// These fields belong to the goroutine of run while there is one, else to the caller.
 	history        *checkpoint.History // nil until openHistory has succeeded
@@ -119,6 +121,9 @@ type pauseRequest struct {
 type commitFunc func(ctx context.Context, dir string, note *checkpointv1.Note) (*checkpointv1.Commit, error)
 
 func newSaver(m *Manager, t Task) *Saver {
+	if t.Spec.GetCheckpoint().GetWithoutOutputs() {
+		t.Outputs = nil
+	}
 	s, spec := newDirSaver(m, t), t.Spec.GetCheckpoint()
 	switch {
 	case t.MultiNode == nil:
@@ -238,6 +243,7 @@ func (s *Saver) Resume() time.Time {
 	if rec, err := readRecord(s.recordPath()); err == nil {
 		s.startedAt = time.UnixMilli(rec.StartedMs)
 		s.task.Outputs = cmp.Or(s.task.Outputs, rec.Outputs)
+		s.restoredOutputs = rec.RestoredOutputs
 		if s.rank == nil {
 			s.excluded = rec.Excluded
 		} else {
@@ -312,6 +318,7 @@ func (s *Saver) restoreOnce(ctx context.Context) error {
 		}
 	}
 	s.beganEmpty = c == nil
+	s.restoredOutputs = s.history.HasRestoredOutputs()
 	if c != nil {
 		from := s.history.RestoredBytes()
 		s.log.Info("restored a checkpoint", "number", c.GetNumber(), "bytes", c.GetBytes(), "of", c.GetNode(),
@@ -330,6 +337,7 @@ func (s *Saver) restoreBeside(ctx context.Context) error {
 		return err
 	}
 	s.beganEmpty = beside.beganEmpty
+	s.restoredOutputs = beside.restoredOutputs
 	beside.writeRecord(time.Now())
 	beside.start()
 	s.beside.Store(beside)
@@ -1060,6 +1068,9 @@ func (s *Saver) commitLast(ctx context.Context, end End, died time.Time) (warnin
 	return warning, s.updateOutputs(ctx)
 }
 
+// HasRestoredOutputs says, after Restore or Resume, whether the task began with outputs from a checkpoint.
+func (s *Saver) HasRestoredOutputs() bool { return s.restoredOutputs }
+
 // UntouchedOutputs returns, after Finish, the restored outputs that the task has not changed.
 func (s *Saver) UntouchedOutputs() []string {
 	if s.history == nil {
@@ -1231,6 +1242,7 @@ func (s *Saver) writeRecord(startedAt time.Time) {
 	}
 	rec := unsavedRecord{Cluster: t.ClusterID, JobID: t.JobID, Index: t.Index, Attempt: t.Attempt, Lease: t.Lease, Outputs: t.Outputs}
 	rec.Excluded, rec.MultiNode = s.excluded, t.MultiNode
+	rec.RestoredOutputs = s.restoredOutputs
 	if !startedAt.IsZero() {
 		rec.StartedMs = startedAt.UnixMilli()
 	}

@@ -63,6 +63,12 @@ var checkpointFields = []field[checkpoint]{
 		read: readKeep,
 	},
 	{
+		key: "outputs", typ: "boolean", def: "true", doc: "Whether the job's `outputs` are saved with each checkpoint and restored with it. With false each attempt starts without them, for a program that refuses to find its output there. Changing it repeats no task.", example: "outputs: false",
+		read: func(d *decoder, n *node, path string, c checkpoint) {
+			c.WithoutOutputs = !d.boolean(n, path)
+		},
+	},
+	{
 		key: "from", typ: "job", doc: "Checkpoint of another job to begin with: `17:3` is task 3 of job 17, `17:3@4` its checkpoint number 4. With `17`, each point of a sweep begins with the checkpoint of the same point, and each task of an array with that of its index.", example: "from: base:0",
 		read: func(d *decoder, n *node, path string, c checkpoint) {
 			var ok bool

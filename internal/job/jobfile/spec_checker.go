@@ -111,6 +111,9 @@ func (c *specChecker) checkResume(n *node) {
 	if err := resumeargs.Check(c.spec); err != nil {
 		c.errorf(n.get("resumeArgs"), "checkpoint.resumeArgs", "", "checkpoint.resumeArgs: %v", err)
 	}
+	if spec.GetWithoutOutputs() && spec.GetWholeDir() {
+		c.errorf(n.get("outputs"), "checkpoint.outputs", "name the folder of the program's state in `dir`", "checkpoint.outputs cannot be false with `dir: .`, which saves all files")
+	}
 	if e := n.entry("resumeIf"); e != nil && n.entry("resumeArgs") == nil {
 		c.errorf(e.key, "checkpoint.resumeIf", "add `resumeArgs: [--resume]`", "checkpoint.resumeIf has no effect without checkpoint.resumeArgs")
 	}

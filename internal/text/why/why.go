@@ -89,6 +89,10 @@ const ResumesForOutputs = "the added outputs need a resume from the last checkpo
 // job has no checkpoint.
 const NeverCommitted = "the ranks wrote files but never committed: they start over unless each calls `volley checkpoint commit --step N`"
 
+// RestoredOutputs is a remark in the detail of a failed attempt that found the outputs of an earlier one. It follows
+// another text: the exit code in words, if the attempt has no detail of its own.
+const RestoredOutputs = "outputs were restored with its checkpoint (if they are in the way, set checkpoint.outputs to false)"
+
 // WithFewerRemarks yields an attempt's detail, and then what is left as the remarks at its end are
 // dropped one by one.
 func WithFewerRemarks(detail string) iter.Seq[string] {
@@ -130,8 +134,7 @@ func Full(exit *int32, detail, status string) string {
 	if detail != "" {
 		parts = append(parts, plainDetail(detail))
 	}
-	// A task that has failed for its records exits with 0, and the detail has their exit codes.
-	if exit != nil && (*exit != 0 || detail == "" || status != Exited) {
+	if exit != nil && !isExitCodeSaid(*exit, detail, status) {
 		parts = append(parts, Exit(*exit))
 	}
 	said := len(parts) > 0 && (status == Exited || status == NotStarted)
@@ -142,4 +145,11 @@ func Full(exit *int32, detail, status string) string {
 		return "no reason was recorded"
 	}
 	return strings.Join(parts, ", ")
+}
+
+// isExitCodeSaid reports whether an attempt's detail makes its exit code superfluous.
+func isExitCodeSaid(exit int32, detail, status string) bool {
+	// A task that has failed for its records exits with 0, and the detail has their exit codes.
+	hasFailedRecords := exit == 0 && detail != "" && status == Exited
+	return hasFailedRecords || detail == Exit(exit)+"; "+RestoredOutputs
 }
