@@ -15,8 +15,10 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/planner"
 	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/credential"
+	"github.com/volley-batch/volley/internal/job/ownfiles"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/reads"
 	"github.com/volley-batch/volley/internal/sys/clock"
@@ -109,10 +111,21 @@ func planDeferred(ctx context.Context, eng Engine, spec *volleyv1.JobSpec, depen
 			out.LiveJobId, waiting = j.IDString(), j.Spec
 		}
 	})
-	out.SameWork = waiting != nil && provenance.SameProject(waiting, spec) && hasSameExtraFiles(waiting, spec) &&
-		waiting.GetProvenance().GetVersion() == spec.GetProvenance().GetVersion() && planner.WriteSameTable(waiting, spec) &&
-		(hasSameWorkOnNodes(waiting, spec) || sharding.JobIdentity(waiting) == sharding.JobIdentity(spec) && proto.Equal(deferredWork(waiting), deferredWork(spec)))
+	out.SameWork = waiting != nil && isSameDeferredJob(waiting, spec)
 	return out, request.ToStatus(err)
+}
+
+// isSameDeferredJob reports whether a job that waits will do the work of a new one.
+func isSameDeferredJob(waiting, spec *volleyv1.JobSpec) bool {
+	switch {
+	case !provenance.SameProject(waiting, spec), !hasSameExtraFiles(waiting, spec), !planner.WriteSameTable(waiting, spec):
+		return false
+	case waiting.GetProvenance().GetVersion() != spec.GetProvenance().GetVersion():
+		return false
+	case hasSameWorkOnNodes(waiting, spec):
+		return true
+	}
+	return reuse.HaveSameProgram(waiting, spec) && proto.Equal(deferredWork(waiting), deferredWork(spec))
 }
 
 // satisfiedForMS returns DeferredPlan.satisfied_ms.
@@ -170,7 +183,7 @@ func hasSameExtraFiles(waiting, now *volleyv1.JobSpec) bool {
 	for _, in := range now.GetInputs() {
 		digests[in.GetPath()] = in.GetDigest()
 	}
-	return !slices.ContainsFunc(waiting.GetInputs(), func(in *volleyv1.Input) bool {
+	return !slices.ContainsFunc(ownfiles.OtherInputs(waiting, now), func(in *volleyv1.Input) bool {
 		return in.GetRole() == volleyv1.InputRole_INPUT_ROLE_EXTRA && !reads.DescribesProject(in.GetPath()) && !slices.Equal(in.GetDigest(), digests[in.GetPath()])
 	})
 }

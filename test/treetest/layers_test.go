@@ -236,7 +236,7 @@ var layers = []layer{
 		folder: "coordinator/internal/flows",
 		allow: []string{
 			"proto", "sharding", "internal", "internal/job/binding", "internal/job/flow", "coordinator/state", "coordinator/internal/reconcile", "coordinator/internal/planner",
-			"coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobresults", "coordinator/internal/jobspec",
+			"coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobresults", "coordinator/internal/jobspec", "coordinator/internal/reuse",
 		},
 		reason: "it decides on steps, and submits their jobs through an interface",
 	},
@@ -266,7 +266,7 @@ var layers = []layer{
 			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/rpccode", "coordinator/dispatch",
 			"coordinator/forward", "coordinator/internal/outputloss", "coordinator/internal/filesweep", "coordinator/starttime", "coordinator/eventlog", "coordinator/internal/notify", "coordinator/internal/notify/channel", "coordinator/internal/spacing", "coordinator/internal/grower", "coordinator/internal/flows", "coordinator/internal/schedules", "coordinator/internal/scaler",
 			"coordinator/internal/livehistory", "coordinator/internal/taskusage", "coordinator/internal/taskwaits",
-			"coordinator/auth", "internal/job/fields",
+			"coordinator/auth", "internal/job/fields", "coordinator/internal/reuse",
 		},
 		tests:  []string{"coordinator/journal", "client"},
 		reason: "services turn requests into commands; they do not reach around the engine to the journal",

@@ -14,15 +14,16 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/planner"
 	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/job/binding"
 	"github.com/volley-batch/volley/internal/job/calendar"
 	"github.com/volley-batch/volley/internal/job/flow"
+	"github.com/volley-batch/volley/internal/job/ownfiles"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/text/render"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/sharding"
 )
 
 // comparer finds out which steps of a new flow differ from those of the run that it continues.
@@ -172,7 +173,7 @@ func (c *comparer) compareStep(ctx context.Context, step *volleyv1.FlowStep, out
 		change = "its tasks or its metric changed"
 	case outcome.GetJob() != 0 && !isDeferred:
 		change, doubt = c.askPlanner(ctx, n, now, outcome)
-	case sharding.JobIdentity(now) != sharding.JobIdentity(was), now.GetProvenance().GetVersion() != was.GetProvenance().GetVersion():
+	case !reuse.HaveSameProgram(now, was), now.GetProvenance().GetVersion() != was.GetProvenance().GetVersion():
 		doubt, c.hasFoundChange = "its command or files changed", true
 	default:
 		doubt = findChangedFile(now, was)
@@ -277,8 +278,11 @@ func tasksOf(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
 // findChangedFile names a file that both specs watch and have found to differ, such as a script outside the project.
 func findChangedFile(now, was *volleyv1.JobSpec) string {
 	digests := map[string][]byte{}
+	own := ownfiles.Find(now, was)
 	for _, w := range was.GetProvenance().GetWatched() {
-		digests[w.GetPath()] = w.GetDigest()
+		if !own.Has(w.GetPath()) {
+			digests[w.GetPath()] = w.GetDigest()
+		}
 	}
 	for _, w := range now.GetProvenance().GetWatched() {
 		if before := digests[w.GetPath()]; w.FileSize != nil && !w.GetMayWrite() && len(before) > 0 && !bytes.Equal(before, w.GetDigest()) {

@@ -13,13 +13,13 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	"github.com/volley-batch/volley/internal/job/calendar"
 	"github.com/volley-batch/volley/internal/job/flow"
 	"github.com/volley-batch/volley/internal/job/overrides"
 	"github.com/volley-batch/volley/internal/text/render"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/sharding"
 )
 
 // PlanRepair returns the entry that carries out an order in a flow, which need not have ended; nil: there is nothing
@@ -90,7 +90,7 @@ func hasSamePlaceInGraph(a, b *volleyv1.FlowStep) bool {
 }
 
 func isStepEdited(now, was *volleyv1.FlowStep) bool {
-	return sharding.JobIdentity(now.GetSpec()) != sharding.JobIdentity(was.GetSpec()) || !proto.Equal(tasksOf(now.GetSpec()), tasksOf(was.GetSpec())) ||
+	return !reuse.HaveSameProgram(now.GetSpec(), was.GetSpec()) || !proto.Equal(tasksOf(now.GetSpec()), tasksOf(was.GetSpec())) ||
 		!hasSameRules(&volleyv1.Flow{Steps: []*volleyv1.FlowStep{now}}, &volleyv1.Flow{Steps: []*volleyv1.FlowStep{was}})
 }
 

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/volley-batch/volley/internal/job/ownfiles"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -40,6 +41,8 @@ type Verdict struct {
 	NeedsProbe string
 
 	validFacts []*volleyv1.NodeFact
+	// assumptions become Hints if results count because of them.
+	assumptions []string
 }
 
 // StaleTasks are tasks of the new job that cannot have a job's results.
@@ -52,8 +55,10 @@ type StaleTasks struct {
 // provenance must have its outputs and accepted jobs.
 func Compare(now *Job, earlier []*Job) []Verdict {
 	c := comparer{now: now, earlier: earlier, outputs: setOf(now.Spec.GetProvenance().GetOutputs()), histories: map[string]*history{}}
+	c.own = findOwnFiles(now, earlier)
 	c.names = slices.DeleteFunc(slices.Sorted(maps.Keys(now.recordedPaths())), c.isLeftOut)
 	c.files = newSentFiles(now.Spec)
+	c.packages = newPackageHistory(c.files)
 	command := commandIdentity(now.Spec, now.Spec)
 	acceptedAs := map[uint64]Verdict{} // by the job whose results count like those of a newer one
 	for _, id := range now.Spec.GetProvenance().GetAcceptedJobs() {
@@ -77,6 +82,9 @@ func Compare(now *Job, earlier []*Job) []Verdict {
 		}
 		v.Same = len(v.Changes) == 0 && (acceptsEdits || commandIdentity(j.Spec, now.Spec) == command)
 		nodes.compareNodes(j, &v)
+		if v.Same && j.HasResults {
+			v.Hints = append(v.Hints, v.assumptions...)
+		}
 		v = keepDaysWork(now, j, v)
 		if as, ok := acceptedAs[j.ID]; ok && as.Same {
 			v = Verdict{Same: true, Accepted: true, Stale: as.Stale, OwnResultsOnly: as.OwnResultsOnly}
@@ -100,13 +108,24 @@ func Compare(now *Job, earlier []*Job) []Verdict {
 	return verdicts
 }
 
+func findOwnFiles(now *Job, earlier []*Job) ownfiles.Set {
+	specs := []*volleyv1.JobSpec{now.Spec}
+	for _, j := range earlier {
+		specs = append(specs, j.Spec)
+	}
+	return ownfiles.Find(specs...)
+}
+
 // hasOtherEnvironmentFile reports whether the file that nodes build from has changed. An installed environment, and
 // the files of `uv run`, are inputs and count as such.
 func hasOtherEnvironmentFile(was, is *volleyv1.Environment) bool {
 	isFromFile := func(e *volleyv1.Environment) bool {
 		return e.GetChosen() || e != nil && e.GetRecipe().GetPlatform() == "" && !e.GetRecipe().GetProvidesUv()
 	}
-	return isFromFile(was) && isFromFile(is) && sharding.EnvironmentIdentity(was) != sharding.EnvironmentIdentity(is)
+	identify := func(e *volleyv1.Environment) sharding.ID {
+		return sharding.EnvironmentIdentity(ownfiles.OtherEnvironment(e))
+	}
+	return isFromFile(was) && isFromFile(is) && identify(was) != identify(is)
 }
 
 // DependencyChange is the reason for a dependency whose results are not those that an earlier job had.
@@ -145,6 +164,8 @@ type comparer struct {
 	names     []string
 	files     *sentFiles          // of the new job
 	histories map[string]*history // by path
+	packages  packageHistory
+	own       ownfiles.Set // of all the jobs
 }
 
 // history is how far back a path has been followed.
@@ -156,7 +177,7 @@ type history struct {
 }
 
 func (c *comparer) isLeftOut(path string) bool {
-	return c.outputs[path] || provenance.Ignores(c.now.Spec.GetProvenance().GetIgnore(), path)
+	return c.outputs[path] || c.own.Has(path) || provenance.Ignores(c.now.Spec.GetProvenance().GetIgnore(), path)
 }
 
 // differsByNewRule reports whether a job differs in what clients without provenance did not compare.
@@ -172,6 +193,7 @@ func (c *comparer) comparePaths(j *Job) (v Verdict) {
 	is, was := c.now.recordedPaths(), j.recordedPaths()
 	made := setOf(j.Spec.GetProvenance().GetOutputs())
 	judge := newReadsJudge(c, j)
+	v.assumptions = c.packages.completePackages(j, judge.was)
 	for _, path := range c.names {
 		if judge.isUnusedChange(path) || isAcceptedChange(c.now, j, is[path].GetChangedAt()) {
 			continue

@@ -7,6 +7,8 @@
 // What tasks were seen to read corrects the guesses of clients in both directions (readsJudge in reads_judge.go).
 // Workers record it with package taskreads. Where that record has gaps, all that a client has found counts.
 //
+// Volley's own files and its Python package never count: see package ownfiles, and packageHistory for jobs of 0.3.0.
+//
 // All of that is about the submitter's machine. Workers report what they had with package nodefacts. Where a node had
 // something else, nodeJudge decides (compareNodes in node_judge.go).
 //

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/volley-batch/volley/internal/job/builtin"
+	"github.com/volley-batch/volley/internal/job/ownfiles"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -303,8 +304,22 @@ func (j *Job) pairsTasks() bool {
 func commandIdentity(spec, now *volleyv1.JobSpec) sharding.ID {
 	rest := shallowCopy(spec)
 	rest.Inputs, rest.Workdir = nil, WorkdirAfterMove(spec, now)
+	if spec.GetEnvironment().GetChosen() { // no other is part of the identity
+		rest.Environment = ownfiles.OtherEnvironment(spec.GetEnvironment())
+	}
 	adoptRereadSettings(rest, now)
 	return sharding.JobIdentity(rest)
+}
+
+// HaveSameProgram reports whether two jobs have one sharding.JobIdentity, apart from the version of Volley that they use.
+func HaveSameProgram(a, b *volleyv1.JobSpec) bool {
+	identify := func(spec, other *volleyv1.JobSpec) sharding.ID {
+		rest := shallowCopy(spec)
+		rest.Inputs = ownfiles.OtherInputs(spec, other)
+		rest.Environment = ownfiles.OtherEnvironment(spec.GetEnvironment())
+		return sharding.JobIdentity(rest)
+	}
+	return sharding.JobIdentity(a) == sharding.JobIdentity(b) || identify(a, b) == identify(b, a)
 }
 
 // shallowCopy shares the fields of spec: the space may have megabytes.

@@ -103,6 +103,7 @@ func (r *readsJudge) changedPackages(environment string) (used []string, count i
 		}
 		count++
 		switch {
+		case now.IsChangedByUpgrade(before, name):
 		case r.isComplete(reads.LookupsUnknown) && !mayBeUsed(is) && !mayBeUsed(was):
 		case name == "":
 			used = append(used, "")

@@ -5,6 +5,7 @@ package reuse
 import (
 	"path/filepath"
 
+	"github.com/volley-batch/volley/internal/job/ownfiles"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -14,23 +15,17 @@ type sentFiles struct {
 	inputs  map[string]*volleyv1.Input
 	folders map[string]bool
 	// packages are by environment, and then by name.
-	packages map[string]map[string]*volleyv1.InstalledPackage
+	packages map[string]ownfiles.Packages
 }
 
 func newSentFiles(spec *volleyv1.JobSpec) *sentFiles {
-	f := &sentFiles{map[string]*volleyv1.Input{}, map[string]bool{".": true, "/": true}, map[string]map[string]*volleyv1.InstalledPackage{}}
+	f := &sentFiles{map[string]*volleyv1.Input{}, map[string]bool{".": true, "/": true}, ownfiles.ListPackages(spec)}
 	for _, in := range spec.GetInputs() {
 		name := sharding.InputName(in)
 		f.inputs[name] = in
 		for dir := filepath.Dir(name); !f.folders[dir]; dir = filepath.Dir(dir) {
 			f.folders[dir] = true
 		}
-	}
-	for _, p := range spec.GetProvenance().GetTracking().GetPackages() {
-		if f.packages[p.GetEnvironment()] == nil {
-			f.packages[p.GetEnvironment()] = map[string]*volleyv1.InstalledPackage{}
-		}
-		f.packages[p.GetEnvironment()][p.GetName()] = p
 	}
 	return f
 }

@@ -24,6 +24,8 @@ type Package struct {
 	IsPlugin bool
 	// ActsWithoutImport says that it has a .pth file, or a library that others may load.
 	ActsWithoutImport bool
+	// ChangedAt is when it was installed, or when the newest file that Digest covers was written, in Unix milliseconds.
+	ChangedAt int64
 
 	sum hash.Hash
 }
@@ -50,6 +52,7 @@ func ListPackages(dir string, listing *Listing) []*Package {
 		for _, e := range entries {
 			if info, err := e.Info(); err == nil {
 				addToOwner(owners, rest, entry{site + "/" + e.Name(), info})
+				dateFolder(owners, rest, dir, entry{site + "/" + e.Name(), info})
 			}
 		}
 	}
@@ -77,6 +80,27 @@ func addToOwner(owners map[string]*Package, rest *Package, e entry) {
 	fmt.Fprintf(owner.sum, "%q\n", e.rel)
 	if !e.info.IsDir() {
 		fmt.Fprintln(owner.sum, e.info.Size(), e.info.ModTime().UnixNano())
+		owner.ChangedAt = max(owner.ChangedAt, e.info.ModTime().UnixMilli())
+	}
+}
+
+// dateFolder raises ChangedAt for a folder at the top of site-packages.
+func dateFolder(owners map[string]*Package, rest *Package, dir string, e entry) {
+	owner := owners[e.rel]
+	switch {
+	case !e.info.IsDir(), isBytecode(e.rel):
+	case strings.HasSuffix(e.rel, ".dist-info") && owner != nil:
+		// Installers make this folder anew, while its files may be links into a cache, with the times of that.
+		_, changed := FileTimes(e.info)
+		owner.ChangedAt = max(owner.ChangedAt, changed.UnixMilli())
+	case owner == nil:
+		// The time of a module's folder changes with its bytecode.
+		info, err := os.Stat(filepath.Join(dir, e.rel, "__init__.py"))
+		if err != nil {
+			info = e.info
+		}
+		_, changed := FileTimes(info)
+		rest.ChangedAt = max(rest.ChangedAt, changed.UnixMilli())
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/internal/job/ownfiles"
 	"github.com/volley-batch/volley/internal/job/project"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -50,13 +51,14 @@ func FindEdits(now, was *volleyv1.JobSpec) (edits []string) {
 // EditOfFile is the text of FindEdits for a file.
 func EditOfFile(name string) string { return name + " changed" }
 
-// ChangedInputs returns the files that a job names, and that an earlier job had with other content.
+// ChangedInputs returns the files that a job names, and that an earlier job had with other content. Volley's own are
+// left out.
 func ChangedInputs(now, was *volleyv1.JobSpec) []*volleyv1.Input {
 	digests := map[string][]byte{}
 	for _, in := range was.GetInputs() {
 		digests[in.GetPath()] = sharding.InputIdentity(in)
 	}
-	return slices.DeleteFunc(slices.Clone(now.GetInputs()), func(in *volleyv1.Input) bool {
+	return slices.DeleteFunc(ownfiles.OtherInputs(now, was), func(in *volleyv1.Input) bool {
 		before, had := digests[in.GetPath()]
 		isNamed := in.GetRole() != volleyv1.InputRole_INPUT_ROLE_EXTRA && in.GetRole() != volleyv1.InputRole_INPUT_ROLE_INCIDENTAL
 		return !had || !isNamed || bytes.Equal(before, sharding.InputIdentity(in))

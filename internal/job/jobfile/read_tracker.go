@@ -182,7 +182,9 @@ func listPackages(name string, it *inputItem) (list []*volleyv1.InstalledPackage
 			modules = nil
 		}
 		slices.Sort(modules)
-		list = append(list, &volleyv1.InstalledPackage{Environment: name, Name: p.Name, Version: p.Version, Digest: p.Digest, Modules: slices.Compact(modules)})
+		list = append(list, &volleyv1.InstalledPackage{
+			Environment: name, Name: p.Name, Version: p.Version, Digest: p.Digest, Modules: slices.Compact(modules), ChangedAt: p.ChangedAt,
+		})
 	}
 	return list
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/job/ownfiles"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -65,8 +66,22 @@ func HoldsOn(machine []*volleyv1.NodeFact, f *volleyv1.NodeFact, sinceS int64) b
 		return FindCounterpart(machine, f) == nil
 	}
 	return slices.ContainsFunc(machine, func(other *volleyv1.NodeFact) bool {
-		return haveSameSubject(f, other) && other.GetValue() == f.GetValue() && other.GetModifiedS() <= max(f.GetModifiedS(), sinceS)
+		return haveSameSubject(f, other) && valueWithoutVolley(other) == valueWithoutVolley(f) && other.GetModifiedS() <= max(f.GetModifiedS(), sinceS)
 	})
+}
+
+// valueWithoutVolley leaves Volley's version out of a module that several packages share, such as hydra_plugins.
+func valueWithoutVolley(f *volleyv1.NodeFact) string {
+	if f.GetKind() != Module || !strings.Contains(f.GetText(), ownfiles.PackageName) {
+		return f.GetValue()
+	}
+	versions := strings.Fields(f.GetValue()) // in the order of the text
+	for i, text := range strings.Split(f.GetText(), " and ") {
+		if strings.HasPrefix(text, ownfiles.PackageName+" ") && i < len(versions) {
+			versions[i] = ownfiles.PackageName
+		}
+	}
+	return strings.Join(versions, " ")
 }
 
 // ListInterpreters returns the Pythons of the nodes themselves, each once.

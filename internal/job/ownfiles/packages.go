@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package ownfiles
+
+import (
+	"bytes"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const (
+	// PackageName is the Python distribution, as installers spell it in the names of folders.
+	PackageName = "volley_batch"
+	// requiredPackage is the only one that the distribution requires.
+	requiredPackage = "cloudpickle"
+)
+
+// Packages are the packages of one Python environment, by name.
+type Packages map[string]*volleyv1.InstalledPackage
+
+// ListPackages returns the packages that a job has recorded, by their environment.
+func ListPackages(spec *volleyv1.JobSpec) map[string]Packages {
+	all := map[string]Packages{}
+	for _, p := range spec.GetProvenance().GetTracking().GetPackages() {
+		if all[p.GetEnvironment()] == nil {
+			all[p.GetEnvironment()] = Packages{}
+		}
+		all[p.GetEnvironment()][p.GetName()] = p
+	}
+	return all
+}
+
+// IsChangedByUpgrade reports whether installing Volley explains how a package differs from an earlier state.
+func (now Packages) IsChangedByUpgrade(before Packages, name string) bool {
+	switch {
+	case !now.differs(before, PackageName):
+		return false
+	case name == requiredPackage: // pip install --force-reinstall writes it anew
+		return now[name].GetVersion() == before[name].GetVersion()
+	default:
+		return name == PackageName
+	}
+}
+
+// HasOnlyUpgradeSince reports whether Volley was installed after a time in Unix milliseconds, and no other package
+// was. It cannot tell that a package was removed.
+func (now Packages) HasOnlyUpgradeSince(at int64) bool {
+	for name, p := range now {
+		if name != PackageName && p.GetChangedAt() > at {
+			return false
+		}
+	}
+	return now[PackageName].GetChangedAt() > at
+}
+
+// differsOnlyByUpgrade reports whether Volley has changed since an earlier state, and nothing else has.
+func (now Packages) differsOnlyByUpgrade(before Packages) bool {
+	for _, packages := range []Packages{now, before} {
+		for name := range packages {
+			if now.differs(before, name) && !now.IsChangedByUpgrade(before, name) {
+				return false
+			}
+		}
+	}
+	return now.differs(before, PackageName)
+}
+
+func (now Packages) differs(before Packages, name string) bool {
+	return !bytes.Equal(now[name].GetDigest(), before[name].GetDigest())
+}
