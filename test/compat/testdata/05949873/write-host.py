@@ -14,7 +14,7 @@ from pathlib import Path
 PROGRAM, CHECKOUT, ARCHIVE = (Path(arg).resolve() for arg in sys.argv[1:])
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(CHECKOUT / "internal/testing/hoststest"))
-import hosts  # noqa: E402
+import hosts
 
 ROOT = Path("/tmp/volley-stored-host")
 ON = "ssh:gpu1 --machine-cpus 1 --worker-arg=--notices=none"
