@@ -3,6 +3,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -216,13 +217,14 @@ func fieldFormat(f protoreflect.FieldDescriptor) uint32 {
 // newerField is a field that is newer than BaseFormat, or a message with such a field at any depth.
 type newerField struct {
 	protoreflect.FieldDescriptor
-	since uint32
+	// since is the field's own format, and newest the highest of it and all in it.
+	since, newest uint32
 	// deep: the field is a message that may have newer fields itself.
 	deep bool
 }
 
 // newerFields has, by message, the only fields that can raise its format: a table of a million
-// cells need not be walked to know its format, nor the arguments of a job.
+// cells need not be walked to know its format, nor the arguments of a job. The newest come first.
 var newerFields = sync.OnceValue(func() map[protoreflect.MessageDescriptor][]newerField {
 	m := map[protoreflect.MessageDescriptor][]newerField{}
 	var walk func(protoreflect.MessageDescriptor)
@@ -233,7 +235,8 @@ var newerFields = sync.OnceValue(func() map[protoreflect.MessageDescriptor][]new
 		m[d] = nil
 		for i := range d.Fields().Len() {
 			f := d.Fields().Get(i)
-			deep := f.Message() != nil && newestFieldFormat(f.Message(), map[protoreflect.FullName]bool{}) > BaseFormat
+			inner := newestFieldFormat(f.Message(), map[protoreflect.FullName]bool{})
+			deep := inner > BaseFormat
 			if deep {
 				walk(f.Message())
 			}
@@ -242,9 +245,10 @@ var newerFields = sync.OnceValue(func() map[protoreflect.MessageDescriptor][]new
 				if !deep {
 					at = 0 // cheap to look at, and may settle it
 				}
-				m[d] = slices.Insert(m[d], at, newerField{f, since, deep})
+				m[d] = slices.Insert(m[d], at, newerField{f, since, max(since, inner), deep})
 			}
 		}
+		slices.SortStableFunc(m[d], func(a, b newerField) int { return cmp.Compare(b.newest, a.newest) })
 	}
 	for i := range entryOp().Fields().Len() {
 		walk(entryOp().Fields().Get(i).Message())
@@ -270,23 +274,27 @@ func newestFieldFormat(d protoreflect.MessageDescriptor, seen map[protoreflect.F
 }
 
 // messageFormat is the format of the newest field that is set, at any depth.
-func messageFormat(m protoreflect.Message) uint32 {
-	n := uint32(BaseFormat)
+func messageFormat(m protoreflect.Message) uint32 { return raiseFormat(BaseFormat, m) }
+
+// raiseFormat is the higher of n and messageFormat. It skips the fields that cannot raise n, such as the inputs of a job.
+func raiseFormat(n uint32, m protoreflect.Message) uint32 {
 	for _, f := range newerFields()[m.Descriptor()] {
+		if f.newest <= n {
+			break
+		}
 		if !m.Has(f.FieldDescriptor) {
 			continue
 		}
-		switch n = max(n, f.since); {
-		case n == newestFormat:
-			return n
+		n = max(n, f.since)
+		switch {
 		case !f.deep:
 		case f.IsList():
 			list := m.Get(f.FieldDescriptor).List()
 			for i := range list.Len() {
-				n = max(n, messageFormat(list.Get(i).Message()))
+				n = raiseFormat(n, list.Get(i).Message())
 			}
 		default:
-			n = max(n, messageFormat(m.Get(f.FieldDescriptor).Message()))
+			n = raiseFormat(n, m.Get(f.FieldDescriptor).Message())
 		}
 	}
 	return n
