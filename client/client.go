@@ -32,6 +32,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/chunkstream"
 	"github.com/volley-batch/volley/internal/data/environment"
 	"github.com/volley-batch/volley/internal/image/imagespec"
+	"github.com/volley-batch/volley/internal/job/fields"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -268,19 +269,7 @@ func (c *Client) Submit(ctx context.Context, s Submission) (*volleyv1.SubmitJobR
 	if s.Spec == nil {
 		return nil, invalid("submit job", "there is no spec")
 	}
-	if err := c.checkKnowsImages(ctx, "submit job", s.Spec.GetContainer() != nil); err != nil {
-		return nil, err
-	}
-	if err := c.checkKnowsGroups(ctx, "submit job", s.Spec.GetGroup() != "" || s.Spec.GetShared()); err != nil {
-		return nil, err
-	}
-	if err := c.checkKnowsFormats(ctx, "submit job", s.Spec); err != nil {
-		return nil, err
-	}
-	if err := c.checkKnowsQuantities(ctx, "submit job", s.Spec.GetLimits()); err != nil {
-		return nil, err
-	}
-	if err := c.checkKnowsDefinitions(ctx, "submit job", s.Spec.GetOrigin().GetDefinition() != "" || len(s.Spec.GetTags()) > 0 || s.Spec.GetAws() != nil); err != nil {
+	if err := c.checkKnowsJob(ctx, "submit job", s.Spec, fields.BaseFormat); err != nil {
 		return nil, err
 	}
 	if s.Key == "" {
@@ -394,44 +383,6 @@ func (c *Client) checkKnowsGroups(ctx context.Context, op string, usesGroups boo
 	return err
 }
 
-// checkKnowsFormats refuses a cluster that would ignore a part of the job.
-func (c *Client) checkKnowsFormats(ctx context.Context, op string, spec *volleyv1.JobSpec) error {
-	feature, knows := featureOfFormat9(spec), (*volleyv1.GetServerInfoResponse).GetKnowsFormat9
-	if feature == "" {
-		feature, knows = featureOfFormat8(spec), (*volleyv1.GetServerInfoResponse).GetKnowsFormat8
-	}
-	if feature == "" {
-		return nil
-	}
-	info, err := c.ServerInfo(ctx)
-	if err == nil && !knows(info) {
-		return &Error{Kind: Refused, Op: op, Msg: "a coordinator or all workers are too old for " + feature + ": upgrade them"}
-	}
-	return err
-}
-
-// checkKnowsQuantities refuses a coordinator that would count one slot for a task that needs several. Quantities
-// came in the same release as groups.
-func (c *Client) checkKnowsQuantities(ctx context.Context, op string, uses []*volleyv1.LimitUse) error {
-	if !slices.ContainsFunc(uses, func(u *volleyv1.LimitUse) bool { return u.GetQuantity() > 1 }) {
-		return nil
-	}
-	info, err := c.ServerInfo(ctx)
-	if err == nil && !info.GetKnowsGroups() {
-		return &Error{Kind: Refused, Op: op, Msg: "the coordinator is too old for `slotsPerTask`: upgrade it"}
-	}
-	return err
-}
-
-// checkKnowsDefinitions refuses a coordinator that knows neither definitions nor tags. It asks only if usesThem.
-func (c *Client) checkKnowsDefinitions(ctx context.Context, op string, usesThem bool) error {
-	if !usesThem {
-		return nil
-	}
-	_, err := c.definitions.ListDefinitions(ctx, &volleyv1.ListDefinitionsRequest{Name: "-"}) // no definition has this name
-	return c.wrapDefinitionError(ctx, op, err)
-}
-
 func (c *Client) wrapDefinitionError(ctx context.Context, op string, err error) error {
 	if status.Code(err) == codes.Unimplemented {
 		return &Error{Kind: Refused, Op: op, Msg: "the coordinator is too old for definitions and tags: upgrade it"}
@@ -443,6 +394,9 @@ func (c *Client) wrapDefinitionError(ctx context.Context, op string, err error) 
 // files and blobs are as in a Submission. It is never retried: that could make two revisions.
 func (c *Client) RegisterDefinition(ctx context.Context, d *volleyv1.Definition, files []string, blobs []Blob) (*volleyv1.Definition, error) {
 	const op = "register definition"
+	if err := c.checkKnowsJob(ctx, op, d.GetSpec(), uncheckedInDefinitions); err != nil {
+		return nil, err
+	}
 	if err := c.upload(ctx, d.GetSpec(), files); err != nil {
 		return nil, err
 	}
@@ -477,10 +431,8 @@ func (c *Client) DeregisterDefinition(ctx context.Context, id string) error {
 // PutSchedule stores the files that the coordinator does not have, and then creates or replaces a schedule. One that
 // is paused stays so. files and blobs are as in a Submission.
 func (c *Client) PutSchedule(ctx context.Context, s *volleyv1.Schedule, files []string, blobs []Blob) (*volleyv1.PutScheduleResponse, error) {
-	if featureOfFormat9(s.GetSpec()) != "" { // whoever knows schedules knows format 8
-		if err := c.checkKnowsFormats(ctx, "create schedule", s.GetSpec()); err != nil {
-			return nil, err
-		}
+	if err := c.checkKnowsJob(ctx, "create schedule", s.GetSpec(), uncheckedInSchedules); err != nil {
+		return nil, err
 	}
 	if err := c.upload(ctx, s.GetSpec(), files); err != nil {
 		return nil, err
@@ -822,7 +774,7 @@ func (c *Client) Plan(ctx context.Context, spec *volleyv1.JobSpec) (*volleyv1.Pl
 // those of earlier jobs.
 func (c *Client) PlanSubmission(ctx context.Context, s Submission) (*volleyv1.PlanJobResponse, error) {
 	if s.Spec.GetFlow() != nil { // an older coordinator would only miss a command
-		if err := c.checkKnowsFormats(ctx, "plan job", s.Spec); err != nil {
+		if err := c.checkKnowsJob(ctx, "plan job", s.Spec, fields.BaseFormat); err != nil {
 			return nil, err
 		}
 	}

@@ -12,11 +12,10 @@ import (
 func TestDefinitionsWithOlderCoordinator(t *testing.T) {
 	t.Parallel()
 	c, ctx := New(olderCoordinator{}), t.Context()
-	_, submit := c.Submit(ctx, Submission{Spec: &volleyv1.JobSpec{Tags: []*volleyv1.Tag{{Key: "k"}}}})
 	_, register := c.RegisterDefinition(ctx, &volleyv1.Definition{}, nil, nil)
 	_, get := c.Definition(ctx, "d")
 	_, tag := c.ChangeTags(ctx, &volleyv1.ChangeTagsRequest{})
-	for i, err := range []error{submit, register, get, tag, c.DeregisterDefinition(ctx, "d:1")} {
+	for i, err := range []error{register, get, tag, c.DeregisterDefinition(ctx, "d:1")} {
 		if Kind(err) != Refused || !strings.Contains(err.Error(), "too old for definitions and tags") {
 			t.Errorf("call %d: %v", i, err)
 		}

@@ -771,6 +771,9 @@ func (s *Server) addServerInfo(out *volleyv1.GetServerInfoResponse) {
 			if m.Formats.Max != 0 && m.Formats.Max < state.FormatScores {
 				out.KnowsFormat9 = false
 			}
+			if m.Formats.Max != 0 {
+				out.JobFormat = min(out.GetJobFormat(), m.Formats.Max)
+			}
 		}
 	}
 }

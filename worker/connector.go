@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/internal/cluster/wire"
+	"github.com/volley-batch/volley/internal/job/fields"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/core"
@@ -233,6 +234,7 @@ func (c *connector) hello() *volleyv1.Hello {
 		KnowsAwsJobs:      true,
 		KnowsFormat8:      true,
 		KnowsFormat9:      true,
+		JobFormat:         fields.NewestFormat,
 
 		RereadsCondemnedBlocks: true,
 		KnowsGpuNumbers:        c.devs.Count() == 0 || c.devs.Monitor() == nil || c.heartbeat.canNumberGPUs(),

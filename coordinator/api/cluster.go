@@ -3,6 +3,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -10,6 +11,8 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/livehistory"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/job/fields"
+	"github.com/volley-batch/volley/internal/job/workerneed"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -34,10 +37,11 @@ func (s *clusterService) GetServerInfo(ctx context.Context, _ *volleyv1.GetServe
 	out.KnowsGroups = state.MaxFormat() >= state.FormatShares
 	err := s.engine.View(ctx, func(st *state.State) {
 		out.ClusterId, out.Jobs, out.Nodes = st.ClusterID(), uint64(st.Jobs()), uint64(st.ReadyWorkers())
-		out.KnowsRecords = state.MaxFormat() >= state.FormatRecords && !s.hasOnlyOldWorkers(st, (*volleyv1.Hello).GetKnowsRecords)
-		out.KnowsFormat8 = state.MaxFormat() >= state.FormatWrittenValues && !s.hasOnlyOldWorkers(st, (*volleyv1.Hello).GetKnowsFormat8)
-		out.KnowsFormat9 = state.MaxFormat() >= state.FormatScores && !s.hasOnlyOldWorkers(st, (*volleyv1.Hello).GetKnowsFormat9)
+		out.JobFormat = min(state.MaxFormat(), s.newestFormatOfWorkers(st))
 	})
+	out.KnowsRecords = out.GetJobFormat() >= state.FormatRecords
+	out.KnowsFormat8 = out.GetJobFormat() >= state.FormatWrittenValues
+	out.KnowsFormat9 = out.GetJobFormat() >= state.FormatScores
 	if s.info != nil {
 		s.info(out)
 	}
@@ -45,17 +49,19 @@ func (s *clusterService) GetServerInfo(ctx context.Context, _ *volleyv1.GetServe
 	return out, request.ToStatus(err)
 }
 
-// hasOnlyOldWorkers reports whether workers are connected, and none of them knows a feature.
-func (s *clusterService) hasOnlyOldWorkers(st *state.State, knows func(*volleyv1.Hello) bool) (old bool) {
+// newestFormatOfWorkers returns the newest format of job that this program and a connected worker know. If no worker is
+// connected, those that come are taken to be new.
+func (s *clusterService) newestFormatOfWorkers(st *state.State) uint32 {
+	newest := uint32(0)
 	for _, w := range st.Workers() {
-		if connected, _ := s.workers.LastHeard(w.Num); !connected {
-			continue
+		if connected, _ := s.workers.LastHeard(w.Num); connected {
+			newest = max(newest, workerneed.FormatOf(w.Hello))
 		}
-		if old = !knows(w.Hello); !old {
-			break
+		if newest >= fields.NewestFormat {
+			return fields.NewestFormat
 		}
 	}
-	return old
+	return cmp.Or(newest, fields.NewestFormat)
 }
 
 // ListNodes implements ClusterService.

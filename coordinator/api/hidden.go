@@ -13,6 +13,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/job/fields"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -21,8 +22,8 @@ import (
 // everyField stands for all fields of a message that holds only numbers, and names that are public.
 var everyField = []protoreflect.Name{"*"}
 
-// publicFields has, by message, what everybody may see of a job. All else is left out, so a new
-// field is hidden until it is added here. TestEveryFieldIsClassified lists the others.
+// publicFields has, by message, what everybody may see of the state of a job; package fields says it of the job's spec.
+// All else is left out, so a new field is hidden until it is added here. TestEveryFieldIsClassified lists the others.
 var publicFields = map[protoreflect.Name][]protoreflect.Name{
 	"JobDetail": {"job", "child", "spec", "depends_on", "spot_advice", "reused", "point_jobs"},
 	"Job": {
@@ -35,35 +36,23 @@ var publicFields = map[protoreflect.Name][]protoreflect.Name{
 		"id", "time", "job_id", "job_name", "queue", "user", "index", "count", "state", "previous_state", "attempt", "node", "exit_code",
 		"status_reason", "cancelled", "terminated", "counts", "array", "multi_node", "hidden",
 	},
-	"JobSpec": {
-		"name", "queue", "env", "resources", "concurrency", "retry", "timeout_ms", "grace_ms", "depends_on", "priority", "labels",
-		"placement", "multi_node", "estimate_ms", "limits", "checkpoint", "secrets", "max_output_bytes", "container", "group", "shared",
-	},
-	"EnvVar":    {"name"},
-	"Secret":    {"name"},
-	"Retry":     {"attempts"},
-	"LimitUse":  {"name", "quantity"},
-	"MultiNode": {"nodes", "min_nodes", "ranks_per_node", "main_node", "end", "groups", "slurm_env", "share_workers", "hold_ms"},
-	"NodeGroup": {"first", "count", "env", "resources", "host_only"},
-	// `volley rm` keeps the checkpoints that anybody's job starts from.
-	"Checkpoint": {"every_ms", "sources"},
-	// ListImages shows the same of every image on a node.
-	"Container":    {"image"},
-	"Image":        {"name", "digest"},
 	"Child":        {"index", "state", "attempts", "reused_from", "reused_index", "point_job", "point_rank", "status_reason", "saving", "terminated"},
 	"Attempt":      {"attempt", "started_at", "duration_us", "exit_code", "status_reason", "node", "peak_memory_bytes", "cpu_ms", "gpu"},
 	"Wait":         {"kind", "limit", "since", "until", "node", "tasks"},
 	"FailureGroup": {"count", "status_reason", "exit_code", "examples"},
 	"WorkSummary":  {"steps", "tasks", "records", "warning_count"},
 
-	"CheckpointSource": everyField, "Counts": everyField, "Dependency": everyField, "GpuRequest": everyField, "GpuUsage": everyField,
-	"ImageWait": everyField, "Interruptions": everyField, "Label": everyField, "Money": everyField, "NodeImage": everyField,
-	"Placement": everyField, "RecordCounts": everyField, "Resources": everyField, "ReusedTasks": everyField, "Saving": everyField, "SpotAdvice": everyField,
+	"Counts": everyField, "GpuUsage": everyField, "ImageWait": everyField, "Interruptions": everyField, "Money": everyField,
+	"NodeImage": everyField, "RecordCounts": everyField, "ReusedTasks": everyField, "Saving": everyField, "SpotAdvice": everyField,
 	"StageTimes": everyField, "WorkCounts": everyField,
 }
 
 func isPublic(f protoreflect.FieldDescriptor) bool {
-	names := publicFields[f.ContainingMessage().Name()]
+	names, isListed := publicFields[f.ContainingMessage().Name()]
+	if !isListed {
+		public, _ := fields.IsPublic(f)
+		return public
+	}
 	return slices.Equal(names, everyField) || slices.Contains(names, f.Name())
 }
 

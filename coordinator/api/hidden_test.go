@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/testing/protocmp"
 
+	"github.com/volley-batch/volley/internal/job/fields"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -19,16 +20,7 @@ import (
 var privateFields = map[protoreflect.Name]string{
 	"JobDetail":    "place",
 	"Job":          "companion_error best metric definition tags share_identifier",
-	"JobSpec":      "warnings environment deadline flow step_of overrides run_link firing named_jobs notify outputs job_inputs stop next_in_score_group max_failures deferred results companion command run space sweep_point metric workdir submit_dir inputs bundles place_use opened finds_opened needs_metric_files has_formats has_extended_names description slurm_env sbatch base_env origin tags aws provenance layout",
-	"EnvVar":       "value",
-	"Secret":       "value sealed",
-	"Retry":        "rules",
 	"Wait":         "detail key done_bytes total_bytes",
-	"LimitUse":     "costs key spacing_ms",
-	"NodeGroup":    "command run",
-	"Checkpoint":   "dir keep_last keep_best keep_every from signal hook own_ranks resume_args resume_if whole_dir rank0_saves match_params match_index without_outputs",
-	"Container":    "entrypoint user mounts shared_memory_bytes read_only directory shown_paths",
-	"Image":        "repository variants",
 	"Child":        "files stopped params output metric score_group workdir saved record_name record_task param_types part_rows",
 	"Attempt":      "reason workdir no_workdir address",
 	"FailureGroup": "reason",
@@ -50,7 +42,7 @@ func TestEveryFieldIsClassified(t *testing.T) {
 		private := strings.Fields(privateFields[d.Name()])
 		for i := range d.Fields().Len() {
 			f := d.Fields().Get(i)
-			if isPublic(f) == slices.Contains(private, string(f.Name())) {
+			if _, inSpec := fields.IsPublic(f); !inSpec && isPublic(f) == slices.Contains(private, string(f.Name())) {
 				t.Errorf("%s must be in either publicFields or privateFields", f.FullName())
 			}
 			one := m.New()

@@ -48,7 +48,8 @@ func addDifferingSettings(ctx context.Context, eng Engine, keeper *secret.Keeper
 	if stored == nil {
 		return request.ToStatus(err)
 	}
-	was, is := withoutSecrets(stored), withoutSecrets(wanted)
+	was := withoutSecrets(stored)
+	is := withoutSecrets(wanted)
 	oldValues := copySecretValues(was, stored, func(s *volleyv1.Secret) string {
 		if keeper == nil {
 			return ""
@@ -70,7 +71,8 @@ func addDifferingSettings(ctx context.Context, eng Engine, keeper *secret.Keeper
 // copySecretValues gives the user's secrets in a result of withoutSecrets something to compare, and returns the values
 // of gatheredSecrets by name.
 func copySecretValues(to, from *volleyv1.JobSpec, valueOf func(*volleyv1.Secret) string) map[string]string {
-	gathered, copies := map[string]string{}, secretsOf(to)
+	gathered := map[string]string{}
+	copies := secretsOf(to)
 	for i, s := range secretsOf(from) {
 		if _, isGathered := gatheredSecrets[s.GetName()]; isGathered {
 			gathered[s.GetName()] = valueOf(s)

@@ -152,11 +152,9 @@ func explainMultiNodeWait(s *state.State, j *state.Job, what string, r *volleyv1
 	}
 	need := joinNames(text) + formatChosenPool(j)
 	short := findShortage(placer, j, groups)
-	var nodes nodeSurvey
-	if j.Spec.GetContainer() != nil {
-		nodes = surveyNodes(s, j)
-		defer nodes.explainRefusals(r)
-	}
+	nodes := surveyNodes(s, j)
+	defer nodes.explainRefusals(r)
+	defer nodes.explainTooOld(r)
 	switch {
 	case ready == 0:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_NO_WORKERS

@@ -9,6 +9,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/job/builtin"
+	"github.com/volley-batch/volley/internal/job/workerneed"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -25,8 +26,9 @@ type nodeSurvey struct {
 	// them that stays longest.
 	endingSoon int
 	lastToEnd  *state.Worker
-	// tooOld nodes would match with a newer program.
-	tooOld int
+	// tooOld nodes would match with a newer program. tooOldFor names the part of the job that needs one.
+	tooOld    int
+	tooOldFor string
 	// refusing nodes would match if the job had no image. refusal and refusalRemedy are those of the first.
 	refusing               int
 	refusal, refusalRemedy string
@@ -55,7 +57,7 @@ func surveyNodes(s *state.State, j *state.Job) (n nodeSurvey) {
 		n.ready++
 		if !j.Place.Matches(w) {
 			if j.Place.NeedsUpgrade(w) {
-				n.tooOld++
+				n.countTooOld(j, w)
 			}
 			if reason, remedy := j.Place.ImageRefusal(w); reason != "" {
 				if n.refusing++; n.refusing == 1 {
@@ -122,7 +124,7 @@ func (n *nodeSurvey) explainNoFit(s *state.State, j *state.Job, what, waits stri
 		r.Remedy = cmp.Or(n.refusalRemedy, "fix that on the node and restart volley there, or use another node")
 	case n.matching == 0 && n.tooOld > 0:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED
-		r.Reason = fmt.Sprintf("%s %s: %s", what, waits, n.tooOldText())
+		r.Reason = fmt.Sprintf("%s %s for a newer worker: %s", what, waits, n.tooOldText())
 		r.Remedy = "upgrade volley on the workers"
 	case n.matching == 0:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED
@@ -241,8 +243,31 @@ func (n *nodeSurvey) formatNextRoom(s *state.State, j *state.Job) string {
 	return ""
 }
 
+func (n *nodeSurvey) countTooOld(j *state.Job, w *state.Worker) {
+	n.tooOld++
+	if n.tooOld > 1 {
+		return
+	}
+	need := workerneed.Of(j.Spec)
+	n.tooOldFor = need.Cause()
+	if workerneed.FormatOf(w.Hello) >= need.Format { // it cannot number its GPUs
+		n.tooOldFor = "this job"
+	}
+}
+
 func (n *nodeSurvey) tooOldText() string {
-	return fmt.Sprintf("%s %s a version of volley that is too old for this job", plural(uint64(n.tooOld), "node"), verb(uint64(n.tooOld), "runs", "run"))
+	return fmt.Sprintf("%s %s a version of volley that is too old for %s", plural(uint64(n.tooOld), "node"), verb(uint64(n.tooOld), "runs", "run"), n.tooOldFor)
+}
+
+// explainTooOld adds the nodes that need an upgrade, unless the reason is about them already.
+func (n *nodeSurvey) explainTooOld(r *volleyv1.ExplainJobResponse) {
+	if n.tooOld == 0 || strings.Contains(r.Reason, n.tooOldText()) {
+		return
+	}
+	r.Reason += "; " + n.tooOldText()
+	if r.Remedy != "" {
+		r.Remedy += ", or upgrade volley there"
+	}
 }
 
 func (n *nodeSurvey) refusalText() string {
@@ -269,10 +294,7 @@ func (n *nodeSurvey) explainExcluded(s *state.State, j *state.Job, r *volleyv1.E
 	if n.unusableDevices > 0 {
 		r.Reason += fmt.Sprintf("; %s of this kind %s out of use", plural(uint64(n.unusableDevices), "device"), verb(uint64(n.unusableDevices), "is", "are"))
 	}
-	if n.tooOld > 0 {
-		r.Reason += "; " + n.tooOldText()
-		r.Remedy += ", or upgrade volley there"
-	}
+	n.explainTooOld(r)
 	n.explainRefusals(r)
 	if !j.Place.Any() && n.matching+n.tooOld+n.refusing < n.ready {
 		r.Reason += fmt.Sprintf("; %d of %s %s %s", n.matching, plural(uint64(n.ready), "node"), verb(uint64(n.matching), "is", "are"), j.Place.String())

@@ -5,11 +5,12 @@ package state
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/job/builtin"
+	"github.com/volley-batch/volley/internal/job/workerneed"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/sharding"
 )
 
 // Place says which workers may run the tasks of a job, and in which order they are tried.
@@ -17,16 +18,10 @@ type Place struct {
 	// key is the same for places that mean the same.
 	key string
 	*placeScope
-	// records: only workers that can run maps with Map.data.
-	records bool
-	// gpuNumbers: only workers that know GpuRequest.by_number.
+	// format is the oldest Hello.job_format that will do. It is small, because each job has a Place.
+	format uint16
+	// gpuNumbers: only workers that can number their GPUs, for GpuRequest.by_number.
 	gpuNumbers bool
-	// aws: only workers that know JobSpec.aws.
-	aws bool
-	// needsFormat8: only workers with Hello.knows_format8.
-	needsFormat8 bool
-	// needsFormat9: only workers with Hello.knows_format9.
-	needsFormat9 bool
 	// isLocal: no launched workers. The job came through .volley, with the paths and variables of that machine, and
 	// names neither a pool nor a queue.
 	isLocal bool
@@ -51,12 +46,9 @@ func NewPlace(spec *volleyv1.JobSpec) Place {
 	p := spec.GetPlacement()
 	place := Place{
 		placeScope: &placeScope{queue: spec.GetQueue()},
-		records:    spec.GetSpace().GetMap().GetData() != nil,
-		aws:        spec.GetAws() != nil,
+		format:     uint16(workerneed.Of(spec).Format),
 		Spread:     p.GetStrategy() == volleyv1.PlacementStrategy_PLACEMENT_STRATEGY_SPREAD,
 	}
-	place.needsFormat8 = sharding.NeedsFormat8(spec)
-	place.needsFormat9 = needsFormat9(spec)
 	place.isLocal = len(spec.GetBaseEnv()) > 0 && p.GetPool() == "" && spec.GetQueue() == builtin.Queue
 	place.gpuNumbers = spec.GetResources().GetGpuRequest().GetByNumber() ||
 		slices.ContainsFunc(spec.GetMultiNode().GetGroups(), func(g *volleyv1.NodeGroup) bool { return g.GetResources().GetGpuRequest().GetByNumber() })
@@ -79,23 +71,14 @@ func NewPlace(spec *volleyv1.JobSpec) Place {
 	for _, l := range place.nodes.GetLabels() {
 		parts = append(parts, "label "+l.GetKey()+"="+l.GetValue())
 	}
-	if place.records {
-		parts = append(parts, "records")
-	}
 	if place.gpuNumbers {
 		parts = append(parts, "gpu numbers")
 	}
 	if place.isLocal {
 		parts = append(parts, "local")
 	}
-	if place.aws {
-		parts = append(parts, "aws")
-	}
-	if place.needsFormat8 {
-		parts = append(parts, "written values")
-	}
-	if place.needsFormat9 {
-		parts = append(parts, "format 9")
+	if place.format > BaseFormat {
+		parts = append(parts, "format "+strconv.Itoa(int(place.format)))
 	}
 	if place.image = newImageNeeds(spec); place.image != nil {
 		parts = append(parts, place.image.key())
@@ -148,10 +131,20 @@ func (p *Place) ImageRefusal(w *Worker) (reason, remedy string) {
 func (p *Place) NeedsUpgrade(w *Worker) bool { return p.names(w) && p.isTooOld(w) }
 
 func (p *Place) isTooOld(w *Worker) bool {
-	return p.records && !w.Hello.GetKnowsRecords() || p.gpuNumbers && !w.Hello.GetKnowsGpuNumbers() ||
-		p.needsFormat8 && !w.Hello.GetKnowsFormat8() || p.needsFormat9 && !w.Hello.GetKnowsFormat9() ||
-		p.aws && !w.Hello.GetKnowsAwsJobs() || p.image != nil && w.Hello.GetImages() == nil
+	switch {
+	case p.format <= BaseFormat:
+		return false
+	case p.gpuNumbers && !w.Hello.GetKnowsGpuNumbers():
+		return true
+	case p.image != nil && w.Hello.GetImages() == nil:
+		return true
+	}
+	return workerneed.FormatOf(w.Hello) < uint32(p.format)
 }
+
+// acceptsGrantTo is Matches for entries of the journal. It ignores the worker's version: an earlier leader may have
+// given a job to a worker that is too old for it by today's rule, and its journal must replay.
+func (p *Place) acceptsGrantTo(w *Worker) bool { return p.names(w) && p.image.areMetBy(w.Hello) }
 
 // names reports whether the worker is in one of the pools, and has the zone and the labels.
 func (p *Place) names(w *Worker) bool {

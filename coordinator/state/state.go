@@ -381,13 +381,10 @@ func (s *State) grant(op *journalv1.Grant) (Result, error) {
 	if w == nil || j == nil || j.terminal || j.Spec.GetMultiNode() != nil || w.Status != NodeReady {
 		return Result{}, fmt.Errorf("grant of job %d to %q: %w", op.GetJob(), op.GetNodeId(), ErrConflict)
 	}
-	if j.Place.NeedsUpgrade(w) {
-		return Result{}, fmt.Errorf("grant of job %d to %q: %w: its program is too old for the job", j.ID, op.GetNodeId(), ErrConflict)
-	}
 	if reason, _ := j.Place.ImageRefusal(w); reason != "" {
 		return Result{}, fmt.Errorf("grant of job %d: %w: %s", j.ID, ErrConflict, reason)
 	}
-	if !j.Place.Matches(w) {
+	if !j.Place.acceptsGrantTo(w) {
 		return Result{}, fmt.Errorf("grant of job %d to %q: %w: it is for nodes %s", j.ID, op.GetNodeId(), ErrConflict, j.Place.String())
 	}
 	pool := PoolOfEntry(j, op.GetPool())
@@ -484,7 +481,7 @@ func (s *State) multiNodeGrant(op *journalv1.GangGrant) (Result, error) {
 		switch {
 		case w == nil || w.Status != NodeReady:
 			return fail(ErrConflict, "node %q takes no work", m.GetNodeId())
-		case !j.Place.Matches(w):
+		case !j.Place.acceptsGrantTo(w):
 			return fail(ErrConflict, "node %q is not a node %s", m.GetNodeId(), cmp.Or(j.Place.String(), "that can run the job"))
 		case !s.pools.admitsTasks(&j.Place, pool, w):
 			return fail(ErrConflict, "it may not start on node %q in pool %s", m.GetNodeId(), pool)

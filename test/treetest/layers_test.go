@@ -38,6 +38,7 @@ var layers = []layer{
 	{folder: "coordinator/internal/spacing", reason: "pure arithmetic"},
 	{folder: "sharding", allow: []string{"proto"}, reason: "pure arithmetic, used by worker, coordinator and CLI alike"},
 	{folder: "internal/job/fields", allow: []string{"proto", "internal"}, tests: []string{"sharding"}, reason: "the client reads the table, and must not bring the evaluator of expressions"},
+	{folder: "internal/job/workerneed", allow: []string{"proto", "sharding", "internal/job/fields"}, reason: "pure: a spec or a Hello in, a format out"},
 	{folder: "internal/data/parquetpart", allow: []string{"sharding", "internal"}, reason: "it copies rows between files, and knows no folder"},
 	{folder: "internal/data/export", allow: []string{"proto", "internal", "internal/data/parquetpart"}, reason: "rows in, a file out; it makes no call"},
 	{folder: "internal/data/inventory", allow: []string{"proto", "sharding"}, reason: "the coordinator plans with it, and must not bring what opens a table"},
@@ -83,11 +84,11 @@ var layers = []layer{
 		reason: "snapshotted files by digest; it knows no job",
 	},
 	{
-		folder: "coordinator/state", allow: []string{"proto", "sharding", "internal", "internal/job/definition"},
+		folder: "coordinator/state", allow: []string{"proto", "sharding", "internal", "internal/job/definition", "internal/job/workerneed"},
 		reason: "state is a pure function of the journal's entries",
 	},
 	{
-		folder: "coordinator/scheduler", allow: []string{"proto", "sharding", "internal", "coordinator/state"},
+		folder: "coordinator/scheduler", allow: []string{"proto", "sharding", "internal", "coordinator/state", "internal/job/workerneed"},
 		reason: "Plan(view, now) is pure: it reads the state and decides",
 	},
 	{
@@ -115,7 +116,7 @@ var layers = []layer{
 		allow: []string{
 			"proto", "sharding", "internal",
 			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/imageshare", "coordinator/internal/livehistory",
-			"coordinator/internal/reconcile", "coordinator/internal/taskwaits",
+			"coordinator/internal/reconcile", "coordinator/internal/taskwaits", "internal/job/fields",
 		},
 		tests:  []string{"coordinator/journal", "worker/core"},
 		reason: "worker sessions turn messages into commands for the engine; durability is the engine's business",
@@ -129,7 +130,7 @@ var layers = []layer{
 		allow:  []string{"proto", "sharding", "internal", "coordinator/state", "coordinator/engine", "coordinator/rpccode"},
 		reason: "who calls is decided before what is called: it knows no service but its own",
 	},
-	{folder: "client", allow: []string{"proto", "internal/data/chunkstream", "internal"}, reason: "others import the client; it must not bring a server"},
+	{folder: "client", allow: []string{"proto", "internal/job/fields", "internal/data/chunkstream", "internal"}, reason: "others import the client; it must not bring a server"},
 	{
 		folder: "cmd/internal/companion", allow: []string{"proto", "internal/...", "client"},
 		reason: "a companion is a client like any other, and knows nothing of its worker but the socket",
@@ -247,7 +248,7 @@ var layers = []layer{
 	},
 	{
 		folder: "coordinator/internal/scaler",
-		allow:  []string{"proto", "internal", "coordinator/state", "coordinator/scheduler", "coordinator/engine", "coordinator/internal/provider", "sharding"},
+		allow:  []string{"proto", "internal", "coordinator/state", "coordinator/scheduler", "coordinator/engine", "coordinator/internal/provider", "sharding", "internal/job/fields"},
 		reason: "it decides on machines and calls providers, and knows no session",
 	},
 	{
@@ -266,7 +267,7 @@ var layers = []layer{
 			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/rpccode", "coordinator/dispatch",
 			"coordinator/forward", "coordinator/internal/outputloss", "coordinator/internal/filesweep", "coordinator/starttime", "coordinator/eventlog", "coordinator/internal/notify", "coordinator/internal/notify/channel", "coordinator/internal/spacing", "coordinator/internal/grower", "coordinator/internal/flows", "coordinator/internal/schedules", "coordinator/internal/scaler",
 			"coordinator/internal/livehistory", "coordinator/internal/taskusage", "coordinator/internal/taskwaits",
-			"coordinator/auth", "internal/job/fields", "coordinator/internal/reuse",
+			"coordinator/auth", "internal/job/fields", "coordinator/internal/reuse", "internal/job/workerneed",
 		},
 		tests:  []string{"coordinator/journal", "client"},
 		reason: "services turn requests into commands; they do not reach around the engine to the journal",
@@ -360,7 +361,7 @@ var layers = []layer{
 			"worker/runner", "worker/sandbox", "worker/output", "worker/spool", "worker/supervisor", "worker/stage", "worker/gpu", "worker/checkpoint", "worker/spot", "worker/limit",
 			"worker/multinode", "worker/selfreport", "worker/inputcheck", "worker/workdir", "worker/script", "worker/retention",
 			"worker/core", "worker/saver", "worker/peer", "worker/logs", "worker/devices", "worker/proctree", "worker/tasksample", "worker/internal/taskmetrics",
-			"worker/executor", "worker/tasksocket", "worker/diskspace", "worker/imagestore", "worker/internal/outputfiles",
+			"worker/executor", "worker/tasksocket", "worker/diskspace", "worker/imagestore", "worker/internal/outputfiles", "internal/job/fields",
 		},
 		tests:  []string{"internal/data/dataset"},
 		reason: "a worker speaks the protocol; code shared with the coordinator would hide what is not in it",

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/internal/job/fields"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/core"
@@ -168,7 +169,7 @@ func (w *Worker) hello() *volleyv1.Hello {
 		NodeId: w.o.NodeID, Name: w.o.Name, Epoch: w.o.Epoch, Version: "test", Platform: "linux/amd64",
 		Capacity: &volleyv1.Resources{CpuMilli: w.o.CPUs * 1000, MemoryBytes: 1 << 40, Gpu: int64(len(w.o.Devices))}, PeerAddr: w.o.PeerAddr,
 		Devices: w.o.Devices, Pool: w.o.Pool, Zone: w.o.Zone, Machine: w.o.Machine, KnowsRecords: true, KnowsGpuNumbers: true, KnowsAwsJobs: true, Images: w.o.Images,
-		KnowsFormat8: true, KnowsFormat9: true,
+		KnowsFormat8: true, KnowsFormat9: true, JobFormat: fields.NewestFormat,
 	}
 	w.core.Hello(h, now)
 	return h

@@ -58,7 +58,8 @@ func (c *comparison) compareJobs(stored, wanted *volleyv1.JobSpec) {
 }
 
 func (c *comparison) compareSecrets(stored, wanted []*volleyv1.Secret) {
-	was, is := valuesByName(stored), valuesByName(wanted)
+	was := valuesByName(stored)
+	is := valuesByName(wanted)
 	all := maps.Clone(was)
 	maps.Copy(all, is)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -84,8 +85,10 @@ func (c *comparison) compareField(r row, stored, wanted protoreflect.Message, ou
 	if r.has(planned | incidental) {
 		return
 	}
-	f, key := stored.Descriptor().Fields().ByName(r.name), r.keyWithin(outer)
-	was, is := stored.Get(f), wanted.Get(f)
+	f := stored.Descriptor().Fields().ByName(r.name)
+	key := r.keyWithin(outer)
+	was := stored.Get(f)
+	is := wanted.Get(f)
 	switch {
 	case stored.Has(f) != wanted.Has(f):
 		c.note(key)

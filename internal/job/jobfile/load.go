@@ -164,6 +164,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	warnOfWholeShards(l.report, spec, root)
 	warnOfPitfalls(l.report, spec, l.size, root, inputs)
 	texts := readProgramTexts(spec, inputs)
+	spec.NeedsMetricFiles = needsMetricFiles(spec, texts, inputs)
 	warnOfDroppedFalse(l.report, spec, root, texts)
 	if !l.o.Register { // each job of a definition has its own shell
 		warnOfUnsentVariables(l.report, l.o, spec, root, texts)
