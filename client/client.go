@@ -114,6 +114,8 @@ type Client struct {
 	close    func() error
 	// known are the addresses of the cluster's coordinators, as reported at Dial.
 	known []string
+	// sendsKeys is set by NewFollowing.
+	sendsKeys bool
 	// batcher is nil for a client from New, whose connection may need the context of each call.
 	batcher *submitBatcher
 }
@@ -153,6 +155,17 @@ func New(conn grpc.ClientConnInterface) *Client {
 func NewRetrying(conn grpc.ClientConnInterface, retryFor time.Duration) *Client {
 	c := New(conn)
 	c.retryFor = retryFor
+	return c
+}
+
+// NewFollowing is NewRetrying for a connection that leads to one standalone coordinator after another, as that of a
+// .volley does. The client repeats every call: one that writes has a key, so that it acts once. Of the options it uses
+// Addr, RetryFor and Waiting.
+func NewFollowing(conn grpc.ClientConnInterface, o Options) *Client {
+	c := NewRetrying(conn, max(cmp.Or(o.RetryFor, 30*time.Second), time.Nanosecond)) // a new coordinator is always tried
+	c.addr = o.Addr
+	c.waiting = o.Waiting
+	c.sendsKeys = true
 	return c
 }
 
@@ -551,16 +564,25 @@ func (c *Client) RemoveImage(ctx context.Context, name string) (*volleyv1.Remove
 	return call(ctx, c, "remove image "+name, c.images.RemoveImage, &volleyv1.RemoveImageRequest{Image: name})
 }
 
-// ReadBlob writes the stored content with a SHA-256 to w. It is not retried.
+// ReadBlob writes the stored content with a SHA-256 to w. It survives a restart of the coordinator.
 func (c *Client) ReadBlob(ctx context.Context, digest []byte, w io.Writer) error {
-	streamCtx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	stream, err := c.blobs.GetBlob(streamCtx, &volleyv1.GetBlobRequest{Digest: digest})
-	if err != nil {
-		return c.wrap(ctx, "read blob", err)
+	var written, repeated int // bytes; a new stream begins at the start
+	for m, err := range resumableStream(ctx, c, "read blob", func(ctx context.Context) (grpc.ServerStreamingClient[volleyv1.GetBlobResponse], error) {
+		repeated = written
+		return c.blobs.GetBlob(ctx, &volleyv1.GetBlobRequest{Digest: digest})
+	}, func(*volleyv1.GetBlobResponse) bool { return true }) {
+		if err != nil {
+			return err
+		}
+		skipped := min(repeated, len(m.GetData()))
+		repeated -= skipped
+		n, err := w.Write(m.GetData()[skipped:])
+		if err != nil {
+			return err
+		}
+		written += n
 	}
-	err, writeErr := chunkstream.NewReader(nil, stream.Recv).CopyTo(w)
-	return cmp.Or(writeErr, c.wrap(ctx, "read blob", err))
+	return nil
 }
 
 // ReadOutput writes the content of one of a job's outputs to w. digest is from Child.files, and is verified at the

@@ -29,7 +29,8 @@
 // the methods in proto/volley/v1 says which calls these are. Rerun is never
 // retried: a second call would run again whatever failed between the two. Streams
 // of results and logs resume where they were. A client from New never retries:
-// only the owner of the connection knows whether it can come back.
+// only the owner of the connection knows whether it can come back. A client from
+// NewFollowing repeats all calls, Rerun too.
 //
 // # Many jobs
 //

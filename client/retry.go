@@ -4,6 +4,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
@@ -33,6 +34,10 @@ func (p *retryWait) reset() { p.since, p.notified = time.Time{}, false }
 
 // wait blocks until the next try after an error. It returns false if there should be none.
 func (p *retryWait) wait(ctx context.Context, why error) bool {
+	if errors.Is(why, idempotency.ErrReconnected) && p.limit > 0 {
+		p.reset()
+		return ctx.Err() == nil
+	}
 	now := time.Now()
 	if p.since.IsZero() {
 		p.since, p.next = now, clock.NewJitteredBackoff(20*time.Millisecond, time.Second, clock.FullJitter)
@@ -57,10 +62,25 @@ type retryConn struct {
 // Invoke implements grpc.ClientConnInterface.
 func (r retryConn) Invoke(ctx context.Context, method string, req, reply any, opts ...grpc.CallOption) error {
 	invoke := func() error { return r.ClientConnInterface.Invoke(ctx, method, req, reply, opts...) }
+	if r.client.sendsKeys && idempotency.Writes(method) {
+		return r.invokeWithKey(ctx, method, req, reply, opts)
+	}
 	if !idempotency.Repeatable(method, req) {
 		return invoke()
 	}
 	return r.client.retry(ctx, invoke)
+}
+
+// invokeWithKey repeats any call, for as long as a coordinator would recognise it.
+func (r retryConn) invokeWithKey(ctx context.Context, method string, req, reply any, opts []grpc.CallOption) error {
+	ctx = idempotency.WithNewKey(ctx)
+	begin := time.Now().Round(0) // by the wall clock, which goes on while the machine sleeps
+	return r.client.retry(ctx, func() error {
+		if time.Since(begin) > idempotency.RepeatFor && !idempotency.Repeatable(method, req) {
+			return &Error{Kind: Unreachable, Err: idempotency.ErrDoNotRepeat, Msg: "the coordinator did not answer, and may have made the change: look before you repeat the command"}
+		}
+		return r.ClientConnInterface.Invoke(ctx, method, req, reply, opts...)
+	})
 }
 
 // call makes a unary call and wraps its error. op is the operation, for example
@@ -74,7 +94,7 @@ func call[Req, Resp any](ctx context.Context, c *Client, op string, method func(
 // unknown host name, or a server with another protocol, means a wrong address,
 // and retrying does not help.
 func isTemporary(err error) bool {
-	if Kind(err) != Unreachable {
+	if Kind(err) != Unreachable || errors.Is(err, idempotency.ErrDoNotRepeat) {
 		return false
 	}
 	for _, wrong := range []string{"no such host", "frame too large", "malformed HTTP", "unexpected HTTP status code", "unexpected content-type"} {

@@ -32,6 +32,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/forward"
 	"github.com/volley-batch/volley/coordinator/internal/earlystop"
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
+	"github.com/volley-batch/volley/coordinator/internal/receipts"
 	"github.com/volley-batch/volley/coordinator/internal/scaler"
 	"github.com/volley-batch/volley/coordinator/internal/taskusage"
 	"github.com/volley-batch/volley/coordinator/internal/workerstore"
@@ -62,6 +63,7 @@ type Server struct {
 	workerFiles  *workerstore.JobFiles
 	pauses       pauseDetector
 	awsKeys      *auth.AwsKeyGate
+	receipts     *receipts.Gate // nil unless standalone and without TLS
 
 	// Nil without TLS.
 	auth        *auth.Authorizer
@@ -267,6 +269,9 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	a.AwsSpec, a.AwsBodies = rules.ScheduledSpec, rules.Messages
 	s.api = api.New(a)
 	s.awsKeys = auth.NewAwsKeyGate(auth.Config{Audit: c.Audit, Logger: c.Logger}, s.api.Aws.Key)
+	if c.TLS == nil && c.Cluster == nil {
+		s.receipts = &receipts.Gate{Engine: s.engine, AddSecrets: s.api.AddSecrets}
+	}
 	s.coordinators = &coordinatorService{
 		engine: s.engine, peers: s.peers, gossip: s.gossip, log: c.Logger, outputs: s.api.Outputs, store: blobs,
 		version: c.Version, started: started, tls: c.TLS, audit: c.Audit,
@@ -481,6 +486,9 @@ func (s *Server) interceptors(unary grpc.UnaryServerInterceptor, stream grpc.Str
 	add(s.awsKeys.Unary, s.awsKeys.Stream)
 	companions := auth.CompanionGate{Engine: s.engine}
 	add(companions.Unary, companions.Stream)
+	if s.receipts != nil {
+		unaries = append(unaries, s.receipts.Unary)
+	}
 	if s.auth != nil {
 		// Last, because forwarded calls are audited by the leader.
 		add(s.auth.Auditor.GuardUnary, s.auth.Auditor.GuardStream)

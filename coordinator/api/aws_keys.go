@@ -74,8 +74,20 @@ func (s *awsKeyService) CreateAwsKey(ctx context.Context, req *volleyv1.CreateAw
 			return nil, err
 		}
 	}
-	k, secret, err := s.putKey(ctx, holder, k)
-	return &volleyv1.CreateAwsKeyResponse{Key: k, Secret: secret}, err
+	ctx = engine.WithResponder(ctx, func(*state.State, state.Result) proto.Message {
+		return &volleyv1.CreateAwsKeyResponse{Key: withoutSealedSecret(k)}
+	})
+	stored, secret, err := s.putKey(ctx, holder, k)
+	return &volleyv1.CreateAwsKeyResponse{Key: stored, Secret: secret}, err
+}
+
+func (s *awsKeyService) addSecretOfKey(ctx context.Context, created *volleyv1.CreateAwsKeyResponse) error {
+	var key *volleyv1.AwsKey
+	err := s.engine.View(ctx, func(st *state.State) { key = st.Aws().Key(created.GetKey().GetId()) })
+	if err == nil {
+		created.Secret, err = auth.AwsSecret(s.secrets, key)
+	}
+	return request.ToStatus(err)
 }
 
 // importedKeyIDRE has no characters that separate the parts of a signature's header.

@@ -54,6 +54,7 @@ func (s *definitionService) RegisterDefinition(ctx context.Context, req *volleyv
 		return nil, err
 	}
 	out := &volleyv1.RegisterDefinitionResponse{}
+	ctx = engine.WithResponse(ctx, out)
 	if err := doWithViews(ctx, s.engine, &journalv1.Entry{Op: &journalv1.Entry_DefinitionRegister{DefinitionRegister: d}}, engine.Views{
 		After: func(st *state.State, r state.Result) { out.Definition = st.Definitions().Get(d.GetName(), r.Revision) },
 	}); err != nil {

@@ -9,6 +9,9 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"google.golang.org/protobuf/proto"
+
+	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/internal/flows"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -64,10 +67,11 @@ func (s *flowService) SendFlowEvent(ctx context.Context, req *volleyv1.SendFlowE
 		return nil, err
 	}
 	entry, err := view.PlanEvent(req.GetEvent())
+	out := &volleyv1.SendFlowEventResponse{JobId: id}
 	if entry != nil {
-		_, err = s.engine.Do(ctx, entry)
+		_, err = s.engine.Do(engine.WithResponse(ctx, out), entry)
 	}
-	return &volleyv1.SendFlowEventResponse{JobId: id}, request.ToStatus(err)
+	return out, request.ToStatus(err)
 }
 
 // MarkStep implements FlowService.
@@ -84,13 +88,21 @@ func (s *flowService) MarkStep(ctx context.Context, req *volleyv1.MarkStepReques
 	if err := request.ViewWholeJobFor(ctx, s.engine, request.ChangeJob, req.GetJobId(), func(_ *state.State, j *state.Job) { job = j.ID }); err != nil {
 		return nil, err
 	}
-	out, err := journalRerun(ctx, s.engine, job, func(st *state.State, j *state.Job) (*journalv1.Rerun, error) {
+	out := &volleyv1.RerunJobResponse{}
+	response := func() *volleyv1.MarkStepResponse {
+		return &volleyv1.MarkStepResponse{JobId: out.GetJobId(), Notes: out.GetNotes(), Steps: out.GetChildren()}
+	}
+	ctx = engine.WithResponder(ctx, func(*state.State, state.Result) proto.Message { return response() })
+	err = journalRerun(ctx, s.engine, job, out, func(st *state.State, j *state.Job) (*journalv1.Rerun, error) {
 		if !j.IsFlow() {
 			return nil, request.Invalid("job %d is not a flow: it has no steps", j.ID)
 		}
 		return flows.PlanRepair(flows.NewView(st, j), flow.Repair{Choice: &volleyv1.Flow{}, Mark: mark, MarkedStep: req.GetStep()})
 	})
-	return &volleyv1.MarkStepResponse{JobId: out.GetJobId(), Notes: out.GetNotes(), Steps: out.GetChildren()}, err
+	if err != nil {
+		return nil, err
+	}
+	return response(), nil
 }
 
 // redactFlow returns what everybody may see of a flow: the state of each step, and its job, which viewFlow has

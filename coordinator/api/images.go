@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
+	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/image/imagespec"
@@ -138,7 +139,10 @@ func (s *imageService) RemoveImage(ctx context.Context, req *volleyv1.RemoveImag
 	case len(selected.IDs) == 0:
 		return nil, status.Errorf(codes.NotFound, "the image %s is not loaded, and no connected node has it", request.Clip(req.GetImage()))
 	}
-	for _, name := range selected.Loaded {
+	for i, name := range selected.Loaded {
+		if i == len(selected.Loaded)-1 {
+			ctx = engine.WithResponse(ctx, &volleyv1.RemoveImageResponse{WasLoaded: true})
+		}
 		if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_ImageDelete{ImageDelete: &journalv1.ImageDelete{Name: name}}}); err != nil {
 			return nil, request.ToStatus(err)
 		}

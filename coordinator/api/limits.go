@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/internal/jobspec"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -72,7 +73,8 @@ func (s *limitService) PutLimit(ctx context.Context, req *volleyv1.PutLimitReque
 	if err != nil {
 		return nil, err
 	}
-	if err := s.putIfUnchanged(ctx, &journalv1.LimitPut{Limit: l, Create: req.GetCreate(), Change: req.GetChange()}, req.GetExpected()); err != nil {
+	out := &volleyv1.PutLimitResponse{Limit: l}
+	if err := s.putIfUnchanged(engine.WithResponse(ctx, out), &journalv1.LimitPut{Limit: l, Create: req.GetCreate(), Change: req.GetChange()}, req.GetExpected()); err != nil {
 		return nil, request.ToStatus(err)
 	}
 	if req.GetResume() && s.permits != nil {
@@ -80,7 +82,7 @@ func (s *limitService) PutLimit(ctx context.Context, req *volleyv1.PutLimitReque
 			return nil, request.ToStatus(err)
 		}
 	}
-	return &volleyv1.PutLimitResponse{Limit: l}, nil
+	return out, nil
 }
 
 // putIfUnchanged stores a limit, unless expected is set and differs from the present one.

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/internal/jobspec"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -90,10 +91,12 @@ func (s *nodeService) RemoveNode(ctx context.Context, req *volleyv1.RemoveNodeRe
 			return nil, request.ToStatus(err)
 		}
 	}
+	out := &volleyv1.RemoveNodeResponse{Node: node}
+	ctx = engine.WithResponse(ctx, out)
 	if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_NodeForget{NodeForget: &journalv1.NodeForget{NodeIds: []string{id}}}}); err != nil {
 		return nil, request.ToStatus(err)
 	}
-	return &volleyv1.RemoveNodeResponse{Node: node}, nil
+	return out, nil
 }
 
 // declareLost queues the tasks of a node again without waiting for its worker to return.

@@ -52,6 +52,7 @@ func (s *poolService) PutPool(ctx context.Context, req *volleyv1.PutPoolRequest)
 		}
 	}
 	name, out := p.GetName(), &volleyv1.PutPoolResponse{}
+	ctx = engine.WithResponse(ctx, out)
 	if err := doWithViews(ctx, s.engine, &journalv1.Entry{Op: &journalv1.Entry_PoolPut{PoolPut: p}}, engine.Views{
 		Before: func(st *state.State) error {
 			old := st.Pools().Get(name)

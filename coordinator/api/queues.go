@@ -53,6 +53,8 @@ func (s *queueService) PutQueue(ctx context.Context, req *volleyv1.PutQueueReque
 	if len(update) == 0 && req.GetMode() == volleyv1.PutMode_PUT_MODE_UNSPECIFIED {
 		update = fieldsKnownToCaller(q)
 	}
+	out := &volleyv1.PutQueueResponse{Queue: q}
+	ctx = engine.WithResponse(ctx, out)
 	if err := doWithViews(ctx, s.engine, &journalv1.Entry{Op: &journalv1.Entry_QueuePut{QueuePut: &journalv1.QueuePut{Queue: q}}}, engine.Views{Before: func(st *state.State) error {
 		name := q.GetName()
 		update.keepOthers(q, st.Queue(name))
@@ -61,7 +63,7 @@ func (s *queueService) PutQueue(ctx context.Context, req *volleyv1.PutQueueReque
 	}}); err != nil {
 		return nil, request.ToStatus(err)
 	}
-	return &volleyv1.PutQueueResponse{Queue: q}, nil
+	return out, nil
 }
 
 // fieldsKnownToCaller returns the settings of the first release, and the others that are set. A program that was

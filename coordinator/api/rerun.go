@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/internal/flows"
@@ -45,7 +46,8 @@ func (r *jobRerunner) RerunJob(ctx context.Context, req *volleyv1.RerunJobReques
 	if req.GetNewest() {
 		return r.rerunWithNewest(ctx, op.GetJob(), schedule, req)
 	}
-	return journalRerun(ctx, r.engine, op.GetJob(), func(st *state.State, j *state.Job) (_ *journalv1.Rerun, err error) {
+	out := &volleyv1.RerunJobResponse{}
+	return out, journalRerun(engine.WithResponse(ctx, out), r.engine, op.GetJob(), out, func(st *state.State, j *state.Job) (_ *journalv1.Rerun, err error) {
 		op.Job, op.IsAttempt = j.ID, schedule != nil
 		switch isFresh := !req.GetFailedOnly() && len(req.GetFrom())+len(req.GetOnly()) == 0; {
 		case !j.IsFlow(), req.GetIgnoreOverlap() && state.RunAwaitedBy(st, j) != nil:
@@ -79,19 +81,25 @@ func (r *jobRerunner) rerunWithNewest(ctx context.Context, job uint64, schedule 
 	if last.GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED && req.GetFailedOnly() && len(req.GetFrom())+len(req.GetOnly()) == 0 {
 		return &volleyv1.RerunJobResponse{JobId: last.GetId()}, nil
 	}
-	next, err := r.scheduleDriver.ContinueRun(ctx, schedule, state.RunOfFiring(earlier.GetFiring()), req, nil)
+	describe := func(st *state.State, j *state.Job) *volleyv1.RerunJobResponse {
+		note := fmt.Sprintf("job %d continues the run for %s with the newest code and secrets of schedule %s", j.ID, earlier.GetFiring().GetDay(), schedule.GetSchedule().GetName())
+		differences := overrides.Differences(schedule.GetSchedule().GetSpec().GetOverrides(), earlier.GetOverrides())
+		notes := []string{strings.Join(append([]string{note}, differences...), ", ")}
+		return &volleyv1.RerunJobResponse{JobId: j.IDString(), Children: countOwnWork(j), Notes: appendHoldNote(appendKeptEditsNote(notes, j, lastSpec), st, j)}
+	}
+	withReceipt := engine.WithResponder(ctx, func(st *state.State, result state.Result) proto.Message { return describe(st, st.Job(result.Job)) })
+	next, err := r.scheduleDriver.ContinueRun(withReceipt, schedule, state.RunOfFiring(earlier.GetFiring()), req, nil)
 	if err != nil {
 		return nil, err
 	}
 	if next.GetExisted() {
 		return nil, refuseRerunOfLiveFlow(next.GetJobId())
 	}
-	note := fmt.Sprintf("job %s continues the run for %s with the newest code and secrets of schedule %s", next.GetJobId(), earlier.GetFiring().GetDay(), schedule.GetSchedule().GetName())
-	differences := overrides.Differences(schedule.GetSchedule().GetSpec().GetOverrides(), earlier.GetOverrides())
-	out := &volleyv1.RerunJobResponse{JobId: next.GetJobId(), Notes: []string{strings.Join(append([]string{note}, differences...), ", ")}}
-	return out, request.ViewWholeJob(ctx, r.engine, next.GetJobId(), func(st *state.State, j *state.Job) {
-		out.Children, out.Notes = countOwnWork(j), appendHoldNote(appendKeptEditsNote(out.Notes, j, lastSpec), st, j)
-	})
+	var out *volleyv1.RerunJobResponse
+	if err := request.ViewWholeJob(ctx, r.engine, next.GetJobId(), func(st *state.State, j *state.Job) { out = describe(st, j) }); err != nil {
+		return nil, err
+	}
+	return out, nil
 }
 
 // appendKeptEditsNote names the steps that j has kept although they differ from those of the attempt before it.
@@ -160,10 +168,11 @@ func findAttemptToRerun(ctx context.Context, st *state.State, job uint64) (*stat
 	return j, who.CheckMayRerun(st, j)
 }
 
-// journalRerun journals what plan returns for the last attempt of a job's run. plan sees the state right before the
-// entry, since the steps of a live flow may end at any moment. It returns nil if such a flow has nothing to repair.
-func journalRerun(ctx context.Context, eng Engine, job uint64, plan func(*state.State, *state.Job) (*journalv1.Rerun, error)) (*volleyv1.RerunJobResponse, error) {
-	op, out := &journalv1.Entry_Rerun{Rerun: &journalv1.Rerun{}}, &volleyv1.RerunJobResponse{}
+// journalRerun journals what plan returns for the last attempt of a job's run, and fills in out, which must not be read
+// after an error. plan sees the state right before the entry, since the steps of a live flow may end at any moment. It
+// returns nil if such a flow has nothing to repair.
+func journalRerun(ctx context.Context, eng Engine, job uint64, out *volleyv1.RerunJobResponse, plan func(*state.State, *state.Job) (*journalv1.Rerun, error)) error {
+	op := &journalv1.Entry_Rerun{Rerun: &journalv1.Rerun{}}
 	outcomes := eng.DoAll(ctx, []engine.Command{{Entry: &journalv1.Entry{Op: op}, Views: engine.Views{
 		Before: func(st *state.State) error {
 			j, err := findAttemptToRerun(ctx, st, job)
@@ -181,10 +190,7 @@ func journalRerun(ctx context.Context, eng Engine, job uint64, plan func(*state.
 			out.JobId, out.Children, out.Notes = j.IDString(), result.Count, describeRerun(st, job, j)
 		},
 	}}})
-	if err := outcomes[0].Err; err != nil {
-		return nil, request.ToStatus(err)
-	}
-	return out, nil
+	return request.ToStatus(outcomes[0].Err)
 }
 
 func refuseRerunOfLiveFlow(id string) error {

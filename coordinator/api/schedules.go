@@ -52,6 +52,9 @@ func (s *scheduleService) PutSchedule(ctx context.Context, req *volleyv1.PutSche
 	}
 	op.TracksAttempts = true
 	var old, stored *volleyv1.ScheduleStatus
+	ctx = engine.WithResponder(ctx, func(*state.State, state.Result) proto.Message {
+		return &volleyv1.PutScheduleResponse{Status: presentSchedule(proto.CloneOf(stored)), Replaced: old != nil}
+	})
 	key, entry := state.KeyOfSchedule(op), &journalv1.Entry{Op: &journalv1.Entry_SchedulePut{SchedulePut: op}}
 	outcomes := s.engine.DoAll(ctx, []engine.Command{{Entry: entry, Views: engine.Views{
 		Before: func(st *state.State) error {
@@ -276,9 +279,14 @@ func (s *scheduleService) RunSchedule(ctx context.Context, req *volleyv1.RunSche
 		case req.GetDryRun(), req.GetFailed() && len(out.Runs) == 0:
 			return out, nil
 		case change.Stop:
-			return out, s.changeSchedule(ctx, req.GetName(), change)
+			return out, s.changeSchedule(engine.WithResponse(ctx, out), req.GetName(), change)
 		}
-		job, err := s.driver.Journal(ctx, found, change)
+		stored := proto.CloneOf(out)
+		withReceipt := engine.WithResponder(ctx, func(_ *state.State, result state.Result) proto.Message {
+			stored.Runs[0].Job = result.Job
+			return stored
+		})
+		job, err := s.driver.Journal(withReceipt, found, change)
 		if status.Code(err) != codes.FailedPrecondition {
 			out.Runs[0].Job, _ = strconv.ParseUint(job.GetJobId(), 10, 64) // 0 without a job
 			return out, err

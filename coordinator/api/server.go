@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/coordinator/dispatch"
@@ -338,4 +339,12 @@ func (s *Server) Close() {
 		d.Close()
 	}
 	s.jobs.planner.DropCachedPlan()
+}
+
+// AddSecrets completes a response that comes from a receipt. The journal must not hold the secrets that it had.
+func (s *Server) AddSecrets(ctx context.Context, response proto.Message) error {
+	if created, isOfKey := response.(*volleyv1.CreateAwsKeyResponse); isOfKey {
+		return s.aws.addSecretOfKey(ctx, created)
+	}
+	return nil
 }

@@ -64,7 +64,13 @@ type submission struct {
 
 // SubmitJob implements JobService.
 func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobRequest) (*volleyv1.SubmitJobResponse, error) {
-	jobs, err := s.submitAll(ctx, req)
+	// The job's own key would not do for a repair, which makes no job, and would call a new job an earlier one.
+	withReceipt := engine.WithResponder(ctx, func(st *state.State, result state.Result) proto.Message {
+		_, isStored := st.JobByKey(request.RightsOf(ctx).StoredKey(st, req.GetIdempotencyKey()))
+		isRepair := req.GetIdempotencyKey() != "" && !isStored
+		return &volleyv1.SubmitJobResponse{JobId: request.FormatID(result.Job), Existed: result.Existed, Job: st.Job(result.Job).Proto(), Repaired: isRepair}
+	})
+	jobs, err := s.submitAll(withReceipt, req)
 	if err != nil {
 		return nil, err
 	}

@@ -68,9 +68,10 @@ type instance struct {
 const maxBatchTime = 2 * time.Millisecond
 
 type command struct {
-	entry *journalv1.Entry
-	reply Reply
-	views Views
+	entry   *journalv1.Entry
+	reply   Reply
+	views   Views
+	receipt receiptOrder
 	// arrived is set for the report of a worker.
 	arrived time.Time
 }
@@ -292,7 +293,7 @@ func (e *Engine) handle(now time.Time, m any) {
 	core := e.core()
 	switch m := m.(type) {
 	case command:
-		core.DoWith(now, m.entry, m.views, m.reply)
+		core.DoWith(now, m.entry, m.receipt.addTo(m.views, core, now), m.reply)
 		if m.entry.GetSubmit() != nil {
 			e.burst.noteSubmit(now, core.state.Jobs())
 		}
@@ -366,7 +367,7 @@ type Outcome struct {
 // Do proposes an entry and blocks until it is durable or refused. If ctx ends first, the outcome is
 // unknown. It overtakes what Send and Touch have queued.
 func (e *Engine) Do(ctx context.Context, entry *journalv1.Entry) (state.Result, error) {
-	return e.wait(ctx, e.interactive, command{entry: entry})
+	return e.wait(ctx, e.interactive, command{entry: entry, receipt: receiptOrderOf(ctx)})
 }
 
 // DoAll is Do for several commands, which are applied in their order. Each has its own outcome. Their
@@ -378,7 +379,7 @@ func (e *Engine) DoAll(ctx context.Context, commands []Command) []Outcome {
 	done := make(chan struct{})
 	var err error
 	for i := 0; i < len(commands) && err == nil; i++ {
-		err = e.send(ctx, e.interactive, command{entry: commands[i].Entry, views: commands[i].Views, reply: func(r state.Result, err error) {
+		err = e.send(ctx, e.interactive, command{entry: commands[i].Entry, views: commands[i].Views, receipt: receiptOrderOf(ctx), reply: func(r state.Result, err error) {
 			mu.Lock()
 			defer mu.Unlock()
 			outcomes[i], answered[i] = Outcome{r, err}, true

@@ -41,6 +41,7 @@ type Frozen struct {
 	definitions iter.Seq[*journalv1.SnapshotFrame]
 	launches    []*journalv1.PoolLaunches
 	schedules   []*volleyv1.ScheduleStatus
+	receipts    []*journalv1.Receipt
 	preemptions *journalv1.SnapshotPreemptions // nil: there were none
 
 	faultinject faultHooks
@@ -163,6 +164,11 @@ func (f *Frozen) Write(w io.Writer) error {
 			return err
 		}
 	}
+	for _, r := range f.receipts {
+		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_Receipt{Receipt: r}}); err != nil {
+			return err
+		}
+	}
 	if f.preemptions != nil {
 		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_Preemptions{Preemptions: f.preemptions}}); err != nil {
 			return err
@@ -254,6 +260,8 @@ func Read(r io.Reader) (*State, error) {
 			err = s.outboxes.restore(m.Outbox)
 		case *journalv1.SnapshotFrame_SpotPool:
 			err = s.nodes.spot.restore(m.SpotPool)
+		case *journalv1.SnapshotFrame_Receipt:
+			err = s.receipts.add(m.Receipt)
 		case *journalv1.SnapshotFrame_Access:
 			err = s.access.restore(m.Access)
 		case *journalv1.SnapshotFrame_AwsSettings, *journalv1.SnapshotFrame_AwsKey, *journalv1.SnapshotFrame_AwsRecord:

@@ -71,6 +71,7 @@ type State struct {
 	aws    AwsTable
 
 	definitions Definitions
+	receipts    ReceiptTable
 
 	accounts accountTable
 	lines    lineTable
@@ -168,6 +169,7 @@ func (s *State) applyUpTo(e *journalv1.Entry, stamp uint32) (Result, []Effect, e
 	}
 	s.lines.finishEntry()
 	s.outboxes.finishEntry()
+	s.receipts.forgetExpired(s.step.now)
 	if changesSharing(e) {
 		s.step.emit(SharingEffect{})
 	}
@@ -368,6 +370,8 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 		return s.aws.putRecord(op.AwsRecordPut)
 	case *journalv1.Entry_AwsRecordDelete:
 		return Result{}, s.aws.deleteRecord(op.AwsRecordDelete)
+	case *journalv1.Entry_Receipt:
+		return Result{}, s.receipts.add(op.Receipt)
 	default:
 		return Result{}, fmt.Errorf("%w (type %T)", ErrUnknownEntry, op)
 	}
@@ -683,6 +687,7 @@ func (s *State) Freeze() *Frozen {
 	f.schedules = s.schedules.All()
 	f.aws = s.aws.snapshot()
 	f.definitions = s.definitions.snapshot()
+	f.receipts = s.receipts.snapshot()
 	s.results.outputsMoved = 0
 	return f
 }
@@ -723,6 +728,9 @@ func (s *State) Aws() *AwsTable { return &s.aws }
 
 // Definitions are the job definitions.
 func (s *State) Definitions() *Definitions { return &s.definitions }
+
+// Receipts say which recent calls of clients have been carried out.
+func (s *State) Receipts() *ReceiptTable { return &s.receipts }
 
 // Schedules has the jobs that are submitted at given times.
 func (s *State) Schedules() *ScheduleTable { return &s.schedules }

@@ -218,6 +218,10 @@ var layers = []layer{
 		reason: "joins the samples of workers with the attempts that the state knows",
 	},
 	{
+		folder: "coordinator/internal/receipts", allow: []string{"proto", "internal", "coordinator/state", "coordinator/engine", "coordinator/internal/request"},
+		reason: "it stands before all handlers, and knows none",
+	},
+	{
 		folder: "coordinator/internal/earlystop",
 		allow: []string{
 			"proto", "sharding", "internal", "coordinator/state", "coordinator/engine",
@@ -381,7 +385,7 @@ var layers = []layer{
 			"proto", "internal/data/chunkstream", "sharding", "internal",
 			"coordinator/blob", "coordinator/journal", "coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/eventlog",
 			"coordinator/engine", "coordinator/rpccode", "coordinator/auth", "coordinator/forward", "coordinator/dispatch", "coordinator/api", "coordinator/awsbatch",
-			"coordinator/internal/earlystop", "coordinator/internal/jobresults", "coordinator/internal/taskusage",
+			"coordinator/internal/earlystop", "coordinator/internal/jobresults", "coordinator/internal/taskusage", "coordinator/internal/receipts",
 		},
 		tests:  []string{"client", "worker", "worker/limit", "internal/data/dataset"},
 		reason: "the server wires the coordinator; workers and clients reach it through the wire only",

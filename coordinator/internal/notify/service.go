@@ -51,7 +51,7 @@ func (s Service) PutReceiver(ctx context.Context, req *volleyv1.PutReceiverReque
 		out.Replaced = st.Outboxes().Get(r.GetName()) != nil
 		return nil
 	}
-	if err := s.cfg.Engine.DoAll(ctx, []engine.Command{command})[0].Err; err != nil {
+	if err := s.cfg.Engine.DoAll(engine.WithResponse(ctx, out), []engine.Command{command})[0].Err; err != nil {
 		return nil, request.ToStatus(err)
 	}
 	return out, nil

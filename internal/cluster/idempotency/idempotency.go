@@ -24,11 +24,15 @@ func Repeatable(method string, req any) bool {
 	case *volleyv1.PutLimitRequest:
 		return !r.GetCreate() // a second call finds what the first has made
 	}
+	return levelOf(method) != descriptorpb.MethodOptions_IDEMPOTENCY_UNKNOWN
+}
+
+func levelOf(method string) descriptorpb.MethodOptions_IdempotencyLevel {
 	name := strings.ReplaceAll(strings.TrimPrefix(method, "/"), "/", ".")
 	d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(name))
 	if err != nil {
-		return false
+		return descriptorpb.MethodOptions_IDEMPOTENCY_UNKNOWN
 	}
-	o, ok := d.Options().(*descriptorpb.MethodOptions)
-	return ok && o.GetIdempotencyLevel() != descriptorpb.MethodOptions_IDEMPOTENCY_UNKNOWN
+	options, _ := d.Options().(*descriptorpb.MethodOptions) // nil has the level UNKNOWN
+	return options.GetIdempotencyLevel()
 }

@@ -150,6 +150,7 @@ type Entry struct {
 	//	*Entry_DefinitionsPurge
 	//	*Entry_AddRecords
 	//	*Entry_DrawPoints
+	//	*Entry_Receipt
 	Op            isEntry_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -757,6 +758,15 @@ func (x *Entry) GetDrawPoints() *DrawPoints {
 	return nil
 }
 
+func (x *Entry) GetReceipt() *Receipt {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_Receipt); ok {
+			return x.Receipt
+		}
+	}
+	return nil
+}
+
 type isEntry_Op interface {
 	isEntry_Op()
 }
@@ -1018,6 +1028,10 @@ type Entry_DrawPoints struct {
 	DrawPoints *DrawPoints `protobuf:"bytes,151,opt,name=draw_points,json=drawPoints,proto3,oneof"`
 }
 
+type Entry_Receipt struct {
+	Receipt *Receipt `protobuf:"bytes,600,opt,name=receipt,proto3,oneof"`
+}
+
 func (*Entry_Submit) isEntry_Op() {}
 
 func (*Entry_Cancel) isEntry_Op() {}
@@ -1142,6 +1156,73 @@ func (*Entry_AddRecords) isEntry_Op() {}
 
 func (*Entry_DrawPoints) isEntry_Op() {}
 
+func (*Entry_Receipt) isEntry_Op() {}
+
+// Receipt says that a call of a client has been carried out. It is in one batch
+// with the entry that the call has made, so both are durable or neither is.
+type Receipt struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The client has chosen it at random, and sends it again if it repeats the call.
+	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	// The call's response, encoded.
+	Response []byte `protobuf:"bytes,2,opt,name=response,proto3" json:"response,omitempty"`
+	// Unix milliseconds from which the receipt is forgotten.
+	ExpiresAt     int64 `protobuf:"varint,3,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Receipt) Reset() {
+	*x = Receipt{}
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Receipt) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Receipt) ProtoMessage() {}
+
+func (x *Receipt) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Receipt.ProtoReflect.Descriptor instead.
+func (*Receipt) Descriptor() ([]byte, []int) {
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Receipt) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *Receipt) GetResponse() []byte {
+	if x != nil {
+		return x.Response
+	}
+	return nil
+}
+
+func (x *Receipt) GetExpiresAt() int64 {
+	if x != nil {
+		return x.ExpiresAt
+	}
+	return 0
+}
+
 // StoreRows moves the first rows that a map holds in the state into a blob. It
 // changes nothing if they no longer match the entry.
 type StoreRows struct {
@@ -1158,7 +1239,7 @@ type StoreRows struct {
 
 func (x *StoreRows) Reset() {
 	*x = StoreRows{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[2]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1170,7 +1251,7 @@ func (x *StoreRows) String() string {
 func (*StoreRows) ProtoMessage() {}
 
 func (x *StoreRows) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[2]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1183,7 +1264,7 @@ func (x *StoreRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreRows.ProtoReflect.Descriptor instead.
 func (*StoreRows) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{2}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *StoreRows) GetJob() uint64 {
@@ -1230,7 +1311,7 @@ type StoreOutputs struct {
 
 func (x *StoreOutputs) Reset() {
 	*x = StoreOutputs{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[3]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1242,7 +1323,7 @@ func (x *StoreOutputs) String() string {
 func (*StoreOutputs) ProtoMessage() {}
 
 func (x *StoreOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[3]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1255,7 +1336,7 @@ func (x *StoreOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreOutputs.ProtoReflect.Descriptor instead.
 func (*StoreOutputs) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{3}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *StoreOutputs) GetDigest() []byte {
@@ -1282,7 +1363,7 @@ type Init struct {
 
 func (x *Init) Reset() {
 	*x = Init{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[4]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1294,7 +1375,7 @@ func (x *Init) String() string {
 func (*Init) ProtoMessage() {}
 
 func (x *Init) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[4]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1307,7 +1388,7 @@ func (x *Init) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Init.ProtoReflect.Descriptor instead.
 func (*Init) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{4}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Init) GetClusterId() string {
@@ -1329,7 +1410,7 @@ type SkipNumbers struct {
 
 func (x *SkipNumbers) Reset() {
 	*x = SkipNumbers{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[5]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1341,7 +1422,7 @@ func (x *SkipNumbers) String() string {
 func (*SkipNumbers) ProtoMessage() {}
 
 func (x *SkipNumbers) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[5]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1354,7 +1435,7 @@ func (x *SkipNumbers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SkipNumbers.ProtoReflect.Descriptor instead.
 func (*SkipNumbers) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{5}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *SkipNumbers) GetNextJob() uint64 {
@@ -1425,7 +1506,7 @@ type Submit struct {
 
 func (x *Submit) Reset() {
 	*x = Submit{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[6]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1437,7 +1518,7 @@ func (x *Submit) String() string {
 func (*Submit) ProtoMessage() {}
 
 func (x *Submit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[6]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1450,7 +1531,7 @@ func (x *Submit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Submit.ProtoReflect.Descriptor instead.
 func (*Submit) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{6}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Submit) GetSpec() *v1.JobSpec {
@@ -1607,7 +1688,7 @@ type Depend struct {
 
 func (x *Depend) Reset() {
 	*x = Depend{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[7]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1619,7 +1700,7 @@ func (x *Depend) String() string {
 func (*Depend) ProtoMessage() {}
 
 func (x *Depend) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[7]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1632,7 +1713,7 @@ func (x *Depend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Depend.ProtoReflect.Descriptor instead.
 func (*Depend) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{7}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Depend) GetJob() uint64 {
@@ -1681,7 +1762,7 @@ type Reuse struct {
 
 func (x *Reuse) Reset() {
 	*x = Reuse{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[8]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1693,7 +1774,7 @@ func (x *Reuse) String() string {
 func (*Reuse) ProtoMessage() {}
 
 func (x *Reuse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[8]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1706,7 +1787,7 @@ func (x *Reuse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reuse.ProtoReflect.Descriptor instead.
 func (*Reuse) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{8}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Reuse) GetFirst() uint64 {
@@ -1771,7 +1852,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[9]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1783,7 +1864,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[9]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1796,7 +1877,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{9}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Cancel) GetJob() uint64 {
@@ -1863,7 +1944,7 @@ type Rerun struct {
 
 func (x *Rerun) Reset() {
 	*x = Rerun{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[10]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1875,7 +1956,7 @@ func (x *Rerun) String() string {
 func (*Rerun) ProtoMessage() {}
 
 func (x *Rerun) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[10]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1888,7 +1969,7 @@ func (x *Rerun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rerun.ProtoReflect.Descriptor instead.
 func (*Rerun) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{10}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Rerun) GetJob() uint64 {
@@ -1956,7 +2037,7 @@ type WorkerHello struct {
 
 func (x *WorkerHello) Reset() {
 	*x = WorkerHello{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[11]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1968,7 +2049,7 @@ func (x *WorkerHello) String() string {
 func (*WorkerHello) ProtoMessage() {}
 
 func (x *WorkerHello) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[11]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1981,7 +2062,7 @@ func (x *WorkerHello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerHello.ProtoReflect.Descriptor instead.
 func (*WorkerHello) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{11}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *WorkerHello) GetHello() *v1.Hello {
@@ -2005,7 +2086,7 @@ type WorkerReport struct {
 
 func (x *WorkerReport) Reset() {
 	*x = WorkerReport{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[12]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2017,7 +2098,7 @@ func (x *WorkerReport) String() string {
 func (*WorkerReport) ProtoMessage() {}
 
 func (x *WorkerReport) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[12]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2030,7 +2111,7 @@ func (x *WorkerReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerReport.ProtoReflect.Descriptor instead.
 func (*WorkerReport) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{12}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *WorkerReport) GetNodeId() string {
@@ -2076,7 +2157,7 @@ type WorkerLost struct {
 
 func (x *WorkerLost) Reset() {
 	*x = WorkerLost{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[13]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2088,7 +2169,7 @@ func (x *WorkerLost) String() string {
 func (*WorkerLost) ProtoMessage() {}
 
 func (x *WorkerLost) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[13]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2101,7 +2182,7 @@ func (x *WorkerLost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerLost.ProtoReflect.Descriptor instead.
 func (*WorkerLost) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{13}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WorkerLost) GetNodeId() string {
@@ -2144,7 +2225,7 @@ type WorkerLeft struct {
 
 func (x *WorkerLeft) Reset() {
 	*x = WorkerLeft{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[14]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2156,7 +2237,7 @@ func (x *WorkerLeft) String() string {
 func (*WorkerLeft) ProtoMessage() {}
 
 func (x *WorkerLeft) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[14]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2169,7 +2250,7 @@ func (x *WorkerLeft) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerLeft.ProtoReflect.Descriptor instead.
 func (*WorkerLeft) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{14}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WorkerLeft) GetNodeId() string {
@@ -2207,7 +2288,7 @@ type WorkerDrain struct {
 
 func (x *WorkerDrain) Reset() {
 	*x = WorkerDrain{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[15]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2219,7 +2300,7 @@ func (x *WorkerDrain) String() string {
 func (*WorkerDrain) ProtoMessage() {}
 
 func (x *WorkerDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[15]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2232,7 +2313,7 @@ func (x *WorkerDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerDrain.ProtoReflect.Descriptor instead.
 func (*WorkerDrain) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{15}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WorkerDrain) GetNodeId() string {
@@ -2269,7 +2350,7 @@ type WorkerMachine struct {
 
 func (x *WorkerMachine) Reset() {
 	*x = WorkerMachine{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[16]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2281,7 +2362,7 @@ func (x *WorkerMachine) String() string {
 func (*WorkerMachine) ProtoMessage() {}
 
 func (x *WorkerMachine) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[16]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2294,7 +2375,7 @@ func (x *WorkerMachine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerMachine.ProtoReflect.Descriptor instead.
 func (*WorkerMachine) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{16}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *WorkerMachine) GetNodeId() string {
@@ -2343,7 +2424,7 @@ type NodeDrain struct {
 
 func (x *NodeDrain) Reset() {
 	*x = NodeDrain{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[17]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2355,7 +2436,7 @@ func (x *NodeDrain) String() string {
 func (*NodeDrain) ProtoMessage() {}
 
 func (x *NodeDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[17]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2368,7 +2449,7 @@ func (x *NodeDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDrain.ProtoReflect.Descriptor instead.
 func (*NodeDrain) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{17}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *NodeDrain) GetNodeId() string {
@@ -2408,7 +2489,7 @@ type NodeResume struct {
 
 func (x *NodeResume) Reset() {
 	*x = NodeResume{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[18]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2420,7 +2501,7 @@ func (x *NodeResume) String() string {
 func (*NodeResume) ProtoMessage() {}
 
 func (x *NodeResume) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[18]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2433,7 +2514,7 @@ func (x *NodeResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResume.ProtoReflect.Descriptor instead.
 func (*NodeResume) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{18}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *NodeResume) GetNodeId() string {
@@ -2455,7 +2536,7 @@ type NodeStop struct {
 
 func (x *NodeStop) Reset() {
 	*x = NodeStop{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[19]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2467,7 +2548,7 @@ func (x *NodeStop) String() string {
 func (*NodeStop) ProtoMessage() {}
 
 func (x *NodeStop) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[19]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2480,7 +2561,7 @@ func (x *NodeStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStop.ProtoReflect.Descriptor instead.
 func (*NodeStop) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{19}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *NodeStop) GetNodeId() string {
@@ -2507,7 +2588,7 @@ type NodeForget struct {
 
 func (x *NodeForget) Reset() {
 	*x = NodeForget{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[20]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2519,7 +2600,7 @@ func (x *NodeForget) String() string {
 func (*NodeForget) ProtoMessage() {}
 
 func (x *NodeForget) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[20]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2532,7 +2613,7 @@ func (x *NodeForget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeForget.ProtoReflect.Descriptor instead.
 func (*NodeForget) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{20}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *NodeForget) GetNodeIds() []string {
@@ -2571,7 +2652,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[21]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2583,7 +2664,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[21]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2596,7 +2677,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{21}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Grant) GetLeaseId() uint64 {
@@ -2682,7 +2763,7 @@ type DeviceChange struct {
 
 func (x *DeviceChange) Reset() {
 	*x = DeviceChange{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[22]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2694,7 +2775,7 @@ func (x *DeviceChange) String() string {
 func (*DeviceChange) ProtoMessage() {}
 
 func (x *DeviceChange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[22]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2707,7 +2788,7 @@ func (x *DeviceChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceChange.ProtoReflect.Descriptor instead.
 func (*DeviceChange) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{22}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DeviceChange) GetNodeId() string {
@@ -2751,7 +2832,7 @@ type DeviceCordon struct {
 
 func (x *DeviceCordon) Reset() {
 	*x = DeviceCordon{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[23]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2763,7 +2844,7 @@ func (x *DeviceCordon) String() string {
 func (*DeviceCordon) ProtoMessage() {}
 
 func (x *DeviceCordon) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[23]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2776,7 +2857,7 @@ func (x *DeviceCordon) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceCordon.ProtoReflect.Descriptor instead.
 func (*DeviceCordon) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{23}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DeviceCordon) GetNodeId() string {
@@ -2825,7 +2906,7 @@ type GangGrant struct {
 
 func (x *GangGrant) Reset() {
 	*x = GangGrant{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[24]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2837,7 +2918,7 @@ func (x *GangGrant) String() string {
 func (*GangGrant) ProtoMessage() {}
 
 func (x *GangGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[24]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2850,7 +2931,7 @@ func (x *GangGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangGrant.ProtoReflect.Descriptor instead.
 func (*GangGrant) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{24}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GangGrant) GetJob() uint64 {
@@ -2901,7 +2982,7 @@ type GangMember struct {
 
 func (x *GangMember) Reset() {
 	*x = GangMember{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[25]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2913,7 +2994,7 @@ func (x *GangMember) String() string {
 func (*GangMember) ProtoMessage() {}
 
 func (x *GangMember) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[25]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2926,7 +3007,7 @@ func (x *GangMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangMember.ProtoReflect.Descriptor instead.
 func (*GangMember) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{25}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GangMember) GetNodeId() string {
@@ -2966,7 +3047,7 @@ type GangRelease struct {
 
 func (x *GangRelease) Reset() {
 	*x = GangRelease{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[26]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2978,7 +3059,7 @@ func (x *GangRelease) String() string {
 func (*GangRelease) ProtoMessage() {}
 
 func (x *GangRelease) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[26]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2991,7 +3072,7 @@ func (x *GangRelease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangRelease.ProtoReflect.Descriptor instead.
 func (*GangRelease) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{26}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GangRelease) GetJob() uint64 {
@@ -3044,7 +3125,7 @@ type Preempt struct {
 
 func (x *Preempt) Reset() {
 	*x = Preempt{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[27]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3056,7 +3137,7 @@ func (x *Preempt) String() string {
 func (*Preempt) ProtoMessage() {}
 
 func (x *Preempt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[27]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3069,7 +3150,7 @@ func (x *Preempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preempt.ProtoReflect.Descriptor instead.
 func (*Preempt) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{27}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Preempt) GetLeaseId() uint64 {
@@ -3123,7 +3204,7 @@ type QueuePut struct {
 
 func (x *QueuePut) Reset() {
 	*x = QueuePut{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[28]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3135,7 +3216,7 @@ func (x *QueuePut) String() string {
 func (*QueuePut) ProtoMessage() {}
 
 func (x *QueuePut) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[28]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3148,7 +3229,7 @@ func (x *QueuePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuePut.ProtoReflect.Descriptor instead.
 func (*QueuePut) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{28}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *QueuePut) GetQueue() *v1.Queue {
@@ -3167,7 +3248,7 @@ type QueueDelete struct {
 
 func (x *QueueDelete) Reset() {
 	*x = QueueDelete{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[29]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3179,7 +3260,7 @@ func (x *QueueDelete) String() string {
 func (*QueueDelete) ProtoMessage() {}
 
 func (x *QueueDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[29]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3192,7 +3273,7 @@ func (x *QueueDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueDelete.ProtoReflect.Descriptor instead.
 func (*QueueDelete) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{29}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *QueueDelete) GetName() string {
@@ -3214,7 +3295,7 @@ type LimitPut struct {
 
 func (x *LimitPut) Reset() {
 	*x = LimitPut{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[30]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3226,7 +3307,7 @@ func (x *LimitPut) String() string {
 func (*LimitPut) ProtoMessage() {}
 
 func (x *LimitPut) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[30]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3239,7 +3320,7 @@ func (x *LimitPut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitPut.ProtoReflect.Descriptor instead.
 func (*LimitPut) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{30}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LimitPut) GetLimit() *v1.Limit {
@@ -3273,7 +3354,7 @@ type LimitDelete struct {
 
 func (x *LimitDelete) Reset() {
 	*x = LimitDelete{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[31]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3285,7 +3366,7 @@ func (x *LimitDelete) String() string {
 func (*LimitDelete) ProtoMessage() {}
 
 func (x *LimitDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[31]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3298,7 +3379,7 @@ func (x *LimitDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitDelete.ProtoReflect.Descriptor instead.
 func (*LimitDelete) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{31}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LimitDelete) GetName() string {
@@ -3327,7 +3408,7 @@ type LimitReserve struct {
 
 func (x *LimitReserve) Reset() {
 	*x = LimitReserve{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[32]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3339,7 +3420,7 @@ func (x *LimitReserve) String() string {
 func (*LimitReserve) ProtoMessage() {}
 
 func (x *LimitReserve) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[32]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3352,7 +3433,7 @@ func (x *LimitReserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitReserve.ProtoReflect.Descriptor instead.
 func (*LimitReserve) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{32}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *LimitReserve) GetLedgers() []*LimitLedger {
@@ -3386,7 +3467,7 @@ type LimitTally struct {
 
 func (x *LimitTally) Reset() {
 	*x = LimitTally{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[33]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3398,7 +3479,7 @@ func (x *LimitTally) String() string {
 func (*LimitTally) ProtoMessage() {}
 
 func (x *LimitTally) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[33]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3411,7 +3492,7 @@ func (x *LimitTally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitTally.ProtoReflect.Descriptor instead.
 func (*LimitTally) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{33}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LimitTally) GetLimit() string {
@@ -3457,7 +3538,7 @@ type LimitTotals struct {
 
 func (x *LimitTotals) Reset() {
 	*x = LimitTotals{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[34]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3469,7 +3550,7 @@ func (x *LimitTotals) String() string {
 func (*LimitTotals) ProtoMessage() {}
 
 func (x *LimitTotals) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[34]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3482,7 +3563,7 @@ func (x *LimitTotals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitTotals.ProtoReflect.Descriptor instead.
 func (*LimitTotals) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{34}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *LimitTotals) GetGranted() uint64 {
@@ -3558,7 +3639,7 @@ type LimitLedger struct {
 
 func (x *LimitLedger) Reset() {
 	*x = LimitLedger{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[35]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3570,7 +3651,7 @@ func (x *LimitLedger) String() string {
 func (*LimitLedger) ProtoMessage() {}
 
 func (x *LimitLedger) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[35]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3583,7 +3664,7 @@ func (x *LimitLedger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitLedger.ProtoReflect.Descriptor instead.
 func (*LimitLedger) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{35}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *LimitLedger) GetLimit() string {
@@ -3671,7 +3752,7 @@ type RateLedger struct {
 
 func (x *RateLedger) Reset() {
 	*x = RateLedger{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[36]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3683,7 +3764,7 @@ func (x *RateLedger) String() string {
 func (*RateLedger) ProtoMessage() {}
 
 func (x *RateLedger) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[36]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3696,7 +3777,7 @@ func (x *RateLedger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateLedger.ProtoReflect.Descriptor instead.
 func (*RateLedger) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{36}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RateLedger) GetDimension() string {
@@ -3762,7 +3843,7 @@ type LeaseUses struct {
 
 func (x *LeaseUses) Reset() {
 	*x = LeaseUses{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3774,7 +3855,7 @@ func (x *LeaseUses) String() string {
 func (*LeaseUses) ProtoMessage() {}
 
 func (x *LeaseUses) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3787,7 +3868,7 @@ func (x *LeaseUses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseUses.ProtoReflect.Descriptor instead.
 func (*LeaseUses) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{37}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *LeaseUses) GetNodeId() string {
@@ -3837,7 +3918,7 @@ type ResumePostponed struct {
 
 func (x *ResumePostponed) Reset() {
 	*x = ResumePostponed{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3849,7 +3930,7 @@ func (x *ResumePostponed) String() string {
 func (*ResumePostponed) ProtoMessage() {}
 
 func (x *ResumePostponed) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3862,7 +3943,7 @@ func (x *ResumePostponed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumePostponed.ProtoReflect.Descriptor instead.
 func (*ResumePostponed) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{38}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ResumePostponed) GetJob() uint64 {
@@ -3891,7 +3972,7 @@ type TakeBack struct {
 
 func (x *TakeBack) Reset() {
 	*x = TakeBack{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3903,7 +3984,7 @@ func (x *TakeBack) String() string {
 func (*TakeBack) ProtoMessage() {}
 
 func (x *TakeBack) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3916,7 +3997,7 @@ func (x *TakeBack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeBack.ProtoReflect.Descriptor instead.
 func (*TakeBack) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{39}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *TakeBack) GetLeaseId() uint64 {
@@ -3943,7 +4024,7 @@ type ReleaseParts struct {
 
 func (x *ReleaseParts) Reset() {
 	*x = ReleaseParts{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3955,7 +4036,7 @@ func (x *ReleaseParts) String() string {
 func (*ReleaseParts) ProtoMessage() {}
 
 func (x *ReleaseParts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3968,7 +4049,7 @@ func (x *ReleaseParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseParts.ProtoReflect.Descriptor instead.
 func (*ReleaseParts) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{40}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ReleaseParts) GetJob() uint64 {
@@ -3989,7 +4070,7 @@ type JobPin struct {
 
 func (x *JobPin) Reset() {
 	*x = JobPin{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4001,7 +4082,7 @@ func (x *JobPin) String() string {
 func (*JobPin) ProtoMessage() {}
 
 func (x *JobPin) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4014,7 +4095,7 @@ func (x *JobPin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPin.ProtoReflect.Descriptor instead.
 func (*JobPin) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{41}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *JobPin) GetJob() uint64 {
@@ -4044,7 +4125,7 @@ type Purge struct {
 
 func (x *Purge) Reset() {
 	*x = Purge{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4056,7 +4137,7 @@ func (x *Purge) String() string {
 func (*Purge) ProtoMessage() {}
 
 func (x *Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4069,7 +4150,7 @@ func (x *Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Purge.ProtoReflect.Descriptor instead.
 func (*Purge) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{42}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Purge) GetJobs() []uint64 {
@@ -4121,6 +4202,7 @@ type SnapshotFrame struct {
 	//	*SnapshotFrame_AwsRecord
 	//	*SnapshotFrame_PurgedDefinition
 	//	*SnapshotFrame_AddedRecords
+	//	*SnapshotFrame_Receipt
 	Frame         isSnapshotFrame_Frame `protobuf_oneof:"frame"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4128,7 +4210,7 @@ type SnapshotFrame struct {
 
 func (x *SnapshotFrame) Reset() {
 	*x = SnapshotFrame{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4140,7 +4222,7 @@ func (x *SnapshotFrame) String() string {
 func (*SnapshotFrame) ProtoMessage() {}
 
 func (x *SnapshotFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4153,7 +4235,7 @@ func (x *SnapshotFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotFrame.ProtoReflect.Descriptor instead.
 func (*SnapshotFrame) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{43}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SnapshotFrame) GetFrame() isSnapshotFrame_Frame {
@@ -4415,6 +4497,15 @@ func (x *SnapshotFrame) GetAddedRecords() *SnapshotAddedRecords {
 	return nil
 }
 
+func (x *SnapshotFrame) GetReceipt() *Receipt {
+	if x != nil {
+		if x, ok := x.Frame.(*SnapshotFrame_Receipt); ok {
+			return x.Receipt
+		}
+	}
+	return nil
+}
+
 type isSnapshotFrame_Frame interface {
 	isSnapshotFrame_Frame()
 }
@@ -4540,6 +4631,11 @@ type SnapshotFrame_AddedRecords struct {
 	AddedRecords *SnapshotAddedRecords `protobuf:"bytes,150,opt,name=added_records,json=addedRecords,proto3,oneof"`
 }
 
+type SnapshotFrame_Receipt struct {
+	// The oldest first.
+	Receipt *Receipt `protobuf:"bytes,600,opt,name=receipt,proto3,oneof"`
+}
+
 func (*SnapshotFrame_Header) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_Worker) isSnapshotFrame_Frame() {}
@@ -4596,6 +4692,8 @@ func (*SnapshotFrame_PurgedDefinition) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_AddedRecords) isSnapshotFrame_Frame() {}
 
+func (*SnapshotFrame_Receipt) isSnapshotFrame_Frame() {}
+
 // SnapshotAccount is the past use of an owner, or of a whole group.
 type SnapshotAccount struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -4612,7 +4710,7 @@ type SnapshotAccount struct {
 
 func (x *SnapshotAccount) Reset() {
 	*x = SnapshotAccount{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4624,7 +4722,7 @@ func (x *SnapshotAccount) String() string {
 func (*SnapshotAccount) ProtoMessage() {}
 
 func (x *SnapshotAccount) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4637,7 +4735,7 @@ func (x *SnapshotAccount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotAccount.ProtoReflect.Descriptor instead.
 func (*SnapshotAccount) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{44}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SnapshotAccount) GetUser() string {
@@ -4692,7 +4790,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4704,7 +4802,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4717,7 +4815,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{45}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -4797,7 +4895,7 @@ type SnapshotWorker struct {
 
 func (x *SnapshotWorker) Reset() {
 	*x = SnapshotWorker{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4809,7 +4907,7 @@ func (x *SnapshotWorker) String() string {
 func (*SnapshotWorker) ProtoMessage() {}
 
 func (x *SnapshotWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4822,7 +4920,7 @@ func (x *SnapshotWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotWorker.ProtoReflect.Descriptor instead.
 func (*SnapshotWorker) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{46}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SnapshotWorker) GetHello() *v1.Hello {
@@ -4930,7 +5028,7 @@ type SnapshotSpotPool struct {
 
 func (x *SnapshotSpotPool) Reset() {
 	*x = SnapshotSpotPool{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4942,7 +5040,7 @@ func (x *SnapshotSpotPool) String() string {
 func (*SnapshotSpotPool) ProtoMessage() {}
 
 func (x *SnapshotSpotPool) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4955,7 +5053,7 @@ func (x *SnapshotSpotPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotSpotPool.ProtoReflect.Descriptor instead.
 func (*SnapshotSpotPool) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SnapshotSpotPool) GetPool() string {
@@ -5039,7 +5137,7 @@ type SnapshotDevice struct {
 
 func (x *SnapshotDevice) Reset() {
 	*x = SnapshotDevice{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5051,7 +5149,7 @@ func (x *SnapshotDevice) String() string {
 func (*SnapshotDevice) ProtoMessage() {}
 
 func (x *SnapshotDevice) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5064,7 +5162,7 @@ func (x *SnapshotDevice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDevice.ProtoReflect.Descriptor instead.
 func (*SnapshotDevice) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{48}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SnapshotDevice) GetDevice() *v1.Device {
@@ -5125,7 +5223,7 @@ type SnapshotQueue struct {
 
 func (x *SnapshotQueue) Reset() {
 	*x = SnapshotQueue{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5137,7 +5235,7 @@ func (x *SnapshotQueue) String() string {
 func (*SnapshotQueue) ProtoMessage() {}
 
 func (x *SnapshotQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5150,7 +5248,7 @@ func (x *SnapshotQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotQueue.ProtoReflect.Descriptor instead.
 func (*SnapshotQueue) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{49}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SnapshotQueue) GetQueue() *v1.Queue {
@@ -5171,7 +5269,7 @@ type SnapshotLimit struct {
 
 func (x *SnapshotLimit) Reset() {
 	*x = SnapshotLimit{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5183,7 +5281,7 @@ func (x *SnapshotLimit) String() string {
 func (*SnapshotLimit) ProtoMessage() {}
 
 func (x *SnapshotLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5196,7 +5294,7 @@ func (x *SnapshotLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotLimit.ProtoReflect.Descriptor instead.
 func (*SnapshotLimit) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{50}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SnapshotLimit) GetLimit() *v1.Limit {
@@ -5234,7 +5332,7 @@ type SnapshotDrain struct {
 
 func (x *SnapshotDrain) Reset() {
 	*x = SnapshotDrain{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5246,7 +5344,7 @@ func (x *SnapshotDrain) String() string {
 func (*SnapshotDrain) ProtoMessage() {}
 
 func (x *SnapshotDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5259,7 +5357,7 @@ func (x *SnapshotDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDrain.ProtoReflect.Descriptor instead.
 func (*SnapshotDrain) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{51}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SnapshotDrain) GetSince() int64 {
@@ -5393,7 +5491,7 @@ type SnapshotJob struct {
 
 func (x *SnapshotJob) Reset() {
 	*x = SnapshotJob{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5405,7 +5503,7 @@ func (x *SnapshotJob) String() string {
 func (*SnapshotJob) ProtoMessage() {}
 
 func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5418,7 +5516,7 @@ func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotJob.ProtoReflect.Descriptor instead.
 func (*SnapshotJob) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{52}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SnapshotJob) GetCompanions() []uint64 {
@@ -5879,7 +5977,7 @@ type SnapshotCancelReasons struct {
 
 func (x *SnapshotCancelReasons) Reset() {
 	*x = SnapshotCancelReasons{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5891,7 +5989,7 @@ func (x *SnapshotCancelReasons) String() string {
 func (*SnapshotCancelReasons) ProtoMessage() {}
 
 func (x *SnapshotCancelReasons) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5904,7 +6002,7 @@ func (x *SnapshotCancelReasons) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotCancelReasons.ProtoReflect.Descriptor instead.
 func (*SnapshotCancelReasons) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{53}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SnapshotCancelReasons) GetTasks() []uint64 {
@@ -5959,7 +6057,7 @@ type SnapshotRecords struct {
 
 func (x *SnapshotRecords) Reset() {
 	*x = SnapshotRecords{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5971,7 +6069,7 @@ func (x *SnapshotRecords) String() string {
 func (*SnapshotRecords) ProtoMessage() {}
 
 func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5984,7 +6082,7 @@ func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecords.ProtoReflect.Descriptor instead.
 func (*SnapshotRecords) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{54}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SnapshotRecords) GetReusedCount() uint64 {
@@ -6076,7 +6174,7 @@ type SnapshotGang struct {
 
 func (x *SnapshotGang) Reset() {
 	*x = SnapshotGang{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6088,7 +6186,7 @@ func (x *SnapshotGang) String() string {
 func (*SnapshotGang) ProtoMessage() {}
 
 func (x *SnapshotGang) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6101,7 +6199,7 @@ func (x *SnapshotGang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotGang.ProtoReflect.Descriptor instead.
 func (*SnapshotGang) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{55}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SnapshotGang) GetAttempt() uint32 {
@@ -6229,7 +6327,7 @@ type SnapshotPacking struct {
 
 func (x *SnapshotPacking) Reset() {
 	*x = SnapshotPacking{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6241,7 +6339,7 @@ func (x *SnapshotPacking) String() string {
 func (*SnapshotPacking) ProtoMessage() {}
 
 func (x *SnapshotPacking) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6254,7 +6352,7 @@ func (x *SnapshotPacking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotPacking.ProtoReflect.Descriptor instead.
 func (*SnapshotPacking) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{56}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SnapshotPacking) GetMeasured() uint32 {
@@ -6342,7 +6440,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6354,7 +6452,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6367,7 +6465,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{57}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SnapshotChunk) GetBase() uint64 {
@@ -6464,7 +6562,7 @@ type SnapshotHistory struct {
 
 func (x *SnapshotHistory) Reset() {
 	*x = SnapshotHistory{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6476,7 +6574,7 @@ func (x *SnapshotHistory) String() string {
 func (*SnapshotHistory) ProtoMessage() {}
 
 func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6489,7 +6587,7 @@ func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHistory.ProtoReflect.Descriptor instead.
 func (*SnapshotHistory) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{58}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SnapshotHistory) GetPosition() uint32 {
@@ -6540,7 +6638,7 @@ type SnapshotLease struct {
 
 func (x *SnapshotLease) Reset() {
 	*x = SnapshotLease{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6552,7 +6650,7 @@ func (x *SnapshotLease) String() string {
 func (*SnapshotLease) ProtoMessage() {}
 
 func (x *SnapshotLease) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6565,7 +6663,7 @@ func (x *SnapshotLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotLease.ProtoReflect.Descriptor instead.
 func (*SnapshotLease) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{59}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SnapshotLease) GetId() uint64 {
@@ -6713,7 +6811,7 @@ type SnapshotHalt struct {
 
 func (x *SnapshotHalt) Reset() {
 	*x = SnapshotHalt{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6725,7 +6823,7 @@ func (x *SnapshotHalt) String() string {
 func (*SnapshotHalt) ProtoMessage() {}
 
 func (x *SnapshotHalt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6738,7 +6836,7 @@ func (x *SnapshotHalt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHalt.ProtoReflect.Descriptor instead.
 func (*SnapshotHalt) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{60}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SnapshotHalt) GetCause() uint32 {
@@ -6786,7 +6884,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6798,7 +6896,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6811,7 +6909,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{61}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SnapshotEnd) GetFrames() uint64 {
@@ -6831,7 +6929,7 @@ type ImageDelete struct {
 
 func (x *ImageDelete) Reset() {
 	*x = ImageDelete{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[62]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6843,7 +6941,7 @@ func (x *ImageDelete) String() string {
 func (*ImageDelete) ProtoMessage() {}
 
 func (x *ImageDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[62]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6856,7 +6954,7 @@ func (x *ImageDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageDelete.ProtoReflect.Descriptor instead.
 func (*ImageDelete) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{62}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ImageDelete) GetName() string {
@@ -6873,7 +6971,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/flow.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/launch.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a volley/journal/v1/schedule.proto\x1a\x13volley/v1/aws.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/launch.proto\x1a\x15volley/v1/limit.proto\x1a\x19volley/v1/node_fact.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x18volley/v1/schedule.proto\x1a\x15volley/v1/share.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\x1a\x16volley/v1/worker.proto\"U\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
-	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\x96 \n" +
+	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xd5 \n" +
 	"\x05Entry\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x123\n" +
 	"\x06submit\x18\x02 \x01(\v2\x19.volley.journal.v1.SubmitH\x00R\x06submit\x123\n" +
@@ -6953,8 +7051,18 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\vadd_records\x18\x96\x01 \x01(\v2\x1d.volley.journal.v1.AddRecordsB\x04\x80\xd3\x18\bH\x00R\n" +
 	"addRecords\x12G\n" +
 	"\vdraw_points\x18\x97\x01 \x01(\v2\x1d.volley.journal.v1.DrawPointsB\x04\x80\xd3\x18\tH\x00R\n" +
-	"drawPointsB\x04\n" +
-	"\x02op\"w\n" +
+	"drawPoints\x12=\n" +
+	"\areceipt\x18\xd8\x04 \x01(\v2\x1a.volley.journal.v1.ReceiptB\x04\x80\xd3\x18\n" +
+	"H\x00R\areceiptB\x04\n" +
+	"\x02op\"h\n" +
+	"\aReceipt\x12\x16\n" +
+	"\x03key\x18\x01 \x01(\tB\x04\x80\xd3\x18\n" +
+	"R\x03key\x12 \n" +
+	"\bresponse\x18\x02 \x01(\fB\x04\x80\xd3\x18\n" +
+	"R\bresponse\x12#\n" +
+	"\n" +
+	"expires_at\x18\x03 \x01(\x03B\x04\x80\xd3\x18\n" +
+	"R\texpiresAt\"w\n" +
 	"\tStoreRows\x12\x16\n" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\x03job\x12\x1c\n" +
 	"\x06digest\x18\x02 \x01(\fB\x04\x80\xd3\x18\aR\x06digest\x12\x1c\n" +
@@ -7186,7 +7294,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x06pinned\x18\x02 \x01(\bB\x04\x80\xd3\x18\tR\x06pinned\"3\n" +
 	"\x05Purge\x12\x12\n" +
 	"\x04jobs\x18\x01 \x03(\x04R\x04jobs\x12\x16\n" +
-	"\x06delete\x18\x02 \x01(\bR\x06delete\"\xab\r\n" +
+	"\x06delete\x18\x02 \x01(\bR\x06delete\"\xea\r\n" +
 	"\rSnapshotFrame\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.volley.journal.v1.SnapshotHeaderH\x00R\x06header\x12;\n" +
 	"\x06worker\x18\x02 \x01(\v2!.volley.journal.v1.SnapshotWorkerH\x00R\x06worker\x122\n" +
@@ -7218,7 +7326,9 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
 	"aws_record\x189 \x01(\v2\x14.volley.v1.AwsRecordB\x04\x80\xd3\x18\aH\x00R\tawsRecord\x123\n" +
 	"\x11purged_definition\x18K \x01(\tB\x04\x80\xd3\x18\aH\x00R\x10purgedDefinition\x12U\n" +
-	"\radded_records\x18\x96\x01 \x01(\v2'.volley.journal.v1.SnapshotAddedRecordsB\x04\x80\xd3\x18\bH\x00R\faddedRecordsB\a\n" +
+	"\radded_records\x18\x96\x01 \x01(\v2'.volley.journal.v1.SnapshotAddedRecordsB\x04\x80\xd3\x18\bH\x00R\faddedRecords\x12=\n" +
+	"\areceipt\x18\xd8\x04 \x01(\v2\x1a.volley.journal.v1.ReceiptB\x04\x80\xd3\x18\n" +
+	"H\x00R\areceiptB\a\n" +
 	"\x05frame\"\xac\x01\n" +
 	"\x0fSnapshotAccount\x12\x18\n" +
 	"\x04user\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\x04user\x12\x1a\n" +
@@ -7472,271 +7582,274 @@ func file_volley_journal_v1_journal_proto_rawDescGZIP() []byte {
 	return file_volley_journal_v1_journal_proto_rawDescData
 }
 
-var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
+var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
 var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*Batch)(nil),                 // 0: volley.journal.v1.Batch
 	(*Entry)(nil),                 // 1: volley.journal.v1.Entry
-	(*StoreRows)(nil),             // 2: volley.journal.v1.StoreRows
-	(*StoreOutputs)(nil),          // 3: volley.journal.v1.StoreOutputs
-	(*Init)(nil),                  // 4: volley.journal.v1.Init
-	(*SkipNumbers)(nil),           // 5: volley.journal.v1.SkipNumbers
-	(*Submit)(nil),                // 6: volley.journal.v1.Submit
-	(*Depend)(nil),                // 7: volley.journal.v1.Depend
-	(*Reuse)(nil),                 // 8: volley.journal.v1.Reuse
-	(*Cancel)(nil),                // 9: volley.journal.v1.Cancel
-	(*Rerun)(nil),                 // 10: volley.journal.v1.Rerun
-	(*WorkerHello)(nil),           // 11: volley.journal.v1.WorkerHello
-	(*WorkerReport)(nil),          // 12: volley.journal.v1.WorkerReport
-	(*WorkerLost)(nil),            // 13: volley.journal.v1.WorkerLost
-	(*WorkerLeft)(nil),            // 14: volley.journal.v1.WorkerLeft
-	(*WorkerDrain)(nil),           // 15: volley.journal.v1.WorkerDrain
-	(*WorkerMachine)(nil),         // 16: volley.journal.v1.WorkerMachine
-	(*NodeDrain)(nil),             // 17: volley.journal.v1.NodeDrain
-	(*NodeResume)(nil),            // 18: volley.journal.v1.NodeResume
-	(*NodeStop)(nil),              // 19: volley.journal.v1.NodeStop
-	(*NodeForget)(nil),            // 20: volley.journal.v1.NodeForget
-	(*Grant)(nil),                 // 21: volley.journal.v1.Grant
-	(*DeviceChange)(nil),          // 22: volley.journal.v1.DeviceChange
-	(*DeviceCordon)(nil),          // 23: volley.journal.v1.DeviceCordon
-	(*GangGrant)(nil),             // 24: volley.journal.v1.GangGrant
-	(*GangMember)(nil),            // 25: volley.journal.v1.GangMember
-	(*GangRelease)(nil),           // 26: volley.journal.v1.GangRelease
-	(*Preempt)(nil),               // 27: volley.journal.v1.Preempt
-	(*QueuePut)(nil),              // 28: volley.journal.v1.QueuePut
-	(*QueueDelete)(nil),           // 29: volley.journal.v1.QueueDelete
-	(*LimitPut)(nil),              // 30: volley.journal.v1.LimitPut
-	(*LimitDelete)(nil),           // 31: volley.journal.v1.LimitDelete
-	(*LimitReserve)(nil),          // 32: volley.journal.v1.LimitReserve
-	(*LimitTally)(nil),            // 33: volley.journal.v1.LimitTally
-	(*LimitTotals)(nil),           // 34: volley.journal.v1.LimitTotals
-	(*LimitLedger)(nil),           // 35: volley.journal.v1.LimitLedger
-	(*RateLedger)(nil),            // 36: volley.journal.v1.RateLedger
-	(*LeaseUses)(nil),             // 37: volley.journal.v1.LeaseUses
-	(*ResumePostponed)(nil),       // 38: volley.journal.v1.ResumePostponed
-	(*TakeBack)(nil),              // 39: volley.journal.v1.TakeBack
-	(*ReleaseParts)(nil),          // 40: volley.journal.v1.ReleaseParts
-	(*JobPin)(nil),                // 41: volley.journal.v1.JobPin
-	(*Purge)(nil),                 // 42: volley.journal.v1.Purge
-	(*SnapshotFrame)(nil),         // 43: volley.journal.v1.SnapshotFrame
-	(*SnapshotAccount)(nil),       // 44: volley.journal.v1.SnapshotAccount
-	(*SnapshotHeader)(nil),        // 45: volley.journal.v1.SnapshotHeader
-	(*SnapshotWorker)(nil),        // 46: volley.journal.v1.SnapshotWorker
-	(*SnapshotSpotPool)(nil),      // 47: volley.journal.v1.SnapshotSpotPool
-	(*SnapshotDevice)(nil),        // 48: volley.journal.v1.SnapshotDevice
-	(*SnapshotQueue)(nil),         // 49: volley.journal.v1.SnapshotQueue
-	(*SnapshotLimit)(nil),         // 50: volley.journal.v1.SnapshotLimit
-	(*SnapshotDrain)(nil),         // 51: volley.journal.v1.SnapshotDrain
-	(*SnapshotJob)(nil),           // 52: volley.journal.v1.SnapshotJob
-	(*SnapshotCancelReasons)(nil), // 53: volley.journal.v1.SnapshotCancelReasons
-	(*SnapshotRecords)(nil),       // 54: volley.journal.v1.SnapshotRecords
-	(*SnapshotGang)(nil),          // 55: volley.journal.v1.SnapshotGang
-	(*SnapshotPacking)(nil),       // 56: volley.journal.v1.SnapshotPacking
-	(*SnapshotChunk)(nil),         // 57: volley.journal.v1.SnapshotChunk
-	(*SnapshotHistory)(nil),       // 58: volley.journal.v1.SnapshotHistory
-	(*SnapshotLease)(nil),         // 59: volley.journal.v1.SnapshotLease
-	(*SnapshotHalt)(nil),          // 60: volley.journal.v1.SnapshotHalt
-	(*SnapshotEnd)(nil),           // 61: volley.journal.v1.SnapshotEnd
-	(*ImageDelete)(nil),           // 62: volley.journal.v1.ImageDelete
-	(*FlowChange)(nil),            // 63: volley.journal.v1.FlowChange
-	(*StopEarly)(nil),             // 64: volley.journal.v1.StopEarly
-	(*OutboxChange)(nil),          // 65: volley.journal.v1.OutboxChange
-	(*Access)(nil),                // 66: volley.journal.v1.Access
-	(*v1.Image)(nil),              // 67: volley.v1.Image
-	(*v1.Share)(nil),              // 68: volley.v1.Share
-	(*v1.SharePolicy)(nil),        // 69: volley.v1.SharePolicy
-	(*v1.Quota)(nil),              // 70: volley.v1.Quota
-	(*v1.Subject)(nil),            // 71: volley.v1.Subject
-	(*KeepRoom)(nil),              // 72: volley.journal.v1.KeepRoom
-	(*v1.Definition)(nil),         // 73: volley.v1.Definition
-	(*v1.Pool)(nil),               // 74: volley.v1.Pool
-	(*v1.Launch)(nil),             // 75: volley.v1.Launch
-	(*LaunchChange)(nil),          // 76: volley.journal.v1.LaunchChange
-	(*PoolPause)(nil),             // 77: volley.journal.v1.PoolPause
-	(*v1.ScheduleStatus)(nil),     // 78: volley.v1.ScheduleStatus
-	(*ScheduleChange)(nil),        // 79: volley.journal.v1.ScheduleChange
-	(*v1.ChangeTagsRequest)(nil),  // 80: volley.v1.ChangeTagsRequest
-	(*v1.AwsSettings)(nil),        // 81: volley.v1.AwsSettings
-	(*v1.AwsKey)(nil),             // 82: volley.v1.AwsKey
-	(*v1.AwsRecord)(nil),          // 83: volley.v1.AwsRecord
-	(*AddRecords)(nil),            // 84: volley.journal.v1.AddRecords
-	(*DrawPoints)(nil),            // 85: volley.journal.v1.DrawPoints
-	(*v1.JobSpec)(nil),            // 86: volley.v1.JobSpec
-	(*FlowRun)(nil),               // 87: volley.journal.v1.FlowRun
-	(*v1.RecordReport)(nil),       // 88: volley.v1.RecordReport
-	(*v1.AddedRecord)(nil),        // 89: volley.v1.AddedRecord
-	(v1.DependencyType)(0),        // 90: volley.v1.DependencyType
-	(*RereadResult)(nil),          // 91: volley.journal.v1.RereadResult
-	(*v1.FlowStep)(nil),           // 92: volley.v1.FlowStep
-	(*v1.Hello)(nil),              // 93: volley.v1.Hello
-	(*v1.Report)(nil),             // 94: volley.v1.Report
-	(*v1.Machine)(nil),            // 95: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),        // 96: volley.v1.DeviceEvent
-	(*v1.ForeignUse)(nil),         // 97: volley.v1.ForeignUse
-	(*v1.Queue)(nil),              // 98: volley.v1.Queue
-	(*v1.Limit)(nil),              // 99: volley.v1.Limit
-	(*v1.LimitUsage)(nil),         // 100: volley.v1.LimitUsage
-	(*v1.UpstreamRefusal)(nil),    // 101: volley.v1.UpstreamRefusal
-	(*v1.LeaseUse)(nil),           // 102: volley.v1.LeaseUse
-	(*v1.CpuLoan)(nil),            // 103: volley.v1.CpuLoan
-	(*v1.Pause)(nil),              // 104: volley.v1.Pause
-	(*Outbox)(nil),                // 105: volley.journal.v1.Outbox
-	(*SnapshotAccess)(nil),        // 106: volley.journal.v1.SnapshotAccess
-	(*SnapshotPreemptions)(nil),   // 107: volley.journal.v1.SnapshotPreemptions
-	(*PoolLaunches)(nil),          // 108: volley.journal.v1.PoolLaunches
-	(*SnapshotAddedRecords)(nil),  // 109: volley.journal.v1.SnapshotAddedRecords
-	(*v1.Device)(nil),             // 110: volley.v1.Device
-	(*v1.PostponedTasks)(nil),     // 111: volley.v1.PostponedTasks
-	(*v1.Reads)(nil),              // 112: volley.v1.Reads
-	(*v1.NodeFact)(nil),           // 113: volley.v1.NodeFact
-	(*v1.StageTimes)(nil),         // 114: volley.v1.StageTimes
-	(*SnapshotGrowth)(nil),        // 115: volley.journal.v1.SnapshotGrowth
-	(*SnapshotTaskMetrics)(nil),   // 116: volley.journal.v1.SnapshotTaskMetrics
+	(*Receipt)(nil),               // 2: volley.journal.v1.Receipt
+	(*StoreRows)(nil),             // 3: volley.journal.v1.StoreRows
+	(*StoreOutputs)(nil),          // 4: volley.journal.v1.StoreOutputs
+	(*Init)(nil),                  // 5: volley.journal.v1.Init
+	(*SkipNumbers)(nil),           // 6: volley.journal.v1.SkipNumbers
+	(*Submit)(nil),                // 7: volley.journal.v1.Submit
+	(*Depend)(nil),                // 8: volley.journal.v1.Depend
+	(*Reuse)(nil),                 // 9: volley.journal.v1.Reuse
+	(*Cancel)(nil),                // 10: volley.journal.v1.Cancel
+	(*Rerun)(nil),                 // 11: volley.journal.v1.Rerun
+	(*WorkerHello)(nil),           // 12: volley.journal.v1.WorkerHello
+	(*WorkerReport)(nil),          // 13: volley.journal.v1.WorkerReport
+	(*WorkerLost)(nil),            // 14: volley.journal.v1.WorkerLost
+	(*WorkerLeft)(nil),            // 15: volley.journal.v1.WorkerLeft
+	(*WorkerDrain)(nil),           // 16: volley.journal.v1.WorkerDrain
+	(*WorkerMachine)(nil),         // 17: volley.journal.v1.WorkerMachine
+	(*NodeDrain)(nil),             // 18: volley.journal.v1.NodeDrain
+	(*NodeResume)(nil),            // 19: volley.journal.v1.NodeResume
+	(*NodeStop)(nil),              // 20: volley.journal.v1.NodeStop
+	(*NodeForget)(nil),            // 21: volley.journal.v1.NodeForget
+	(*Grant)(nil),                 // 22: volley.journal.v1.Grant
+	(*DeviceChange)(nil),          // 23: volley.journal.v1.DeviceChange
+	(*DeviceCordon)(nil),          // 24: volley.journal.v1.DeviceCordon
+	(*GangGrant)(nil),             // 25: volley.journal.v1.GangGrant
+	(*GangMember)(nil),            // 26: volley.journal.v1.GangMember
+	(*GangRelease)(nil),           // 27: volley.journal.v1.GangRelease
+	(*Preempt)(nil),               // 28: volley.journal.v1.Preempt
+	(*QueuePut)(nil),              // 29: volley.journal.v1.QueuePut
+	(*QueueDelete)(nil),           // 30: volley.journal.v1.QueueDelete
+	(*LimitPut)(nil),              // 31: volley.journal.v1.LimitPut
+	(*LimitDelete)(nil),           // 32: volley.journal.v1.LimitDelete
+	(*LimitReserve)(nil),          // 33: volley.journal.v1.LimitReserve
+	(*LimitTally)(nil),            // 34: volley.journal.v1.LimitTally
+	(*LimitTotals)(nil),           // 35: volley.journal.v1.LimitTotals
+	(*LimitLedger)(nil),           // 36: volley.journal.v1.LimitLedger
+	(*RateLedger)(nil),            // 37: volley.journal.v1.RateLedger
+	(*LeaseUses)(nil),             // 38: volley.journal.v1.LeaseUses
+	(*ResumePostponed)(nil),       // 39: volley.journal.v1.ResumePostponed
+	(*TakeBack)(nil),              // 40: volley.journal.v1.TakeBack
+	(*ReleaseParts)(nil),          // 41: volley.journal.v1.ReleaseParts
+	(*JobPin)(nil),                // 42: volley.journal.v1.JobPin
+	(*Purge)(nil),                 // 43: volley.journal.v1.Purge
+	(*SnapshotFrame)(nil),         // 44: volley.journal.v1.SnapshotFrame
+	(*SnapshotAccount)(nil),       // 45: volley.journal.v1.SnapshotAccount
+	(*SnapshotHeader)(nil),        // 46: volley.journal.v1.SnapshotHeader
+	(*SnapshotWorker)(nil),        // 47: volley.journal.v1.SnapshotWorker
+	(*SnapshotSpotPool)(nil),      // 48: volley.journal.v1.SnapshotSpotPool
+	(*SnapshotDevice)(nil),        // 49: volley.journal.v1.SnapshotDevice
+	(*SnapshotQueue)(nil),         // 50: volley.journal.v1.SnapshotQueue
+	(*SnapshotLimit)(nil),         // 51: volley.journal.v1.SnapshotLimit
+	(*SnapshotDrain)(nil),         // 52: volley.journal.v1.SnapshotDrain
+	(*SnapshotJob)(nil),           // 53: volley.journal.v1.SnapshotJob
+	(*SnapshotCancelReasons)(nil), // 54: volley.journal.v1.SnapshotCancelReasons
+	(*SnapshotRecords)(nil),       // 55: volley.journal.v1.SnapshotRecords
+	(*SnapshotGang)(nil),          // 56: volley.journal.v1.SnapshotGang
+	(*SnapshotPacking)(nil),       // 57: volley.journal.v1.SnapshotPacking
+	(*SnapshotChunk)(nil),         // 58: volley.journal.v1.SnapshotChunk
+	(*SnapshotHistory)(nil),       // 59: volley.journal.v1.SnapshotHistory
+	(*SnapshotLease)(nil),         // 60: volley.journal.v1.SnapshotLease
+	(*SnapshotHalt)(nil),          // 61: volley.journal.v1.SnapshotHalt
+	(*SnapshotEnd)(nil),           // 62: volley.journal.v1.SnapshotEnd
+	(*ImageDelete)(nil),           // 63: volley.journal.v1.ImageDelete
+	(*FlowChange)(nil),            // 64: volley.journal.v1.FlowChange
+	(*StopEarly)(nil),             // 65: volley.journal.v1.StopEarly
+	(*OutboxChange)(nil),          // 66: volley.journal.v1.OutboxChange
+	(*Access)(nil),                // 67: volley.journal.v1.Access
+	(*v1.Image)(nil),              // 68: volley.v1.Image
+	(*v1.Share)(nil),              // 69: volley.v1.Share
+	(*v1.SharePolicy)(nil),        // 70: volley.v1.SharePolicy
+	(*v1.Quota)(nil),              // 71: volley.v1.Quota
+	(*v1.Subject)(nil),            // 72: volley.v1.Subject
+	(*KeepRoom)(nil),              // 73: volley.journal.v1.KeepRoom
+	(*v1.Definition)(nil),         // 74: volley.v1.Definition
+	(*v1.Pool)(nil),               // 75: volley.v1.Pool
+	(*v1.Launch)(nil),             // 76: volley.v1.Launch
+	(*LaunchChange)(nil),          // 77: volley.journal.v1.LaunchChange
+	(*PoolPause)(nil),             // 78: volley.journal.v1.PoolPause
+	(*v1.ScheduleStatus)(nil),     // 79: volley.v1.ScheduleStatus
+	(*ScheduleChange)(nil),        // 80: volley.journal.v1.ScheduleChange
+	(*v1.ChangeTagsRequest)(nil),  // 81: volley.v1.ChangeTagsRequest
+	(*v1.AwsSettings)(nil),        // 82: volley.v1.AwsSettings
+	(*v1.AwsKey)(nil),             // 83: volley.v1.AwsKey
+	(*v1.AwsRecord)(nil),          // 84: volley.v1.AwsRecord
+	(*AddRecords)(nil),            // 85: volley.journal.v1.AddRecords
+	(*DrawPoints)(nil),            // 86: volley.journal.v1.DrawPoints
+	(*v1.JobSpec)(nil),            // 87: volley.v1.JobSpec
+	(*FlowRun)(nil),               // 88: volley.journal.v1.FlowRun
+	(*v1.RecordReport)(nil),       // 89: volley.v1.RecordReport
+	(*v1.AddedRecord)(nil),        // 90: volley.v1.AddedRecord
+	(v1.DependencyType)(0),        // 91: volley.v1.DependencyType
+	(*RereadResult)(nil),          // 92: volley.journal.v1.RereadResult
+	(*v1.FlowStep)(nil),           // 93: volley.v1.FlowStep
+	(*v1.Hello)(nil),              // 94: volley.v1.Hello
+	(*v1.Report)(nil),             // 95: volley.v1.Report
+	(*v1.Machine)(nil),            // 96: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),        // 97: volley.v1.DeviceEvent
+	(*v1.ForeignUse)(nil),         // 98: volley.v1.ForeignUse
+	(*v1.Queue)(nil),              // 99: volley.v1.Queue
+	(*v1.Limit)(nil),              // 100: volley.v1.Limit
+	(*v1.LimitUsage)(nil),         // 101: volley.v1.LimitUsage
+	(*v1.UpstreamRefusal)(nil),    // 102: volley.v1.UpstreamRefusal
+	(*v1.LeaseUse)(nil),           // 103: volley.v1.LeaseUse
+	(*v1.CpuLoan)(nil),            // 104: volley.v1.CpuLoan
+	(*v1.Pause)(nil),              // 105: volley.v1.Pause
+	(*Outbox)(nil),                // 106: volley.journal.v1.Outbox
+	(*SnapshotAccess)(nil),        // 107: volley.journal.v1.SnapshotAccess
+	(*SnapshotPreemptions)(nil),   // 108: volley.journal.v1.SnapshotPreemptions
+	(*PoolLaunches)(nil),          // 109: volley.journal.v1.PoolLaunches
+	(*SnapshotAddedRecords)(nil),  // 110: volley.journal.v1.SnapshotAddedRecords
+	(*v1.Device)(nil),             // 111: volley.v1.Device
+	(*v1.PostponedTasks)(nil),     // 112: volley.v1.PostponedTasks
+	(*v1.Reads)(nil),              // 113: volley.v1.Reads
+	(*v1.NodeFact)(nil),           // 114: volley.v1.NodeFact
+	(*v1.StageTimes)(nil),         // 115: volley.v1.StageTimes
+	(*SnapshotGrowth)(nil),        // 116: volley.journal.v1.SnapshotGrowth
+	(*SnapshotTaskMetrics)(nil),   // 117: volley.journal.v1.SnapshotTaskMetrics
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	1,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
-	6,   // 1: volley.journal.v1.Entry.submit:type_name -> volley.journal.v1.Submit
-	9,   // 2: volley.journal.v1.Entry.cancel:type_name -> volley.journal.v1.Cancel
-	10,  // 3: volley.journal.v1.Entry.rerun:type_name -> volley.journal.v1.Rerun
-	63,  // 4: volley.journal.v1.Entry.flow_change:type_name -> volley.journal.v1.FlowChange
-	11,  // 5: volley.journal.v1.Entry.worker_hello:type_name -> volley.journal.v1.WorkerHello
-	12,  // 6: volley.journal.v1.Entry.worker_report:type_name -> volley.journal.v1.WorkerReport
-	13,  // 7: volley.journal.v1.Entry.worker_lost:type_name -> volley.journal.v1.WorkerLost
-	14,  // 8: volley.journal.v1.Entry.worker_left:type_name -> volley.journal.v1.WorkerLeft
-	21,  // 9: volley.journal.v1.Entry.grant:type_name -> volley.journal.v1.Grant
-	39,  // 10: volley.journal.v1.Entry.take_back:type_name -> volley.journal.v1.TakeBack
-	42,  // 11: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
-	41,  // 12: volley.journal.v1.Entry.job_pin:type_name -> volley.journal.v1.JobPin
-	40,  // 13: volley.journal.v1.Entry.release_parts:type_name -> volley.journal.v1.ReleaseParts
-	15,  // 14: volley.journal.v1.Entry.worker_drain:type_name -> volley.journal.v1.WorkerDrain
-	4,   // 15: volley.journal.v1.Entry.init:type_name -> volley.journal.v1.Init
-	5,   // 16: volley.journal.v1.Entry.skip_numbers:type_name -> volley.journal.v1.SkipNumbers
-	17,  // 17: volley.journal.v1.Entry.node_drain:type_name -> volley.journal.v1.NodeDrain
-	18,  // 18: volley.journal.v1.Entry.node_resume:type_name -> volley.journal.v1.NodeResume
-	19,  // 19: volley.journal.v1.Entry.node_stop:type_name -> volley.journal.v1.NodeStop
-	20,  // 20: volley.journal.v1.Entry.node_forget:type_name -> volley.journal.v1.NodeForget
-	22,  // 21: volley.journal.v1.Entry.device_change:type_name -> volley.journal.v1.DeviceChange
-	23,  // 22: volley.journal.v1.Entry.device_cordon:type_name -> volley.journal.v1.DeviceCordon
-	24,  // 23: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
-	26,  // 24: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
-	27,  // 25: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
-	64,  // 26: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
-	65,  // 27: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
-	28,  // 28: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
-	29,  // 29: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
-	30,  // 30: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
-	31,  // 31: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
-	32,  // 32: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
-	37,  // 33: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
-	38,  // 34: volley.journal.v1.Entry.resume_postponed:type_name -> volley.journal.v1.ResumePostponed
-	16,  // 35: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
-	3,   // 36: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
-	2,   // 37: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
-	66,  // 38: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
-	67,  // 39: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
-	62,  // 40: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
-	68,  // 41: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
-	69,  // 42: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
-	70,  // 43: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
-	71,  // 44: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
-	72,  // 45: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
-	73,  // 46: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
-	74,  // 47: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
-	75,  // 48: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
-	76,  // 49: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
-	77,  // 50: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
-	78,  // 51: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
-	79,  // 52: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
-	80,  // 53: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
-	81,  // 54: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
-	82,  // 55: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
-	83,  // 56: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
-	83,  // 57: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
-	84,  // 58: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
-	85,  // 59: volley.journal.v1.Entry.draw_points:type_name -> volley.journal.v1.DrawPoints
-	86,  // 60: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
-	7,   // 61: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
-	8,   // 62: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	87,  // 63: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
-	88,  // 64: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	79,  // 65: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
-	89,  // 66: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
-	90,  // 67: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	91,  // 68: volley.journal.v1.Reuse.reread:type_name -> volley.journal.v1.RereadResult
-	87,  // 69: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
-	92,  // 70: volley.journal.v1.Rerun.steps:type_name -> volley.v1.FlowStep
-	93,  // 71: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	94,  // 72: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	95,  // 73: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	96,  // 74: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	97,  // 75: volley.journal.v1.DeviceChange.foreign_uses:type_name -> volley.v1.ForeignUse
-	25,  // 76: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	98,  // 77: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	99,  // 78: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	35,  // 79: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	33,  // 80: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	100, // 81: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	34,  // 82: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
-	101, // 83: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
-	36,  // 84: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	102, // 85: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	103, // 86: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
-	104, // 87: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
-	45,  // 88: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	46,  // 89: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	52,  // 90: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	57,  // 91: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	59,  // 92: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	61,  // 93: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	49,  // 94: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	50,  // 95: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	47,  // 96: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	105, // 97: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
-	106, // 98: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	67,  // 99: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	68,  // 100: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	69,  // 101: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	70,  // 102: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
-	44,  // 103: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
-	107, // 104: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
-	73,  // 105: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
-	74,  // 106: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
-	108, // 107: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
-	78,  // 108: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
-	80,  // 109: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
-	81,  // 110: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
-	82,  // 111: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
-	83,  // 112: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
-	109, // 113: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
-	93,  // 114: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	51,  // 115: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	48,  // 116: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	110, // 117: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	97,  // 118: volley.journal.v1.SnapshotDevice.foreign_use:type_name -> volley.v1.ForeignUse
-	98,  // 119: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	99,  // 120: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	35,  // 121: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	33,  // 122: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	86,  // 123: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	7,   // 124: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	55,  // 125: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	87,  // 126: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
-	56,  // 127: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	54,  // 128: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	53,  // 129: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
-	111, // 130: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
-	112, // 131: volley.journal.v1.SnapshotJob.reads:type_name -> volley.v1.Reads
-	113, // 132: volley.journal.v1.SnapshotJob.node_facts:type_name -> volley.v1.NodeFact
-	114, // 133: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
-	115, // 134: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
-	58,  // 135: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	116, // 136: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
-	60,  // 137: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	60,  // 138: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	139, // [139:139] is the sub-list for method output_type
-	139, // [139:139] is the sub-list for method input_type
-	139, // [139:139] is the sub-list for extension type_name
-	139, // [139:139] is the sub-list for extension extendee
-	0,   // [0:139] is the sub-list for field type_name
+	7,   // 1: volley.journal.v1.Entry.submit:type_name -> volley.journal.v1.Submit
+	10,  // 2: volley.journal.v1.Entry.cancel:type_name -> volley.journal.v1.Cancel
+	11,  // 3: volley.journal.v1.Entry.rerun:type_name -> volley.journal.v1.Rerun
+	64,  // 4: volley.journal.v1.Entry.flow_change:type_name -> volley.journal.v1.FlowChange
+	12,  // 5: volley.journal.v1.Entry.worker_hello:type_name -> volley.journal.v1.WorkerHello
+	13,  // 6: volley.journal.v1.Entry.worker_report:type_name -> volley.journal.v1.WorkerReport
+	14,  // 7: volley.journal.v1.Entry.worker_lost:type_name -> volley.journal.v1.WorkerLost
+	15,  // 8: volley.journal.v1.Entry.worker_left:type_name -> volley.journal.v1.WorkerLeft
+	22,  // 9: volley.journal.v1.Entry.grant:type_name -> volley.journal.v1.Grant
+	40,  // 10: volley.journal.v1.Entry.take_back:type_name -> volley.journal.v1.TakeBack
+	43,  // 11: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
+	42,  // 12: volley.journal.v1.Entry.job_pin:type_name -> volley.journal.v1.JobPin
+	41,  // 13: volley.journal.v1.Entry.release_parts:type_name -> volley.journal.v1.ReleaseParts
+	16,  // 14: volley.journal.v1.Entry.worker_drain:type_name -> volley.journal.v1.WorkerDrain
+	5,   // 15: volley.journal.v1.Entry.init:type_name -> volley.journal.v1.Init
+	6,   // 16: volley.journal.v1.Entry.skip_numbers:type_name -> volley.journal.v1.SkipNumbers
+	18,  // 17: volley.journal.v1.Entry.node_drain:type_name -> volley.journal.v1.NodeDrain
+	19,  // 18: volley.journal.v1.Entry.node_resume:type_name -> volley.journal.v1.NodeResume
+	20,  // 19: volley.journal.v1.Entry.node_stop:type_name -> volley.journal.v1.NodeStop
+	21,  // 20: volley.journal.v1.Entry.node_forget:type_name -> volley.journal.v1.NodeForget
+	23,  // 21: volley.journal.v1.Entry.device_change:type_name -> volley.journal.v1.DeviceChange
+	24,  // 22: volley.journal.v1.Entry.device_cordon:type_name -> volley.journal.v1.DeviceCordon
+	25,  // 23: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
+	27,  // 24: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
+	28,  // 25: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
+	65,  // 26: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
+	66,  // 27: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
+	29,  // 28: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
+	30,  // 29: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
+	31,  // 30: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
+	32,  // 31: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
+	33,  // 32: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
+	38,  // 33: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
+	39,  // 34: volley.journal.v1.Entry.resume_postponed:type_name -> volley.journal.v1.ResumePostponed
+	17,  // 35: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
+	4,   // 36: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
+	3,   // 37: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
+	67,  // 38: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
+	68,  // 39: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
+	63,  // 40: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
+	69,  // 41: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
+	70,  // 42: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
+	71,  // 43: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
+	72,  // 44: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
+	73,  // 45: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
+	74,  // 46: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
+	75,  // 47: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
+	76,  // 48: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
+	77,  // 49: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
+	78,  // 50: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
+	79,  // 51: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
+	80,  // 52: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
+	81,  // 53: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
+	82,  // 54: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
+	83,  // 55: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
+	84,  // 56: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
+	84,  // 57: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
+	85,  // 58: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
+	86,  // 59: volley.journal.v1.Entry.draw_points:type_name -> volley.journal.v1.DrawPoints
+	2,   // 60: volley.journal.v1.Entry.receipt:type_name -> volley.journal.v1.Receipt
+	87,  // 61: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	8,   // 62: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
+	9,   // 63: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
+	88,  // 64: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
+	89,  // 65: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	80,  // 66: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
+	90,  // 67: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
+	91,  // 68: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	92,  // 69: volley.journal.v1.Reuse.reread:type_name -> volley.journal.v1.RereadResult
+	88,  // 70: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
+	93,  // 71: volley.journal.v1.Rerun.steps:type_name -> volley.v1.FlowStep
+	94,  // 72: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	95,  // 73: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	96,  // 74: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	97,  // 75: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	98,  // 76: volley.journal.v1.DeviceChange.foreign_uses:type_name -> volley.v1.ForeignUse
+	26,  // 77: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	99,  // 78: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	100, // 79: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	36,  // 80: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	34,  // 81: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	101, // 82: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	35,  // 83: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
+	102, // 84: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
+	37,  // 85: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	103, // 86: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	104, // 87: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
+	105, // 88: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
+	46,  // 89: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	47,  // 90: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	53,  // 91: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	58,  // 92: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	60,  // 93: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	62,  // 94: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	50,  // 95: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	51,  // 96: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	48,  // 97: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	106, // 98: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
+	107, // 99: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	68,  // 100: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	69,  // 101: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	70,  // 102: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	71,  // 103: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	45,  // 104: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
+	108, // 105: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
+	74,  // 106: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
+	75,  // 107: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
+	109, // 108: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
+	79,  // 109: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
+	81,  // 110: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
+	82,  // 111: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
+	83,  // 112: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
+	84,  // 113: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
+	110, // 114: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
+	2,   // 115: volley.journal.v1.SnapshotFrame.receipt:type_name -> volley.journal.v1.Receipt
+	94,  // 116: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	52,  // 117: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	49,  // 118: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	111, // 119: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	98,  // 120: volley.journal.v1.SnapshotDevice.foreign_use:type_name -> volley.v1.ForeignUse
+	99,  // 121: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	100, // 122: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	36,  // 123: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	34,  // 124: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	87,  // 125: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	8,   // 126: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	56,  // 127: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	88,  // 128: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
+	57,  // 129: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	55,  // 130: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	54,  // 131: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
+	112, // 132: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
+	113, // 133: volley.journal.v1.SnapshotJob.reads:type_name -> volley.v1.Reads
+	114, // 134: volley.journal.v1.SnapshotJob.node_facts:type_name -> volley.v1.NodeFact
+	115, // 135: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
+	116, // 136: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	59,  // 137: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	117, // 138: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
+	61,  // 139: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	61,  // 140: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	141, // [141:141] is the sub-list for method output_type
+	141, // [141:141] is the sub-list for method input_type
+	141, // [141:141] is the sub-list for extension type_name
+	141, // [141:141] is the sub-list for extension extendee
+	0,   // [0:141] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -7815,13 +7928,14 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*Entry_DefinitionsPurge)(nil),
 		(*Entry_AddRecords)(nil),
 		(*Entry_DrawPoints)(nil),
+		(*Entry_Receipt)(nil),
 	}
-	file_volley_journal_v1_journal_proto_msgTypes[7].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[9].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[8].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[10].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[17].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[27].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[43].OneofWrappers = []any{
+	file_volley_journal_v1_journal_proto_msgTypes[11].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[18].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[28].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[44].OneofWrappers = []any{
 		(*SnapshotFrame_Header)(nil),
 		(*SnapshotFrame_Worker)(nil),
 		(*SnapshotFrame_Job)(nil),
@@ -7850,16 +7964,17 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*SnapshotFrame_AwsRecord)(nil),
 		(*SnapshotFrame_PurgedDefinition)(nil),
 		(*SnapshotFrame_AddedRecords)(nil),
+		(*SnapshotFrame_Receipt)(nil),
 	}
-	file_volley_journal_v1_journal_proto_msgTypes[51].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[59].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[52].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[60].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_journal_v1_journal_proto_rawDesc), len(file_volley_journal_v1_journal_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   63,
+			NumMessages:   64,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
