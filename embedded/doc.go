@@ -7,6 +7,7 @@
 //	  lock           held by the process that runs the coordinator
 //	  lock.owner/    which process that is, for other machines
 //	  endpoint.json  where it listens, and the token (mode 0600)
+//	  worker.json    which process takes tasks now, and what they inherit from it
 //	  socket         a unix socket; loopback TCP where the path is too long
 //	  coordinator/   the journal
 //	  background.log of the process that resumes the jobs of exited commands
@@ -25,12 +26,16 @@
 // takes the lock, or joins the instance of the process that has it, so that `volley ls` in one
 // terminal sees the sweep that runs in another. When an owner exits,
 // the joined processes lose their connection and call Open again: one of them becomes the owner,
-// and the jobs resume from the journal. An owner on another machine cannot be joined: Open fails.
+// and the jobs resume from the journal. For commands, package cmd/internal/folder does that. An owner
+// on another machine cannot be joined: Open fails.
+//
+// The directory has one worker. A process that wants one waits a second for each owner without, and then runs it as that
+// owner's guest, unless another guest does.
 //
 // # Blocking
 //
-// Open blocks until the coordinator is ready, a few tens of milliseconds, or for some seconds if
-// another process is just starting or stopping, and for ten if the last owner has died on another
+// Open blocks until the coordinator is ready, a few tens of milliseconds, or while
+// another process is starting or stopping, and for ten seconds if the last owner has died on another
 // machine. Close blocks until the worker has stopped its
 // tasks, which may take their grace period, and the journal is closed. It first waits up to two
 // seconds for other processes to read the final state of the jobs that they follow, and up to five

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/gofrs/flock"
@@ -30,12 +31,12 @@ type Instance struct {
 	owner  *owner       // nil when joined
 	worker *localWorker // nil without one
 	// keepTasks lets tasks under the supervisor keep running after Close.
-	keepTasks bool
+	keepTasks atomic.Bool
 	closed    bool
 	endpoint  *endpoint
 	firstFailure
 
-	logs localLogs
+	logs LogFiles
 }
 
 // Client calls the coordinator. It is closed with the instance.
@@ -93,14 +94,22 @@ func (in *Instance) IsOwner() bool { return in.owner != nil }
 // OpenImages returns nil if a worker runs: the client reaches its images then. Otherwise no worker can start
 // until the caller closes the result. It waits for another process that has it open.
 func (in *Instance) OpenImages(ctx context.Context) (*LocalImages, error) {
+	return in.OpenImagesWith(ctx, in.client)
+}
+
+// OpenImagesWith is OpenImages for a caller whose own client outlasts the instance. So does the result.
+func (in *Instance) OpenImagesWith(ctx context.Context, c *client.Client) (*LocalImages, error) {
 	if in.HasWorker() {
 		return nil, nil
 	}
-	return openLocalImages(ctx, in.dir, in.client)
+	return openLocalImages(ctx, in.dir, c)
 }
 
-// HasWorker reports whether a worker runs, in this process or in the owner.
-func (in *Instance) HasWorker() bool { return in.worker != nil || in.endpoint.Worker }
+// HasWorker reports whether a worker takes tasks now: in this process, in the owner or in another guest.
+func (in *Instance) HasWorker() bool {
+	hasOlderOwnersWorker := in.endpoint.Worker && !in.endpoint.RecordsWorker
+	return in.worker != nil || hasOlderOwnersWorker || hasRecordedWorker(in.dir)
+}
 
 // RunsTasks reports whether this process has a worker.
 func (in *Instance) RunsTasks() bool { return in.worker != nil }
@@ -137,6 +146,22 @@ func (in *Instance) IsOwnerGone(err error) bool {
 		return in.owner.lock.Check() != nil
 	}
 	return isUnreachable(err)
+}
+
+// HasLostOwner is IsOwnerGone without an error to go by. A guest asks its owner, which tells one that has gone from one
+// that has refused a call. It is not for Config.Remote.
+func (in *Instance) HasLostOwner(ctx context.Context) bool {
+	if in.owner != nil {
+		return in.owner.lock.Check() != nil
+	}
+	// An owner removes its endpoint before it ends the first call.
+	if now, err := in.dir.readEndpoint(); err != nil || now.Token != in.endpoint.Token {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, ownerTimeout)
+	defer cancel()
+	_, err := in.client.ServerInfo(ctx)
+	return err != nil
 }
 
 func isUnreachable(err error) bool {
@@ -212,11 +237,7 @@ func (in *Instance) Logs(ctx context.Context, ref client.Ref, req *volleyv1.Read
 	if in.HasWorker() {
 		return in.client.Logs(ctx, req)
 	}
-	return func(yield func(*volleyv1.ReadLogsResponse, error) bool) {
-		if err := in.logs.readJob(ctx, ref, req, yield); err != nil && !errors.Is(err, errReaderStopped) {
-			yield(nil, err)
-		}
-	}
+	return in.logs.Read(ctx, ref, req)
 }
 
 // TaskLogs is Logs for a task that the caller has already listed, which saves a call per task; that
@@ -225,11 +246,7 @@ func (in *Instance) TaskLogs(ctx context.Context, ref client.Ref, c *volleyv1.Ch
 	if in.HasWorker() {
 		return nil, false
 	}
-	return func(yield func(*volleyv1.ReadLogsResponse, error) bool) {
-		if err := in.logs.readTask(ctx, ref, c, req, yield); err != nil && !errors.Is(err, errReaderStopped) {
-			yield(nil, err)
-		}
-	}, true
+	return in.logs.ReadTask(ctx, ref, c, req), true
 }
 
 // FindWorkdirs fills in the working directories of a task's attempts if no worker runs that the
@@ -307,8 +324,12 @@ func (in *Instance) PrepareClose(ctx context.Context, all bool, wait func()) (go
 		case <-ctx.Done():
 		}
 	}()
-	in.keepTasks = true
-	return in.worker.agent.Leave(ctx, all, wait)
+	in.keepTasks.Store(true)
+	goOn, err = in.worker.agent.Leave(ctx, all, wait)
+	if err == nil {
+		in.worker.withdraw() // from now on, a command that submits does not count on this worker
+	}
+	return goOn, err
 }
 
 // Kill ends the tasks of this process without a grace period, and returns how many there were.
@@ -343,10 +364,10 @@ func (in *Instance) Close() error {
 	}
 	tasksGoOn := false
 	if in.worker != nil {
-		tasksGoOn = in.keepTasks && in.worker.agent.HasApart()
-		errs = append(errs, in.worker.stop(in.keepTasks))
+		tasksGoOn = in.keepTasks.Load() && in.worker.agent.HasApart()
+		errs = append(errs, in.worker.stop(in.keepTasks.Load()))
 	}
-	in.logs.close()
+	in.logs.Close()
 	errs = append(errs, in.client.Close())
 	if in.owner != nil {
 		errs = append(errs, in.owner.close(in.dir, tasksGoOn))

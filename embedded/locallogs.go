@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -25,8 +26,8 @@ import (
 // errReaderStopped ends a read after the consumer has stopped iterating.
 var errReaderStopped = errors.New("enough")
 
-// localLogs reads the output of tasks from the worker's files, for when no worker runs.
-type localLogs struct {
+// LogFiles reads the output of tasks from the worker's files, for when no worker runs.
+type LogFiles struct {
 	dir    directory
 	client *client.Client
 
@@ -38,13 +39,37 @@ type localLogs struct {
 	maskedJob string
 }
 
-func (l *localLogs) close() {
+// OpenLogFiles reads the files of a state directory, and asks c which task has written what.
+func OpenLogFiles(dir string, c *client.Client) *LogFiles {
+	return &LogFiles{dir: directory(dir), client: c}
+}
+
+// Read yields the output of one ended attempt, as client.Logs does. For output that is not here it asks the coordinator.
+func (l *LogFiles) Read(ctx context.Context, ref client.Ref, req *volleyv1.ReadLogsRequest) iter.Seq2[*volleyv1.ReadLogsResponse, error] {
+	return func(yield func(*volleyv1.ReadLogsResponse, error) bool) {
+		if err := l.readJob(ctx, ref, req, yield); err != nil && !errors.Is(err, errReaderStopped) {
+			yield(nil, err)
+		}
+	}
+}
+
+// ReadTask is Read for a task that the caller has listed, which saves a call that costs more than the reading.
+func (l *LogFiles) ReadTask(ctx context.Context, ref client.Ref, c *volleyv1.Child, req *volleyv1.ReadLogsRequest) iter.Seq2[*volleyv1.ReadLogsResponse, error] {
+	return func(yield func(*volleyv1.ReadLogsResponse, error) bool) {
+		if err := l.readTask(ctx, ref, c, req, yield); err != nil && !errors.Is(err, errReaderStopped) {
+			yield(nil, err)
+		}
+	}
+}
+
+// Close closes the files that reads have left open.
+func (l *LogFiles) Close() {
 	if l.reader != nil {
 		l.reader.Close()
 	}
 }
 
-func (l *localLogs) readJob(ctx context.Context, ref client.Ref, req *volleyv1.ReadLogsRequest, yield func(*volleyv1.ReadLogsResponse, error) bool) error {
+func (l *LogFiles) readJob(ctx context.Context, ref client.Ref, req *volleyv1.ReadLogsRequest, yield func(*volleyv1.ReadLogsResponse, error) bool) error {
 	d, err := l.client.Job(ctx, ref)
 	if err != nil {
 		return err
@@ -59,7 +84,7 @@ func (l *localLogs) readJob(ctx context.Context, ref client.Ref, req *volleyv1.R
 }
 
 // readTask yields the output of a task whose attempts are known.
-func (l *localLogs) readTask(ctx context.Context, ref client.Ref, c *volleyv1.Child, req *volleyv1.ReadLogsRequest, yield func(*volleyv1.ReadLogsResponse, error) bool) error {
+func (l *LogFiles) readTask(ctx context.Context, ref client.Ref, c *volleyv1.Child, req *volleyv1.ReadLogsRequest, yield func(*volleyv1.ReadLogsResponse, error) bool) error {
 	attempt := req.Attempt
 	if n := len(c.Attempts); attempt == 0 && n > 0 {
 		attempt = c.Attempts[n-1].Attempt
@@ -155,7 +180,7 @@ func (l *localLogs) readTask(ctx context.Context, ref client.Ref, c *volleyv1.Ch
 }
 
 // loadMask opens the secrets of a job with the directory's key.
-func (l *localLogs) loadMask(ctx context.Context, job string) (secret.Mask, error) {
+func (l *LogFiles) loadMask(ctx context.Context, job string) (secret.Mask, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.mask != nil && l.maskedJob == job {
@@ -195,7 +220,7 @@ func readExcerpt(reader *output.Reader, key output.Ref, q *volleyv1.LogQuery) (*
 }
 
 // readRemote asks the coordinator for output that another node may have. It returns notFound if there is none.
-func (l *localLogs) readRemote(ctx context.Context, ref client.Ref, req *volleyv1.ReadLogsRequest, yield func(*volleyv1.ReadLogsResponse, error) bool, notFound error) error {
+func (l *LogFiles) readRemote(ctx context.Context, ref client.Ref, req *volleyv1.ReadLogsRequest, yield func(*volleyv1.ReadLogsResponse, error) bool, notFound error) error {
 	req = proto.CloneOf(req)
 	req.JobId = ref.String()
 	begun := false
@@ -221,7 +246,7 @@ func isLogAbsent(err error) bool {
 
 // openReader returns the reader of the directory's output. One serves all tasks, because the index
 // covers all jobs.
-func (l *localLogs) openReader() (*output.Reader, error) {
+func (l *LogFiles) openReader() (*output.Reader, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.reader == nil {
@@ -236,7 +261,7 @@ func (l *localLogs) openReader() (*output.Reader, error) {
 
 // readRanks yields the output of one rank after the other. As in the API, the positions and responses of a
 // single task have no index, so it is removed and added here.
-func (l *localLogs) readRanks(ctx context.Context, j *volleyv1.Job, req *volleyv1.ReadLogsRequest, yield func(*volleyv1.ReadLogsResponse, error) bool) error {
+func (l *LogFiles) readRanks(ctx context.Context, j *volleyv1.Job, req *volleyv1.ReadLogsRequest, yield func(*volleyv1.ReadLogsResponse, error) bool) error {
 	var none error
 	some := false
 	for i := range j.Size {

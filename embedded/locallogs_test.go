@@ -19,8 +19,8 @@ func TestLogsOfRanksOnOtherNodes(t *testing.T) {
 		Name: "a", Run: "echo rank $RANK", MultiNode: &volleyv1.MultiNode{Nodes: 1, RanksPerNode: 2}, Resources: &volleyv1.Resources{CpuMilli: 100},
 	})
 	wait(t, in.Client(), id)
-	logs := &localLogs{dir: directory(t.TempDir()), client: in.Client()}
-	defer logs.close()
+	logs := &LogFiles{dir: directory(t.TempDir()), client: in.Client()}
+	defer logs.Close()
 	req := &volleyv1.ReadLogsRequest{After: []*volleyv1.LogPosition{{Index: 1, Stream: volleyv1.LogStream_LOG_STREAM_STDOUT, Attempt: 1, Bytes: 2}}}
 	got := map[uint64]string{}
 	if err := logs.readJob(t.Context(), client.Ref{ID: id}, req, func(m *volleyv1.ReadLogsResponse, _ error) bool {

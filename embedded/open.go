@@ -22,9 +22,12 @@ import (
 )
 
 const (
-	// ownerTimeout is how long Open waits for an owner that is starting or stopping.
+	// ownerTimeout is how long Open waits for an owner that should answer, and for a worker that should have ended.
 	ownerTimeout = 10 * time.Second
-	// idleOwnerTimeout is how long an Open that needs a worker waits for an owner without one: most
+	// busyOwnerTimeout is how long Open waits for an owner that does not listen yet, or any longer. It may replay a
+	// long journal, or copy the state to a host.
+	busyOwnerTimeout = 10 * time.Minute
+	// idleOwnerTimeout is how long an Open that needs a worker waits for each owner without one: most
 	// such owners print a list and exit.
 	idleOwnerTimeout = time.Second
 	// remoteOwnerTimeout is how long Open waits for an owner on another machine, which it cannot join: that
@@ -86,7 +89,7 @@ type Config struct {
 	// Own are the jobs of this command, whose tasks end with it. Needs Supervisor. Nil: all jobs.
 	Own *OwnJobs
 	// JoinableAfter is for an owner that expects to close sooner. Until then other processes wait for the directory,
-	// rather than join a coordinator that is about to stop. They give up after ten seconds. Default: they join at once.
+	// rather than join a coordinator that is about to stop. Default: they join at once.
 	JoinableAfter time.Duration
 	// FireSchedules lets schedules fire while this process owns the directory.
 	FireSchedules bool
@@ -129,6 +132,9 @@ type Config struct {
 	// RunOnHost is that of coordinator.Config. It is for the owner at the other end of Remote, which stays without a worker.
 	RunOnHost coordinator.HostRunner
 
+	// RetryFor is client.Options.RetryFor for the owner's coordinator. Default: 300 ms.
+	RetryFor time.Duration
+
 	// Token authenticates clients. Default: a new one for each owner.
 	Token string
 
@@ -168,6 +174,7 @@ func openOrJoin(ctx context.Context, c Config) (*Instance, error) {
 		return joinAt(ctx, d, c, &endpoint{}, *c.Remote)
 	}
 	begin := time.Now()
+	holder := holderWatch{since: begin}
 	told := c.startUnresponsiveTimer(d)
 	defer told.Stop()
 	lockOptions := dirlock.Options{
@@ -179,13 +186,14 @@ func openOrJoin(ctx context.Context, c Config) (*Instance, error) {
 			}
 		},
 	}
-	for backoff := clock.NewBackoff(2*time.Millisecond, 100*time.Millisecond); ; {
+	for backoff := newOpenBackoff(); ; {
 		if c.Worker && areImagesOpen(d) {
 			told.Stop()
 			if err := c.awaitImagesClosed(ctx, d); err != nil {
 				return nil, err
 			}
 			begin = time.Now()
+			holder.since = begin
 		}
 		lock, err := dirlock.Acquire(ctx, d.path("lock"), lockOptions)
 		switch held, isHeld := errors.AsType[*dirlock.HeldError](err); {
@@ -206,11 +214,16 @@ func openOrJoin(ctx context.Context, c Config) (*Instance, error) {
 					"%v: run this command there, or when that process has ended; --dir names another place for the state", err)}
 			}
 		default:
-			in, err := join(ctx, d, c, time.Since(begin) > idleOwnerTimeout)
+			if held.Holder.PID != holder.pid { // each of many short commands gets its own time
+				holder = holderWatch{pid: held.Holder.PID, since: time.Now()}
+				backoff = newOpenBackoff()
+				c.restartUnresponsiveTimer(told)
+			}
+			in, err := join(ctx, d, c, time.Since(holder.since) > idleOwnerTimeout)
 			if err == nil {
 				return in, nil
 			}
-			if !isTransient(err) || time.Since(begin) > ownerTimeout {
+			if !isTransient(err) || time.Since(holder.since) > holder.patience(d) {
 				return nil, d.unresponsiveOwnerError(err)
 			}
 		}
@@ -218,6 +231,33 @@ func openOrJoin(ctx context.Context, c Config) (*Instance, error) {
 		if err := backoff.Sleep(ctx); err != nil {
 			return nil, ctx.Err()
 		}
+	}
+}
+
+func newOpenBackoff() clock.Backoff {
+	return clock.NewBackoff(2*time.Millisecond, 100*time.Millisecond)
+}
+
+// holderWatch is the process that Open has last found with the lock, and since when. pid is 0 if it is not known.
+type holderWatch struct {
+	pid   int
+	since time.Time
+}
+
+// patience is how long Open tries to join the holder.
+func (h holderWatch) patience(d directory) time.Duration {
+	ep, err := d.readEndpoint()
+	listens := err == nil && ep.PID == h.pid
+	if listens || h.pid == 0 || suspended(h.pid) {
+		return ownerTimeout
+	}
+	return busyOwnerTimeout
+}
+
+// restartUnresponsiveTimer gives the next owner its own time, unless the timer has fired or was stopped.
+func (c *Config) restartUnresponsiveTimer(timer *time.Timer) {
+	if timer.Stop() {
+		timer.Reset(cmp.Or(c.unresponsiveAfter, unresponsiveAfter))
 	}
 }
 
@@ -270,8 +310,8 @@ func DialOwner(ctx context.Context, dir string) (*client.Client, error) {
 	return client.Dial(ctx, client.Options{Addr: ep.Addr, Token: ep.Token, RetryFor: -1})
 }
 
-// join connects to the coordinator of the owner. With attach it also runs a worker if the owner
-// has none.
+// join connects to the coordinator of the owner. With attach it also runs a worker if neither the
+// owner nor another guest has one.
 func join(ctx context.Context, d directory, c Config, attach bool) (*Instance, error) {
 	ep, err := d.readEndpoint()
 	if err != nil {
@@ -280,7 +320,7 @@ func join(ctx context.Context, d directory, c Config, attach bool) (*Instance, e
 	if c.Worker && !ep.Worker && !attach {
 		return nil, errNoWorker
 	}
-	return joinAt(ctx, d, c, ep, client.Options{Addr: ep.Addr, Token: ep.Token, RetryFor: retryFor})
+	return joinAt(ctx, d, c, ep, client.Options{Addr: ep.Addr, Token: ep.Token, RetryFor: cmp.Or(c.RetryFor, retryFor)})
 }
 
 func joinAt(ctx context.Context, d directory, c Config, ep *endpoint, o client.Options) (*Instance, error) {
@@ -288,7 +328,8 @@ func joinAt(ctx context.Context, d directory, c Config, ep *endpoint, o client.O
 	if err != nil {
 		return nil, err
 	}
-	in := &Instance{dir: d, client: cl, endpoint: ep, firstFailure: newFirstFailure(), keepTasks: true, logs: localLogs{dir: d, client: cl}}
+	in := &Instance{dir: d, client: cl, endpoint: ep, firstFailure: newFirstFailure(), logs: LogFiles{dir: d, client: cl}}
+	in.keepTasks.Store(true)
 	if c.Worker && !ep.Worker {
 		// The owner may exit at any moment, and this process then reopens the directory. Run its
 		// own tasks under the supervisor too, so that they survive that.
@@ -298,10 +339,13 @@ func joinAt(ctx context.Context, d directory, c Config, ep *endpoint, o client.O
 			err = &client.Error{Kind: client.Refused, Err: err, Msg: fmt.Sprintf(
 				"while the coordinator is on %s, one command at a time runs tasks on this machine: wait for the other, or use `volley submit`", o.Addr)}
 		}
+		if c.Remote == nil && errors.Is(err, worker.ErrInUse) { // another guest was quicker
+			return in, nil
+		}
 		if err != nil {
 			return nil, errors.Join(err, cl.Close())
 		}
-		in.worker = startWorker(agent, in.fail)
+		in.worker = startWorker(d, agent, in.fail)
 	}
 	return in, nil
 }

@@ -46,7 +46,7 @@ func startOwner(ctx context.Context, d directory, lock *dirlock.Lock, c Config) 
 	if c.Token == "" {
 		c.Token = credential.Generate()
 	}
-	ep := &endpoint{Token: c.Token, PID: os.Getpid(), Version: c.Version, Worker: c.Worker, Serves: c.Listen != "", Stays: c.RunOnHost != nil}
+	ep := &endpoint{Token: c.Token, PID: os.Getpid(), Version: c.Version, Worker: c.Worker, RecordsWorker: true, Serves: c.Listen != "", Stays: c.RunOnHost != nil}
 	socket, listen := d.path("socket"), c.Listen
 	if len(socket) > maxSocketPath {
 		socket = ""
@@ -87,7 +87,7 @@ func startOwner(ctx context.Context, d directory, lock *dirlock.Lock, c Config) 
 	}
 	cl := client.New(srv.Conn())
 	in = &Instance{
-		dir: d, client: cl, logs: localLogs{dir: d, client: cl}, endpoint: ep, firstFailure: newFirstFailure(),
+		dir: d, client: cl, logs: LogFiles{dir: d, client: cl}, endpoint: ep, firstFailure: newFirstFailure(),
 		owner: &owner{srv: srv, lock: lock, done: make(chan struct{}), listen: c.Listen, onUndelivered: c.OnUndelivered},
 	}
 	go in.owner.watch(in.fail)
@@ -98,7 +98,7 @@ func startOwner(ctx context.Context, d directory, lock *dirlock.Lock, c Config) 
 		dial := func(context.Context) (grpc.ClientConnInterface, io.Closer, error) { return srv.Conn(), nil, nil }
 		config := workerConfig(d, c, dial)
 		config.Unneeded = func(jobs []uint64) []uint64 { return srv.Unneeded(context.WithoutCancel(ctx), jobs) }
-		if agent, err = newAgent(ctx, config); err != nil {
+		if agent, err = newAgentWhenFree(ctx, config); err != nil {
 			return nil, errors.Join(err, in.Close())
 		}
 	}
@@ -111,7 +111,7 @@ func startOwner(ctx context.Context, d directory, lock *dirlock.Lock, c Config) 
 		}
 	}
 	if agent != nil {
-		in.worker = startWorker(agent, in.fail)
+		in.worker = startWorker(d, agent, in.fail)
 	}
 	if c.JoinableAfter > 0 {
 		in.owner.publishEndpointAfter(c.JoinableAfter, d, ep)

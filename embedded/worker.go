@@ -7,10 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/sys/clock"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
 	"github.com/volley-batch/volley/worker/executor"
@@ -22,6 +24,8 @@ type localWorker struct {
 	cancel context.CancelFunc
 	done   chan struct{}
 	err    error
+	// withdraw removes the workerRecord. Only its first call does so: the next may be another process's.
+	withdraw func()
 }
 
 func workerConfig(d directory, c Config, dial func(context.Context) (grpc.ClientConnInterface, io.Closer, error)) worker.Config {
@@ -47,6 +51,20 @@ func newAgent(ctx context.Context, c worker.Config) (*worker.Agent, error) {
 	return worker.New(c)
 }
 
+// newAgentWhenFree is newAgent for a new owner. A guest of the last one may still have the worker's directory, until it
+// notices that its coordinator has gone.
+func newAgentWhenFree(ctx context.Context, c worker.Config) (*worker.Agent, error) {
+	for begin := time.Now(); ; {
+		a, err := newAgent(ctx, c)
+		if !errors.Is(err, worker.ErrInUse) || time.Since(begin) > ownerTimeout {
+			return a, err
+		}
+		if err := clock.Sleep(ctx, lockPollInterval); err != nil {
+			return nil, err
+		}
+	}
+}
+
 // newJoinedAgent is newAgent for the coordinator of another process, which may end meanwhile.
 func newJoinedAgent(ctx context.Context, c worker.Config) (*worker.Agent, error) {
 	short, cancel := context.WithTimeout(ctx, ownerTimeout)
@@ -58,9 +76,9 @@ func newJoinedAgent(ctx context.Context, c worker.Config) (*worker.Agent, error)
 	return a, err
 }
 
-func startWorker(a *worker.Agent, fail func(what string, err error)) *localWorker {
+func startWorker(d directory, a *worker.Agent, fail func(what string, err error)) *localWorker {
 	ctx, cancel := context.WithCancel(context.Background())
-	r := &localWorker{agent: a, cancel: cancel, done: make(chan struct{})}
+	r := &localWorker{agent: a, cancel: cancel, done: make(chan struct{}), withdraw: recordWorker(d)}
 	go func() {
 		defer close(r.done)
 		r.err = a.Run(ctx)
@@ -73,6 +91,7 @@ func startWorker(a *worker.Agent, fail func(what string, err error)) *localWorke
 
 // stop stops the worker. With leave, tasks under the supervisor keep running.
 func (r *localWorker) stop(leave bool) error {
+	r.withdraw()
 	if !leave || !r.agent.HasApart() || !r.agent.Detach() {
 		r.cancel()
 	}

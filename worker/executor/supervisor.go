@@ -145,3 +145,8 @@ func shutDownSupervisor(c *supervisor.Client) error {
 func SupervisorLockPath(dataDir string) string {
 	return supervisor.LockPath(filepath.Join(dataDir, supervisorDir))
 }
+
+// SupervisorSettingsPath is supervisor.SettingsPath in a worker's data directory.
+func SupervisorSettingsPath(dataDir string) string {
+	return supervisor.SettingsPath(filepath.Join(dataDir, supervisorDir))
+}

@@ -17,6 +17,7 @@ import (
 	"strconv"
 	"syscall"
 
+	"github.com/volley-batch/volley/internal/sys/inherited"
 	"github.com/volley-batch/volley/worker/runner"
 )
 
@@ -103,8 +104,12 @@ func inheritedListener(dir string) (*net.UnixListener, error) {
 	if err := os.WriteFile(filepath.Join(dir, pidName), []byte(strconv.Itoa(os.Getpid())), 0o600); err != nil {
 		return nil, errors.Join(fmt.Errorf("supervisor: %w", err), u.Close())
 	}
+	_ = inherited.Record(SettingsPath(dir)) // it only serves a warning
 	return u, nil
 }
+
+// SettingsPath is where the supervisor of a directory records what its tasks inherit from it.
+func SettingsPath(dir string) string { return filepath.Join(dir, "inherited.json") }
 
 func openLog(path string) (*os.File, error) {
 	flags := os.O_CREATE | os.O_WRONLY | os.O_APPEND
