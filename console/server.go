@@ -29,8 +29,6 @@ const (
 	updateHeader = "Volley-Update"
 	readTimeout  = 30 * time.Second
 	maxFormBytes = 64 << 10
-	// readAttempts outlasts a few short commands that own a folder one after the other.
-	readAttempts = 5
 	// maxNoticeWidth keeps an escaped notice within the size of a cookie.
 	maxNoticeWidth = 300
 )
@@ -179,22 +177,18 @@ func (s *Server) readPage(r *request, read pageFunc, notice string) response {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), readTimeout)
 	defer cancel()
 	r.Request = r.WithContext(ctx)
-	for attempt := 1; ; attempt++ {
-		var p *page
-		begin := time.Now()
-		err := s.withSession(r, func() (err error) {
-			p, err = read(r)
-			return err
-		})
-		if err == nil {
-			rendered := s.renderPage(r, http.StatusOK, p, notice)
-			rendered.cost = time.Since(begin)
-			return rendered
-		}
-		if client.Kind(err) != client.Unreachable || attempt == readAttempts {
-			return s.renderError(r, err)
-		}
+	var p *page
+	begin := time.Now()
+	err := s.withSession(r, func() (err error) {
+		p, err = read(r)
+		return err
+	})
+	if err != nil {
+		return s.renderError(r, err)
 	}
+	rendered := s.renderPage(r, http.StatusOK, p, notice)
+	rendered.cost = time.Since(begin)
+	return rendered
 }
 
 func (s *Server) handleAction(pattern string, act actionFunc) {

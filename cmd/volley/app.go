@@ -3,12 +3,10 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
 	"net"
 	"os"
@@ -23,12 +21,10 @@ import (
 	"golang.org/x/term"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/embedded"
+	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/internal/cluster/credential"
 	"github.com/volley-batch/volley/internal/job/jobfile"
-	"github.com/volley-batch/volley/internal/sys/dirlock"
 	"github.com/volley-batch/volley/internal/text/render"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // app is what all commands share: the streams, the global flags, and the connection to a
@@ -295,155 +291,16 @@ func (a *app) withCluster(ctx context.Context, f func(*client.Client) error) err
 }
 
 // withSession opens a session for a command that runs no tasks.
-func (a *app) withSession(ctx context.Context, do func(*session) error) (err error) {
-	s, err := a.openSession(ctx, sessionOptions{})
-	if err != nil {
-		return err
-	}
-	defer s.closeWithError(&err)
-	return do(s)
+func (a *app) withSession(ctx context.Context, do func(*session) error) error {
+	return opener(a).With(ctx, folder.Needs{}, do)
 }
 
-// withRejoiningSession is withSession for work that can be repeated. It starts over if the owner of the directory
-// exits meanwhile, and what do has printed by then is printed again.
-func (a *app) withRejoiningSession(ctx context.Context, do func(*session) error) error {
-	return a.withSession(ctx, func(s *session) error {
-		return s.retryOnRejoin(ctx, sessionOptions{}, func() error { return do(s) })
-	})
-}
+// note writes a line to stderr.
+func (a *app) note(line string) { fmt.Fprintln(a.err, line) }
 
-// openSession connects to the coordinator that the flags name, or opens the embedded
-// one.
-func (a *app) openSession(ctx context.Context, n sessionOptions) (*session, error) {
-	to, err := a.resolveTarget()
-	if err != nil {
-		return nil, err
-	}
-	if to.Addr != "" {
-		c, err := a.dial(ctx, to)
-		if err != nil {
-			return nil, err
-		}
-		return &session{Client: c}, nil
-	}
-	return a.openEmbedded(ctx, n)
-}
-
-// openEmbedded owns the state directory, or joins its owner.
-func (a *app) openEmbedded(ctx context.Context, n sessionOptions) (*session, error) {
-	dir, err := a.stateDir(n.create)
-	var temporary string
-	if n.allowTemp && client.Kind(err) == client.Unreachable {
-		temporary, err = os.MkdirTemp("", "volley-")
-		dir = temporary
-	}
-	if err != nil {
-		return nil, err
-	}
-	if n.devices == nil {
-		n.devices = driverDevices(a.warnOfUnseenGPUs)
-	}
-	store, err := embeddedStore(ctx, a, n)
-	if err != nil {
-		return nil, err
-	}
-	supervisor, err := supervisorCommand()
-	if err != nil {
-		return nil, err
-	}
-	if embedded.IsRootAsGuest(dir) {
-		surviveClosedPipes()
-		a.signals.hasLastCall.Store(true) // to give the files back to their owner
-	}
-	link, err := placeCoordinator(ctx, a, dir, n.placement)
-	if err != nil {
-		return nil, err
-	}
-	var remote *client.Options
-	if link != nil {
-		remote, n.worker = new(link.ClientOptions()), n.worker && n.placement.isLocal
-		if err := a.configureRetry(remote); err != nil {
-			return nil, err
-		}
-	}
-	stored := storedLogs(a.getenv, "")
-	in, err := embedded.Open(ctx, embedded.Config{
-		Store: store, StoredLogs: stored, OpenWorkerStore: stored.OpenStore, Supervisor: supervisor, Own: n.ownJobs, KeepAge: n.keep.age, KeepJobs: n.keep.givenJobs(),
-		Dir: dir, JoinableAfter: n.joinableAfter, Worker: n.worker, Capacity: n.capacity, MaxOutput: n.maxOutput, Devices: n.devices, Before: n.before, OnUnresponsive: warnOwnerUnresponsive(a.err, dir), OnMigration: printMigrationProgress(a.err),
-		OnOwnerSilent: func(owner dirlock.Holder, left time.Duration) {
-			fmt.Fprintf(a.err, "%s was in use by %s, which shows no sign of life; taking it over in %s (Ctrl-C to stop)\n", dir, owner, render.Duration(left.Round(time.Second)))
-		},
-		OnImagesBusy: func() { fmt.Fprintf(a.err, "`volley image` is at work in %s; waiting (Ctrl-C to stop)\n", dir) },
-		Version:      version(), Logger: a.logger(), RemoteShell: executablePath(), OnUndelivered: a.warnOfUndelivered, Remote: remote,
-	})
-	if errors.Is(err, embedded.ErrMoved) { // while this command has waited for the directory
-		return a.openEmbedded(ctx, n)
-	}
-	if err != nil {
-		if temporary != "" {
-			_ = os.RemoveAll(temporary)
-		}
-		return nil, embedded.ExplainPermission(dir, err)
-	}
-	if in.RunsTasks() {
-		a.signals.working.Store(&localWorker{in, n})
-	}
-	if link != nil && !n.placement.isLocal {
-		return &session{Client: in.Client(), folder: in, link: link, reopen: a.openSession}, nil
-	}
-	return &session{Client: in.Client(), embedded: in, folder: in, link: link, onlyReads: !n.worker, tempDir: temporary, reopen: a.openSession}, nil
-}
+func (a *app) warn(line string) { fmt.Fprintln(a.err, a.errStyle().Yellow("warning:"), line) }
 
 // warnOfUnseenGPUs bypasses the log, which embedded instances show only with --verbose.
 func (a *app) warnOfUnseenGPUs(warning string) {
-	a.unseenGPUs.Do(func() { fmt.Fprintln(a.err, a.errStyle().Yellow("warning:"), warning) })
-}
-
-func (a *app) warnOfUndelivered(r *volleyv1.ReceiverStatus) {
-	warning := fmt.Sprintf("a message to %s was not delivered: %s", r.GetReceiver().GetName(), cmp.Or(r.GetLastError(), "no answer yet"))
-	if r.GetWaiting() > 0 {
-		warning += "; the next `volley run` or `volley dev` here tries again"
-	}
-	fmt.Fprintln(a.err, a.errStyle().Yellow("warning:"), warning)
-}
-
-// warnOwnerUnresponsive explains the wait while the directory's owner does not answer.
-func warnOwnerUnresponsive(stderr io.Writer, dir string) func(pid int) {
-	return func(pid int) {
-		fmt.Fprintf(stderr, "%s; waiting (Ctrl-C to stop)\n", embedded.UnresponsiveOwnerText(dir, pid))
-	}
-}
-
-// printMigrationProgress reports the one-time migration of an older directory.
-func printMigrationProgress(stderr io.Writer) func(moved, total uint64) {
-	const every = 2 * time.Second
-	next := time.Now().Add(every)
-	return func(moved, total uint64) {
-		if time.Now().After(next) {
-			next = time.Now().Add(every)
-			fmt.Fprintf(stderr, "one-time migration of earlier jobs' results into files: %s of %s\n", render.Bytes(int64(moved)), render.Bytes(int64(total)))
-		}
-	}
-}
-
-// stateDir is --dir, else the nearest .volley, else a new one here.
-func (a *app) stateDir(create bool) (string, error) {
-	dir := a.dir
-	if dir == "" {
-		found, err := embedded.Find(".")
-		if err == nil {
-			return found, nil
-		}
-		if !errors.Is(err, fs.ErrNotExist) {
-			return "", err
-		}
-		dir = embedded.DirName
-	}
-	if !create {
-		if _, err := os.Stat(dir); err != nil {
-			return "", &client.Error{Kind: client.Unreachable, Err: err, Msg: fmt.Sprintf(
-				"there is no %s here or above, and neither --coordinator nor VOLLEY_ADDR names a coordinator; `volley run FILE` makes one", dir)}
-		}
-	}
-	return filepath.Abs(dir)
+	a.unseenGPUs.Do(func() { a.warn(warning) })
 }

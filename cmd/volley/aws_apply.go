@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/coordinator/api"
 	"github.com/volley-batch/volley/coordinator/awsbatch"
 	"github.com/volley-batch/volley/internal/aws/awsid"
@@ -105,11 +106,11 @@ func (o *awsApplyOptions) run(ctx context.Context, a *app, args []string) (err e
 			return cleanLines(err)
 		}
 	}
-	s, err := a.openSession(ctx, sessionOptions{create: !o.delete})
+	s, err := opener(a).Open(ctx, folder.Needs{Create: !o.delete})
 	if err != nil {
 		return err
 	}
-	defer s.closeWithError(&err)
+	defer s.CloseWithError(&err)
 	if err := checkMayApply(ctx, s); err != nil {
 		return err
 	}
@@ -142,7 +143,7 @@ func (o *awsApplyOptions) run(ctx context.Context, a *app, args []string) (err e
 
 // checkMayApply refuses a dry run too, which is to fail wherever the apply would.
 func checkMayApply(ctx context.Context, s *session) error {
-	me, err := certifiedUser(ctx, s)
+	me, err := s.CertifiedUser(ctx)
 	if err != nil || me == nil || isOperator(me) {
 		return err
 	}

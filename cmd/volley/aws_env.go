@@ -17,7 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/embedded"
+	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/internal/text/render"
 )
@@ -68,7 +68,7 @@ func (o *awsEnvOptions) findURL(ctx context.Context, s *session) error {
 	switch o.url = r.GetUrl(); {
 	case err != nil:
 		return err
-	case o.url == "" && s.embedded != nil:
+	case o.url == "" && s.IsLocal():
 		return &client.Error{Kind: client.Refused, Msg: noAwsEndpoint + startDevWithHTTP}
 	case o.url == "":
 		return &client.Error{Kind: client.Refused, Msg: noAwsEndpoint + "start the coordinator with --http HOST:PORT, or give the address of one that has it with --url"}
@@ -213,7 +213,7 @@ func awaitLocalServer(ctx context.Context, a *app) {
 	ctx, cancel := context.WithTimeout(ctx, devStartTime)
 	defer cancel()
 	for tick := time.Tick(20 * time.Millisecond); ctx.Err() == nil; <-tick {
-		if dir, err := a.stateDir(false); err == nil && embedded.IsServed(dir) {
+		if dir, err := opener(a).FindDir(false); err == nil && folder.IsServed(dir) {
 			return
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -129,7 +130,7 @@ func noteNamesakes(ctx context.Context, stderr io.Writer, s *session, names []st
 		if byID[name] != nil {
 			continue
 		}
-		for job, err := range s.List(ctx, &volleyv1.ListJobsRequest{Name: name, Mine: true, States: unfinishedStates}) {
+		for job, err := range s.List(ctx, &volleyv1.ListJobsRequest{Name: name, Mine: true, States: folder.UnfinishedStates}) {
 			if err != nil {
 				return // it is only a hint
 			}

@@ -70,7 +70,7 @@ func withCheckpoints(ctx context.Context, a *app, store, name string, do func(*s
 		if err := checkMayRead(d.Job); err != nil {
 			return err
 		}
-		saved, err := openCheckpoints(ctx, a, s, cmp.Or(store, poolStoreOfJob(s, d.GetSpec())))
+		saved, err := openCheckpoints(ctx, a, s.Client, s.Location(), cmp.Or(store, poolStoreOfJob(s.Location(), d.GetSpec())))
 		if err != nil {
 			return err
 		}
@@ -172,11 +172,11 @@ func newCheckpointLsCommand(a *app, store *string) *cobra.Command {
 // operators, since nobody knows whose they were.
 func listAllCheckpoints(ctx context.Context, a *app, store string, format render.Format) error {
 	return a.withSession(ctx, func(s *session) error {
-		saved, err := openCheckpoints(ctx, a, s, store)
+		saved, err := openCheckpoints(ctx, a, s.Client, s.Location(), store)
 		if err != nil {
 			return err
 		}
-		me, err := certifiedUser(ctx, s)
+		me, err := s.CertifiedUser(ctx)
 		if err != nil {
 			return err
 		}

@@ -29,7 +29,7 @@ except for pinned checkpoints and what other jobs reuse or start from.`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.withSession(cmd.Context(), func(s *session) error {
-				objects, err := openSessionStore(cmd.Context(), a, s, *store)
+				objects, err := openSessionStore(cmd.Context(), a, s.Location(), *store)
 				if err != nil {
 					return err
 				}

@@ -31,7 +31,7 @@ func earlierCheckpointHint(ctx context.Context, s *session, spec *volleyv1.JobSp
 	if c := spec.GetCheckpoint(); c == nil || c.GetFrom() != "" {
 		return ""
 	}
-	me, _ := certifiedUser(ctx, s) // the hint is optional
+	me, _ := s.CertifiedUser(ctx) // the hint is optional
 	for j, err := range firstN(s.List(ctx, &volleyv1.ListJobsRequest{Name: spec.GetName(), User: me.GetName(), PageSize: maxHintJobs}), maxHintJobs, nil) {
 		if err != nil {
 			return "" // the hint is optional

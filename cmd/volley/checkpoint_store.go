@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/folder"
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/checkpoint"
@@ -47,12 +49,12 @@ type clusterCheckpoints struct {
 	listed map[string][]storedTask
 }
 
-func openCheckpoints(ctx context.Context, a *app, s *session, store string) (*clusterCheckpoints, error) {
-	info, err := s.ServerInfo(ctx)
+func openCheckpoints(ctx context.Context, a *app, c *client.Client, where folder.Location, store string) (*clusterCheckpoints, error) {
+	info, err := c.ServerInfo(ctx)
 	if err != nil {
 		return nil, err
 	}
-	objects, err := openSessionStore(ctx, a, s, store)
+	objects, err := openSessionStore(ctx, a, where, store)
 	if err != nil {
 		return nil, err
 	}

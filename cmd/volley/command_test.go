@@ -20,6 +20,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/launch"
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/sys/dirlock/dirlocktest"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -133,7 +134,7 @@ func TestPlanText(t *testing.T) {
 		"6 points: 2 done before, 4 being done by job 6":                                                 {Total: 6, Reused: 2, InProgress: 4, PreviousJobId: "6", LiveJobId: "6", SameWork: true},
 		"1 point: 1 done before": {Total: 1, Reused: 1, PreviousJobId: "1"},
 	} {
-		if got := planText(p, "point"); got != want {
+		if got := planText(launch.NewPlan(nil, p), "point"); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

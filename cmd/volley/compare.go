@@ -41,7 +41,7 @@ With -o, only the rows go to stdout.`,
 			if err != nil || format.IsBinary() {
 				return usagef("-o %q: want table, json, yaml, csv, tsv or jsonl", a.output)
 			}
-			return a.withReadingSession(cmd.Context(), func(s *session) error { return runCompare(cmd.Context(), a, s, args, format, o) })
+			return a.withSession(cmd.Context(), func(s *session) error { return runCompare(cmd.Context(), a, s, args, format, o) })
 		},
 	}
 	a.outputFlag(c, "table", "table, json, yaml, csv, tsv or jsonl")

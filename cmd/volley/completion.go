@@ -42,7 +42,7 @@ func remoteCompleter(a *app, most int, list func(ctx context.Context, s *session
 		ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 		defer cancel()
 		a.retryFor = "0"
-		if isFolderOnEC2(a) { // a key press must not start an instance
+		if opener(a).IsOnEC2() { // a key press must not start an instance
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		err := a.withSession(ctx, func(s *session) (err error) {

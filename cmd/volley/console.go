@@ -12,7 +12,6 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"runtime"
 	"syscall"
 	"time"
@@ -20,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/console"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -56,22 +56,12 @@ func runConsole(ctx context.Context, a *app, listen string, onlyPrint bool) erro
 		return err
 	}
 	defer func() { _ = listener.Close() }()
-	s, err := a.openSession(ctx, sessionOptions{joinableAfter: longRequest})
+	sessions, err := folder.OpenConsole(ctx, opener(a))
 	if err != nil {
 		return err
 	}
-	options := console.Options{Connect: console.Connect(s.Client), Name: s.Addr()}
-	if s.folder == nil {
-		defer func() { _ = s.Close() }()
-	} else {
-		folder := &folderConnector{app: a}
-		defer folder.awaitClosed()
-		options = console.Options{Connect: folder.connect, Name: filepath.Base(filepath.Dir(s.folder.Dir()))}
-		if err := s.close(); err != nil {
-			return err
-		}
-	}
-	options.Checkpoints = newCheckpointLister(a, s.folder)
+	defer sessions.Close()
+	options := console.Options{Connect: sessions.Connect, Name: sessions.Name, Checkpoints: newCheckpointLister(a, sessions.Location.Dir)}
 	link, stop := startConsole(a, listener, options)
 	defer stop()
 	a.printf("%s\n", link)

@@ -6,20 +6,20 @@ import (
 	"context"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/console"
-	"github.com/volley-batch/volley/embedded"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// newCheckpointLister lists as `volley checkpoint ls` does. folder is nil for a cluster, and may be closed.
-func newCheckpointLister(a *app, folder *embedded.Instance) console.CheckpointLister {
+// newCheckpointLister lists as `volley checkpoint ls` does. dir is the state directory, or empty for a cluster.
+func newCheckpointLister(a *app, dir string) console.CheckpointLister {
+	where := folder.Location{Dir: dir, IsLocal: dir != ""}
 	return func(ctx context.Context, c *client.Client, job *volleyv1.Job, task *volleyv1.Child) ([]*volleyv1.CheckpointInfo, error) {
 		detail, err := c.Job(ctx, client.Ref{ID: job.GetId()})
 		if err != nil {
 			return nil, err
 		}
-		s := &session{Client: c, embedded: folder}
-		repo, err := openCheckpoints(ctx, a, s, poolStoreOfJob(s, detail.GetSpec()))
+		repo, err := openCheckpoints(ctx, a, c, where, poolStoreOfJob(where, detail.GetSpec()))
 		if err != nil {
 			return nil, err
 		}

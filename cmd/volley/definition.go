@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/coordinator/awsbatch"
 	"github.com/volley-batch/volley/internal/job/definition"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -61,18 +61,18 @@ func registerDefinition(ctx context.Context, a *app, from *jobSource) (err error
 	if err != nil {
 		return err
 	}
-	j, err := loadJob(ctx, a, from)
+	j, err := newLauncher(a).LoadJob(ctx, &from.Source)
 	if err != nil {
 		return err
 	}
 	defer j.Close()
-	s, err := a.openSession(ctx, sessionOptions{create: true})
+	s, err := opener(a).Open(ctx, folder.Needs{Create: true})
 	if err != nil {
 		return err
 	}
-	defer s.closeWithError(&err)
-	submitter := newSubmitter(a, s)
-	if err := prepareJob(ctx, a, submitter, j); err != nil {
+	defer s.CloseWithError(&err)
+	submitter := newLauncher(a).NewSubmitter(s)
+	if err := newLauncher(a).PrepareJob(ctx, submitter, j); err != nil {
 		return err
 	}
 	d, err := submitter.Register(ctx, j)
@@ -96,26 +96,6 @@ func registerDefinition(ctx context.Context, a *app, from *jobSource) (err error
 	}
 	_, err = fmt.Fprintf(a.out, "definition %s registered%s\nnext: %s\n", definition.ID(d), files, strings.Join(next, " "))
 	return err
-}
-
-// activeDefinition returns the revision that --definition names. It creates no state directory.
-func activeDefinition(ctx context.Context, a *app, id string) (d *volleyv1.Definition, err error) {
-	notFound := &client.Error{Kind: client.NotFound, Msg: fmt.Sprintf("there is no definition %q: `volley definition register` stores one", id)}
-	err = askExistingCoordinator(ctx, a, notFound, func(s *session) (err error) {
-		d, err = s.Definition(ctx, id)
-		if err != nil || id != d.GetName() {
-			return err
-		}
-		me, err := certifiedUser(ctx, s)
-		if me != nil && d.GetUser() != "" && d.GetUser() != me.GetName() {
-			fmt.Fprintln(a.err, render.Clean(fmt.Sprintf("definition %s is %s, which %s has registered", id, definition.ID(d), d.GetUser())))
-		}
-		return err
-	})
-	if err == nil && d.GetDeregisteredAt() != 0 {
-		return nil, &client.Error{Kind: client.Refused, Msg: fmt.Sprintf("definition %s was deregistered: `volley definition ls %s` lists the active revisions", definition.ID(d), d.GetName())}
-	}
-	return d, err
 }
 
 func newDefinitionLsCommand(a *app) *cobra.Command {

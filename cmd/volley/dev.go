@@ -10,11 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/console"
-	"github.com/volley-batch/volley/embedded"
 	"github.com/volley-batch/volley/internal/cluster/credential"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 func newDevCommand(a *app) *cobra.Command {
@@ -71,13 +69,6 @@ func runDev(ctx context.Context, a *app, listen, consoleAddr string, jobs int, f
 	if err != nil {
 		return err
 	}
-	if devices == nil {
-		devices = driverDevices(a.warnOfUnseenGPUs)
-	}
-	dir, err := a.stateDir(true)
-	if err != nil {
-		return err
-	}
 	token, fresh, err := tokenFor(listen)
 	if err != nil {
 		return err
@@ -88,40 +79,26 @@ func runDev(ctx context.Context, a *app, listen, consoleAddr string, jobs int, f
 			_ = credential.Remove(listen) // best effort: a stale credential grants nothing
 		}
 	}()
-	store, err := openWorkerStore(ctx, a, "")
-	if err != nil {
-		return err
-	}
-	supervisor, err := supervisorCommand()
-	if err != nil {
-		return err
-	}
-	stored := storedLogs(a.getenv, "")
-	in, err := embedded.Open(ctx, embedded.Config{
-		Store: store, StoredLogs: stored, OpenWorkerStore: stored.OpenStore, Supervisor: supervisor, KeepAge: ended.age, KeepJobs: ended.givenJobs(), HTTP: http.addr, HTTPCert: http.cert, HTTPKey: http.key,
-		Dir: dir, Worker: true, FireSchedules: true, Listen: listen, Token: token, Version: version(), Logger: a.logger(),
-		Capacity: &volleyv1.Resources{CpuMilli: int64(jobs) * 1000}, Devices: devices, MaxOutput: kept, RemoteShell: executablePath(),
+	in, err := folder.Serve(ctx, opener(a), folder.ServerOptions{
+		Listen: listen, Token: token, HTTP: http.addr, HTTPCert: http.cert, HTTPKey: http.key, KeepAge: ended.age, KeepJobs: ended.givenJobs(),
+		Worker: folder.WorkerOptions{CPUMilli: int64(jobs) * 1000, MaxOutput: kept, Devices: devices, FakeGPUs: fake},
 	})
 	if err != nil {
 		return inUseError(listen, err)
 	}
 	defer func() { err = errors.Join(err, in.Close()) }()
-	if !in.IsOwner() {
-		return &client.Error{Kind: client.Refused, Msg: "another process is using " + dir + "; stop it first"}
-	}
-	a.signals.working.Store(&localWorker{in, sessionOptions{capacity: &volleyv1.Resources{CpuMilli: int64(jobs) * 1000}, fakeGPUs: fake, maxOutput: kept}})
 	serves = true
 	if err := credential.Save(in.ListenAddr(), token); err != nil {
 		return err
 	}
-	a.printf("volley %s serves %s\n", version(), filepath.Dir(dir))
+	a.printf("volley %s serves %s\n", version(), filepath.Dir(in.Dir()))
 	a.printf("  here and below   volley submit FILE\n")
 	a.printf("  elsewhere        VOLLEY_ADDR=%s volley submit FILE\n", in.ListenAddr())
 	if url := in.HTTPURL(); url != "" {
 		a.printf("  AWS Batch        eval \"$(volley aws env)\" points clients at %s\n", url)
 	}
 	if pages != nil {
-		link, stop := startConsole(a, pages, console.Options{Connect: console.Connect(in.Client()), Name: filepath.Base(filepath.Dir(in.Dir())), Checkpoints: newCheckpointLister(a, in)})
+		link, stop := startConsole(a, pages, console.Options{Connect: console.Connect(in.Client()), Name: filepath.Base(filepath.Dir(in.Dir())), Checkpoints: newCheckpointLister(a, in.Dir())})
 		defer stop()
 		a.printf("  console          %s\n", link)
 	}

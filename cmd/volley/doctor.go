@@ -16,7 +16,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/doctor"
-	"github.com/volley-batch/volley/embedded"
+	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/sandbox"
@@ -72,7 +72,7 @@ func runDoctor(ctx context.Context, a *app, data []string) error {
 		}
 	}
 	if o.Addr == "" && (len(data) == 0 || a.dir != "") {
-		dir, err := a.stateDir(false)
+		dir, err := opener(a).FindDir(false)
 		switch {
 		case err == nil:
 			data = append(data, dir)
@@ -134,7 +134,7 @@ func checkCluster(ctx context.Context, o client.Options) doctor.Report {
 func checkLocalWaits(ctx context.Context, dir string) doctor.Report {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // that command may be suspended
 	defer cancel()
-	c, err := embedded.DialOwner(ctx, dir)
+	c, err := folder.DialOwner(ctx, dir)
 	if err != nil {
 		return nil // nothing runs there
 	}

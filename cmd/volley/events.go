@@ -148,19 +148,16 @@ func runEvents(ctx context.Context, a *app, args []string, req *volleyv1.ListEve
 		if len(args) > 0 {
 			_, _ = resolveJob(ctx, s, a.err, args[0]) // for its warning: a job that was purged may still have events
 		}
-		return s.retryOnRejoin(ctx, sessionOptions{}, func() error {
-			if o.onlyNew {
-				if err := skipPastEvents(ctx, s, req); err != nil {
-					return err
-				}
-				o.onlyNew = false
-			}
-			encode, err := newEventEncoder(ctx, a, s, table, o.region)
-			if err != nil {
+		if o.onlyNew {
+			if err := skipPastEvents(ctx, s, req); err != nil {
 				return err
 			}
-			return printEvents(ctx, a, s, req, encode, o.ranges)
-		})
+		}
+		encode, err := newEventEncoder(ctx, a, s, table, o.region)
+		if err != nil {
+			return err
+		}
+		return printEvents(ctx, a, s, req, encode, o.ranges)
 	})
 	switch {
 	case client.EventsGone(err):
@@ -183,7 +180,6 @@ func skipPastEvents(ctx context.Context, s *session, req *volleyv1.ListEventsReq
 	return nil
 }
 
-// printEvents moves the request past what it has printed, so that it can be repeated after an error.
 func printEvents(ctx context.Context, a *app, s *session, req *volleyv1.ListEventsRequest, encode eventEncoder, ranges bool) error {
 	var text []byte
 	for m, err := range s.Events(ctx, req) {
@@ -193,7 +189,6 @@ func printEvents(ctx context.Context, a *app, s *session, req *volleyv1.ListEven
 		if until := m.GetMissingUntil(); until > 0 {
 			fmt.Fprintf(a.err, "events up to %s are no longer kept\n", render.Time(until))
 		}
-		req.JobId = cmp.Or(m.GetJobId(), req.GetJobId())
 		for events := range eventBatches(m.GetEvents(), ranges) {
 			if text, err = encode(ctx, text[:0], events); err != nil || ctx.Err() != nil {
 				return cmp.Or(err, ctx.Err())
@@ -201,9 +196,7 @@ func printEvents(ctx context.Context, a *app, s *session, req *volleyv1.ListEven
 			if _, err := a.out.Write(text); err != nil {
 				return err
 			}
-			req.After = events[len(events)-1].GetId()
 		}
-		client.ContinueEvents(req, m)
 	}
 	return nil
 }

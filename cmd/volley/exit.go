@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/coordinator/journal"
-	"github.com/volley-batch/volley/embedded"
 	"github.com/volley-batch/volley/internal/aws/awsquery"
 )
 
@@ -136,7 +136,7 @@ func exitStatus(ctx context.Context, err error) int {
 	case errors.Is(err, errInterrupted), errors.Is(err, context.Canceled) && errors.Is(context.Cause(ctx), errInterrupted):
 		return exitInterrupted
 	}
-	if _, ok := errors.AsType[*embedded.Error](err); ok || errors.Is(err, journal.ErrFailed) || errors.Is(err, journal.ErrCorrupt) {
+	if folder.IsServerFailure(err) || errors.Is(err, journal.ErrFailed) || errors.Is(err, journal.ErrCorrupt) {
 		return exitUnreachable
 	}
 	if _, ok := errors.AsType[*client.Error](err); !ok {

@@ -111,7 +111,7 @@ func (r *lastLineReader) isWorthReading(c *volleyv1.Child) bool {
 func (r *lastLineReader) read(ctx context.Context, tasks []*volleyv1.Child) {
 	switch {
 	case len(tasks) == 0:
-	case r.s.embedded != nil && !r.s.embedded.HasWorker():
+	case r.s.LacksWorker():
 		r.readFiles(ctx, tasks)
 	default:
 		r.readStream(ctx, tasks)
@@ -130,8 +130,8 @@ func (r *lastLineReader) add(task *volleyv1.Child, tails outputTails) {
 // readFiles is read for a directory without a worker.
 func (r *lastLineReader) readFiles(ctx context.Context, tasks []*volleyv1.Child) {
 	for _, c := range tasks {
-		logs, ok := r.s.embedded.TaskLogs(ctx, client.ChildRef(r.job, c.GetIndex()), c, &volleyv1.ReadLogsRequest{TailBytes: failure.TailBytes, MaskSecrets: true})
-		if !ok || ctx.Err() != nil {
+		logs := r.s.ReadTaskLogs(ctx, client.ChildRef(r.job, c.GetIndex()), c, &volleyv1.ReadLogsRequest{TailBytes: failure.TailBytes, MaskSecrets: true})
+		if ctx.Err() != nil {
 			return
 		}
 		tails := outputTails{}

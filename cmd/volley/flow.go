@@ -75,7 +75,7 @@ func quoteFailure(ctx context.Context, a *app, s *session, style render.Style, r
 		ref, kind = client.ChildRef(job, failures[0].GetExamples()[0]), failure.Kind(failures[0])
 	}
 	var stdout, stderr strings.Builder
-	_ = writeLogs(s.logs(ctx, ref, &volleyv1.ReadLogsRequest{TailBytes: tailBytes, MaskSecrets: true}), &stdout, &stderr)
+	_ = writeLogs(s.ReadLogs(ctx, ref, &volleyv1.ReadLogsRequest{TailBytes: tailBytes, MaskSecrets: true}), &stdout, &stderr)
 	ref.ID = render.Clean(job.GetName())
 	text := progress.FailureNotice(style, ref, kind, []byte(strings.TrimRight(stdout.String(), "\n")+"\n"+stderr.String()))
 	if hint := failureHint(ctx, a.getenv, s, job, detail.GetSpec(), failures); hint != "" {
@@ -181,23 +181,11 @@ func followFlowLogs(ctx context.Context, a *app, s *session, id string, o logsOp
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	output := newOutputFollower(a, true, cancel)
-	return s.retryOnRejoin(ctx, sessionOptions{}, func() (err error) {
-		stop := output.Start(ctx, s.Client, id)
-		for _, watchErr := range s.Watch(ctx, id, time.Second) {
-			err = watchErr
-		}
-		stop(err == nil)
-		return err
-	})
-}
-
-// jobsAwaitingTime returns the jobs that need a process, although no task may run: flows, which wait for a time or an
-// event, and jobs that wait for the end of a pause.
-func jobsAwaitingTime(ctx context.Context, s *session) (ids []string) {
-	for j, err := range s.List(ctx, &volleyv1.ListJobsRequest{States: unfinishedStates}) {
-		if err == nil && (j.GetFlow() || slices.ContainsFunc(j.GetWaits(), func(w *volleyv1.Wait) bool { return w.GetUntil() > 0 })) {
-			ids = append(ids, j.GetId())
-		}
+	stop := output.Start(ctx, s.Client, id)
+	var err error
+	for _, watchErr := range s.Watch(ctx, id, time.Second) {
+		err = watchErr
 	}
-	return ids
+	stop(err == nil)
+	return err
 }

@@ -30,7 +30,6 @@ import (
 
 // followOptions configure how a command follows jobs.
 type followOptions struct {
-	session sessionOptions
 	// view creates the view for each job. If it is nil, nothing is shown.
 	view func() progress.View
 	// style is the style of the view's stream.
@@ -69,15 +68,14 @@ func liveView(a *app, w io.Writer) func() progress.View {
 	}
 }
 
-// followJob watches a job to its end. If the process that owns the embedded directory exits, this one
-// takes it over. A job that no node can run is terminated if no other node can join.
+// followJob watches a job to its end. A job that no node can run is terminated if no other node can join.
 func followJob(ctx context.Context, stderr io.Writer, s *session, id string, f followOptions) (*volleyv1.Job, error) {
 	if f.view != nil {
 		f.view = sync.OnceValue(f.view) // a new one would repeat its lines
 	}
 	var job *volleyv1.Job
 	for {
-		j, err := followUntilDisconnect(ctx, s, id, f)
+		j, err := followUntilStuck(ctx, s, id, f)
 		if j != nil {
 			job = j
 		}
@@ -94,32 +92,26 @@ func followJob(ctx context.Context, stderr io.Writer, s *session, id string, f f
 			}
 			continue
 		}
-		if again, err := s.rejoin(ctx, f.session, err); !again {
-			return job, err
-		}
+		return job, err
 	}
 }
 
-func followUntilDisconnect(ctx context.Context, s *session, id string, f followOptions) (*volleyv1.Job, error) {
+func followUntilStuck(ctx context.Context, s *session, id string, f followOptions) (*volleyv1.Job, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	if s.embedded != nil {
-		go func() {
-			select {
-			case err := <-s.embedded.Err():
-				cancel(err)
-			case <-ctx.Done():
-			}
-		}()
-	}
+	go func() {
+		select {
+		case err := <-s.Failed():
+			cancel(err)
+		case <-ctx.Done():
+		}
+	}()
 	view := progress.View(silentView{})
 	if f.view != nil {
 		view = f.view()
 	}
-	p := progress.Follower{Client: s.Client, View: view, Style: f.style, Stopping: f.stopping, StopWhen: f.stop, Pool: f.pool, OnlyNode: f.pool != "" || s.embedded != nil && s.embedded.OnlyNode()}
-	if s.embedded != nil {
-		p.WorkRoot = s.embedded.WorkRoot()
-	}
+	p := progress.Follower{Client: s.Client, View: view, Style: f.style, Stopping: f.stopping, StopWhen: f.stop, Pool: f.pool, WorkRoot: s.WorkRoot()}
+	p.OnlyNode = func() bool { return f.pool != "" || s.OnlyNode() }
 	p.Alarm = func(ctx context.Context, job *volleyv1.Job) string {
 		e, _ := s.Explain(ctx, client.Ref{ID: id}) // the watch reports a lasting error
 		return progress.Alarm(progress.Report{
@@ -181,7 +173,7 @@ func buildReport(ctx context.Context, a *app, s *session, job *volleyv1.Job, spe
 	}
 	// A warm program may still run, so its directory exists even if it leaves nothing there.
 	if client.Terminal(job.GetState()) && !job.GetHidden() && spec.GetWorkdir() == "" && !spec.GetSpace().GetMap().GetServe() {
-		isLocal := s.embedded != nil && spec.GetPlacement().GetPool() == ""
+		isLocal := s.IsLocal() && spec.GetPlacement().GetPool() == ""
 		r.Files = taskFiles(ctx, s, job, isLocal)
 		if !isLocal {
 			task := findTaskWithFilesInPool(ctx, s, job)
@@ -259,7 +251,7 @@ func taskFiles(ctx context.Context, s *session, job *volleyv1.Job, isLocal bool)
 		return localFiles(ctx, s, job)
 	}
 	d, err := s.Job(ctx, client.ChildRef(job, 0))
-	if isLocal && s.embedded.TaskFiles(cmp.Or(d.GetChild().GetPointJob(), job.Id)) == "" {
+	if isLocal && s.TaskFiles(cmp.Or(d.GetChild().GetPointJob(), job.Id)) == "" {
 		return ""
 	}
 	dir, attempts := d.GetChild().GetWorkdir(), d.GetChild().GetAttempts()
@@ -289,13 +281,13 @@ func findTaskWithFilesInPool(ctx context.Context, s *session, job *volleyv1.Job)
 	return nil
 }
 
-// localFiles is taskFiles for an embedded instance: `.volley/worker/work/3`, or `…/{1,3}` if
+// localFiles is taskFiles for tasks of this machine: `.volley/worker/work/3`, or `…/{1,3}` if
 // results of job 1 were reused.
 func localFiles(ctx context.Context, s *session, job *volleyv1.Job) string {
 	ids := append([]string{job.Id}, reusedJobs(ctx, s, job)...)
 	var dir string
 	ids = slices.DeleteFunc(ids, func(id string) bool {
-		at := s.embedded.TaskFiles(id)
+		at := s.TaskFiles(id)
 		dir = cmp.Or(at, dir)
 		return at == ""
 	})
@@ -338,7 +330,7 @@ func failureHint(ctx context.Context, getenv func(string) string, s *session, jo
 			continue
 		}
 		var said strings.Builder
-		if err := writeLogs(s.logs(ctx, client.ChildRef(job, g.Examples[0]), &volleyv1.ReadLogsRequest{TailBytes: tail, MaskSecrets: true}), &said, &said); err != nil {
+		if err := writeLogs(s.ReadLogs(ctx, client.ChildRef(job, g.Examples[0]), &volleyv1.ReadLogsRequest{TailBytes: tail, MaskSecrets: true}), &said, &said); err != nil {
 			continue
 		}
 		if hint := jobfile.FailureHint(spec, said.String(), func(name string) bool { return isWithheldFromTasks(getenv, name) }); hint != "" {

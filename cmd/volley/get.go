@@ -61,7 +61,7 @@ For a job that names outputs, the exit status is then 4, unless you pass --left.
 			if err := destination.Check(o.to); err != nil {
 				return usagef("--to: %w", err)
 			}
-			return a.withRejoiningSession(cmd.Context(), func(s *session) error { return runGet(cmd.Context(), a, s, args, o) })
+			return a.withSession(cmd.Context(), func(s *session) error { return runGet(cmd.Context(), a, s, args, o) })
 		},
 	}
 	a.outputFlag(c, "table", "table, wide, json, yaml or name")

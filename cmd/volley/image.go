@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/image/imagespec"
@@ -32,43 +33,13 @@ volley worker --image-space.`,
 	}, newImageLsCommand(a), newImagePullCommand(a), newImageLoadCommand(a), newImageRmCommand(a))
 }
 
-// imageNodes is a client, or a state directory without a worker.
-type imageNodes interface {
-	Images(context.Context) (*volleyv1.ListImagesResponse, error)
-	PullImage(context.Context, *volleyv1.PullImageRequest) (nodeIDs []string, err error)
-	RemoveImage(ctx context.Context, name string) (*volleyv1.RemoveImageResponse, error)
-}
-
-func withImageNodes(ctx context.Context, s *session, do func(imageNodes) error) error {
-	if s.embedded == nil {
-		return do(s.Client)
-	}
-	local, err := s.embedded.OpenImages(ctx)
-	if err != nil {
-		return err
-	}
-	if local == nil {
-		return do(s.Client)
-	}
-	if err := do(local); err != nil {
-		_ = local.Close() // the first error says more
-		return err
-	}
-	return local.Close()
-}
-
 // withNewSession is withSession, but creates the state directory if there is none.
-func withNewSession(ctx context.Context, a *app, do func(*session) error) (err error) {
-	s, err := a.openSession(ctx, sessionOptions{create: true})
-	if err != nil {
-		return err
-	}
-	defer s.closeWithError(&err)
-	return do(s)
+func withNewSession(ctx context.Context, a *app, do func(*session) error) error {
+	return opener(a).With(ctx, folder.Needs{Create: true}, do)
 }
 
 func listImages(ctx context.Context, s *session) (all *volleyv1.ListImagesResponse, err error) {
-	err = withImageNodes(ctx, s, func(nodes imageNodes) error {
+	err = s.WithImages(ctx, func(nodes folder.Images) error {
 		all, err = nodes.Images(ctx)
 		return err
 	})
@@ -162,7 +133,7 @@ they have it. The workers of a cluster go on after Ctrl-C.`,
 				if req.Image.GetRepository() == "" {
 					fmt.Fprintln(a.err, loadedImageNote(req.Image))
 				}
-				return withImageNodes(ctx, s, func(nodes imageNodes) error { return pullImage(ctx, a, nodes, req) })
+				return s.WithImages(ctx, func(nodes folder.Images) error { return pullImage(ctx, a, nodes, req) })
 			})
 		},
 	}
@@ -174,7 +145,7 @@ they have it. The workers of a cluster go on after Ctrl-C.`,
 	return c
 }
 
-func pullImage(ctx context.Context, a *app, nodes imageNodes, req *volleyv1.PullImageRequest) error {
+func pullImage(ctx context.Context, a *app, nodes folder.Images, req *volleyv1.PullImageRequest) error {
 	before, err := nodes.Images(ctx)
 	if err != nil {
 		return err
@@ -239,7 +210,7 @@ PATH:TAG chooses one of several images in a file.`,
 }
 
 func loadImage(ctx context.Context, a *app, s *session, local *image.Local, names []string) error {
-	if err := newSubmitter(a, s).StoreLayers(ctx, local.Image, local); err != nil {
+	if err := newLauncher(a).NewSubmitter(s).StoreLayers(ctx, local.Image, local); err != nil {
 		return err
 	}
 	for _, name := range names {
@@ -273,7 +244,7 @@ or the beginning of a digest. An image stays while a job that has not ended uses
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			return a.withSession(ctx, func(s *session) error {
-				return withImageNodes(ctx, s, func(nodes imageNodes) (first error) {
+				return s.WithImages(ctx, func(nodes folder.Images) (first error) {
 					for _, name := range args {
 						if err := removeImage(ctx, a.out, nodes, name); first == nil {
 							first = err
@@ -291,7 +262,7 @@ or the beginning of a digest. An image stays while a job that has not ended uses
 }
 
 // removeImage removes the images under every spelling of a name.
-func removeImage(ctx context.Context, out io.Writer, nodes imageNodes, text string) error {
+func removeImage(ctx context.Context, out io.Writer, nodes folder.Images, text string) error {
 	all, err := nodes.Images(ctx)
 	if err != nil {
 		return err
@@ -322,7 +293,7 @@ func removeImage(ctx context.Context, out io.Writer, nodes imageNodes, text stri
 }
 
 // awaitImageRemoved waits until no node lists a selected image. Workers try for six seconds to remove one that is held.
-func awaitImageRemoved(ctx context.Context, nodes imageNodes, selected imagespec.Selection) error {
+func awaitImageRemoved(ctx context.Context, nodes folder.Images, selected imagespec.Selection) error {
 	const giveUpAfter, askEvery = 30 * time.Second, 100 * time.Millisecond
 	for began := time.Now(); ; {
 		all, err := nodes.Images(ctx)

@@ -70,7 +70,7 @@ func isFromFolder(d *volleyv1.JobDetail, folder string) bool {
 
 // resolveWithOwner is Resolve. It also returns the job if it is another user's and was not given by its id.
 func resolveWithOwner(ctx context.Context, s *session, name string) (ref client.Ref, other *volleyv1.Job, err error) {
-	if ref, err = s.Resolve(ctx, name); err != nil || s.embedded != nil {
+	if ref, err = s.Resolve(ctx, name); err != nil || s.IsLocal() {
 		return ref, nil, err
 	}
 	if at := strings.IndexAny(name, ":#"); at >= 0 {
@@ -79,7 +79,7 @@ func resolveWithOwner(ctx context.Context, s *session, name string) (ref client.
 	if name == ref.ID {
 		return ref, nil, nil
 	}
-	me, err := certifiedUser(ctx, s)
+	me, err := s.CertifiedUser(ctx)
 	if err != nil || me == nil {
 		return ref, nil, err
 	}

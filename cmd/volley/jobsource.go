@@ -3,23 +3,13 @@
 package main
 
 import (
-	"context"
 	"errors"
-	"fmt"
-	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 
-	"github.com/volley-batch/volley/cmd/internal/progress"
-	"github.com/volley-batch/volley/cmd/internal/submit"
-	"github.com/volley-batch/volley/embedded"
-	"github.com/volley-batch/volley/internal/job/jobfile"
-	"github.com/volley-batch/volley/internal/text/render"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/cmd/internal/launch"
 )
 
 // sourceHelp describes the arguments that jobSource takes.
@@ -32,18 +22,11 @@ program; --set name=NAME changes that.
 --definition takes the job and its files from "volley definition register" instead; a
 COMMAND replaces its command.`
 
-// jobSource is a job file or a command, with the flags that override parts of the job.
-type jobSource struct {
-	submit.Options
-	// definition is NAME or NAME:REVISION, in place of a file.
-	definition string
-	// stdin gives the standard input of this command to the tasks of COMMAND. Options.Stdin is the file that holds it.
-	stdin  bool
-	loader submit.Loader
-}
+// jobSource has the arguments and flags that say where a job comes from.
+type jobSource struct{ launch.Source }
 
 func (j *jobSource) registerDefinitionFlag(a *app, cmd *cobra.Command) {
-	cmd.Flags().StringVar(&j.definition, "definition", "", "make the job from the definition `NAME`, or NAME:REVISION")
+	cmd.Flags().StringVar(&j.DefinitionName, "definition", "", "make the job from the definition `NAME`, or NAME:REVISION")
 	registerFlagCompleter(a, cmd, "definition", offerDefinitions)
 }
 
@@ -64,25 +47,23 @@ func (j *jobSource) registerFlowFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&j.Day, "day", "", "the `date` that {day} stands for in a flow or a file with a schedule (default: that of the run that is continued, or today)")
 }
 
-// isFile is false for a COMMAND and for a definition. Those run every time.
-func (j *jobSource) isFile() bool { return j.Command == nil && j.definition == "" }
-
 // parseArgs accepts FILE, or -- COMMAND.
 func (j *jobSource) parseArgs(cmd *cobra.Command, args []string) error {
 	if err := checkVolumeFlag(cmd, args); err != nil {
 		return err
 	}
 	path, dash := cmd.CommandPath(), cmd.ArgsLenAtDash()
+	needsOwnRevision := j.Image != "" || len(j.Mounts) > 0 || j.PassesStdin
 	switch {
 	case cmd.Flags().Changed("image") && j.Image == "": // an unset variable must not run the job without its image
 		return usagef("--image is empty")
-	case cmd.Flags().Changed("definition") && j.definition == "":
+	case cmd.Flags().Changed("definition") && j.DefinitionName == "":
 		return usagef("--definition is empty")
-	case j.definition != "" && (j.Image != "" || len(j.Mounts) > 0 || j.stdin):
+	case j.DefinitionName != "" && needsOwnRevision:
 		return usagef("--definition excludes --image, --mount and --stdin: register a new revision")
-	case j.definition != "" && len(args) > 0 && dash != 0:
+	case j.DefinitionName != "" && len(args) > 0 && dash != 0:
 		return usagef("%s: give either a job file or --definition, not both", args[0])
-	case j.definition != "":
+	case j.DefinitionName != "":
 		j.Command = args
 	case len(args) == 0 && j.Image != "":
 		j.Command = []string{}
@@ -111,186 +92,4 @@ func isJobFile(path string) bool {
 func hasJobFileName(path string) bool {
 	ext := filepath.Ext(path)
 	return ext == ".yaml" || ext == ".yml" || ext == ".json"
-}
-
-// loadJob reads a job and prints its warnings. The caller closes it.
-func loadJob(ctx context.Context, a *app, from *jobSource) (_ *submit.Job, err error) {
-	from.Input = a.in
-	from.FindSlurmPool = func(ctx context.Context, pool string) *jobfile.SlurmPool { return findSlurmPool(ctx, a, from, pool) }
-	from.IsClusterOld = func(ctx context.Context) bool { return isClusterOld(ctx, a, from.StateDir) }
-	from.LoadedImages = func(ctx context.Context) (images []*volleyv1.Image, err error) {
-		err = askExistingCoordinator(ctx, a, nil, func(s *session) (err error) {
-			images, err = s.LoadedImages(ctx)
-			return err
-		})
-		return images, err
-	}
-	to, terr := a.resolveTarget()
-	from.Remote = to.Addr != "" || from.Pool != ""
-	if to.Addr == "" {
-		from.StateDir, _ = a.stateDir(true) // opening it reports the error
-	}
-	switch {
-	case from.definition != "":
-		from.Definition, err = activeDefinition(ctx, a, from.definition)
-	case from.Command != nil && terr != nil:
-		err = terr
-	case from.stdin && from.Command == nil:
-		err = usagef("--stdin is for a command after `--`: in a job file, write `run: PROGRAM < FILE`")
-	case from.stdin && len(from.Command) == 0:
-		err = usagef("--stdin is for a command after `--`")
-	case from.stdin && from.Remote:
-		err = usagef("--stdin does not work with a coordinator elsewhere: write the input to a file, and run `sh -c 'PROGRAM < FILE'`")
-	case from.stdin:
-		from.Stdin, err = saveStdin(ctx, a)
-	case from.Command != nil && stdinHasData(a.in):
-		fmt.Fprintln(a.err, "the task does not read standard input: write `volley run --stdin -- …` if it should, or `< /dev/null`")
-	}
-	if err != nil {
-		return nil, err
-	}
-	from.Run, err = findContinuedRun(ctx, a, from)
-	if err != nil {
-		return nil, err
-	}
-	j, err := from.loader.Load(ctx, from.Options)
-	if err != nil {
-		return nil, err
-	}
-	for _, w := range j.Warnings {
-		w.Message = "warning: " + w.Message
-		fmt.Fprintln(a.err, a.script.formatDiagnostic(w, a.errStyle().Color))
-	}
-	return j, nil
-}
-
-// isClusterOld is jobfile.Options.IsClusterOld. stateDir is empty for a coordinator elsewhere.
-func isClusterOld(ctx context.Context, a *app, stateDir string) (isOld bool) {
-	if stateDir != "" && !embedded.MayHaveOwner(stateDir) { // this program will be the coordinator
-		return false
-	}
-	_ = askExistingCoordinator(ctx, a, nil, func(s *session) error { // the submit reports a lasting error
-		info, err := s.ServerInfo(ctx)
-		isOld = err == nil && !info.GetKnowsFormat9()
-		return err
-	})
-	return isOld
-}
-
-// askExistingCoordinator calls ask, or returns ifNone where that would create a state directory.
-func askExistingCoordinator(ctx context.Context, a *app, ifNone error, ask func(*session) error) error {
-	if to, err := a.resolveTarget(); err == nil && to.Addr == "" {
-		if _, err := a.stateDir(false); errors.Is(err, fs.ErrNotExist) {
-			return ifNone
-		}
-	}
-	return a.withRejoiningSession(ctx, ask)
-}
-
-// findContinuedRun looks for the run of a schedule that a job file is meant for, and prints what follows from it.
-func findContinuedRun(ctx context.Context, a *app, from *jobSource) (run *submit.ContinuedRun, err error) {
-	if !from.isFile() || from.Stored || from.Register {
-		return nil, nil
-	}
-	file := jobfile.PeekScheduled(from.File, from.Options.Options)
-	if file == nil {
-		return nil, nil
-	}
-	err = askExistingCoordinator(ctx, a, nil, func(s *session) (err error) {
-		run, err = submit.FindContinuedRun(ctx, s.Client, file, from.Options)
-		return err
-	})
-	if run != nil {
-		printRunNotes(a, run.Notes)
-	}
-	return run, err
-}
-
-// newSubmitter returns a submitter that prints when it stores large data or a large layer of an image.
-func newSubmitter(a *app, s *session) *submit.Submitter {
-	return &submit.Submitter{Client: s.Client, Embedded: s.embedded, OnLargeLayer: func(image string, bytes int64) {
-		fmt.Fprintf(a.err, "storing %s of the image %s\n", render.Bytes(bytes), render.Clean(image))
-	}, OnTransfer: func(what string) (func(done, total int64), func()) {
-		bar := progress.NewTransfer(a.err, a.terminal(a.err), what)
-		return bar.Update, bar.Close
-	}}
-}
-
-// prepareJob prepares a job and prints the warnings.
-func prepareJob(ctx context.Context, a *app, s *submit.Submitter, j *submit.Job) error {
-	warnings, err := s.Prepare(ctx, j)
-	for _, w := range warnings {
-		fmt.Fprintln(a.err, w)
-	}
-	return err
-}
-
-const (
-	// stdinDir is in the state directory, and holds what `run --stdin` gives to tasks until the
-	// command ends.
-	stdinDir = "stdin"
-	maxStdin = 1 << 30
-)
-
-// saveStdin reads standard input to its end into a file that each attempt can open.
-func saveStdin(ctx context.Context, a *app) (path string, err error) {
-	dir, err := a.stateDir(true)
-	if err != nil {
-		return "", err
-	}
-	dir = filepath.Join(dir, stdinDir)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return "", err
-	}
-	f, err := os.CreateTemp(dir, "")
-	if err != nil {
-		return "", err
-	}
-	defer func() {
-		if err = errors.Join(err, f.Close()); err != nil {
-			_ = os.Remove(f.Name())
-		}
-	}()
-	type result struct {
-		n   int64
-		err error
-	}
-	read := make(chan result, 1)
-	go func() { // leaks when ctx ends: a read from a terminal cannot be interrupted
-		n, err := io.Copy(f, io.LimitReader(a.in, maxStdin+1))
-		read <- result{n, err}
-	}()
-	select {
-	case got := <-read:
-		if got.err != nil {
-			return "", fmt.Errorf("read standard input: %w", got.err)
-		}
-		if got.n > maxStdin {
-			return "", usagef("--stdin: standard input has more than %s: write it to a file, and run `sh -c 'PROGRAM < FILE'`", render.Bytes(maxStdin))
-		}
-	case <-ctx.Done():
-		return "", context.Cause(ctx)
-	}
-	return f.Name(), nil
-}
-
-// stdinHasData reports whether standard input is a pipe or file with unread data.
-func stdinHasData(stdin io.Reader) bool {
-	f, ok := stdin.(*os.File)
-	if !ok {
-		return false
-	}
-	info, err := f.Stat()
-	switch {
-	case err != nil:
-		return false
-	case info.Mode().IsRegular():
-		at, err := f.Seek(0, io.SeekCurrent)
-		return err == nil && at < info.Size()
-	case info.Mode()&os.ModeNamedPipe != 0:
-		fds := []unix.PollFd{{Fd: int32(f.Fd()), Events: unix.POLLIN}}
-		_, err := unix.Poll(fds, 0)
-		return err == nil && fds[0].Revents&unix.POLLIN != 0
-	}
-	return false
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/cmd/internal/ratespec"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -157,11 +158,11 @@ func newLimitCreateCommand(a *app) *cobra.Command {
 			}
 			// Create the state directory if needed: a limit must exist before the first job names
 			// it.
-			s, err := a.openSession(cmd.Context(), sessionOptions{create: true})
+			s, err := opener(a).Open(cmd.Context(), folder.Needs{Create: true})
 			if err != nil {
 				return err
 			}
-			defer s.closeWithError(&err)
+			defer s.CloseWithError(&err)
 			if l, err = s.CreateLimit(cmd.Context(), l); err != nil {
 				return err
 			}

@@ -20,6 +20,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/cmd/internal/taskclient"
 	"github.com/volley-batch/volley/worker/limit"
 )
@@ -217,7 +218,7 @@ func permitDialer(ctx context.Context, a *app) (func() (net.Conn, error), func()
 	if path := a.getenv("VOLLEY_SOCKET"); path != "" {
 		return func() (net.Conn, error) { return net.Dial("unix", path) }, func() {}, nil
 	}
-	s, err := a.openSession(ctx, sessionOptions{})
+	s, err := opener(a).Open(ctx, folder.Needs{})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -242,7 +243,7 @@ func permitDialer(ctx context.Context, a *app) (func() (net.Conn, error), func()
 	end := func() {
 		doors.Wait() // until the permit is released
 		close()
-		if err := s.close(); err != nil {
+		if err := s.Close(); err != nil {
 			a.logger().Debug("cannot close the session", "error", err)
 		}
 	}

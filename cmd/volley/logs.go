@@ -5,10 +5,8 @@ package main
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"io"
 	"iter"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -61,7 +59,7 @@ func runLogs(ctx context.Context, a *app, name string, o logsOptions) error {
 	if o.tail < 0 {
 		return usagef("--tail %d: want a number of lines from 1", o.tail)
 	}
-	return a.withReadingSession(ctx, func(s *session) error {
+	return a.withSession(ctx, func(s *session) error {
 		ref, err := resolveJob(ctx, s, a.err, name)
 		if err != nil {
 			return err
@@ -93,7 +91,7 @@ func runLogs(ctx context.Context, a *app, name string, o logsOptions) error {
 			if o.follow {
 				return followLogs(ctx, a, s, ref, o)
 			}
-			return printLogs(s.logReader(ctx, ref), o, a.out, a.err)
+			return printLogs(newLogReader(ctx, s, ref), o, a.out, a.err)
 		case !o.all && !o.failed:
 			return arrayNeedsIndex(d.Job)
 		}
@@ -144,17 +142,11 @@ func writeTails(tails []logTail, out, errs io.Writer) error {
 	return nil
 }
 
-// logsHandoverDelay is how long logs waits before it reopens the directory, so that a process that
-// runs tasks can take it first.
-const logsHandoverDelay = time.Second
-
-// followLogs prints the output of a task until it ends. If the directory's owner exits before the
-// task starts, it keeps waiting with the next owner. If it exits later, the output ends there,
-// because the next attempt has its own.
+// followLogs prints the output of a task until it ends.
 func followLogs(ctx context.Context, a *app, s *session, ref client.Ref, o logsOptions) error {
 	req := &volleyv1.ReadLogsRequest{Attempt: o.attempt, Streams: o.streams(), Follow: true}
 	if o.tail > 0 {
-		tails, err := readTails(s.logReader(ctx, ref), o)
+		tails, err := readTails(newLogReader(ctx, s, ref), o)
 		if err != nil && client.Kind(err) != client.NotFound { // it may not have started
 			return err
 		}
@@ -164,11 +156,7 @@ func followLogs(ctx context.Context, a *app, s *session, ref client.Ref, o logsO
 			}
 		}
 	}
-	return readAcrossHandovers(ctx, s, ref, func() (int, error) {
-		toOut, toErr := &countingWriter{w: a.out}, &countingWriter{w: a.err}
-		err := writeLogs(s.logs(ctx, ref, req), toOut, toErr)
-		return toOut.n + toErr.n, err
-	})
+	return writeLogs(s.ReadLogs(ctx, ref, req), a.out, a.err)
 }
 
 // resumeAfterTails makes the request continue where tails end. It returns false if the coordinator
@@ -191,48 +179,6 @@ func resumeAfterTails(req *volleyv1.ReadLogsRequest, tails []logTail) bool {
 	}
 	req.After = nil
 	return false
-}
-
-// readAcrossHandovers calls read, which returns the number of bytes printed, and retries while the
-// directory changes owner and nothing has been printed.
-func readAcrossHandovers(ctx context.Context, s *session, ref client.Ref, read func() (int, error)) error {
-	for tries := 0; ; tries++ {
-		n, err := read()
-		// An exiting process stops its worker first. Retry, to reach the directory's next owner.
-		going := s.embedded != nil && client.Kind(err) == client.Refused && n == 0 && tries < maxFollowRetries
-		if err == nil || s.embedded == nil || !going && !s.embedded.IsOwnerGone(err) {
-			return err
-		}
-		if n > 0 {
-			return &client.Error{Kind: client.Unreachable, Err: err, Msg: fmt.Sprintf(
-				"the process that ran %s has exited and stopped it; `volley logs -f %s` follows its next attempt", ref, ref)}
-		}
-		select {
-		case <-time.After(logsHandoverDelay):
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		if going {
-			continue
-		}
-		if again, err := s.rejoin(ctx, sessionOptions{}, err); !again {
-			return err
-		}
-	}
-}
-
-// maxFollowRetries bounds how often followLogs asks a process that has lost its worker.
-const maxFollowRetries = 50
-
-// countingWriter counts the bytes written through it.
-type countingWriter struct {
-	w io.Writer
-	n int
-}
-
-func (c *countingWriter) Write(p []byte) (int, error) {
-	c.n += len(p)
-	return c.w.Write(p)
 }
 
 func writeLogs(logs iter.Seq2[*volleyv1.ReadLogsResponse, error], out, errs io.Writer) error {

@@ -63,19 +63,18 @@ func printJobLogs(ctx context.Context, a *app, s *session, j *volleyv1.Job, o lo
 }
 
 func (l *jobLogPrinter) print(ctx context.Context) error {
-	if l.s.embedded == nil || l.s.embedded.HasWorker() {
+	if !l.s.LacksWorker() {
 		begun, err := l.printStream(ctx)
-		if isTooOld := !begun && status.Code(err) == codes.Unimplemented; !isTooOld && !l.mayBeOwnerExit(err) {
+		if isTooOld := !begun && status.Code(err) == codes.Unimplemented; !isTooOld && !l.mayBeInFiles(err) {
 			return err
 		}
 	}
 	return l.printEach(ctx)
 }
 
-// mayBeOwnerExit reports whether the exit of the directory's owner, which stops its worker first, may be the
-// cause of err.
-func (l *jobLogPrinter) mayBeOwnerExit(err error) bool {
-	return l.s.onlyReads && (client.Kind(err) == client.Refused || l.s.embedded.IsOwnerGone(err))
+// mayBeInFiles reports whether the folder's files may have output that the coordinator has refused for lack of a worker.
+func (l *jobLogPrinter) mayBeInFiles(err error) bool {
+	return l.s.IsLocal() && client.Kind(err) == client.Refused
 }
 
 // printStream reads all tasks with one call. begun reports whether there was any output.
@@ -105,7 +104,7 @@ func (l *jobLogPrinter) printStream(ctx context.Context) (begun bool, err error)
 			l.lines.Begin(l.prefix(l.index))
 		}
 		switch {
-		case l.mayBeOwnerExit(t.Err):
+		case l.mayBeInFiles(t.Err):
 			err = t.Err
 		case t.Err != nil:
 			err = l.skipUnreadable(t.Err, true)
@@ -128,7 +127,7 @@ func (l *jobLogPrinter) printTails(ctx context.Context, index uint64, tails map[
 	for _, stream := range l.o.streams() {
 		lines, enough := lastLines(tails[stream], l.o.tail)
 		if !enough && int64(len(lines)) >= size {
-			t, err := readTail(l.s.logReader(ctx, client.ChildRef(l.job, index)), l.o, stream)
+			t, err := readTail(newLogReader(ctx, l.s, client.ChildRef(l.job, index)), l.o, stream)
 			if err != nil {
 				return l.skipUnreadable(err, false)
 			}
@@ -143,9 +142,9 @@ func (l *jobLogPrinter) printTails(ctx context.Context, index uint64, tails map[
 }
 
 // printEach makes one call per task. It is for older coordinators, for directories without a
-// worker, and for what is left when the owner of a directory exits during printStream.
+// worker, and for what is left when a folder's worker stops during printStream.
 func (l *jobLogPrinter) printEach(ctx context.Context) error {
-	for c, err := range l.s.listTasks(ctx, l.job.Id, l.states...) {
+	for c, err := range listTasks(ctx, l.s, l.job.Id, l.states...) {
 		if err != nil {
 			return err
 		}
@@ -161,12 +160,7 @@ func (l *jobLogPrinter) printEach(ctx context.Context) error {
 					req.After = append(req.After, &volleyv1.LogPosition{Stream: stream, Attempt: attempt, Bytes: n})
 				}
 			}
-			if l.s.embedded != nil {
-				if logs, ok := l.s.embedded.TaskLogs(ctx, ref, c, req); ok {
-					return logs
-				}
-			}
-			return l.s.logs(ctx, ref, req)
+			return l.s.ReadTaskLogs(ctx, ref, c, req)
 		}, l.o, l.lines.Stdout(), l.lines.Stderr())
 		if eerr := l.lines.End(); eerr != nil {
 			return eerr

@@ -44,24 +44,20 @@ func printRankLogs(ctx context.Context, a *app, s *session, ref client.Ref, o lo
 			}
 		}
 	}
-	return readAcrossHandovers(ctx, s, ref, func() (int, error) {
-		n := 0
-		for m, err := range s.logs(ctx, ref, req) {
-			if err != nil {
-				return n, err
-			}
-			n += len(m.Data)
-			if err := write(m.Index, m.Stream, m.Data); err != nil {
-				return n, err
-			}
+	for m, err := range s.ReadLogs(ctx, ref, req) {
+		if err != nil {
+			return err
 		}
-		return n, nil
-	})
+		if err := write(m.Index, m.Stream, m.Data); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // rankTails calls write with the last lines of one rank after the other.
 func rankTails(ctx context.Context, s *session, ref client.Ref, o logsOptions, write func(logTail) error) error {
-	for c, err := range s.listTasks(ctx, ref.ID) {
+	for c, err := range listTasks(ctx, s, ref.ID) {
 		if err != nil {
 			return err
 		}
@@ -70,7 +66,7 @@ func rankTails(ctx context.Context, s *session, ref client.Ref, o logsOptions, w
 		}
 		one := client.Ref{ID: ref.ID, Index: c.Index, Child: true, Rank: true}
 		for _, stream := range o.streams() {
-			tail, err := readTail(s.logReader(ctx, one), o, stream)
+			tail, err := readTail(newLogReader(ctx, s, one), o, stream)
 			if client.Kind(err) == client.NotFound {
 				continue // it had no such attempt
 			}

@@ -70,7 +70,7 @@ func runLs(ctx context.Context, a *app, args []string, o lsOptions) error {
 	if err != nil {
 		return err
 	}
-	return a.withReadingSession(ctx, func(s *session) error {
+	return a.withSession(ctx, func(s *session) error {
 		forPeople := format == render.FormatTable || format == render.FormatWide
 		more := false
 		defer func() {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/volley-batch/volley/cmd/internal/companion"
 	"github.com/volley-batch/volley/cmd/internal/detached"
+	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/internal/job/visit"
 	_ "github.com/volley-batch/volley/internal/sys/firstgc" // short commands end before they collect garbage
 	tasks "github.com/volley-batch/volley/worker/runner"
@@ -35,7 +36,7 @@ func mainExit() int {
 	if len(os.Args) > 1 && os.Args[1] == rshName {
 		return rshMain(os.Args[2:], os.Stdin, os.Stdout, os.Stderr, os.Getenv)
 	}
-	if len(os.Args) > 1 && os.Args[1] == backgroundName {
+	if len(os.Args) > 1 && os.Args[1] == folder.BackgroundCommand {
 		return backgroundMain(os.Args[2:])
 	}
 	if len(os.Args) > 1 && os.Args[1] == tasks.WrapperCommand {

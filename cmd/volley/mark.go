@@ -44,7 +44,7 @@ them. A marked step has no results or outputs. A step that is running cannot be 
 func markStep(ctx context.Context, a *app, s *session, job, step, reason string) error {
 	ref, err := resolveJob(ctx, s, a.err, job)
 	if err == nil {
-		err = reopenForJob(ctx, a, s, &sessionOptions{}, ref.ID, true)
+		err = s.PlaceForJob(ctx, ref.ID, true)
 	}
 	if err != nil {
 		return err

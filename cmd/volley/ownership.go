@@ -3,12 +3,8 @@
 package main
 
 import (
-	"context"
 	"slices"
 	"strings"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -31,18 +27,6 @@ func checkMayChange(j *volleyv1.Job) error {
 		return refusedf("%s", why.ReadOnly(j))
 	}
 	return nil
-}
-
-// certifiedUser returns the identity in the caller's certificate, or nil if callers have a token only.
-func certifiedUser(ctx context.Context, s *session) (*volleyv1.Identity, error) {
-	if s.embedded != nil {
-		return nil, nil //nolint:nilnil // see above
-	}
-	r, err := s.WhoAmI(ctx)
-	if status.Code(err) == codes.Unimplemented || r.GetLocal() {
-		return nil, nil //nolint:nilnil // see above
-	}
-	return r.GetIdentity(), err
 }
 
 // isOwnJob reports whether the job belongs to me, or to nobody. If me is nil, all jobs do.

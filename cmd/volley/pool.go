@@ -303,7 +303,7 @@ started are ended, and their tasks wait again.`,
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return removeEach(cmd.Context(), a, args, func(s *session, name string) (string, error) {
-				if err := awaitEndOfMachines(cmd.Context(), a, s); err != nil { // those of a killed run
+				if err := s.AwaitEndOfMachines(cmd.Context()); err != nil { // those of a killed run
 					return "", err
 				}
 				return "the settings of pool " + name + " are removed", s.DeletePool(cmd.Context(), name)

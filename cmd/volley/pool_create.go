@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/cmd/internal/pools"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -58,11 +59,11 @@ created and the exit status is 5.`,
 }
 
 func createPool(ctx context.Context, a *app, pool *volleyv1.Pool, dryRun, replace bool) (err error) {
-	s, err := a.openSession(ctx, sessionOptions{create: !dryRun, allowTemp: dryRun, placement: placement{isLocal: true, startsMachines: true}})
+	s, err := opener(a).Open(ctx, folder.Needs{Create: !dryRun, AllowTemp: dryRun, Placement: folder.Placement{IsLocal: true, StartsMachines: true}})
 	if err != nil {
 		return err
 	}
-	defer s.closeWithError(&err)
+	defer s.CloseWithError(&err)
 	if old, _ := pools.Find(ctx, s.Client, pool.Name); old.GetConfigured() && !dryRun && !replace {
 		return &client.Error{Kind: client.Refused, Msg: fmt.Sprintf("pool %s exists already: `volley pool set %[1]s` changes it", pool.Name)}
 	}

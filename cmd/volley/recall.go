@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/volley-batch/volley/embedded"
+	"github.com/volley-batch/volley/cmd/internal/folder"
 )
 
 func newRecallCommand(a *app) *cobra.Command {
@@ -30,24 +30,18 @@ jobs that it had before the move. Later jobs are forgotten, and their numbers ar
 }
 
 func runRecall(ctx context.Context, a *app, abandon bool) error {
-	dir, err := a.stateDir(false)
+	dir, err := opener(a).FindDir(false)
 	if err != nil {
 		return err
 	}
-	folder := newFolder(a, dir)
-	unlock, err := folder.Lock(ctx)
+	wasAbandoned, err := folder.Recall(ctx, opener(a).Hosts(dir), abandon)
 	if err != nil {
 		return err
 	}
-	defer unlock()
 	note := ""
-	if abandon && embedded.HasMoved(dir) {
-		note, err = ", as they were before the move", folder.Abandon()
-	} else {
-		err = folder.Recall(ctx)
+	if wasAbandoned {
+		note = ", as they were before the move"
 	}
-	if err == nil {
-		a.printf("the jobs of this folder are on this machine%s\n", note)
-	}
-	return err
+	a.printf("the jobs of this folder are on this machine%s\n", note)
+	return nil
 }

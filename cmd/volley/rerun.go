@@ -63,7 +63,7 @@ func runRerun(ctx context.Context, a *app, name string, req *volleyv1.RerunJobRe
 	return a.withSession(ctx, func(s *session) error {
 		ref, err := resolveJob(ctx, s, a.err, name)
 		if err == nil {
-			err = reopenForJob(ctx, a, s, &sessionOptions{}, ref.ID, true)
+			err = s.PlaceForJob(ctx, ref.ID, true)
 		}
 		if err != nil {
 			return err
@@ -115,9 +115,11 @@ func runRerun(ctx context.Context, a *app, name string, req *volleyv1.RerunJobRe
 
 // continueOrAdviseWait says how to run a job that waits again, if nothing else will.
 func continueOrAdviseWait(ctx context.Context, a *app, s *session, id string) {
-	continueForScript(ctx, a, s, sessionOptions{})
-	if s.embedded != nil && !s.embedded.HasWorker() && s.afterClose == nil {
-		fmt.Fprintf(a.err, "no worker runs in %s: `volley wait %s` runs it\n", s.embedded.Dir(), id)
+	if a.script != nil {
+		s.ContinueAllOnClose(ctx)
+	}
+	if s.LacksWorker() && !s.ContinuesOnClose() {
+		fmt.Fprintf(a.err, "no worker runs in %s: `volley wait %s` runs it\n", s.Dir(), id)
 	}
 }
 
@@ -136,7 +138,7 @@ func warnOfMovedTag(ctx context.Context, stderr io.Writer, s *session, job *voll
 	if img == nil {
 		return
 	}
-	if me, err := certifiedUser(ctx, s); err != nil || !isOwnJob(me, job) {
+	if me, err := s.CertifiedUser(ctx); err != nil || !isOwnJob(me, job) {
 		return
 	}
 	if loaded, err := s.LoadedImages(ctx); err == nil {

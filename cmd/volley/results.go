@@ -166,7 +166,7 @@ func runResults(ctx context.Context, a *app, name string, format export.Format, 
 	if format.IsBinary() && toTerminal(a.out, o.file) {
 		return usagef("-o %s is not text: name a file for it with --file, or use a pipe", format)
 	}
-	return a.withReadingSession(ctx, func(s *session) error {
+	return a.withSession(ctx, func(s *session) error {
 		// Read the job's state before the rows: tasks that end meanwhile may be missing from them.
 		d, err := describeWholeJob(ctx, a, s, "results", name)
 		if err != nil {
@@ -242,7 +242,7 @@ func runResults(ctx context.Context, a *app, name string, format export.Format, 
 		if j := d.Job; !client.Terminal(j.State) && !o.history {
 			ended, total, noun := countEnded(j, req.Records)
 			fmt.Fprintf(a.err, "job %s has not ended: these are results of %s of %s so far\n", j.Id, render.Count(ended), render.Plural(total, noun))
-			if j.GetRecords() != nil && s.embedded != nil && !s.embedded.HasWorker() {
+			if j.GetRecords() != nil && s.LacksWorker() {
 				fmt.Fprintln(a.err, "if its run was killed, more may appear at the next `volley run`: the worker keeps the rows that it had not yet reported")
 			}
 		}
@@ -305,8 +305,8 @@ func withWorkdirs(ctx context.Context, s *session, d *volleyv1.JobDetail, rows i
 		case len(c.Attempts) == 0:
 		case d.Spec.GetWorkdir() != "":
 			c.Workdir = d.Spec.GetWorkdir()
-		case s.embedded != nil && !s.embedded.HasWorker():
-			s.embedded.FindWorkdirs(ref, c)
+		case s.LacksWorker():
+			s.FindWorkdirs(ref, c)
 		default:
 			found, err := s.Describe(ctx, false, ref.String())
 			if err != nil || len(found) == 0 {

@@ -122,7 +122,7 @@ func namedJobs(ctx context.Context, a *app, s *session, names []string) ([]*voll
 }
 
 func endedJobs(ctx context.Context, s *session, req *volleyv1.ListJobsRequest, olderThan time.Duration) (jobs []*volleyv1.Job, err error) {
-	me, err := certifiedUser(ctx, s)
+	me, err := s.CertifiedUser(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -183,7 +183,7 @@ func deleteBatchOfJobs(ctx context.Context, a *app, s *session, batch []*volleyv
 		if err := saved.checkMayGo(idsOf(jobs), idsOf(gone)); err != nil {
 			return err
 		}
-		if err := s.deleteJobs(ctx, jobs); err != nil {
+		if err := deleteWithFiles(ctx, s, jobs); err != nil {
 			return err
 		}
 		gone = append(gone, jobs...)
@@ -236,7 +236,7 @@ func findJobCheckpoints(ctx context.Context, a *app, s *session, jobs []*volleyv
 	if len(details) == 0 {
 		return c, nil
 	}
-	c.repo, err = openCheckpoints(ctx, a, s, store)
+	c.repo, err = openCheckpoints(ctx, a, s.Client, s.Location(), store)
 	if errors.Is(err, errNoCheckpoints) {
 		return c, nil
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/volley-batch/volley/cmd/internal/launch"
 	"github.com/volley-batch/volley/internal/image"
 )
 
@@ -42,6 +43,9 @@ func execute(ctx context.Context, a *app, args []string) int {
 	cmd, err := root.ExecuteContextC(image.WithPauseNote(ctx, func(note string) { fmt.Fprintln(a.err, note) }))
 	if err != nil && strings.HasPrefix(err.Error(), "unknown command") {
 		err = &usageError{err: err, command: "volley"}
+	}
+	if _, isUsage := errors.AsType[*launch.UsageError](err); isUsage {
+		err = &usageError{err: err}
 	}
 	if e, ok := errors.AsType[*usageError](err); ok && e.command == "" {
 		e.command = cmd.CommandPath()

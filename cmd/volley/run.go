@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -16,12 +15,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/folder"
+	"github.com/volley-batch/volley/cmd/internal/launch"
 	"github.com/volley-batch/volley/cmd/internal/pools"
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/cmd/internal/tasklog"
-	"github.com/volley-batch/volley/embedded"
-	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -118,7 +117,7 @@ A flow has day, events and steps.`,
 	o.keep.register(f)
 	f.BoolVar(&o.watch, "watch", true, "show the progress; --watch=false prints the summary only")
 	f.BoolVar(&o.logs, "logs", false, "stream the output of the tasks, and print that of reused ones")
-	f.BoolVar(&o.from.stdin, "stdin", false, "read standard input to its end, and give it to each task of COMMAND")
+	f.BoolVar(&o.from.PassesStdin, "stdin", false, "read standard input to its end, and give it to each task of COMMAND")
 	c.MarkFlagsMutuallyExclusive("stdin", "keep-done")
 	f.Var((*nonEmptyString)(&o.on), "on", "run on this `pool`, or on machines from ssh:HOST,HOST, slurm[:LOGIN], pbs[:LOGIN], kubernetes, ec2 or command")
 	f.BoolVarP(&o.yes, "yes", "y", false, yesHelp)
@@ -134,253 +133,199 @@ type runner struct {
 	*app
 	options runOptions
 	format  render.Format
+	launch  *launch.Launch
+	// job and session are the launch's, once it has them.
+	job     *submit.Job
+	session *session
 	// messages receives text for people, as opposed to the result.
-	messages       io.Writer
-	job            *submit.Job
-	session        *session
-	sessionOptions sessionOptions
-	// ownJobID is the job that this command has submitted or taken over, or empty.
-	ownJobID string
-	// abandoned is the job of a killed run that this one may take over, or nil.
-	abandoned *volleyv1.Job
-	// output prints the output of the tasks, unless it is nil.
-	output *tasklog.Follower
+	messages io.Writer
+	// output prints the output of the tasks, unless it is nil. interrupt is for when it cannot.
+	output    *tasklog.Follower
+	interrupt func()
 }
 
 func runJob(ctx context.Context, a *app, o runOptions) (err error) {
-	o.from.Reuse = !o.fresh && o.from.isFile()
-	r := &runner{app: a, options: o, messages: a.out}
-	if r.format, err = a.format(); err != nil {
-		return err
-	}
-	if err := o.keep.check(); err != nil {
-		return err
-	}
-	if o.jobs < 0 {
-		return usagef("--jobs %d: want a number from 1, or 0 for all CPUs", o.jobs)
-	}
-	target, err := parseRunTarget(o)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	r, err := newRunner(a, o, func() { cancel(errInterrupted) })
 	if err != nil {
 		return err
 	}
-	hosts, err := chooseHosts(ctx, a, o.on, target, false, o.from.DryRun)
-	if err != nil {
-		return err
-	}
-	o.from.Pool = target.GetName()
-	o.from.SendData = hosts != nil || target != nil && !pools.SharesFiles(target.GetProvider())
-	if a.script != nil {
-		o.from.RecordFiles = a.script.recordFiles
-	}
-	o.from.Target, o.from.On = target, o.on
-	l, err := loadJob(ctx, a, &o.from)
-	if o.from.Stdin != "" {
-		defer os.Remove(o.from.Stdin) // best effort
-	}
-	if err != nil {
-		return err
-	}
-	defer l.Close()
-	if o.from.Accept && !l.Reuses() {
-		return usagef("--accept has no effect on a job that runs every time: a command, a definition, or a job file with `reuse: false`")
-	}
-	if err := setUpEC2(ctx, a, &o.from, o.yes, hosts, l); err != nil {
-		return err
-	}
-	r.job, r.options.from.Pool = l, target.GetName()
-	forPeople := r.format == render.FormatTable || r.format == render.FormatWide
-	if !o.logsGiven {
-		o.logs = forPeople && !o.from.isFile() && l.Size == 1
-	}
-	var cancel context.CancelCauseFunc
-	interrupt := func() { cancel(errInterrupted) }
-	if o.logs && !o.from.DryRun {
-		ctx, cancel = context.WithCancelCause(ctx)
-		defer cancel(nil)
-		r.output = newOutputFollower(a, l.Size > 1 || l.Steps != nil, interrupt)
-	}
-	switch {
-	case forPeople && r.output != nil, !forPeople && a.terminal(a.err):
-		r.messages = a.err
-	case !forPeople:
-		r.messages = io.Discard
-	}
-	r.sessionOptions = sessionOptions{create: !o.from.DryRun, allowTemp: o.from.DryRun, worker: !o.from.DryRun, ownJobs: &embedded.OwnJobs{}, fresh: !l.Reuses(), keep: o.keep, fakeGPUs: o.fakeGPUs}
-	if r.sessionOptions.maxOutput, err = parseMaxOutput(o.maxOutput); err != nil {
-		return err
-	}
-	if r.sessionOptions.devices, err = findDevices(o.fakeGPUs, true); err != nil {
-		return err
-	}
-	if o.jobs > 0 {
-		r.sessionOptions.capacity = &volleyv1.Resources{CpuMilli: int64(o.jobs) * 1000}
-	}
-	if !o.from.DryRun {
-		r.sessionOptions.placement = placementFor(l.Spec, hosts)
-	}
-	first := r.sessionOptions
-	scripts := newScriptRuns(a, o.from.StateDir, l.Spec)
-	defer scripts.releaseJob(&err)
-	if !o.from.DryRun {
-		first.before = func(ctx context.Context, c *client.Client) error {
-			scripts.terminateAbandoned(ctx, c, "")
-			if !o.from.isFile() || a.script != nil { // other jobs of one name may be unrelated
-				return nil
-			}
-			return r.terminateAbandonedRun(ctx, c, l.Spec)
-		}
-	}
-	var machines pools.Run
-	if o.from.StateDir != "" && !o.from.DryRun {
-		if err := machines.Hold(ctx, o.from.StateDir, l.Spec); err != nil {
+	defer r.finish(ctx, &err)
+	for _, step := range []func(context.Context) error{r.load, r.place, r.launch.Prepare, r.launch.TakeOver, r.launch.PrepareMachines} {
+		if err := step(ctx); err != nil {
 			return err
 		}
-	}
-	if r.session, err = a.openSession(ctx, first); err != nil {
-		return err
-	}
-	defer r.session.closeWithError(&err)
-	defer func() { handOverJobs(ctx, a, r.session, r.sessionOptions, &err, r.ownJobID) }()
-	defer printBill(ctx, a, r.session, openBill(ctx, r.session, &machines))
-	defer releaseMachines(ctx, a, r.session, &machines)
-	if o.jobs > 0 && (r.session.embedded == nil || !r.session.embedded.RunsTasks()) {
-		fmt.Fprintln(a.err, "--jobs is ignored: the worker of another process runs the tasks")
-	}
-	if o.fakeGPUs != "" && (r.session.embedded == nil || !r.session.embedded.RunsTasks()) {
-		fmt.Fprintln(a.err, "--fake-gpus is ignored: the worker of another process runs the tasks")
-	}
-	if o.maxOutput != "" && (r.session.embedded == nil || !r.session.embedded.RunsTasks()) {
-		fmt.Fprintln(a.err, "--max-output is ignored: the worker of another process runs the tasks; set `maxOutput` in the job file instead")
-	}
-	submitter := newSubmitter(a, r.session)
-	submitter.OwnJobs = r.sessionOptions.ownJobs
-	submitter.Retry = func(ctx context.Context, call func() error) error {
-		return r.session.retryOnRejoin(ctx, r.sessionOptions, func() error {
-			submitter.Client, submitter.Embedded = r.session.Client, r.session.embedded
-			return call()
-		})
-	}
-	defer func() {
-		if client.Kind(err) == client.Unreachable {
-			a.signals.warnJobStillRunning()
-		}
-	}()
-	// Other jobs that still run are followed, but the records of a function are in another file each time.
-	isFunctionMap := a.script != nil && a.script.mapsFunction
-	if !o.from.DryRun && (isFunctionMap || l.Spec.GetResults().GetWrittenByTasks()) {
-		_ = submitter.Retry(ctx, func() error { // the submit reports a lasting error
-			scripts.terminateAbandoned(ctx, r.session.Client, l.Spec.GetName())
-			return awaitStoppingRuns(ctx, r.session.Client, l.Spec.GetName())
-		})
-	}
-	if err := submitter.Retry(ctx, func() error { return prepareJob(ctx, a, submitter, l) }); err != nil {
-		return err
-	}
-	if err := takeOverOrSupersede(ctx, r, submitter); err != nil {
-		return err
-	}
-	switch {
-	case hosts != nil && !o.from.DryRun:
-		err = prepareHosts(ctx, a, r.session, submitter, *hosts, l)
-	case hosts == nil && r.session.link == nil:
-		err = r.preparePool(ctx, submitter, target)
-	}
-	if err != nil {
-		return err
 	}
 	for {
-		id, err := r.submitOrJoin(ctx, submitter)
-		if err != nil || o.from.DryRun {
+		plan, err := r.launch.Plan(ctx)
+		if err != nil {
 			return err
 		}
-		if a.script != nil && id == r.ownJobID {
-			_ = submitter.Retry(ctx, func() error { return scripts.holdJob(ctx, r.session.Client, id) }) // the job runs all the same
-		}
-		if resubmit, err := r.followToEnd(ctx, id); !resubmit {
+		if err := r.printPlan(ctx, plan); err != nil || o.from.DryRun {
 			return err
 		}
-		if r.output != nil {
-			r.output = newOutputFollower(a, l.Size > 1 || l.Steps != nil, interrupt)
+		started, err := r.start(ctx, plan)
+		if err != nil {
+			return err
+		}
+		if isWorkLeft, err := r.followToEnd(ctx, started); !isWorkLeft {
+			return err
 		}
 	}
 }
 
-// Status reasons for jobs that run terminates. They are stored in the journal.
-const (
-	reasonInterrupted = "Interrupted by user"
-	reasonSuperseded  = "Superseded by a later run"
-)
-
-// terminatedByOwnCommand reports whether the job was terminated only because its command was
-// interrupted. Other commands that follow it still want its results.
-func terminatedByOwnCommand(j *volleyv1.Job) bool {
-	return j.GetStatusReason() == reasonInterrupted || j.GetStatusReason() == reasonSuperseded
+// parseWorkerFlags checks the flags for tasks that run in this process.
+func parseWorkerFlags(o runOptions) (_ *folder.WorkerOptions, err error) {
+	if o.jobs < 0 {
+		return nil, usagef("--jobs %d: want a number from 1, or 0 for all CPUs", o.jobs)
+	}
+	isGiven := o.jobs > 0 || o.fakeGPUs != "" || o.maxOutput != ""
+	if isGiven && o.on != "" {
+		return nil, usagef("--jobs, --fake-gpus and --max-output are for tasks that run here: within --on, use --machine-cpus or --worker-arg")
+	}
+	w := &folder.WorkerOptions{CPUMilli: int64(o.jobs) * 1000, FakeGPUs: o.fakeGPUs}
+	w.MaxOutput, err = parseMaxOutput(o.maxOutput)
+	if err != nil {
+		return nil, err
+	}
+	w.Devices, err = findDevices(o.fakeGPUs, true)
+	return w, err
 }
 
-// preparePool does nothing without --on, nor for a job that was taken over, whose hosts may be out of reach just now.
-func (r *runner) preparePool(ctx context.Context, submitter *submit.Submitter, target *volleyv1.Pool) error {
-	if target == nil || r.ownJobID != "" {
+func newRunner(a *app, o runOptions, interrupt func()) (*runner, error) {
+	format, err := a.format()
+	if err != nil {
+		return nil, err
+	}
+	if err := o.keep.check(); err != nil {
+		return nil, err
+	}
+	worker, err := parseWorkerFlags(o)
+	if err != nil {
+		return nil, err
+	}
+	r := &runner{app: a, options: o, format: format, messages: a.out, interrupt: interrupt}
+	from := &r.options.from.Source
+	from.Reuse = !o.fresh && from.IsFile()
+	if a.script != nil {
+		from.RecordFiles = a.script.recordFiles
+	}
+	launcher := newLauncher(a)
+	launcher.Observer.OnSupersede = func(old launch.Superseded) { printSuperseded(r.messages, old) }
+	launcher.Observer.OnPoolTrial = r.showPoolTrial
+	r.launch = launcher.New(launch.Request{
+		Source: from, On: o.on, Yes: o.yes, Worker: worker, KeepAge: o.keep.age, KeepJobs: o.keep.givenJobs(), Script: a.script.forLaunch(),
+	})
+	return r, nil
+}
+
+// load reads the job, which decides where messages go and whether the output of tasks is shown.
+func (r *runner) load(ctx context.Context) error {
+	if err := r.launch.Load(ctx); err != nil {
+		return err
+	}
+	r.job = r.launch.Jobs[0]
+	r.signals.startsOver.Store(!r.job.Reuses())
+	forPeople := r.format == render.FormatTable || r.format == render.FormatWide
+	if !r.options.logsGiven {
+		r.options.logs = forPeople && !r.options.from.IsFile() && r.job.Size == 1
+	}
+	r.beginOutput()
+	switch {
+	case forPeople && r.output == nil:
+	case forPeople || r.terminal(r.err):
+		r.messages = r.err
+	default:
+		r.messages = io.Discard
+	}
+	return nil
+}
+
+// beginOutput makes the printer of --logs for the next job that is followed.
+func (r *runner) beginOutput() {
+	if r.options.logs && !r.options.from.DryRun {
+		r.output = newOutputFollower(r.app, r.job.Size > 1 || r.job.Steps != nil, r.interrupt)
+	}
+}
+
+// place opens the session, and names the flags that have no effect with it.
+func (r *runner) place(ctx context.Context) error {
+	if err := r.launch.Place(ctx); err != nil {
+		return err
+	}
+	r.session = r.launch.Session
+	if r.session.RunsTasks() {
 		return nil
 	}
-	work := workInPool(ctx, submitter, target, r.job)
-	defer noteSlowTrial(r.app, target).Stop()
-	return r.session.retryOnRejoin(ctx, r.sessionOptions, func() error {
-		tried, err := pools.Prepare(ctx, r.session.Client, r.session.embedded, target, work, r.options.from.DryRun)
-		if r.options.from.DryRun && r.messages != io.Discard {
-			pools.PrintPlan(r.messages, tried)
-			printLaunchDescription(r.messages, tried.GetDescription())
-		} else {
-			pools.PrintPlan(r.err, tried)
-		}
-		return err
-	})
+	if r.options.jobs > 0 {
+		r.note("--jobs is ignored: the worker of another process runs the tasks")
+	}
+	if r.options.fakeGPUs != "" {
+		r.note("--fake-gpus is ignored: the worker of another process runs the tasks")
+	}
+	if r.options.maxOutput != "" {
+		r.note("--max-output is ignored: the worker of another process runs the tasks; set `maxOutput` in the job file instead")
+	}
+	return nil
 }
 
-// submitOrJoin prints the plan, and returns the id of the job to follow.
-func (r *runner) submitOrJoin(ctx context.Context, submitter *submit.Submitter) (string, error) {
-	if r.sessionOptions.placement.hosts != nil { // as the submitter does for an embedded coordinator
-		release, err := r.session.folder.LockSubmit(ctx)
-		if err != nil {
-			return "", err
+// showPoolTrial is launch.Observer.OnPoolTrial. In a dry run, the plan for the machines is part of the result.
+func (r *runner) showPoolTrial(pool *volleyv1.Pool) (end func(*volleyv1.TryPoolResponse)) {
+	note := noteSlowTrial(r.app, pool)
+	return func(tried *volleyv1.TryPoolResponse) {
+		note.Stop()
+		if !r.options.from.DryRun || r.messages == io.Discard {
+			pools.PrintPlan(r.err, tried)
+			return
 		}
-		defer release()
+		pools.PrintPlan(r.messages, tried)
+		printLaunchDescription(r.messages, tried.GetDescription())
 	}
-	id, joined, err := submitter.SubmitOrJoin(ctx, r.job, func(p *volleyv1.PlanJobResponse) error {
-		if err := r.printPlan(ctx, p); err != nil || r.options.from.DryRun || p.GetSameWork() {
-			return err
-		}
+}
+
+// start submits or joins the job, and tells the signal handler what an interrupt leaves running.
+func (r *runner) start(ctx context.Context, plan *launch.Plan) (launch.Started, error) {
+	if plan.Action == launch.Submit {
 		if ctx.Err() != nil {
-			return errInterrupted
+			return launch.Started{}, errInterrupted
 		}
 		r.signals.hasLastCall.Store(true)
-		if r.session.embedded == nil {
+		if !r.session.IsLocal() {
 			r.signals.remote.Store(new(string))
 		}
-		return nil
-	})
-	switch {
-	case joined && id == r.ownJobID:
-		fmt.Fprintf(r.messages, "job %s of the same name had not ended: this run takes it over, with the tasks that still run\n", id)
-		r.warnOfIgnoredReceivers(ctx, id)
-	case joined && r.job.Response.GetRepaired():
-		r.signals.remote.Store(nil)
-		fmt.Fprintf(r.messages, "job %s of the same run has not ended: it takes the repair, and its other steps go on\n", id)
-		r.warnOfIgnoredReceivers(ctx, id)
-	case joined:
-		fmt.Fprintf(r.messages, "job %s of the same name is already doing this work: following it\n", id)
-		r.warnOfIgnoredReceivers(ctx, id)
-	case id != "":
-		if r.ownJobID = id; r.session.embedded == nil {
-			r.signals.remote.Store(&r.ownJobID)
-		}
-	case client.Kind(err) != client.Unreachable:
+	}
+	started, err := r.launch.Start(ctx, plan)
+	if client.Kind(err) != client.Unreachable { // otherwise the job may exist
 		r.signals.remote.Store(nil)
 	}
-	return id, err
+	if err != nil {
+		return started, err
+	}
+	if started.IsOwn() && !r.session.IsLocal() {
+		r.signals.remote.Store(&started.JobID)
+	}
+	if text := joinTexts[started.Action]; text != "" {
+		fmt.Fprintf(r.messages, text, started.JobID)
+		r.warnOfIgnoredSettings(ctx, started.JobID, plan.IgnoredSettings)
+	}
+	return started, nil
 }
 
-// warnOfIgnoredReceivers names those that this command asks for, and the job that it has joined does not.
-func (r *runner) warnOfIgnoredReceivers(ctx context.Context, id string) {
+// joinTexts take the id of the live job.
+var joinTexts = map[launch.Action]string{
+	launch.Join:     "job %s of the same name is already doing this work: following it\n",
+	launch.TakeOver: "job %s of the same name had not ended: this run takes it over, with the tasks that still run\n",
+	launch.Repair:   "job %s of the same run has not ended: it takes the repair, and its other steps go on\n",
+}
+
+// warnOfIgnoredSettings names what this command asks for, and the job that it has joined does otherwise.
+func (r *runner) warnOfIgnoredSettings(ctx context.Context, id string, keys []string) {
+	keys = slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return key == "notify" }) // see below
+	if len(keys) > 0 {
+		r.warn(fmt.Sprintf("job %s keeps the settings that it was submitted with, not this run's: %s; to change them, end it with `volley cancel %[1]s --terminate` and run again",
+			id, render.Clean(strings.Join(keys, ", "))))
+	}
 	if len(r.job.Spec.GetNotify()) == 0 {
 		return
 	}
@@ -392,14 +337,29 @@ func (r *runner) warnOfIgnoredReceivers(ctx context.Context, id string) {
 	}
 }
 
+// finish closes the launch, and updates the command's error.
+func (r *runner) finish(ctx context.Context, err *error) {
+	if client.Kind(*err) == client.Unreachable {
+		r.signals.warnJobStillRunning()
+	}
+	closeLaunch(ctx, r.app, r.launch, err)
+}
+
+// terminatedByOwnCommand reports whether the job was terminated only because its command was
+// interrupted. Other commands that follow it still want its results.
+func terminatedByOwnCommand(j *volleyv1.Job) bool {
+	return j.GetStatusReason() == launch.ReasonInterrupted || j.GetStatusReason() == launch.ReasonSuperseded
+}
+
 // followToEnd follows the job to its end. If another command submitted it, neither an interrupt
 // nor a failed task terminates it. resubmit reports that the other command was interrupted, so the
 // remaining work must be submitted again.
-func (r *runner) followToEnd(ctx context.Context, id string) (resubmit bool, err error) {
-	mine := id == r.ownJobID
-	f := followOptions{session: r.sessionOptions, output: r.output, script: r.script}
+func (r *runner) followToEnd(ctx context.Context, started launch.Started) (resubmit bool, err error) {
+	id := started.JobID
+	mine := started.IsOwn()
+	f := followOptions{output: r.output, script: r.script}
 	if mine {
-		f.pool = r.options.from.Pool
+		f.pool = r.launch.Pool()
 	}
 	switch {
 	case !r.options.watch || r.messages == io.Discard:
@@ -426,7 +386,7 @@ func (r *runner) followToEnd(ctx context.Context, id string) (resubmit bool, err
 		fmt.Fprintf(r.messages, "interrupted: %s; job %s belongs to another command and was not terminated\n", doneText(job), id)
 		return false, errInterrupted
 	case mine && errors.Is(context.Cause(ctx), errInterrupted):
-		if job, err = r.terminateAndWait(id, f, reasonInterrupted, job); err == nil {
+		if job, err = r.terminateAndWait(id, f, launch.ReasonInterrupted, job); err == nil {
 			return false, r.printInterrupted(job)
 		}
 	}
@@ -435,23 +395,24 @@ func (r *runner) followToEnd(ctx context.Context, id string) (resubmit bool, err
 	}
 	if !mine && terminatedByOwnCommand(job) {
 		fmt.Fprintf(r.messages, "job %s was interrupted by the command that started it, %s: this run resumes from there\n", id, doneText(job))
+		r.beginOutput()
 		return true, nil
 	}
-	if id == r.abandoned.GetId() && r.abandoned.GetCounts().GetFailed() > 0 && !job.GetCancelled() {
-		return true, nil // like every run, this one repeats what had failed before it
+	if started.HadFailures && !job.GetCancelled() {
+		r.beginOutput()
+		return true, nil
 	}
+	r.session.NeedNoWorker()
 	r.fetchCompletedSpec(ctx, id)
 	restoreErr := restoreOutputs(ctx, r.app, r.session, job, r.job.Spec)
 	if r.script != nil {
 		r.script.sendOwnFailure(job, restoreErr)
 	}
 	ctx = context.WithoutCancel(ctx)
-	// The steps of a flow are read from the coordinator, whose process may have ended with the flow.
-	printErr := r.session.retryOnRejoin(ctx, sessionOptions{}, func() error { return r.printResult(ctx, job) })
-	if err := errors.Join(printErr, restoreErr); err != nil {
+	if err := errors.Join(r.printResult(ctx, job), restoreErr); err != nil {
 		return false, err
 	}
-	if !r.options.from.isFile() && !r.job.Array && !job.MultiNode {
+	if !r.options.from.IsFile() && !r.job.Array && !job.MultiNode {
 		return false, commandExitError(ctx, r.session, job)
 	}
 	return false, jobExitError(job)
@@ -470,34 +431,10 @@ func (r *runner) fetchCompletedSpec(ctx context.Context, id string) {
 	}
 }
 
-// terminateAbandonedRun terminates the job that a killed run left behind. The new job reuses its
-// finished tasks; the others would run twice. It is safe only in the directory's owner, which
-// knows that nobody follows the job, and before the worker starts. A job with tasks on other machines is left
-// to takeOverOrSupersede.
-func (r *runner) terminateAbandonedRun(ctx context.Context, c *client.Client, spec *volleyv1.JobSpec) error {
-	for j, err := range c.List(ctx, &volleyv1.ListJobsRequest{Name: spec.Name, States: unfinishedStates}) {
-		if err != nil {
-			return err
-		}
-		earlier, err := c.Job(ctx, client.Ref{ID: j.Id})
-		if err != nil {
-			return err
-		}
-		if earlier.GetSpec().GetProvenance() != nil && !provenance.SameProject(earlier.GetSpec(), spec) {
-			continue
-		}
-		if r.abandoned == nil && r.job.Reuses() && mayTakeOver(r, earlier, spec) {
-			r.abandoned = j
-		} else if err := supersedeJob(ctx, r, c, j); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// printPlan says what will run, and why earlier results are not reused. p is nil if everything runs.
-func (r *runner) printPlan(ctx context.Context, p *volleyv1.PlanJobResponse) error {
+// printPlan says what will run, and why earlier results are not reused.
+func (r *runner) printPlan(ctx context.Context, plan *launch.Plan) error {
 	l := r.job.Loaded
+	p := plan.Details
 	if p == nil {
 		if r.output == nil || l.Size > 1 {
 			fmt.Fprintln(r.messages, sizeText(l.Spec, l.Size))
@@ -521,7 +458,7 @@ func (r *runner) printPlan(ctx context.Context, p *volleyv1.PlanJobResponse) err
 	if p.GetDeferred() != nil {
 		fmt.Fprintln(r.messages, sizeText(l.Spec, l.Size))
 	} else {
-		fmt.Fprintln(r.messages, planText(p, progress.Noun(l.Spec)))
+		fmt.Fprintln(r.messages, planText(plan, progress.Noun(l.Spec)))
 	}
 	printPlanHints(r.messages, l, p)
 	if r.script != nil {
@@ -595,10 +532,9 @@ const maxReasons = 6
 
 // planText is "24 points: 20 done before, 3 new, 1 failed before; train.py
 // changed since job 4".
-func planText(p *volleyv1.PlanJobResponse, noun string) string {
-	if r := p.GetRecords(); r != nil {
-		p, noun = proto.CloneOf(p), "record"
-		p.Total, p.Reused, p.NewPoints, p.Changed, p.Failed, p.InProgress = r.Total, r.Reused, r.NewRecords, r.Changed, r.Failed, r.InProgress
+func planText(p *launch.Plan, noun string) string {
+	if p.CountsRecords {
+		noun = "record"
 	}
 	var parts []string
 	add := func(n uint64, what string) {
@@ -607,15 +543,15 @@ func planText(p *volleyv1.PlanJobResponse, noun string) string {
 		}
 	}
 	add(p.Reused, "done before")
-	if doing := "being done by job " + p.LiveJobId; p.SameWork {
+	if doing := "being done by job " + p.LiveJob; p.Action != launch.Submit {
 		add(p.InProgress, doing)
 	} else {
 		// Waiting for the other job's results would tie one job to another
 		// that may fail, or be cancelled.
 		add(p.InProgress, doing+" (they run here too)")
 	}
-	if p.PreviousJobId != "" {
-		add(p.NewPoints, "new")
+	if p.PreviousJob != "" {
+		add(p.New, "new")
 	}
 	add(p.Changed, "changed")
 	add(p.Failed, "failed or interrupted before")
@@ -624,9 +560,6 @@ func planText(p *volleyv1.PlanJobResponse, noun string) string {
 		text += ": " + strings.Join(parts, ", ")
 	}
 	said := []string{text}
-	if p.GetRecords().GetChanged() > 0 && len(p.Reasons) == 0 {
-		said = append(said, "the program or its data differed when they were done")
-	}
 	for i, reason := range p.Reasons {
 		if more := len(p.Reasons) - maxReasons; i == maxReasons && more > 1 {
 			said = append(said, fmt.Sprintf("and %d more changes (--dry-run -o json lists all)", more))
@@ -644,7 +577,7 @@ func planText(p *volleyv1.PlanJobResponse, noun string) string {
 // the next interrupt ends the process.
 func (r *runner) terminateAndWait(id string, f followOptions, reason string, last *volleyv1.Job) (*volleyv1.Job, error) {
 	ctx := context.Background()
-	if err := r.session.retryOnRejoin(ctx, r.sessionOptions, func() error { return r.session.Terminate(ctx, id, reason) }); err != nil && client.Kind(err) != client.Refused {
+	if err := r.session.Terminate(ctx, id, reason); err != nil && client.Kind(err) != client.Refused {
 		return last, err
 	}
 	r.signals.remote.Store(nil)

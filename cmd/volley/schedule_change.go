@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -43,7 +44,7 @@ func createSchedules(ctx context.Context, a *app, from *jobSource, files []strin
 	}()
 	fileByName := map[string]string{}
 	for _, from.File = range files {
-		j, err := loadJob(ctx, a, from)
+		j, err := newLauncher(a).LoadJob(ctx, &from.Source)
 		if err != nil {
 			return err
 		}
@@ -57,14 +58,14 @@ func createSchedules(ctx context.Context, a *app, from *jobSource, files []strin
 		fileByName[j.Spec.GetName()] = from.File
 		warnOfYearAhead(a, from.File, j.Schedule.GetTimetable(), j.Spec.GetFlow(), time.Now())
 	}
-	s, err := a.openSession(ctx, sessionOptions{create: true, placement: placement{isLocal: true, startsMachines: true}})
+	s, err := opener(a).Open(ctx, folder.Needs{Create: true, Placement: folder.Placement{IsLocal: true, StartsMachines: true}})
 	if err != nil {
 		return err
 	}
-	defer s.closeWithError(&err)
-	submitter := newSubmitter(a, s)
+	defer s.CloseWithError(&err)
+	submitter := newLauncher(a).NewSubmitter(s)
 	for _, j := range jobs {
-		if err := prepareJob(ctx, a, submitter, j); err != nil {
+		if err := newLauncher(a).PrepareJob(ctx, submitter, j); err != nil {
 			return err
 		}
 		old, _ := s.Schedule(ctx, j.Spec.GetName()) // there may be none
@@ -89,7 +90,7 @@ func createSchedules(ctx context.Context, a *app, from *jobSource, files []strin
 }
 
 func warnIfSchedulesHeld(ctx context.Context, a *app, s *session) error {
-	if s.embedded == nil {
+	if !s.IsLocal() {
 		return nil
 	}
 	isHeld, err := s.HoldsSchedules(ctx)
@@ -146,8 +147,8 @@ func newScheduleRmCommand(a *app) *cobra.Command {
 		Long:  "Remove schedules with their queued runs. The jobs that they have submitted go on.",
 	}, func(ctx context.Context, s *session, name string) (string, error) {
 		err := s.DeleteSchedule(ctx, name)
-		if err == nil && s.embedded != nil {
-			err = s.embedded.RemoveDeletedFiles(ctx)
+		if err == nil {
+			err = s.RemoveDeletedFiles(ctx)
 		}
 		return "removed", err
 	})
@@ -215,8 +216,8 @@ func runSchedule(ctx context.Context, a *app, s *session, req *volleyv1.RunSched
 		}
 	case slices.ContainsFunc(runs, func(run *volleyv1.ScheduleRun) bool { return run.GetJob() == 0 }):
 		err = warnIfSchedulesHeld(ctx, a, s)
-	case s.embedded != nil && !s.embedded.HasWorker():
-		fmt.Fprintf(a.err, "no worker runs in %s: `volley wait %d` runs it\n", s.embedded.Dir(), runs[0].GetJob())
+	case s.LacksWorker():
+		fmt.Fprintf(a.err, "no worker runs in %s: `volley wait %d` runs it\n", s.Dir(), runs[0].GetJob())
 	}
 	return runs, err
 }

@@ -8,11 +8,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"time"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/launch"
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/cmd/internal/script"
 	"github.com/volley-batch/volley/internal/image"
@@ -38,13 +38,21 @@ var scriptOperations = map[string]func(ctx context.Context, a *app, args []strin
 // scriptLink is the script for which a command runs.
 type scriptLink struct {
 	*script.Link
-	// onFollow, unless nil, is called for each connection over which a job is followed, and finish before that ends.
+	// onFollow, unless nil, is called when the command begins to follow a job, and finish before that ends.
 	onFollow func(ctx context.Context, s *session, id string) (finish func(ended bool))
 	// runsFunction says that the Python package has written the job file.
 	runsFunction bool
 	// mapsFunction says that the job is the map of a function. recordFiles is its jobfile.Options.RecordFiles.
 	mapsFunction bool
 	recordFiles  []string
+}
+
+// forLaunch returns nil if l is nil.
+func (l *scriptLink) forLaunch() *launch.Script {
+	if l == nil {
+		return nil
+	}
+	return &launch.Script{MapsFunction: l.mapsFunction}
 }
 
 // formatDiagnostic leaves out positions in the job of a function, which its user has never seen. l may be nil.
@@ -124,52 +132,34 @@ func executeForScript(ctx context.Context, a *app, args []string) int {
 	return status
 }
 
-// callForScript runs an idempotent command, and sends its "output" in base64. It starts over if the owner of .volley
-// exits meanwhile, which is common among the commands of a script's threads.
+// callForScript runs a command, and sends its "output" in base64.
 func callForScript(ctx context.Context, a *app, args []string) error {
-	for {
-		var output, messages bytes.Buffer
-		a.in, a.out, a.err = strings.NewReader(a.script.Input), &output, &messages
-		if len(args) > 0 && args[0] == "logs" { // its stderr is that of the tasks
-			a.err = &output
-		}
-		root := newRootCommand(a)
-		root.SetArgs(args)
-		err := root.ExecuteContext(ctx)
-		if _, isOwnerGone := errors.AsType[*ownerGoneError](err); !isOwnerGone || ctx.Err() != nil {
-			a.script.Send("stderr", messages.String())
-			a.script.Send("output", output.Bytes())
-			return err
-		}
+	var output, messages bytes.Buffer
+	a.out = &output
+	a.err = &messages
+	if len(args) > 0 && args[0] == "logs" { // its stderr is the tasks'
+		a.err = &output
 	}
+	root := newRootCommand(a)
+	root.SetArgs(args)
+	err := root.ExecuteContext(ctx)
+	a.script.Send("stderr", messages.String())
+	a.script.Send("output", output.Bytes())
+	return err
 }
 
 // describeForScript sends the progress of jobs once.
 func describeForScript(ctx context.Context, a *app, names []string) error {
 	return a.withSession(ctx, func(s *session) error {
-		return s.retryOnRejoin(ctx, sessionOptions{}, func() error {
-			ids, err := resolveJobIDs(ctx, s, a.err, "job", names)
-			for _, id := range ids {
-				d, err := s.Job(ctx, client.Ref{ID: id})
-				if err != nil {
-					return err
-				}
-				state := progress.State{Job: d.GetJob(), Curves: progress.RunningCurves(ctx, s.Client, d.GetJob())}
-				script.NewView(a.script.Link).Update(state, time.Now())
+		ids, err := resolveJobIDs(ctx, s, a.err, "job", names)
+		for _, id := range ids {
+			d, err := s.Job(ctx, client.Ref{ID: id})
+			if err != nil {
+				return err
 			}
-			return err
-		})
+			state := progress.State{Job: d.GetJob(), Curves: progress.RunningCurves(ctx, s.Client, d.GetJob())}
+			script.NewView(a.script.Link).Update(state, time.Now())
+		}
+		return err
 	})
-}
-
-// continueForScript leaves the unfinished jobs of .volley to the background process when the session closes: a
-// script expects what it has submitted to run while it does something else.
-func continueForScript(ctx context.Context, a *app, s *session, n sessionOptions) {
-	if a.script == nil || s.embedded == nil || s.embedded.HasWorker() && !s.embedded.RunsTasks() {
-		return
-	}
-	for range s.List(context.WithoutCancel(ctx), &volleyv1.ListJobsRequest{States: unfinishedStates}) { //nolint:errcheck // in doubt, jobs go on
-		s.afterClose = func() { continueInBackground(io.Discard, s.embedded.Dir(), n, nil) }
-		break
-	}
 }

@@ -94,7 +94,7 @@ func (r functionRun) follow(ctx context.Context, job *functionJob) (finish func(
 	}
 }
 
-// functionJob is the job of a functionRun, over one connection.
+// functionJob is the job of a functionRun.
 type functionJob struct {
 	link    *script.Link
 	session *session
@@ -126,7 +126,7 @@ func (j *functionJob) sendRows(records ...*volleyv1.Child) {
 	}
 }
 
-// sendAllRecords makes up for streams that broke at the job's end, as when the owner of .volley exits with it.
+// sendAllRecords makes up for streams that have broken for good.
 func (j *functionJob) sendAllRecords(ctx context.Context) {
 	for record, err := range j.session.Results(ctx, &volleyv1.ListResultsRequest{JobId: j.id, Records: true}) {
 		switch {
@@ -182,7 +182,7 @@ func (j *functionJob) terminateIfUnloadable(ctx context.Context, job *volleyv1.J
 		}
 		var stderr bytes.Buffer
 		task := client.ChildRef(job, group.GetExamples()[0])
-		_ = writeLogs(j.session.logs(ctx, task, &volleyv1.ReadLogsRequest{TailBytes: failure.TailBytes, MaskSecrets: true}), io.Discard, &stderr) // the message names the log
+		_ = writeLogs(j.session.ReadLogs(ctx, task, &volleyv1.ReadLogsRequest{TailBytes: failure.TailBytes, MaskSecrets: true}), io.Discard, &stderr) // the message names the log
 		line := text.Clip(failure.LastLine(nil, stderr.Bytes()), maxLoadErrorBytes)
 		j.link.Send("error", fmt.Sprintf("%s (see `volley logs %s`)", line, task))
 		_ = j.session.Terminate(ctx, j.id, line) // it may have ended

@@ -57,7 +57,7 @@ func runShell(ctx context.Context, a *app, name string, command, ports []string)
 	var route *taskshell.Route
 	req := visit.Request{Args: command}
 	// The session ends first: a shell may stay open for days.
-	if err := a.withRejoiningSession(ctx, func(s *session) (err error) {
+	if err := a.withSession(ctx, func(s *session) (err error) {
 		route, err = locateShell(ctx, a, s, name, &req)
 		return err
 	}); err != nil {
@@ -134,7 +134,7 @@ func locateShell(ctx context.Context, a *app, s *session, name string, req *visi
 func routeToTask(a *app, spec *volleyv1.JobSpec, place *volleyv1.TaskPlace) *taskshell.Route {
 	login, dir := proto.CloneOf(place.GetLogin()), ""
 	if a.addr() == "" {
-		dir, _ = a.stateDir(false) // the session has had its error
+		dir, _ = opener(a).FindDir(false) // the session has had its error
 	}
 	data, _ := filepath.Abs(filepath.Join(dir, "worker"))
 	switch {

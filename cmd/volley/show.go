@@ -43,7 +43,7 @@ func runShow(ctx context.Context, a *app, names []string) error {
 	if err != nil {
 		return err
 	}
-	return a.withReadingSession(ctx, func(s *session) error {
+	return a.withSession(ctx, func(s *session) error {
 		// Look up everything before printing, so that an error leaves no partial JSON array.
 		refs := make([]client.Ref, len(names))
 		details := make([]*volleyv1.JobDetail, len(names))
@@ -54,9 +54,7 @@ func runShow(ctx context.Context, a *app, names []string) error {
 			if details[i], err = s.Job(ctx, refs[i]); err != nil {
 				return err
 			}
-			if s.embedded != nil {
-				s.embedded.FindWorkdirs(refs[i], details[i].Child)
-			}
+			s.FindWorkdirs(refs[i], details[i].Child)
 		}
 		switch {
 		case format == render.FormatName:

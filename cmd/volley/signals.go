@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/internal/sys/atomicfile"
 	"github.com/volley-batch/volley/internal/sys/systemd"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -45,8 +46,10 @@ type signalHandler struct {
 	// launched: a pool has started this worker. Nothing restarts it, and a repeated SIGTERM, as from both a batch
 	// system and its script, does not cut its clean-up short.
 	launched atomic.Bool
-	// working is the embedded instance that runs tasks in this process, or nil.
-	working atomic.Pointer[localWorker]
+	// working is the worker that runs tasks in this process, or nil.
+	working atomic.Pointer[folder.Worker]
+	// startsOver: repeating the command runs all tasks again.
+	startsOver atomic.Bool
 	// remote is the id of the job that run has submitted to a remote coordinator, until the job is
 	// known to end. It is empty during the submit, and nil if there is no such job.
 	remote atomic.Pointer[string]
@@ -114,9 +117,9 @@ func (h *signalHandler) killLocalTasks() {
 	if w == nil {
 		return
 	}
-	n, others := w.instance.Kill()
+	n := w.Kill()
 	how := "run the same command to resume"
-	if w.options.fresh {
+	if h.startsOver.Load() {
 		how = "the same command starts over"
 	}
 	switch n {
@@ -126,9 +129,6 @@ func (h *signalHandler) killLocalTasks() {
 		fmt.Fprintln(h.stderr, "1 task was killed; "+how)
 	default:
 		fmt.Fprintf(h.stderr, "%s tasks were killed; %s\n", render.Count(uint64(n)), how)
-	}
-	if others {
-		continueInBackground(h.stderr, w.instance.Dir(), w.options, nil)
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/volley-batch/volley/cmd/internal/folder"
 )
 
 func TestTimeOfForcedExit(t *testing.T) {
@@ -22,7 +24,7 @@ func TestTimeOfForcedExit(t *testing.T) {
 		"ordinary":       {func(*signalHandler) {}, exitTimeout},
 		"with last call": {func(h *signalHandler) { h.hasLastCall.Store(true) }, lastCallTimeout},
 		"server":         {func(h *signalHandler) { h.stopsInOrder.Store(true) }, secondSignal},
-		"with tasks":     {func(h *signalHandler) { h.working.Store(&localWorker{}) }, secondSignal},
+		"with tasks":     {func(h *signalHandler) { h.working.Store(&folder.Worker{}) }, secondSignal},
 		"whose job is terminated late": {func(h *signalHandler) {
 			h.hasLastCall.Store(true)
 			time.AfterFunc(lastCallTimeout-time.Second, func() { h.stopsInOrder.Store(true) })

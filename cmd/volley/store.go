@@ -17,6 +17,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/coordinator"
 	"github.com/volley-batch/volley/internal/data/objstore"
 	"github.com/volley-batch/volley/internal/data/objstore/s3store"
@@ -138,22 +139,18 @@ var (
 )
 
 // openSessionStore opens the store of --store, or else the one in the session's state directory.
-func openSessionStore(ctx context.Context, a *app, s *session, where string) (objstore.Store, error) {
-	store, err := openStore(ctx, a.getenv, where)
+func openSessionStore(ctx context.Context, a *app, where folder.Location, named string) (objstore.Store, error) {
+	store, err := openStore(ctx, a.getenv, named)
 	if store != nil || err != nil {
 		return store, err
 	}
-	if s.link != nil {
-		return nil, refusedf("the checkpoints are on %s: `volley recall` fetches them when the jobs there have ended", s.link.Host())
+	if where.Host != "" {
+		return nil, refusedf("the checkpoints are on %s: `volley recall` fetches them when the jobs there have ended", where.Host)
 	}
-	if s.embedded == nil {
+	if !where.IsLocal {
 		return nil, errStoreUnknown
 	}
-	dir, err := a.stateDir(false)
-	if err != nil {
-		return nil, err
-	}
-	dir = filepath.Join(dir, "worker", saver.StoreDir)
+	dir := filepath.Join(where.Dir, "worker", saver.StoreDir)
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		return nil, errNoCheckpoints
 	}
@@ -161,17 +158,9 @@ func openSessionStore(ctx context.Context, a *app, s *session, where string) (ob
 }
 
 // poolStoreOfJob returns the bucket of the pool in which a job of the session's state directory has run, or is empty.
-func poolStoreOfJob(s *session, spec *volleyv1.JobSpec) string {
-	if s.embedded == nil {
+func poolStoreOfJob(where folder.Location, spec *volleyv1.JobSpec) string {
+	if !where.IsLocal {
 		return ""
 	}
-	return coordinator.StoreOfPool(filepath.Join(s.embedded.Dir(), "coordinator"), spec.GetPlacement().GetPool())
-}
-
-// embeddedStore opens the store for tasks that run in this process. It returns nil if none will.
-func embeddedStore(ctx context.Context, a *app, n sessionOptions) (objstore.Store, error) {
-	if !n.worker {
-		return nil, nil //nolint:nilnil // no task runs here
-	}
-	return openWorkerStore(ctx, a, "")
+	return coordinator.StoreOfPool(filepath.Join(where.Dir, "coordinator"), spec.GetPlacement().GetPool())
 }

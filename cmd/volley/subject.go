@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -92,10 +93,10 @@ func removeEach[T any](ctx context.Context, a *app, subjects []T, remove func(*s
 // withSettings is withSession for a command that changes a setting. It creates the state directory,
 // because settings may come before the first job.
 func withSettings(ctx context.Context, a *app, do func(*session) error) (err error) {
-	s, err := a.openSession(ctx, sessionOptions{create: true})
+	s, err := opener(a).Open(ctx, folder.Needs{Create: true})
 	if err != nil {
 		return err
 	}
-	defer s.closeWithError(&err)
+	defer s.CloseWithError(&err)
 	return do(s)
 }

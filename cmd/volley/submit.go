@@ -5,16 +5,13 @@ package main
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/proto"
 
-	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/cmd/internal/pools"
+	"github.com/volley-batch/volley/cmd/internal/launch"
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -84,108 +81,61 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 		return err
 	}
 	o.from.Reuse = o.from.Reuse || !o.from.Steps.IsZero() // the other steps stay as they were
-	target, err := parseRunTarget(runOptions{on: o.on})
-	if err != nil {
-		return err
-	}
-	hosts, err := chooseHosts(ctx, a, o.on, target, true, false)
-	if err != nil {
-		return err
-	}
-	if hosts == nil && target.GetProvider() != nil {
-		return usagef("--on: submit takes the name of a pool or, with .volley, ssh:HOST,HOST, slurm:LOGIN, pbs:LOGIN or ec2 without a launch template; `volley run --on` takes all providers")
-	}
-	o.from.Pool, o.from.SendData = target.GetName(), target != nil
-	o.from.loader.SharesReads = o.files != nil
-	files := o.files
-	if files == nil {
-		files = []string{o.from.File}
-	}
-	// All are read first, so that a mistake in one submits none.
-	var jobs []*submit.Job
-	defer func() {
-		for _, j := range jobs {
-			j.Close()
-		}
-	}()
-	for _, o.from.File = range files {
-		if o.from.Key = o.key; o.key != "" && o.files != nil {
-			o.from.Key = fmt.Sprintf("%x", sha256.Sum256([]byte(o.key+"\x00"+o.from.File))) // a path may be longer than a key may
-		}
-		o.from.Target, o.from.On = proto.CloneOf(target), o.on
-		j, err := loadJob(ctx, a, &o.from)
-		if err != nil {
+	o.from.Key = o.key
+	l := newLauncher(a).New(launch.Request{Source: &o.from.Source, Files: o.files, On: o.on, Yes: o.yes, Script: a.script.forLaunch()})
+	defer closeLaunch(ctx, a, l, &err)
+	for _, step := range []func(context.Context) error{l.Load, l.Place, l.Prepare} {
+		if err := step(ctx); err != nil {
 			return err
 		}
-		jobs = append(jobs, j)
 	}
-	if err := setUpEC2(ctx, a, &o.from, o.yes, hosts, jobs...); err != nil {
+	hints := previewJobs(ctx, a, l)
+	if err := l.PrepareMachines(ctx); err != nil {
 		return err
 	}
-	s, err := a.openSession(ctx, sessionOptions{create: true, placement: placementFor(jobs[0].Spec, hosts)})
-	if err != nil {
-		return err
+	submitted, refusal := l.SubmitAll(ctx)
+	if len(submitted) == 0 {
+		return refusal
 	}
-	defer s.closeWithError(&err)
-	submitter, hints := newSubmitter(a, s), map[*submit.Job]string{}
-	for _, j := range jobs {
-		if err := prepareJob(ctx, a, submitter, j); err != nil {
-			return err
-		}
-		if !j.Reuses() {
-			hints[j] = earlierCheckpointHint(ctx, s, j.Spec, j.Size, "--reuse, or ")
-		} else if j.Spec.GetCheckpoint() != nil || len(j.Spec.GetProvenance().GetWatched()) > 0 || len(j.Spec.GetDependsOn()) > 0 {
-			p, _ := submitter.Plan(ctx, j) // Submit reports the error
-			if p.GetChanged() > 0 {
-				hints[j] = earlierCheckpointHint(ctx, s, j.Spec, j.Size, "")
-			}
-			// The plan does not know of the dependencies that this command is about to submit.
-			if p != nil && j != jobs[0] {
-				p.Hints = slices.DeleteFunc(p.Hints, func(hint string) bool { return !strings.Contains(hint, "`reuse: ") })
-			}
-			printPlanHints(a.err, j.Loaded, p)
-		}
-	}
-	if hosts != nil {
-		err = prepareHosts(ctx, a, s, submitter, *hosts, jobs...)
-	} else if target != nil {
-		var tried *volleyv1.TryPoolResponse
-		tried, err = pools.Prepare(ctx, s.Client, s.embedded, target, workInPool(ctx, submitter, target, jobs...), false)
-		pools.PrintPlan(a.err, tried)
-	}
-	if err != nil {
-		return err
-	}
-	refusal := submitter.Submit(ctx, jobs...)
-	submitted := slices.DeleteFunc(slices.Clone(jobs), func(j *submit.Job) bool { return j.Response == nil })
-	startFlowsOnClose(a, s, submitted)
-	continueForScript(ctx, a, s, sessionOptions{})
-	if len(submitted) > 0 {
-		err = printSubmitted(a, s, format, submitted, hints, len(jobs) > 1)
-	}
-	if len(submitted) > 0 && refusal != nil {
-		fmt.Fprintf(a.err, "%d of %d jobs are submitted; with --key, repeating a command submits only the rest\n", len(submitted), len(jobs))
+	err = printSubmitted(a, l.Session, format, submitted, hints, len(l.Jobs) > 1)
+	if refusal != nil {
+		fmt.Fprintf(a.err, "%d of %d jobs are submitted; with --key, repeating a command submits only the rest\n", len(submitted), len(l.Jobs))
 	}
 	for _, j := range submitted {
-		err = cmp.Or(err, restoreOutputs(ctx, a, s, j.Response.GetJob(), j.Spec))
+		err = cmp.Or(err, restoreOutputs(ctx, a, l.Session, j.Response.GetJob(), j.Spec))
 	}
-	if len(submitted) > 0 && hosts != nil && !hosts.IsLoginNode && submitted[0].Spec.GetEnvironment() != nil {
-		warnOfFailedStart(ctx, a, s, submitted[0].Response.GetJobId())
+	if l.BuildsOnHosts() {
+		warnOfFailedStart(ctx, a, l.Session, submitted[0].Response.GetJobId())
 	}
 	return cmp.Or(refusal, err)
 }
 
-// startFlowsOnClose starts the background process for flows, whose times would otherwise pass unnoticed.
-func startFlowsOnClose(a *app, s *session, jobs []*submit.Job) {
-	var ids []string
-	for _, j := range jobs {
-		if job := j.Response.GetJob(); job.GetFlow() && !client.Terminal(job.GetState()) {
-			ids = append(ids, job.GetId())
+// previewJobs prints the hints of the jobs' plans, and returns what to say of those that start without the checkpoints
+// of an earlier job.
+func previewJobs(ctx context.Context, a *app, l *launch.Launch) map[*submit.Job]string {
+	hints := map[*submit.Job]string{}
+	for i, j := range l.Jobs {
+		if !j.Reuses() {
+			hints[j] = earlierCheckpointHint(ctx, l.Session, j.Spec, j.Size, "--reuse, or ")
+			continue
 		}
+		mayHaveHints := j.Spec.GetCheckpoint() != nil || len(j.Spec.GetProvenance().GetWatched()) > 0 || len(j.Spec.GetDependsOn()) > 0
+		if !mayHaveHints {
+			continue
+		}
+		plan, err := l.Preview(ctx, j)
+		if err != nil {
+			continue // the submit reports it
+		}
+		if plan.Details.GetChanged() > 0 {
+			hints[j] = earlierCheckpointHint(ctx, l.Session, j.Spec, j.Size, "")
+		}
+		if i > 0 { // the plan does not know of the dependencies that this command is about to submit
+			plan.Details.Hints = slices.DeleteFunc(plan.Details.Hints, func(hint string) bool { return !strings.Contains(hint, "`reuse: ") })
+		}
+		printPlanHints(a.err, j.Loaded, plan.Details)
 	}
-	if len(ids) > 0 && s.embedded != nil && !s.embedded.HasWorker() {
-		s.afterClose = func() { continueInBackground(a.err, s.embedded.Dir(), sessionOptions{}, ids) }
-	}
+	return hints
 }
 
 // printSubmitted prints the jobs in the order of their files. hints say which start without the checkpoints
@@ -221,13 +171,13 @@ func printSubmitted(a *app, s *session, format render.Format, jobs []*submit.Job
 		}
 	}
 	switch {
-	case s.embedded == nil && s.link != nil:
-		fmt.Fprintf(a.err, "the coordinator runs on %s, so this machine may leave; `volley wait %s` follows the job\n", s.link.Host(), ids[0])
-	case s.embedded == nil || s.embedded.HasWorker() || s.afterClose != nil:
+	case !s.IsLocal() && s.Location().Host != "":
+		fmt.Fprintf(a.err, "the coordinator runs on %s, so this machine may leave; `volley wait %s` follows the job\n", s.Location().Host, ids[0])
+	case !s.LacksWorker() || s.ContinuesOnClose():
 	case len(ids) == 1:
-		fmt.Fprintf(a.err, "no worker runs in %s: `volley wait %s` runs it\n", s.embedded.Dir(), ids[0])
+		fmt.Fprintf(a.err, "no worker runs in %s: `volley wait %s` runs it\n", s.Dir(), ids[0])
 	default:
-		fmt.Fprintf(a.err, "no worker runs in %s: `volley wait` with their ids runs them\n", s.embedded.Dir())
+		fmt.Fprintf(a.err, "no worker runs in %s: `volley wait` with their ids runs them\n", s.Dir())
 	}
 	return nil
 }

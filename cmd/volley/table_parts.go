@@ -44,7 +44,7 @@ func publishAwaitedTables(ctx context.Context, a *app, s *session, jobs []*volle
 			continue
 		}
 		d, jobErr := s.Job(ctx, client.Ref{ID: job.GetId()})
-		me, userErr := certifiedUser(ctx, s)
+		me, userErr := s.CertifiedUser(ctx)
 		if table := d.GetSpec().GetResults(); userErr == nil && isOwnJob(me, job) && tablefolder.HasMarker(ctx, table.GetTo(), table.GetFolderId()) {
 			jobErr = publishTable(ctx, a, s, job, d.GetSpec())
 		} else {

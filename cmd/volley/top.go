@@ -75,7 +75,8 @@ func runTop(ctx context.Context, a *app, o topOptions) error {
 			return topOnce(ctx, a, s, o, format)
 		}
 		err := top.Run(ctx, top.Terminal{In: in, Out: a.out, Environ: os.Environ()}, top.Options{
-			Source: topSource(ctx, s), Target: s.Addr(), Interval: time.Duration(o.interval), Node: o.node, Filter: o.filter,
+			Source: func(ctx context.Context, q top.Query) (*top.Snapshot, error) { return fetchSnapshot(ctx, s, q) },
+			Target: s.Addr(), Interval: time.Duration(o.interval), Node: o.node, Filter: o.filter,
 			Color: a.outStyle().Color, ASCII: a.ascii(),
 			Fatal: func(err error) bool {
 				return client.Kind(err) != client.Unreachable && client.Kind(err) != client.Canceled
@@ -83,18 +84,6 @@ func runTop(ctx context.Context, a *app, o topOptions) error {
 		})
 		return err
 	})
-}
-
-// topSource returns a source that reconnects when the embedded directory changes owner.
-func topSource(ctx context.Context, s *session) top.Source {
-	return func(ask context.Context, q top.Query) (*top.Snapshot, error) {
-		snap, err := fetchSnapshot(ask, s, q)
-		again, err := s.rejoin(ctx, sessionOptions{}, err)
-		if again {
-			return fetchSnapshot(ask, s, q)
-		}
-		return snap, err
-	}
 }
 
 func topOnce(ctx context.Context, a *app, s *session, o topOptions, format render.Format) error {

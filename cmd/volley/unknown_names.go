@@ -67,7 +67,7 @@ func knownSubjects(ctx context.Context, s *session) (known []string, complete bo
 			known = append(known, "@"+info.GetGroup())
 		}
 	}
-	me, err := certifiedUser(ctx, s)
+	me, err := s.CertifiedUser(ctx)
 	if me == nil {
 		return known, false, err
 	}

@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/cmd/internal/pools"
+	"github.com/volley-batch/volley/cmd/internal/folder"
+	"github.com/volley-batch/volley/cmd/internal/launch"
 	"github.com/volley-batch/volley/cmd/internal/progress"
-	"github.com/volley-batch/volley/embedded"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -42,44 +42,20 @@ func runWait(ctx context.Context, a *app, names []string) (err error) {
 	if err != nil {
 		return err
 	}
-	var machines pools.Run
-	own := &embedded.OwnJobs{}
-	n := sessionOptions{worker: true, ownJobs: own, before: func(ctx context.Context, c *client.Client) error {
-		for _, name := range names { // errors are reported below
-			if ref, err := c.Resolve(ctx, name); err == nil {
-				if a.script == nil { // a script that stops waiting leaves the tasks running
-					ref.ID = findAttemptToAwait(ctx, c, ref.ID)
-					own.Add(ref.ID)
-				}
-				_ = holdPoolsOfJobs(ctx, a, c, &machines, ref.ID) // in time to keep the machines of a killed run
-			}
-		}
-		return nil
-	}}
-	s, err := a.openSession(ctx, n)
+	l := newLauncher(a).New(launch.Request{Worker: &folder.WorkerOptions{}, Script: a.script.forLaunch()})
+	defer closeLaunch(ctx, a, l, &err)
+	if err := l.PlaceForWait(ctx, names); err != nil {
+		return err
+	}
+	s := l.Session
+	ids, err := resolveJobIDs(ctx, s, a.err, "wait", names)
+	if err == nil {
+		ids, err = l.Join(ctx, ids)
+	}
 	if err != nil {
 		return err
 	}
-	var ids []string
-	defer s.closeWithError(&err)
-	defer func() { handOverJobs(ctx, a, s, n, &err, ids...) }()
-	defer releaseMachines(ctx, a, s, &machines)
-	if err := s.retryOnRejoin(ctx, n, func() (err error) {
-		ids, err = resolveJobIDs(ctx, s, a.err, "wait", names)
-		if a.script == nil { // a script's Job takes the new id in its rerun
-			ids = followAttempts(ctx, s.Client, a.err, ids)
-		}
-		for i := 0; i < len(ids) && err == nil; i++ {
-			err = reopenForJob(ctx, a, s, &n, ids[i], false)
-		}
-		if err == nil && s.embedded != nil {
-			err = holdPoolsOfJobs(ctx, a, s.Client, &machines, ids...)
-		}
-		return err
-	}); err != nil {
-		return err
-	}
-	f := followOptions{session: n, script: a.script}
+	f := followOptions{script: a.script}
 	if a.terminal(a.err) || format == render.FormatTable || format == render.FormatWide {
 		f.view, f.style = liveView(a, a.err), a.errStyle()
 	}
@@ -91,6 +67,7 @@ func runWait(ctx context.Context, a *app, names []string) (err error) {
 		}
 		jobs = append(jobs, j)
 	}
+	s.NeedNoWorker()
 	if err := printList(a, format, "jobs", jobListing(time.Now()), render.Slice(jobs)); err != nil {
 		return err
 	}

@@ -42,7 +42,7 @@ func runWhy(ctx context.Context, a *app, name string) error {
 	if err != nil {
 		return err
 	}
-	return a.withReadingSession(ctx, func(s *session) error {
+	return a.withSession(ctx, func(s *session) error {
 		ref, step, err := resolveStepOrJob(ctx, a, s, name)
 		if err != nil {
 			return err

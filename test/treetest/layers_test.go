@@ -460,12 +460,26 @@ var layers = []layer{
 		reason: "the way from a job file to a job is the same for every caller, and knows no command or terminal",
 	},
 	{
-		folder: "cmd", allow: []string{
-			"proto", "sharding", "internal/...", "embedded", "console", "bench/load",
-			"cmd/internal/ratespec", "cmd/internal/tasklog", "cmd/internal/taskshell", "cmd/internal/progress", "cmd/internal/taskclient", "cmd/internal/doctor", "cmd/internal/submit",
-			"client", "coordinator/...", "worker/...", "cmd/internal/companion", "cmd/internal/pools", "cmd/internal/script", "cmd/internal/runlock", "cmd/internal/detached", "cmd/internal/ec2setup",
+		folder: "cmd/internal/folder",
+		allow:  []string{"proto", "internal", "client", "worker", "worker/logs", "embedded", "console", "cmd/internal/pools", "cmd/internal/detached"},
+		reason: "it alone knows who has .volley; it knows no job file, command or terminal",
+	},
+	{
+		folder: "cmd/internal/launch",
+		allow: []string{
+			"proto", "internal/...", "client", "coordinator/state", "embedded",
+			"cmd/internal/folder", "cmd/internal/submit", "cmd/internal/pools", "cmd/internal/detached", "cmd/internal/ec2setup", "cmd/internal/runlock",
 		},
-		reason: "commands sit on top; benchmarks and examples are not part of the binary",
+		tests:  []string{"worker/logs"},
+		reason: "the way from a job to its start is the same for every command, and knows no terminal",
+	},
+	{
+		folder: "cmd", allow: []string{
+			"proto", "sharding", "internal/...", "console", "bench/load", "cmd/internal/folder", "cmd/internal/launch",
+			"cmd/internal/ratespec", "cmd/internal/tasklog", "cmd/internal/taskshell", "cmd/internal/progress", "cmd/internal/taskclient", "cmd/internal/doctor", "cmd/internal/submit",
+			"client", "coordinator/...", "worker/...", "cmd/internal/companion", "cmd/internal/pools", "cmd/internal/script", "cmd/internal/detached", "cmd/internal/ec2setup",
+		},
+		reason: "commands sit on top, and ask cmd/internal/folder for a client in place of opening embedded; benchmarks and examples are not part of the binary",
 	},
 	{
 		folder: "bench", allow: []string{"proto", "sharding", "internal/...", "embedded", "bench/load", "test/turntest", "client", "coordinator/...", "worker/...", "cmd"},
@@ -627,6 +641,7 @@ func TestLayersFindViolations(t *testing.T) {
 		{"client to server", pkg{name: "client", imports: []string{"coordinator/api"}}, true},
 		{"sharding to plumbing", pkg{name: "sharding", imports: []string{"internal/id"}}, true},
 		{"command", pkg{name: "cmd/volley", imports: []string{"client", "coordinator", "worker", "sharding"}}, false},
+		{"command to the embedded coordinator", pkg{name: "cmd/volley", imports: []string{"embedded"}}, true},
 		{"command to benchmark", pkg{name: "cmd/volley", imports: []string{"bench"}}, true},
 		{"example", pkg{name: "examples/digits", imports: []string{"client"}}, true},
 		{"no row", pkg{name: "util"}, true},

@@ -273,7 +273,7 @@ func (s *server) stopUnlessBusy(ctx context.Context, conn net.Conn) error {
 	case !isFree:
 		return fmt.Errorf("%w: another command runs or submits a job", ErrBusy)
 	}
-	if err := pools.AwaitEnd(ctx, s.instance, func(uint32) {}); err != nil {
+	if err := pools.AwaitEnd(ctx, s.instance.Client(), s.instance.WantedPools, func(uint32) {}); err != nil {
 		return err
 	}
 	defer s.stop()

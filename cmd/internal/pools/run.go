@@ -34,9 +34,10 @@ func Find(ctx context.Context, c *client.Client, name string) (*volleyv1.PoolInf
 	return nil, &client.Error{Kind: client.NotFound, Msg: fmt.Sprintf("there is no pool %q: `volley pool ls` lists them", name)}
 }
 
-// Prepare finds the pool of ParseTarget, or tries a launch and creates it. in is nil for a coordinator elsewhere.
+// Prepare finds the pool of ParseTarget, or tries a launch and creates it. isWanted says which pools may have machines, and is nil for a
+// coordinator elsewhere.
 // It returns the plan for the work, which may be nil. A dry run changes nothing.
-func Prepare(ctx context.Context, c *client.Client, in *embedded.Instance, target *volleyv1.Pool, work Work, dryRun bool) (*volleyv1.TryPoolResponse, error) {
+func Prepare(ctx context.Context, c *client.Client, isWanted func(pool string) bool, target *volleyv1.Pool, work Work, dryRun bool) (*volleyv1.TryPoolResponse, error) {
 	if target.GetProvider() == nil {
 		info, err := Find(ctx, c, target.GetName())
 		if client.Kind(err) == client.NotFound {
@@ -44,7 +45,7 @@ func Prepare(ctx context.Context, c *client.Client, in *embedded.Instance, targe
 		}
 		return planNamedPool(ctx, c, info.GetPool(), work, dryRun), err
 	}
-	if in == nil {
+	if isWanted == nil {
 		return nil, invalidf("with a coordinator elsewhere, --on takes the name of one of its pools: see `volley pool create`; with --dir .volley the machines are started from here")
 	}
 	tried, err := c.TryPoolFor(ctx, target, work, dryRun)
@@ -55,7 +56,6 @@ func Prepare(ctx context.Context, c *client.Client, in *embedded.Instance, targe
 	if err != nil {
 		return nil, err
 	}
-	isWanted := in.WantedPools()
 	for _, p := range earlier {
 		if name := p.GetPool().GetName(); strings.HasPrefix(name, embedded.RunPoolPrefix) && !isWanted(name) && p.GetMachines() == 0 {
 			_ = c.DeletePool(ctx, name) // it only clutters the list
@@ -117,16 +117,18 @@ func (r *Run) Release() bool {
 
 // AwaitEnd blocks until the pools that nobody holds have no machines: the coordinator that ends them may be in this
 // process. It calls onWait once if there are any. After some minutes it fails, and names those that are left.
-func AwaitEnd(ctx context.Context, in *embedded.Instance, onWait func(machines uint32)) error {
+func AwaitEnd(ctx context.Context, c *client.Client, wantedPools func() func(pool string) bool, onWait func(machines uint32)) error {
 	for begin, round := time.Now(), 0; ; round++ {
 		if err := clock.Sleep(ctx, pollInterval); err != nil { // first, for a launch that was decided before the release
 			return err
 		}
-		pools, err := in.Client().Pools(ctx)
+		pools, err := c.Pools(ctx)
 		if err != nil {
 			return err
 		}
-		isWanted, machines, last := in.WantedPools(), uint32(0), ""
+		isWanted := wantedPools()
+		var machines uint32
+		var last string
 		for _, p := range pools {
 			if name := p.GetPool().GetName(); p.GetMachines() > 0 && !isWanted(name) {
 				machines, last = machines+p.GetMachines(), name

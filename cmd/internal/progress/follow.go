@@ -62,9 +62,9 @@ type Follower struct {
 	Stopping bool
 	// StopWhen makes Follow return ErrStopped when it returns true. It may be nil.
 	StopWhen func(*volleyv1.Job) bool
-	// OnlyNode means that no further node can join. Follow then returns an UnschedulableError for a
+	// OnlyNode, unless nil, reports whether no further node can join. Follow then returns an UnschedulableError for a
 	// job that no node can run, instead of waiting.
-	OnlyNode bool
+	OnlyNode func() bool
 	// Pool is the one whose machines are reported, or empty.
 	Pool string
 	// WorkRoot is where the worker keeps the directories of tasks; they are left out of the paths
@@ -369,7 +369,8 @@ func FailureNotice(s render.Style, ref client.Ref, kind string, stderr []byte) s
 // nothing else for an hour looks as if it hung.
 func (f *Follower) explainWait(ctx context.Context, job *volleyv1.Job, now time.Time) error {
 	after := explainAfter
-	if f.OnlyNode {
+	isOnlyNode := f.OnlyNode != nil && f.OnlyNode()
+	if isOnlyNode {
 		after = frameInterval // there is nobody to wait for
 	}
 	if job.GetImageWait() != nil || len(job.GetWaits()) > 0 {
@@ -385,7 +386,7 @@ func (f *Follower) explainWait(ctx context.Context, job *volleyv1.Job, now time.
 	if err != nil {
 		return nil // the watch reports a lasting error
 	}
-	if f.OnlyNode && e.Tier == volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED {
+	if isOnlyNode && e.Tier == volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED {
 		return &UnschedulableError{Job: job.Id, Reason: e.Reason, Remedy: e.Remedy}
 	}
 	f.wait.explanation = nil

@@ -213,7 +213,7 @@ func TestFollowNever(t *testing.T) {
 	waits := &volleyv1.Job{Id: "3", Size: 1, State: volleyv1.JobState_JOB_STATE_RUNNABLE, Counts: &volleyv1.Counts{Runnable: 1}}
 	f := &fake{steps: []*volleyv1.Job{waits}, hang: true, tier: volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED, reason: "too large"}
 	c := serve(t, f)
-	_, err := (&Follower{Client: c, View: &record{}, OnlyNode: true}).Follow(t.Context(), "3")
+	_, err := (&Follower{Client: c, View: &record{}, OnlyNode: func() bool { return true }}).Follow(t.Context(), "3")
 	if never, ok := errors.AsType[*UnschedulableError](err); !ok || never.Reason != "too large" {
 		t.Errorf("error %v", err)
 	}

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package submit is the one way from a job file, a command or a definition to a job: [Loader.Load], then
-// [Submitter.Prepare], then Plan, Submit, SubmitOrJoin or Register.
+// Package submit turns a job file, a command or a definition into what a coordinator takes: [Loader.Load], then
+// [Submitter.Prepare], then Plan, Submit, Schedule or Register. Package launch decides where and when.
 //
 // A spec that depends on what other jobs make is deferred. Prepare finishes it if they have ended. Otherwise it is
 // submitted as it is, and a companion task calls [Complete] when they have. Both run the steps of finishSpec. The job

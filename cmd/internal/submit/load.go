@@ -56,7 +56,7 @@ type Job struct {
 	loadedAt time.Time
 	// runOnceNote says that the job's schedule is not created; empty for other jobs.
 	runOnceNote string
-	// hasJoined says that SubmitOrJoin has found a job that does the same work.
+	// hasJoined says that another job has written to this one's table since Prepare.
 	hasJoined bool
 	// mayNeedProbe says that it runs on other machines, and so did an earlier job that it is compared with.
 	mayNeedProbe bool
@@ -65,7 +65,7 @@ type Job struct {
 // Reuses reports whether results of earlier jobs count for this one.
 func (j *Job) Reuses() bool { return j.submission.Reuse }
 
-// NoteTableChanged makes SubmitOrJoin read the job's table again, as after a job that it has joined.
+// NoteTableChanged makes PlanSubmit read the job's table again, as after a job that it has joined.
 func (j *Job) NoteTableChanged() { j.hasJoined = true }
 
 // withSteps returns the job and, if it is a flow, its steps.

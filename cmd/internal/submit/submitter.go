@@ -5,7 +5,6 @@ package submit
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"fmt"
 	"io"
 	"slices"
@@ -18,7 +17,6 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/coordinator/blob"
-	"github.com/volley-batch/volley/embedded"
 	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/job/builtin"
 	"github.com/volley-batch/volley/internal/job/jobfile"
@@ -37,15 +35,19 @@ const (
 	submitsAtOnce = 64
 )
 
+// Folder is a .volley whose coordinator or worker is on this machine. See folder.Session for its methods.
+type Folder interface {
+	Dir() string
+	LentDir() string
+	IsOwner() bool
+	OnlyNode() bool
+}
+
 // Submitter gives jobs to one coordinator. Only Client is required.
 type Submitter struct {
 	Client *client.Client
 	// Embedded is the .volley behind Client; nil for a cluster.
-	Embedded *embedded.Instance
-	// OwnJobs learns of each job before its tasks start.
-	OwnJobs *embedded.OwnJobs
-	// Retry makes an idempotent call, and may repeat it with a new Client and Embedded when the owner of .volley exits.
-	Retry func(ctx context.Context, call func() error) error
+	Embedded Folder
 	// OnLargeLayer is called before a large layer of an image is stored.
 	OnLargeLayer func(image string, bytes int64)
 	// OnTransfer is called before large data is read or sent. Calls of update, with bytes, may be concurrent.
@@ -57,13 +59,6 @@ type Submitter struct {
 	// knowsReads is set once the coordinator has said that it tracks reads.
 	knowsReads bool
 	localFacts localFacts
-}
-
-func (s *Submitter) withRetry(ctx context.Context, call func() error) error {
-	if s.Retry == nil {
-		return call()
-	}
-	return s.Retry(ctx, call)
 }
 
 // Prepare finishes a deferred job if it can, fits a job to an older cluster, and stores its image if that is a file or
@@ -127,7 +122,7 @@ func (s *Submitter) prepareForNodes(ctx context.Context, j *jobfile.Loaded, o Op
 	if j.LocalImage == nil || o.DryRun {
 		return warnings, nil
 	}
-	return warnings, s.withRetry(ctx, func() error { return s.storeLocalImage(ctx, j) })
+	return warnings, s.storeLocalImage(ctx, j)
 }
 
 // trackReads gives a job its extra files, the state of what its earlier runs have read, and its NodeCheck, unless the
@@ -314,11 +309,8 @@ func (s *Submitter) Schedule(ctx context.Context, j *Job) (*volleyv1.PutSchedule
 }
 
 // Plan asks which tasks have to run if earlier results are reused, and why.
-func (s *Submitter) Plan(ctx context.Context, j *Job) (plan *volleyv1.PlanJobResponse, err error) {
-	err = s.withRetry(ctx, func() (err error) {
-		plan, err = s.Client.PlanSubmission(ctx, j.submission)
-		return err
-	})
+func (s *Submitter) Plan(ctx context.Context, j *Job) (*volleyv1.PlanJobResponse, error) {
+	plan, err := s.Client.PlanSubmission(ctx, j.submission)
 	return plan, j.withSourcePosition(err)
 }
 
@@ -336,53 +328,33 @@ func (s *Submitter) planOrDefer(ctx context.Context, j *Job) (*volleyv1.PlanJobR
 	return plan, err
 }
 
-// SubmitOrJoin submits a job, or finds a running one that does the same work, and returns its id. Before either,
-// onPlan gets the plan, which is nil if the job reuses nothing. An error of onPlan ends the call, and so does a dry
-// run. After onPlan the end of ctx is ignored: the caller must know whether the job exists.
-func (s *Submitter) SubmitOrJoin(ctx context.Context, j *Job, onPlan func(*volleyv1.PlanJobResponse) error) (id string, joined bool, err error) {
-	if j.Reuses() && s.Embedded != nil && !j.options.DryRun {
-		// Hold the lock until the submit, so that the same command in another terminal finds
-		// this job. A cluster has no such lock: two simultaneous commands make two jobs.
-		release, err := s.Embedded.LockSubmit(ctx)
-		if err != nil {
-			return "", false, err
-		}
-		defer release()
-	}
+// PlanSubmit is Plan for a job that is submitted next, and prepares it for that. The plan is nil if the job reuses nothing.
+func (s *Submitter) PlanSubmit(ctx context.Context, j *Job) (*volleyv1.PlanJobResponse, error) {
 	if j.hasJoined { // that job has added to the table
-		if err := s.withRetry(ctx, func() error {
-			_, err := openTables(ctx, s, j)
-			return err
-		}); err != nil {
-			return "", false, err
+		if _, err := openTables(ctx, s, j); err != nil {
+			return nil, err
 		}
 	}
-	var plan *volleyv1.PlanJobResponse
-	if j.Reuses() {
-		if plan, err = s.planOrDefer(ctx, j); err != nil {
-			return "", false, err
-		}
+	if !j.Reuses() {
+		return nil, nil //nolint:nilnil // see above
 	}
-	if err := onPlan(plan); err != nil || j.options.DryRun {
-		return "", false, err
+	return s.planOrDefer(ctx, j)
+}
+
+// SubmitPlanned uploads and submits a job after PlanSubmit, and sets its Response. After the upload the end of ctx is
+// ignored: the caller must know whether the job exists.
+func (s *Submitter) SubmitPlanned(ctx context.Context, j *Job) error {
+	if err := s.Upload(ctx, j); err != nil {
+		return err
 	}
-	if plan.GetSameWork() && !plan.GetRepairs() {
-		j.hasJoined = true
-		return plan.GetLiveJobId(), true, nil
-	}
-	if err := s.withRetry(ctx, func() error { return s.Client.UploadFiles(ctx, j.submission) }); err != nil {
-		return "", false, j.withSourcePosition(err)
-	}
-	err = s.submitOne(context.WithoutCancel(ctx), j)
-	isLiveJob := err == nil && j.Response.GetJobId() == plan.GetLiveJobId()
-	return j.Response.GetJobId(), isLiveJob || j.Response.GetRepaired(), err
+	return s.submitOne(context.WithoutCancel(ctx), j)
 }
 
 // Submit uploads and submits jobs, sets their Response, and begins no more once one is refused.
 func (s *Submitter) Submit(ctx context.Context, jobs ...*Job) error {
 	var calls errgroup.Group
 	calls.SetLimit(submitsAtOnce)
-	if len(jobs) <= submitsAtOnce || s.Retry != nil || slices.ContainsFunc(jobs, refersToEarlierJobs) { // Retry replaces the client
+	if len(jobs) <= submitsAtOnce || slices.ContainsFunc(jobs, refersToEarlierJobs) {
 		calls.SetLimit(1)
 	}
 	var failed atomic.Bool // cancelling the calls under way would leave open whether their jobs exist
@@ -411,18 +383,7 @@ func refersToEarlierJobs(j *Job) bool {
 		slices.ContainsFunc(j.Spec.GetDependsOn(), func(d *volleyv1.Dependency) bool { return d.GetJobId() != "" })
 }
 
-func (s *Submitter) submitOne(ctx context.Context, j *Job) error {
-	submission := j.submission
-	submission.Key = cmp.Or(submission.Key, rand.Text())
-	send := func() (_ string, err error) {
-		j.Response, err = s.Client.Submit(ctx, submission)
-		return j.Response.GetJobId(), err
-	}
-	return j.withSourcePosition(s.withRetry(ctx, func() error {
-		if s.OwnJobs != nil { // it holds back the tasks of other jobs, which Retry waits for, so it must be inside
-			return s.OwnJobs.Submit(send)
-		}
-		_, err := send()
-		return err
-	}))
+func (s *Submitter) submitOne(ctx context.Context, j *Job) (err error) {
+	j.Response, err = s.Client.Submit(ctx, j.submission)
+	return j.withSourcePosition(err)
 }

@@ -20,6 +20,8 @@ import (
 const (
 	// pollInterval is the interval at which to look for newly started tasks.
 	pollInterval = 100 * time.Millisecond
+	// refusalPause is the time until a task is read again whose node was not connected, as when a folder's owner changes.
+	refusalPause = time.Second
 	// maxStreams is how many running tasks are read at once. The others follow as these end.
 	maxStreams = 1000
 	// maxUnstarted is the number of consecutive unstarted tasks at which a scan stops: tasks start
@@ -27,8 +29,8 @@ const (
 	maxUnstarted = 2000
 )
 
-// Follower prints the output of a job's tasks while they run. It can be started again after a
-// reconnect, and does not repeat what it has printed.
+// Follower prints the output of a job's tasks while they run. It can be started again, and does not
+// repeat what it has printed.
 type Follower struct {
 	out, errs io.Writer
 	// sameTerminal is set if out and errs are both a terminal.
@@ -62,6 +64,8 @@ type taskReader struct {
 	lines *Lines
 	err   error // why reading ended early
 	task  *volleyv1.Child
+	// refusedAt is not zero while reading has ended because the task's node was not connected.
+	refusedAt time.Time
 }
 
 // NewFollower returns a Follower that prints to out and errs. prefix makes the prefix of a task's
@@ -110,6 +114,7 @@ func (o *Follower) follow(ctx context.Context, c *client.Client, id string, over
 		o.followSteps(ctx, c, id, over)
 		return
 	}
+	o.takeRefused(true) // these start again with all others
 	for index, t := range maps.Clone(o.reading) {
 		readers.Go(func() error { o.read(ctx, c, index, t); return nil })
 	}
@@ -122,6 +127,12 @@ func (o *Follower) follow(ctx context.Context, c *client.Client, id string, over
 		case <-time.After(pause):
 		}
 		began := time.Now()
+		if last {
+			_ = readers.Wait() // for those that are about to be refused
+		}
+		for index, r := range o.takeRefused(last) {
+			readers.Go(func() error { o.read(ctx, c, index, r); return nil })
+		}
 		for t, err := range o.newTasks(ctx, c, id) {
 			if err != nil {
 				break
@@ -135,6 +146,20 @@ func (o *Follower) follow(ctx context.Context, c *client.Client, id string, over
 		}
 		pause = max(pollInterval, time.Since(began))
 	}
+}
+
+// takeRefused returns the readers to start again: those whose pause is over, or all that were refused.
+func (o *Follower) takeRefused(all bool) map[uint64]*taskReader {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	refused := map[uint64]*taskReader{}
+	for index, r := range o.reading {
+		if !r.refusedAt.IsZero() && (all || time.Since(r.refusedAt) > refusalPause) {
+			r.refusedAt = time.Time{}
+			refused[index] = r
+		}
+	}
+	return refused
 }
 
 // followSteps prints each step of a flow with a Follower of its own.
@@ -229,6 +254,9 @@ func (o *Follower) read(ctx context.Context, c *client.Client, index uint64, r *
 			}
 			o.mu.Unlock()
 			break
+		}
+		if client.Kind(err) == client.Refused {
+			r.refusedAt = time.Now()
 		}
 		if r.err = err; err == nil {
 			client.ContinueLogs(r.req, m)

@@ -1,33 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package main
+package launch
 
 import (
 	"context"
-	"fmt"
-	"io"
-	"slices"
 	"strconv"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
-
-// followAttempts replaces each job by the one that findAttemptToAwait returns, and says so.
-func followAttempts(ctx context.Context, c *client.Client, stderr io.Writer, ids []string) []string {
-	last := slices.Clone(ids)
-	_ = callConcurrently(len(ids), func(i int) error {
-		last[i] = findAttemptToAwait(ctx, c, ids[i])
-		return nil
-	})
-	for i, id := range ids {
-		if last[i] != id {
-			fmt.Fprintf(stderr, "job %s was continued by job %s, which takes its place\n", id, last[i])
-		}
-	}
-	return last
-}
 
 // findAttemptToAwait returns the job that a rerun of id goes to, so that `rerun ID && wait ID` mean one job. A job that
 // has succeeded gives way only to an attempt under way. If anything cannot be read, the job stands for itself.

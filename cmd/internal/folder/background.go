@@ -1,0 +1,167 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package folder
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/volley-batch/volley/internal/sys/clock"
+)
+
+const (
+	// BackgroundCommand is the first argument of the process that continues a folder's jobs after their command has
+	// exited. Users do not type it.
+	BackgroundCommand = "background"
+	// backgroundLog is that process's log file, in the state directory.
+	backgroundLog = "background.log"
+	// maxBackgroundLog is the size in bytes at which the log starts over.
+	maxBackgroundLog = 1 << 20
+	// handoverDelay is how long the process waits before it takes the folder, so that a command that follows one of the
+	// jobs can take it first.
+	handoverDelay = 300 * time.Millisecond
+	// The process exits after idleFor without running or waiting tasks, and after stuckFor if tasks wait but cannot run.
+	// It stays while a flow has not ended.
+	idleFor  = time.Second
+	stuckFor = time.Minute
+)
+
+// backgroundOrder says whether and how a session starts the background process when it has closed.
+type backgroundOrder struct {
+	isNeeded bool
+	options  WorkerOptions
+	// announced are the jobs that the user is told of, because no command follows them.
+	announced []string
+}
+
+func (o *backgroundOrder) start(dir string, note func(string)) {
+	err := startBackground(dir, o.options)
+	for _, id := range o.announced {
+		if err != nil {
+			note(fmt.Sprintf("job %s has stopped, since no background process could be started (%v): `volley wait %[1]s` continues it", id, err))
+			continue
+		}
+		note(fmt.Sprintf("job %s continues in the background: `volley cancel %[1]s --terminate` ends it, its log is %s", id, filepath.Join(dir, backgroundLog)))
+	}
+}
+
+func startBackground(dir string, options WorkerOptions) error {
+	log := filepath.Join(dir, backgroundLog)
+	flags := os.O_CREATE | os.O_WRONLY | os.O_APPEND
+	if fi, err := os.Stat(log); err == nil && fi.Size() > maxBackgroundLog {
+		flags |= os.O_TRUNC
+	}
+	out, err := os.OpenFile(log, flags, 0o600)
+	if err != nil {
+		return err
+	}
+	defer out.Close() // the child has its own descriptor
+	fakeGPUs := options.FakeGPUs
+	if fakeGPUs != "" {
+		fakeGPUs, err = filepath.Abs(fakeGPUs)
+	}
+	if err != nil {
+		return err
+	}
+	program, err := os.Executable()
+	if err != nil {
+		return fmt.Errorf("path of this program: %w", err)
+	}
+	cmd := exec.Command(program, BackgroundCommand, "--dir", dir,
+		"--cpus", strconv.FormatInt(options.CPUMilli, 10), "--fake-gpus", fakeGPUs,
+		"--max-output", strconv.FormatInt(options.MaxOutput, 10))
+	cmd.Dir = "/" // do not keep a directory from being unmounted
+	cmd.Stdout = out
+	cmd.Stderr = out
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // survive the terminal
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	return cmd.Process.Release()
+}
+
+// ParseBackgroundArgs reads the arguments that follow BackgroundCommand. The options lack their Devices.
+func ParseBackgroundArgs(args []string) (dir string, options WorkerOptions, err error) {
+	f := flag.NewFlagSet(BackgroundCommand, flag.ContinueOnError)
+	f.StringVar(&dir, "dir", "", "state directory")
+	f.Int64Var(&options.CPUMilli, "cpus", 0, "thousandths of CPUs of the worker; 0: all")
+	f.StringVar(&options.FakeGPUs, "fake-gpus", "", "file that describes simulated GPUs")
+	f.Int64Var(&options.MaxOutput, "max-output", 0, "bytes that are kept of a stream of a task; 0: as usual")
+	err = f.Parse(args)
+	return dir, options, err
+}
+
+// RunInBackground runs the tasks of the opener's Dir, unless another process does, until none are left.
+func RunInBackground(ctx context.Context, o *Opener, options WorkerOptions) (err error) {
+	if clock.Sleep(ctx, handoverDelay) != nil {
+		return nil //nolint:nilerr // an interrupt is its ordinary end
+	}
+	if _, err := os.Stat(o.Dir); err != nil {
+		return nil //nolint:nilerr // the user has removed it: there is nothing to continue
+	}
+	s, err := o.Open(ctx, Needs{Worker: &options, Placement: Placement{IsLocal: true}})
+	if err != nil {
+		return err
+	}
+	defer s.CloseWithError(&err)
+	log := o.Program.Logger.With("pid", os.Getpid())
+	if !s.RunsTasks() {
+		log.Info("not needed: another command runs the tasks", "dir", o.Dir)
+		return nil
+	}
+	log.Info("resuming the jobs of a command that has exited", "dir", o.Dir)
+	defer func() { log.Info("background process exiting", "error", err) }()
+	return runUntilIdle(ctx, s)
+}
+
+func runUntilIdle(ctx context.Context, s *Session) error {
+	tick := time.NewTicker(idleFor / 4)
+	defer tick.Stop()
+	lastRun := time.Now()
+	lastWork := lastRun // of a task that runs or waits
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return nil // closing the session stops and requeues the running tasks
+		case err := <-s.Failed():
+			return err
+		}
+		if _, err := s.ServerInfo(ctx); err != nil && ctx.Err() == nil { // only a call shows a guest that the owner has gone
+			return err
+		}
+		if !s.RunsTasks() {
+			return nil
+		}
+		runs, waits := s.instance().Busy()
+		if runs {
+			lastRun = time.Now()
+		}
+		if runs || waits {
+			lastWork = time.Now()
+		}
+		isStuck := time.Since(lastRun) >= stuckFor
+		if time.Since(lastWork) < idleFor && !isStuck {
+			continue
+		}
+		lastWork = time.Now()
+		if len(jobsAwaitingTime(ctx, s.Client)) > 0 {
+			lastRun = lastWork
+			continue
+		}
+		// Stop taking tasks. This fails at once if one has just started.
+		over, cancel := context.WithCancelCause(ctx)
+		cancel(errors.New("tasks are still running"))
+		if _, err := s.instance().PrepareClose(over, !isStuck, func() {}); err == nil {
+			return nil
+		}
+	}
+}

@@ -1,0 +1,363 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package folder
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"os"
+	"sync"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/detached"
+	"github.com/volley-batch/volley/cmd/internal/pools"
+	"github.com/volley-batch/volley/embedded"
+	"github.com/volley-batch/volley/internal/sys/inherited"
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// Session is a command's client. The methods beyond the client's are for what a folder does by itself when no worker
+// runs, and for leaving it in order. With a cluster they do nothing, or what the client does.
+type Session struct {
+	*client.Client
+
+	// The fields below are zero for a cluster.
+	opener *Opener
+	conn   *ownerConn
+	logs   *logReader
+	// isTemporary says that Close removes the folder.
+	isTemporary bool
+	// background, unless nil, is started once the folder is unlocked.
+	background *backgroundOrder
+	// warned has the warnings of inherited settings that were given.
+	warned sync.Map
+}
+
+func newSession(ctx context.Context, o *Opener, first *attachment, needs Needs) *Session {
+	dir := first.instance.Dir()
+	conn := newOwnerConn(ctx, first, needs, func(ctx context.Context, needs Needs) (*attachment, error) { return o.attach(ctx, dir, needs) })
+	var options client.Options
+	_ = o.ConfigureRetry(&options) // it is for hosts, and attaching to one reports the error
+	if first.link != nil {
+		options.Addr = first.link.Host()
+	}
+	c := client.NewFollowing(conn, options)
+	return &Session{Client: c, opener: o, conn: conn, logs: &logReader{conn: conn, client: c, files: embedded.OpenLogFiles(dir, c)}}
+}
+
+// Location says where the state of a session is. It is zero for a cluster.
+type Location struct {
+	// Dir is the absolute path of the folder.
+	Dir string
+	// Host has the folder's coordinator, or is empty if that is on this machine.
+	Host string
+	// IsLocal says that the folder is not only a pointer: its coordinator is here, or the command's job runs here.
+	IsLocal bool
+}
+
+// Location may change with the owner.
+func (s *Session) Location() Location {
+	if s.conn == nil {
+		return Location{}
+	}
+	a := s.conn.current()
+	where := Location{Dir: a.instance.Dir(), IsLocal: a.isLocal}
+	if a.link != nil {
+		where.Host = a.link.Host()
+	}
+	return where
+}
+
+// Dir is Location().Dir.
+func (s *Session) Dir() string { return s.Location().Dir }
+
+// IsLocal is Location().IsLocal.
+func (s *Session) IsLocal() bool { return s.Location().IsLocal }
+
+// hasLocalCoordinator reports whether the coordinator lives only as long as the commands on this machine.
+func (s *Session) hasLocalCoordinator() bool { return s.IsLocal() && s.Location().Host == "" }
+
+// instance is only for a folder.
+func (s *Session) instance() *embedded.Instance { return s.conn.current().instance }
+
+// LacksWorker reports whether the tasks of a local folder are waiting for a command that runs them.
+func (s *Session) LacksWorker() bool { return s.IsLocal() && !s.instance().HasWorker() }
+
+// RunsTasks reports whether this process has the worker.
+func (s *Session) RunsTasks() bool { return s.IsLocal() && s.instance().RunsTasks() }
+
+// IsOwner reports whether the coordinator is in this process, and so knows all that this program does.
+func (s *Session) IsOwner() bool { return s.IsLocal() && s.instance().IsOwner() }
+
+// OnlyNode reports whether no worker but the one in this process can join.
+func (s *Session) OnlyNode() bool { return s.IsLocal() && s.instance().OnlyNode() }
+
+// Failed delivers the error with which the coordinator or the worker of this process has stopped.
+func (s *Session) Failed() <-chan error {
+	if s.conn == nil {
+		return nil
+	}
+	return s.conn.failed
+}
+
+// CertifiedUser returns the identity in the caller's certificate, or nil if callers have a token only.
+func (s *Session) CertifiedUser(ctx context.Context) (*volleyv1.Identity, error) {
+	if s.IsLocal() {
+		return nil, nil //nolint:nilnil // see above
+	}
+	r, err := s.WhoAmI(ctx)
+	if status.Code(err) == codes.Unimplemented || r.GetLocal() {
+		return nil, nil //nolint:nilnil // see above
+	}
+	return r.GetIdentity(), err
+}
+
+// ReadLogs yields the output of one attempt of a task, from the folder's files if no worker runs.
+func (s *Session) ReadLogs(ctx context.Context, ref client.Ref, req *volleyv1.ReadLogsRequest) iter.Seq2[*volleyv1.ReadLogsResponse, error] {
+	req.JobId = ref.String()
+	if s.conn == nil {
+		return s.Logs(ctx, req)
+	}
+	return s.logs.read(ctx, ref, req)
+}
+
+// ReadTaskLogs is ReadLogs for a task that the caller has listed. Without a worker that saves a call.
+func (s *Session) ReadTaskLogs(ctx context.Context, ref client.Ref, task *volleyv1.Child, req *volleyv1.ReadLogsRequest) iter.Seq2[*volleyv1.ReadLogsResponse, error] {
+	if s.LacksWorker() && client.Terminal(task.GetState()) {
+		return s.logs.files.ReadTask(ctx, ref, task, req)
+	}
+	return s.ReadLogs(ctx, ref, req)
+}
+
+// Explain overrides the client's answer when no process runs the folder's tasks: the coordinator still lists the worker
+// of a killed process.
+func (s *Session) Explain(ctx context.Context, ref client.Ref) (*volleyv1.ExplainJobResponse, error) {
+	e, err := s.Client.Explain(ctx, ref)
+	if err == nil && !client.Terminal(e.State) && s.LacksWorker() {
+		e.Tier = volleyv1.WaitTier_WAIT_TIER_NO_WORKERS
+		e.Cause = nil
+		e.Reason = "no task is running, because no worker runs in " + s.Dir()
+		e.Remedy = fmt.Sprintf("`volley wait %s` continues the job", ref.ID)
+	}
+	return e, err
+}
+
+// FindWorkdirs fills in the working directories of a task's attempts if no worker runs that the coordinator could ask.
+// task may be nil.
+func (s *Session) FindWorkdirs(ref client.Ref, task *volleyv1.Child) {
+	if s.IsLocal() {
+		s.instance().FindWorkdirs(ref, task)
+	}
+}
+
+// WorkRoot is the parent of the working directories of local tasks, or empty.
+func (s *Session) WorkRoot() string {
+	if !s.IsLocal() {
+		return ""
+	}
+	return s.instance().WorkRoot()
+}
+
+// TaskFiles returns the parent of a job's working directories if local tasks have left files there, or is empty.
+func (s *Session) TaskFiles(job string) string {
+	if !s.IsLocal() {
+		return ""
+	}
+	return s.instance().TaskFiles(job)
+}
+
+// LentDir lists the user's large files that the coordinator serves from their places. It is only for a folder.
+func (s *Session) LentDir() string { return s.instance().LentDir() }
+
+// LockSubmit takes the lock under which a job is planned and submitted, so that the same command in another terminal
+// finds that job. A cluster has no such lock: two simultaneous commands make two jobs.
+func (s *Session) LockSubmit(ctx context.Context) (release func(), err error) {
+	if s.conn == nil {
+		return func() {}, nil
+	}
+	return s.instance().LockSubmit(ctx)
+}
+
+// WantedPools tells which pools may have machines now. It returns nil unless the session is local.
+func (s *Session) WantedPools() func(pool string) bool {
+	if !s.IsLocal() {
+		return nil
+	}
+	return s.instance().WantedPools()
+}
+
+// AwaitEndOfMachines keeps a coordinator on this machine alive until it has ended the machines that nobody wants.
+func (s *Session) AwaitEndOfMachines(ctx context.Context) error {
+	if !s.hasLocalCoordinator() {
+		return nil
+	}
+	return pools.AwaitEnd(ctx, s.Client, s.WantedPools, func(n uint32) { s.opener.Notices.Note("ending " + render.Plural(uint64(n), "machine")) })
+}
+
+// RemoveDeletedFiles frees the space of deleted jobs and schedules before this process ends.
+func (s *Session) RemoveDeletedFiles(ctx context.Context) error {
+	if !s.IsLocal() {
+		return nil
+	}
+	return s.instance().RemoveDeletedFiles(ctx)
+}
+
+// Images are the images of a cluster's nodes, or of a folder.
+type Images interface {
+	Images(context.Context) (*volleyv1.ListImagesResponse, error)
+	PullImage(context.Context, *volleyv1.PullImageRequest) (nodeIDs []string, err error)
+	RemoveImage(ctx context.Context, name string) (*volleyv1.RemoveImageResponse, error)
+}
+
+// WithImages calls do with the folder's own images if no worker runs, and with the client otherwise.
+func (s *Session) WithImages(ctx context.Context, do func(Images) error) error {
+	if !s.IsLocal() {
+		return do(s.Client)
+	}
+	local, err := s.instance().OpenImagesWith(ctx, s.Client)
+	if err != nil {
+		return err
+	}
+	if local == nil {
+		return do(s.Client)
+	}
+	if err := do(local); err != nil {
+		_ = local.Close() // the first error says more
+		return err
+	}
+	return local.Close()
+}
+
+// HasUsedHosts reports whether the folder's coordinator has ever moved.
+func (s *Session) HasUsedHosts() bool { return s.conn != nil && s.opener.Hosts(s.Dir()).HasHosts() }
+
+// PlaceForJob moves the coordinator to where a stored job can run. An ended job needs none, unless it is to run again.
+func (s *Session) PlaceForJob(ctx context.Context, id string, runsAgain bool) error {
+	if !s.HasUsedHosts() {
+		return nil
+	}
+	d, err := s.Job(ctx, client.Ref{ID: id})
+	if err != nil {
+		return err
+	}
+	if client.Terminal(d.GetJob().GetState()) && !runsAgain {
+		return nil
+	}
+	hosts := s.opener.Hosts(s.Dir()).FindPool(detached.PoolOfJob(d.GetSpec()))
+	if isPlaced(s.Location(), hosts, runsAgain) {
+		return nil
+	}
+	s.conn.changeNeeds(func(needs *Needs) { needs.Placement = PlacementFor(d.GetSpec(), hosts) })
+	return s.conn.replace(ctx, s.conn.current())
+}
+
+// BuildEnvironments builds the environments of uploaded jobs on the host that has the coordinator, if one has.
+func (s *Session) BuildEnvironments(ctx context.Context, specs []*volleyv1.JobSpec, setup string) error {
+	if s.Location().Host == "" {
+		return nil
+	}
+	return s.conn.current().link.BuildEnvironments(ctx, specs, setup)
+}
+
+// WarnOfInheritedSettings says where the tasks of this command get the niceness, CPUs or umask of another. It looks
+// now, and again after each change of owner.
+func (s *Session) WarnOfInheritedSettings() {
+	if !s.IsLocal() {
+		return
+	}
+	warn := func() {
+		if s.IsOwner() && s.RunsTasks() {
+			return
+		}
+		warning := inheritedSettingsText(embedded.TaskParents(s.Dir()), inherited.Current())
+		if _, wasGiven := s.warned.LoadOrStore(warning, true); warning != "" && !wasGiven {
+			s.opener.Notices.Warn(warning)
+		}
+	}
+	s.conn.setOnChange(warn)
+	warn()
+}
+
+// NeedNoWorker says that the command's jobs have ended, so that it starts no worker for its last calls. One that it has
+// stays, for HandOver.
+func (s *Session) NeedNoWorker() {
+	if s.conn != nil && !s.RunsTasks() {
+		s.conn.changeNeeds(func(needs *Needs) { needs.Worker = nil })
+	}
+}
+
+// HandOver prepares to close the session without harming other commands' jobs, whose tasks may run in this process. The
+// folder's next owner continues them, or else a background process. own are this command's jobs.
+//
+// As process 1 of a container it waits for them instead, because its exit would kill them. It calls onWait first.
+func (s *Session) HandOver(ctx context.Context, own []string, onWait func()) {
+	if s.conn == nil {
+		return
+	}
+	options := s.conn.currentNeeds().Worker
+	s.conn.changeNeeds(func(needs *Needs) { needs.Worker = nil })
+	a, err := s.conn.awaitCurrent(context.WithoutCancel(ctx))
+	if err == nil && a.instance.RunsTasks() {
+		s.background = handOver(ctx, s, a, own, onWait)
+		s.background.options = *cmp.Or(options, &WorkerOptions{})
+	}
+}
+
+// ContinueOnClose starts a background process for jobs that must not wait for the next command, unless a worker runs.
+// The user is told of each.
+func (s *Session) ContinueOnClose(ids ...string) {
+	if len(ids) > 0 && s.LacksWorker() {
+		s.background = &backgroundOrder{isNeeded: true, announced: ids}
+	}
+}
+
+// ContinueAllOnClose leaves all unfinished jobs to a background process, unless another command runs them, and says
+// nothing. A script expects what it has submitted to run while it does something else.
+func (s *Session) ContinueAllOnClose(ctx context.Context) {
+	if !s.LacksWorker() && !s.RunsTasks() {
+		return
+	}
+	for range s.List(context.WithoutCancel(ctx), &volleyv1.ListJobsRequest{States: UnfinishedStates}) { //nolint:errcheck // in doubt, jobs go on
+		s.background = cmp.Or(s.background, &backgroundOrder{})
+		s.background.isNeeded = true
+		s.background.announced = nil
+		break
+	}
+}
+
+// ContinuesOnClose reports whether Close will start a background process.
+func (s *Session) ContinuesOnClose() bool { return s.background != nil && s.background.isNeeded }
+
+// Close leaves the folder, or closes the connection to a cluster.
+func (s *Session) Close() error {
+	if s.conn == nil {
+		return s.Client.Close()
+	}
+	s.logs.files.Close()
+	err := s.conn.close()
+	if s.isTemporary {
+		err = errors.Join(err, os.RemoveAll(s.Dir()))
+	}
+	if s.ContinuesOnClose() {
+		s.background.start(s.Dir(), s.opener.Notices.Note)
+		s.background = nil
+	}
+	return err
+}
+
+// CloseWithError closes the session. It replaces *err with its root cause, or sets it to the error of closing if it is nil.
+func (s *Session) CloseWithError(err *error) {
+	if s.IsLocal() {
+		*err = embedded.ExplainPermission(s.Dir(), s.instance().RootCause(*err))
+	}
+	if closeErr := s.Close(); *err == nil {
+		*err = closeErr
+	}
+}

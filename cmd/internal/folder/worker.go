@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package folder
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/volley-batch/volley/embedded"
+	"github.com/volley-batch/volley/internal/sys/inherited"
+	"github.com/volley-batch/volley/worker"
+)
+
+// WorkerOptions configure the worker of a command, and of the background process that follows it.
+type WorkerOptions struct {
+	// CPUMilli is its capacity in thousandths of a CPU. Zero means the whole machine.
+	CPUMilli int64
+	// MaxOutput is worker.Config.MaxOutputBytes.
+	MaxOutput int64
+	// Devices finds its GPUs. If it is nil, Program.Devices does.
+	Devices worker.OpenDevices
+	// FakeGPUs is the file that Devices reads, if it reads one.
+	FakeGPUs string
+}
+
+// Worker is the worker of this process.
+type Worker struct {
+	instance *embedded.Instance
+	options  WorkerOptions
+}
+
+// Kill ends the tasks of this command without a grace period, for a process that is about to exit, and returns their
+// number. It leaves those of other commands to a background process. It may be called while the session is in use.
+func (w *Worker) Kill() int {
+	killed, othersGoOn := w.instance.Kill()
+	if othersGoOn {
+		_ = startBackground(w.instance.Dir(), w.options) // else the next command adopts them
+	}
+	return killed
+}
+
+// inheritedSettingsText is the warning for a command with own settings whose tasks one of parents starts, or empty.
+func inheritedSettingsText(parents []inherited.Settings, own inherited.Settings) string {
+	for _, parent := range parents {
+		if differences := parent.Differences(own); len(differences) > 0 {
+			return fmt.Sprintf("process %d of another command starts the tasks of this folder, so they get %s; to avoid that, wait for its end or name another --dir",
+				parent.PID, strings.Join(differences, ", "))
+		}
+	}
+	return ""
+}

@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package launch
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/volley-batch/volley/cmd/internal/folder"
+	"github.com/volley-batch/volley/cmd/internal/submit"
+	"github.com/volley-batch/volley/internal/job/jobfile"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// Observer is told what happens during a launch. All fields are required.
+type Observer struct {
+	// OnDiagnostic gets a warning about a job file.
+	OnDiagnostic func(jobfile.Diagnostic)
+	// OnNote gets a warning or a note, as one line without its end.
+	OnNote func(line string)
+	// OnSupersede is called before the job of a killed run is terminated.
+	OnSupersede func(Superseded)
+	// OnLargeLayer and OnTransfer are as in submit.Submitter.
+	OnLargeLayer func(image string, bytes int64)
+	OnTransfer   func(what string) (update func(done, total int64), end func())
+	// OnPoolTrial is called before a launch in a pool is tried, and end with the plan for its machines, which may be nil.
+	OnPoolTrial func(*volleyv1.Pool) (end func(*volleyv1.TryPoolResponse))
+	// ConfirmEC2 gets what `--on ec2` would create and cost. It must ask the user if needsAnswer. An error ends the launch.
+	ConfirmEC2 func(ctx context.Context, setup fmt.Stringer, needsAnswer bool) error
+}
+
+// Launcher has what the launches of one command share. Commands that store a job for later use it without a Launch.
+type Launcher struct {
+	Opener   *folder.Opener
+	Observer Observer
+	// Input is the command's standard input.
+	Input io.Reader
+}
+
+// UsageError is a mistake on the command line.
+type UsageError struct{ error }
+
+func (e *UsageError) Unwrap() error { return e.error }
+
+func usagef(format string, args ...any) error { return &UsageError{fmt.Errorf(format, args...)} }
+
+// LoadJob reads a job. The caller closes it.
+func (l Launcher) LoadJob(ctx context.Context, from *Source) (_ *submit.Job, err error) {
+	from.Input = l.Input
+	from.FindSlurmPool = func(ctx context.Context, pool string) *jobfile.SlurmPool {
+		return findSlurmPool(ctx, l.Opener, from, pool)
+	}
+	from.IsClusterOld = func(ctx context.Context) bool { return isClusterOld(ctx, l.Opener, from.StateDir) }
+	from.LoadedImages = func(ctx context.Context) ([]*volleyv1.Image, error) { return listLoadedImages(ctx, l.Opener) }
+	cluster, clusterErr := l.Opener.FindCluster()
+	from.Remote = cluster.Addr != "" || from.Pool != ""
+	if cluster.Addr == "" {
+		from.StateDir, _ = l.Opener.FindDir(true) // opening it reports the error
+	}
+	switch {
+	case from.DefinitionName != "":
+		from.Definition, err = findDefinition(ctx, l, from.DefinitionName)
+	case from.Command != nil && clusterErr != nil:
+		err = clusterErr
+	case from.PassesStdin:
+		from.Stdin, err = saveStdin(ctx, l, from)
+	case from.Command != nil && stdinHasData(l.Input):
+		l.Observer.OnNote("the task does not read standard input: write `volley run --stdin -- …` if it should, or `< /dev/null`")
+	}
+	if err != nil {
+		return nil, err
+	}
+	from.Run, err = findContinuedRun(ctx, l, from)
+	if err != nil {
+		return nil, err
+	}
+	j, err := from.loader.Load(ctx, from.Options)
+	if err != nil {
+		return nil, err
+	}
+	for _, warning := range j.Warnings {
+		l.Observer.OnDiagnostic(warning)
+	}
+	return j, nil
+}
+
+// NewSubmitter returns the submitter for a session.
+func (l Launcher) NewSubmitter(s *folder.Session) *submit.Submitter {
+	submitter := &submit.Submitter{Client: s.Client, OnLargeLayer: l.Observer.OnLargeLayer, OnTransfer: l.Observer.OnTransfer}
+	if s.IsLocal() {
+		submitter.Embedded = s
+	}
+	return submitter
+}
+
+// PrepareJob is submit.Submitter.Prepare with its warnings passed to the observer.
+func (l Launcher) PrepareJob(ctx context.Context, submitter *submit.Submitter, j *submit.Job) error {
+	warnings, err := submitter.Prepare(ctx, j)
+	for _, warning := range warnings {
+		l.Observer.OnNote(warning)
+	}
+	return err
+}
