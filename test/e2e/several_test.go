@@ -22,7 +22,7 @@ func (f folder) start(args ...string) *process {
 	f.t.Helper()
 	p := &process{cmd: exec.Command(volley, args...), log: new(logBuffer), done: make(chan struct{})}
 	p.cmd.Dir = f.dir
-	p.cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+filepath.Join(f.dir, "config"))
+	p.cmd.Env = append(append(os.Environ(), "XDG_CONFIG_HOME="+filepath.Join(f.dir, "config")), f.env...)
 	p.cmd.Stdout, p.cmd.Stderr = p.log, p.log
 	if err := p.cmd.Start(); err != nil {
 		f.t.Fatal(err)

@@ -34,6 +34,7 @@ var sleepers = map[string]string{
 	"coordinator/internal/scaler/driver_rig_test.go": "its helpers are called in the bubbles of the tests",
 	"bench/schedules_test.go":                        "it measures the CPU time of a coordinator that waits",
 	"test/e2e/schedules_killed_test.go":              "its kills and submits come at random moments",
+	"test/e2e/shared_folder_test.go":                 "its kills come at random moments",
 	"test/guides/training_test.go":                   "a save is complete after a second of rest, and no event says so",
 	"coordinator/internal/notify/bad_news_test.go":   "a helper makes the bubbles of its tests",
 	"coordinator/internal/notify/notifier_test.go":   "a helper makes the bubbles of its tests",
