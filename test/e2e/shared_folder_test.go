@@ -89,6 +89,13 @@ var stories = []story{
 		0 mark JOB check --reason fine => is marked as succeeded
 		0 wait JOB
 		0 logs JOB => shipped`},
+	{jobs: 1, lines: `
+		0 run map.yaml --set name=NAME --set results.to=table-NAME
+		0 results NAME -o csv => cherry`},
+	{jobs: 1, lines: `
+		0 run saving.yaml --set name=NAME
+		0 checkpoint ls NAME
+		0 checkpoint get NAME saved-NAME`},
 	{lines: `
 		0 limit create NAME --rate 100/1s
 		0 limit set NAME --rate 200/1s
@@ -114,6 +121,7 @@ var stories = []story{
 		0 gpu ls
 		0 image ls
 		0 cluster show
+		0 doctor
 		0 recall`},
 }
 
@@ -122,6 +130,8 @@ var sharedFolderFiles = map[string]string{
 	"failing.yaml": "run: echo no luck; exit 7\n",
 	"endless.yaml": "run: exec sleep 3600\n",
 	"yearly.yaml":  "schedule: {every: 300d}\nrun: 'true'\n",
+	"map.yaml":     "map: {over: fruit.csv}\nresults: {format: jsonl}\nrun: echo '{\"ok\":1}' > results.json\n",
+	"saving.yaml":  "checkpoint: {}\nrun: date > $VOLLEY_CHECKPOINT_DIR/state\n",
 	"flow.yaml":    "steps:\n  check: {after: event.go, run: exit 1}\n  ship: {after: check, run: echo shipped}\n",
 }
 
@@ -206,11 +216,12 @@ func (f *sharedFolder) checkJobs() {
 // TestCommandsShareAFolder: whoever has .volley, and however it ends, no other command fails for that or acts twice.
 func TestCommandsShareAFolder(t *testing.T) {
 	t.Parallel()
-	const users = 5
+	const users, disturbers = 5, 2
 	f := &sharedFolder{folder: newFolder(t), program: cmp.Or(*folderProgram, volley)}
 	for name, text := range sharedFolderFiles {
 		f.write(name, text+"resources: {cpu: 0.1}\n")
 	}
+	f.write("fruit.csv", "fruit\napple\nbanana\ncherry\n")
 	// It never starts, so that `wait` stays and keeps a worker.
 	f.write("parked.yaml", "queue: closed\nrun: 'true'\n")
 	f.tell(story{lines: "0 quota set --queue closed --tasks 0\n0 submit parked.yaml"}, "setup")
@@ -232,18 +243,22 @@ func TestCommandsShareAFolder(t *testing.T) {
 		})
 	}
 	var isTold atomic.Bool
-	go func() {
-		telling.Wait()
-		isTold.Store(true)
-	}()
-	ownersEnded := 0
-	for random := rand.New(rand.NewPCG(*folderSeed, users)); !isTold.Load(); {
-		if f.disturb(random) {
-			ownersEnded++
-		}
+	var ownersEnded atomic.Int64
+	var disturbing sync.WaitGroup
+	for disturber := range disturbers {
+		disturbing.Go(func() {
+			for random := rand.New(rand.NewPCG(*folderSeed, uint64(users+disturber))); !isTold.Load(); {
+				if f.disturb(random) {
+					ownersEnded.Add(1)
+				}
+			}
+		})
 	}
+	telling.Wait()
+	isTold.Store(true)
+	disturbing.Wait()
 	f.checkJobs()
-	t.Logf("seed %d: %d calls, beside %d owners that got a signal", *folderSeed, f.calls.Load(), ownersEnded)
+	t.Logf("seed %d: %d calls, beside %d owners that got a signal", *folderSeed, f.calls.Load(), ownersEnded.Load())
 }
 
 // endBackgroundProcess ends what is left to run, and waits until no process has the folder.
