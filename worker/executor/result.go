@@ -133,12 +133,16 @@ func (r *Result) addReason(text string) {
 }
 
 // noteRestoredOutputs adds why.RestoredOutputs to the reason if the program has failed by itself.
-func (r *Result) noteRestoredOutputs() {
+func (r *Result) noteRestoredOutputs(checkpoint *volleyv1.Checkpoint) {
 	if r.Outcome != volleyv1.Outcome_OUTCOME_FAILED || r.ExitCode == 0 || r.requeueRequested {
 		return
 	}
 	// Retry rules match a reason without its remarks, so the remark must not be all of it.
 	r.Reason = cmp.Or(r.Reason, why.Exit(int32(r.ExitCode))) //nolint:gosec // an exit code is small
+	if checkpoint.GetWholeDir() {
+		r.addReason(why.RestoredDirectory)
+		return
+	}
 	r.addReason(why.RestoredOutputs)
 }
 

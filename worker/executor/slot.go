@@ -924,7 +924,7 @@ func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
 	merged.Remark(checkpointRemark)
 	r.setSelfReport(&merged, c.task)
 	if c.foundOutputs && !c.task.IsStopped() {
-		r.noteRestoredOutputs()
+		r.noteRestoredOutputs(c.task.Spec.GetCheckpoint())
 	}
 	if s.outputs != nil && keepsOutputs(c.task, r) {
 		r.Output = filelist.Prepend(s.outputs.files, r.Output)

@@ -318,7 +318,8 @@ func (s *Saver) restoreOnce(ctx context.Context) error {
 		}
 	}
 	s.beganEmpty = c == nil
-	s.restoredOutputs = s.history.HasRestoredOutputs()
+	includesOutputs := s.task.Spec.GetCheckpoint().GetWholeDir() && len(s.task.Spec.GetOutputs().GetFiles()) > 0
+	s.restoredOutputs = s.history.HasRestoredOutputs() || (includesOutputs && !s.beganEmpty)
 	if c != nil {
 		from := s.history.RestoredBytes()
 		s.log.Info("restored a checkpoint", "number", c.GetNumber(), "bytes", c.GetBytes(), "of", c.GetNode(),

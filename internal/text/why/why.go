@@ -93,6 +93,9 @@ const NeverCommitted = "the ranks wrote files but never committed: they start ov
 // another text: the exit code in words, if the attempt has no detail of its own.
 const RestoredOutputs = "outputs were restored with its checkpoint (if they are in the way, set checkpoint.outputs to false)"
 
+// RestoredDirectory is RestoredOutputs for a checkpoint of the whole working directory, which cannot leave them out.
+const RestoredDirectory = "outputs were restored with its checkpoint (if they are in the way, set checkpoint.dir to the folder of the saves, and checkpoint.outputs to false)"
+
 // WithFewerRemarks yields an attempt's detail, and then what is left as the remarks at its end are
 // dropped one by one.
 func WithFewerRemarks(detail string) iter.Seq[string] {
@@ -151,5 +154,7 @@ func Full(exit *int32, detail, status string) string {
 func isExitCodeSaid(exit int32, detail, status string) bool {
 	// A task that has failed for its records exits with 0, and the detail has their exit codes.
 	hasFailedRecords := exit == 0 && detail != "" && status == Exited
-	return hasFailedRecords || detail == Exit(exit)+"; "+RestoredOutputs
+	remark, followsCode := strings.CutPrefix(detail, Exit(exit)+"; ")
+	isOfRestore := remark == RestoredOutputs || remark == RestoredDirectory
+	return hasFailedRecords || (followsCode && isOfRestore)
 }
