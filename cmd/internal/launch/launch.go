@@ -256,6 +256,7 @@ func (l *Launch) Plan(ctx context.Context) (*Plan, error) {
 		return nil, err
 	}
 	plan := NewPlan(j, details)
+	l.warnOfOlderCoordinator(ctx, plan)
 	plan.Superseded = l.earlier.superseded
 	if plan.Action == Join && slices.Contains(l.ownIDs, plan.LiveJob) {
 		plan.Action = TakeOver
@@ -272,7 +273,26 @@ func (l *Launch) Preview(ctx context.Context, j *submit.Job) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	return NewPlan(j, details), nil
+	plan := NewPlan(j, details)
+	plan.Action = Submit
+	l.warnOfOlderCoordinator(ctx, plan)
+	return plan, nil
+}
+
+// warnOfOlderCoordinator names what a coordinator from before 0.5.0 does with a plan, and a newer one would not.
+func (l *Launch) warnOfOlderCoordinator(ctx context.Context, plan *Plan) {
+	warning := olderCoordinatorWarning(plan)
+	if warning == "" || l.Session.IsOwner() {
+		return
+	}
+	if info, err := l.Session.ServerInfo(ctx); err != nil || info.GetJobFormat() != 0 {
+		return
+	}
+	who := "the coordinator runs an older volley"
+	if l.Session.Dir() != "" {
+		who = "an older volley still has this folder open"
+	}
+	l.launcher.Opener.Notices.Warn(who + ", " + warning)
 }
 
 func (l *Launch) releaseSubmitLock() {

@@ -3,7 +3,11 @@
 package launch
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/volley-batch/volley/cmd/internal/submit"
+	"github.com/volley-batch/volley/internal/job/ownfiles"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -104,4 +108,16 @@ func startedBy(response *volleyv1.SubmitJobResponse, plan *Plan) Started {
 		started.Action = Join
 	}
 	return started
+}
+
+// olderCoordinatorWarning continues "the coordinator runs an older volley, " if that matters for a plan. Otherwise it is empty.
+func olderCoordinatorWarning(p *Plan) string {
+	namesVolley := slices.ContainsFunc(p.Reasons, func(reason string) bool { return strings.Contains(reason, ownfiles.PackageName) })
+	switch {
+	case p.Action != Submit:
+		return "and cannot compare settings: job " + p.LiveJob + " keeps the secrets and settings that it was submitted with"
+	case namesVolley:
+		return "and takes the upgrade of Volley for a change: to keep the results, stop this job, and start it again when that process has ended or was upgraded"
+	}
+	return ""
 }
