@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 
 	"github.com/gofrs/flock"
@@ -202,5 +203,22 @@ func (d directory) unresponsiveOwnerError(cause error) error {
 	if ep, err := d.readEndpoint(); err == nil && suspended(ep.PID) {
 		return &client.Error{Kind: client.Unreachable, Msg: UnresponsiveOwnerText(string(d), ep.PID), Err: cause}
 	}
+	if other := d.pathAtOwner(); other != "" {
+		return &client.Error{Kind: client.Unreachable, Err: cause, Msg: fmt.Sprintf(
+			"another process uses %s, and knows it as %s, as after a rename or in a container: run this command there, or when that process has ended", d, other)}
+	}
 	return fmt.Errorf("another process uses %s and does not answer: %w", d, cause)
+}
+
+// pathAtOwner returns the directory's path in the owner if there is no such path here, and is empty otherwise.
+func (d directory) pathAtOwner() string {
+	ep, err := d.readEndpoint()
+	if err != nil {
+		return ""
+	}
+	socket, isSocket := strings.CutPrefix(ep.Addr, "unix:")
+	if _, err := os.Stat(filepath.Dir(socket)); !isSocket || !errors.Is(err, fs.ErrNotExist) {
+		return ""
+	}
+	return filepath.Dir(socket)
 }

@@ -91,6 +91,8 @@ type Config struct {
 	// JoinableAfter is for an owner that expects to close sooner. Until then other processes wait for the directory,
 	// rather than join a coordinator that is about to stop. Default: they join at once.
 	JoinableAfter time.Duration
+	// AwaitSuspended waits for a suspended owner until it goes on. Default: Open fails after ten seconds.
+	AwaitSuspended bool
 	// FireSchedules lets schedules fire while this process owns the directory.
 	FireSchedules bool
 
@@ -223,6 +225,9 @@ func openOrJoin(ctx context.Context, c Config) (*Instance, error) {
 			if err == nil {
 				return in, nil
 			}
+			if c.AwaitSuspended && suspended(holder.pid) {
+				holder.since = time.Now()
+			}
 			if !isTransient(err) || time.Since(holder.since) > holder.patience(d) {
 				return nil, d.unresponsiveOwnerError(err)
 			}
@@ -335,11 +340,7 @@ func joinAt(ctx context.Context, d directory, c Config, ep *endpoint, o client.O
 		// own tasks under the supervisor too, so that they survive that.
 		c.Own = &OwnJobs{}
 		agent, err := newJoinedAgent(ctx, workerConfig(d, c, dialer(o)))
-		if c.Remote != nil && errors.Is(err, worker.ErrInUse) { // no owner here could hand its worker over
-			err = &client.Error{Kind: client.Refused, Err: err, Msg: fmt.Sprintf(
-				"while the coordinator is on %s, one command at a time runs tasks on this machine: wait for the other, or use `volley submit`", o.Addr)}
-		}
-		if c.Remote == nil && errors.Is(err, worker.ErrInUse) { // another guest was quicker
+		if errors.Is(err, worker.ErrInUse) { // another guest was quicker
 			return in, nil
 		}
 		if err != nil {

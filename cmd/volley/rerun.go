@@ -118,7 +118,9 @@ func continueOrAdviseWait(ctx context.Context, a *app, s *session, id string) {
 	if a.script != nil {
 		s.ContinueAllOnClose(ctx)
 	}
-	if s.LacksWorker() && !s.ContinuesOnClose() {
+	if !s.LacksWorker() {
+		s.WarnOfInheritedSettings()
+	} else if !s.ContinuesOnClose() {
 		fmt.Fprintf(a.err, "no worker runs in %s: `volley wait %s` runs it\n", s.Dir(), id)
 	}
 }

@@ -216,7 +216,8 @@ func (f *sharedFolder) checkJobs() {
 // TestCommandsShareAFolder: whoever has .volley, and however it ends, no other command fails for that or acts twice.
 func TestCommandsShareAFolder(t *testing.T) {
 	t.Parallel()
-	const users, disturbers = 5, 2
+	const users = 5
+	const disturbers = 2
 	f := &sharedFolder{folder: newFolder(t), program: cmp.Or(*folderProgram, volley)}
 	for name, text := range sharedFolderFiles {
 		f.write(name, text+"resources: {cpu: 0.1}\n")
@@ -266,5 +267,5 @@ func endBackgroundProcess(t *testing.T, f *sharedFolder) {
 	unfinished, _ := f.command("ls", "-o", "name", "--state", "pending,runnable,starting,running").Output()
 	_ = f.command(slices.Concat([]string{"cancel", "--terminate"}, strings.Fields(string(unfinished)))...).Run()
 	_ = f.command(slices.Concat([]string{"wait"}, strings.Fields(string(unfinished)))...).Run() // it ends the supervisor
-	waittest.Until(t, "the last owner has exited", func() bool { return !f.exists(".volley/endpoint.json") })
+	f.left(t)
 }

@@ -461,7 +461,7 @@ var layers = []layer{
 	},
 	{
 		folder: "cmd/internal/folder",
-		allow:  []string{"proto", "internal", "client", "worker", "worker/logs", "embedded", "console", "cmd/internal/pools", "cmd/internal/detached"},
+		allow:  []string{"proto", "internal", "client", "worker", "worker/logs", "worker/runner", "embedded", "console", "cmd/internal/pools", "cmd/internal/detached"},
 		reason: "it alone knows who has .volley; it knows no job file, command or terminal",
 	},
 	{

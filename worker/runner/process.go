@@ -89,3 +89,6 @@ func closeOnExecDir(dir string) {
 		}
 	}
 }
+
+// HideInheritedFiles keeps the descriptors that this process has inherited, beyond the standard three, from its children.
+func HideInheritedFiles() { closeOnExecAll() }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/worker/runner"
 )
 
 const (
@@ -82,6 +83,7 @@ func startBackground(dir string, options WorkerOptions) error {
 	cmd.Stdout = out
 	cmd.Stderr = out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // survive the terminal
+	runner.HideInheritedFiles()                          // such as the lock of a cron job, or a pipe whose reader waits for its end
 	if err := cmd.Start(); err != nil {
 		return err
 	}

@@ -17,6 +17,8 @@
 //  3. The client repeats the call, or resumes the stream where it broke off. A call that writes has a key, and the
 //     journal has a receipt for each key that was carried out, so it acts once even if the owner was killed.
 //
+// It is always the same directory that is opened again. If that has been moved or deleted, the call fails.
+//
 // A coordinator on a host is waited for as one of a cluster is, for --retry-for, unless the state has left that host.
 // If flags or a context name a cluster, a session is just its client.
 //

@@ -85,6 +85,8 @@ type Needs struct {
 
 	// joinableAfter is embedded.Config.JoinableAfter.
 	joinableAfter time.Duration
+	// awaitsSuspended is embedded.Config.AwaitSuspended. It is set once the command has begun its work.
+	awaitsSuspended bool
 }
 
 // Open connects to the cluster that the flags name, or else takes the folder or joins its owner.
@@ -181,8 +183,13 @@ func (o *Opener) openFolder(ctx context.Context, needs Needs) (*Session, error) 
 	if err != nil {
 		return nil, err
 	}
+	state, err := openStateDir(dir)
+	if err != nil {
+		return nil, errors.Join(err, first.close())
+	}
 	needs.Before = nil // later it would take the command's own job for an abandoned one
-	s := newSession(ctx, o, first, needs)
+	needs.awaitsSuspended = true
+	s := newSession(ctx, o, state, first, needs)
 	s.isTemporary = isTemporary
 	return s, nil
 }
@@ -194,7 +201,7 @@ func (o *Opener) attach(ctx context.Context, dir string, needs Needs) (*attachme
 		return nil, err
 	}
 	isLocal := link == nil || needs.Placement.IsLocal
-	if !isLocal {
+	if !isLocal || isInTaskOf(dir) {
 		needs.Worker = nil
 	}
 	config, err := o.configure(ctx, dir, needs)
@@ -234,7 +241,7 @@ func (o *Opener) configure(ctx context.Context, dir string, needs Needs) (embedd
 		Dir: dir, Version: o.Program.Version, Logger: o.Program.Logger, RemoteShell: o.Program.Path, Supervisor: supervisor,
 		StoredLogs: stored, OpenWorkerStore: stored.OpenStore,
 		Own: needs.OwnJobs, KeepAge: needs.KeepAge, KeepJobs: needs.KeepJobs, Before: needs.Before,
-		JoinableAfter: needs.joinableAfter, RetryFor: noRetries,
+		JoinableAfter: needs.joinableAfter, AwaitSuspended: needs.awaitsSuspended, RetryFor: noRetries,
 	}
 	addWaitNotices(&config, o.Notices)
 	if w := needs.Worker; w != nil {

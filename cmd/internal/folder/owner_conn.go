@@ -33,8 +33,8 @@ const (
 // ownerConn is a connection to whoever owns the folder. When a call finds that the owner has gone, it attaches to the
 // next one, and tells the client to repeat the call.
 type ownerConn struct {
-	// attach is Opener.attach for this folder.
-	attach func(context.Context, Needs) (*attachment, error)
+	dir    *stateDir
+	attach attachFunc
 	// lifetime ends with close. An interrupt does not end it: the command still has to terminate its job.
 	lifetime context.Context
 	cancel   context.CancelFunc
@@ -51,6 +51,9 @@ type ownerConn struct {
 	onChange func()
 }
 
+// attachFunc is Opener.attach.
+type attachFunc func(ctx context.Context, dir string, needs Needs) (*attachment, error)
+
 // ownerChange is the closing of one attachment and the opening of the next.
 type ownerChange struct {
 	done chan struct{}
@@ -58,8 +61,8 @@ type ownerChange struct {
 	err error
 }
 
-func newOwnerConn(ctx context.Context, first *attachment, needs Needs, attach func(context.Context, Needs) (*attachment, error)) *ownerConn {
-	c := &ownerConn{attach: attach, attached: first, needs: needs, failed: make(chan error, 1)}
+func newOwnerConn(ctx context.Context, dir *stateDir, first *attachment, needs Needs, attach attachFunc) *ownerConn {
+	c := &ownerConn{dir: dir, attach: attach, attached: first, needs: needs, failed: make(chan error, 1)}
 	c.lifetime, c.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	c.running.Go(func() { c.watch(first) })
 	return c
@@ -220,10 +223,14 @@ func (c *ownerConn) beginChange(old *attachment) *ownerChange {
 
 func (c *ownerConn) attachAfter(old *attachment, needs Needs) (*attachment, error) {
 	_ = old.close() // its owner has gone, or is about to: the next one recovers what is left
-	if needs.Worker == nil {
-		leaveToFollowers(c.lifetime, old.instance.Dir())
+	dir, err := c.dir.findPath()
+	if err != nil {
+		return nil, err
 	}
-	return c.attach(c.lifetime, needs)
+	if needs.Worker == nil {
+		leaveToFollowers(c.lifetime, dir)
+	}
+	return c.attach(c.lifetime, dir, needs)
 }
 
 // leaveToFollowers gives the commands that follow jobs their headStart.
@@ -267,7 +274,8 @@ func withoutRepeat(err error) error {
 // mustReopen reports whether an attachment has to go although its owner is there.
 func mustReopen(a *attachment, needs Needs) bool {
 	if needs.Worker != nil {
-		return a.isLocal && !a.instance.HasWorker() // the process whose worker it has counted on is leaving
+		// The process whose worker it has counted on is leaving.
+		return a.isLocal && !a.instance.HasWorker() && !isInTaskOf(a.instance.Dir())
 	}
 	return a.instance.IsOwner() && !a.instance.RunsTasks() && isBeingMoved(a.instance.Dir())
 }
@@ -292,7 +300,7 @@ func (c *ownerConn) watch(a *attachment) {
 			}
 			return
 		case <-poll.C:
-			if mustReopen(a, c.currentNeeds()) {
+			if mustReopen(a, c.currentNeeds()) && c.dir.isAt(a.instance.Dir()) { // another directory says nothing of this owner
 				c.beginChange(a)
 				return
 			}
@@ -313,6 +321,7 @@ func (c *ownerConn) close() error {
 	hasEnded := last.hasEnded()
 	err := last.close()
 	c.running.Wait()
+	c.dir.close()
 	if hasEnded {
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 	"iter"
 	"os"
 	"sync"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -40,16 +41,15 @@ type Session struct {
 	warned sync.Map
 }
 
-func newSession(ctx context.Context, o *Opener, first *attachment, needs Needs) *Session {
-	dir := first.instance.Dir()
-	conn := newOwnerConn(ctx, first, needs, func(ctx context.Context, needs Needs) (*attachment, error) { return o.attach(ctx, dir, needs) })
+func newSession(ctx context.Context, o *Opener, state *stateDir, first *attachment, needs Needs) *Session {
+	conn := newOwnerConn(ctx, state, first, needs, o.attach)
 	var options client.Options
 	_ = o.ConfigureRetry(&options) // it is for hosts, and attaching to one reports the error
 	if first.link != nil {
 		options.Addr = first.link.Host()
 	}
 	c := client.NewFollowing(conn, options)
-	return &Session{Client: c, opener: o, conn: conn, logs: &logReader{conn: conn, client: c, files: embedded.OpenLogFiles(dir, c)}}
+	return &Session{Client: c, opener: o, conn: conn, logs: &logReader{conn: conn, client: c, files: embedded.OpenLogFiles(first.instance.Dir(), c)}}
 }
 
 // Location says where the state of a session is. It is zero for a cluster.
@@ -182,6 +182,10 @@ func (s *Session) LockSubmit(ctx context.Context) (release func(), err error) {
 	if s.conn == nil {
 		return func() {}, nil
 	}
+	const patience = 5 * time.Second
+	defer time.AfterFunc(patience, func() {
+		s.opener.Notices.Note("waiting for another command in " + s.Dir() + ", which is planning its job or is suspended (Ctrl-C to stop)")
+	}).Stop()
 	return s.instance().LockSubmit(ctx)
 }
 
@@ -341,14 +345,19 @@ func (s *Session) Close() error {
 		return s.Client.Close()
 	}
 	s.logs.files.Close()
+	dir, lostErr := s.conn.dir.findPath()
 	err := s.conn.close()
 	if s.isTemporary {
 		err = errors.Join(err, os.RemoveAll(s.Dir()))
 	}
-	if s.ContinuesOnClose() {
-		s.background.start(s.Dir(), s.opener.Notices.Note)
-		s.background = nil
+	switch {
+	case !s.ContinuesOnClose():
+	case lostErr != nil:
+		s.opener.Notices.Warn(lostErr.Error())
+	default:
+		s.background.start(dir, s.opener.Notices.Note)
 	}
+	s.background = nil
 	return err
 }
 

@@ -260,3 +260,42 @@ func TestWhatIsNotRepeated(t *testing.T) {
 		t.Errorf("a read that a live owner cannot answer: %d tries, %v", owner.lists.Load(), err)
 	}
 }
+
+// In another folder, the same ids are other jobs.
+func TestGuestKeepsToItsFolder(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		// disturb gets the link that the commands have used, where it leads, and another folder.
+		disturb func(link, own, other string) error
+		want    string
+	}{
+		"the link is switched": {want: "1 <nil>", disturb: func(link, _, other string) error {
+			return errors.Join(os.Remove(link), os.Symlink(other, link))
+		}},
+		"another takes its place": {want: "was moved or deleted", disturb: func(_, own, other string) error {
+			return errors.Join(os.Rename(own, own+".old"), os.Rename(other, own))
+		}},
+		"it is deleted": {want: "was moved or deleted", disturb: func(_, own, _ string) error { return os.RemoveAll(own) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			o := newOpener(t)
+			own := o.Dir
+			o.Dir = filepath.Join(t.TempDir(), "current")
+			if err := os.Symlink(own, o.Dir); err != nil {
+				t.Fatal(err)
+			}
+			owner := mustOpen(t, o, Needs{})
+			submitEcho(t, owner)
+			guest := mustOpen(t, o, Needs{})
+			_ = owner.Close()
+			if err := tt.disturb(o.Dir, own, t.TempDir()); err != nil {
+				t.Fatal(err)
+			}
+			ref, err := guest.Resolve(t.Context(), "echo")
+			if got := fmt.Sprint(ref.ID, " ", err); !strings.Contains(got, tt.want) {
+				t.Errorf("got %q, want %q", got, tt.want)
+			}
+		})
+	}
+}

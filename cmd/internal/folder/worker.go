@@ -4,6 +4,8 @@ package folder
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/volley-batch/volley/embedded"
@@ -48,4 +50,11 @@ func inheritedSettingsText(parents []inherited.Settings, own inherited.Settings)
 		}
 	}
 	return ""
+}
+
+// isInTaskOf reports whether a running task of a state directory has started this command. Such a command must not
+// start a worker: that, and any process that it leaves the tasks to, would end with the task.
+func isInTaskOf(dir string) bool {
+	node, _, isInTask := strings.Cut(os.Getenv("VOLLEY_WORKER"), "/")
+	return isInTask && node == worker.ReadNodeID(filepath.Join(dir, "worker")) && len(embedded.TaskParents(dir)) > 0
 }

@@ -6,17 +6,35 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/volley-batch/volley/internal/sys/atomicfile"
 )
 
-// enoughOpenFiles is the limit from which a difference is not worth a word. Shells and services differ above it.
-const enoughOpenFiles = 65536
+// limits are named by their option of ulimit.
+var limits = []struct {
+	option   string
+	resource int
+	// unit is how many of the system's units ulimit counts as one.
+	unit uint64
+	// enough is the value from which a difference is not worth a word, because shells and services differ there.
+	enough uint64
+}{
+	{"-d", unix.RLIMIT_DATA, 1 << 10, math.MaxUint64},
+	{"-f", unix.RLIMIT_FSIZE, 1 << 10, math.MaxUint64},
+	{"-n", unix.RLIMIT_NOFILE, 1, 65536},
+	{"-s", unix.RLIMIT_STACK, 1 << 10, math.MaxUint64},
+	{"-t", unix.RLIMIT_CPU, 1, math.MaxUint64},
+	{"-u", unix.RLIMIT_NPROC, 1, 4096},
+	{"-v", unix.RLIMIT_AS, 1 << 10, math.MaxUint64},
+}
 
 // Settings are what the children of one process inherit.
 type Settings struct {
@@ -25,8 +43,9 @@ type Settings struct {
 	// CPUs are the numbers of the CPUs that it may use, in order. They are empty where the system has no such setting.
 	CPUs  []int `json:"cpus"`
 	Umask int   `json:"umask"`
-	// OpenFiles is the hard limit.
-	OpenFiles uint64 `json:"openFiles"`
+	UID   int   `json:"uid"`
+	// Limits are the soft limits by their option of ulimit, in the system's units.
+	Limits map[string]uint64 `json:"limits"`
 }
 
 // startUmask is read before any goroutine can create a file, because the only way to read a umask is to set it.
@@ -38,9 +57,16 @@ var startUmask = func() int {
 
 // Current returns the settings of this process.
 func Current() Settings {
-	var files syscall.Rlimit
-	_ = syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) // it fails only for an unknown resource
-	return Settings{PID: os.Getpid(), Niceness: readNiceness(), CPUs: readCPUs(), Umask: startUmask, OpenFiles: files.Max}
+	s := Settings{PID: os.Getpid(), Niceness: readNiceness(), CPUs: readCPUs(), Umask: startUmask, UID: os.Geteuid(), Limits: map[string]uint64{}}
+	for _, limit := range limits {
+		var value unix.Rlimit
+		_ = unix.Getrlimit(limit.resource, &value) // it fails only for an unknown resource
+		s.Limits[limit.option] = value.Cur
+		if limit.resource == unix.RLIMIT_NOFILE {
+			s.Limits[limit.option] = value.Max // Go has raised the soft limit of this process
+		}
+	}
+	return s
 }
 
 // Record writes the settings of this process to a file.
@@ -76,8 +102,14 @@ func (s Settings) Differences(wanted Settings) (differences []string) {
 	if s.Umask != wanted.Umask {
 		differences = append(differences, fmt.Sprintf("umask %03o instead of %03o", s.Umask, wanted.Umask))
 	}
-	if s.OpenFiles < min(wanted.OpenFiles, enoughOpenFiles) {
-		differences = append(differences, fmt.Sprintf("at most %d open files instead of %d", s.OpenFiles, wanted.OpenFiles))
+	if s.UID != wanted.UID {
+		differences = append(differences, fmt.Sprintf("user %d instead of %d", s.UID, wanted.UID))
+	}
+	for _, limit := range limits {
+		got, isKnown := s.Limits[limit.option]
+		if isKnown && got < min(wanted.Limits[limit.option], limit.enough) {
+			differences = append(differences, fmt.Sprintf("`ulimit %s %d`", limit.option, got/limit.unit))
+		}
 	}
 	return differences
 }

@@ -13,13 +13,14 @@ import (
 
 func TestDifferences(t *testing.T) {
 	t.Parallel()
-	wanted := Settings{PID: 1, CPUs: []int{0, 1, 2, 3}, Umask: 0o022, OpenFiles: 1 << 20}
+	wanted := Settings{PID: 1, CPUs: []int{0, 1, 2, 3}, Umask: 0o022, Limits: map[string]uint64{"-n": 1 << 20, "-v": 8 << 30}}
 	for want, change := range map[string]func(*Settings){
-		"":                            func(s *Settings) { s.OpenFiles = 1 << 19 },
-		"niceness 10 instead of 0":    func(s *Settings) { s.Niceness = 10 },
-		"CPUs 0,2-3,8 instead of 0-3": func(s *Settings) { s.CPUs = []int{0, 2, 3, 8} },
-		"umask 077 instead of 022":    func(s *Settings) { s.Umask = 0o077 },
-		"at most 256 open files instead of 1048576": func(s *Settings) { s.OpenFiles = 256 },
+		"":                                  func(s *Settings) { s.Limits = map[string]uint64{"-n": 1 << 19, "-v": 9 << 30} },
+		"niceness 10 instead of 0":          func(s *Settings) { s.Niceness = 10 },
+		"CPUs 0,2-3,8 instead of 0-3":       func(s *Settings) { s.CPUs = []int{0, 2, 3, 8} },
+		"umask 077 instead of 022":          func(s *Settings) { s.Umask = 0o077 },
+		"user 7 instead of 0":               func(s *Settings) { s.UID = 7 },
+		"`ulimit -n 256`; `ulimit -v 4096`": func(s *Settings) { s.Limits = map[string]uint64{"-n": 256, "-v": 4 << 20} },
 	} {
 		got := wanted
 		change(&got)
