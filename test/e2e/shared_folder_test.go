@@ -12,7 +12,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -175,9 +174,11 @@ func (f *sharedFolder) tell(s story, name string) {
 	f.wantJobs.Store(name, s.jobs)
 }
 
-// disturb starts a command that stays, and ends it with a signal. Many of them own the folder by then.
+// disturb starts a command that stays, and ends it with a signal. It may own the folder by then; a background
+// process that does gets the signal too.
 func (f *sharedFolder) disturb(random *rand.Rand) (wasOwner bool) {
-	commands := [][]string{{"events", "--follow"}, {"wait", "parked"}, {"wait", "parked"}, {"dev", "--listen", "127.0.0.1:0", "--console", "off"}}
+	run := []string{"run", "--set", "resources.cpu=0.1", "--", "sleep", "2"}
+	commands := [][]string{run, run, {"events", "--follow"}, {"dev", "--listen", "127.0.0.1:0", "--console", "off"}}
 	signals := []syscall.Signal{syscall.SIGKILL, syscall.SIGKILL, syscall.SIGINT}
 	cmd := f.command(commands[random.IntN(len(commands))]...)
 	signal := signals[random.IntN(len(signals))]
@@ -190,9 +191,14 @@ func (f *sharedFolder) disturb(random *rand.Rand) (wasOwner bool) {
 	var endpoint struct{ PID int }
 	text, _ := os.ReadFile(filepath.Join(f.dir, ".volley", "endpoint.json")) // it is missing between two owners
 	_ = json.Unmarshal(text, &endpoint)
-	_ = cmd.Process.Signal(signal) // it may have been refused
+	_ = cmd.Process.Signal(signal)                                             // it may have been refused
+	ownerArgs, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", endpoint.PID)) // without /proc it is spared
+	isBackground := bytes.Contains(ownerArgs, []byte("\x00background\x00--dir\x00"+f.dir))
+	if isBackground {
+		_ = syscall.Kill(endpoint.PID, signal) // it may have ended
+	}
 	_ = cmd.Wait()
-	return endpoint.PID == cmd.Process.Pid
+	return isBackground || endpoint.PID == cmd.Process.Pid
 }
 
 // checkJobs finds submits that have acted twice.
@@ -223,9 +229,7 @@ func TestCommandsShareAFolder(t *testing.T) {
 		f.write(name, text+"resources: {cpu: 0.1}\n")
 	}
 	f.write("fruit.csv", "fruit\napple\nbanana\ncherry\n")
-	// It never starts, so that `wait` stays and keeps a worker.
-	f.write("parked.yaml", "queue: closed\nrun: 'true'\n")
-	f.tell(story{lines: "0 quota set --queue closed --tasks 0\n0 submit parked.yaml"}, "setup")
+	f.tell(story{lines: "0 run quick.yaml"}, "first") // most commands need a .volley
 	defer endBackgroundProcess(t, f)
 
 	wantCalls := int64(cmp.Or(*folderCalls, sized(200, 1000)))
@@ -265,7 +269,10 @@ func TestCommandsShareAFolder(t *testing.T) {
 // endBackgroundProcess ends what is left to run, and waits until no process has the folder.
 func endBackgroundProcess(t *testing.T, f *sharedFolder) {
 	unfinished, _ := f.command("ls", "-o", "name", "--state", "pending,runnable,starting,running").Output()
-	_ = f.command(slices.Concat([]string{"cancel", "--terminate"}, strings.Fields(string(unfinished)))...).Run()
-	_ = f.command(slices.Concat([]string{"wait"}, strings.Fields(string(unfinished)))...).Run() // it ends the supervisor
+	for id := range strings.FieldsSeq(string(unfinished)) {
+		_ = f.command("cancel", "--terminate", id).Run() // it may have ended
+		_ = f.command("wait", id).Run()
+	}
+	f.tell(story{lines: "0 run quick.yaml"}, "last") // its worker cleans up after a killed one
 	f.left(t)
 }
