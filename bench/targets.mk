@@ -57,6 +57,11 @@ bench-peers: build ## Compare with xargs, make, parallel, Slurm, Dask, Ray, Hype
 	CGO_ENABLED=0 $(GO) build -o .bench/peers ./bench/peers
 	.bench/peers $(PEERS)
 
+.PHONY: bench-project
+bench-project: build ## CPU time for a project's files, environment, history and outputs (PROJECT='--only first step --rounds 3')
+	@$(call install-python,.bench/project-venv,bench/project/requirements.txt,$(WITHOUT_PIP))
+	python3 -B bench/project/project_costs.py $(PROJECT)
+
 .PHONY: bench-search
 bench-search: build ## Compare the sampler tpe with Optuna's on test functions (SEARCH='--trials 50 --seeds 5')
 	@[ -x .bench/venv/bin/pip ] || python3 -m venv .bench/venv
