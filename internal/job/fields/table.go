@@ -39,6 +39,8 @@ var table = []message{
 		{"submit_dir", 6, nobody, incidental, ""},
 		{"layout", 8, nobody, incidental, ""},
 		{"inputs", 6, nobody, identity | planned, "inputs"},
+		{"input_root", 10, nobody, incidental, ""}, // it stands for inputs in messages, see package inputtree
+		{"input_nodes", 10, nobody, incidental, ""},
 		{"job_inputs", 8, both, planned, "inputs"},
 		{"outputs", 8, both, identity, "outputs"},
 		{"labels", 6, nobody, public, "labels"},
@@ -571,6 +573,7 @@ var table = []message{
 		{"file_size", 8, nobody, 0, ""},
 		{"copied", 8, nobody, 0, ""},
 		{"changed_entry", 8, nobody, 0, ""},
+		{"digest_with_litter", 6, nobody, 0, ""},
 	}},
 	{"Upstream", []row{
 		{"digest", 8, nobody, 0, ""},
@@ -582,11 +585,17 @@ var table = []message{
 		{"remote", 9, nobody, 0, ""},
 		{"packages", 9, nobody, 0, ""},
 		{"inherited", 9, nobody, 0, ""},
+		{"late_changes", 6, nobody, 0, ""},
+	}},
+	{"LateChanges", []row{
+		{"import_paths", 6, nobody, 0, ""},
+		{"hides_hook", 6, nobody, 0, ""},
 	}},
 	{"PathState", []row{
 		{"path", 9, nobody, 0, ""},
 		{"stamp", 9, nobody, 0, ""},
 		{"changed_at", 9, nobody, 0, ""},
+		{"entries_stamp", 6, nobody, 0, ""},
 	}},
 	{"InstalledPackage", []row{
 		{"environment", 9, nobody, 0, ""},
@@ -605,6 +614,7 @@ var table = []message{
 		{"path", 9, nobody, 0, ""},
 		{"uses", 9, nobody, 0, ""},
 		{"stamp", 9, nobody, 0, ""},
+		{"entries_stamp", 6, nobody, 0, ""},
 	}},
 	{"NodeFact", []row{
 		{"kind", 9, nobody, 0, ""},

@@ -5991,7 +5991,9 @@ type FindMissingBlobsRequest struct {
 	// Raw SHA-256, 32 bytes each.
 	Digests [][]byte `protobuf:"bytes,1,rep,name=digests,proto3" json:"digests,omitempty"`
 	// They are blobs of a Bundle, which the object store may have.
-	OfBundle      bool `protobuf:"varint,740,opt,name=of_bundle,json=ofBundle,proto3" json:"of_bundle,omitempty"`
+	OfBundle bool `protobuf:"varint,740,opt,name=of_bundle,json=ofBundle,proto3" json:"of_bundle,omitempty"`
+	// Digests of InputNodes, to be looked up in place of `digests`.
+	InputNodes    [][]byte `protobuf:"bytes,1010,rep,name=input_nodes,json=inputNodes,proto3" json:"input_nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6040,9 +6042,20 @@ func (x *FindMissingBlobsRequest) GetOfBundle() bool {
 	return false
 }
 
+func (x *FindMissingBlobsRequest) GetInputNodes() [][]byte {
+	if x != nil {
+		return x.InputNodes
+	}
+	return nil
+}
+
 type FindMissingBlobsResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Digests       [][]byte               `protobuf:"bytes,1,rep,name=digests,proto3" json:"digests,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Digests [][]byte               `protobuf:"bytes,1,rep,name=digests,proto3" json:"digests,omitempty"`
+	// With FindMissingBlobsRequest.input_nodes: all coordinators read
+	// JobSpec.input_root, and `digests` are the nodes that no job has. The blobs of
+	// the other nodes were stored with that job.
+	KnowsTrees    bool `protobuf:"varint,1010,opt,name=knows_trees,json=knowsTrees,proto3" json:"knows_trees,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6084,6 +6097,13 @@ func (x *FindMissingBlobsResponse) GetDigests() [][]byte {
 	return nil
 }
 
+func (x *FindMissingBlobsResponse) GetKnowsTrees() bool {
+	if x != nil {
+		return x.KnowsTrees
+	}
+	return false
+}
+
 type PutBlobRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In the first message of the stream only.
@@ -6091,7 +6111,11 @@ type PutBlobRequest struct {
 	Data   []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
 	// In the first message: it is a blob of a Bundle, and goes to the object store
 	// if the cluster has one.
-	OfBundle      bool `protobuf:"varint,740,opt,name=of_bundle,json=ofBundle,proto3" json:"of_bundle,omitempty"`
+	OfBundle bool `protobuf:"varint,740,opt,name=of_bundle,json=ofBundle,proto3" json:"of_bundle,omitempty"`
+	// In the first message: the CRC-32C of the very bytes from which the caller has
+	// computed the digest. The coordinator of a folder that has moved to a host
+	// serves one user, and verifies this in place of the digest. Others ignore it.
+	Checksum      *uint32 `protobuf:"fixed32,1064,opt,name=checksum,proto3,oneof" json:"checksum,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6147,6 +6171,13 @@ func (x *PutBlobRequest) GetOfBundle() bool {
 	return false
 }
 
+func (x *PutBlobRequest) GetChecksum() uint32 {
+	if x != nil && x.Checksum != nil {
+		return *x.Checksum
+	}
+	return 0
+}
+
 type PutBlobResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -6183,6 +6214,89 @@ func (*PutBlobResponse) Descriptor() ([]byte, []int) {
 	return file_volley_v1_api_proto_rawDescGZIP(), []int{65}
 }
 
+type PutBlobsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The data of all messages together have, for each of at most 100,000 blobs,
+	// its SHA-256 (32 bytes), its size (8 bytes, little-endian) and its content.
+	// 32 zero bytes end them. A message may end anywhere.
+	Data          []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutBlobsRequest) Reset() {
+	*x = PutBlobsRequest{}
+	mi := &file_volley_v1_api_proto_msgTypes[66]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutBlobsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutBlobsRequest) ProtoMessage() {}
+
+func (x *PutBlobsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[66]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutBlobsRequest.ProtoReflect.Descriptor instead.
+func (*PutBlobsRequest) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{66}
+}
+
+func (x *PutBlobsRequest) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+type PutBlobsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutBlobsResponse) Reset() {
+	*x = PutBlobsResponse{}
+	mi := &file_volley_v1_api_proto_msgTypes[67]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutBlobsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutBlobsResponse) ProtoMessage() {}
+
+func (x *PutBlobsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[67]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutBlobsResponse.ProtoReflect.Descriptor instead.
+func (*PutBlobsResponse) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{67}
+}
+
 type GetBlobRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Digest []byte                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
@@ -6194,7 +6308,7 @@ type GetBlobRequest struct {
 
 func (x *GetBlobRequest) Reset() {
 	*x = GetBlobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[66]
+	mi := &file_volley_v1_api_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6206,7 +6320,7 @@ func (x *GetBlobRequest) String() string {
 func (*GetBlobRequest) ProtoMessage() {}
 
 func (x *GetBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[66]
+	mi := &file_volley_v1_api_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6219,7 +6333,7 @@ func (x *GetBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobRequest.ProtoReflect.Descriptor instead.
 func (*GetBlobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{66}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *GetBlobRequest) GetDigest() []byte {
@@ -6247,7 +6361,7 @@ type GetBlobResponse struct {
 
 func (x *GetBlobResponse) Reset() {
 	*x = GetBlobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[67]
+	mi := &file_volley_v1_api_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6259,7 +6373,7 @@ func (x *GetBlobResponse) String() string {
 func (*GetBlobResponse) ProtoMessage() {}
 
 func (x *GetBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[67]
+	mi := &file_volley_v1_api_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6272,7 +6386,7 @@ func (x *GetBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobResponse.ProtoReflect.Descriptor instead.
 func (*GetBlobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{67}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *GetBlobResponse) GetData() []byte {
@@ -6287,6 +6401,95 @@ func (x *GetBlobResponse) GetOffset() int64 {
 		return x.Offset
 	}
 	return 0
+}
+
+type GetBlobsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// SHA-256, raw 32 bytes each; at most 10,000.
+	Digests       [][]byte `protobuf:"bytes,1,rep,name=digests,proto3" json:"digests,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetBlobsRequest) Reset() {
+	*x = GetBlobsRequest{}
+	mi := &file_volley_v1_api_proto_msgTypes[70]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetBlobsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetBlobsRequest) ProtoMessage() {}
+
+func (x *GetBlobsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[70]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetBlobsRequest.ProtoReflect.Descriptor instead.
+func (*GetBlobsRequest) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{70}
+}
+
+func (x *GetBlobsRequest) GetDigests() [][]byte {
+	if x != nil {
+		return x.Digests
+	}
+	return nil
+}
+
+type GetBlobsResponse struct {
+	state         protoimpl.MessageState   `protogen:"open.v1"`
+	Blobs         []*GetBlobsResponse_Blob `protobuf:"bytes,1,rep,name=blobs,proto3" json:"blobs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetBlobsResponse) Reset() {
+	*x = GetBlobsResponse{}
+	mi := &file_volley_v1_api_proto_msgTypes[71]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetBlobsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetBlobsResponse) ProtoMessage() {}
+
+func (x *GetBlobsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[71]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetBlobsResponse.ProtoReflect.Descriptor instead.
+func (*GetBlobsResponse) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{71}
+}
+
+func (x *GetBlobsResponse) GetBlobs() []*GetBlobsResponse_Blob {
+	if x != nil {
+		return x.Blobs
+	}
+	return nil
 }
 
 type SummarizeTasksRequest struct {
@@ -6304,7 +6507,7 @@ type SummarizeTasksRequest struct {
 
 func (x *SummarizeTasksRequest) Reset() {
 	*x = SummarizeTasksRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[68]
+	mi := &file_volley_v1_api_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6316,7 +6519,7 @@ func (x *SummarizeTasksRequest) String() string {
 func (*SummarizeTasksRequest) ProtoMessage() {}
 
 func (x *SummarizeTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[68]
+	mi := &file_volley_v1_api_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6329,7 +6532,7 @@ func (x *SummarizeTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SummarizeTasksRequest.ProtoReflect.Descriptor instead.
 func (*SummarizeTasksRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{68}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *SummarizeTasksRequest) GetJobId() string {
@@ -6375,7 +6578,7 @@ type TaskPick struct {
 
 func (x *TaskPick) Reset() {
 	*x = TaskPick{}
-	mi := &file_volley_v1_api_proto_msgTypes[69]
+	mi := &file_volley_v1_api_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6387,7 +6590,7 @@ func (x *TaskPick) String() string {
 func (*TaskPick) ProtoMessage() {}
 
 func (x *TaskPick) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[69]
+	mi := &file_volley_v1_api_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6400,7 +6603,7 @@ func (x *TaskPick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskPick.ProtoReflect.Descriptor instead.
 func (*TaskPick) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{69}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *TaskPick) GetCategory() TaskCategory {
@@ -6443,7 +6646,7 @@ type SummarizeTasksResponse struct {
 
 func (x *SummarizeTasksResponse) Reset() {
 	*x = SummarizeTasksResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[70]
+	mi := &file_volley_v1_api_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6455,7 +6658,7 @@ func (x *SummarizeTasksResponse) String() string {
 func (*SummarizeTasksResponse) ProtoMessage() {}
 
 func (x *SummarizeTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[70]
+	mi := &file_volley_v1_api_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6468,7 +6671,7 @@ func (x *SummarizeTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SummarizeTasksResponse.ProtoReflect.Descriptor instead.
 func (*SummarizeTasksResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{70}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *SummarizeTasksResponse) GetRanges() []*TaskRange {
@@ -6496,7 +6699,7 @@ type TaskRange struct {
 
 func (x *TaskRange) Reset() {
 	*x = TaskRange{}
-	mi := &file_volley_v1_api_proto_msgTypes[71]
+	mi := &file_volley_v1_api_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6508,7 +6711,7 @@ func (x *TaskRange) String() string {
 func (*TaskRange) ProtoMessage() {}
 
 func (x *TaskRange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[71]
+	mi := &file_volley_v1_api_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6521,7 +6724,7 @@ func (x *TaskRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskRange.ProtoReflect.Descriptor instead.
 func (*TaskRange) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{71}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *TaskRange) GetFirstIndex() uint64 {
@@ -6549,7 +6752,7 @@ type PickedTasks struct {
 
 func (x *PickedTasks) Reset() {
 	*x = PickedTasks{}
-	mi := &file_volley_v1_api_proto_msgTypes[72]
+	mi := &file_volley_v1_api_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6561,7 +6764,7 @@ func (x *PickedTasks) String() string {
 func (*PickedTasks) ProtoMessage() {}
 
 func (x *PickedTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[72]
+	mi := &file_volley_v1_api_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6574,12 +6777,65 @@ func (x *PickedTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PickedTasks.ProtoReflect.Descriptor instead.
 func (*PickedTasks) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{72}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *PickedTasks) GetTasks() []*Child {
 	if x != nil {
 		return x.Tasks
+	}
+	return nil
+}
+
+type GetBlobsResponse_Blob struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Digest []byte                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
+	// The whole content.
+	Data          []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetBlobsResponse_Blob) Reset() {
+	*x = GetBlobsResponse_Blob{}
+	mi := &file_volley_v1_api_proto_msgTypes[78]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetBlobsResponse_Blob) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetBlobsResponse_Blob) ProtoMessage() {}
+
+func (x *GetBlobsResponse_Blob) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[78]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetBlobsResponse_Blob.ProtoReflect.Descriptor instead.
+func (*GetBlobsResponse_Blob) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{71, 0}
+}
+
+func (x *GetBlobsResponse_Blob) GetDigest() []byte {
+	if x != nil {
+		return x.Digest
+	}
+	return nil
+}
+
+func (x *GetBlobsResponse_Blob) GetData() []byte {
+	if x != nil {
+		return x.Data
 	}
 	return nil
 }
@@ -7084,23 +7340,39 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\vSharedPaths\x12\x14\n" +
 	"\x05nodes\x18\x01 \x01(\rR\x05nodes\x12\x18\n" +
 	"\amissing\x18\x02 \x03(\tR\amissing\x12\x1b\n" +
-	"\thas_store\x18\x03 \x01(\bR\bhasStore\"Q\n" +
+	"\thas_store\x18\x03 \x01(\bR\bhasStore\"s\n" +
 	"\x17FindMissingBlobsRequest\x12\x18\n" +
 	"\adigests\x18\x01 \x03(\fR\adigests\x12\x1c\n" +
-	"\tof_bundle\x18\xe4\x05 \x01(\bR\bofBundle\"4\n" +
+	"\tof_bundle\x18\xe4\x05 \x01(\bR\bofBundle\x12 \n" +
+	"\vinput_nodes\x18\xf2\a \x03(\fR\n" +
+	"inputNodes\"V\n" +
 	"\x18FindMissingBlobsResponse\x12\x18\n" +
-	"\adigests\x18\x01 \x03(\fR\adigests\"Z\n" +
+	"\adigests\x18\x01 \x03(\fR\adigests\x12 \n" +
+	"\vknows_trees\x18\xf2\a \x01(\bR\n" +
+	"knowsTrees\"\x89\x01\n" +
 	"\x0ePutBlobRequest\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\fR\x06digest\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x1c\n" +
-	"\tof_bundle\x18\xe4\x05 \x01(\bR\bofBundle\"\x11\n" +
-	"\x0fPutBlobResponse\"@\n" +
+	"\tof_bundle\x18\xe4\x05 \x01(\bR\bofBundle\x12 \n" +
+	"\bchecksum\x18\xa8\b \x01(\aH\x00R\bchecksum\x88\x01\x01B\v\n" +
+	"\t_checksum\"\x11\n" +
+	"\x0fPutBlobResponse\"%\n" +
+	"\x0fPutBlobsRequest\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"\x12\n" +
+	"\x10PutBlobsResponse\"@\n" +
 	"\x0eGetBlobRequest\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\fR\x06digest\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\"=\n" +
 	"\x0fGetBlobResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x16\n" +
-	"\x06offset\x18\x02 \x01(\x03R\x06offset\"\x97\x01\n" +
+	"\x06offset\x18\x02 \x01(\x03R\x06offset\"+\n" +
+	"\x0fGetBlobsRequest\x12\x18\n" +
+	"\adigests\x18\x01 \x03(\fR\adigests\"~\n" +
+	"\x10GetBlobsResponse\x126\n" +
+	"\x05blobs\x18\x01 \x03(\v2 .volley.v1.GetBlobsResponse.BlobR\x05blobs\x1a2\n" +
+	"\x04Blob\x12\x16\n" +
+	"\x06digest\x18\x01 \x01(\fR\x06digest\x12\x12\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\"\x97\x01\n" +
 	"\x15SummarizeTasksRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1f\n" +
 	"\vfirst_index\x18\x02 \x01(\x04R\n" +
@@ -7212,11 +7484,13 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\tListNodes\x12\x1b.volley.v1.ListNodesRequest\x1a\x1c.volley.v1.ListNodesResponse\"\x03\x90\x02\x01\x12Q\n" +
 	"\vListDevices\x12\x1d.volley.v1.ListDevicesRequest\x1a\x1e.volley.v1.ListDevicesResponse\"\x03\x90\x02\x01\x12K\n" +
 	"\tListTasks\x12\x1b.volley.v1.ListTasksRequest\x1a\x1c.volley.v1.ListTasksResponse\"\x03\x90\x02\x01\x12W\n" +
-	"\rGetServerInfo\x12\x1f.volley.v1.GetServerInfoRequest\x1a .volley.v1.GetServerInfoResponse\"\x03\x90\x02\x012\x81\x02\n" +
+	"\rGetServerInfo\x12\x1f.volley.v1.GetServerInfoRequest\x1a .volley.v1.GetServerInfoResponse\"\x03\x90\x02\x012\x99\x03\n" +
 	"\vBlobService\x12`\n" +
 	"\x10FindMissingBlobs\x12\".volley.v1.FindMissingBlobsRequest\x1a#.volley.v1.FindMissingBlobsResponse\"\x03\x90\x02\x02\x12G\n" +
-	"\aPutBlob\x12\x19.volley.v1.PutBlobRequest\x1a\x1a.volley.v1.PutBlobResponse\"\x03\x90\x02\x02(\x01\x12G\n" +
-	"\aGetBlob\x12\x19.volley.v1.GetBlobRequest\x1a\x1a.volley.v1.GetBlobResponse\"\x03\x90\x02\x010\x01B9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
+	"\aPutBlob\x12\x19.volley.v1.PutBlobRequest\x1a\x1a.volley.v1.PutBlobResponse\"\x03\x90\x02\x02(\x01\x12J\n" +
+	"\bPutBlobs\x12\x1a.volley.v1.PutBlobsRequest\x1a\x1b.volley.v1.PutBlobsResponse\"\x03\x90\x02\x02(\x01\x12G\n" +
+	"\aGetBlob\x12\x19.volley.v1.GetBlobRequest\x1a\x1a.volley.v1.GetBlobResponse\"\x03\x90\x02\x010\x01\x12J\n" +
+	"\bGetBlobs\x12\x1a.volley.v1.GetBlobsRequest\x1a\x1b.volley.v1.GetBlobsResponse\"\x03\x90\x02\x010\x01B9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
 
 var (
 	file_volley_v1_api_proto_rawDescOnce sync.Once
@@ -7231,7 +7505,7 @@ func file_volley_v1_api_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_api_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 74)
+var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 79)
 var file_volley_v1_api_proto_goTypes = []any{
 	(JobSort)(0),                     // 0: volley.v1.JobSort
 	(LogStream)(0),                   // 1: volley.v1.LogStream
@@ -7308,65 +7582,70 @@ var file_volley_v1_api_proto_goTypes = []any{
 	(*FindMissingBlobsResponse)(nil), // 72: volley.v1.FindMissingBlobsResponse
 	(*PutBlobRequest)(nil),           // 73: volley.v1.PutBlobRequest
 	(*PutBlobResponse)(nil),          // 74: volley.v1.PutBlobResponse
-	(*GetBlobRequest)(nil),           // 75: volley.v1.GetBlobRequest
-	(*GetBlobResponse)(nil),          // 76: volley.v1.GetBlobResponse
-	(*SummarizeTasksRequest)(nil),    // 77: volley.v1.SummarizeTasksRequest
-	(*TaskPick)(nil),                 // 78: volley.v1.TaskPick
-	(*SummarizeTasksResponse)(nil),   // 79: volley.v1.SummarizeTasksResponse
-	(*TaskRange)(nil),                // 80: volley.v1.TaskRange
-	(*PickedTasks)(nil),              // 81: volley.v1.PickedTasks
-	nil,                              // 82: volley.v1.DescribeJobsResponse.ExplanationsEntry
-	(*JobSpec)(nil),                  // 83: volley.v1.JobSpec
-	(*Job)(nil),                      // 84: volley.v1.Job
-	(*GetFlowResponse)(nil),          // 85: volley.v1.GetFlowResponse
-	(*NodeProbe)(nil),                // 86: volley.v1.NodeProbe
-	(*Dependency)(nil),               // 87: volley.v1.Dependency
-	(*Child)(nil),                    // 88: volley.v1.Child
-	(*TaskPlace)(nil),                // 89: volley.v1.TaskPlace
-	(JobState)(0),                    // 90: volley.v1.JobState
-	(*Label)(nil),                    // 91: volley.v1.Label
-	(*LeftFilesQuery)(nil),           // 92: volley.v1.LeftFilesQuery
-	(*Turn)(nil),                     // 93: volley.v1.Turn
-	(BlockCause)(0),                  // 94: volley.v1.BlockCause
-	(*Wait)(nil),                     // 95: volley.v1.Wait
-	(*Reads)(nil),                    // 96: volley.v1.Reads
-	(*NodeFact)(nil),                 // 97: volley.v1.NodeFact
-	(*Resources)(nil),                // 98: volley.v1.Resources
-	(*ImageSupport)(nil),             // 99: volley.v1.ImageSupport
-	(*Saving)(nil),                   // 100: volley.v1.Saving
-	(*MetricSeries)(nil),             // 101: volley.v1.MetricSeries
+	(*PutBlobsRequest)(nil),          // 75: volley.v1.PutBlobsRequest
+	(*PutBlobsResponse)(nil),         // 76: volley.v1.PutBlobsResponse
+	(*GetBlobRequest)(nil),           // 77: volley.v1.GetBlobRequest
+	(*GetBlobResponse)(nil),          // 78: volley.v1.GetBlobResponse
+	(*GetBlobsRequest)(nil),          // 79: volley.v1.GetBlobsRequest
+	(*GetBlobsResponse)(nil),         // 80: volley.v1.GetBlobsResponse
+	(*SummarizeTasksRequest)(nil),    // 81: volley.v1.SummarizeTasksRequest
+	(*TaskPick)(nil),                 // 82: volley.v1.TaskPick
+	(*SummarizeTasksResponse)(nil),   // 83: volley.v1.SummarizeTasksResponse
+	(*TaskRange)(nil),                // 84: volley.v1.TaskRange
+	(*PickedTasks)(nil),              // 85: volley.v1.PickedTasks
+	nil,                              // 86: volley.v1.DescribeJobsResponse.ExplanationsEntry
+	(*GetBlobsResponse_Blob)(nil),    // 87: volley.v1.GetBlobsResponse.Blob
+	(*JobSpec)(nil),                  // 88: volley.v1.JobSpec
+	(*Job)(nil),                      // 89: volley.v1.Job
+	(*GetFlowResponse)(nil),          // 90: volley.v1.GetFlowResponse
+	(*NodeProbe)(nil),                // 91: volley.v1.NodeProbe
+	(*Dependency)(nil),               // 92: volley.v1.Dependency
+	(*Child)(nil),                    // 93: volley.v1.Child
+	(*TaskPlace)(nil),                // 94: volley.v1.TaskPlace
+	(JobState)(0),                    // 95: volley.v1.JobState
+	(*Label)(nil),                    // 96: volley.v1.Label
+	(*LeftFilesQuery)(nil),           // 97: volley.v1.LeftFilesQuery
+	(*Turn)(nil),                     // 98: volley.v1.Turn
+	(BlockCause)(0),                  // 99: volley.v1.BlockCause
+	(*Wait)(nil),                     // 100: volley.v1.Wait
+	(*Reads)(nil),                    // 101: volley.v1.Reads
+	(*NodeFact)(nil),                 // 102: volley.v1.NodeFact
+	(*Resources)(nil),                // 103: volley.v1.Resources
+	(*ImageSupport)(nil),             // 104: volley.v1.ImageSupport
+	(*Saving)(nil),                   // 105: volley.v1.Saving
+	(*MetricSeries)(nil),             // 106: volley.v1.MetricSeries
 }
 var file_volley_v1_api_proto_depIdxs = []int32{
-	83,  // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
-	84,  // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
-	83,  // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
+	88,  // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
+	89,  // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
+	88,  // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
 	15,  // 3: volley.v1.PlanJobResponse.records:type_name -> volley.v1.RecordPlan
 	14,  // 4: volley.v1.PlanJobResponse.run_reasons:type_name -> volley.v1.RunReason
 	13,  // 5: volley.v1.PlanJobResponse.deferred:type_name -> volley.v1.DeferredPlan
-	85,  // 6: volley.v1.PlanJobResponse.flow:type_name -> volley.v1.GetFlowResponse
+	90,  // 6: volley.v1.PlanJobResponse.flow:type_name -> volley.v1.GetFlowResponse
 	70,  // 7: volley.v1.PlanJobResponse.shared_paths:type_name -> volley.v1.SharedPaths
-	86,  // 8: volley.v1.PlanJobResponse.probe:type_name -> volley.v1.NodeProbe
-	87,  // 9: volley.v1.DeferredPlan.depends_on:type_name -> volley.v1.Dependency
+	91,  // 8: volley.v1.PlanJobResponse.probe:type_name -> volley.v1.NodeProbe
+	92,  // 9: volley.v1.DeferredPlan.depends_on:type_name -> volley.v1.Dependency
 	18,  // 10: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
-	82,  // 11: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
-	84,  // 12: volley.v1.JobDetail.job:type_name -> volley.v1.Job
-	88,  // 13: volley.v1.JobDetail.child:type_name -> volley.v1.Child
-	83,  // 14: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
-	87,  // 15: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
+	86,  // 11: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
+	89,  // 12: volley.v1.JobDetail.job:type_name -> volley.v1.Job
+	93,  // 13: volley.v1.JobDetail.child:type_name -> volley.v1.Child
+	88,  // 14: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
+	92,  // 15: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
 	20,  // 16: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
 	19,  // 17: volley.v1.JobDetail.reused:type_name -> volley.v1.ReusedTasks
-	89,  // 18: volley.v1.JobDetail.place:type_name -> volley.v1.TaskPlace
-	90,  // 19: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
-	91,  // 20: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
+	94,  // 18: volley.v1.JobDetail.place:type_name -> volley.v1.TaskPlace
+	95,  // 19: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
+	96,  // 20: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
 	0,   // 21: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
-	84,  // 22: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
-	90,  // 23: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
-	88,  // 24: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
-	84,  // 25: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
+	89,  // 22: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
+	95,  // 23: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
+	93,  // 24: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
+	89,  // 25: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
 	1,   // 26: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
 	40,  // 27: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
 	36,  // 28: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
-	92,  // 29: volley.v1.ReadLogsRequest.left_files:type_name -> volley.v1.LeftFilesQuery
+	97,  // 29: volley.v1.ReadLogsRequest.left_files:type_name -> volley.v1.LeftFilesQuery
 	1,   // 30: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
 	38,  // 31: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
 	39,  // 32: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
@@ -7375,102 +7654,107 @@ var file_volley_v1_api_proto_depIdxs = []int32{
 	1,   // 35: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
 	1,   // 36: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
 	37,  // 37: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
-	90,  // 38: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
+	95,  // 38: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
 	1,   // 39: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
 	44,  // 40: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
 	1,   // 41: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
-	90,  // 42: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
+	95,  // 42: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
 	2,   // 43: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
-	88,  // 44: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
-	90,  // 45: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
+	93,  // 44: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
+	95,  // 45: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
 	3,   // 46: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
 	51,  // 47: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
 	51,  // 48: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
-	93,  // 49: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
-	94,  // 50: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
+	98,  // 49: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
+	99,  // 50: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
 	50,  // 51: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
 	49,  // 52: volley.v1.ExplainJobResponse.machine_waits:type_name -> volley.v1.MachineWait
-	95,  // 53: volley.v1.ExplainJobResponse.waits:type_name -> volley.v1.Wait
-	96,  // 54: volley.v1.ExplainJobResponse.reads:type_name -> volley.v1.Reads
-	97,  // 55: volley.v1.ExplainJobResponse.node_facts:type_name -> volley.v1.NodeFact
+	100, // 53: volley.v1.ExplainJobResponse.waits:type_name -> volley.v1.Wait
+	101, // 54: volley.v1.ExplainJobResponse.reads:type_name -> volley.v1.Reads
+	102, // 55: volley.v1.ExplainJobResponse.node_facts:type_name -> volley.v1.NodeFact
 	4,   // 56: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
 	48,  // 57: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
 	54,  // 58: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
 	54,  // 59: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
 	5,   // 60: volley.v1.Node.state:type_name -> volley.v1.NodeState
-	98,  // 61: volley.v1.Node.capacity:type_name -> volley.v1.Resources
-	98,  // 62: volley.v1.Node.used:type_name -> volley.v1.Resources
-	91,  // 63: volley.v1.Node.labels:type_name -> volley.v1.Label
+	103, // 61: volley.v1.Node.capacity:type_name -> volley.v1.Resources
+	103, // 62: volley.v1.Node.used:type_name -> volley.v1.Resources
+	96,  // 63: volley.v1.Node.labels:type_name -> volley.v1.Label
 	65,  // 64: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
 	56,  // 65: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
 	55,  // 66: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
-	99,  // 67: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
+	104, // 67: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
 	59,  // 68: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
 	6,   // 69: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
 	60,  // 70: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
 	64,  // 71: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
 	63,  // 72: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
-	98,  // 73: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
-	100, // 74: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
-	101, // 75: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
+	103, // 73: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
+	105, // 74: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
+	106, // 75: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
 	7,   // 76: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
 	68,  // 77: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
 	69,  // 78: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
-	78,  // 79: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
-	8,   // 80: volley.v1.TaskPick.category:type_name -> volley.v1.TaskCategory
-	80,  // 81: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
-	81,  // 82: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
-	88,  // 83: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
-	48,  // 84: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
-	9,   // 85: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
-	16,  // 86: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
-	21,  // 87: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
-	23,  // 88: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
-	77,  // 89: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
-	25,  // 90: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
-	27,  // 91: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
-	29,  // 92: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
-	31,  // 93: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
-	33,  // 94: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
-	35,  // 95: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
-	42,  // 96: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
-	45,  // 97: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
-	47,  // 98: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
-	11,  // 99: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
-	52,  // 100: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
-	57,  // 101: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
-	61,  // 102: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
-	66,  // 103: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
-	71,  // 104: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
-	73,  // 105: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
-	75,  // 106: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
-	10,  // 107: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
-	17,  // 108: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
-	22,  // 109: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
-	24,  // 110: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
-	79,  // 111: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
-	26,  // 112: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
-	28,  // 113: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
-	30,  // 114: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
-	32,  // 115: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
-	34,  // 116: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
-	41,  // 117: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
-	43,  // 118: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
-	46,  // 119: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
-	48,  // 120: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
-	12,  // 121: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
-	53,  // 122: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
-	58,  // 123: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
-	62,  // 124: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
-	67,  // 125: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
-	72,  // 126: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
-	74,  // 127: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
-	76,  // 128: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
-	107, // [107:129] is the sub-list for method output_type
-	85,  // [85:107] is the sub-list for method input_type
-	85,  // [85:85] is the sub-list for extension type_name
-	85,  // [85:85] is the sub-list for extension extendee
-	0,   // [0:85] is the sub-list for field type_name
+	87,  // 79: volley.v1.GetBlobsResponse.blobs:type_name -> volley.v1.GetBlobsResponse.Blob
+	82,  // 80: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
+	8,   // 81: volley.v1.TaskPick.category:type_name -> volley.v1.TaskCategory
+	84,  // 82: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
+	85,  // 83: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
+	93,  // 84: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
+	48,  // 85: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
+	9,   // 86: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
+	16,  // 87: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
+	21,  // 88: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
+	23,  // 89: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
+	81,  // 90: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
+	25,  // 91: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
+	27,  // 92: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
+	29,  // 93: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
+	31,  // 94: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
+	33,  // 95: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
+	35,  // 96: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
+	42,  // 97: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
+	45,  // 98: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
+	47,  // 99: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
+	11,  // 100: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
+	52,  // 101: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
+	57,  // 102: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
+	61,  // 103: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
+	66,  // 104: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
+	71,  // 105: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
+	73,  // 106: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
+	75,  // 107: volley.v1.BlobService.PutBlobs:input_type -> volley.v1.PutBlobsRequest
+	77,  // 108: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
+	79,  // 109: volley.v1.BlobService.GetBlobs:input_type -> volley.v1.GetBlobsRequest
+	10,  // 110: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
+	17,  // 111: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
+	22,  // 112: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
+	24,  // 113: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
+	83,  // 114: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
+	26,  // 115: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
+	28,  // 116: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
+	30,  // 117: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
+	32,  // 118: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
+	34,  // 119: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
+	41,  // 120: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
+	43,  // 121: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
+	46,  // 122: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
+	48,  // 123: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
+	12,  // 124: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
+	53,  // 125: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
+	58,  // 126: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
+	62,  // 127: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
+	67,  // 128: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
+	72,  // 129: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
+	74,  // 130: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
+	76,  // 131: volley.v1.BlobService.PutBlobs:output_type -> volley.v1.PutBlobsResponse
+	78,  // 132: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
+	80,  // 133: volley.v1.BlobService.GetBlobs:output_type -> volley.v1.GetBlobsResponse
+	110, // [110:134] is the sub-list for method output_type
+	86,  // [86:110] is the sub-list for method input_type
+	86,  // [86:86] is the sub-list for extension type_name
+	86,  // [86:86] is the sub-list for extension extendee
+	0,   // [0:86] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_api_proto_init() }
@@ -7493,13 +7777,14 @@ func file_volley_v1_api_proto_init() {
 	file_volley_v1_api_proto_msgTypes[47].OneofWrappers = []any{}
 	file_volley_v1_api_proto_msgTypes[51].OneofWrappers = []any{}
 	file_volley_v1_api_proto_msgTypes[54].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[64].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_api_proto_rawDesc), len(file_volley_v1_api_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   74,
+			NumMessages:   79,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

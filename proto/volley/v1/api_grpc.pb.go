@@ -968,7 +968,9 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 const (
 	BlobService_FindMissingBlobs_FullMethodName = "/volley.v1.BlobService/FindMissingBlobs"
 	BlobService_PutBlob_FullMethodName          = "/volley.v1.BlobService/PutBlob"
+	BlobService_PutBlobs_FullMethodName         = "/volley.v1.BlobService/PutBlobs"
 	BlobService_GetBlob_FullMethodName          = "/volley.v1.BlobService/GetBlob"
+	BlobService_GetBlobs_FullMethodName         = "/volley.v1.BlobService/GetBlobs"
 )
 
 // BlobServiceClient is the client API for BlobService service.
@@ -983,7 +985,16 @@ type BlobServiceClient interface {
 	FindMissingBlobs(ctx context.Context, in *FindMissingBlobsRequest, opts ...grpc.CallOption) (*FindMissingBlobsResponse, error)
 	// Stores one blob; the digest is verified. Storing twice is no error.
 	PutBlob(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PutBlobRequest, PutBlobResponse], error)
+	// Stores many blobs with one wait for the disk. All digests are verified, and
+	// if one is wrong, no blob is stored. Coordinators before 0.5.0 answer
+	// UNIMPLEMENTED.
+	PutBlobs(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PutBlobsRequest, PutBlobsResponse], error)
 	GetBlob(ctx context.Context, in *GetBlobRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[GetBlobResponse], error)
+	// Sends many small blobs in one stream, in the order of the request. It leaves
+	// out those above 1 MiB, those that this coordinator cannot read from its own
+	// disk, and those that the caller may not read. GetBlob sends such a blob, or
+	// says what is wrong with it.
+	GetBlobs(ctx context.Context, in *GetBlobsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[GetBlobsResponse], error)
 }
 
 type blobServiceClient struct {
@@ -1017,9 +1028,22 @@ func (c *blobServiceClient) PutBlob(ctx context.Context, opts ...grpc.CallOption
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type BlobService_PutBlobClient = grpc.ClientStreamingClient[PutBlobRequest, PutBlobResponse]
 
+func (c *blobServiceClient) PutBlobs(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PutBlobsRequest, PutBlobsResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &BlobService_ServiceDesc.Streams[1], BlobService_PutBlobs_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[PutBlobsRequest, PutBlobsResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type BlobService_PutBlobsClient = grpc.ClientStreamingClient[PutBlobsRequest, PutBlobsResponse]
+
 func (c *blobServiceClient) GetBlob(ctx context.Context, in *GetBlobRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[GetBlobResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &BlobService_ServiceDesc.Streams[1], BlobService_GetBlob_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &BlobService_ServiceDesc.Streams[2], BlobService_GetBlob_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1036,6 +1060,25 @@ func (c *blobServiceClient) GetBlob(ctx context.Context, in *GetBlobRequest, opt
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type BlobService_GetBlobClient = grpc.ServerStreamingClient[GetBlobResponse]
 
+func (c *blobServiceClient) GetBlobs(ctx context.Context, in *GetBlobsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[GetBlobsResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &BlobService_ServiceDesc.Streams[3], BlobService_GetBlobs_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[GetBlobsRequest, GetBlobsResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type BlobService_GetBlobsClient = grpc.ServerStreamingClient[GetBlobsResponse]
+
 // BlobServiceServer is the server API for BlobService service.
 // All implementations must embed UnimplementedBlobServiceServer
 // for forward compatibility.
@@ -1048,7 +1091,16 @@ type BlobServiceServer interface {
 	FindMissingBlobs(context.Context, *FindMissingBlobsRequest) (*FindMissingBlobsResponse, error)
 	// Stores one blob; the digest is verified. Storing twice is no error.
 	PutBlob(grpc.ClientStreamingServer[PutBlobRequest, PutBlobResponse]) error
+	// Stores many blobs with one wait for the disk. All digests are verified, and
+	// if one is wrong, no blob is stored. Coordinators before 0.5.0 answer
+	// UNIMPLEMENTED.
+	PutBlobs(grpc.ClientStreamingServer[PutBlobsRequest, PutBlobsResponse]) error
 	GetBlob(*GetBlobRequest, grpc.ServerStreamingServer[GetBlobResponse]) error
+	// Sends many small blobs in one stream, in the order of the request. It leaves
+	// out those above 1 MiB, those that this coordinator cannot read from its own
+	// disk, and those that the caller may not read. GetBlob sends such a blob, or
+	// says what is wrong with it.
+	GetBlobs(*GetBlobsRequest, grpc.ServerStreamingServer[GetBlobsResponse]) error
 	mustEmbedUnimplementedBlobServiceServer()
 }
 
@@ -1065,8 +1117,14 @@ func (UnimplementedBlobServiceServer) FindMissingBlobs(context.Context, *FindMis
 func (UnimplementedBlobServiceServer) PutBlob(grpc.ClientStreamingServer[PutBlobRequest, PutBlobResponse]) error {
 	return status.Error(codes.Unimplemented, "method PutBlob not implemented")
 }
+func (UnimplementedBlobServiceServer) PutBlobs(grpc.ClientStreamingServer[PutBlobsRequest, PutBlobsResponse]) error {
+	return status.Error(codes.Unimplemented, "method PutBlobs not implemented")
+}
 func (UnimplementedBlobServiceServer) GetBlob(*GetBlobRequest, grpc.ServerStreamingServer[GetBlobResponse]) error {
 	return status.Error(codes.Unimplemented, "method GetBlob not implemented")
+}
+func (UnimplementedBlobServiceServer) GetBlobs(*GetBlobsRequest, grpc.ServerStreamingServer[GetBlobsResponse]) error {
+	return status.Error(codes.Unimplemented, "method GetBlobs not implemented")
 }
 func (UnimplementedBlobServiceServer) mustEmbedUnimplementedBlobServiceServer() {}
 func (UnimplementedBlobServiceServer) testEmbeddedByValue()                     {}
@@ -1114,6 +1172,13 @@ func _BlobService_PutBlob_Handler(srv interface{}, stream grpc.ServerStream) err
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type BlobService_PutBlobServer = grpc.ClientStreamingServer[PutBlobRequest, PutBlobResponse]
 
+func _BlobService_PutBlobs_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(BlobServiceServer).PutBlobs(&grpc.GenericServerStream[PutBlobsRequest, PutBlobsResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type BlobService_PutBlobsServer = grpc.ClientStreamingServer[PutBlobsRequest, PutBlobsResponse]
+
 func _BlobService_GetBlob_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(GetBlobRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -1124,6 +1189,17 @@ func _BlobService_GetBlob_Handler(srv interface{}, stream grpc.ServerStream) err
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type BlobService_GetBlobServer = grpc.ServerStreamingServer[GetBlobResponse]
+
+func _BlobService_GetBlobs_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(GetBlobsRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(BlobServiceServer).GetBlobs(m, &grpc.GenericServerStream[GetBlobsRequest, GetBlobsResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type BlobService_GetBlobsServer = grpc.ServerStreamingServer[GetBlobsResponse]
 
 // BlobService_ServiceDesc is the grpc.ServiceDesc for BlobService service.
 // It's only intended for direct use with grpc.RegisterService,
@@ -1144,8 +1220,18 @@ var BlobService_ServiceDesc = grpc.ServiceDesc{
 			ClientStreams: true,
 		},
 		{
+			StreamName:    "PutBlobs",
+			Handler:       _BlobService_PutBlobs_Handler,
+			ClientStreams: true,
+		},
+		{
 			StreamName:    "GetBlob",
 			Handler:       _BlobService_GetBlob_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "GetBlobs",
+			Handler:       _BlobService_GetBlobs_Handler,
 			ServerStreams: true,
 		},
 	},

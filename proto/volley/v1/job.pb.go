@@ -777,6 +777,13 @@ type JobSpec struct {
 	// own working directory under the same relative path, part of the
 	// identity of every point.
 	Inputs []*Input `protobuf:"bytes,17,rep,name=inputs,proto3" json:"inputs,omitempty"`
+	// In place of `inputs`: the digest of the InputNode at the root of their tree.
+	// Clients may send it if FindMissingBlobsResponse.knows_trees. Responses have
+	// it only in the steps of a flow that has more than 10,000 inputs in all.
+	InputRoot []byte `protobuf:"bytes,1010,opt,name=input_root,json=inputRoot,proto3" json:"input_root,omitempty"`
+	// With `input_root`: the encoded InputNodes that the receiver lacks, children
+	// before their parents. The steps of a flow leave out those of earlier steps.
+	InputNodes [][]byte `protobuf:"bytes,1011,rep,name=input_nodes,json=inputNodes,proto3" json:"input_nodes,omitempty"`
 	// Not with `workdir`. Unset: tasks get no outputs of other jobs.
 	JobInputs *JobInputs `protobuf:"bytes,160,opt,name=job_inputs,json=jobInputs,proto3" json:"job_inputs,omitempty"`
 	// Unset: no files are kept with the results.
@@ -1105,6 +1112,20 @@ func (x *JobSpec) GetLayout() *ProjectLayout {
 func (x *JobSpec) GetInputs() []*Input {
 	if x != nil {
 		return x.Inputs
+	}
+	return nil
+}
+
+func (x *JobSpec) GetInputRoot() []byte {
+	if x != nil {
+		return x.InputRoot
+	}
+	return nil
+}
+
+func (x *JobSpec) GetInputNodes() [][]byte {
+	if x != nil {
+		return x.InputNodes
 	}
 	return nil
 }
@@ -5353,6 +5374,62 @@ func (x *Input) GetPrefersNodeFolder() bool {
 	return false
 }
 
+// InputNode is a part of a tree that stands for a list of inputs: its leaves,
+// from left to right. A node's digest is the SHA-256 of its encoding. It has one
+// of the two fields.
+type InputNode struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Inputs []*Input               `protobuf:"bytes,1,rep,name=inputs,proto3" json:"inputs,omitempty"`
+	// Digests of nodes.
+	Children      [][]byte `protobuf:"bytes,2,rep,name=children,proto3" json:"children,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InputNode) Reset() {
+	*x = InputNode{}
+	mi := &file_volley_v1_job_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InputNode) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InputNode) ProtoMessage() {}
+
+func (x *InputNode) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InputNode.ProtoReflect.Descriptor instead.
+func (*InputNode) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *InputNode) GetInputs() []*Input {
+	if x != nil {
+		return x.Inputs
+	}
+	return nil
+}
+
+func (x *InputNode) GetChildren() [][]byte {
+	if x != nil {
+		return x.Children
+	}
+	return nil
+}
+
 // Files of any size and number, cut into blobs of a few MiB. Needs
 // Hello.knows_format9.
 type Bundle struct {
@@ -5367,7 +5444,7 @@ type Bundle struct {
 
 func (x *Bundle) Reset() {
 	*x = Bundle{}
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5379,7 +5456,7 @@ func (x *Bundle) String() string {
 func (*Bundle) ProtoMessage() {}
 
 func (x *Bundle) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5392,7 +5469,7 @@ func (x *Bundle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bundle.ProtoReflect.Descriptor instead.
 func (*Bundle) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Bundle) GetIndex() []byte {
@@ -5425,7 +5502,7 @@ type BundleIndex struct {
 
 func (x *BundleIndex) Reset() {
 	*x = BundleIndex{}
-	mi := &file_volley_v1_job_proto_msgTypes[44]
+	mi := &file_volley_v1_job_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5437,7 +5514,7 @@ func (x *BundleIndex) String() string {
 func (*BundleIndex) ProtoMessage() {}
 
 func (x *BundleIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[44]
+	mi := &file_volley_v1_job_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5450,7 +5527,7 @@ func (x *BundleIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BundleIndex.ProtoReflect.Descriptor instead.
 func (*BundleIndex) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *BundleIndex) GetRoot() []byte {
@@ -5501,7 +5578,7 @@ type ProjectLayout struct {
 
 func (x *ProjectLayout) Reset() {
 	*x = ProjectLayout{}
-	mi := &file_volley_v1_job_proto_msgTypes[45]
+	mi := &file_volley_v1_job_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5513,7 +5590,7 @@ func (x *ProjectLayout) String() string {
 func (*ProjectLayout) ProtoMessage() {}
 
 func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[45]
+	mi := &file_volley_v1_job_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5526,7 +5603,7 @@ func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectLayout.ProtoReflect.Descriptor instead.
 func (*ProjectLayout) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{45}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ProjectLayout) GetStartDir() string {
@@ -5571,7 +5648,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_volley_v1_job_proto_msgTypes[46]
+	mi := &file_volley_v1_job_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5583,7 +5660,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[46]
+	mi := &file_volley_v1_job_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5596,7 +5673,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{46}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Counts) GetSubmitted() uint64 {
@@ -5764,7 +5841,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_volley_v1_job_proto_msgTypes[47]
+	mi := &file_volley_v1_job_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5776,7 +5853,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[47]
+	mi := &file_volley_v1_job_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5789,7 +5866,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{47}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Job) GetId() string {
@@ -6158,7 +6235,7 @@ type RecordCounts struct {
 
 func (x *RecordCounts) Reset() {
 	*x = RecordCounts{}
-	mi := &file_volley_v1_job_proto_msgTypes[48]
+	mi := &file_volley_v1_job_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6170,7 +6247,7 @@ func (x *RecordCounts) String() string {
 func (*RecordCounts) ProtoMessage() {}
 
 func (x *RecordCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[48]
+	mi := &file_volley_v1_job_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6183,7 +6260,7 @@ func (x *RecordCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordCounts.ProtoReflect.Descriptor instead.
 func (*RecordCounts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{48}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RecordCounts) GetTotal() uint64 {
@@ -6258,7 +6335,7 @@ type Money struct {
 
 func (x *Money) Reset() {
 	*x = Money{}
-	mi := &file_volley_v1_job_proto_msgTypes[49]
+	mi := &file_volley_v1_job_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6270,7 +6347,7 @@ func (x *Money) String() string {
 func (*Money) ProtoMessage() {}
 
 func (x *Money) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[49]
+	mi := &file_volley_v1_job_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6283,7 +6360,7 @@ func (x *Money) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Money.ProtoReflect.Descriptor instead.
 func (*Money) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{49}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Money) GetTotal() float64 {
@@ -6342,7 +6419,7 @@ type Interruptions struct {
 
 func (x *Interruptions) Reset() {
 	*x = Interruptions{}
-	mi := &file_volley_v1_job_proto_msgTypes[50]
+	mi := &file_volley_v1_job_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6354,7 +6431,7 @@ func (x *Interruptions) String() string {
 func (*Interruptions) ProtoMessage() {}
 
 func (x *Interruptions) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[50]
+	mi := &file_volley_v1_job_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6367,7 +6444,7 @@ func (x *Interruptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Interruptions.ProtoReflect.Descriptor instead.
 func (*Interruptions) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{50}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Interruptions) GetCount() uint64 {
@@ -6408,7 +6485,7 @@ type Best struct {
 
 func (x *Best) Reset() {
 	*x = Best{}
-	mi := &file_volley_v1_job_proto_msgTypes[51]
+	mi := &file_volley_v1_job_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6420,7 +6497,7 @@ func (x *Best) String() string {
 func (*Best) ProtoMessage() {}
 
 func (x *Best) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[51]
+	mi := &file_volley_v1_job_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6433,7 +6510,7 @@ func (x *Best) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Best.ProtoReflect.Descriptor instead.
 func (*Best) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{51}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Best) GetIndex() uint64 {
@@ -6483,7 +6560,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_volley_v1_job_proto_msgTypes[52]
+	mi := &file_volley_v1_job_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6495,7 +6572,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[52]
+	mi := &file_volley_v1_job_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6508,7 +6585,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{52}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Attempt) GetAttempt() uint32 {
@@ -6638,7 +6715,7 @@ type GpuUsage struct {
 
 func (x *GpuUsage) Reset() {
 	*x = GpuUsage{}
-	mi := &file_volley_v1_job_proto_msgTypes[53]
+	mi := &file_volley_v1_job_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6650,7 +6727,7 @@ func (x *GpuUsage) String() string {
 func (*GpuUsage) ProtoMessage() {}
 
 func (x *GpuUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[53]
+	mi := &file_volley_v1_job_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6663,7 +6740,7 @@ func (x *GpuUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuUsage.ProtoReflect.Descriptor instead.
 func (*GpuUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{53}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *GpuUsage) GetDevices() []string {
@@ -6801,7 +6878,7 @@ type Child struct {
 
 func (x *Child) Reset() {
 	*x = Child{}
-	mi := &file_volley_v1_job_proto_msgTypes[54]
+	mi := &file_volley_v1_job_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6813,7 +6890,7 @@ func (x *Child) String() string {
 func (*Child) ProtoMessage() {}
 
 func (x *Child) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[54]
+	mi := &file_volley_v1_job_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6826,7 +6903,7 @@ func (x *Child) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Child.ProtoReflect.Descriptor instead.
 func (*Child) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{54}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Child) GetIndex() uint64 {
@@ -6997,7 +7074,7 @@ type Saved struct {
 
 func (x *Saved) Reset() {
 	*x = Saved{}
-	mi := &file_volley_v1_job_proto_msgTypes[55]
+	mi := &file_volley_v1_job_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7009,7 +7086,7 @@ func (x *Saved) String() string {
 func (*Saved) ProtoMessage() {}
 
 func (x *Saved) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[55]
+	mi := &file_volley_v1_job_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7022,7 +7099,7 @@ func (x *Saved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saved.ProtoReflect.Descriptor instead.
 func (*Saved) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{55}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Saved) GetNumber() uint64 {
@@ -7064,7 +7141,7 @@ type Saving struct {
 
 func (x *Saving) Reset() {
 	*x = Saving{}
-	mi := &file_volley_v1_job_proto_msgTypes[56]
+	mi := &file_volley_v1_job_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7076,7 +7153,7 @@ func (x *Saving) String() string {
 func (*Saving) ProtoMessage() {}
 
 func (x *Saving) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[56]
+	mi := &file_volley_v1_job_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7089,7 +7166,7 @@ func (x *Saving) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saving.ProtoReflect.Descriptor instead.
 func (*Saving) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{56}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Saving) GetSavedAt() int64 {
@@ -7135,7 +7212,7 @@ type Overrides struct {
 
 func (x *Overrides) Reset() {
 	*x = Overrides{}
-	mi := &file_volley_v1_job_proto_msgTypes[57]
+	mi := &file_volley_v1_job_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7147,7 +7224,7 @@ func (x *Overrides) String() string {
 func (*Overrides) ProtoMessage() {}
 
 func (x *Overrides) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[57]
+	mi := &file_volley_v1_job_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7160,7 +7237,7 @@ func (x *Overrides) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overrides.ProtoReflect.Descriptor instead.
 func (*Overrides) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{57}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Overrides) GetParams() []string {
@@ -7209,7 +7286,7 @@ type RunLink struct {
 
 func (x *RunLink) Reset() {
 	*x = RunLink{}
-	mi := &file_volley_v1_job_proto_msgTypes[58]
+	mi := &file_volley_v1_job_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7221,7 +7298,7 @@ func (x *RunLink) String() string {
 func (*RunLink) ProtoMessage() {}
 
 func (x *RunLink) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[58]
+	mi := &file_volley_v1_job_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7234,7 +7311,7 @@ func (x *RunLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunLink.ProtoReflect.Descriptor instead.
 func (*RunLink) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{58}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *RunLink) GetAttemptOf() *Firing {
@@ -7282,7 +7359,7 @@ type BundleIndex_File struct {
 
 func (x *BundleIndex_File) Reset() {
 	*x = BundleIndex_File{}
-	mi := &file_volley_v1_job_proto_msgTypes[59]
+	mi := &file_volley_v1_job_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7294,7 +7371,7 @@ func (x *BundleIndex_File) String() string {
 func (*BundleIndex_File) ProtoMessage() {}
 
 func (x *BundleIndex_File) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[59]
+	mi := &file_volley_v1_job_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7307,7 +7384,7 @@ func (x *BundleIndex_File) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BundleIndex_File.ProtoReflect.Descriptor instead.
 func (*BundleIndex_File) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{44, 0}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{45, 0}
 }
 
 func (x *BundleIndex_File) GetPath() []byte {
@@ -7363,7 +7440,7 @@ type BundleIndex_Chunk struct {
 
 func (x *BundleIndex_Chunk) Reset() {
 	*x = BundleIndex_Chunk{}
-	mi := &file_volley_v1_job_proto_msgTypes[60]
+	mi := &file_volley_v1_job_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7375,7 +7452,7 @@ func (x *BundleIndex_Chunk) String() string {
 func (*BundleIndex_Chunk) ProtoMessage() {}
 
 func (x *BundleIndex_Chunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[60]
+	mi := &file_volley_v1_job_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7388,7 +7465,7 @@ func (x *BundleIndex_Chunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BundleIndex_Chunk.ProtoReflect.Descriptor instead.
 func (*BundleIndex_Chunk) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{44, 1}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{45, 1}
 }
 
 func (x *BundleIndex_Chunk) GetDigest() []byte {
@@ -7409,7 +7486,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\x84\x16\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xd2\x16\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\vdescription\x18\xa2\a \x01(\tB\x04\x80\xd3\x18\tR\vdescription\x123\n" +
@@ -7445,7 +7522,13 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"submit_dir\x18\x10 \x01(\tR\tsubmitDir\x126\n" +
 	"\x06layout\x18F \x01(\v2\x18.volley.v1.ProjectLayoutB\x04\x80\xd3\x18\bR\x06layout\x12(\n" +
-	"\x06inputs\x18\x11 \x03(\v2\x10.volley.v1.InputR\x06inputs\x12:\n" +
+	"\x06inputs\x18\x11 \x03(\v2\x10.volley.v1.InputR\x06inputs\x12$\n" +
+	"\n" +
+	"input_root\x18\xf2\a \x01(\fB\x04\x80\xd3\x18\n" +
+	"R\tinputRoot\x12&\n" +
+	"\vinput_nodes\x18\xf3\a \x03(\fB\x04\x80\xd3\x18\n" +
+	"R\n" +
+	"inputNodes\x12:\n" +
 	"\n" +
 	"job_inputs\x18\xa0\x01 \x01(\v2\x14.volley.v1.JobInputsB\x04\x80\xd3\x18\bR\tjobInputs\x122\n" +
 	"\aoutputs\x18d \x01(\v2\x12.volley.v1.OutputsB\x04\x80\xd3\x18\bR\aoutputs\x12(\n" +
@@ -7832,7 +7915,10 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x04role\x18\xe2\x04 \x01(\x0e2\x14.volley.v1.InputRoleB\x04\x80\xd3\x18\tR\x04role\x12\"\n" +
 	"\tof_record\x18\xe3\x04 \x01(\bB\x04\x80\xd3\x18\tR\bofRecord\x12\x1d\n" +
 	"\x06bundle\x18\xe4\x05 \x01(\rB\x04\x80\xd3\x18\tR\x06bundle\x125\n" +
-	"\x13prefers_node_folder\x18\xe5\x05 \x01(\bB\x04\x80\xd3\x18\tR\x11prefersNodeFolder\"B\n" +
+	"\x13prefers_node_folder\x18\xe5\x05 \x01(\bB\x04\x80\xd3\x18\tR\x11prefersNodeFolder\"Q\n" +
+	"\tInputNode\x12(\n" +
+	"\x06inputs\x18\x01 \x03(\v2\x10.volley.v1.InputR\x06inputs\x12\x1a\n" +
+	"\bchildren\x18\x02 \x03(\fR\bchildren\"B\n" +
 	"\x06Bundle\x12\x1a\n" +
 	"\x05index\x18\x01 \x01(\fB\x04\x80\xd3\x18\tR\x05index\x12\x1c\n" +
 	"\x06chunks\x18\x02 \x03(\fB\x04\x80\xd3\x18\tR\x06chunks\"\x91\x03\n" +
@@ -8135,7 +8221,7 @@ func file_volley_v1_job_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
-var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
+var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
 var file_volley_v1_job_proto_goTypes = []any{
 	(JobState)(0),             // 0: volley.v1.JobState
 	(PlacementStrategy)(0),    // 1: volley.v1.PlacementStrategy
@@ -8191,52 +8277,53 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*LateValues)(nil),        // 51: volley.v1.LateValues
 	(*Metric)(nil),            // 52: volley.v1.Metric
 	(*Input)(nil),             // 53: volley.v1.Input
-	(*Bundle)(nil),            // 54: volley.v1.Bundle
-	(*BundleIndex)(nil),       // 55: volley.v1.BundleIndex
-	(*ProjectLayout)(nil),     // 56: volley.v1.ProjectLayout
-	(*Counts)(nil),            // 57: volley.v1.Counts
-	(*Job)(nil),               // 58: volley.v1.Job
-	(*RecordCounts)(nil),      // 59: volley.v1.RecordCounts
-	(*Money)(nil),             // 60: volley.v1.Money
-	(*Interruptions)(nil),     // 61: volley.v1.Interruptions
-	(*Best)(nil),              // 62: volley.v1.Best
-	(*Attempt)(nil),           // 63: volley.v1.Attempt
-	(*GpuUsage)(nil),          // 64: volley.v1.GpuUsage
-	(*Child)(nil),             // 65: volley.v1.Child
-	(*Saved)(nil),             // 66: volley.v1.Saved
-	(*Saving)(nil),            // 67: volley.v1.Saving
-	(*Overrides)(nil),         // 68: volley.v1.Overrides
-	(*RunLink)(nil),           // 69: volley.v1.RunLink
-	(*BundleIndex_File)(nil),  // 70: volley.v1.BundleIndex.File
-	(*BundleIndex_Chunk)(nil), // 71: volley.v1.BundleIndex.Chunk
-	(*ResultTable)(nil),       // 72: volley.v1.ResultTable
-	(*Companion)(nil),         // 73: volley.v1.Companion
-	(*Sbatch)(nil),            // 74: volley.v1.Sbatch
-	(*JobInputs)(nil),         // 75: volley.v1.JobInputs
-	(*Outputs)(nil),           // 76: volley.v1.Outputs
-	(*LimitUse)(nil),          // 77: volley.v1.LimitUse
-	(*Container)(nil),         // 78: volley.v1.Container
-	(*Environment)(nil),       // 79: volley.v1.Environment
-	(*Tag)(nil),               // 80: volley.v1.Tag
-	(*Provenance)(nil),        // 81: volley.v1.Provenance
-	(*StopRule)(nil),          // 82: volley.v1.StopRule
-	(*Firing)(nil),            // 83: volley.v1.Firing
-	(*Notify)(nil),            // 84: volley.v1.Notify
-	(*NamedJob)(nil),          // 85: volley.v1.NamedJob
-	(*BusinessCalendar)(nil),  // 86: volley.v1.BusinessCalendar
-	(*Submitter)(nil),         // 87: volley.v1.Submitter
-	(*Grow)(nil),              // 88: volley.v1.Grow
-	(*NodeProbe)(nil),         // 89: volley.v1.NodeProbe
-	(Score)(0),                // 90: volley.v1.Score
-	(InputRole)(0),            // 91: volley.v1.InputRole
-	(*WorkSummary)(nil),       // 92: volley.v1.WorkSummary
-	(*StageTimes)(nil),        // 93: volley.v1.StageTimes
-	(*ImageWait)(nil),         // 94: volley.v1.ImageWait
-	(*Wait)(nil),              // 95: volley.v1.Wait
-	(*OutputFile)(nil),        // 96: volley.v1.OutputFile
-	(*ScoreGroup)(nil),        // 97: volley.v1.ScoreGroup
-	(*EarlyStop)(nil),         // 98: volley.v1.EarlyStop
-	(*PartRows)(nil),          // 99: volley.v1.PartRows
+	(*InputNode)(nil),         // 54: volley.v1.InputNode
+	(*Bundle)(nil),            // 55: volley.v1.Bundle
+	(*BundleIndex)(nil),       // 56: volley.v1.BundleIndex
+	(*ProjectLayout)(nil),     // 57: volley.v1.ProjectLayout
+	(*Counts)(nil),            // 58: volley.v1.Counts
+	(*Job)(nil),               // 59: volley.v1.Job
+	(*RecordCounts)(nil),      // 60: volley.v1.RecordCounts
+	(*Money)(nil),             // 61: volley.v1.Money
+	(*Interruptions)(nil),     // 62: volley.v1.Interruptions
+	(*Best)(nil),              // 63: volley.v1.Best
+	(*Attempt)(nil),           // 64: volley.v1.Attempt
+	(*GpuUsage)(nil),          // 65: volley.v1.GpuUsage
+	(*Child)(nil),             // 66: volley.v1.Child
+	(*Saved)(nil),             // 67: volley.v1.Saved
+	(*Saving)(nil),            // 68: volley.v1.Saving
+	(*Overrides)(nil),         // 69: volley.v1.Overrides
+	(*RunLink)(nil),           // 70: volley.v1.RunLink
+	(*BundleIndex_File)(nil),  // 71: volley.v1.BundleIndex.File
+	(*BundleIndex_Chunk)(nil), // 72: volley.v1.BundleIndex.Chunk
+	(*ResultTable)(nil),       // 73: volley.v1.ResultTable
+	(*Companion)(nil),         // 74: volley.v1.Companion
+	(*Sbatch)(nil),            // 75: volley.v1.Sbatch
+	(*JobInputs)(nil),         // 76: volley.v1.JobInputs
+	(*Outputs)(nil),           // 77: volley.v1.Outputs
+	(*LimitUse)(nil),          // 78: volley.v1.LimitUse
+	(*Container)(nil),         // 79: volley.v1.Container
+	(*Environment)(nil),       // 80: volley.v1.Environment
+	(*Tag)(nil),               // 81: volley.v1.Tag
+	(*Provenance)(nil),        // 82: volley.v1.Provenance
+	(*StopRule)(nil),          // 83: volley.v1.StopRule
+	(*Firing)(nil),            // 84: volley.v1.Firing
+	(*Notify)(nil),            // 85: volley.v1.Notify
+	(*NamedJob)(nil),          // 86: volley.v1.NamedJob
+	(*BusinessCalendar)(nil),  // 87: volley.v1.BusinessCalendar
+	(*Submitter)(nil),         // 88: volley.v1.Submitter
+	(*Grow)(nil),              // 89: volley.v1.Grow
+	(*NodeProbe)(nil),         // 90: volley.v1.NodeProbe
+	(Score)(0),                // 91: volley.v1.Score
+	(InputRole)(0),            // 92: volley.v1.InputRole
+	(*WorkSummary)(nil),       // 93: volley.v1.WorkSummary
+	(*StageTimes)(nil),        // 94: volley.v1.StageTimes
+	(*ImageWait)(nil),         // 95: volley.v1.ImageWait
+	(*Wait)(nil),              // 96: volley.v1.Wait
+	(*OutputFile)(nil),        // 97: volley.v1.OutputFile
+	(*ScoreGroup)(nil),        // 98: volley.v1.ScoreGroup
+	(*EarlyStop)(nil),         // 99: volley.v1.EarlyStop
+	(*PartRows)(nil),          // 100: volley.v1.PartRows
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	26,  // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
@@ -8247,40 +8334,40 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	48,  // 5: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
 	49,  // 6: volley.v1.JobSpec.deferred:type_name -> volley.v1.Deferred
 	52,  // 7: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
-	72,  // 8: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
-	73,  // 9: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
-	74,  // 10: volley.v1.JobSpec.sbatch:type_name -> volley.v1.Sbatch
-	56,  // 11: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
+	73,  // 8: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
+	74,  // 9: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
+	75,  // 10: volley.v1.JobSpec.sbatch:type_name -> volley.v1.Sbatch
+	57,  // 11: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
 	53,  // 12: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
-	75,  // 13: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
-	76,  // 14: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
+	76,  // 13: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
+	77,  // 14: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
 	27,  // 15: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
 	22,  // 16: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
 	23,  // 17: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
 	24,  // 18: volley.v1.JobSpec.sweep_point:type_name -> volley.v1.SweepPoint
 	45,  // 19: volley.v1.JobSpec.deadline:type_name -> volley.v1.Deadline
-	77,  // 20: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
+	78,  // 20: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
 	20,  // 21: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
 	18,  // 22: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
 	19,  // 23: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
-	78,  // 24: volley.v1.JobSpec.container:type_name -> volley.v1.Container
-	79,  // 25: volley.v1.JobSpec.environment:type_name -> volley.v1.Environment
+	79,  // 24: volley.v1.JobSpec.container:type_name -> volley.v1.Container
+	80,  // 25: volley.v1.JobSpec.environment:type_name -> volley.v1.Environment
 	15,  // 26: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
-	80,  // 27: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
+	81,  // 27: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
 	16,  // 28: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
-	81,  // 29: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
-	82,  // 30: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
-	54,  // 31: volley.v1.JobSpec.bundles:type_name -> volley.v1.Bundle
+	82,  // 29: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
+	83,  // 30: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
+	55,  // 31: volley.v1.JobSpec.bundles:type_name -> volley.v1.Bundle
 	12,  // 32: volley.v1.JobSpec.flow:type_name -> volley.v1.Flow
 	14,  // 33: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
-	68,  // 34: volley.v1.JobSpec.overrides:type_name -> volley.v1.Overrides
-	69,  // 35: volley.v1.JobSpec.run_link:type_name -> volley.v1.RunLink
-	83,  // 36: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
-	84,  // 37: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
-	85,  // 38: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
+	69,  // 34: volley.v1.JobSpec.overrides:type_name -> volley.v1.Overrides
+	70,  // 35: volley.v1.JobSpec.run_link:type_name -> volley.v1.RunLink
+	84,  // 36: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
+	85,  // 37: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
+	86,  // 38: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
 	13,  // 39: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
-	86,  // 40: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
-	87,  // 41: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
+	87,  // 40: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
+	88,  // 41: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
 	11,  // 42: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
 	27,  // 43: volley.v1.Origin.parameters:type_name -> volley.v1.Label
 	27,  // 44: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
@@ -8310,54 +8397,55 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	41,  // 68: volley.v1.Map.shard:type_name -> volley.v1.Shard
 	38,  // 69: volley.v1.Map.data:type_name -> volley.v1.DataSet
 	6,   // 70: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	88,  // 71: volley.v1.Map.grow:type_name -> volley.v1.Grow
+	89,  // 71: volley.v1.Map.grow:type_name -> volley.v1.Grow
 	39,  // 72: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
 	39,  // 73: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
 	40,  // 74: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	54,  // 75: volley.v1.DataSet.bundle:type_name -> volley.v1.Bundle
+	55,  // 75: volley.v1.DataSet.bundle:type_name -> volley.v1.Bundle
 	43,  // 76: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
 	47,  // 77: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
 	7,   // 78: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
 	8,   // 79: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
 	50,  // 80: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
-	89,  // 81: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
+	90,  // 81: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
 	5,   // 82: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
 	51,  // 83: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
 	27,  // 84: volley.v1.LateValues.values:type_name -> volley.v1.Label
 	9,   // 85: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	90,  // 86: volley.v1.Metric.score:type_name -> volley.v1.Score
-	91,  // 87: volley.v1.Input.role:type_name -> volley.v1.InputRole
-	70,  // 88: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
-	71,  // 89: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
-	0,   // 90: volley.v1.Job.state:type_name -> volley.v1.JobState
-	57,  // 91: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	92,  // 92: volley.v1.Job.summary:type_name -> volley.v1.WorkSummary
-	27,  // 93: volley.v1.Job.labels:type_name -> volley.v1.Label
-	62,  // 94: volley.v1.Job.best:type_name -> volley.v1.Best
-	52,  // 95: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	93,  // 96: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
-	61,  // 97: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	60,  // 98: volley.v1.Job.cost:type_name -> volley.v1.Money
-	59,  // 99: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	94,  // 100: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	80,  // 101: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	95,  // 102: volley.v1.Job.waits:type_name -> volley.v1.Wait
-	64,  // 103: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,   // 104: volley.v1.Child.state:type_name -> volley.v1.JobState
-	63,  // 105: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	96,  // 106: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	97,  // 107: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
-	67,  // 108: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	66,  // 109: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	98,  // 110: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	99,  // 111: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
-	10,  // 112: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	83,  // 113: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
-	114, // [114:114] is the sub-list for method output_type
-	114, // [114:114] is the sub-list for method input_type
-	114, // [114:114] is the sub-list for extension type_name
-	114, // [114:114] is the sub-list for extension extendee
-	0,   // [0:114] is the sub-list for field type_name
+	91,  // 86: volley.v1.Metric.score:type_name -> volley.v1.Score
+	92,  // 87: volley.v1.Input.role:type_name -> volley.v1.InputRole
+	53,  // 88: volley.v1.InputNode.inputs:type_name -> volley.v1.Input
+	71,  // 89: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
+	72,  // 90: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
+	0,   // 91: volley.v1.Job.state:type_name -> volley.v1.JobState
+	58,  // 92: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	93,  // 93: volley.v1.Job.summary:type_name -> volley.v1.WorkSummary
+	27,  // 94: volley.v1.Job.labels:type_name -> volley.v1.Label
+	63,  // 95: volley.v1.Job.best:type_name -> volley.v1.Best
+	52,  // 96: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	94,  // 97: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
+	62,  // 98: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	61,  // 99: volley.v1.Job.cost:type_name -> volley.v1.Money
+	60,  // 100: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	95,  // 101: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	81,  // 102: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	96,  // 103: volley.v1.Job.waits:type_name -> volley.v1.Wait
+	65,  // 104: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,   // 105: volley.v1.Child.state:type_name -> volley.v1.JobState
+	64,  // 106: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	97,  // 107: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	98,  // 108: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
+	68,  // 109: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	67,  // 110: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	99,  // 111: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	100, // 112: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
+	10,  // 113: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	84,  // 114: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
+	115, // [115:115] is the sub-list for method output_type
+	115, // [115:115] is the sub-list for method input_type
+	115, // [115:115] is the sub-list for extension type_name
+	115, // [115:115] is the sub-list for extension extendee
+	0,   // [0:115] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -8410,17 +8498,17 @@ func file_volley_v1_job_proto_init() {
 		(*Shard_TargetMs)(nil),
 	}
 	file_volley_v1_job_proto_msgTypes[39].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[52].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[53].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[54].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[56].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[55].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[57].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_job_proto_rawDesc), len(file_volley_v1_job_proto_rawDesc)),
 			NumEnums:      11,
-			NumMessages:   61,
+			NumMessages:   62,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -279,6 +279,95 @@ func (x *PutOutputResponse) GetKnowsPoolStore() bool {
 	return false
 }
 
+type PutOutputsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in PutOutputRequest.
+	Job           uint64                    `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
+	Files         []*PutOutputsRequest_File `protobuf:"bytes,2,rep,name=files,proto3" json:"files,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutOutputsRequest) Reset() {
+	*x = PutOutputsRequest{}
+	mi := &file_volley_v1_output_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutOutputsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutOutputsRequest) ProtoMessage() {}
+
+func (x *PutOutputsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_output_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutOutputsRequest.ProtoReflect.Descriptor instead.
+func (*PutOutputsRequest) Descriptor() ([]byte, []int) {
+	return file_volley_v1_output_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *PutOutputsRequest) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
+func (x *PutOutputsRequest) GetFiles() []*PutOutputsRequest_File {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+type PutOutputsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutOutputsResponse) Reset() {
+	*x = PutOutputsResponse{}
+	mi := &file_volley_v1_output_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutOutputsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutOutputsResponse) ProtoMessage() {}
+
+func (x *PutOutputsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_output_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutOutputsResponse.ProtoReflect.Descriptor instead.
+func (*PutOutputsResponse) Descriptor() ([]byte, []int) {
+	return file_volley_v1_output_proto_rawDescGZIP(), []int{5}
+}
+
 type ReadOutputRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
@@ -292,7 +381,7 @@ type ReadOutputRequest struct {
 
 func (x *ReadOutputRequest) Reset() {
 	*x = ReadOutputRequest{}
-	mi := &file_volley_v1_output_proto_msgTypes[4]
+	mi := &file_volley_v1_output_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -304,7 +393,7 @@ func (x *ReadOutputRequest) String() string {
 func (*ReadOutputRequest) ProtoMessage() {}
 
 func (x *ReadOutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_output_proto_msgTypes[4]
+	mi := &file_volley_v1_output_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -317,7 +406,7 @@ func (x *ReadOutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutputRequest.ProtoReflect.Descriptor instead.
 func (*ReadOutputRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_output_proto_rawDescGZIP(), []int{4}
+	return file_volley_v1_output_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ReadOutputRequest) GetJobId() string {
@@ -350,7 +439,7 @@ type ReadOutputResponse struct {
 
 func (x *ReadOutputResponse) Reset() {
 	*x = ReadOutputResponse{}
-	mi := &file_volley_v1_output_proto_msgTypes[5]
+	mi := &file_volley_v1_output_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -362,7 +451,7 @@ func (x *ReadOutputResponse) String() string {
 func (*ReadOutputResponse) ProtoMessage() {}
 
 func (x *ReadOutputResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_output_proto_msgTypes[5]
+	mi := &file_volley_v1_output_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -375,10 +464,64 @@ func (x *ReadOutputResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutputResponse.ProtoReflect.Descriptor instead.
 func (*ReadOutputResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_output_proto_rawDescGZIP(), []int{5}
+	return file_volley_v1_output_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ReadOutputResponse) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+type PutOutputsRequest_File struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// SHA-256, raw 32 bytes.
+	Digest []byte `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
+	// The whole content.
+	Data          []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutOutputsRequest_File) Reset() {
+	*x = PutOutputsRequest_File{}
+	mi := &file_volley_v1_output_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutOutputsRequest_File) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutOutputsRequest_File) ProtoMessage() {}
+
+func (x *PutOutputsRequest_File) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_output_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutOutputsRequest_File.ProtoReflect.Descriptor instead.
+func (*PutOutputsRequest_File) Descriptor() ([]byte, []int) {
+	return file_volley_v1_output_proto_rawDescGZIP(), []int{4, 0}
+}
+
+func (x *PutOutputsRequest_File) GetDigest() []byte {
+	if x != nil {
+		return x.Digest
+	}
+	return nil
+}
+
+func (x *PutOutputsRequest_File) GetData() []byte {
 	if x != nil {
 		return x.Data
 	}
@@ -407,15 +550,24 @@ const file_volley_v1_output_proto_rawDesc = "" +
 	"\n" +
 	"pool_store\x18\xd5\x02 \x01(\tR\tpoolStore\"=\n" +
 	"\x11PutOutputResponse\x12(\n" +
-	"\x10knows_pool_store\x18\x01 \x01(\bR\x0eknowsPoolStore\"Z\n" +
+	"\x10knows_pool_store\x18\x01 \x01(\bR\x0eknowsPoolStore\"\x92\x01\n" +
+	"\x11PutOutputsRequest\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\x04R\x03job\x127\n" +
+	"\x05files\x18\x02 \x03(\v2!.volley.v1.PutOutputsRequest.FileR\x05files\x1a2\n" +
+	"\x04File\x12\x16\n" +
+	"\x06digest\x18\x01 \x01(\fR\x06digest\x12\x12\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\"\x14\n" +
+	"\x12PutOutputsResponse\"Z\n" +
 	"\x11ReadOutputRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\fR\x06digest\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x03R\x06offset\"(\n" +
 	"\x12ReadOutputResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\xb0\x01\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\x80\x02\n" +
 	"\rOutputService\x12M\n" +
-	"\tPutOutput\x12\x1b.volley.v1.PutOutputRequest\x1a\x1c.volley.v1.PutOutputResponse\"\x03\x90\x02\x02(\x01\x12P\n" +
+	"\tPutOutput\x12\x1b.volley.v1.PutOutputRequest\x1a\x1c.volley.v1.PutOutputResponse\"\x03\x90\x02\x02(\x01\x12N\n" +
+	"\n" +
+	"PutOutputs\x12\x1c.volley.v1.PutOutputsRequest\x1a\x1d.volley.v1.PutOutputsResponse\"\x03\x90\x02\x02\x12P\n" +
 	"\n" +
 	"ReadOutput\x12\x1c.volley.v1.ReadOutputRequest\x1a\x1d.volley.v1.ReadOutputResponse\"\x03\x90\x02\x010\x01B9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
 
@@ -431,25 +583,31 @@ func file_volley_v1_output_proto_rawDescGZIP() []byte {
 	return file_volley_v1_output_proto_rawDescData
 }
 
-var file_volley_v1_output_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_volley_v1_output_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_volley_v1_output_proto_goTypes = []any{
-	(*Outputs)(nil),            // 0: volley.v1.Outputs
-	(*OutputFile)(nil),         // 1: volley.v1.OutputFile
-	(*PutOutputRequest)(nil),   // 2: volley.v1.PutOutputRequest
-	(*PutOutputResponse)(nil),  // 3: volley.v1.PutOutputResponse
-	(*ReadOutputRequest)(nil),  // 4: volley.v1.ReadOutputRequest
-	(*ReadOutputResponse)(nil), // 5: volley.v1.ReadOutputResponse
+	(*Outputs)(nil),                // 0: volley.v1.Outputs
+	(*OutputFile)(nil),             // 1: volley.v1.OutputFile
+	(*PutOutputRequest)(nil),       // 2: volley.v1.PutOutputRequest
+	(*PutOutputResponse)(nil),      // 3: volley.v1.PutOutputResponse
+	(*PutOutputsRequest)(nil),      // 4: volley.v1.PutOutputsRequest
+	(*PutOutputsResponse)(nil),     // 5: volley.v1.PutOutputsResponse
+	(*ReadOutputRequest)(nil),      // 6: volley.v1.ReadOutputRequest
+	(*ReadOutputResponse)(nil),     // 7: volley.v1.ReadOutputResponse
+	(*PutOutputsRequest_File)(nil), // 8: volley.v1.PutOutputsRequest.File
 }
 var file_volley_v1_output_proto_depIdxs = []int32{
-	2, // 0: volley.v1.OutputService.PutOutput:input_type -> volley.v1.PutOutputRequest
-	4, // 1: volley.v1.OutputService.ReadOutput:input_type -> volley.v1.ReadOutputRequest
-	3, // 2: volley.v1.OutputService.PutOutput:output_type -> volley.v1.PutOutputResponse
-	5, // 3: volley.v1.OutputService.ReadOutput:output_type -> volley.v1.ReadOutputResponse
-	2, // [2:4] is the sub-list for method output_type
-	0, // [0:2] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	8, // 0: volley.v1.PutOutputsRequest.files:type_name -> volley.v1.PutOutputsRequest.File
+	2, // 1: volley.v1.OutputService.PutOutput:input_type -> volley.v1.PutOutputRequest
+	4, // 2: volley.v1.OutputService.PutOutputs:input_type -> volley.v1.PutOutputsRequest
+	6, // 3: volley.v1.OutputService.ReadOutput:input_type -> volley.v1.ReadOutputRequest
+	3, // 4: volley.v1.OutputService.PutOutput:output_type -> volley.v1.PutOutputResponse
+	5, // 5: volley.v1.OutputService.PutOutputs:output_type -> volley.v1.PutOutputsResponse
+	7, // 6: volley.v1.OutputService.ReadOutput:output_type -> volley.v1.ReadOutputResponse
+	4, // [4:7] is the sub-list for method output_type
+	1, // [1:4] is the sub-list for method input_type
+	1, // [1:1] is the sub-list for extension type_name
+	1, // [1:1] is the sub-list for extension extendee
+	0, // [0:1] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_output_proto_init() }
@@ -464,7 +622,7 @@ func file_volley_v1_output_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_output_proto_rawDesc), len(file_volley_v1_output_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

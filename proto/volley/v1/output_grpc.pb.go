@@ -20,6 +20,7 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	OutputService_PutOutput_FullMethodName  = "/volley.v1.OutputService/PutOutput"
+	OutputService_PutOutputs_FullMethodName = "/volley.v1.OutputService/PutOutputs"
 	OutputService_ReadOutput_FullMethodName = "/volley.v1.OutputService/ReadOutput"
 )
 
@@ -33,6 +34,9 @@ type OutputServiceClient interface {
 	// For workers. Returns when the content is durable, in a cluster on a
 	// majority. It may return before all was sent, if it has the content already.
 	PutOutput(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PutOutputRequest, PutOutputResponse], error)
+	// PutOutput for several small files, with one wait for the disk. Coordinators
+	// before 0.5.0 answer UNIMPLEMENTED.
+	PutOutputs(ctx context.Context, in *PutOutputsRequest, opts ...grpc.CallOption) (*PutOutputsResponse, error)
 	// For those who may read the job.
 	ReadOutput(ctx context.Context, in *ReadOutputRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadOutputResponse], error)
 }
@@ -57,6 +61,16 @@ func (c *outputServiceClient) PutOutput(ctx context.Context, opts ...grpc.CallOp
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type OutputService_PutOutputClient = grpc.ClientStreamingClient[PutOutputRequest, PutOutputResponse]
+
+func (c *outputServiceClient) PutOutputs(ctx context.Context, in *PutOutputsRequest, opts ...grpc.CallOption) (*PutOutputsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PutOutputsResponse)
+	err := c.cc.Invoke(ctx, OutputService_PutOutputs_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
 
 func (c *outputServiceClient) ReadOutput(ctx context.Context, in *ReadOutputRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadOutputResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
@@ -87,6 +101,9 @@ type OutputServiceServer interface {
 	// For workers. Returns when the content is durable, in a cluster on a
 	// majority. It may return before all was sent, if it has the content already.
 	PutOutput(grpc.ClientStreamingServer[PutOutputRequest, PutOutputResponse]) error
+	// PutOutput for several small files, with one wait for the disk. Coordinators
+	// before 0.5.0 answer UNIMPLEMENTED.
+	PutOutputs(context.Context, *PutOutputsRequest) (*PutOutputsResponse, error)
 	// For those who may read the job.
 	ReadOutput(*ReadOutputRequest, grpc.ServerStreamingServer[ReadOutputResponse]) error
 	mustEmbedUnimplementedOutputServiceServer()
@@ -101,6 +118,9 @@ type UnimplementedOutputServiceServer struct{}
 
 func (UnimplementedOutputServiceServer) PutOutput(grpc.ClientStreamingServer[PutOutputRequest, PutOutputResponse]) error {
 	return status.Error(codes.Unimplemented, "method PutOutput not implemented")
+}
+func (UnimplementedOutputServiceServer) PutOutputs(context.Context, *PutOutputsRequest) (*PutOutputsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PutOutputs not implemented")
 }
 func (UnimplementedOutputServiceServer) ReadOutput(*ReadOutputRequest, grpc.ServerStreamingServer[ReadOutputResponse]) error {
 	return status.Error(codes.Unimplemented, "method ReadOutput not implemented")
@@ -133,6 +153,24 @@ func _OutputService_PutOutput_Handler(srv interface{}, stream grpc.ServerStream)
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type OutputService_PutOutputServer = grpc.ClientStreamingServer[PutOutputRequest, PutOutputResponse]
 
+func _OutputService_PutOutputs_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PutOutputsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(OutputServiceServer).PutOutputs(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: OutputService_PutOutputs_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(OutputServiceServer).PutOutputs(ctx, req.(*PutOutputsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _OutputService_ReadOutput_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(ReadOutputRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -150,7 +188,12 @@ type OutputService_ReadOutputServer = grpc.ServerStreamingServer[ReadOutputRespo
 var OutputService_ServiceDesc = grpc.ServiceDesc{
 	ServiceName: "volley.v1.OutputService",
 	HandlerType: (*OutputServiceServer)(nil),
-	Methods:     []grpc.MethodDesc{},
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "PutOutputs",
+			Handler:    _OutputService_PutOutputs_Handler,
+		},
+	},
 	Streams: []grpc.StreamDesc{
 		{
 			StreamName:    "PutOutput",

@@ -264,9 +264,13 @@ type WatchedPath struct {
 	// It is one of JobSpec.inputs, and tasks get a copy from the time of the submit.
 	Copied bool `protobuf:"varint,9,opt,name=copied,proto3" json:"copied,omitempty"`
 	// Of a folder: the entry in which the last change was made. Only shown.
-	ChangedEntry  string `protobuf:"bytes,10,opt,name=changed_entry,json=changedEntry,proto3" json:"changed_entry,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ChangedEntry string `protobuf:"bytes,10,opt,name=changed_entry,json=changedEntry,proto3" json:"changed_entry,omitempty"`
+	// Of a folder with litter, such as .DS_Store: the `digest` that clients before
+	// 0.5.0 compute, which covers those files too. Empty: it is `digest`. Older
+	// coordinators may ignore it.
+	DigestWithLitter []byte `protobuf:"bytes,11,opt,name=digest_with_litter,json=digestWithLitter,proto3" json:"digest_with_litter,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *WatchedPath) Reset() {
@@ -367,6 +371,13 @@ func (x *WatchedPath) GetChangedEntry() string {
 		return x.ChangedEntry
 	}
 	return ""
+}
+
+func (x *WatchedPath) GetDigestWithLitter() []byte {
+	if x != nil {
+		return x.DigestWithLitter
+	}
+	return nil
 }
 
 // Upstream identifies the results that a job depends on.
@@ -536,7 +547,7 @@ const file_volley_v1_provenance_proto_rawDesc = "" +
 	"acceptedAt\x12:\n" +
 	"\btracking\x18\xe2\x04 \x01(\v2\x17.volley.v1.ReadTrackingB\x04\x80\xd3\x18\tR\btracking\x12:\n" +
 	"\n" +
-	"node_check\x18\xe4\x05 \x01(\v2\x14.volley.v1.NodeCheckB\x04\x80\xd3\x18\tR\tnodeCheck\"\xf6\x02\n" +
+	"node_check\x18\xe4\x05 \x01(\v2\x14.volley.v1.NodeCheckB\x04\x80\xd3\x18\tR\tnodeCheck\"\xa4\x03\n" +
 	"\vWatchedPath\x12\x18\n" +
 	"\x04path\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x04path\x12\x1c\n" +
 	"\x06digest\x18\x02 \x01(\fB\x04\x80\xd3\x18\bR\x06digest\x12#\n" +
@@ -550,7 +561,8 @@ const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\tfile_size\x18\b \x01(\x03B\x04\x80\xd3\x18\bH\x00R\bfileSize\x88\x01\x01\x12\x1c\n" +
 	"\x06copied\x18\t \x01(\bB\x04\x80\xd3\x18\bR\x06copied\x12)\n" +
 	"\rchanged_entry\x18\n" +
-	" \x01(\tB\x04\x80\xd3\x18\bR\fchangedEntryB\f\n" +
+	" \x01(\tB\x04\x80\xd3\x18\bR\fchangedEntry\x12,\n" +
+	"\x12digest_with_litter\x18\v \x01(\fR\x10digestWithLitterB\f\n" +
 	"\n" +
 	"_file_size\"H\n" +
 	"\bUpstream\x12\x1c\n" +

@@ -155,7 +155,11 @@ type PathUse struct {
 	Uses uint32 `protobuf:"varint,2,opt,name=uses,proto3" json:"uses,omitempty"`
 	// Of a path that is used in place: a hash of its size and modification time.
 	// 0: not known; 1: it does not exist; 2: tasks have seen different states.
-	Stamp         uint64 `protobuf:"fixed64,3,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	Stamp uint64 `protobuf:"fixed64,3,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	// Of a listed folder with a `stamp`: a hash of its entries other than litter,
+	// such as .DS_Store. The folder is unchanged if either is. 0 and 2 are as for
+	// `stamp`. Older coordinators may ignore it.
+	EntriesStamp  uint64 `protobuf:"fixed64,4,opt,name=entries_stamp,json=entriesStamp,proto3" json:"entries_stamp,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -211,6 +215,13 @@ func (x *PathUse) GetStamp() uint64 {
 	return 0
 }
 
+func (x *PathUse) GetEntriesStamp() uint64 {
+	if x != nil {
+		return x.EntriesStamp
+	}
+	return 0
+}
+
 // ReadTracking asks workers to record Reads, and has what is needed to judge
 // earlier jobs by theirs.
 type ReadTracking struct {
@@ -225,7 +236,10 @@ type ReadTracking struct {
 	Packages []*InstalledPackage `protobuf:"bytes,4,rep,name=packages,proto3" json:"packages,omitempty"`
 	// The reads of the jobs whose results and checkpoints this one may have taken
 	// over. Set by the coordinator.
-	Inherited     *Reads `protobuf:"bytes,5,opt,name=inherited,proto3" json:"inherited,omitempty"`
+	Inherited *Reads `protobuf:"bytes,5,opt,name=inherited,proto3" json:"inherited,omitempty"`
+	// Unset: workers look for no such change, as for a schedule, whose submit may
+	// be months ago. An older program may skip it.
+	LateChanges   *LateChanges `protobuf:"bytes,6,opt,name=late_changes,json=lateChanges,proto3" json:"late_changes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -295,6 +309,71 @@ func (x *ReadTracking) GetInherited() *Reads {
 	return nil
 }
 
+func (x *ReadTracking) GetLateChanges() *LateChanges {
+	if x != nil {
+		return x.LateChanges
+	}
+	return nil
+}
+
+// LateChanges asks workers to tell of a change after the submit that may have
+// reached a task: to one of ReadTracking.packages, or to the original of an
+// input that is copied.
+type LateChanges struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The folders and modules of the project that a Python without the hook
+	// imports from their originals, written like Input.path.
+	ImportPaths []string `protobuf:"bytes,1,rep,name=import_paths,json=importPaths,proto3" json:"import_paths,omitempty"`
+	// A script of the job starts Python in a way that keeps the hook out.
+	HidesHook     bool `protobuf:"varint,2,opt,name=hides_hook,json=hidesHook,proto3" json:"hides_hook,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LateChanges) Reset() {
+	*x = LateChanges{}
+	mi := &file_volley_v1_reads_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LateChanges) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LateChanges) ProtoMessage() {}
+
+func (x *LateChanges) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_reads_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LateChanges.ProtoReflect.Descriptor instead.
+func (*LateChanges) Descriptor() ([]byte, []int) {
+	return file_volley_v1_reads_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *LateChanges) GetImportPaths() []string {
+	if x != nil {
+		return x.ImportPaths
+	}
+	return nil
+}
+
+func (x *LateChanges) GetHidesHook() bool {
+	if x != nil {
+		return x.HidesHook
+	}
+	return false
+}
+
 // PathState is a path as the submitter finds it.
 type PathState struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -302,14 +381,16 @@ type PathState struct {
 	// As in PathUse.
 	Stamp uint64 `protobuf:"fixed64,2,opt,name=stamp,proto3" json:"stamp,omitempty"`
 	// Of its inode, in Unix milliseconds; 0: it does not exist.
-	ChangedAt     int64 `protobuf:"varint,3,opt,name=changed_at,json=changedAt,proto3" json:"changed_at,omitempty"`
+	ChangedAt int64 `protobuf:"varint,3,opt,name=changed_at,json=changedAt,proto3" json:"changed_at,omitempty"`
+	// As in PathUse.
+	EntriesStamp  uint64 `protobuf:"fixed64,4,opt,name=entries_stamp,json=entriesStamp,proto3" json:"entries_stamp,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PathState) Reset() {
 	*x = PathState{}
-	mi := &file_volley_v1_reads_proto_msgTypes[3]
+	mi := &file_volley_v1_reads_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -321,7 +402,7 @@ func (x *PathState) String() string {
 func (*PathState) ProtoMessage() {}
 
 func (x *PathState) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_reads_proto_msgTypes[3]
+	mi := &file_volley_v1_reads_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -334,7 +415,7 @@ func (x *PathState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathState.ProtoReflect.Descriptor instead.
 func (*PathState) Descriptor() ([]byte, []int) {
-	return file_volley_v1_reads_proto_rawDescGZIP(), []int{3}
+	return file_volley_v1_reads_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PathState) GetPath() string {
@@ -354,6 +435,13 @@ func (x *PathState) GetStamp() uint64 {
 func (x *PathState) GetChangedAt() int64 {
 	if x != nil {
 		return x.ChangedAt
+	}
+	return 0
+}
+
+func (x *PathState) GetEntriesStamp() uint64 {
+	if x != nil {
+		return x.EntriesStamp
 	}
 	return 0
 }
@@ -379,7 +467,7 @@ type InstalledPackage struct {
 
 func (x *InstalledPackage) Reset() {
 	*x = InstalledPackage{}
-	mi := &file_volley_v1_reads_proto_msgTypes[4]
+	mi := &file_volley_v1_reads_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -391,7 +479,7 @@ func (x *InstalledPackage) String() string {
 func (*InstalledPackage) ProtoMessage() {}
 
 func (x *InstalledPackage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_reads_proto_msgTypes[4]
+	mi := &file_volley_v1_reads_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -404,7 +492,7 @@ func (x *InstalledPackage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstalledPackage.ProtoReflect.Descriptor instead.
 func (*InstalledPackage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_reads_proto_rawDescGZIP(), []int{4}
+	return file_volley_v1_reads_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *InstalledPackage) GetEnvironment() string {
@@ -458,22 +546,29 @@ const file_volley_v1_reads_proto_rawDesc = "" +
 	"\x05paths\x18\x01 \x03(\v2\x12.volley.v1.PathUseB\x04\x80\xd3\x18\tR\x05paths\x12\x18\n" +
 	"\x04gaps\x18\x02 \x01(\rB\x04\x80\xd3\x18\tR\x04gaps\x128\n" +
 	"\n" +
-	"node_facts\x18\x03 \x03(\v2\x13.volley.v1.NodeFactB\x04\x80\xd3\x18\tR\tnodeFacts\"Y\n" +
+	"node_facts\x18\x03 \x03(\v2\x13.volley.v1.NodeFactB\x04\x80\xd3\x18\tR\tnodeFacts\"~\n" +
 	"\aPathUse\x12\x18\n" +
 	"\x04path\x18\x01 \x01(\tB\x04\x80\xd3\x18\tR\x04path\x12\x18\n" +
 	"\x04uses\x18\x02 \x01(\rB\x04\x80\xd3\x18\tR\x04uses\x12\x1a\n" +
-	"\x05stamp\x18\x03 \x01(\x06B\x04\x80\xd3\x18\tR\x05stamp\"\xf3\x01\n" +
+	"\x05stamp\x18\x03 \x01(\x06B\x04\x80\xd3\x18\tR\x05stamp\x12#\n" +
+	"\rentries_stamp\x18\x04 \x01(\x06R\fentriesStamp\"\xae\x02\n" +
 	"\fReadTracking\x12\x1c\n" +
 	"\x06python\x18\x01 \x01(\bB\x04\x80\xd3\x18\tR\x06python\x122\n" +
 	"\x06states\x18\x02 \x03(\v2\x14.volley.v1.PathStateB\x04\x80\xd3\x18\tR\x06states\x12\x1c\n" +
 	"\x06remote\x18\x03 \x01(\bB\x04\x80\xd3\x18\tR\x06remote\x12=\n" +
 	"\bpackages\x18\x04 \x03(\v2\x1b.volley.v1.InstalledPackageB\x04\x80\xd3\x18\tR\bpackages\x124\n" +
-	"\tinherited\x18\x05 \x01(\v2\x10.volley.v1.ReadsB\x04\x80\xd3\x18\tR\tinherited\"f\n" +
+	"\tinherited\x18\x05 \x01(\v2\x10.volley.v1.ReadsB\x04\x80\xd3\x18\tR\tinherited\x129\n" +
+	"\flate_changes\x18\x06 \x01(\v2\x16.volley.v1.LateChangesR\vlateChanges\"O\n" +
+	"\vLateChanges\x12!\n" +
+	"\fimport_paths\x18\x01 \x03(\tR\vimportPaths\x12\x1d\n" +
+	"\n" +
+	"hides_hook\x18\x02 \x01(\bR\thidesHook\"\x8b\x01\n" +
 	"\tPathState\x12\x18\n" +
 	"\x04path\x18\x01 \x01(\tB\x04\x80\xd3\x18\tR\x04path\x12\x1a\n" +
 	"\x05stamp\x18\x02 \x01(\x06B\x04\x80\xd3\x18\tR\x05stamp\x12#\n" +
 	"\n" +
-	"changed_at\x18\x03 \x01(\x03B\x04\x80\xd3\x18\tR\tchangedAt\"\xd1\x01\n" +
+	"changed_at\x18\x03 \x01(\x03B\x04\x80\xd3\x18\tR\tchangedAt\x12#\n" +
+	"\rentries_stamp\x18\x04 \x01(\x06R\fentriesStamp\"\xd1\x01\n" +
 	"\x10InstalledPackage\x12&\n" +
 	"\venvironment\x18\x01 \x01(\tB\x04\x80\xd3\x18\tR\venvironment\x12\x18\n" +
 	"\x04name\x18\x02 \x01(\tB\x04\x80\xd3\x18\tR\x04name\x12\x1e\n" +
@@ -501,27 +596,29 @@ func file_volley_v1_reads_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_reads_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_volley_v1_reads_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_volley_v1_reads_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_volley_v1_reads_proto_goTypes = []any{
 	(InputRole)(0),           // 0: volley.v1.InputRole
 	(*Reads)(nil),            // 1: volley.v1.Reads
 	(*PathUse)(nil),          // 2: volley.v1.PathUse
 	(*ReadTracking)(nil),     // 3: volley.v1.ReadTracking
-	(*PathState)(nil),        // 4: volley.v1.PathState
-	(*InstalledPackage)(nil), // 5: volley.v1.InstalledPackage
-	(*NodeFact)(nil),         // 6: volley.v1.NodeFact
+	(*LateChanges)(nil),      // 4: volley.v1.LateChanges
+	(*PathState)(nil),        // 5: volley.v1.PathState
+	(*InstalledPackage)(nil), // 6: volley.v1.InstalledPackage
+	(*NodeFact)(nil),         // 7: volley.v1.NodeFact
 }
 var file_volley_v1_reads_proto_depIdxs = []int32{
 	2, // 0: volley.v1.Reads.paths:type_name -> volley.v1.PathUse
-	6, // 1: volley.v1.Reads.node_facts:type_name -> volley.v1.NodeFact
-	4, // 2: volley.v1.ReadTracking.states:type_name -> volley.v1.PathState
-	5, // 3: volley.v1.ReadTracking.packages:type_name -> volley.v1.InstalledPackage
+	7, // 1: volley.v1.Reads.node_facts:type_name -> volley.v1.NodeFact
+	5, // 2: volley.v1.ReadTracking.states:type_name -> volley.v1.PathState
+	6, // 3: volley.v1.ReadTracking.packages:type_name -> volley.v1.InstalledPackage
 	1, // 4: volley.v1.ReadTracking.inherited:type_name -> volley.v1.Reads
-	5, // [5:5] is the sub-list for method output_type
-	5, // [5:5] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	4, // 5: volley.v1.ReadTracking.late_changes:type_name -> volley.v1.LateChanges
+	6, // [6:6] is the sub-list for method output_type
+	6, // [6:6] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_reads_proto_init() }
@@ -537,7 +634,7 @@ func file_volley_v1_reads_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_reads_proto_rawDesc), len(file_volley_v1_reads_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

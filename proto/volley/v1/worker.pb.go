@@ -3323,8 +3323,11 @@ type Welcome struct {
 	// The coordinator takes tasks back from devices that have no room for them
 	// beside their ForeignUse, so the worker need not start them.
 	HeedsForeignUse bool `protobuf:"varint,785,opt,name=heeds_foreign_use,json=heedsForeignUse,proto3" json:"heeds_foreign_use,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The absolute path of the coordinator's blobs, if it serves one user. A worker
+	// of that user may read a large blob from there in place of GetBlob.
+	BlobDir       string `protobuf:"bytes,1064,opt,name=blob_dir,json=blobDir,proto3" json:"blob_dir,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Welcome) Reset() {
@@ -3385,6 +3388,13 @@ func (x *Welcome) GetHeedsForeignUse() bool {
 	return false
 }
 
+func (x *Welcome) GetBlobDir() string {
+	if x != nil {
+		return x.BlobDir
+	}
+	return ""
+}
+
 // WorkerJob is a job's spec, sent to a worker before its first grant.
 type WorkerJob struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3394,7 +3404,11 @@ type WorkerJob struct {
 	Size  uint64                 `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"`
 	// The values of spec.secrets. The worker keeps them in memory only; they are
 	// sent again after every Hello that holds leases of the job.
-	Secrets       []*EnvVar `protobuf:"bytes,5,rep,name=secrets,proto3" json:"secrets,omitempty"`
+	Secrets []*EnvVar `protobuf:"bytes,5,rep,name=secrets,proto3" json:"secrets,omitempty"`
+	// Who has submitted it; empty: a caller without a certificate. Only jobs of
+	// one user take over each other's working directories. Coordinators before
+	// 0.5.0 leave it unset.
+	User          *string `protobuf:"bytes,6,opt,name=user,proto3,oneof" json:"user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3462,6 +3476,13 @@ func (x *WorkerJob) GetSecrets() []*EnvVar {
 		return x.Secrets
 	}
 	return nil
+}
+
+func (x *WorkerJob) GetUser() string {
+	if x != nil && x.User != nil {
+		return *x.User
+	}
+	return ""
 }
 
 // Grant assigns tasks to a worker under a lease. A grant with a lease_id that
@@ -4456,20 +4477,23 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x0eGossipSettings\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x12\n" +
 	"\x04keys\x18\x02 \x03(\fR\x04keys\x12\x18\n" +
-	"\amembers\x18\x03 \x03(\tR\amembers\"\xa1\x01\n" +
+	"\amembers\x18\x03 \x03(\tR\amembers\"\xbd\x01\n" +
 	"\aWelcome\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12 \n" +
 	"\flease_ttl_ms\x18\x02 \x01(\x03R\n" +
 	"leaseTtlMs\x12(\n" +
 	"\x10earliest_loss_ms\x18\x03 \x01(\x03R\x0eearliestLossMs\x12+\n" +
-	"\x11heeds_foreign_use\x18\x91\x06 \x01(\bR\x0fheedsForeignUse\"\xa2\x01\n" +
+	"\x11heeds_foreign_use\x18\x91\x06 \x01(\bR\x0fheedsForeignUse\x12\x1a\n" +
+	"\bblob_dir\x18\xa8\b \x01(\tR\ablobDir\"\xc4\x01\n" +
 	"\tWorkerJob\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x15\n" +
 	"\x06job_id\x18\x02 \x01(\tR\x05jobId\x12&\n" +
 	"\x04spec\x18\x03 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x12\n" +
 	"\x04size\x18\x04 \x01(\x04R\x04size\x120\n" +
-	"\asecrets\x18\x05 \x03(\v2\x11.volley.v1.EnvVarB\x03\x80\x01\x01R\asecrets\"\xe2\x03\n" +
+	"\asecrets\x18\x05 \x03(\v2\x11.volley.v1.EnvVarB\x03\x80\x01\x01R\asecrets\x12\x17\n" +
+	"\x04user\x18\x06 \x01(\tH\x00R\x04user\x88\x01\x01B\a\n" +
+	"\x05_user\"\xe2\x03\n" +
 	"\x05Grant\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\x04R\x03job\x12\x18\n" +
@@ -4743,6 +4767,7 @@ func file_volley_v1_worker_proto_init() {
 	file_volley_v1_worker_proto_msgTypes[11].OneofWrappers = []any{}
 	file_volley_v1_worker_proto_msgTypes[13].OneofWrappers = []any{}
 	file_volley_v1_worker_proto_msgTypes[18].OneofWrappers = []any{}
+	file_volley_v1_worker_proto_msgTypes[32].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -5402,13 +5402,23 @@ type SnapshotJob struct {
 	CompanionError string      `protobuf:"bytes,121,opt,name=companion_error,json=companionError,proto3" json:"companion_error,omitempty"`
 	Id             uint64      `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Spec           *v1.JobSpec `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
-	Size           uint64      `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`
-	Array          bool        `protobuf:"varint,4,opt,name=array,proto3" json:"array,omitempty"`
-	IdempotencyKey string      `protobuf:"bytes,5,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	Created        int64       `protobuf:"varint,6,opt,name=created,proto3" json:"created,omitempty"`
-	Started        int64       `protobuf:"varint,7,opt,name=started,proto3" json:"started,omitempty"`
-	Stopped        int64       `protobuf:"varint,8,opt,name=stopped,proto3" json:"stopped,omitempty"`
-	Terminal       bool        `protobuf:"varint,9,opt,name=terminal,proto3" json:"terminal,omitempty"`
+	// The roots of the trees of inputs that the state keeps for the job, so that
+	// later entries may leave their nodes out.
+	KeptTrees [][]byte `protobuf:"bytes,1010,rep,name=kept_trees,json=keptTrees,proto3" json:"kept_trees,omitempty"`
+	// The encoded InputNodes of those trees that no earlier frame has.
+	InputNodes [][]byte `protobuf:"bytes,1011,rep,name=input_nodes,json=inputNodes,proto3" json:"input_nodes,omitempty"`
+	// Bit flags for the parts that `spec` lacks, since they equal those of the
+	// earlier job `like_job`. 1: base_env. 2: environment. 4: Provenance.watched.
+	// 8: ReadTracking.packages. 16: ReadTracking.states. 32: ReadTracking.inherited.
+	RepeatedParts  uint32 `protobuf:"varint,1012,opt,name=repeated_parts,json=repeatedParts,proto3" json:"repeated_parts,omitempty"`
+	LikeJob        uint64 `protobuf:"varint,1013,opt,name=like_job,json=likeJob,proto3" json:"like_job,omitempty"`
+	Size           uint64 `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`
+	Array          bool   `protobuf:"varint,4,opt,name=array,proto3" json:"array,omitempty"`
+	IdempotencyKey string `protobuf:"bytes,5,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	Created        int64  `protobuf:"varint,6,opt,name=created,proto3" json:"created,omitempty"`
+	Started        int64  `protobuf:"varint,7,opt,name=started,proto3" json:"started,omitempty"`
+	Stopped        int64  `protobuf:"varint,8,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	Terminal       bool   `protobuf:"varint,9,opt,name=terminal,proto3" json:"terminal,omitempty"`
 	// Runs.
 	Ready        []uint64  `protobuf:"varint,10,rep,packed,name=ready,proto3" json:"ready,omitempty"`
 	Cancelled    []uint64  `protobuf:"varint,11,rep,packed,name=cancelled,proto3" json:"cancelled,omitempty"`
@@ -5545,6 +5555,34 @@ func (x *SnapshotJob) GetSpec() *v1.JobSpec {
 		return x.Spec
 	}
 	return nil
+}
+
+func (x *SnapshotJob) GetKeptTrees() [][]byte {
+	if x != nil {
+		return x.KeptTrees
+	}
+	return nil
+}
+
+func (x *SnapshotJob) GetInputNodes() [][]byte {
+	if x != nil {
+		return x.InputNodes
+	}
+	return nil
+}
+
+func (x *SnapshotJob) GetRepeatedParts() uint32 {
+	if x != nil {
+		return x.RepeatedParts
+	}
+	return 0
+}
+
+func (x *SnapshotJob) GetLikeJob() uint64 {
+	if x != nil {
+		return x.LikeJob
+	}
+	return 0
 }
 
 func (x *SnapshotJob) GetSize() uint64 {
@@ -7394,14 +7432,24 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1a\n" +
 	"\bstopping\x18\x04 \x01(\bR\bstopping\x12\x1b\n" +
 	"\tpassed_ms\x18\x05 \x01(\x03R\bpassedMsB\x0e\n" +
-	"\f_deadline_ms\"\xfc\x11\n" +
+	"\f_deadline_ms\"\x9a\x13\n" +
 	"\vSnapshotJob\x12$\n" +
 	"\n" +
 	"companions\x18x \x03(\x04B\x04\x80\xd3\x18\bR\n" +
 	"companions\x12-\n" +
 	"\x0fcompanion_error\x18y \x01(\tB\x04\x80\xd3\x18\bR\x0ecompanionError\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12&\n" +
-	"\x04spec\x18\x02 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x12\n" +
+	"\x04spec\x18\x02 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12$\n" +
+	"\n" +
+	"kept_trees\x18\xf2\a \x03(\fB\x04\x80\xd3\x18\n" +
+	"R\tkeptTrees\x12&\n" +
+	"\vinput_nodes\x18\xf3\a \x03(\fB\x04\x80\xd3\x18\n" +
+	"R\n" +
+	"inputNodes\x12,\n" +
+	"\x0erepeated_parts\x18\xf4\a \x01(\rB\x04\x80\xd3\x18\n" +
+	"R\rrepeatedParts\x12 \n" +
+	"\blike_job\x18\xf5\a \x01(\x04B\x04\x80\xd3\x18\n" +
+	"R\alikeJob\x12\x12\n" +
 	"\x04size\x18\x03 \x01(\x04R\x04size\x12\x14\n" +
 	"\x05array\x18\x04 \x01(\bR\x05array\x12'\n" +
 	"\x0fidempotency_key\x18\x05 \x01(\tR\x0eidempotencyKey\x12\x18\n" +
