@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"os"
+	"path/filepath"
 	"time"
 
 	"google.golang.org/grpc"
@@ -19,7 +21,7 @@ import (
 	"github.com/volley-batch/volley/internal/sys/clock"
 )
 
-// Unreferenced blobs are collected at the start and every blobInterval.
+// Unreferenced blobs are collected at the start of a server and every blobInterval.
 // blobGrace is the time allowed between uploading a file and submitting its
 // job. A slower client is told to upload again.
 const (
@@ -27,7 +29,53 @@ const (
 	blobGrace    = 6 * time.Hour
 )
 
-func collectBlobsLoop(ctx context.Context, eng *engine.Engine, blobs *api.BlobService, log *slog.Logger) {
+// formatBlobPacks is the journal's format from which no coordinator can be rolled back to a program that does not read
+// packs of blobs.
+const formatBlobPacks = 10
+
+// Files in Config.DataDir: the time of collectedFile is that of the last collection by a command, and scrubbedFile is
+// the cursor of the scrubber.
+const (
+	collectedFile = "collected"
+	scrubbedFile  = "scrubbed"
+)
+
+// A server verifies its blobs from its start on, and again scrubInterval after each round. The coordinator of a
+// command begins only when it has run for scrubDelay.
+const (
+	scrubInterval = 7 * 24 * time.Hour
+	scrubDelay    = 30 * time.Minute
+)
+
+// servesOneCommand reports whether a coordinator is started again for each command, so that its start must be cheap.
+func servesOneCommand(c *Config) bool { return c.HoldSchedules }
+
+func scrubBlobsLoop(ctx context.Context, c *Config, store *blob.Store) {
+	scrubber := blob.Scrubber{Store: store, CursorPath: filepath.Join(c.DataDir, scrubbedFile)}
+	var pause time.Duration
+	if servesOneCommand(c) {
+		pause = scrubDelay
+	}
+	for ; clock.Sleep(ctx, pause) == nil; pause = scrubInterval {
+		if err := scrubber.RunRound(ctx); err != nil && ctx.Err() == nil {
+			c.Logger.Warn("files of jobs could not all be verified", "error", err)
+		}
+	}
+}
+
+// timeToCollection returns how much of blobInterval is left since the collection by an earlier command.
+func timeToCollection(c *Config) time.Duration {
+	info, err := os.Stat(filepath.Join(c.DataDir, collectedFile))
+	if err != nil || !servesOneCommand(c) {
+		return 0
+	}
+	return blobInterval - time.Since(info.ModTime()).Abs()
+}
+
+func collectBlobsLoop(ctx context.Context, c *Config, eng *engine.Engine, blobs *api.BlobService) {
+	if clock.Sleep(ctx, timeToCollection(c)) != nil {
+		return
+	}
 	select { // until it has read its journal, it could remove nothing
 	case <-eng.Leads():
 	case <-time.After(time.Minute): // a follower
@@ -40,9 +88,12 @@ func collectBlobsLoop(ctx context.Context, eng *engine.Engine, blobs *api.BlobSe
 		case ctx.Err() != nil:
 			return
 		case err != nil:
-			log.Warn("could not remove files of deleted jobs", "error", err)
+			c.Logger.Warn("could not remove files of deleted jobs", "error", err)
 		case n > 0:
-			log.Info("removed files of deleted jobs", "blobs", n)
+			c.Logger.Info("removed files of deleted jobs", "blobs", n)
+		}
+		if err == nil && servesOneCommand(c) {
+			_ = os.WriteFile(filepath.Join(c.DataDir, collectedFile), nil, 0o600) // without it, the next command collects too
 		}
 		if clock.Sleep(ctx, blobInterval) != nil {
 			return

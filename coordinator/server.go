@@ -230,6 +230,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	}
 	s.engine = engine.New(e)
 	s.peers.engine = s.engine
+	blobs.PackOnlyIf(func() bool { return s.engine.Writes(formatBlobPacks) })
 	if c.TLS != nil {
 		access := auth.Config{Engine: s.engine, CA: c.CA, GossipKeys: c.GossipKeys, Audit: c.Audit, Logger: c.Logger}
 		s.registrar = &certRegistrar{engine: s.engine, peers: s.peers, tls: c.TLS, log: c.Logger}
@@ -337,13 +338,9 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	s.running.Go(func() { afterRestoreGrace(run, c.DataDir, func() { workerstore.CollectLoop(run, s.workerStore) }) })
 	s.running.Go(func() { s.workerFiles.RemoveDeletedLoop(run) })
 	s.running.Go(func() {
-		afterRestoreGrace(run, c.DataDir, func() { collectBlobsLoop(run, s.engine, s.api.Blobs, c.Logger) })
+		afterRestoreGrace(run, c.DataDir, func() { collectBlobsLoop(run, &c, s.engine, s.api.Blobs) })
 	})
-	s.running.Go(func() {
-		if _, err := blobs.Scrub(run); err != nil && run.Err() == nil {
-			c.Logger.Warn("files of jobs could not all be verified", "error", err)
-		}
-	})
+	s.running.Go(func() { scrubBlobsLoop(run, &c, blobs) })
 	if s.auth != nil {
 		startRevocationSync(run, &s.running, s.engine, s.auth.Revocations, s.portMux)
 		s.running.Go(func() { s.registrar.run(run) })

@@ -73,10 +73,8 @@ func (s *spaceService) RemoveBlobs(ctx context.Context, req *volleyv1.RemoveBlob
 	if !forward.IsHere(ctx) || s.blobs.peers == nil {
 		return nil, request.Invalid("only the leader of a cluster removes blobs")
 	}
-	for _, digest := range req.GetDigests() {
-		if _, err := s.blobs.store.RemoveBefore(digest, time.UnixMilli(req.GetUnusedSince())); err != nil {
-			return nil, request.ToStatus(err)
-		}
+	if _, err := s.blobs.store.RemoveAllBefore(req.GetDigests(), time.UnixMilli(req.GetUnusedSince())); err != nil {
+		return nil, request.ToStatus(err)
 	}
 	return &volleyv1.RemoveBlobsResponse{}, nil
 }

@@ -8,14 +8,29 @@
 // error, even concurrently. Once Commit has returned, the blob survives a power
 // cut.
 //
-// A blob is hashed again at its first use after Open. One of 64 MiB or more is
-// hashed before it is first read, and otherwise once a day. A damaged blob is
-// removed and counts as missing: a coordinator of a cluster fetches it from the
-// others, and a standalone one gets it with the next submit of the job.
+// # Packs
 //
-// A blob's age is the time since it was stored or passed to Keep. RemoveBefore
+// The blobs of a [Batch] that have at most 256 KiB share a pack file, and so one sync. Every other blob is a file that
+// is named by its digest. A pack ends with a sorted index (see pack.go). The indexes are read when a blob is first
+// looked for in them, and they take 48 bytes for each blob. Eight packs of a similar size are merged into one, up to
+// 16 MiB, so the number of packs grows with the bytes and not with the number of batches (mergeSmall in pack_set.go).
+//
+// The blobs in a pack never change. To remove one, the rest is copied to a pack with a new name, which is durable
+// before the old one is deleted. So the content and its space are gone at once, and a kill or a copy of the directory
+// leaves at worst a blob in two places. Remove many blobs with one call.
+//
+// # Damage
+//
+// A blob is verified when it is read, and not when it is only named, as by Has and Keep. The first read in a process
+// hashes it. Later calls of OpenSection compare it with a CRC that the process remembers. A damaged blob is removed and
+// counts as missing: a coordinator of a cluster fetches it from the others, and a standalone one gets it with the next
+// submit of the job. A damaged index is made again from the blobs. A [Scrubber] finds damage in blobs that nobody reads.
+//
+// # Ages
+//
+// A blob's age is the time since it was stored or passed to Keep, also in a pack and after a restart. RemoveBefore
 // removes only old blobs, so that the files of a job that is about to be
 // submitted are not removed before it references them.
 //
-// All methods are safe for concurrent use and block on the disk.
+// All methods of Store are safe for concurrent use and block on the disk.
 package blob

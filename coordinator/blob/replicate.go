@@ -3,6 +3,7 @@
 package blob
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -16,6 +17,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/volley-batch/volley/internal/data/blobstream"
 	"github.com/volley-batch/volley/internal/data/chunkstream"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -51,7 +53,7 @@ type fetch struct {
 const (
 	// chunkSize is the bytes of a blob per message.
 	chunkSize = 256 << 10
-	// digestsPerRequest is the most digests in one FindMissingBlobs.
+	// digestsPerRequest is the most digests in one FindMissingBlobs or GetBlobs.
 	digestsPerRequest = 10_000
 )
 
@@ -185,7 +187,11 @@ func (r *Replicator) uploadMissing(ctx context.Context, p Peer, digests [][]byte
 		if err != nil {
 			return err
 		}
-		for _, d := range out.GetDigests() {
+		left, err := r.uploadPack(ctx, c, out.GetDigests())
+		if err != nil {
+			return err
+		}
+		for _, d := range left {
 			if err := r.upload(ctx, c, d); err != nil {
 				return err
 			}
@@ -194,12 +200,42 @@ func (r *Replicator) uploadMissing(ctx context.Context, p Peer, digests [][]byte
 	return nil
 }
 
+// uploadPack uploads the small blobs in one call, and returns the others. An older peer takes none.
+func (r *Replicator) uploadPack(ctx context.Context, c volleyv1.BlobServiceClient, digests [][]byte) (left [][]byte, _ error) {
+	var small [][]byte
+	for _, d := range digests {
+		if size, err := r.Store.Size(d); err == nil && size <= blobstream.MaxPackedBytes {
+			small = append(small, d)
+		} else {
+			left = append(left, d)
+		}
+	}
+	if len(small) == 0 {
+		return left, nil
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	s, err := c.PutBlobs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	w := chunkstream.Writer{Size: chunkSize, Send: func(data []byte) error { return s.Send(&volleyv1.PutBlobsRequest{Data: data}) }}
+	damaged, err := r.Store.WriteStream(w, small)
+	if err == nil || errors.Is(err, io.EOF) { // Send says no more than that the call has ended
+		_, err = s.CloseAndRecv()
+	}
+	if status.Code(err) == codes.Unimplemented {
+		return digests, nil
+	}
+	return append(damaged, left...), err
+}
+
 func (r *Replicator) upload(ctx context.Context, c volleyv1.BlobServiceClient, digest []byte) error {
-	f, err := r.Store.Open(digest)
+	section, err := r.Store.OpenSection(digest)
 	if err != nil {
 		return err
 	}
-	defer f.Close()
+	defer section.Close()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	s, err := c.PutBlob(ctx)
@@ -208,23 +244,75 @@ func (r *Replicator) upload(ctx context.Context, c volleyv1.BlobServiceClient, d
 	}
 	_ = s.Send(&volleyv1.PutBlobRequest{Digest: digest}) // CloseAndRecv reports the error of any Send
 	w := chunkstream.Writer{Size: chunkSize, Send: func(data []byte) error { return s.Send(&volleyv1.PutBlobRequest{Data: data}) }}
-	if err, _ := w.CopyFrom(f); err != nil {
+	if err, _ := w.CopyFrom(section.Reader()); err != nil {
 		return err
 	}
 	_, err = s.CloseAndRecv()
 	return err
 }
 
-// FetchMissing fetches, one by one, the named blobs that this store lacks, and
+// FetchPacks fetches the small ones of many blobs with one sync, and returns how many it got. It reports no error: Fetch
+// gets the others, or says why it cannot.
+func (r *Replicator) FetchPacks(ctx context.Context, digests [][]byte) int {
+	batch := r.Store.NewBatch()
+	defer batch.Abort()
+	got := map[string]bool{}
+	for _, p := range r.Peers() {
+		wanted := slices.DeleteFunc(slices.Clone(digests), func(d []byte) bool { return got[string(d)] })
+		for part := range slices.Chunk(wanted, digestsPerRequest) {
+			if downloadPack(ctx, p, part, batch, got) != nil {
+				break
+			}
+		}
+	}
+	if batch.Commit() != nil {
+		return 0
+	}
+	return len(got)
+}
+
+// downloadPack adds what a peer sends to the batch, and notes the digests in got.
+func downloadPack(ctx context.Context, p Peer, digests [][]byte, batch *Batch, got map[string]bool) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	s, err := volleyv1.NewBlobServiceClient(p.Conn).GetBlobs(ctx, &volleyv1.GetBlobsRequest{Digests: digests})
+	if err != nil {
+		return err
+	}
+	for {
+		m, err := s.Recv()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		for _, b := range m.GetBlobs() {
+			if err := batch.Add(b.GetDigest(), int64(len(b.GetData())), bytes.NewReader(b.GetData())); err != nil {
+				return err
+			}
+			got[string(b.GetDigest())] = true
+		}
+	}
+}
+
+// FetchMissing fetches the named blobs that this store lacks, and
 // returns how many it got. Blobs that no peer has are skipped: they arrive with
 // the next submit that uses them, or never.
 func (r *Replicator) FetchMissing(ctx context.Context, named map[string]bool) (int, error) {
-	got := 0
-	var errs []error
+	var missing [][]byte
 	for d := range named {
-		has, err := r.Store.Has([]byte(d))
+		// The digest of an input without content is empty.
+		if has, _ := r.Store.Has([]byte(d)); !has && checkDigests([]byte(d)) == nil {
+			missing = append(missing, []byte(d))
+		}
+	}
+	got := r.FetchPacks(ctx, missing)
+	var errs []error
+	for _, d := range missing {
+		has, err := r.Store.Has(d)
 		if err == nil && !has {
-			if err = r.Fetch(ctx, []byte(d)); err == nil {
+			if err = r.Fetch(ctx, d); err == nil {
 				got++
 			}
 		}

@@ -3,22 +3,21 @@
 package blob
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"crypto/sha256"
-	"encoding/binary"
-	"encoding/hex"
 	"errors"
 	"fmt"
-	"hash"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
-	"sync"
 	"time"
 
+	"github.com/volley-batch/volley/internal/data/blobstream"
 	"github.com/volley-batch/volley/internal/data/outputstore"
 	"github.com/volley-batch/volley/internal/sys/atomicfile"
 )
@@ -36,130 +35,97 @@ var (
 	ErrNotFound = errors.New("there is no such blob")
 )
 
-// partialPrefix starts the names of incomplete files: those of atomicfile, and
-// ".partial-" of the first release.
-const partialPrefix = ".part"
+const (
+	// partialPrefix starts the names of incomplete files: those of atomicfile, and
+	// ".partial-" of the first release.
+	partialPrefix = ".part"
+	// markerPrefix starts the names of files in which releases up to 0.4.0 noted when they had hashed a blob.
+	markerPrefix = ".verified-"
+)
 
-// Store is a directory of blobs. A file's modification time is when it was last
-// stored or passed to Keep.
+// Store is a directory of blobs.
 type Store struct {
-	dir string
-	// mu makes checking a blob's age and acting on it atomic: RemoveBefore must
-	// not remove what Keep has just promised.
-	mu sync.Mutex
-	// verified are the digests whose files were hashed since Open.
-	verified map[string]bool
-	// onDamage is called for each damaged file that is removed.
-	onDamage func(path string)
+	dir     string
+	loose   looseSet
+	packs   packSet
+	mayPack func() bool
 }
 
-// Open creates the directory and removes files that a crash left half-written.
+// storedCopy is an open copy of a blob, which may be damaged.
+type storedCopy struct {
+	*Section
+	isWholeFile bool
+	sum         checksum
+	// One of these is called with the result of a check.
+	noteSound     func(checksum)
+	removeDamaged func() error
+}
+
+// Open creates the directory and removes files that a crash left half-written. It reads no file.
 func Open(dir string) (*Store, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("open blobs: %w", err)
 	}
-	old, err := os.ReadDir(dir)
+	names, err := listNames(dir)
 	if err != nil {
 		return nil, fmt.Errorf("open blobs: %w", err)
 	}
-	for _, e := range old {
-		if strings.HasPrefix(e.Name(), partialPrefix) {
-			if err := os.Remove(filepath.Join(dir, e.Name())); err != nil {
+	s := &Store{dir: dir, loose: looseSet{dir: dir, sums: map[string]checksum{}}, packs: packSet{dir: dir}}
+	s.OnDamage(func(string) {})
+	s.PackOnlyIf(func() bool { return true })
+	for _, name := range names {
+		if strings.HasPrefix(name, PackPrefix) {
+			s.packs.unread = append(s.packs.unread, filepath.Join(dir, name))
+		} else if strings.HasPrefix(name, partialPrefix) || strings.HasPrefix(name, markerPrefix) {
+			if err := os.Remove(filepath.Join(dir, name)); err != nil {
 				return nil, fmt.Errorf("open blobs: %w", err)
 			}
 		}
 	}
-	return &Store{dir: dir, verified: map[string]bool{}, onDamage: func(string) {}}, nil
+	return s, nil
 }
 
-// OnDamage sets a function that is called for each damaged file that is
-// removed. Call it before any other method.
-func (s *Store) OnDamage(f func(path string)) { s.onDamage = f }
-
-// verify hashes a blob the first time that this process uses it. A blob that
-// does not match its digest is removed and reported as fs.ErrNotExist, so that
-// it is uploaded or fetched again. Otherwise a job with damaged files would be
-// accepted and fail later on the workers.
-func (s *Store) verify(digest []byte, path string, reading bool) error {
-	s.mu.Lock()
-	sound := s.verified[string(digest)]
-	s.mu.Unlock()
-	if sound || !reading && s.wasVerified(digest, path) {
-		return nil
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	h := sha256.New()
-	if _, err := io.Copy(h, f); err != nil {
-		return fmt.Errorf("verify a blob: %w", err)
-	}
-	read, err := f.Stat()
-	if err != nil {
-		return fmt.Errorf("verify a blob: %w", err)
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if string(h.Sum(nil)) == string(digest) {
-		s.verified[string(digest)] = true
-		s.markVerified(digest, read)
-		return nil
-	}
-	now, err := os.Stat(path)
-	if err != nil {
-		return err
-	}
-	if !os.SameFile(read, now) {
-		return nil // it was replaced by a good copy meanwhile
-	}
-	if err := os.Remove(path); err != nil {
-		return fmt.Errorf("remove a damaged blob: %w", err)
-	}
-	s.onDamage(path)
-	return fmt.Errorf("%s was damaged and is removed: %w", path, fs.ErrNotExist)
+// OnDamage sets a function that is called for each file in which damaged blobs are found. They are removed. It must not
+// use the store. Call it before any other method.
+func (s *Store) OnDamage(f func(path string)) {
+	s.loose.onDamage = f
+	s.packs.onDamage = f
 }
 
-// Scrub hashes every blob that was not used since Open, and returns how many
-// were damaged. Run it in the background at the start.
-func (s *Store) Scrub(ctx context.Context) (damaged int, err error) {
-	all, err := s.All()
-	if err != nil {
-		return 0, fmt.Errorf("verify blobs: %w", err)
-	}
-	var errs []error
-	for _, d := range all {
-		if err := ctx.Err(); err != nil {
-			return damaged, err
-		}
-		has, err := s.Has(d)
-		if err != nil {
-			errs = append(errs, err)
-		} else if !has {
-			damaged++
+// PackOnlyIf sets a function that says whether a new batch may write packs, which releases up to 0.4.0 do not read.
+// Call it before any other method.
+func (s *Store) PackOnlyIf(f func() bool) { s.mayPack = f }
+
+func checkDigests(digests ...[]byte) error {
+	for _, digest := range digests {
+		if len(digest) != sha256.Size {
+			return fmt.Errorf("%w: a digest has %d bytes, this one %d", ErrDigest, sha256.Size, len(digest))
 		}
 	}
-	return damaged, errors.Join(errs...)
+	return nil
 }
 
-func (s *Store) path(digest []byte) (string, error) {
-	if len(digest) != sha256.Size {
-		return "", fmt.Errorf("%w: a digest has %d bytes, this one %d", ErrDigest, sha256.Size, len(digest))
+// lookUp asks the packs and the files for a blob. The packs come first once their indexes are in memory. Until then,
+// whoever needs only files reads no index.
+func lookUp[T any](s *Store, digest []byte, inPacks, inFiles func(digest []byte) (T, error)) (found T, err error) {
+	if err := checkDigests(digest); err != nil {
+		return found, err
 	}
-	return filepath.Join(s.dir, hex.EncodeToString(digest)), nil
+	first := inFiles
+	second := inPacks
+	if s.packs.isRead() {
+		first, second = second, first
+	}
+	if found, err = first(digest); errors.Is(err, ErrNotFound) {
+		return second(digest)
+	}
+	return found, err
 }
 
-// Has reports whether the blob exists.
+// Has reports whether the blob exists, without verifying it.
 func (s *Store) Has(digest []byte) (bool, error) {
-	p, err := s.path(digest)
-	if err != nil {
-		return false, err
-	}
-	if err = s.verify(digest, p, false); err == nil {
-		_, err = os.Stat(p)
-	}
-	if errors.Is(err, fs.ErrNotExist) {
+	_, err := s.Size(digest)
+	if errors.Is(err, ErrNotFound) {
 		return false, nil
 	}
 	return err == nil, err
@@ -167,245 +133,228 @@ func (s *Store) Has(digest []byte) (bool, error) {
 
 // Size returns the bytes of a blob without verifying it, or ErrNotFound.
 func (s *Store) Size(digest []byte) (int64, error) {
-	p, err := s.path(digest)
-	if err != nil {
-		return 0, err
-	}
-	info, err := os.Stat(p)
-	if errors.Is(err, fs.ErrNotExist) {
-		return 0, ErrNotFound
-	}
-	if err != nil {
-		return 0, err
-	}
-	return info.Size(), nil
+	return lookUp(s, digest, s.packs.size, s.loose.size)
 }
 
-// Keep reports whether the blob exists, and resets its age.
+// All lists the digests of all blobs, in their order.
+func (s *Store) All() ([][]byte, error) {
+	packed, packsErr := s.packs.all()
+	loose, looseErr := s.loose.all()
+	if err := errors.Join(packsErr, looseErr); err != nil {
+		return nil, err
+	}
+	return sortUnique(append(packed, loose...)), nil
+}
+
+func sortUnique(digests [][]byte) [][]byte {
+	slices.SortFunc(digests, bytes.Compare)
+	return slices.CompactFunc(digests, bytes.Equal)
+}
+
+// Keep reports whether the blob exists, without verifying it, and resets its age.
 func (s *Store) Keep(digest []byte) (bool, error) {
-	p, err := s.path(digest)
-	if err != nil {
-		return false, err
-	}
-	if err := s.verify(digest, p, false); errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	} else if err != nil {
-		return false, err
-	}
-	return s.KeepUnverified(digest)
+	missing, err := s.KeepAll([][]byte{digest})
+	return err == nil && len(missing) == 0, err
 }
 
-// KeepUnverified is Keep without reading the blob, for gigabytes of them. Open and Scrub still find damage.
-func (s *Store) KeepUnverified(digest []byte) (bool, error) {
-	p, err := s.path(digest)
-	if err != nil {
-		return false, err
+// KeepUnverified is Keep.
+func (s *Store) KeepUnverified(digest []byte) (bool, error) { return s.Keep(digest) }
+
+// KeepAll is Keep for many blobs, with one write for each pack. It returns the missing digests, in their order.
+func (s *Store) KeepAll(digests [][]byte) (missing [][]byte, err error) {
+	if err := checkDigests(digests...); err != nil || len(digests) == 0 {
+		return nil, err
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	now := time.Now()
-	err = os.Chtimes(p, now, now)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
+	if missing, err = s.packs.keep(digests); err != nil {
+		return nil, err
 	}
-	return err == nil, err
+	return s.loose.keep(missing)
+}
+
+// Remove removes a blob. A missing blob is not an error.
+func (s *Store) Remove(digest []byte) error {
+	_, err := s.remove([][]byte{digest}, func(time.Time) bool { return true })
+	return err
 }
 
 // RemoveBefore removes a blob that was neither stored nor kept since t, and
 // reports whether it did.
 func (s *Store) RemoveBefore(digest []byte, t time.Time) (bool, error) {
-	p, err := s.path(digest)
-	if err != nil {
-		return false, err
+	removed, err := s.RemoveAllBefore([][]byte{digest}, t)
+	return removed > 0, err
+}
+
+// RemoveAllBefore is RemoveBefore for many blobs, and returns how many it has removed. It writes each of their packs
+// anew, once.
+func (s *Store) RemoveAllBefore(digests [][]byte, t time.Time) (int, error) {
+	return s.remove(digests, func(usedAt time.Time) bool { return usedAt.Before(t) })
+}
+
+func (s *Store) remove(digests [][]byte, isOld func(usedAt time.Time) bool) (int, error) {
+	if err := checkDigests(digests...); err != nil {
+		return 0, err
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	info, err := os.Stat(p)
-	if errors.Is(err, fs.ErrNotExist) {
+	// Files go first, since on a full disk they make room for the new packs.
+	var removed [][]byte
+	for _, digest := range digests {
+		isGone, err := s.loose.remove(digest, func(info fs.FileInfo) bool { return isOld(info.ModTime()) })
+		if err != nil {
+			return len(removed), fmt.Errorf("remove blob %x: %w", digest, err)
+		}
+		if isGone {
+			removed = append(removed, digest)
+		}
+	}
+	fromPacks, err := s.packs.remove(digests, isOld)
+	hasYoungerCopy := func(digest []byte) bool {
+		has, _ := s.Has(digest)
+		return has
+	}
+	return len(slices.DeleteFunc(sortUnique(append(removed, fromPacks...)), hasYoungerCopy)), err
+}
+
+// OpenSection opens a blob for a caller who will read or copy all of it. It reads the blob to verify it, but hashes
+// only what this process has neither written nor hashed before.
+func (s *Store) OpenSection(digest []byte) (*Section, error) {
+	c, err := s.openSound(digest, true)
+	return c.Section, err
+}
+
+// Open opens a blob for reading. It verifies the blob only at its first use in this process, since the caller may want
+// a small part. For a packed blob it returns a copy.
+func (s *Store) Open(digest []byte) (*os.File, error) {
+	c, err := s.openSound(digest, false)
+	if err != nil {
+		return nil, err
+	}
+	if c.isWholeFile {
+		return c.File, nil
+	}
+	defer c.Close()
+	f, err := createScratchFile(s.dir)
+	if err != nil {
+		return nil, fmt.Errorf("open a blob: %w", err)
+	}
+	if _, err := copyContent(io.NewOffsetWriter(f, 0), c.Reader()); err != nil {
+		return nil, errors.Join(fmt.Errorf("open a blob: %w", err), f.Close())
+	}
+	return f, nil
+}
+
+// openSound opens a sound copy of a blob. It removes damaged ones, so that the blob is uploaded or fetched again.
+func (s *Store) openSound(digest []byte, checksAgain bool) (storedCopy, error) {
+	for {
+		c, err := lookUp(s, digest, s.packs.open, s.loose.open)
+		if errors.Is(err, ErrNotFound) {
+			err = fmt.Errorf("%w: %x; a file of a job that is lost or was damaged is stored again when the job is submitted again", ErrNotFound, digest)
+		}
+		if err != nil {
+			return storedCopy{}, err
+		}
+		if c.sum.isKnown && !checksAgain {
+			return c, nil
+		}
+		sum, err := c.verify(digest, c.sum)
+		if err == nil && sum.isKnown {
+			c.noteSound(sum)
+			return c, nil
+		}
+		if err == nil {
+			err = c.removeDamaged()
+		}
+		if err := errors.Join(err, c.Close()); err != nil {
+			return storedCopy{}, err
+		}
+	}
+}
+
+// Verify reads a blob as OpenSection does, and reports whether it exists and is sound.
+func (s *Store) Verify(digest []byte) (bool, error) {
+	section, err := s.OpenSection(digest)
+	if errors.Is(err, ErrNotFound) {
 		return false, nil
 	}
-	if err != nil || !info.ModTime().Before(t) {
+	if err != nil {
 		return false, err
 	}
-	_ = os.Remove(s.markerPath(digest)) // only large blobs have a marker
-	return true, os.Remove(p)
+	return true, section.Close()
 }
 
-// Open opens a blob for reading.
-func (s *Store) Open(digest []byte) (*os.File, error) {
-	p, err := s.path(digest)
+// Scrub verifies all blobs without a pause, and returns how many were damaged. A server uses a Scrubber.
+func (s *Store) Scrub(ctx context.Context) (damaged int, err error) {
+	all, err := s.All()
 	if err != nil {
-		return nil, err
+		return 0, fmt.Errorf("verify blobs: %w", err)
 	}
-	var f *os.File
-	if err = s.verify(digest, p, true); err == nil {
-		f, err = os.Open(p)
-	}
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%w: %x; a file of a job that is lost or was damaged is stored again when the job is submitted again", ErrNotFound, digest)
-	}
-	return f, err
-}
-
-// Remove removes a blob. A missing blob is not an error.
-func (s *Store) Remove(digest []byte) error {
-	p, err := s.path(digest)
-	if err != nil {
-		return err
-	}
-	_ = os.Remove(s.markerPath(digest)) // only large blobs have a marker
-	if err := os.Remove(p); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
-}
-
-// All lists the digests of all blobs.
-func (s *Store) All() ([][]byte, error) {
-	entries, err := os.ReadDir(s.dir)
-	if err != nil {
-		return nil, err
-	}
-	var all [][]byte
-	for _, e := range entries {
-		if d, err := hex.DecodeString(e.Name()); err == nil && len(d) == sha256.Size {
-			all = append(all, d)
+	var errs []error
+	for _, digest := range all {
+		if err := ctx.Err(); err != nil {
+			return damaged, err
+		}
+		if isSound, err := s.Verify(digest); err != nil {
+			errs = append(errs, err)
+		} else if !isSound {
+			damaged++
 		}
 	}
-	return all, nil
+	return damaged, errors.Join(errs...)
 }
 
-// Writer writes one blob.
-type Writer struct {
-	store  *Store
-	digest []byte
-	path   string
-	file   *atomicfile.File
-	hash   hash.Hash
-	size   int64
-}
-
-// Create starts storing a blob. The caller must call Commit or Abort.
+// Create starts storing a blob in a file of its own. The caller must call Commit or Abort.
 func (s *Store) Create(digest []byte) (*Writer, error) {
-	p, err := s.path(digest)
-	if err != nil {
+	if err := checkDigests(digest); err != nil {
 		return nil, err
 	}
-	f, err := atomicfile.Create(p, 0o600)
-	if err != nil {
-		return nil, fmt.Errorf("store a blob: %w", err)
-	}
-	return &Writer{store: s, digest: digest, path: p, file: f, hash: sha256.New()}, nil
+	return newWriter(&s.loose, digest)
 }
 
-// Write appends to the blob.
-func (w *Writer) Write(b []byte) (int, error) {
-	if w.size += int64(len(b)); w.size > MaxSize {
-		return 0, ErrTooLarge
-	}
-	w.hash.Write(b)
-	return w.file.Write(b)
-}
-
-// Commit checks the digest and makes the blob durable.
-func (w *Writer) Commit() error {
-	if sum := w.hash.Sum(nil); string(sum) != string(w.digest) {
-		w.Abort()
-		return fmt.Errorf("%w: announced %x, received %x", ErrDigest, w.digest, sum)
-	}
-	defer w.file.Discard()
-	err := w.file.Sync()
-	if err == nil {
-		w.store.mu.Lock()
-		if err = w.file.CommitNoSync(); err == nil { // synced above, outside the lock
-			w.store.verified[string(w.digest)] = true // hashed while it was written
-			if info, serr := os.Stat(w.path); serr == nil {
-				w.store.markVerified(w.digest, info)
-			}
-		}
-		w.store.mu.Unlock()
-	}
-	if err == nil {
-		// A job is acknowledged once its files are stored, so they must be as
-		// durable as the job.
-		err = atomicfile.SyncPath(w.store.dir)
-	}
-	if err != nil {
-		return fmt.Errorf("store a blob: %w", err)
-	}
-	return nil
+// NewBatch starts storing many blobs. The caller must call Commit or Abort.
+func (s *Store) NewBatch() *Batch {
+	b := &Batch{store: s, mayPack: s.mayPack()}
+	b.syncs.SetLimit(syncsAtOnce)
+	return b
 }
 
 // PutUnsynced stores a small blob without waiting for the disk, and returns its digest. After a power cut it may be
 // missing.
 func (s *Store) PutUnsynced(content []byte) ([]byte, error) {
 	digest := sha256.Sum256(content)
-	w, err := s.Create(digest[:])
-	if err != nil {
-		return nil, err
-	}
-	defer w.Abort()
-	if _, err = w.Write(content); err == nil {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		err = w.file.CommitNoSync()
-	}
-	if err != nil {
+	s.loose.mu.Lock()
+	defer s.loose.mu.Unlock()
+	if err := atomicfile.WriteNoSync(s.loose.path(digest[:]), content, 0o600); err != nil {
 		return nil, fmt.Errorf("store a blob: %w", err)
 	}
 	return digest[:], nil
 }
 
-// Abort discards the blob. After Commit it does nothing.
-func (w *Writer) Abort() { w.file.Discard() }
-
-const (
-	// A blob of largeBytes or more is hashed once per verifyEvery instead of once
-	// per process. The archive of an environment has 300 MiB, and hashing it
-	// would dominate the time of `volley run`.
-	largeBytes   = 64 << 20
-	verifyEvery  = 24 * time.Hour
-	markerPrefix = ".verified-"
-)
-
-func (s *Store) markerPath(digest []byte) string {
-	return filepath.Join(s.dir, markerPrefix+hex.EncodeToString(digest))
+// WriteStream writes blobs to w as a blobstream. It skips those that are missing, and returns their digests.
+func (s *Store) WriteStream(w io.Writer, digests [][]byte) (missing [][]byte, _ error) {
+	out := bufio.NewWriterSize(w, chunkSize)
+	for _, digest := range digests {
+		if err := s.writeToStream(out, digest); errors.Is(err, ErrNotFound) {
+			missing = append(missing, digest)
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	_ = blobstream.WriteEnd(out) // Flush returns the error
+	return missing, out.Flush()
 }
 
-// markerText ties a marker file to the size of the blob, so that a truncated
-// blob is hashed again.
-func markerText(info os.FileInfo) string { return fmt.Sprintf("%d bytes were right\n", info.Size()) }
-
-// wasVerified reports whether a large blob was hashed within verifyEvery.
-func (s *Store) wasVerified(digest []byte, path string) bool {
-	info, err := os.Stat(path)
-	if err != nil || info.Size() < largeBytes {
-		return false
-	}
-	text, err := os.ReadFile(s.markerPath(digest))
-	if err != nil || string(text) != markerText(info) {
-		return false
-	}
-	at, err := os.Stat(s.markerPath(digest))
+func (s *Store) writeToStream(w io.Writer, digest []byte) error {
+	section, err := s.OpenSection(digest)
 	if err != nil {
-		return false
+		return err
 	}
-	age := time.Since(at.ModTime())
-	return age >= 0 && age < verifyEvery
+	defer section.Close()
+	if err := blobstream.WriteHeader(w, digest, section.Size); err != nil {
+		return err
+	}
+	_, err = io.CopyN(w, section.Reader(), section.Size)
+	return err
 }
 
-// markVerified writes a marker file that lets later processes trust a large
-// blob for a while. Errors are ignored: without the marker the blob is hashed
-// again.
-func (s *Store) markVerified(digest []byte, info os.FileInfo) {
-	if info != nil && info.Size() >= largeBytes {
-		_ = os.WriteFile(s.markerPath(digest), []byte(markerText(info)), 0o600)
-	}
-}
-
-// An archive is the blob section of a backup: this header, then for each blob
-// its digest, its length (8 bytes, little-endian) and its content, and finally
-// a digest of zeros.
+// archiveHead begins the blob section of a backup. A blobstream follows.
 const archiveHead = "volley blobs 1\n"
 
 // WriteArchive writes the given blobs to w. Blobs that were removed meanwhile,
@@ -414,30 +363,10 @@ func (s *Store) WriteArchive(w io.Writer, digests [][]byte) error {
 	if _, err := io.WriteString(w, archiveHead); err != nil {
 		return err
 	}
-	for _, d := range digests {
-		if err := s.writeArchived(w, d); err != nil && !errors.Is(err, ErrNotFound) {
-			return fmt.Errorf("back up a blob: %w", err)
-		}
+	if _, err := s.WriteStream(w, digests); err != nil {
+		return fmt.Errorf("back up a blob: %w", err)
 	}
-	_, err := w.Write(make([]byte, sha256.Size))
-	return err
-}
-
-func (s *Store) writeArchived(w io.Writer, digest []byte) error {
-	f, err := s.Open(digest)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	info, err := f.Stat()
-	if err != nil {
-		return err
-	}
-	if _, err := w.Write(binary.LittleEndian.AppendUint64(bytes.Clone(digest), uint64(info.Size()))); err != nil {
-		return err
-	}
-	_, err = io.CopyN(w, f, info.Size())
-	return err
+	return nil
 }
 
 // ReadArchive verifies and stores the blobs that WriteArchive wrote. An empty
@@ -452,32 +381,21 @@ func (s *Store) ReadArchive(r io.Reader) (blobs int, err error) {
 	case string(head) != archiveHead:
 		return 0, errors.New("restore blobs: unknown data, maybe of a newer version")
 	}
-	for ; ; blobs++ {
-		digest := make([]byte, sha256.Size)
-		if _, err := io.ReadFull(r, digest); err != nil {
-			return blobs, fmt.Errorf("restore blobs: the backup is truncated: %w", err)
+	batch := s.NewBatch()
+	defer batch.Abort()
+	err = blobstream.Read(r, func(digest []byte, size int64) error {
+		if err := batch.Add(digest, size, r); err != nil {
+			return err
 		}
-		if bytes.Equal(digest, make([]byte, sha256.Size)) {
-			return blobs, nil
-		}
-		var size [8]byte
-		if _, err := io.ReadFull(r, size[:]); err != nil {
-			return blobs, fmt.Errorf("restore blobs: the backup is truncated: %w", err)
-		}
-		n := binary.LittleEndian.Uint64(size[:])
-		if n > MaxSize {
-			return blobs, fmt.Errorf("restore blobs: %w", ErrTooLarge)
-		}
-		w, err := s.Create(digest)
-		if err != nil {
-			return blobs, err
-		}
-		if _, err := io.CopyN(w, r, int64(n)); err != nil {
-			w.Abort()
-			return blobs, fmt.Errorf("restore blobs: the backup is truncated: %w", err)
-		}
-		if err := w.Commit(); err != nil {
-			return blobs, err
-		}
+		blobs++
+		return nil
+	})
+	if errors.Is(err, io.ErrUnexpectedEOF) {
+		err = fmt.Errorf("the backup is truncated: %w", err)
 	}
+	// The blobs before the damage are worth having.
+	if err := errors.Join(err, batch.Commit()); err != nil {
+		return blobs, fmt.Errorf("restore blobs: %w", err)
+	}
+	return blobs, nil
 }

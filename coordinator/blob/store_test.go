@@ -9,9 +9,9 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
-	"time"
 )
 
 func store(t *testing.T, s *Store, content []byte) {
@@ -114,144 +114,67 @@ func TestOpenRemovesPartial(t *testing.T) {
 	}
 }
 
-type zeros struct{}
-
-func (zeros) Read(b []byte) (int, error) { clear(b); return len(b), nil }
-
-// TestDamage: a blob whose file was damaged is found when it is first used after a
-// start, or by Scrub, and is not there then; storing it again mends it.
+// TestDamage: a damaged blob is found when it is read, also by the process that wrote it, and not when it is only named.
+// It is missing then, and storing it again mends it.
 func TestDamage(t *testing.T) {
 	t.Parallel()
-	for name, use := range map[string]func(*Store, []byte) (bool, error){
-		"has":  (*Store).Has,
-		"keep": (*Store).Keep,
-		"open": func(s *Store, d []byte) (bool, error) {
-			f, err := s.Open(d)
-			if errors.Is(err, ErrNotFound) {
-				return false, nil
-			}
-			if err != nil {
-				return false, err
-			}
-			return true, f.Close()
-		},
-		"scrub": func(s *Store, d []byte) (bool, error) {
-			n, err := s.Scrub(t.Context())
-			if err != nil {
-				return false, err
-			}
-			has, err := s.Has(d)
-			if (n == 1) == has {
-				t.Errorf("%d were damaged, and it is there: %v", n, has)
-			}
-			return has, err
-		},
+	content := bytes.Repeat([]byte("data"), 1000)
+	other := []byte("another")
+	digest := digestOf(content)
+	open := func(s *Store) error {
+		f, err := s.Open(digest)
+		if err == nil {
+			err = f.Close()
+		}
+		return err
+	}
+	openSection := func(s *Store) error {
+		section, err := s.OpenSection(digest)
+		if err == nil {
+			err = section.Close()
+		}
+		return err
+	}
+	scrub := func(s *Store) error {
+		damaged, err := s.Scrub(t.Context())
+		if damaged == 1 && err == nil {
+			return ErrNotFound
+		}
+		return err
+	}
+	for place, put := range map[string]func(*testing.T, *Store, []byte){
+		"file": store, "pack": func(t *testing.T, s *Store, content []byte) { storeBatch(t, s, other, content) },
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			dir := t.TempDir()
-			s, err := Open(dir)
-			if err != nil {
-				t.Fatal(err)
-			}
-			content := bytes.Repeat([]byte("data"), 1000)
-			sum := sha256.Sum256(content)
-			store(t, s, content)
-			store(t, s, []byte("another"))
-			path, err := s.path(sum[:])
-			if err != nil {
-				t.Fatal(err)
-			}
-			for bit := range 8 {
-				bad := bytes.Clone(content)
-				bad[len(bad)/8*bit] ^= 1 << bit
-				if err := os.WriteFile(path, bad, 0o600); err != nil {
-					t.Fatal(err)
-				}
-				if s, err = Open(dir); err != nil {
-					t.Fatal(err)
+		for name, tt := range map[string]struct {
+			read     func(*Store) error
+			restarts bool
+		}{
+			"open": {open, true}, "section": {openSection, true}, "section of the writer": {openSection, false},
+			"scrub": {scrub, true}, "scrub of the writer": {scrub, false},
+		} {
+			t.Run(place+"/"+name, func(t *testing.T) {
+				t.Parallel()
+				s := openStore(t, t.TempDir())
+				put(t, s, other)
+				put(t, s, content)
+				path := damageContent(t, s.dir, content)
+				if tt.restarts {
+					s = openStore(t, s.dir)
 				}
 				var told []string
-				s.OnDamage(func(p string) { told = append(told, p) })
-				if has, err := use(s, sum[:]); has || err != nil {
-					t.Fatalf("bit %d: there: %v, %v", bit, has, err)
+				s.OnDamage(func(path string) { told = append(told, path) })
+				if has, err := s.Keep(digest); !has || err != nil {
+					t.Fatalf("Keep has read it: %v, %v", has, err)
 				}
-				if len(told) != 1 || told[0] != path {
-					t.Errorf("told of %v", told)
+				if err := tt.read(s); !errors.Is(err, ErrNotFound) || !slices.Equal(told, []string{path}) {
+					t.Fatalf("read: %v; told of %v", err, told)
 				}
-				if all, err := s.All(); err != nil || len(all) != 1 {
-					t.Errorf("%x, %v", all, err)
-				}
-				store(t, s, content)
-				if has, err := use(s, sum[:]); !has || err != nil {
-					t.Fatalf("bit %d: stored again, and there: %v, %v", bit, has, err)
-				}
-			}
-		})
-	}
-}
-
-// TestLargeBlobsAreVerifiedDaily: the next process takes a large blob as it is, unless it
-// was cut off, or nobody has looked at it for a day.
-func TestLargeBlobsAreVerifiedDaily(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	s, err := Open(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	h := sha256.New()
-	if _, err := io.Copy(h, io.LimitReader(zeros{}, largeBytes)); err != nil {
-		t.Fatal(err)
-	}
-	digest := h.Sum(nil)
-	path, err := s.path(digest)
-	if err != nil {
-		t.Fatal(err)
-	}
-	has := func(want bool, when string) {
-		t.Helper()
-		s, err := Open(dir) // as the next process does
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got, err := s.Has(digest); err != nil || got != want {
-			t.Errorf("%s: Has is %v, %v, want %v", when, got, err, want)
+				wantBlobs(t, openStore(t, s.dir), other)
+				put(t, s, content)
+				wantBlobs(t, s, other, content)
+			})
 		}
 	}
-	// A sparse file of zeros: the disk holds nothing of it.
-	if err := os.WriteFile(path, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Truncate(path, largeBytes); err != nil {
-		t.Fatal(err)
-	}
-	has(true, "first")
-	damage, err := os.OpenFile(path, os.O_WRONLY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer damage.Close()
-	if _, err := damage.Write([]byte("x")); err != nil {
-		t.Fatal(err)
-	}
-	has(true, "within the day")
-	// Whoever reads it gets nothing wrong.
-	if s, err = Open(dir); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := s.Open(digest); !errors.Is(err, ErrNotFound) {
-		t.Errorf("Open of a damaged one: %v", err)
-	}
-	if err := errors.Join(os.WriteFile(path, []byte("x"), 0o600), os.Truncate(path, largeBytes)); err != nil {
-		t.Fatal(err)
-	}
-	has(true, "another one of this size")
-	old := time.Now().Add(-2 * verifyEvery)
-	if err := os.Chtimes(s.markerPath(digest), old, old); err != nil {
-		t.Fatal(err)
-	}
-	has(false, "a day later")
 }
 
 func TestArchive(t *testing.T) {

@@ -64,7 +64,7 @@ func TestDamagedMember(t *testing.T) {
 	c := newThree(ctx, t, map[string]string{"c1": often, "c2": often, "c3": often}, nil)
 	c.worker("w1", volley)
 
-	content := bytes.Repeat([]byte("what the job reads\n"), 1000)
+	content := bytes.Repeat([]byte("what the job reads\n"), 15_000) // too large for a pack, so its file has its name
 	input := c.write("input.txt", string(content))
 	sum := sha256.Sum256(content)
 	r, err := c.admin.Submit(ctx, client.Submission{Files: []string{input}, Spec: &volleyv1.JobSpec{

@@ -428,7 +428,7 @@ var layers = []layer{
 		folder: "cmd/internal/doctor",
 		allow: []string{
 			"proto", "internal", "client", "sharding",
-			"coordinator/journal", "coordinator/state", "worker/spool", "worker/output", "worker/gpu",
+			"coordinator/blob", "coordinator/journal", "coordinator/state", "worker/spool", "worker/output", "worker/gpu",
 		},
 		tests:  []string{"embedded"},
 		reason: "it reads what the servers have written with the code that wrote it, without the servers",
@@ -447,7 +447,7 @@ var layers = []layer{
 		reason: "every caller gets machines for a run in the same way; it knows no command or terminal",
 	},
 	{
-		folder: "cmd/internal/detached", allow: []string{"proto", "sharding", "internal/...", "embedded", "client", "coordinator", "cmd/internal/pools"},
+		folder: "cmd/internal/detached", allow: []string{"proto", "sharding", "internal/...", "embedded", "client", "coordinator", "coordinator/blob", "cmd/internal/pools"},
 		reason: "it moves and serves a state directory, and knows no command or terminal",
 	},
 	{

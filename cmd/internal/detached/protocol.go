@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/internal/sys/mirror"
 )
 
@@ -146,6 +147,7 @@ func stateTree(dir string) mirror.Tree {
 	return mirror.Tree{
 		Dir: dir, Include: []string{"coordinator", "worker/objects"}, Exclude: []string{"coordinator/journal/LOCK", "coordinator/journal/LOCK.owner"},
 		Immutable: []string{"coordinator/blobs"}, Last: []string{"coordinator/journal"},
-		Merge: []string{"coordinator/blobs"}, // for reply.DataFiles; a coordinator removes what no job needs
+		Merge:    []string{"coordinator/blobs"}, // for reply.DataFiles; a coordinator removes what no job needs
+		Replaced: blob.PackPrefix,
 	}
 }

@@ -7,12 +7,14 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 
+	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -21,13 +23,16 @@ import (
 const restoreRemedy = "keep a copy of the directory; in a cluster, `volley coordinator repair --data DIR` rebuilds it from the " +
 	"other coordinators; on a standalone coordinator, restore the last `volley coordinator snapshot`"
 
+const damagedBlobRemedy = "start the coordinator, or `volley dev` for a .volley: it removes what is damaged, and fetches it from another " +
+	"coordinator; without one, then submit the job again, which stores it again"
+
 // deniedRemedy is for files that may be sound, but that this process may not read.
 const deniedRemedy = "run this as the user of the server, or as root"
 
 // checkCoordinatorDir checks the directory of a coordinator.
 func checkCoordinatorDir(ctx context.Context, r *Report, dir string) {
 	checkJournal(r, filepath.Join(dir, "journal"))
-	checkBlobs(ctx, r, filepath.Join(dir, "blobs"), "start the coordinator, which removes it and fetches it from another one; on a standalone coordinator, submit the job again, which stores it again")
+	checkBlobs(ctx, r, filepath.Join(dir, "blobs"), damagedBlobRemedy)
 	checkSyncLatency(r, dir)
 }
 
@@ -118,7 +123,7 @@ func readSnapshot(r *Report, dir string, s journal.VerifiedSnapshot) {
 // maxNamed bounds how many files of one kind a report names.
 const maxNamed = 5
 
-// checkBlobs hashes the files that are named by their digest.
+// checkBlobs hashes the files that are named by their digest, and the blobs in packs.
 func checkBlobs(ctx context.Context, r *Report, dir, remedy string) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -135,28 +140,22 @@ func checkBlobs(ctx context.Context, r *Report, dir, remedy string) {
 			r.warn("blobs", dir, "run doctor again", "interrupted after %d of them", good+bad+denied)
 			return
 		}
-		name, _, _ := strings.Cut(e.Name(), "-") // a worker's blobs have the file mode as a suffix
-		want, err := hex.DecodeString(name)
-		if err != nil || len(want) != sha256.Size {
-			continue // half-stored: removed at the next start
-		}
 		path := filepath.Join(dir, e.Name())
-		sum, n, err := digest(path)
+		found, err := checkBlobFile(path)
 		switch {
-		case errors.Is(err, fs.ErrNotExist):
-			continue // deleted meanwhile
+		case errors.Is(err, fs.ErrNotExist): // deleted meanwhile
 		case errors.Is(err, fs.ErrPermission):
 			denied++
 		case err != nil:
 			bad++
 			failBlob(r, bad, path, "check dmesg for disk errors", err.Error())
-		case string(sum) != string(want):
-			bad++
-			failBlob(r, bad, path, remedy, "its content does not match the digest in its name")
-		default:
-			good++
-			size += n
 		}
+		for _, what := range found.damage {
+			bad++
+			failBlob(r, bad, path, remedy, what)
+		}
+		good += found.sound
+		size += found.bytes
 	}
 	if denied > 0 {
 		r.fail("blobs", dir, deniedRemedy, "%d of %d blobs are not checked: permission denied", denied, good+bad+denied)
@@ -167,6 +166,44 @@ func checkBlobs(ctx context.Context, r *Report, dir, remedy string) {
 	case bad == 0 && denied == 0:
 		r.ok("blobs", dir, "%s, %s, all digests match", render.Plural(good, "blob"), render.Bytes(size))
 	}
+}
+
+// checkedBlobs counts the sound blobs of a file, and describes each damage.
+type checkedBlobs struct {
+	sound  int
+	bytes  int64
+	damage []string
+}
+
+func checkBlobFile(path string) (checkedBlobs, error) {
+	if strings.HasPrefix(filepath.Base(path), blob.PackPrefix) {
+		return checkPack(path)
+	}
+	name, _, _ := strings.Cut(filepath.Base(path), "-") // a worker's blobs have the file mode as a suffix
+	want, _ := hex.DecodeString(name)
+	if len(want) != sha256.Size {
+		return checkedBlobs{}, nil // half-stored: removed at the next start
+	}
+	sum, size, err := digest(path)
+	if err != nil {
+		return checkedBlobs{}, err
+	}
+	if string(sum) != string(want) {
+		return checkedBlobs{damage: []string{"its content does not match the digest in its name"}}, nil
+	}
+	return checkedBlobs{sound: 1, bytes: size}, nil
+}
+
+func checkPack(path string) (checkedBlobs, error) {
+	report, err := blob.CheckPack(path)
+	found := checkedBlobs{sound: report.Sound, bytes: report.Bytes}
+	if report.HasDamagedIndex {
+		found.damage = append(found.damage, fmt.Sprintf("the index of this pack is damaged; %s can be saved", render.Plural(report.Sound, "blob")))
+	}
+	for _, digest := range report.Damaged {
+		found.damage = append(found.damage, fmt.Sprintf("a blob in this pack does not match the digest %x", digest))
+	}
+	return found, err
 }
 
 func failBlob(r *Report, n int, path, remedy, what string) {

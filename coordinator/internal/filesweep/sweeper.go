@@ -214,11 +214,14 @@ func (s *Sweeper) findGarbage(ctx context.Context) (garbage []string, unreferenc
 // removeBlobs removes from all coordinators those blobs that were last used before a time, and returns the others.
 func (s *Sweeper) removeBlobs(ctx context.Context, digests []string, before time.Time) (stayed map[string]bool, _ error) {
 	stayed = map[string]bool{}
-	var gone [][]byte
+	var all, gone [][]byte
 	for _, d := range digests {
-		if _, err := s.cfg.Blobs.RemoveBefore([]byte(d), before); err != nil {
-			return nil, err
-		}
+		all = append(all, []byte(d))
+	}
+	if _, err := s.cfg.Blobs.RemoveAllBefore(all, before); err != nil {
+		return nil, err
+	}
+	for _, d := range digests {
 		if _, err := s.cfg.Blobs.Size([]byte(d)); errors.Is(err, blob.ErrNotFound) {
 			gone = append(gone, []byte(d))
 		} else {

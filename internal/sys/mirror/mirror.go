@@ -38,6 +38,8 @@ type Tree struct {
 	Last []string
 	// Merge is where the receiver keeps the files that the sender lacks.
 	Merge []string
+	// Replaced begins the names of files that go even there, because the sender has their content under other names.
+	Replaced string
 	// Omit are single files to exclude, which may be many.
 	Omit map[string]bool
 	// OnProgress gets bytes. It may be nil.
@@ -61,6 +63,13 @@ func isWithin(path string, folders []string) bool {
 
 func (t Tree) has(path string) bool {
 	return fs.ValidPath(path) && isWithin(path, t.Include) && !isWithin(path, t.Exclude) && !t.Omit[path]
+}
+
+// keepsSurplus reports whether the receiver keeps a file that the sender lacks.
+func (t Tree) keepsSurplus(path string) bool {
+	name := filepath.Base(path)
+	isReplaced := t.Replaced != "" && strings.HasPrefix(name, t.Replaced)
+	return isWithin(path, t.Merge) && !isReplaced && !strings.HasPrefix(name, atomicfile.Prefix)
 }
 
 func (t Tree) listFiles() (files []file, err error) {
@@ -180,7 +189,7 @@ func (t Tree) update(in *gob.Decoder, out *gob.Encoder) error {
 		return err
 	}
 	for path := range surplus {
-		if !isWithin(path, t.Merge) || strings.HasPrefix(filepath.Base(path), atomicfile.Prefix) {
+		if !t.keepsSurplus(path) {
 			err = errors.Join(err, os.Remove(filepath.Join(t.Dir, path)))
 			os.Remove(filepath.Join(t.Dir, filepath.Dir(path))) // if it is empty now
 		}

@@ -21,7 +21,7 @@ type contents = map[string]string
 func newTree(t *testing.T, modified int64, files contents) Tree {
 	tree := Tree{
 		Dir: t.TempDir(), Include: []string{"s", "missing"}, Exclude: []string{"s/lock"},
-		Immutable: []string{"s/blobs"}, Last: []string{"s/a-log"}, Merge: []string{"s/kept"},
+		Immutable: []string{"s/blobs"}, Last: []string{"s/a-log"}, Merge: []string{"s/kept"}, Replaced: "pack-",
 	}
 	for name, text := range files {
 		path := filepath.Join(tree.Dir, name)
@@ -73,7 +73,7 @@ func copyTree(from, to Tree, cutAfter int, commitErr error) (sent int64, sendErr
 func TestCopySendsTheDifference(t *testing.T) {
 	t.Parallel()
 	from := newTree(t, 1, contents{"s/a-log": "new", "s/blobs/1": "same", "s/edited": "new", "s/empty": "", "s/lock": "ours", "other": "x"})
-	to := newTree(t, 2, contents{"s/a-log": "old", "s/blobs/1": "same", "s/edited": "old", "s/gone/x": "x", "s/lock": "theirs", "s/kept/x": "x"})
+	to := newTree(t, 2, contents{"s/a-log": "old", "s/blobs/1": "same", "s/edited": "old", "s/gone/x": "x", "s/lock": "theirs", "s/kept/x": "x", "s/kept/pack-1": "x"})
 	for _, want := range []int64{6, 3} {
 		if sent, sendErr, receiveErr := copyTree(from, to, 1<<30, nil); sent != want || sendErr != nil || receiveErr != nil {
 			t.Fatalf("sent %d bytes, want %d: %v, %v", sent, want, sendErr, receiveErr)
