@@ -29,6 +29,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/cluster/credential"
 	"github.com/volley-batch/volley/internal/cluster/refusal"
+	"github.com/volley-batch/volley/internal/data/blobstream"
 	"github.com/volley-batch/volley/internal/data/chunkstream"
 	"github.com/volley-batch/volley/internal/data/environment"
 	"github.com/volley-batch/volley/internal/image/imagespec"
@@ -335,12 +336,13 @@ func (c *Client) upload(ctx context.Context, spec *volleyv1.JobSpec, files []str
 		if i >= len(files) {
 			return invalid("submit job", "input %s: no file was given for it", in.Path)
 		}
-		uploads = append(uploads, upload{in.Digest, func() error {
-			if in.Archive {
+		if in.Archive {
+			uploads = append(uploads, upload{digest: in.Digest, send: func() error {
 				return c.putArchive(ctx, files[i], cmp.Or(startDirs[in], spec.GetLayout().GetStartDir()), in, inputs)
-			}
-			return c.PutFile(ctx, files[i], in.Digest)
-		}})
+			}})
+			continue
+		}
+		uploads = append(uploads, c.newUpload(ctx, files[i], in.Digest, in.Size, func() (io.ReadCloser, error) { return os.Open(files[i]) }))
 	}
 	return c.uploadMissing(ctx, uploads, 1)
 }
@@ -360,11 +362,9 @@ func (c *Client) uploadBlobs(ctx context.Context, blobs []Blob) error {
 		if len(b.Digest) != sha256.Size || b.Content == nil {
 			return invalid("store the data set", "blob %d needs a digest of %d bytes and content", i, sha256.Size)
 		}
-		uploads[i] = upload{b.Digest, func() error {
-			return sender.putBlob(ctx, "of the data set", b.Digest, func(context.Context) (io.ReadCloser, error) {
-				return io.NopCloser(io.NewSectionReader(b.Content, 0, b.Content.Size())), nil
-			})
-		}}
+		uploads[i] = sender.newUpload(ctx, "of the data set", b.Digest, b.Content.Size(), func() (io.ReadCloser, error) {
+			return io.NopCloser(io.NewSectionReader(b.Content, 0, b.Content.Size())), nil
+		})
 	}
 	return c.uploadMissing(ctx, uploads, blobsAtOnce)
 }
@@ -635,7 +635,7 @@ func (c *Client) StoreImage(ctx context.Context, img *volleyv1.Image, open func(
 			if err != nil {
 				return invalid(op, "the digest of a layer: %v", err)
 			}
-			uploads = append(uploads, upload{digest, func() error {
+			uploads = append(uploads, upload{digest: digest, send: func() error {
 				return c.putBlob(ctx, img.GetName(), digest, func(context.Context) (io.ReadCloser, error) { return open(layer) })
 			}})
 		}
@@ -671,13 +671,25 @@ func (c *Client) PutBundleBlob(ctx context.Context, name string, digest, content
 	}))
 }
 
-// uploadMissing sends what the coordinator lacks, up to atOnce at a time. Equal contents are sent once.
+// newUpload returns an upload that travels in a pack if it is small. open is called again for each retry.
+func (c *Client) newUpload(ctx context.Context, name string, digest []byte, size int64, open func() (io.ReadCloser, error)) upload {
+	u := upload{digest: digest, name: name, size: size, send: func() error {
+		return c.putBlob(ctx, name, digest, func(context.Context) (io.ReadCloser, error) { return open() })
+	}}
+	if size <= blobstream.MaxPackedBytes {
+		u.openSmall = open
+	}
+	return u
+}
+
+// uploadMissing sends what the coordinator lacks: small contents in packs, and the others up to atOnce at a time. Equal
+// contents are sent once.
 func (c *Client) uploadMissing(ctx context.Context, uploads []upload, atOnce int) error {
-	senders := map[string]func() error{}
+	byDigest := make(map[string]*upload, len(uploads))
 	var digests [][]byte
-	for _, u := range uploads {
-		if senders[string(u.digest)] == nil {
-			senders[string(u.digest)] = u.send
+	for i, u := range uploads {
+		if byDigest[string(u.digest)] == nil {
+			byDigest[string(u.digest)] = &uploads[i]
 			digests = append(digests, u.digest)
 		}
 	}
@@ -686,35 +698,60 @@ func (c *Client) uploadMissing(ctx context.Context, uploads []upload, atOnce int
 		if err != nil {
 			return err
 		}
-		var sends []func() error
+		var missing []*upload
 		for _, d := range r.Digests {
 			if len(d) != sha256.Size {
 				return &Error{Kind: Internal, Op: "find missing files", Msg: "the coordinator asks for an invalid digest"}
 			}
-			send := senders[string(d)]
-			if send == nil {
+			u := byDigest[string(d)]
+			if u == nil {
 				return &Error{Kind: Internal, Op: "find missing files", Msg: fmt.Sprintf("the coordinator asks for %x, which the job does not have", d)}
 			}
-			sends = append(sends, send)
+			missing = append(missing, u)
 		}
-		if err := sendAll(sends, atOnce); err != nil {
+		packs, single := splitIntoPacks(missing)
+		for _, pack := range packs {
+			left, err := c.putPack(ctx, pack)
+			if err != nil {
+				return err
+			}
+			single = append(single, left...)
+		}
+		if err := sendAll(single, atOnce); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// sendAll calls up to atOnce functions at a time, and returns the first error. After that no further one begins.
-func sendAll(sends []func() error, atOnce int) error {
+// putPack sends small contents in one call, and returns those that have to be sent alone.
+func (c *Client) putPack(ctx context.Context, pack []*upload) (left []*upload, _ error) {
+	err := c.retry(ctx, func() (err error) {
+		left, err = sendPack(ctx, c.blobs, pack)
+		return err
+	})
+	switch status.Code(err) {
+	case codes.Unimplemented, codes.PermissionDenied: // an older coordinator, or an older worker that relays a companion's calls
+		return pack, nil
+	case codes.InvalidArgument:
+		if changed := findChanged(pack); changed != nil {
+			return nil, changedError("store file " + changed.name)
+		}
+	}
+	return left, c.wrap(ctx, "store file "+pack[0].name, err)
+}
+
+// sendAll sends up to atOnce uploads at a time, and returns the first error. After that no further one begins.
+func sendAll(uploads []*upload, atOnce int) error {
 	var group errgroup.Group
 	var failed atomic.Bool
 	group.SetLimit(atOnce)
-	for _, send := range sends {
+	for _, u := range uploads {
 		group.Go(func() error {
 			if failed.Load() {
 				return nil
 			}
-			err := send()
+			err := u.send()
 			if err != nil {
 				failed.Store(true)
 			}
@@ -780,7 +817,7 @@ func (c *Client) putBlobOnce(ctx context.Context, op string, m *volleyv1.PutBlob
 	// The coordinator checks this too, but could only report a wrong digest, not
 	// that the file is being written to.
 	if sendErr == nil && string(h.Sum(nil)) != string(m.GetDigest()) {
-		return &Error{Kind: Refused, Op: op, Msg: "the file changed while the job was prepared: submit again"}
+		return changedError(op)
 	}
 	_, err = s.CloseAndRecv()
 	return err

@@ -16,8 +16,7 @@ const (
 	findBatch = 10_000
 	// blobChunk is the bytes of a file per message.
 	blobChunk = 256 << 10
-	// blobsAtOnce is how many blobs of a data set are sent at a time. They are small and many, and each waits
-	// for the coordinator's disk.
+	// blobsAtOnce is how many blobs of a data set are sent at a time outside of packs. Each waits for the coordinator's disk.
 	blobsAtOnce = 4
 )
 
@@ -61,12 +60,6 @@ type Blob struct {
 	Digest []byte
 	// Content is read with ReadAt only, so it can be sent again.
 	Content *io.SectionReader
-}
-
-// upload is content that the coordinator may lack, and how to send it.
-type upload struct {
-	digest []byte
-	send   func() error
 }
 
 // explainRefusedSpec rephrases errors about a job that do not name their cause.

@@ -365,6 +365,41 @@ func TestNoMajority(t *testing.T) {
 	}
 }
 
+// TestSmallBlobsReachCoordinatorsAsOnePack, by the leader's upload and by the fetch of one that was away.
+func TestSmallBlobsReachCoordinatorsAsOnePack(t *testing.T) {
+	t.Parallel()
+	c := newTrio(t)
+	c.startAll()
+	waittest.Until(t, "all coordinators may write packs", func() bool {
+		return c.server(0).engine.Writes(formatBlobPacks) && c.server(1).engine.Writes(formatBlobPacks) && c.server(2).engine.Writes(formatBlobPacks)
+	})
+	away := c.follower()
+	c.kill(away)
+	s := client.Submission{Spec: array(1)}
+	named := map[string]bool{}
+	for _, name := range []string{"a", "b", "c"} {
+		path := filepath.Join(t.TempDir(), name)
+		must(t, os.WriteFile(path, []byte(name), 0o600))
+		s.Spec.Inputs = append(s.Spec.Inputs, &volleyv1.Input{Path: name, Digest: digestOf([]byte(name)), Size: 1})
+		s.Files = append(s.Files, path)
+		named[string(digestOf([]byte(name)))] = true
+	}
+	_, err := c.client(c.addrs[c.leader()]).Submit(limit(t), s)
+	must(t, err)
+	back := c.start(away)
+	waittest.Until(t, "it knows that it may write packs", func() bool { return back.engine.Journal().Stats().Format >= formatBlobPacks })
+	_, err = back.blobs.FetchMissing(limit(t), named)
+	must(t, err)
+	for i := range three {
+		all, err := c.server(i).blobs.Store.All()
+		must(t, err)
+		files, err := filepath.Glob(filepath.Join(c.conf[i].DataDir, "blobs", "[0-9a-f]*"))
+		if err != nil || len(all) != len(named) || len(files) > 0 {
+			t.Errorf("c%d has %d blobs, and outside of packs %v: %v", i+1, len(all), files, err)
+		}
+	}
+}
+
 // TestBlobsOnMajority: what a job names is on two of three before its submit is
 // answered, a new leader that lacks it fetches it, and a coordinator that was
 // away fills up.

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
 
+	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/testing/hostile"
@@ -257,7 +258,7 @@ var jobCalls = map[string]jobCall{
 }
 
 // indirectCalls reach jobs by names, keys and digests: see TestSideDoors, TestFlowsOfOthers, and TestOutputsOfOthers in test/e2e.
-var indirectCalls = strings.Fields(`SubmitJob SubmitJobs PlanJob FindMissingBlobs PutBlob GetBlob ReadOutput GetFlow SendFlowEvent MarkStep`)
+var indirectCalls = strings.Fields(`SubmitJob SubmitJobs PlanJob FindMissingBlobs PutBlob PutBlobs GetBlob ReadOutput GetFlow SendFlowEvent MarkStep`)
 
 // otherCalls have nothing of a job in their responses but what is public. Package auth has their roles.
 var otherCalls = strings.Fields(`
@@ -639,9 +640,16 @@ func TestUploadOutlivesLeader(t *testing.T) {
 	mustSubmit(bob, known)
 	ann.upload(known)
 	ann.upload(fresh)
+	packed := []byte("eve has sent it in a pack")
+	eve := user("eve")
+	bob.upload(packed)
+	mustSubmit(bob, packed)
+	blobs := []client.Blob{{Digest: digestOf(packed), Content: io.NewSectionReader(bytes.NewReader(packed), 0, int64(len(packed)))}}
+	must(t, client.New(eve.conn).UploadFiles(limit(t), client.Submission{Blobs: blobs}))
 
 	g.kill(old)
 	mustSubmit(ann, known)
+	mustSubmit(eve, packed)
 	for _, content := range [][]byte{known, []byte("nobody has it")} { // alike, though a peer is down
 		wantRefusal(t, submitWith(sam, content), codes.FailedPrecondition, "was not stored")
 	}

@@ -3,14 +3,12 @@
 package api
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"os"
 	"slices"
 	"time"
@@ -27,6 +25,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/refusal"
+	"github.com/volley-batch/volley/internal/data/blobstream"
 	"github.com/volley-batch/volley/internal/data/bundle"
 	"github.com/volley-batch/volley/internal/data/chunkstream"
 	"github.com/volley-batch/volley/internal/data/dataset"
@@ -66,33 +65,36 @@ func (s *BlobService) FindMissingBlobs(ctx context.Context, req *volleyv1.FindMi
 		missing, err := findMissingBundleBlobs(ctx, s, req.GetDigests())
 		return &volleyv1.FindMissingBlobsResponse{Digests: missing}, err
 	}
-	var stored [][]byte
-	for n, d := range req.GetDigests() {
-		// The caller is about to submit a job with this blob, so protect it from
-		// collection.
-		has, err := s.store.Keep(d)
-		if err != nil {
-			return nil, request.ToStatus(fmt.Errorf("digests[%d]: %w", n, err))
-		}
-		if has {
-			stored = append(stored, d)
-		}
+	if n := slices.IndexFunc(req.GetDigests(), func(d []byte) bool { return len(d) != sha256.Size }); n >= 0 {
+		_, err := s.store.Has(req.GetDigests()[n])
+		return nil, request.ToStatus(fmt.Errorf("digests[%d]: %w", n, err))
 	}
+	// The caller is about to submit a job with these blobs, so protect them from collection.
+	missing, err := s.store.KeepAll(req.GetDigests())
+	if err != nil {
+		return nil, request.ToStatus(err)
+	}
+	isMissing := setOfDigests(missing)
+	stored := slices.DeleteFunc(slices.Clone(req.GetDigests()), func(d []byte) bool { return isMissing[string(d)] })
 	hidden, err := s.guard.hiddenBlobs(ctx, s.engine, stored...)
 	if err != nil {
 		return nil, err
 	}
 	// In the order of the request, which must not tell hidden from missing.
 	for _, d := range req.GetDigests() {
-		has := len(stored) > 0 && bytes.Equal(stored[0], d)
-		if has {
-			stored = stored[1:]
-		}
-		if !has || hidden[string(d)] {
+		if isMissing[string(d)] || hidden[string(d)] {
 			out.Digests = append(out.Digests, d)
 		}
 	}
 	return out, nil
+}
+
+func setOfDigests(digests [][]byte) map[string]bool {
+	set := make(map[string]bool, len(digests))
+	for _, d := range digests {
+		set[string(d)] = true
+	}
+	return set
 }
 
 // claimForCaller keeps blobs for the caller's submit, unless the leader only copies them here.
@@ -139,6 +141,65 @@ func (s *BlobService) PutBlob(stream grpc.ClientStreamingServer[volleyv1.PutBlob
 	return stream.SendAndClose(&volleyv1.PutBlobResponse{})
 }
 
+// maxBlobsPerPack is the most blobs in one PutBlobs.
+const maxBlobsPerPack = 100_000
+
+// PutBlobs implements BlobService.
+func (s *BlobService) PutBlobs(stream grpc.ClientStreamingServer[volleyv1.PutBlobsRequest, volleyv1.PutBlobsResponse]) error {
+	ctx := stream.Context()
+	batch := s.store.NewBatch()
+	defer batch.Abort()
+	digests, err := s.receivePack(stream, batch)
+	if err != nil {
+		return request.ToStatus(err)
+	}
+	who := request.RightsOf(ctx)
+	forPeers, err := s.receipts.addToBatch(batch, who, digests)
+	if err == nil {
+		err = batch.Commit()
+	}
+	if err != nil {
+		return request.ToStatus(err)
+	}
+	s.guard.allowBlobs(who, digests...)
+	s.receipts.replicate(ctx, forPeers...)
+	return stream.SendAndClose(&volleyv1.PutBlobsResponse{})
+}
+
+// receivePack adds the blobs of a stream to a batch, and returns their digests.
+func (s *BlobService) receivePack(stream volleyv1.BlobService_PutBlobsServer, batch *blob.Batch) (digests [][]byte, _ error) {
+	unchecked := spaceCheckBytes
+	content := chunkstream.NewReader(nil, func() (*volleyv1.PutBlobsRequest, error) {
+		if unchecked >= spaceCheckBytes {
+			unchecked = 0
+			if err := s.engine.CheckSpace(); err != nil {
+				return nil, fmt.Errorf("store an input file: %w", err)
+			}
+		}
+		m, err := stream.Recv()
+		unchecked += len(m.GetData())
+		return m, err
+	})
+	err := blobstream.Read(content, func(digest []byte, size int64) error {
+		if len(digests) == maxBlobsPerPack {
+			return request.Invalid("the stream has more than %d blobs: send the others in another call", maxBlobsPerPack)
+		}
+		s.claimForCaller(stream.Context(), digest)
+		digests = append(digests, digest)
+		return batch.Add(digest, size, content)
+	})
+	if errors.Is(err, io.ErrUnexpectedEOF) {
+		return nil, request.Invalid("the stream ended before the 32 zero bytes that follow its last blob")
+	}
+	if err != nil {
+		return nil, err
+	}
+	if n, _ := content.Read(make([]byte, 1)); n > 0 {
+		return nil, request.Invalid("the stream goes on after the 32 zero bytes that end it")
+	}
+	return digests, nil
+}
+
 // receiveBlob stores content as a blob.
 func receiveBlob(s *BlobService, digest []byte, content *chunkstream.Reader) error {
 	w, err := s.store.Create(digest)
@@ -180,15 +241,16 @@ func (s *BlobService) checkInputsStored(ctx context.Context, spec *volleyv1.JobS
 	if err != nil {
 		return err
 	}
-	for n, in := range spec.GetInputs() {
-		if !hasBlob(spec, in) {
-			continue
+	ofInputs := make([][]byte, 0, len(spec.GetInputs()))
+	for _, in := range spec.GetInputs() {
+		if hasBlob(spec, in) {
+			ofInputs = append(ofInputs, in.GetDigest())
 		}
-		if err := s.checkStored(ctx, hidden, in.GetDigest(), fmt.Sprintf("inputs[%d] %s", n, request.Clip(in.GetPath()))); err != nil {
-			return err
-		}
-		digests = append(digests, in.GetDigest())
 	}
+	if err := s.checkAllStored(ctx, hidden, ofInputs, func(digest []byte) string { return nameInput(spec, digest) }); err != nil {
+		return err
+	}
+	digests = append(ofInputs, digests...)
 	for _, file := range sharding.EnvironmentFiles(spec.GetEnvironment()) {
 		if err := s.checkStored(ctx, hidden, file.GetDigest(), "environment: "+request.Clip(file.GetPath())); err != nil {
 			return err
@@ -218,6 +280,12 @@ func (s *BlobService) checkInputsStored(ctx context.Context, spec *volleyv1.JobS
 	return nil
 }
 
+// nameInput returns the field of the first input with a blob.
+func nameInput(spec *volleyv1.JobSpec, digest []byte) string {
+	n := slices.IndexFunc(spec.GetInputs(), func(in *volleyv1.Input) bool { return hasBlob(spec, in) && slices.Equal(in.GetDigest(), digest) })
+	return fmt.Sprintf("inputs[%d] %s", n, request.Clip(spec.GetInputs()[n].GetPath()))
+}
+
 // checkDataStored rejects a map whose data set was not uploaded. It returns the
 // digests of its blobs.
 func (s *BlobService) checkDataStored(ctx context.Context, spec *volleyv1.JobSpec) ([][]byte, error) {
@@ -226,10 +294,8 @@ func (s *BlobService) checkDataStored(ctx context.Context, spec *volleyv1.JobSpe
 	if err != nil {
 		return nil, err
 	}
-	for _, digest := range digests {
-		if err := s.checkStored(ctx, hidden, digest, "map.data"); err != nil {
-			return nil, err
-		}
+	if err := s.checkAllStored(ctx, hidden, digests, func([]byte) string { return "map.data" }); err != nil {
+		return nil, err
 	}
 	if b := points.DataOf(spec).GetBundle(); b != nil {
 		return digests, checkBundlesStored(ctx, s, b)
@@ -256,6 +322,34 @@ func (s *BlobService) hiddenFromSubmit(ctx context.Context, digests [][]byte) (m
 		delete(hidden, string(d))
 	}
 	return hidden, err
+}
+
+// packFetcher is Peers that can fetch many small blobs with one sync, and returns how many it got.
+type packFetcher interface {
+	FetchPacks(ctx context.Context, digests [][]byte) int
+}
+
+// checkAllStored is checkStored for many blobs. It looks at single ones only if they are missing or hidden.
+func (s *BlobService) checkAllStored(ctx context.Context, hidden map[string]bool, digests [][]byte, nameField func(digest []byte) string) error {
+	missing, err := s.store.KeepAll(digests)
+	if err != nil {
+		missing = digests // the error comes again, with its field
+	} else if peers, ok := s.peers.(packFetcher); ok && len(missing) > 1 {
+		peers.FetchPacks(ctx, slices.DeleteFunc(slices.Clone(missing), func(d []byte) bool { return hidden[string(d)] }))
+		if left, err := s.store.KeepAll(missing); err == nil {
+			missing = left
+		}
+	}
+	isMissing := setOfDigests(missing)
+	for _, digest := range digests {
+		if !isMissing[string(digest)] && !hidden[string(digest)] {
+			continue
+		}
+		if err := s.checkStored(ctx, hidden, digest, nameField(digest)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkStored makes sure that this coordinator has a blob, and protects it from
@@ -307,7 +401,7 @@ func (s *BlobService) sendBlob(ctx context.Context, digest []byte, offset int64,
 		}
 		storeErr = err
 	}
-	f, err := s.Open(ctx, digest)
+	section, err := openOrFetch(ctx, s, digest, s.store.OpenSection)
 	if errors.Is(err, blob.ErrNotFound) {
 		if found, err := sendLentBlob(&s.lender, digest, offset, send); found {
 			return err
@@ -321,8 +415,8 @@ func (s *BlobService) sendBlob(ctx context.Context, digest []byte, offset int64,
 	if err != nil {
 		return request.ToStatus(cmp.Or(storeErr, err))
 	}
-	defer f.Close()
-	readErr, sendErr := chunkstream.Writer{Size: 64 << 10, Send: send}.CopyFrom(io.NewSectionReader(f, offset, math.MaxInt64))
+	defer section.Close()
+	readErr, sendErr := chunkstream.Writer{Size: 64 << 10, Send: send}.CopyFrom(io.NewSectionReader(section.Reader(), offset, max(section.Size-offset, 0)))
 	if readErr != nil {
 		return status.Errorf(codes.Internal, "read blob: %v", readErr)
 	}
@@ -380,21 +474,9 @@ func (s *BlobService) Collect(ctx context.Context, since time.Time) (int, error)
 	if !unreportedSince.IsZero() && unreportedSince.Before(since) {
 		since = unreportedSince
 	}
-	removed := 0
-	for _, d := range all {
-		if named[string(d)] {
-			continue
-		}
-		if err := ctx.Err(); err != nil {
-			return removed, err
-		}
-		gone, err := s.store.RemoveBefore(d, since)
-		if err != nil {
-			return removed, fmt.Errorf("remove blob %x: %w", d, err)
-		}
-		if gone {
-			removed++
-		}
+	removed, err := s.store.RemoveAllBefore(slices.DeleteFunc(all, func(d []byte) bool { return named[string(d)] }), since)
+	if err != nil {
+		return removed, err
 	}
 	// The object store is left to the leader: only there does a view succeed.
 	if s.outputs == nil || s.engine.View(ctx, func(*state.State) {}) != nil {
@@ -460,17 +542,12 @@ func (s *BlobService) findReferenced(ctx context.Context, withBundles bool) (map
 			named[string(digest)] = true
 		}
 	}
-	var last []*volleyv1.Input // of the previous job, which the next ones often share
+	shared := sharedInputs{lengths: map[**volleyv1.Input]int{}}
 	for part := range slices.Chunk(ids, jobsPerView) {
 		if err := s.engine.ViewLocal(ctx, func(st *state.State) {
 			for _, id := range part {
 				if j := st.Job(id); j != nil {
-					for n, in := range j.Spec.GetInputs() {
-						if n >= len(last) || in != last[n] {
-							named[string(in.GetDigest())] = true
-						}
-					}
-					last = j.Spec.GetInputs()
+					shared.addDigests(named, j.Spec.GetInputs())
 					others := layerBlobs(j.Spec.GetContainer().GetImage())
 					if j.Spec.GetFlow() != nil || j.Spec.GetEnvironment() != nil {
 						others = blobsOutsideBundles(j.Spec)
@@ -496,12 +573,38 @@ func (s *BlobService) findReferenced(ctx context.Context, withBundles bool) (map
 	return named, nil
 }
 
+// sharedInputs remembers the inputs that were seen, since jobs share whole lists and successive ones single inputs.
+type sharedInputs struct {
+	// lengths has the length of each list by the address of its first element.
+	lengths map[**volleyv1.Input]int
+	last    []*volleyv1.Input
+}
+
+// addDigests adds the digests of the inputs to named, and may skip those that it has added before.
+func (s *sharedInputs) addDigests(named map[string]bool, inputs []*volleyv1.Input) {
+	if len(inputs) == 0 || s.lengths[&inputs[0]] >= len(inputs) {
+		return
+	}
+	s.lengths[&inputs[0]] = len(inputs)
+	for n, in := range inputs {
+		isShared := n < len(s.last) && in == s.last[n]
+		if !isShared && !named[string(in.GetDigest())] {
+			named[string(in.GetDigest())] = true
+		}
+	}
+	s.last = inputs
+}
+
 // Open opens a blob, fetching it from another coordinator if necessary.
 func (s *BlobService) Open(ctx context.Context, digest []byte) (*os.File, error) {
-	f, err := s.store.Open(digest)
+	return openOrFetch(ctx, s, digest, s.store.Open)
+}
+
+func openOrFetch[T any](ctx context.Context, s *BlobService, digest []byte, open func(digest []byte) (T, error)) (T, error) {
+	f, err := open(digest)
 	if errors.Is(err, blob.ErrNotFound) && s.peers != nil {
 		if ferr := s.peers.Fetch(ctx, digest); ferr == nil {
-			return s.store.Open(digest)
+			return open(digest)
 		} else if !errors.Is(ferr, blob.ErrNotFound) {
 			err = ferr
 		}

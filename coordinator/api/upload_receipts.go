@@ -3,6 +3,7 @@
 package api
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -38,10 +39,37 @@ func (r *uploadReceipts) write(ctx context.Context, who request.Caller, digest [
 		return err
 	}
 	receipt, err := r.store.PutUnsynced(content)
-	if err == nil && existed && r.peers != nil {
-		_ = r.peers.Replicate(ctx, [][]byte{receipt}) // the upload is good without it
+	if err == nil && existed {
+		r.replicate(ctx, receipt)
 	}
 	return err
+}
+
+// addToBatch is write for the blobs of a batch, before its commit. It returns the receipts to replicate after that.
+func (r *uploadReceipts) addToBatch(batch *blob.Batch, who request.Caller, digests [][]byte) (forPeers [][]byte, _ error) {
+	if r.keys == nil || who.MayReadAllBlobs() {
+		return nil, nil
+	}
+	for _, digest := range digests {
+		content, err := r.receiptFor(who, digest)
+		if err != nil {
+			return nil, err
+		}
+		receipt, err := batch.AddUnknown(int64(len(content)), bytes.NewReader(content))
+		if err != nil {
+			return nil, err
+		}
+		if existed, _ := r.store.Has(digest); existed {
+			forPeers = append(forPeers, receipt)
+		}
+	}
+	return forPeers, nil
+}
+
+func (r *uploadReceipts) replicate(ctx context.Context, receipts ...[]byte) {
+	if len(receipts) > 0 && r.peers != nil {
+		_ = r.peers.Replicate(ctx, receipts) // the upload is good without them
+	}
 }
 
 // exists reports whether this coordinator, or one that it reaches, has a receipt.

@@ -71,6 +71,7 @@ var accessRules = map[string]accessRule{
 	// output of tasks, not their files.
 	blobs + "FindMissingBlobs": {minRole: pki.Submitter, coordinator: true},
 	blobs + "PutBlob":          {minRole: pki.Submitter, coordinator: true, writes: true},
+	blobs + "PutBlobs":         {minRole: pki.Submitter, coordinator: true, writes: true},
 	blobs + "GetBlob":          {minRole: pki.Submitter, worker: true, coordinator: true},
 
 	volleyv1.WorkerService_Connect_FullMethodName: {worker: true, local: true, writes: true},

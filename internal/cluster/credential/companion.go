@@ -26,6 +26,7 @@ var companionMethods = []string{
 	volleyv1.OutputService_ReadOutput_FullMethodName,
 	volleyv1.BlobService_FindMissingBlobs_FullMethodName,
 	volleyv1.BlobService_PutBlob_FullMethodName,
+	volleyv1.BlobService_PutBlobs_FullMethodName,
 	volleyv1.BlobService_GetBlob_FullMethodName,
 }
 
