@@ -394,6 +394,10 @@ func (c *Core) whenDurable(f func(error)) {
 func (c *Core) apply(now time.Time, e *journalv1.Entry, size int) (state.Result, error) {
 	e.TimeMs = c.entryTime(now)
 	dropNewerFields(c.journal, e)
+	size, err := c.foldInputs(e, size)
+	if err != nil {
+		return state.Result{}, err
+	}
 	format := state.FormatOf(e)
 	if err := mayWrite(c.journal, format); err != nil {
 		return state.Result{}, err
@@ -415,6 +419,19 @@ func (c *Core) apply(now time.Time, e *journalv1.Entry, size int) (state.Result,
 	}
 	c.polled.noteChanges(c.state.ChangedJobs())
 	return r, nil
+}
+
+// foldInputs puts trees in place of the inputs of an entry's jobs, if every coordinator reads them. It returns the entry's
+// size in bytes, which was size.
+func (c *Core) foldInputs(e *journalv1.Entry, size int) (int, error) {
+	if !state.HasLongInputLists(e) {
+		return size, nil
+	}
+	if mayWrite(c.journal, state.FormatTrees) == nil {
+		c.state.FoldInputs(e)
+	}
+	size = proto.Size(e)
+	return size, checkEntrySize(size)
 }
 
 // entryTime is the time of the next entry, in Unix milliseconds. It never goes back.
@@ -442,6 +459,9 @@ func checkEntrySize(n int) error {
 
 // entrySize returns the size of the entries that can be large, and an estimate for the rest.
 func entrySize(e *journalv1.Entry) int {
+	if state.HasLongInputLists(e) {
+		return 64 // foldInputs measures it
+	}
 	switch op := e.GetOp().(type) {
 	case *journalv1.Entry_Submit, *journalv1.Entry_WorkerReport, *journalv1.Entry_WorkerHello, *journalv1.Entry_OutboxChange, *journalv1.Entry_LimitReserve:
 		return proto.Size(e)

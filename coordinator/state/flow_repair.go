@@ -6,8 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
+	"github.com/volley-batch/volley/internal/job/inputtree"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -20,7 +19,7 @@ func repairLiveFlow(fj *flowJobs, j *Job, op *journalv1.Rerun) (Result, error) {
 	}
 	j = fj.jobs.writable(j.ID)
 	if len(op.GetSteps()) > 0 {
-		j.Spec = proto.CloneOf(j.Spec)
+		j.Spec = inputtree.Clone(j.Spec)
 		j.Spec.Flow.Steps = op.GetSteps()
 	}
 	result, before := Result{Job: j.ID}, fj.step.events.beginComparison(j)

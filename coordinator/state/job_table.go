@@ -20,6 +20,7 @@ type jobTable struct {
 	byName jobNames
 	byKey  map[string]uint64
 	index  *JobIndex
+	trees  treeTable
 	// changing has the jobs that the entry that is being applied has added or may write to.
 	changing []*Job
 	// changed has their numbers once it is applied, and those of the jobs that it has removed.
@@ -111,6 +112,9 @@ func (t *jobTable) add(j *Job) {
 	if id, ok := t.index.OfUser(j.User).Max(); ok && !j.IsPointJob() {
 		previous := t.byID[id]
 		shareSpecParts(j.Spec, previous.Spec)
+		if !t.trees.HasList(j.Spec.GetInputs()) {
+			shareInputs(j.Spec, previous.Spec)
+		}
 		if j.User = previous.User; j.Place.key == previous.Place.key && j.Place.queue == previous.Place.queue && j.Spec.GetContainer() == previous.Spec.GetContainer() {
 			j.Place = previous.Place
 		}
@@ -128,6 +132,7 @@ func (t *jobTable) add(j *Job) {
 
 func (t *jobTable) remove(j *Job) {
 	t.index.remove(j)
+	t.trees.removeJob(j.ID)
 	t.changed = append(t.changed, j.ID)
 	delete(t.byID, j.ID)
 	delete(t.byKey, j.Key)

@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/internal/job/inputtree"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -113,7 +114,7 @@ func (t *ScheduleTable) put(op *volleyv1.ScheduleStatus) error {
 		return fmt.Errorf("%w: the schedule has no name", ErrInvalid)
 	}
 	s, own := t.Copy(key), t.usageByUser[key.User]
-	growth := proto.Size(op.GetSchedule()) - proto.Size(s.GetSchedule())
+	growth := ScheduleSize(op.GetSchedule()) - ScheduleSize(s.GetSchedule())
 	if s == nil && (own.count >= maxSchedules/2 || len(t.byKey) >= maxSchedules) ||
 		growth > 0 && (own.bytes+growth > maxSchedulesBytes/2 || t.bytes+growth > maxSchedulesBytes) {
 		return fmt.Errorf("schedule %s: %w: a cluster keeps at most %d schedules of %d MiB in all, and half of that for one user; remove some with `volley schedule rm`",
@@ -165,7 +166,8 @@ func (t *ScheduleTable) store(s *volleyv1.ScheduleStatus) {
 
 func (t *ScheduleTable) countUsage(s *volleyv1.ScheduleStatus, sign int) {
 	if s != nil {
-		own, bytes := t.usageByUser[s.User], sign*proto.Size(s.Schedule)
+		own := t.usageByUser[s.User]
+		bytes := sign*ScheduleSize(s.Schedule)
 		t.usageByUser[s.User] = scheduleUsage{own.count + sign, own.bytes + bytes}
 		t.bytes += bytes
 	}
@@ -231,11 +233,11 @@ func (t *ScheduleTable) applyChange(op *journalv1.ScheduleChange, job uint64) {
 		t.step.emit(ScheduleEffect{key})
 		return
 	case op.Paused != nil:
-		schedule := proto.CloneOf(s.Schedule)
+		schedule := inputtree.ShallowCopy(s.Schedule)
 		schedule.Paused = op.GetPaused()
 		t.setSchedule(s, schedule)
 	case op.GetSpec() != nil: // it overtakes no decision, so the revision stays
-		s.Schedule = proto.CloneOf(s.Schedule)
+		s.Schedule = inputtree.ShallowCopy(s.Schedule)
 		s.Schedule.Spec = op.GetSpec()
 		t.store(s)
 		t.step.emit(ScheduleEffect{key})
@@ -313,7 +315,7 @@ func (t *ScheduleTable) raise(s *volleyv1.ScheduleStatus, occurrenceType, text s
 func (t *ScheduleTable) check() error {
 	bytes := 0
 	for key, s := range t.byKey {
-		bytes += proto.Size(s.GetSchedule())
+		bytes += ScheduleSize(s.GetSchedule())
 		isAfterLast := func(run *volleyv1.ScheduleRun) bool { return isOfTimetable(run) && run.GetTime() > s.LastTime }
 		switch {
 		case key.Name == "" || len(s.History) > MaxHistoryLen || len(s.Queued) > MaxQueuedRuns:

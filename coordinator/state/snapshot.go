@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protodelim"
 
+	"github.com/volley-batch/volley/internal/job/inputtree"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -42,6 +43,7 @@ type Frozen struct {
 	launches    []*journalv1.PoolLaunches
 	schedules   []*volleyv1.ScheduleStatus
 	receipts    []*journalv1.Receipt
+	keptTrees   map[uint64][]*inputtree.Tree   // by job
 	preemptions *journalv1.SnapshotPreemptions // nil: there were none
 
 	faultinject faultHooks
@@ -84,8 +86,9 @@ func (f *Frozen) Write(w io.Writer) error {
 			return err
 		}
 	}
+	specs := newSpecWriter(f.header.GetVersion(), f.keptTrees)
 	for _, j := range f.jobs {
-		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_Job{Job: f.faultinject.snapshot(j.snapshot())}}); err != nil {
+		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_Job{Job: specs.shortenJob(f.faultinject.snapshot(j.snapshot()), j)}}); err != nil {
 			return err
 		}
 		if j.changedTags != nil {
@@ -150,7 +153,7 @@ func (f *Frozen) Write(w io.Writer) error {
 		}
 	}
 	for _, s := range SortSchedules(f.schedules) {
-		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_Schedule{Schedule: s}}); err != nil {
+		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_Schedule{Schedule: specs.shortenSchedule(s)}}); err != nil {
 			return err
 		}
 	}
@@ -199,6 +202,7 @@ const rowsPerFrame = 1 << 20
 func Read(r io.Reader) (*State, error) {
 	br := bufio.NewReaderSize(r, 1<<16)
 	s := New()
+	specs := newSpecReader(&s.jobs)
 	var job *Job
 	for frames := uint64(0); ; frames++ {
 		var f journalv1.SnapshotFrame
@@ -219,7 +223,9 @@ func Read(r io.Reader) (*State, error) {
 		case *journalv1.SnapshotFrame_Worker:
 			err = s.nodes.restore(m.Worker)
 		case *journalv1.SnapshotFrame_Job:
-			job, err = s.lifecycle.restore(m.Job)
+			if err = specs.completeJob(m.Job); err == nil {
+				job, err = s.lifecycle.restore(m.Job)
+			}
 		case *journalv1.SnapshotFrame_Chunk:
 			err = readChunk(job, m.Chunk)
 		case *journalv1.SnapshotFrame_AddedRecords:
@@ -251,7 +257,9 @@ func Read(r io.Reader) (*State, error) {
 		case *journalv1.SnapshotFrame_JobTags:
 			err = readJobTags(job, m.JobTags)
 		case *journalv1.SnapshotFrame_Schedule:
-			s.schedules.store(m.Schedule)
+			if err = specs.completeSchedule(m.Schedule); err == nil {
+				s.schedules.store(m.Schedule)
+			}
 		case *journalv1.SnapshotFrame_Image:
 			_, err = s.images.put(m.Image)
 		case *journalv1.SnapshotFrame_Limit:

@@ -28,7 +28,6 @@ func shareSpecParts(spec, earlier *volleyv1.JobSpec) {
 	shareList(&spec.BaseEnv, earlier.GetBaseEnv(), shareString)
 	shareList(&spec.Opened, earlier.GetOpened(), shareString)
 	shareList(&spec.Env, earlier.GetEnv(), shareMessage)
-	shareList(&spec.Inputs, earlier.GetInputs(), shareMessage)
 	shareList(&spec.Bundles, earlier.GetBundles(), shareMessage)
 	shareList(&spec.Labels, earlier.GetLabels(), shareMessage)
 	shareList(&spec.Tags, earlier.GetTags(), shareMessage)
@@ -46,6 +45,15 @@ func shareSpecParts(spec, earlier *volleyv1.JobSpec) {
 	shareMessage(&spec.Aws, earlier.GetAws())
 	shareMessage(&spec.Provenance, earlier.GetProvenance())
 	shareMessage(&spec.Container, earlier.GetContainer())
+}
+
+// shareInputs is shareSpecParts for inputs that came as a list, and not as a tree. A flow may have the same list.
+func shareInputs(spec, earlier *volleyv1.JobSpec) {
+	if len(spec.GetInputs()) == 0 || slices.Equal(spec.GetInputs(), earlier.GetInputs()) {
+		return
+	}
+	spec.Inputs = slices.Clone(spec.Inputs)
+	shareList(&spec.Inputs, earlier.GetInputs(), shareMessage)
 }
 
 func shareString(s *string, earlier string) {

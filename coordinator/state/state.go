@@ -148,7 +148,7 @@ func (s *State) applyUpTo(e *journalv1.Entry, stamp uint32) (Result, []Effect, e
 	s.step.now = max(s.step.now, e.GetTimeMs())
 	s.step.format = min(format, stamp)
 	s.step.events.beginEntry(s.step.now)
-	r, err := s.apply(e)
+	r, err := s.applyWithTrees(e)
 	s.finishParts()
 	for _, j := range s.jobs.changing {
 		s.step.events.recordJobState(j)
@@ -688,6 +688,7 @@ func (s *State) Freeze() *Frozen {
 	f.aws = s.aws.snapshot()
 	f.definitions = s.definitions.snapshot()
 	f.receipts = s.receipts.snapshot()
+	f.keptTrees = maps.Clone(s.jobs.trees.byJob)
 	s.results.outputsMoved = 0
 	return f
 }
