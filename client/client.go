@@ -28,12 +28,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/cluster/credential"
-	"github.com/volley-batch/volley/internal/cluster/refusal"
 	"github.com/volley-batch/volley/internal/data/blobstream"
 	"github.com/volley-batch/volley/internal/data/chunkstream"
 	"github.com/volley-batch/volley/internal/data/environment"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/job/fields"
+	"github.com/volley-batch/volley/internal/job/inputtree"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -289,31 +289,38 @@ func (c *Client) Submit(ctx context.Context, s Submission) (*volleyv1.SubmitJobR
 	if s.Key == "" {
 		s.Key = rand.Text()
 	}
-	r, err := c.uploadAndSubmit(ctx, s)
-	if refusal.Is(err, refusal.BlobNotStored) {
-		return c.uploadAndSubmit(ctx, s) // a new leader does not know who has uploaded what
-	}
-	return r, err
+	return sendWithTree(ctx, c, s.Spec, func(tree *treeSender) (*volleyv1.SubmitJobResponse, error) {
+		if err := c.uploadNew(ctx, s, tree); err != nil {
+			return nil, err
+		}
+		req := &volleyv1.SubmitJobRequest{Spec: tree.fold(), IdempotencyKey: s.Key, Reuse: s.Reuse, KeepDone: s.KeepDone, CompletesJob: s.CompletesJob}
+		r, err := c.batcher.submit(ctx, req, func() (*volleyv1.SubmitJobResponse, error) { return c.jobs.SubmitJob(credential.WithUser(ctx), req) })
+		return r, explainRefusedSpec("submit job", s.Spec, c.wrap(ctx, "submit job", err))
+	})
 }
 
 // UploadFiles stores the files and blobs of a submission that the coordinator lacks. Submit does that too; call
 // this first to be able to cancel a long upload without doubt about whether the job was submitted.
 func (c *Client) UploadFiles(ctx context.Context, s Submission) error {
+	tree, err := c.newTreeSender(ctx, s.Spec)
+	if err != nil {
+		return err
+	}
+	return c.uploadNew(ctx, s, tree)
+}
+
+// uploadNew is UploadFiles after the coordinator was asked about the tree.
+func (c *Client) uploadNew(ctx context.Context, s Submission, tree *treeSender) error {
 	if !s.FilesStored {
-		if err := c.upload(ctx, s.Spec, s.Files); err != nil {
+		spec, files := tree.newFiles(s.Files)
+		if err := c.upload(ctx, spec, files); err != nil {
 			return err
+		}
+		if hasArchive(spec) { // packing may have corrected its digest
+			tree.rehash()
 		}
 	}
 	return c.uploadBlobs(ctx, s.Blobs)
-}
-
-func (c *Client) uploadAndSubmit(ctx context.Context, s Submission) (*volleyv1.SubmitJobResponse, error) {
-	if err := c.UploadFiles(ctx, s); err != nil {
-		return nil, err
-	}
-	req := &volleyv1.SubmitJobRequest{Spec: s.Spec, IdempotencyKey: s.Key, Reuse: s.Reuse, KeepDone: s.KeepDone, CompletesJob: s.CompletesJob}
-	r, err := c.batcher.submit(ctx, req, func() (*volleyv1.SubmitJobResponse, error) { return c.jobs.SubmitJob(credential.WithUser(ctx), req) })
-	return r, explainRefusedSpec("submit job", s.Spec, c.wrap(ctx, "submit job", err))
 }
 
 // upload stores the inputs that the coordinator lacks.
@@ -447,19 +454,23 @@ func (c *Client) PutSchedule(ctx context.Context, s *volleyv1.Schedule, files []
 	if err := c.checkKnowsJob(ctx, "create schedule", s.GetSpec(), uncheckedInSchedules); err != nil {
 		return nil, err
 	}
-	if err := c.upload(ctx, s.GetSpec(), files); err != nil {
-		return nil, err
-	}
-	if err := c.uploadBlobs(ctx, blobs); err != nil {
-		return nil, err
-	}
 	if s.GetDependsOnPast() {
 		if err := c.checkKnowsAttempts(ctx); err != nil {
 			return nil, err
 		}
 	}
-	r, err := callSchedules(ctx, c, c.schedules.PutSchedule, &volleyv1.PutScheduleRequest{Schedule: s, KeepPaused: true})
-	return r, explainInvalidUTF8("create schedule", s.GetSpec(), err)
+	return sendWithTree(ctx, c, s.GetSpec(), func(tree *treeSender) (*volleyv1.PutScheduleResponse, error) {
+		if err := c.uploadNew(ctx, Submission{Files: files, Blobs: blobs}, tree); err != nil {
+			return nil, err
+		}
+		req := &volleyv1.PutScheduleRequest{Schedule: s, KeepPaused: true}
+		if s.GetSpec() != nil {
+			req.Schedule = inputtree.ShallowCopy(s)
+			req.Schedule.Spec = tree.fold()
+		}
+		r, err := callSchedules(ctx, c, c.schedules.PutSchedule, req)
+		return r, explainInvalidUTF8("create schedule", s.GetSpec(), err)
+	})
 }
 
 // Schedule returns the caller's schedule NAME, or USER/NAME.
@@ -843,8 +854,10 @@ func (c *Client) PlanSubmission(ctx context.Context, s Submission) (*volleyv1.Pl
 	if err := c.uploadBlobs(ctx, s.Blobs); err != nil {
 		return nil, err
 	}
-	r, err := call(ctx, c, "plan job", c.jobs.PlanJob, &volleyv1.PlanJobRequest{Spec: s.Spec, KeepDone: s.KeepDone})
-	return r, explainRefusedSpec("plan job", s.Spec, err)
+	return sendWithTree(ctx, c, s.Spec, func(tree *treeSender) (*volleyv1.PlanJobResponse, error) {
+		r, err := call(ctx, c, "plan job", c.jobs.PlanJob, &volleyv1.PlanJobRequest{Spec: tree.fold(), KeepDone: s.KeepDone})
+		return r, explainRefusedSpec("plan job", s.Spec, err)
+	})
 }
 
 // UsedInPlace returns the paths that earlier jobs with the name and project of spec have used in place, for
@@ -982,6 +995,9 @@ func (c *Client) describeInParts(ctx context.Context, ids []string, request func
 		}
 		second, err := c.describeInParts(ctx, ids[half:], request)
 		return append(first, second...), err
+	}
+	for _, job := range r.GetJobs() {
+		err = cmp.Or(err, unfoldResponse(job.GetSpec()))
 	}
 	return r.GetJobs(), err
 }

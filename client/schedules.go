@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/internal/cluster/credential"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // callSchedules is call for ScheduleService, whose names depend on the user.
@@ -17,6 +18,11 @@ func callSchedules[Req, Resp any](ctx context.Context, c *Client, method func(co
 	r, err := method(credential.WithUser(ctx), req)
 	if status.Code(err) == codes.Unimplemented {
 		return nil, &Error{Kind: Refused, Msg: "the coordinator is too old for schedules: upgrade it"}
+	}
+	if one, ok := any(r).(interface {
+		GetStatus() *volleyv1.ScheduleStatus
+	}); ok && err == nil {
+		return r, unfoldResponse(one.GetStatus().GetSchedule().GetSpec())
 	}
 	return r, c.wrap(ctx, "", err)
 }

@@ -58,6 +58,9 @@ type BlobService struct {
 
 // FindMissingBlobs implements BlobService.
 func (s *BlobService) FindMissingBlobs(ctx context.Context, req *volleyv1.FindMissingBlobsRequest) (*volleyv1.FindMissingBlobsResponse, error) {
+	if len(req.GetInputNodes()) > 0 {
+		return findMissingNodes(ctx, s.engine, req.GetInputNodes())
+	}
 	out := &volleyv1.FindMissingBlobsResponse{}
 	s.claimForCaller(ctx, req.GetDigests()...)
 	if req.GetOfBundle() {

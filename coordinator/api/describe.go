@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
@@ -26,6 +25,7 @@ import (
 	"github.com/volley-batch/volley/internal/cluster/secret"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/rows"
+	"github.com/volley-batch/volley/internal/job/inputtree"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -110,7 +110,7 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 				d.Spec = withoutSecrets(j.Spec)
 			}
 			if req.GetWithSpec() && req.GetWithSealedSecrets() && who.Owns(j) {
-				d.Spec = proto.CloneOf(d.Spec)
+				d.Spec = inputtree.ShallowCopy(d.Spec)
 				d.Spec.Secrets = j.Spec.GetSecrets()
 			}
 			if req.GetWithReused() {
@@ -144,6 +144,7 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 			out.Jobs[n] = redact(d)
 			continue
 		}
+		d.Spec = inputtree.ForResponse(d.Spec)
 		mask := maskOfSpec(jd.secrets, specs[n])
 		mask.maskJob(d.Job)
 		mask.maskTasks(d.Child)
@@ -305,14 +306,11 @@ func withoutSecrets(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
 	if len(secretsOf(spec)) == 0 {
 		return spec
 	}
-	// Not a clone: a spec may have a manifest of megabytes.
-	out := &volleyv1.JobSpec{}
-	m := out.ProtoReflect()
-	spec.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
-		m.Set(f, v)
-		return true
-	})
-	out.Secrets, out.Flow = nil, proto.CloneOf(spec.GetFlow())
+	out := inputtree.ShallowCopy(spec) // not a clone: a spec may have a manifest of megabytes
+	out.Secrets = nil
+	if spec.GetFlow() != nil {
+		out.Flow = inputtree.Clone(&volleyv1.JobSpec{Flow: spec.GetFlow()}).GetFlow()
+	}
 	for _, step := range out.GetFlow().GetSteps() {
 		step.Spec = withoutSecrets(step.GetSpec())
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/job/calendar"
 	"github.com/volley-batch/volley/internal/job/flow"
+	"github.com/volley-batch/volley/internal/job/inputtree"
 	"github.com/volley-batch/volley/internal/text"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -46,14 +47,18 @@ type scheduleService struct {
 
 // PutSchedule implements ScheduleService.
 func (s *scheduleService) PutSchedule(ctx context.Context, req *volleyv1.PutScheduleRequest) (*volleyv1.PutScheduleResponse, error) {
-	op, err := s.prepareSchedule(ctx, proto.CloneOf(req.GetSchedule()))
+	schedule := proto.CloneOf(req.GetSchedule())
+	if err := unfoldInputs(ctx, s.engine, schedule.GetSpec()); err != nil {
+		return nil, err
+	}
+	op, err := s.prepareSchedule(ctx, schedule)
 	if err != nil {
 		return nil, err
 	}
 	op.TracksAttempts = true
 	var old, stored *volleyv1.ScheduleStatus
 	ctx = engine.WithResponder(ctx, func(*state.State, state.Result) proto.Message {
-		return &volleyv1.PutScheduleResponse{Status: presentSchedule(proto.CloneOf(stored)), Replaced: old != nil}
+		return &volleyv1.PutScheduleResponse{Status: presentSchedule(inputtree.ShallowCopy(stored)), Replaced: old != nil}
 	})
 	key, entry := state.KeyOfSchedule(op), &journalv1.Entry{Op: &journalv1.Entry_SchedulePut{SchedulePut: op}}
 	outcomes := s.engine.DoAll(ctx, []engine.Command{{Entry: entry, Views: engine.Views{
@@ -100,7 +105,8 @@ func (s *scheduleService) prepareSchedule(ctx context.Context, schedule *volleyv
 }
 
 func checkSchedule(s *volleyv1.Schedule) error {
-	switch size, within := proto.Size(s), s.GetWithinMs(); {
+	size := state.ScheduleSize(s)
+	switch within := s.GetWithinMs(); {
 	case !text.IsJobName(s.GetName()):
 		return request.Invalid("name %q: want up to 128 letters, digits and _.-, the first a letter or digit", request.Clip(s.GetName()))
 	case size > maxScheduleBytes:
@@ -376,7 +382,8 @@ func presentSchedule(s *volleyv1.ScheduleStatus) *volleyv1.ScheduleStatus {
 	s.NextTime, s.Schedule = schedules.NextTime(s, time.Now()), withoutTarget(stored)
 	switch {
 	case !s.Hidden:
-		s.Schedule.Spec, s.Schedule.Aws = withoutSecrets(stored.Spec), stored.Aws
+		s.Schedule.Spec = inputtree.ForResponse(withoutSecrets(stored.Spec))
+		s.Schedule.Aws = stored.Aws
 	case stored.Spec != nil:
 		s.Schedule.Spec = redact(stored.Spec)
 	}

@@ -29,6 +29,7 @@ import (
 	"github.com/volley-batch/volley/internal/cluster/secret"
 	"github.com/volley-batch/volley/internal/job/binding"
 	"github.com/volley-batch/volley/internal/job/builtin"
+	"github.com/volley-batch/volley/internal/job/inputtree"
 	"github.com/volley-batch/volley/internal/text/why"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -120,6 +121,9 @@ func (s *submitter) submitAll(ctx context.Context, requests ...*volleyv1.SubmitJ
 // others a goroutine would cost more than the checks.
 func checksMayWait(req *volleyv1.SubmitJobRequest) bool {
 	spec := req.GetSpec()
+	if inputtree.IsFolded(spec) {
+		return true
+	}
 	return req.GetReuse() || len(spec.GetDependsOn()) > 0 || len(spec.GetInputs()) > 0 || len(spec.GetProvenance().GetWatched()) > 0 || len(requestLimits(spec)) > 0 ||
 		len(spec.GetNotify()) > 0 || spec.GetEnvironment() != nil || spec.GetContainer() != nil || spec.GetCheckpoint().GetFrom() != "" || spec.GetSpace().GetMap() != nil
 }
@@ -132,6 +136,10 @@ func (s *submitter) admit(ctx context.Context, who request.Caller, job *submissi
 	}
 	if who.Certified && strings.HasPrefix(key, request.ScopedKeyPrefix) {
 		job.err = request.Invalid("idempotency_key %q begins with a NUL character", request.Clip(key))
+		return
+	}
+	if err := unfoldInputs(ctx, s.engine, job.req.GetSpec()); err != nil {
+		job.response, job.err = s.refuseUnlessSubmitted(ctx, who, key, err)
 		return
 	}
 	if job.err = checkCompanionSubmit(ctx, s.engine, job.req); job.err != nil {
@@ -401,7 +409,10 @@ func (s *submitter) SubmitStored(ctx context.Context, by *volleyv1.Submitter, re
 	if err != nil {
 		return nil, err
 	}
-	who, jobs := request.RightsOf(ctx), []submission{{req: proto.CloneOf(req)}}
+	own := inputtree.ShallowCopy(req)
+	own.Spec = inputtree.Clone(req.GetSpec())
+	who := request.RightsOf(ctx)
+	jobs := []submission{{req: own}}
 	who.User = by.GetUser()
 	job := &jobs[0]
 	dropFormerGroups(job.req.GetSpec(), by, who)
@@ -528,6 +539,9 @@ func (s *submitter) PlanJob(ctx context.Context, req *volleyv1.PlanJobRequest) (
 	}
 	if req.GetReadsOnly() {
 		return planner.ListUsedInPlace(ctx, s.engine, req.GetSpec())
+	}
+	if err := unfoldInputs(ctx, s.engine, req.GetSpec()); err != nil {
+		return nil, err
 	}
 	plan, err := s.planWork(ctx, req)
 	if err != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/binding"
 	"github.com/volley-batch/volley/internal/job/calendar"
 	"github.com/volley-batch/volley/internal/job/flow"
+	"github.com/volley-batch/volley/internal/job/inputtree"
 	"github.com/volley-batch/volley/internal/job/ownfiles"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -49,7 +50,7 @@ func (c *comparer) continueEarlier(ctx context.Context, b *flow.Beginning, out *
 	c.err = c.Engine.View(ctx, func(st *state.State) {
 		j := findEarlierFlow(st, request.RightsOf(ctx), spec)
 		if j != nil && c.keepsFacts && spec.GetFlow().GetDay() == "" && j.State() == volleyv1.JobState_JOB_STATE_SUCCEEDED {
-			today := proto.CloneOf(spec) // its run may have come before a backfill
+			today := inputtree.Clone(spec) // its run may have come before a backfill
 			today.Flow.Day = b.Day.String()
 			j = findEarlierFlow(st, request.RightsOf(ctx), today)
 		}
@@ -153,7 +154,8 @@ func hasSameRules(now, live *volleyv1.Flow) bool {
 		return &volleyv1.Flow{From: f.GetFrom(), Only: f.GetOnly(), Skip: f.GetSkip()}
 	}
 	return proto.Equal(choiceOf(now), choiceOf(live)) && slices.EqualFunc(now.GetSteps(), live.GetSteps(), func(a, b *volleyv1.FlowStep) bool {
-		a, b = proto.CloneOf(a), proto.CloneOf(b)
+		a = inputtree.ShallowCopy(a)
+		b = inputtree.ShallowCopy(b)
 		a.Spec, b.Spec = nil, nil
 		return proto.Equal(a, b)
 	})

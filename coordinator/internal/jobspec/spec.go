@@ -13,13 +13,13 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/sys/unix"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/metrichistory"
 	"github.com/volley-batch/volley/internal/image/imagespec"
+	"github.com/volley-batch/volley/internal/job/inputtree"
 	"github.com/volley-batch/volley/internal/job/resumeargs"
 	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/job/stoprule"
@@ -110,7 +110,7 @@ func checkSize(spec *volleyv1.JobSpec) error {
 	if n := len(spec.GetSpace().GetMap().GetManifest()); n > maxManifest {
 		return request.Invalid("map.manifest has %d bytes, at most %d are allowed: use fewer, larger files", n, maxManifest)
 	}
-	if n := proto.Size(spec); n > maxSpec {
+	if n := inputtree.Size(spec); n > maxSpec {
 		return request.Invalid("the job has %d bytes, at most %d are allowed: put long tables into a file and map over it", n, maxSpec)
 	}
 	return nil

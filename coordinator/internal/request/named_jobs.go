@@ -11,6 +11,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/cluster/refusal"
+	"github.com/volley-batch/volley/internal/job/inputtree"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -50,7 +51,7 @@ func RebindScheduleNames(st *state.State, s *volleyv1.ScheduleStatus) *volleyv1.
 	if slices.EqualFunc(parts, meanings, hasRecorded) {
 		return nil
 	}
-	spec = proto.CloneOf(spec)
+	spec = inputtree.Clone(spec)
 	for i, part := range state.SpecAndSteps(spec) {
 		part.NamedJobs = meanings[i]
 	}

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/job/definition"
+	"github.com/volley-batch/volley/internal/job/inputtree"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -37,7 +38,7 @@ func DayValues(day string) map[string]*volleyv1.Value {
 // only gets its day. steps are the names of all steps. The error begins with the field.
 func Bind(spec *volleyv1.JobSpec, values map[string]*volleyv1.Value, steps ...string) (*volleyv1.JobSpec, error) {
 	stored := spec
-	spec = proto.CloneOf(spec)
+	spec = inputtree.Clone(spec)
 	day := values[Day].GetStringValue()
 	if spec.GetFlow() != nil {
 		spec.Flow.Day = day
@@ -106,7 +107,7 @@ func BindSamples(spec *volleyv1.JobSpec, steps ...string) (*volleyv1.JobSpec, er
 		}
 	}
 	if slices.ContainsFunc(spec.GetSpace().GetSweep().GetParams(), func(p *volleyv1.Param) bool { return ListName(p) != "" }) {
-		spec = proto.CloneOf(spec)
+		spec = inputtree.Clone(spec)
 		for _, p := range spec.GetSpace().GetSweep().GetParams() {
 			if values[ListName(p)] != nil {
 				p.GetChoices().Each = false // the sample stands for one item
