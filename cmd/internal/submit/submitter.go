@@ -129,9 +129,13 @@ func (s *Submitter) prepareForNodes(ctx context.Context, j *jobfile.Loaded, o Op
 // coordinator is too old to tell which of those count.
 func (s *Submitter) trackReads(ctx context.Context, j *Job) (warnings []string, err error) {
 	defer j.listFiles()
+	shares, err := s.sharesOfFileLimit(ctx, j)
+	if err != nil {
+		return nil, err
+	}
 	for _, part := range j.withSteps() {
 		spec, comparesNow := part.Spec, j.Reuses() && !j.options.Stored
-		o := jobfile.TrackingOptions{Remote: s.Embedded == nil || spec.GetPlacement().GetPool() != "", Jobs: len(j.Steps)}
+		o := jobfile.TrackingOptions{Remote: s.Embedded == nil || spec.GetPlacement().GetPool() != "", Jobs: shares}
 		mayRunElsewhere := o.Remote || cmp.Or(spec.GetQueue(), builtin.Queue) != builtin.Queue
 		isReusable := spec.GetProvenance().GetWatchedAt() != 0 && spec.GetFlow() == nil && spec.GetAws() == nil
 		if !part.CanTrackReads() && (!isReusable || !comparesNow && !mayRunElsewhere) {
@@ -165,7 +169,40 @@ func (s *Submitter) trackReads(ctx context.Context, j *Job) (warnings []string, 
 		}
 		j.mayNeedProbe = mayRunElsewhere && earlier.GetHasNodeFacts() && len(j.Steps) == 0
 	}
-	return nil, nil
+	return noteCuts(j, shares > 1), nil
+}
+
+// sharesOfFileLimit returns jobfile.TrackingOptions.Jobs.
+func (s *Submitter) sharesOfFileLimit(ctx context.Context, j *Job) (int, error) {
+	if len(j.Steps) < 2 {
+		return 1, nil
+	}
+	knowsTrees, err := s.Client.KnowsInputTrees(ctx)
+	if knowsTrees {
+		return 1, err
+	}
+	return len(j.Steps), err
+}
+
+// noteCuts makes the job say which of its files were left out at a limit, and returns the same as warnings.
+func noteCuts(j *Job, stepsShareLimit bool) (warnings []string) {
+	const most = 5
+	var cuts []string
+	for _, part := range j.withSteps() {
+		for _, cut := range part.Cuts {
+			if len(cuts) < most && !slices.Contains(cuts, cut) {
+				cuts = append(cuts, cut)
+			}
+		}
+	}
+	if len(cuts) > 0 && stepsShareLimit {
+		cuts = append(cuts, "the steps share the limit on files, since a coordinator runs an older volley")
+	}
+	j.Spec.Warnings = append(j.Spec.Warnings, cuts...)
+	for _, cut := range cuts {
+		warnings = append(warnings, warningPrefix+render.Clean(cut))
+	}
+	return warnings
 }
 
 // finishUnlessWaiting finishes a deferred spec, unless a companion task will have to.

@@ -16,8 +16,17 @@ type cachedFiles struct{ cache project.Cache }
 func (cachedFiles) Open(path string) (fs.File, error) { return os.Open(path) }
 
 func (c cachedFiles) Stat(path string) (fs.FileInfo, error) {
+	if info, err := c.lstat(path); err != nil || !isLink(info) {
+		return info, err
+	}
 	return project.Remember(c.cache, "stat", path, func() (fs.FileInfo, error) { return os.Stat(path) })
 }
+
+func (c cachedFiles) lstat(path string) (fs.FileInfo, error) {
+	return project.Remember(c.cache, "lstat", path, func() (fs.FileInfo, error) { return os.Lstat(path) })
+}
+
+func isLink(info fs.FileInfo) bool { return info.Mode()&fs.ModeSymlink != 0 }
 
 func (c cachedFiles) ReadDir(path string) ([]fs.DirEntry, error) {
 	return project.Remember(c.cache, "entries", path, func() ([]fs.DirEntry, error) { return os.ReadDir(path) })
@@ -27,8 +36,20 @@ func (c cachedFiles) entryInfo(path string, e fs.DirEntry) (fs.FileInfo, error) 
 	return project.Remember(c.cache, "lstat", path, e.Info)
 }
 
+// evalSymlinks looks at each folder once, where filepath.EvalSymlinks does so for each file in it.
 func (c cachedFiles) evalSymlinks(path string) (string, error) {
-	return project.Remember(c.cache, "real path", path, func() (string, error) { return filepath.EvalSymlinks(path) })
+	return project.Remember(c.cache, "real path", path, func() (string, error) {
+		info, err := c.lstat(path)
+		isPlain := filepath.IsAbs(path) && path != "/" && path == filepath.Clean(path)
+		if err != nil || isLink(info) || !isPlain {
+			return filepath.EvalSymlinks(path)
+		}
+		folder, err := c.evalSymlinks(filepath.Dir(path))
+		if err != nil {
+			return "", err
+		}
+		return filepath.Join(folder, filepath.Base(path)), nil
+	})
 }
 
 // rememberFact is project.Remember for a question that cannot fail.

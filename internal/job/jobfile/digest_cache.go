@@ -3,116 +3,162 @@
 package jobfile
 
 import (
+	"bytes"
+	"context"
 	"crypto/sha256"
-	"encoding/hex"
-	"encoding/json"
+	"encoding/binary"
+	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
-	"github.com/volley-batch/volley/internal/data/environment"
-	"github.com/volley-batch/volley/internal/sys/atomicfile"
+	"github.com/volley-batch/volley/internal/job/project"
+	"github.com/volley-batch/volley/internal/sys/statcache"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// The statcache.Facts.Flags of a file. Its Mark is the secretsMark of the last secrets that were not found in it.
+const (
+	readsIndex = 1 << iota
+	readsSize
+	hasPrivateKey
 )
 
 const (
-	// minCachedBytes is the file size from which a cache lookup is faster than
-	// hashing.
-	minCachedBytes = 1 << 20
-	// minCachedAge is how long a file must be unchanged before its digest is
-	// cached. With coarse timestamps, a write right after the read could go
-	// unnoticed.
-	minCachedAge = 2 * time.Second
+	// maxKeyBytes is the size of the largest file that is searched for a private key.
+	maxKeyBytes = 8 << 10
+	// readBytes is the size of one read. It is above maxKeyBytes, so a key comes in one piece.
+	readBytes = 64 << 10
 )
 
-// digestCache stores the digests of a project's large files between runs, so
-// that gigabytes of inputs are hashed once.
+// digestCache reads each file of a project once for all questions about its content, and not at all while it is unchanged.
 type digestCache struct {
-	file     string
-	begun    time.Time
-	previous map[string]fileDigest // by name, from earlier runs
-	current  map[string]fileDigest // used or computed in this run
-	changed  bool
+	facts  *statcache.Cache
+	buffer []byte
 }
 
-type fileDigest struct {
-	Size, Modified, Changed int64
-	Inode                   uint64
-	Digest                  []byte
-	// PlaceUse is a marshalled volleyv1.PlaceUse.
-	PlaceUse []byte `json:",omitempty"`
+// openDigestCache returns the one cache that the jobs which are loaded together have for a folder.
+func openDigestCache(o Options, dir string) *digestCache {
+	return rememberFact(o.Cache, "digests", dir, func() *digestCache { return &digestCache{facts: statcache.Open(o.CacheDir, dir)} })
 }
 
-func openDigestCache(cache, dir string) *digestCache {
-	d := &digestCache{begun: time.Now(), previous: map[string]fileDigest{}, current: map[string]fileDigest{}}
-	if cache != "" {
-		name := sha256.Sum256([]byte(dir))
-		d.file = filepath.Join(cache, "files-"+hex.EncodeToString(name[:8])+".json")
-		if src, err := os.ReadFile(d.file); err == nil && json.Unmarshal(src, &d.previous) != nil {
-			d.previous = map[string]fileDigest{}
-		}
-	}
-	return d
+func (d *digestCache) save() { d.facts.Save() }
+
+// hashedFile is a file as it was at one moment.
+type hashedFile struct {
+	info   fs.FileInfo
+	digest []byte
+	flags  uint32
 }
 
-func statDigest(info fs.FileInfo) fileDigest {
-	inode, changed := environment.FileTimes(info)
-	return fileDigest{Size: info.Size(), Modified: info.ModTime().UnixNano(), Changed: changed.UnixNano(), Inode: inode}
+func (f hashedFile) input(name string) *volleyv1.Input {
+	return &volleyv1.Input{Path: name, Digest: f.digest, Size: f.info.Size(), Mode: uint32(f.info.Mode().Perm()), ModifiedMs: f.info.ModTime().UnixMilli()}
 }
 
-// get returns the cached digest of a file and merges its PlaceUse into use. It
-// returns nil if the file is not cached or has changed.
-func (d *digestCache) get(name string, info fs.FileInfo, use *volleyv1.PlaceUse) []byte {
-	if info.Size() < minCachedBytes {
-		return nil
+// hash returns the state of a file, of which info is a recent stat.
+func (d *digestCache) hash(ctx context.Context, abs string, info fs.FileInfo) (hashedFile, error) {
+	if facts, ok := d.facts.Get(abs, statcache.StampOf(info)); ok {
+		return hashedFile{info: info, digest: facts.Digest[:], flags: facts.Flags}, nil
 	}
-	k, ok := d.previous[name]
-	s := statDigest(info)
-	if !ok || k.Size != s.Size || k.Modified != s.Modified || k.Changed != s.Changed || k.Inode != s.Inode || len(k.Digest) != sha256.Size {
-		return nil
-	}
-	if (proto.UnmarshalOptions{Merge: true}).Unmarshal(k.PlaceUse, use) != nil {
-		return nil
-	}
-	d.current[name] = k
-	return k.Digest
-}
-
-// put caches a digest, unless the file is small or was just changed.
-func (d *digestCache) put(name string, info fs.FileInfo, digest []byte, use *volleyv1.PlaceUse) {
-	s := statDigest(info)
-	if info.Size() < minCachedBytes || d.begun.Sub(time.Unix(0, s.Changed)) < minCachedAge {
-		return
-	}
-	encoded, err := proto.Marshal(use)
+	readAt := time.Now()
+	f, err := os.Open(abs)
 	if err != nil {
-		return
+		return hashedFile{}, err
 	}
-	s.Digest, s.PlaceUse = digest, encoded
-	d.current[name], d.changed = s, true
+	defer f.Close() // opened for reading
+	if info, err = f.Stat(); err != nil {
+		return hashedFile{}, err
+	}
+	facts, err := d.scan(ctx, f, info.Size())
+	if err != nil {
+		return hashedFile{}, err
+	}
+	d.facts.Put(abs, statcache.StampOf(info), readAt, facts)
+	return hashedFile{info: info, digest: facts.Digest[:], flags: facts.Flags}, nil
 }
 
-// save writes the cache. It keeps the entries of other jobs of the directory
-// whose files still exist.
-func (d *digestCache) save(dir string) {
-	if d.file == "" || !d.changed {
+// scan reads a file that should have size bytes.
+func (d *digestCache) scan(ctx context.Context, f io.Reader, size int64) (facts statcache.Facts, _ error) {
+	if d.buffer == nil {
+		d.buffer = make([]byte, readBytes)
+	}
+	hash := sha256.New()
+	var place sharding.PlaceScanner
+	n, err := io.CopyBuffer(io.MultiWriter(hash, &place), contextReader{ctx, io.LimitReader(f, size+1)}, d.buffer)
+	if err != nil {
+		return facts, err
+	}
+	if n != size {
+		return facts, fmt.Errorf("it changed while being read: %d bytes, then %d", size, n)
+	}
+	hash.Sum(facts.Digest[:0])
+	var use volleyv1.PlaceUse
+	place.AddTo(&use)
+	if use.GetIndex() {
+		facts.Flags |= readsIndex
+	}
+	if use.GetSize() {
+		facts.Flags |= readsSize
+	}
+	if size <= maxKeyBytes && bytes.Contains(d.buffer[:size], []byte("PRIVATE KEY-----")) {
+		facts.Flags |= hasPrivateKey
+	}
+	return facts, nil
+}
+
+// docExtensions are those of documentation, which mentions task variables without reading them.
+var docExtensions = []string{".md", ".rst"}
+
+// addPlaceUse notes whether the file with that name reads its task's index or the job's size.
+func (f hashedFile) addPlaceUse(name string, use *volleyv1.PlaceUse) {
+	if f.flags&(readsIndex|readsSize) == 0 || slices.Contains(docExtensions, strings.ToLower(filepath.Ext(name))) {
 		return
 	}
-	for name, k := range d.previous {
-		if _, ok := d.current[name]; !ok {
-			if _, err := os.Lstat(filepath.Join(dir, name)); err == nil {
-				d.current[name] = k
-			}
+	use.Index = use.GetIndex() || f.flags&readsIndex != 0
+	use.Size = use.GetSize() || f.flags&readsSize != 0
+}
+
+// secretFinder looks for the values of a job's secrets in files.
+type secretFinder struct {
+	digests *digestCache
+	shared  project.Cache
+	secrets []*volleyv1.Secret
+	// mark stands for the values in the cache on disk. It has only 32 bits, so that it tells little about them.
+	mark uint32
+}
+
+func newSecretFinder(o Options, dir string, secrets []*volleyv1.Secret) secretFinder {
+	hash := sha256.New()
+	for _, secret := range secrets {
+		fmt.Fprintf(hash, "%q", secret.GetValue())
+	}
+	return secretFinder{digests: openDigestCache(o, dir), shared: o.Cache, secrets: secrets, mark: binary.BigEndian.Uint32(hash.Sum(nil)) | 1}
+}
+
+// find returns the name of a secret whose value is in a file, or "". info is a recent stat.
+func (s secretFinder) find(ctx context.Context, abs string, info fs.FileInfo) string {
+	if len(s.secrets) == 0 || info.Size() > maxSecretFileBytes {
+		return ""
+	}
+	stamp := statcache.StampOf(info)
+	if facts, _ := s.digests.facts.Get(abs, stamp); facts.Mark == s.mark {
+		return ""
+	}
+	return rememberFact(s.shared, fmt.Sprint("secret ", s.mark), abs, func() string {
+		_, _ = s.digests.hash(ctx, abs, info) // the mark needs an entry; the digester reports the error
+		readAt := time.Now()
+		name := secretIn(s.secrets, abs)
+		if facts, ok := s.digests.facts.Get(abs, stamp); ok && name == "" {
+			facts.Mark = s.mark
+			s.digests.facts.Put(abs, stamp, readAt, facts)
 		}
-	}
-	src, err := json.Marshal(d.current)
-	if err == nil && os.MkdirAll(filepath.Dir(d.file), 0o700) == nil {
-		_ = atomicfile.WriteNoSync(d.file, src, 0o600) // the next run reads the files again
-	}
+		return name
+	})
 }
 
 // defaultCacheDir returns the directory for cached digests, or "" if there is

@@ -11,9 +11,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
-
-	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/data/environment"
 	"github.com/volley-batch/volley/internal/job/project"
@@ -41,58 +38,30 @@ func (d *digester) digest(ctx context.Context, it *inputItem) error {
 	if err != nil {
 		return err
 	}
-	it.input = &volleyv1.Input{Path: it.name, Digest: file.digest, Size: file.info.Size(), Mode: uint32(file.info.Mode().Perm()), ModifiedMs: file.info.ModTime().UnixMilli()}
+	it.input = file.input(it.name)
 	it.input.Link = filepath.ToSlash(it.link)
 	it.input.Identity = it.identity
 	if d.inPlace || it.kind == outsideFile || it.kind == linkedFile || file.info.Size() > d.o.FileBytes {
 		it.input.External = it.abs
 	}
-	proto.Merge(&d.placeUse, file.placeUse)
+	file.addPlaceUse(it.name, &d.placeUse)
 	return nil
 }
 
-type hashedFile struct {
-	info     fs.FileInfo
-	digest   []byte
-	placeUse *volleyv1.PlaceUse
-}
-
 func (d *digester) hashFile(ctx context.Context, it *inputItem) (hashedFile, error) {
-	f, err := os.Open(it.abs)
+	info, err := d.files().Stat(it.abs)
 	if err != nil {
 		return hashedFile{}, err
 	}
-	defer f.Close() // opened for reading
-	info, err := f.Stat()
+	if info.Size() <= d.o.FileBytes {
+		return d.cache.hash(ctx, it.abs, info)
+	}
+	f, err := os.Open(it.abs) // tasks will have to
 	if err != nil {
 		return hashedFile{}, err
 	}
-	use := &volleyv1.PlaceUse{}
-	if info.Size() > d.o.FileBytes {
-		return hashedFile{info, sharding.LargeDigest(it.name, info), use}, nil
-	}
-	if digest := d.cache.get(it.name, info, use); digest != nil {
-		return hashedFile{info, digest, use}, nil
-	}
-	h := sha256.New()
-	var place sharding.PlaceScanner
-	n, err := io.Copy(io.MultiWriter(h, &place), contextReader{ctx, io.LimitReader(f, d.o.FileBytes+1)})
-	if err != nil {
-		return hashedFile{}, err
-	}
-	if !slices.Contains(docExtensions, strings.ToLower(filepath.Ext(it.name))) {
-		place.AddTo(use)
-	}
-	if n != info.Size() {
-		return hashedFile{}, fmt.Errorf("it changed while being read: %d bytes, then %d", info.Size(), n)
-	}
-	d.cache.put(it.name, info, h.Sum(nil), use)
-	return hashedFile{info, h.Sum(nil), use}, nil
+	return hashedFile{info: info, digest: sharding.LargeDigest(it.name, info)}, f.Close()
 }
-
-// docExtensions are those of documentation, which mentions task variables
-// without reading them.
-var docExtensions = []string{".md", ".rst"}
 
 var emptyDigest = sha256.Sum256(nil)
 

@@ -335,8 +335,8 @@ func (f *environmentFinder) describe(ctx context.Context, source string) (files 
 }
 
 func (f *environmentFinder) digestFiles(ctx context.Context) (paths []string, _ error) {
-	d := digester{projectDir: &projectDir{o: Options{FileBytes: math.MaxInt32}}, cache: openDigestCache(f.o.CacheDir, "/")}
-	defer d.cache.save("/")
+	d := digester{projectDir: &projectDir{o: Options{FileBytes: math.MaxInt32}}, cache: openDigestCache(f.o, "/")}
+	defer d.cache.save()
 	for _, file := range sharding.EnvironmentFiles(f.describer.Environment) {
 		path := f.describer.PathOf(file)
 		hashed, err := d.hashFile(ctx, &inputItem{abs: path, name: outsideName(path)})

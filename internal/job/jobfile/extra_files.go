@@ -3,6 +3,9 @@
 package jobfile
 
 import (
+	"cmp"
+	"context"
+	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -10,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/job/project"
 	"github.com/volley-batch/volley/internal/job/provenance"
@@ -20,20 +25,46 @@ import (
 // maxFilesBeside is the most entries of a folder that come along with one of its files. A larger one is a data set.
 const maxFilesBeside = 200
 
-// extraFinder chooses the files that tasks get although nothing names them.
-type extraFinder struct {
-	*programInputs
-	// bytesLeft and filesLeft are the room below the size limits.
-	bytesLeft int64
-	filesLeft int
-	// closed are the paths at and below which nothing is added: inputs, and the places of outputs.
-	closed map[string]bool
-	found  []*inputItem
+// extraFile is a file that tasks may get although nothing names it. The steps of a flow share it, so that it is looked at once.
+type extraFile struct {
+	abs, name string
+	// isExamined says that info is set. That is nil for a file which no job gets.
+	isExamined bool
+	info       fs.FileInfo
+	// isRead says that input is set. That is nil for a file which is unreadable, being written, or a private key.
+	isRead bool
+	input  *volleyv1.Input
 }
 
-// findExtraFiles returns the files that git tracks, and those beside the data files among the inputs. jobs share the limit on files.
-func findExtraFiles(programs *programInputs, jobs int) []*inputItem {
-	f := extraFinder{programInputs: programs, bytesLeft: programs.o.SnapshotBytes, filesLeft: programs.o.SnapshotFiles/jobs - len(programs.inputs.items), closed: map[string]bool{}}
+// extraFinder chooses the extra files of one job.
+type extraFinder struct {
+	*programInputs
+	digests *digestCache
+	secrets secretFinder
+	// fileLimit is the job's limit on files. bytesLeft and filesLeft are the room below the limits.
+	fileLimit, filesLeft int
+	bytesLeft            int64
+	// closed are the paths at and below which nothing is added: inputs, and the places of outputs.
+	closed map[string]bool
+	// isFolderOpen has the answers of mayAddFrom.
+	isFolderOpen map[string]bool
+
+	// found and foundFiles are in the same order.
+	found      []*volleyv1.Input
+	foundFiles []InputFile
+	// cuts say for users what was left out at a limit.
+	cuts []string
+}
+
+// findExtraFiles finds the files that git tracks, and those beside the data files among the inputs. The job has one of so
+// many shares of the limit on files.
+func findExtraFiles(ctx context.Context, programs *programInputs, shares int) *extraFinder {
+	f := &extraFinder{
+		programInputs: programs, digests: openDigestCache(programs.o, programs.dir), secrets: newSecretFinder(programs.o, programs.dir, programs.spec.GetSecrets()),
+		fileLimit: programs.o.SnapshotFiles / shares, bytesLeft: programs.o.SnapshotBytes, closed: map[string]bool{}, isFolderOpen: map[string]bool{},
+	}
+	defer f.digests.save()
+	f.filesLeft = f.fileLimit - len(f.inputs.items)
 	for abs, it := range f.inputs.items {
 		f.bytesLeft -= f.copiedBytes(it)
 		f.closed[abs] = it.kind != emptyDirectory
@@ -42,13 +73,14 @@ func findExtraFiles(programs *programInputs, jobs int) []*inputItem {
 		f.closed[filepath.Join(f.dir, name)] = true
 	}
 	f.closed[f.jobFile] = true
-	f.addGroup(f.listTracked(), "tracked by git")
-	f.addFilesBesideData()
-	return f.found
+	tracked := rememberFact(f.o.Cache, "tracked files", f.dir, f.listTracked)
+	f.addGroup(ctx, tracked, "tracked by git", "the files that git tracks")
+	f.addFilesBesideData(ctx)
+	return f
 }
 
-// listTracked returns what git tracks in the folder in which tasks start, also in submodules.
-func (f *extraFinder) listTracked() (paths []string) {
+// listTracked returns what git tracks in the folder in which tasks start, also in submodules, sorted by path.
+func (f *extraFinder) listTracked() (files []*extraFile) {
 	top := f.dir
 	for !hasRepository(top) {
 		if top == filepath.Dir(top) {
@@ -57,20 +89,21 @@ func (f *extraFinder) listTracked() (paths []string) {
 		top = filepath.Dir(top)
 	}
 	for open := []string{top}; len(open) > 0; open = open[1:] {
-		_, err := os.Stat(filepath.Join(open[0], ".gitmodules"))
-		for name := range rememberFact(f.o.Cache, "tracked files", open[0], func() map[string]bool { return trackedFiles(open[0]) }) {
-			abs := filepath.Join(open[0], name)
+		submodules, _ := os.ReadFile(filepath.Join(open[0], ".gitmodules")) // most repositories have none
+		prefix := strings.TrimSuffix(open[0], "/") + "/"
+		for _, name := range trackedNames(open[0]) {
+			abs := prefix + name
 			switch {
-			case !filepath.IsLocal(name) || abs == open[0] || !provenance.IsWithin(abs, f.dir):
-			case err == nil && hasRepository(abs):
+			case !fs.ValidPath(name) || !provenance.IsWithin(abs, f.dir):
+			case strings.Contains(string(submodules), filepath.Base(name)) && hasRepository(abs):
 				open = append(open, abs)
 			default:
-				paths = append(paths, abs)
+				files = append(files, &extraFile{abs: abs})
 			}
 		}
 	}
-	slices.Sort(paths)
-	return paths
+	slices.SortFunc(files, func(a, b *extraFile) int { return strings.Compare(a.abs, b.abs) })
+	return slices.CompactFunc(files, func(a, b *extraFile) bool { return a.abs == b.abs }) // a conflict has several entries
 }
 
 func hasRepository(dir string) bool {
@@ -78,9 +111,13 @@ func hasRepository(dir string) bool {
 	return err == nil
 }
 
+func (f *extraFinder) sharedFile(abs string) *extraFile {
+	return rememberFact(f.o.Cache, "extra file of "+f.dir, abs, func() *extraFile { return &extraFile{abs: abs} })
+}
+
 // addFilesBesideData adds the other files in the folders of data files. The project's own folder has all kinds of
 // things, so there a file must share the name: train.idx beside train.bin.
-func (f *extraFinder) addFilesBesideData() {
+func (f *extraFinder) addFilesBesideData(ctx context.Context) {
 	stems := map[string]map[string]bool{} // of the data files, by folder
 	for abs, it := range f.inputs.items {
 		isChosen := it.isDeclared() && strings.ContainsAny(it.why, "*?[{") // a pattern says which files are not wanted
@@ -93,89 +130,185 @@ func (f *extraFinder) addFilesBesideData() {
 		}
 	}
 	for _, dir := range slices.Sorted(maps.Keys(stems)) {
-		entries, _ := os.ReadDir(dir) // tasks could not list it either
-		var paths []string
+		entries, _ := f.files().ReadDir(dir) // tasks could not list it either
+		var files []*extraFile
 		for _, e := range entries {
 			name := e.Name()
 			isLeftover := strings.HasPrefix(name, ".") || strings.HasSuffix(name, "~") || slices.Contains([]string{".log", ".out", ".err", ".tmp", ".bak"}, filepath.Ext(name))
 			if !isLeftover && (!f.isTop(dir) || stems[dir][reads.ModuleOf(name)] && !reads.IsSourceText(name)) {
-				paths = append(paths, filepath.Join(dir, name))
+				files = append(files, f.sharedFile(filepath.Join(dir, name)))
 			}
 		}
-		if len(paths) <= maxFilesBeside {
-			f.addGroup(paths, "beside a data file")
+		if len(files) <= maxFilesBeside {
+			f.addGroup(ctx, files, "beside a data file", "the other files in "+f.rel(dir))
 		}
 	}
 }
 
-// addGroup adds all of the files that may be sent, or none if they do not fit: half a folder would be worse.
-func (f *extraFinder) addGroup(paths []string, why string) {
-	var group []*inputItem
+// addGroup adds all of the files that may be sent, or none if they do not fit: half a folder would be worse. why is the
+// reason of each, and what names them all in a warning.
+func (f *extraFinder) addGroup(ctx context.Context, files []*extraFile, why, what string) {
+	group := make([]*extraFile, 0, min(len(files), f.fileLimit))
+	var tooLarge []string
 	var size int64
-	for _, abs := range paths {
-		info, err := f.files().Stat(abs)
-		if err != nil || !info.Mode().IsRegular() || info.Size() > f.o.FileBytes || !f.maySend(abs, info) {
-			continue
-		}
-		group, size = append(group, &inputItem{abs: abs, name: f.rel(abs), size: info.Size(), why: why}), size+info.Size()
-		if len(group) > f.filesLeft || size > f.bytesLeft {
+	for _, file := range files {
+		switch {
+		case !f.maySend(file):
+		case file.info.Size() > f.o.FileBytes:
+			tooLarge = append(tooLarge, file.name)
+		case len(group) >= f.filesLeft:
+			f.noteCut(what, fmt.Sprintf("%d files", f.fileLimit), f.nameLargestFolder(files, func(*extraFile) int64 { return 1 }))
 			return
+		default:
+			group = append(group, file)
+			size += file.info.Size()
 		}
 	}
-	for _, it := range group {
-		f.closed[it.abs] = true
+	if size > f.bytesLeft {
+		f.noteCut(what, formatSize(f.o.SnapshotBytes), f.nameLargestFolder(group, func(file *extraFile) int64 { return file.info.Size() }))
+		return
 	}
-	f.found, f.filesLeft, f.bytesLeft = append(f.found, group...), f.filesLeft-len(group), f.bytesLeft-size
+	if len(tooLarge) > 0 {
+		f.noteTooLarge(tooLarge, why)
+	}
+	f.filesLeft -= len(group)
+	f.bytesLeft -= size
+	f.found = slices.Grow(f.found, len(group))
+	f.foundFiles = slices.Grow(f.foundFiles, len(group))
+	for _, file := range group {
+		f.add(ctx, file, why)
+	}
 }
 
-func (f *extraFinder) maySend(abs string, info fs.FileInfo) bool {
-	name := f.rel(abs)
-	if hasParentIn(f.closed, abs) || !utf8.ValidString(name) || len(name) > reads.MaxPathBytes || f.isOwnOutput(info) || f.watcher.isCovered(abs, false) {
-		return false
+const cutHint = "name what tasks need in `inputs`, or what they do not need in .volleyignore"
+
+func (f *extraFinder) noteCut(what, limit, largest string) {
+	if largest != "" {
+		largest = " (most are in " + largest + ")"
 	}
-	for at := abs; !dirContains(at, f.dir); at = filepath.Dir(at) {
-		if slices.Contains(skippedDirs, filepath.Base(at)) || at != abs && f.isIgnored(at, true, false) {
-			return false
+	f.cuts = append(f.cuts, fmt.Sprintf("%s are left out, since the job would have more than %s%s: %s", what, limit, largest, cutHint))
+}
+
+func (f *extraFinder) noteTooLarge(names []string, why string) {
+	what := names[0] + ", " + why + ", is"
+	if len(names) > 1 {
+		what = fmt.Sprintf("%s and %d more, %s, are", names[0], len(names)-1, why)
+	}
+	f.cuts = append(f.cuts, fmt.Sprintf("%s above %s and left out: %s", what, formatSize(f.o.FileBytes), cutHint))
+}
+
+// nameLargestFolder returns the folder in the project's top that has over half of the weight of the files, or "".
+func (f *extraFinder) nameLargestFolder(files []*extraFile, weigh func(*extraFile) int64) string {
+	weights := map[string]int64{}
+	var total int64
+	for _, file := range files {
+		total += weigh(file)
+		if folder, _, isInFolder := strings.Cut(f.rel(file.abs), "/"); isInFolder {
+			weights[folder] += weigh(file)
 		}
 	}
-	real, err := f.files().evalSymlinks(abs)
-	if err != nil || !f.containsReal(real) && filepath.Dir(real) != f.realFolderOf(abs) || f.environmentOf(filepath.Dir(abs)) != "" {
+	for folder, weight := range weights {
+		if weight > total/2 {
+			return strings.ToValidUTF8(folder, "*") + "/"
+		}
+	}
+	return ""
+}
+
+// add reads a file if need be, and adds it unless its content is secret.
+func (f *extraFinder) add(ctx context.Context, file *extraFile, why string) {
+	if !file.isRead {
+		file.isRead = true
+		file.input = f.readInput(ctx, file)
+	}
+	if file.input == nil || f.secrets.find(ctx, file.abs, file.info) != "" {
+		return
+	}
+	input := file.input
+	if f.recordFiles.covers(file.abs) {
+		input = proto.CloneOf(input)
+		input.OfRecord = true
+	}
+	f.closed[file.abs] = true
+	f.found = append(f.found, input)
+	f.foundFiles = append(f.foundFiles, InputFile{Path: file.abs, Name: file.name, Why: why, Incidental: true})
+}
+
+// readInput returns extraFile.input. What the file says of VOLLEY_INDEX is left out: it is most likely another job's.
+func (f *extraFinder) readInput(ctx context.Context, file *extraFile) *volleyv1.Input {
+	hashed, err := f.digests.hash(ctx, file.abs, file.info)
+	if err != nil || hashed.flags&hasPrivateKey != 0 {
+		return nil
+	}
+	input := hashed.input(file.name)
+	input.Role = volleyv1.InputRole_INPUT_ROLE_EXTRA
+	return input
+}
+
+// maySend reports whether this job may get a file, whatever its size and content.
+func (f *extraFinder) maySend(file *extraFile) bool {
+	if f.closed[file.abs] || !f.mayAddFrom(folderOf(file.abs)) {
 		return false
 	}
-	isOutput := !f.isProgram(abs, info.Size()) && slices.ContainsFunc(f.logs, func(log *project.AccessLog) bool { return log.Role(abs, f.dir) == project.Output })
-	return !isOutput && !hasSecretName(name) && !hasSecretName(filepath.Base(real)) && !holdsSecret(f.spec, abs, info) && !holdsPrivateKey(abs, info)
+	if !file.isExamined {
+		file.isExamined = true
+		file.name = f.rel(file.abs)
+		file.info = f.examine(file)
+	}
+	if file.info == nil || f.watcher.isCovered(file.abs, false) {
+		return false
+	}
+	isWritten := slices.ContainsFunc(f.logs, func(log *project.AccessLog) bool { return log.Role(file.abs, f.dir) == project.Output })
+	return !isWritten || f.isProgram(file.abs, file.info.Size())
 }
 
-func (f *extraFinder) realFolderOf(abs string) string {
-	real, _ := f.files().evalSymlinks(filepath.Dir(abs))
-	return real
+// examine returns extraFile.info. For a file that is no link it makes one system call.
+func (f *extraFinder) examine(file *extraFile) fs.FileInfo {
+	if !utf8.ValidString(file.name) || len(file.name) > reads.MaxPathBytes {
+		return nil
+	}
+	if hasSecretName(file.name) || slices.Contains(skippedDirs, filepath.Base(file.abs)) {
+		return nil
+	}
+	info, err := os.Lstat(file.abs)
+	if err == nil && isLink(info) && f.mayFollow(file.abs) {
+		info, err = os.Stat(file.abs)
+	}
+	if err != nil || !info.Mode().IsRegular() || f.isOwnOutput(info) {
+		return nil
+	}
+	return info
 }
 
-var credentialFolders = []string{".ssh", ".aws", ".azure", ".kube", ".docker", ".gnupg", "gcloud", "secrets", ".secrets"}
-
-// secretNames are patterns for the names of files with credentials, in lower case.
-var secretNames = []string{
-	"*.env", ".envrc", "*netrc", ".npmrc", ".pypirc", ".pgpass", ".htpasswd", "*.pem", "*.key", "*.p12", "*.pfx", "*.jks", "*.tfvars", "*.tfstate", "id_rsa*", "id_ed25519*", "kaggle.json", "kubeconfig",
-	"*secret*", "*credential*", "*password*", "*api?key*", "*apikey*", "*service?account*", "token", "token.*", "*[^a-z]token", "*[^a-z]token.*",
+// mayFollow reports whether a link stays in the project or in its own folder, and leads to no credentials.
+func (f *extraFinder) mayFollow(link string) bool {
+	real, err := f.files().evalSymlinks(link)
+	if err != nil || hasSecretName(filepath.Base(real)) {
+		return false
+	}
+	realFolder, _ := f.files().evalSymlinks(filepath.Dir(link))
+	return f.containsReal(real) || filepath.Dir(real) == realFolder
 }
 
-// hasSecretName reports whether a relative path is named like a file with credentials.
-func hasSecretName(name string) bool {
-	elements := strings.Split(strings.ToLower(name), "/")
-	base := elements[len(elements)-1]
-	return project.IsDotenv(base) || slices.ContainsFunc(elements, func(e string) bool { return slices.Contains(credentialFolders, e) }) ||
-		slices.ContainsFunc(secretNames, func(pattern string) bool {
-			ok, _ := filepath.Match(pattern, base) // the patterns are valid
-			return ok
-		})
+// mayAddFrom reports whether the job may get any file from a folder.
+func (f *extraFinder) mayAddFrom(dir string) bool {
+	isOpen, known := f.isFolderOpen[dir]
+	if !known {
+		isOpen = f.isOpen(dir)
+		f.isFolderOpen[dir] = isOpen
+	}
+	return isOpen
 }
 
-// holdsSecret reports whether a file has the value of one of the job's secrets.
-func holdsSecret(spec *volleyv1.JobSpec, abs string, info fs.FileInfo) bool {
-	return len(spec.GetSecrets()) > 0 && info.Mode().IsRegular() && info.Size() <= maxSecretFileBytes && secretIn(spec.GetSecrets(), abs) != ""
+func (f *extraFinder) isOpen(dir string) bool {
+	switch {
+	case dirContains(dir, f.dir):
+		return !hasParentIn(f.closed, dir) && f.environmentOf(dir) == ""
+	case f.closed[dir], !f.mayAddFrom(folderOf(dir)):
+		return false
+	}
+	return !slices.Contains(skippedDirs, filepath.Base(dir)) && !f.isIgnored(dir, true, false) && f.environmentOf(dir) == ""
 }
 
-func holdsPrivateKey(abs string, info fs.FileInfo) bool {
-	const maxKeyBytes = 8 << 10
-	return info.Size() <= maxKeyBytes && secretIn([]*volleyv1.Secret{{Name: "key", Value: "PRIVATE KEY-----"}}, abs) != ""
-}
+// folderOf is filepath.Dir for an absolute path that is clean.
+func folderOf(abs string) string { return cmp.Or(abs[:strings.LastIndexByte(abs, '/')], "/") }

@@ -41,14 +41,26 @@ func commonDir(dir string) string {
 	return common
 }
 
-// trackedFiles returns the files that git tracks and their directories,
+// trackedFiles returns trackedNames and their directories.
+func trackedFiles(repository string) map[string]bool {
+	tracked := map[string]bool{}
+	for _, name := range trackedNames(repository) {
+		tracked[name] = true
+		for up := path.Dir(name); up != "." && up != "/" && !tracked[up]; up = path.Dir(up) {
+			tracked[up] = true
+		}
+	}
+	return tracked
+}
+
+// trackedNames returns the files that git tracks,
 // relative to the repository. For a damaged or split index
 // (`git update-index --split-index`) it returns the names that it can read.
 //
 // The index is parsed here because go-git rejects SHA-256 repositories and
 // unknown extensions, and `git ls-files` rejects repositories of other users,
 // such as a project mounted into a container.
-func trackedFiles(repository string) map[string]bool {
+func trackedNames(repository string) []string {
 	dir := gitDir(repository)
 	index := filepath.Join(dir, "index")
 	if info, err := os.Stat(index); err != nil || !info.Mode().IsRegular() || info.Size() > maxIndex {
@@ -62,14 +74,7 @@ func trackedFiles(repository string) map[string]bool {
 	if config, err := os.ReadFile(filepath.Join(commonDir(dir), "config")); err == nil && bytes.Contains(bytes.ToLower(config), []byte("objectformat = sha256")) {
 		hash = 32
 	}
-	tracked := map[string]bool{}
-	for _, name := range indexNames(data, hash) {
-		tracked[name] = true
-		for up := path.Dir(name); up != "." && up != "/" && !tracked[up]; up = path.Dir(up) {
-			tracked[up] = true
-		}
-	}
-	return tracked
+	return indexNames(data, hash)
 }
 
 // indexNames returns the file names in an index of version 2 to 4; see

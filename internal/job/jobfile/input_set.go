@@ -440,7 +440,7 @@ func (s *inputSet) finish(ctx context.Context, spec *volleyv1.JobSpec) ([]*input
 	if err := s.listEnvironments(ctx); err != nil {
 		return nil, err
 	}
-	s.dropSecretFiles(spec)
+	s.dropSecretFiles(ctx, spec)
 
 	list := slices.SortedFunc(maps.Values(s.items), func(a, b *inputItem) int { return strings.Compare(a.name, b.name) })
 	for i, it := range list {
@@ -680,21 +680,21 @@ const (
 // dropSecretFiles removes inputs that contain the value of a secret, because
 // inputs are stored unencrypted and a new value would rerun every task. A file
 // that tasks need in their own directory stays, with a warning.
-func (s *inputSet) dropSecretFiles(spec *volleyv1.JobSpec) {
+func (s *inputSet) dropSecretFiles(ctx context.Context, spec *volleyv1.JobSpec) {
 	if len(spec.GetSecrets()) == 0 {
 		return
 	}
-	var names []string
-	for _, secret := range spec.GetSecrets() {
-		names = append(names, secret.GetName())
-	}
-	kind := "secret among " + strings.Join(names, " ")
+	secrets := newSecretFinder(s.o, s.dir, spec.GetSecrets())
 	text := strings.Join(append([]string{spec.GetRun()}, spec.GetCommand()...), "\n")
 	for abs, it := range s.items {
 		if it.kind != plainFile && it.kind != outsideFile || it.size > maxSecretFileBytes {
 			continue
 		}
-		name := rememberFact(s.o.Cache, kind, abs, func() string { return secretIn(spec.GetSecrets(), abs) })
+		info, err := s.files().Stat(abs)
+		if err != nil {
+			continue // reported when the input is hashed
+		}
+		name := secrets.find(ctx, abs, info)
 		switch {
 		case name == "":
 		case it.kind == outsideFile, strings.Contains(text, abs) && !strings.Contains(strings.ReplaceAll(text, abs, ""), it.name):

@@ -99,6 +99,7 @@ type Options struct {
 	// Cache keeps what was read for other job files of the same folder. Default: only the steps of a flow share one.
 	Cache project.Cache
 
+	sharesCache   bool // other jobs have Cache too
 	singleCommand bool // set by LoadCommand: it runs every time, so little is worth watching
 }
 
@@ -138,6 +139,8 @@ type Loaded struct {
 	// LeftOut are files and directories in the directories of `inputs` that .gitignore
 	// or .volleyignore name, relative to the job file.
 	LeftOut []string
+	// Cuts say which extra files were left out at a limit. TrackReads sets them.
+	Cuts []string
 	// Warnings do not keep the job from being submitted.
 	Warnings []Diagnostic
 
@@ -216,6 +219,10 @@ func (f *File) load(ctx context.Context, abs string, o Options) (*Loaded, error)
 	}
 	if o.CacheDir == "" {
 		o.CacheDir = defaultCacheDir()
+	}
+	o.sharesCache = o.Cache != nil
+	if !o.sharesCache {
+		o.Cache = project.Cache{}
 	}
 	if o.Getenv == nil {
 		o.Getenv = os.LookupEnv

@@ -360,8 +360,8 @@ func (l *loader) loadInputs(ctx context.Context, root *node, base string) ([]*in
 	l.leftOut, l.programs = inputs.leftOut, programs
 	setStartDir(l.Spec, dir.dir, list)
 
-	d := digester{projectDir: dir, cache: openDigestCache(l.o.CacheDir, l.dir)}
-	defer d.cache.save(l.dir)
+	d := digester{projectDir: dir, cache: openDigestCache(l.o, dir.dir)}
+	defer d.cache.save()
 	for _, it := range list {
 		if err := d.digest(ctx, it); err != nil {
 			if ctx.Err() != nil {

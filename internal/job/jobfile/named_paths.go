@@ -236,7 +236,7 @@ func (pn *pathNamer) addFileTexts(abs string, size int64) {
 		return
 	}
 	isInPlace := isSettings && (pn.inPlace || !pn.contains(abs)) // so tasks find what lies beside it
-	texts := rememberFact(pn.o.Cache, "texts "+strconv.FormatBool(isInPlace), abs, func() fileTexts { return readFileTexts(abs, isInPlace, pn.o.Cache != nil) })
+	texts := rememberFact(pn.o.Cache, "texts "+strconv.FormatBool(isInPlace), abs, func() fileTexts { return readFileTexts(abs, isInPlace, pn.o.sharesCache) })
 	if it := pn.items[abs]; it != nil && it.incidental && isSettings && jobFileKey.MatchString(texts.whole) {
 		return // another job file, which came with the folder
 	}

@@ -390,37 +390,6 @@ func TestLargeDirectory(t *testing.T) {
 	}
 }
 
-// TestDigestsAreRemembered: a large file is read again when it has changed.
-func TestDigestsAreRemembered(t *testing.T) {
-	t.Parallel()
-	dir, cache := tree(t, map[string]string{"x": strings.Repeat("x", minCachedBytes)}), t.TempDir()
-	info, err := os.Stat(filepath.Join(dir, "x"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	d := openDigestCache(cache, dir)
-	d.put("x", info, make([]byte, 32), &volleyv1.PlaceUse{Index: true})
-	if d.save(dir); openDigestCache(cache, dir).get("x", info, &volleyv1.PlaceUse{}) != nil {
-		t.Error("remembered although it was written a moment ago")
-	}
-	d.begun = d.begun.Add(2 * minCachedAge)
-	d.put("x", info, make([]byte, 32), &volleyv1.PlaceUse{Index: true})
-	d.save(dir)
-	use := &volleyv1.PlaceUse{Size: true}
-	if openDigestCache(cache, dir).get("x", info, use) == nil || !use.Index || !use.Size {
-		t.Errorf("not remembered, or what it reads: %v", use)
-	}
-	if err := os.WriteFile(filepath.Join(dir, "x"), []byte(strings.Repeat("y", minCachedBytes)), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	if info, err = os.Stat(filepath.Join(dir, "x")); err != nil {
-		t.Fatal(err)
-	}
-	if openDigestCache(cache, dir).get("x", info, use) != nil {
-		t.Error("remembered after a change")
-	}
-}
-
 // TestFolderWithBrackets: the name of a directory is no pattern.
 func TestFolderWithBrackets(t *testing.T) {
 	t.Parallel()

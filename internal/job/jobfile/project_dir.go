@@ -54,8 +54,7 @@ type projectDir struct {
 	imagePath string
 	outputs   outputFilter
 
-	ignored          map[string]*ignoreRules // of isIgnored, by directory
-	environmentCache map[string]string       // of environmentOf, by directory
+	ignored map[string]*ignoreRules // of isIgnored, by directory
 }
 
 func (pd *projectDir) files() cachedFiles { return cachedFiles{pd.o.Cache} }
@@ -252,22 +251,24 @@ func (pd *projectDir) isOwnOutput(info fs.FileInfo) bool {
 
 // environmentOf returns the environment that contains dir, or "".
 func (pd *projectDir) environmentOf(dir string) string {
-	got, ok := pd.environmentCache[dir]
-	if !ok {
-		if pd.environmentCache == nil {
-			pd.environmentCache = map[string]string{}
-		}
-		if pd.contains(dir) {
-			got = environment.Containing(environment.ProjectOf(pd.dir, dir), dir)
-		}
-		pd.environmentCache[dir] = got
+	if !pd.contains(dir) || dirContains(dir, pd.dir) {
+		return ""
 	}
-	return got
+	if above := pd.environmentOf(filepath.Dir(dir)); above != "" {
+		return above
+	}
+	if rememberFact(pd.o.Cache, "is environment", dir, func() bool { return environment.Is(dir) }) {
+		return dir
+	}
+	return ""
 }
 
 // linkTarget returns the target of a symbolic link, and whether it is inside
 // the project.
 func (pd *projectDir) linkTarget(link string) (string, bool) {
+	if info, err := pd.files().lstat(link); err != nil || !isLink(info) {
+		return "", false
+	}
 	to := rememberFact(pd.o.Cache, "link", link, func() string {
 		target, _ := os.Readlink(link)
 		return target
@@ -354,12 +355,18 @@ func dirContains(dir, p string) bool {
 
 // relWithin is p relative to dir with forward slashes, if it is below it.
 func relWithin(dir, p string) (string, bool) {
+	if below, ok := strings.CutPrefix(p, dir); ok && strings.HasPrefix(below, "/") && isCleanBelow(below[1:]) {
+		return below[1:], dir != ""
+	}
 	rel, err := filepath.Rel(dir, p)
 	if err != nil || rel == "." || escapes(rel) {
 		return "", false
 	}
 	return filepath.ToSlash(rel), true
 }
+
+// isCleanBelow reports whether a relative path is not empty, and has no element that filepath.Clean would remove.
+func isCleanBelow(p string) bool { return p != "." && fs.ValidPath(p) }
 
 // errorReason returns the text of a file error without its path, which the
 // message already has.

@@ -24,7 +24,7 @@ type TrackingOptions struct {
 	// UsedInPlace is as in PlanJobResponse, and Remote as in ReadTracking.
 	UsedInPlace []string
 	Remote      bool
-	// Jobs is how many steps of a flow share the limit on files.
+	// Jobs is how many steps of a flow share the limit on files. They must for a coordinator that knows no trees of inputs.
 	Jobs int
 }
 
@@ -89,17 +89,10 @@ func (t *readTracker) roleOf(it *inputItem) volleyv1.InputRole {
 }
 
 func (t *readTracker) addExtraFiles(ctx context.Context) {
-	// A digester of its own, since a file that mentions VOLLEY_INDEX is most likely another job's.
-	d := digester{projectDir: t.projectDir, cache: openDigestCache(t.o.CacheDir, t.jobDir())}
-	defer d.cache.save(t.jobDir())
-	for _, it := range findExtraFiles(t.programInputs, max(1, t.options.Jobs)) {
-		if err := d.digest(ctx, it); err != nil || it.input.GetExternal() != "" {
-			continue // it is unreadable, or being written
-		}
-		it.input.Role, it.input.OfRecord = volleyv1.InputRole_INPUT_ROLE_EXTRA, t.recordFiles.covers(it.abs)
-		t.job.Spec.Inputs = append(t.job.Spec.Inputs, it.input)
-		t.job.Inputs = append(t.job.Inputs, InputFile{Path: it.abs, Name: it.name, Why: it.why, Incidental: true})
-	}
+	extra := findExtraFiles(ctx, t.programInputs, max(1, t.options.Jobs))
+	t.job.Spec.Inputs = append(t.job.Spec.Inputs, extra.found...)
+	t.job.Inputs = append(t.job.Inputs, extra.foundFiles...)
+	t.job.Cuts = extra.cuts
 }
 
 // observeUsedPaths returns ReadTracking.states.

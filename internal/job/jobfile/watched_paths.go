@@ -259,11 +259,17 @@ func (w *pathWatcher) watchInput(ctx context.Context, it *inputItem) {
 		return
 	}
 	name := sharding.InputName(it.input)
-	state := rememberFact(w.o.Cache, "state without "+strings.Join(w.out.Ignore, "\x00"), it.abs, func() provenance.State {
-		return provenance.Observe(ctx, it.abs, []string{it.abs}, w.o.WatchedEntries, func(path string, _ fs.FileInfo) bool {
-			return provenance.Ignores(w.out.Ignore, w.nameOf(path))
+	observe := func() provenance.State {
+		return rememberFact(w.o.Cache, "state without "+strings.Join(w.out.Ignore, "\x00"), it.abs, func() provenance.State {
+			return provenance.Observe(ctx, it.abs, []string{it.abs}, w.o.WatchedEntries, func(path string, _ fs.FileInfo) bool {
+				return provenance.Ignores(w.out.Ignore, w.nameOf(path))
+			})
 		})
-	})
+	}
+	var state provenance.State // of a file only the times are needed, and of most files not even those
+	if isFolder {
+		state = observe()
+	}
 	watched, named := w.newWatchedPath(it.abs, name, state), cmp.Or(w.paths[it.abs], &namedPath{})
 	if !isFolder || len(w.out.Ignore) == 0 || state.Truncated {
 		watched.Digest = sharding.InputIdentity(it.input)
@@ -280,6 +286,9 @@ func (w *pathWatcher) watchInput(ctx context.Context, it *inputItem) {
 		watched.Tasks = named.tasks.AppendPacked(nil)
 	}
 	if !watched.Copied || !watched.AlwaysInput || named.pinned || len(watched.Tasks) > 0 {
+		state = observe()
+		watched.CreatedAt = state.CreatedAt
+		watched.ChangedAt = state.ChangedAt
 		w.out.Watched = append(w.out.Watched, watched)
 	}
 }
