@@ -88,6 +88,9 @@ func runScripts(t *testing.T, quick bool) {
 			return nil
 		},
 		Condition: func(name string) (bool, error) {
+			if name == "fanotify" {
+				return hasFanotify(), nil
+			}
 			if name != "uv" {
 				return false, errors.New("unknown condition " + name)
 			}

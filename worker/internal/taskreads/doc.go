@@ -2,8 +2,13 @@
 
 // Package taskreads records what the tasks of a job use, without tracing system calls. It has two sources.
 //
-// inotify tells which files and folders of the working directory any program has opened. It sees neither a test for a
+// The kernel tells which files and folders of the working directory any program has opened. It sees neither a test for a
 // file nor an open that fails, and in a shared directory it cannot tell a task from an editor.
+//
+// The worker itself looks into that directory while a task runs, for metric files, outputs and checkpoints. fanotify
+// names the process of each open, so none of these counts, and a task's open at the same moment does. It needs Linux
+// 5.13 or root, and a file system with file handles; Docker refuses it by default. Without it inotify takes its place,
+// which names nobody. The worker's looks then count too: a task may run again without need, but no read is lost.
 //
 // Python processes load sitecustomize.py, which appends to a log what they open, list, import and look for in vain,
 // wherever that is. It does not see what compiled libraries open.

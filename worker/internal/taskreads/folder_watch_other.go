@@ -5,9 +5,11 @@
 package taskreads
 
 // folderWatch sees nothing on systems without inotify.
-type folderWatch struct{}
+type folderWatch struct{ supervisorPID func() int }
 
 func (*folderWatch) addFolder(*subscriber, string, string) bool { return false }
+
+func (*folderWatch) addSubfolder(*subscriber, string, string) {}
 
 func (*folderWatch) removeFolders(*subscriber) {}
 

@@ -24,9 +24,21 @@ type Monitor struct {
 // subscriber collects the opens in the folders of one Observer.
 type subscriber struct {
 	job       *Recorder
-	watches   []int
+	watches   []folderAt
 	opened    map[openEvent]bool
 	hasMissed bool
+}
+
+// folderKey is how events name a folder: by the id that fanotify gives it, or else by a watch of inotify.
+type folderKey struct {
+	id    string
+	watch int
+}
+
+// folderAt is a watched folder, with the path that it had at first.
+type folderAt struct {
+	key folderKey
+	dir string
 }
 
 type openEvent struct {
@@ -35,6 +47,10 @@ type openEvent struct {
 	// isShared says that a task of another job ran in the folder too.
 	isShared bool
 }
+
+// SetSupervisor names a second process whose opens are the worker's own. pid returns 0 while there is none. Call it
+// before NewObserver.
+func (m *Monitor) SetSupervisor(pid func() int) { m.watch.supervisorPID = pid }
 
 // NewObserver returns an observer for the tasks of a job in one slot. The caller closes it.
 func (m *Monitor) NewObserver(job *Recorder) *Observer {

@@ -47,12 +47,11 @@ func (o *Observer) Begin(dir string, hasNewFolders bool, env Environment) {
 	if hasNewFolders {
 		watch.removeFolders(&o.opens)
 		for name, hasInputs := range o.job.folders {
-			abs := filepath.Join(dir, name)
-			if o.job.spec.GetWorkdir() != "" {
-				abs = provenance.AbsolutePath(o.job.spec, name)
-			}
-			isWatched := watch.addFolder(&o.opens, abs, name)
-			o.isBlind = o.isBlind || hasInputs && !isWatched
+			isWatched := watch.addFolder(&o.opens, o.pathOfFolder(dir, name), name)
+			o.isBlind = o.isBlind || (hasInputs && !isWatched)
+		}
+		for _, name := range o.job.subfolders {
+			watch.addSubfolder(&o.opens, o.pathOfFolder(dir, name), name)
 		}
 	}
 	watch.takeOpens(&o.opens, true) // those so far are the worker's own
@@ -68,6 +67,13 @@ func (o *Observer) Begin(dir string, hasNewFolders bool, env Environment) {
 		own = ":" + own
 	}
 	env.Set("PYTHONPATH", o.monitor.hookDir()+own)
+}
+
+func (o *Observer) pathOfFolder(dir, name string) string {
+	if o.job.spec.GetWorkdir() != "" {
+		return provenance.AbsolutePath(o.job.spec, name)
+	}
+	return filepath.Join(dir, name)
 }
 
 // End is called when the process has ended, before the worker opens any of its files.
@@ -253,7 +259,7 @@ func (o *Observer) addMissInCopy(name, abs string) {
 	}
 }
 
-// addOpen records one of the events that inotify has reported.
+// addOpen records one of the events that the kernel has reported.
 func (o *Observer) addOpen(event openEvent, all map[openEvent]bool) {
 	job, name := o.job, sourceOf(event.name)
 	isPythonAlone := job.record.GetGaps()&reads.LookupsUnknown == 0

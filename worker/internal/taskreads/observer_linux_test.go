@@ -4,8 +4,12 @@ package taskreads
 
 import (
 	"fmt"
+	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -207,5 +211,72 @@ for bad in "absent", None, "a\0", b"\xff":
 		if got != want || o.Record().GetGaps() != 0 {
 			t.Errorf("with the hook, and gaps %d:\n%s\nwithout:\n%s", o.Record().GetGaps(), got, want)
 		}
+	}
+}
+
+// TestLooksOfTheWorker: they count only where the kernel does not name the process, and never hide a task's.
+func TestLooksOfTheWorker(t *testing.T) {
+	t.Parallel()
+	for _, place := range []string{"copy", "workdir"} {
+		for _, source := range []string{"best", "inotify"} {
+			t.Run(place+"/"+source, func(t *testing.T) {
+				t.Parallel()
+				k := newTask(t, map[string]string{"unused/a.csv": "", "used/a.csv": "", "used/b.csv": ""}, "sh", "-c", "ls used empty; cat used/a.csv")
+				if err := os.Mkdir(k.dir+"/empty", 0o700); err != nil {
+					t.Fatal(err)
+				}
+				k.spec.Inputs = append(k.spec.Inputs, &volleyv1.Input{Path: "empty", Directory: true})
+				if place == "workdir" {
+					k.spec.Workdir = k.dir
+					k.spec.SubmitDir = k.dir
+				}
+				m := &Monitor{Dir: t.TempDir()}
+				defer m.Close()
+				m.watch.open()
+				if source == "inotify" && m.watch.fanotify != nil {
+					m.watch.fanotify.close()
+					m.watch.fanotify = nil
+				}
+				o := m.NewObserver(NewRecorder(k.spec))
+				defer o.Close()
+				o.Begin(k.dir, true, k.env)
+				stop := readAllFiles(k.dir)
+				k.runCommand()
+				stop()
+				o.End()
+
+				want := map[string]uint32{"used": reads.Listed, "empty": reads.Listed, "used/a.csv": reads.Read, ".": 0, "unused": 0, "unused/a.csv": 0, "used/b.csv": 0}
+				if m.watch.inotify > 0 {
+					maps.Copy(want, map[string]uint32{".": reads.Listed, "unused": reads.Listed, "unused/a.csv": reads.Read, "used/b.csv": reads.Read})
+				}
+				record := reads.Merge(nil, o.Record())
+				for name, uses := range want {
+					if got := reads.FindUse(record, name).GetUses(); got != uses {
+						t.Errorf("%s has uses %d, want %d", name, got, uses)
+					}
+				}
+			})
+		}
+	}
+}
+
+// readAllFiles lists and reads what is in dir, some hundred times or until stop is called.
+func readAllFiles(dir string) (stop func()) {
+	var isStopped atomic.Bool
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for range 300 { // too few to fill the kernel's queue
+			_ = filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error {
+				_, _ = os.ReadFile(path)
+				return nil
+			})
+			if isStopped.Load() {
+				return
+			}
+		}
+	})
+	return func() {
+		isStopped.Store(true)
+		wg.Wait()
 	}
 }

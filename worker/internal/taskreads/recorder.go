@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -48,7 +49,9 @@ type Recorder struct {
 	inputs, covered map[string]bool
 	// folders are the names of those to watch. The value says that one has inputs which count only if they are read.
 	folders map[string]bool
-	beganAt time.Time
+	// subfolders are the other folders among the inputs that lie in one of those. Only their listing is recorded.
+	subfolders []string
+	beganAt    time.Time
 
 	mu       sync.Mutex
 	uses     map[string]*volleyv1.PathUse
@@ -67,11 +70,15 @@ func NewRecorder(spec *volleyv1.JobSpec) *Recorder {
 	for _, w := range spec.GetProvenance().GetWatched() {
 		r.covered[w.GetPath()] = w.FileSize == nil && (spec.GetWorkdir() != "" || path.IsAbs(w.GetPath()))
 	}
+	var inputFolders []string
 	for _, in := range spec.GetInputs() {
 		name := sharding.InputName(in)
 		r.covered[name] = in.GetArchive() || in.GetDirectory() && in.GetExternal() != ""
 		for at := name; !r.inputs[at]; at = path.Dir(at) {
 			r.inputs[at] = true
+			if at != name || in.GetDirectory() {
+				inputFolders = append(inputFolders, at)
+			}
 		}
 		if in.GetExternal() != "" && in.GetRole() == volleyv1.InputRole_INPUT_ROLE_UNSPECIFIED {
 			continue
@@ -89,6 +96,11 @@ func NewRecorder(spec *volleyv1.JobSpec) *Recorder {
 	if spec.GetWorkdir() != "" {
 		r.addFoldersOfWorkdir()
 	}
+	r.subfolders = slices.DeleteFunc(inputFolders, func(name string) bool {
+		_, isWatched := r.folders[name]
+		_, liesInWatched := r.folders[path.Dir(name)]
+		return isWatched || !liesInWatched
+	})
 	r.beganAt = time.Now().Add(-fileClockTick)
 	return r
 }
