@@ -258,7 +258,7 @@ var jobCalls = map[string]jobCall{
 }
 
 // indirectCalls reach jobs by names, keys and digests: see TestSideDoors, TestFlowsOfOthers, and TestOutputsOfOthers in test/e2e.
-var indirectCalls = strings.Fields(`SubmitJob SubmitJobs PlanJob FindMissingBlobs PutBlob PutBlobs GetBlob ReadOutput GetFlow SendFlowEvent MarkStep`)
+var indirectCalls = strings.Fields(`SubmitJob SubmitJobs PlanJob FindMissingBlobs PutBlob PutBlobs GetBlob GetBlobs ReadOutput GetFlow SendFlowEvent MarkStep`)
 
 // otherCalls have nothing of a job in their responses but what is public. Package auth has their roles.
 var otherCalls = strings.Fields(`
@@ -588,6 +588,13 @@ func (l *lab) blobs(t *testing.T) {
 		}
 		if m, err := s.Recv(); bytes.Equal(m.GetData(), canaryFile) != exists || !exists && status.Code(err) != codes.NotFound {
 			t.Errorf("%s gets %v, %v", c, m, err)
+		}
+		many, err := files.GetBlobs(limit(t), &volleyv1.GetBlobsRequest{Digests: [][]byte{digest, absent}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if m, err := many.Recv(); (len(m.GetBlobs()) == 1) != exists {
+			t.Errorf("%s gets the stream %v, %v", c, m, err)
 		}
 		if !exists {
 			_, err = c.trySubmit(withFile())

@@ -61,6 +61,7 @@ type Server struct {
 	coordinators *coordinatorService
 	workerStore  *workerstore.Store
 	workerFiles  *workerstore.JobFiles
+	blobStore    *blob.Store
 	pauses       pauseDetector
 	awsKeys      *auth.AwsKeyGate
 	receipts     *receipts.Gate // nil unless standalone and without TLS
@@ -230,6 +231,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	}
 	s.engine = engine.New(e)
 	s.peers.engine = s.engine
+	s.blobStore = blobs
 	blobs.PackOnlyIf(func() bool { return s.engine.Writes(formatBlobPacks) })
 	if c.TLS != nil {
 		access := auth.Config{Engine: s.engine, CA: c.CA, GossipKeys: c.GossipKeys, Audit: c.Audit, Logger: c.Logger}
@@ -555,6 +557,9 @@ func (s *Server) Collect(ctx context.Context) error {
 	_, err := s.api.Blobs.Collect(ctx, time.Now().Add(-time.Minute))
 	return errors.Join(err, s.api.Blobs.SweepDeleted(ctx), workerstore.Collect(ctx, s.workerStore))
 }
+
+// BlobStore has the files of jobs, for a worker in this process to read.
+func (s *Server) BlobStore() *blob.Store { return s.blobStore }
 
 // DataBlobs is api.OutputStore.OnlyInBundles.
 func (s *Server) DataBlobs(ctx context.Context) ([]string, error) {

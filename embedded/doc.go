@@ -30,7 +30,8 @@
 // on another machine cannot be joined: Open fails.
 //
 // The directory has one worker. A process that wants one waits a second for each owner without, and then runs it as that
-// owner's guest, unless another guest does.
+// owner's guest, unless another guest does. The owner's own worker copies the files of jobs straight from the
+// coordinator's store. A guest's fetches them like any other worker, since only the owner may open that store.
 //
 // # Blocking
 //

@@ -97,6 +97,7 @@ func startOwner(ctx context.Context, d directory, lock *dirlock.Lock, c Config) 
 	if c.Worker {
 		dial := func(context.Context) (grpc.ClientConnInterface, io.Closer, error) { return srv.Conn(), nil, nil }
 		config := workerConfig(d, c, dial)
+		config.LocalBlobs = localBlobs{srv}
 		config.Unneeded = func(jobs []uint64) []uint64 { return srv.Unneeded(context.WithoutCancel(ctx), jobs) }
 		if agent, err = newAgentWhenFree(ctx, config); err != nil {
 			return nil, errors.Join(err, in.Close())

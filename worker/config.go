@@ -25,6 +25,14 @@ import (
 	"github.com/volley-batch/volley/worker/gpu"
 	"github.com/volley-batch/volley/worker/sandbox"
 	"github.com/volley-batch/volley/worker/spot"
+	"github.com/volley-batch/volley/worker/stage"
+)
+
+type (
+	// LocalBlobs is the type of Config.LocalBlobs.
+	LocalBlobs = stage.LocalBlobs
+	// BlobSection is where LocalBlobs has a blob.
+	BlobSection = stage.Section
 )
 
 // Config configures an Agent.
@@ -82,6 +90,9 @@ type Config struct {
 	// called at the start and then hourly, with all jobs that have files here. Default: the files of jobs
 	// that are forgotten while this worker is offline stay.
 	Unneeded func(jobs []uint64) []uint64
+	// LocalBlobs is the store of a coordinator in this process, from which tasks then get their files. Default: the
+	// files are fetched into the cache.
+	LocalBlobs LocalBlobs
 	// MinFreeBytes must be free on the disk of DataDir for tasks to start. Default: 64 MiB; negative: no
 	// minimum.
 	MinFreeBytes int64

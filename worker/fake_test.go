@@ -44,8 +44,10 @@ type coordinator struct {
 	fails int // of the next GetBlob calls
 	// serveBlob answers GetBlob if it is set.
 	serveBlob func(*volleyv1.GetBlobRequest, volleyv1.BlobService_GetBlobServer) error
-	reads     int
-	all       []*fakeSession
+	// serveBlobs answers GetBlobs. Without it, the coordinator is one that lacks the call.
+	serveBlobs func(*volleyv1.GetBlobsRequest, volleyv1.BlobService_GetBlobsServer) error
+	reads      int
+	all        []*fakeSession
 }
 
 // relax makes all sessions agree to everything, so that agents end soon.
@@ -130,6 +132,16 @@ func (c *coordinator) GetBlob(r *volleyv1.GetBlobRequest, stream volleyv1.BlobSe
 		return err
 	}
 	return stream.Send(&volleyv1.GetBlobResponse{Data: b[half:]})
+}
+
+func (c *coordinator) GetBlobs(r *volleyv1.GetBlobsRequest, stream volleyv1.BlobService_GetBlobsServer) error {
+	c.mu.Lock()
+	serve := c.serveBlobs
+	c.mu.Unlock()
+	if serve == nil {
+		return status.Error(codes.Unimplemented, "unknown method")
+	}
+	return serve(r, stream)
 }
 
 // fakeSession is one stream. Messages of the worker are kept until asked for.

@@ -5,7 +5,9 @@ package worker
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -138,6 +140,36 @@ func (k *link) readBlobFrom(ctx context.Context, digest []byte, offset int64, wr
 		return &volleyv1.GetBlobResponse{Data: m.GetData()[skip:]}, err
 	})
 	return cmp.Or(content.CopyTo(chunkstream.Writer{Send: write}))
+}
+
+// maxBlobsPerStream is the limit of GetBlobsRequest.digests.
+const maxBlobsPerStream = 10_000
+
+// readSmallBlobs is executor.Agent.ReadSmallBlobs. It waits for a connection.
+func (k *link) readSmallBlobs(ctx context.Context, digests [][]byte, each func(digest, content []byte)) error {
+	for part := range slices.Chunk(digests, maxBlobsPerStream) {
+		if err := k.readBlobStream(ctx, part, each); !errors.Is(err, io.EOF) {
+			return err
+		}
+	}
+	return nil
+}
+
+// readBlobStream returns io.EOF at the end of the stream.
+func (k *link) readBlobStream(ctx context.Context, digests [][]byte, each func(digest, content []byte)) error {
+	conn, err := k.awaitConn(ctx)
+	if err != nil {
+		return err
+	}
+	stream, err := volleyv1.NewBlobServiceClient(conn).GetBlobs(ctx, &volleyv1.GetBlobsRequest{Digests: digests})
+	for err == nil {
+		var m *volleyv1.GetBlobsResponse
+		m, err = stream.Recv()
+		for _, blob := range m.GetBlobs() {
+			each(blob.GetDigest(), blob.GetData())
+		}
+	}
+	return err
 }
 
 // putOutput stores the content of an output with the coordinator; it waits for a connection.

@@ -322,7 +322,7 @@ func TestInputs(t *testing.T) {
 	if dirs := x.workDirs(); len(dirs) != 0 {
 		t.Errorf("work directories stay although links are all they hold: %v", dirs)
 	}
-	x.s.send(&volleyv1.ConnectResponse{ForgetJobs: []uint64{1}})
+	x.s.send(&volleyv1.ConnectResponse{ForgetJobs: []uint64{1}, DeleteJobs: []uint64{1}})
 	// The next job is handled after the forgetting; blobs go in the background
 	// before the agent ends.
 	x.c.relax()

@@ -393,6 +393,11 @@ func (s *BlobService) GetBlob(req *volleyv1.GetBlobRequest, stream grpc.ServerSt
 	})
 }
 
+// GetBlobs implements BlobService.
+func (s *BlobService) GetBlobs(req *volleyv1.GetBlobsRequest, stream grpc.ServerStreamingServer[volleyv1.GetBlobsResponse]) error {
+	return sendSmallBlobs(s, req.GetDigests(), stream)
+}
+
 // sendBlob calls send with the parts of a blob or an output, from an offset on.
 func (s *BlobService) sendBlob(ctx context.Context, digest []byte, offset int64, send func([]byte) error) error {
 	var storeErr error

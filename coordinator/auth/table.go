@@ -73,6 +73,7 @@ var accessRules = map[string]accessRule{
 	blobs + "PutBlob":          {minRole: pki.Submitter, coordinator: true, writes: true},
 	blobs + "PutBlobs":         {minRole: pki.Submitter, coordinator: true, writes: true},
 	blobs + "GetBlob":          {minRole: pki.Submitter, worker: true, coordinator: true},
+	blobs + "GetBlobs":         {minRole: pki.Submitter, worker: true, coordinator: true},
 
 	volleyv1.WorkerService_Connect_FullMethodName: {worker: true, local: true, writes: true},
 

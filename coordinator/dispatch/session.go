@@ -133,7 +133,7 @@ func (s *session) addJobSpec(m *volleyv1.ConnectResponse, j *state.Job) {
 		return
 	}
 	s.jobs[j.ID] = true
-	m.Jobs = append(m.Jobs, &volleyv1.WorkerJob{Job: j.ID, JobId: j.IDString(), Spec: j.Spec, Size: j.MaxSize(), Secrets: s.d.secretsOf(j)})
+	m.Jobs = append(m.Jobs, &volleyv1.WorkerJob{Job: j.ID, JobId: j.IDString(), Spec: j.Spec, Size: j.MaxSize(), Secrets: s.d.secretsOf(j), User: new(j.User)})
 }
 
 // forget tells the worker of those purged jobs that it may know, and of all deleted ones. purged is

@@ -301,7 +301,7 @@ var layers = []layer{
 	{folder: "worker/internal/taskreads", allow: []string{"proto", "sharding", "internal"}, reason: "it observes what tasks read, and starts none"},
 	{folder: "worker/inputcheck", allow: []string{"proto", "sharding", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/fetch", allow: []string{"sharding", "internal/data/dataset/remote", "worker/stage"}, tests: []string{"internal"}, reason: "it downloads the objects of records; which task has them, it is told"},
-	{folder: "worker/workdir", allow: []string{"worker/stage"}, reason: "directories with the files of a job; it knows no process"},
+	{folder: "worker/workdir", allow: []string{"worker/stage"}, tests: []string{"proto"}, reason: "directories with the files of a job; it knows no process"},
 	{folder: "worker/internal/taskdir", allow: []string{"proto", "sharding", "internal", "internal/data/destination", "worker/stage", "worker/workdir"}, reason: "it works from what is on the disk, without a worker"},
 	{folder: "worker/retention", allow: []string{"internal", "worker/workdir", "worker/output", "worker/stage"}, reason: "it removes files; who needs them, it asks"},
 	{folder: "worker/script", allow: []string{"proto", "sharding", "worker/stage"}, reason: "a job's text becomes a command line and a file"},

@@ -79,6 +79,7 @@ type Config struct {
 	FileCacheBytes int64
 	HostCacheDir   string
 	SharesStoreDir bool
+	LocalBlobs     stage.LocalBlobs
 	MountRoots     []string
 	InPod          bool
 	// ProvidesProgram puts `volley` last on the PATH of all tasks: nobody has installed it on a pool's machine.
@@ -119,6 +120,8 @@ type Agent struct {
 	AwaitCoordinator apirelay.Coordinator
 	// ReadBlob reads an input file from the coordinator.
 	ReadBlob stage.Source
+	// ReadSmallBlobs calls each with those of the blobs that the coordinator sends in one stream. It may be nil.
+	ReadSmallBlobs func(ctx context.Context, digests [][]byte, each func(digest, content []byte)) error
 	// PutOutput stores the content of an output with the coordinator; it waits for a connection.
 	PutOutput func(ctx context.Context, digest []byte, content io.Reader) error
 	// AskUnneeded asks the coordinator which of the jobs it has forgotten.

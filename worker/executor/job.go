@@ -40,6 +40,7 @@ type Job struct {
 	recorder     *taskreads.Recorder
 	recorderOnce sync.Once
 
+	user    *string // who has submitted it; nil: not known
 	isArray bool
 	// encoded goes into the record of its supervised task; nil: it is in the specStore. It is set with Supervised.
 	encoded     []byte
@@ -69,7 +70,7 @@ type Job struct {
 // NewJob returns the job that m describes, without its secrets.
 func NewJob(m *volleyv1.WorkerJob) *Job {
 	j := &Job{
-		Number: m.GetJob(), ID: m.GetJobId(), Spec: m.GetSpec(), Size: m.GetSize(),
+		Number: m.GetJob(), ID: m.GetJobId(), Spec: m.GetSpec(), Size: m.GetSize(), user: m.User,
 		isArray: m.GetSpec().GetSpace() != nil, secretsKnown: make(chan struct{}), crawlLimit: crawlLimitOf(m.GetSpec()),
 	}
 	if j.hasSecret(remote.CredentialsSecret) {
@@ -93,7 +94,7 @@ func (j *Job) isPreparedWith(other *Job) bool {
 
 // encode returns the job as a WorkerJob without secrets.
 func (j *Job) encode() ([]byte, error) {
-	return proto.Marshal(&volleyv1.WorkerJob{Job: j.Number, JobId: j.ID, Spec: j.Spec, Size: j.Size})
+	return proto.Marshal(&volleyv1.WorkerJob{Job: j.Number, JobId: j.ID, Spec: j.Spec, Size: j.Size, User: j.user})
 }
 
 // SetSecrets stores the secrets of m. Only the first call counts; calls must not overlap.

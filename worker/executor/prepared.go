@@ -142,8 +142,9 @@ type Prepared struct {
 	gpusByNumber bool // see GpuRequest.by_number
 
 	inputs           []*volleyv1.Input
+	fetchedInputs    []*volleyv1.Input   // those that the job holds in the store of inputs
 	external         []string            // files and directories of the machine that tasks use in place
-	files            []string            // path of the content of each input
+	files            []string            // path of the content of each input; empty: see stage.NewProjectWithBlobs
 	checkpointDir    string              // left out of the project; empty: the job has no checkpoints
 	project          *stage.Project      // of the inputs
 	inputCheck       *inputcheck.Checker // of the inputs that tasks use in place
@@ -478,7 +479,7 @@ func (p *Prepared) hasInput(name string) bool {
 
 // stagedFiles returns everything that the job holds in the store of inputs.
 func (p *Prepared) stagedFiles() []*volleyv1.Input {
-	return slices.Concat(p.inputs, p.scripts(), p.dataBlobs)
+	return slices.Concat(p.fetchedInputs, p.scripts(), p.dataBlobs)
 }
 
 // HoldsFiles reports whether the job keeps files in the worker's cache. p may be nil.

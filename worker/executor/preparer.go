@@ -45,7 +45,7 @@ import (
 const (
 	fetchTries   = 6
 	fetchBackoff = 200 * time.Millisecond // before the second try; it doubles
-	// fetchesAtOnce hides the round trips of small files.
+	// fetchesAtOnce hides the round trips of files that travel alone.
 	fetchesAtOnce = 16
 
 	remoteShellName    = "volley" // in binDir
@@ -56,13 +56,14 @@ var errFetch = errors.New("input files not available")
 
 // preparer builds the Prepared of a job, and fetches its files. It is safe for concurrent use.
 type preparer struct {
-	cfg      *Config
-	log      *slog.Logger
-	stage    *stage.Store
-	fetched  *fetch.Store
-	wg       *sync.WaitGroup // counts its background goroutines
-	lookup   runner.Lookup
-	projects projectCache
+	cfg     *Config
+	log     *slog.Logger
+	stage   *stage.Store
+	fetched *fetch.Store
+	wg      *sync.WaitGroup // counts its background goroutines
+	lookup  runner.Lookup
+	// streaming has an element while small files arrive together, so that jobs with the same files fetch them once.
+	streaming chan struct{}
 
 	// shellDir holds the program with which ranks start programs on other nodes; empty: they cannot. It is
 	// set up for the first job that needs it. portableDir is the same for tasks in images.
@@ -221,7 +222,7 @@ func (p *preparer) prepareInputs(ctx context.Context, j *Job, prep *Prepared) er
 		prep.inputs = inputsBelow(prep.startSubdir, prep.inputs)
 	}
 	prep.inputs = replaceInputs(prep.inputs, inputsOfFiles(prep.startSubdir, j.Spec.GetJobInputs().GetCommon()))
-	files, err := p.fetchInputs(ctx, prep.inputs, j)
+	files, err := p.fetchProjectFiles(ctx, j, prep)
 	if err != nil {
 		return err
 	}
@@ -231,12 +232,14 @@ func (p *preparer) prepareInputs(ctx context.Context, j *Job, prep *Prepared) er
 		without = filepath.Join(prep.startSubdir, cmp.Or(c.GetDir(), saver.DefaultDir))
 	}
 	prep.files, prep.checkpointDir = files, without
-	if prep.project, err = p.projects.projectOf(j.Spec, prep.inputs, files, without); err != nil {
-		return errors.Join(err, p.stage.Release(prep.inputs))
+	prep.project, err = stage.NewProjectWithBlobs(prep.inputs, files, p.cfg.LocalBlobs, without)
+	if err != nil {
+		return errors.Join(err, p.stage.Release(prep.fetchedInputs))
 	}
 	if dir := j.Spec.GetLayout().GetUvProject(); dir != "" && j.Spec.GetWorkdir() == "" {
-		if prep.uv, err = uvproject.New(p.cfg.path(workDir), j.ID, prep.inputs, files, filepath.Join(prep.startSubdir, dir)); err != nil {
-			return errors.Join(err, p.stage.Release(prep.inputs))
+		prep.uv, err = uvproject.NewWithBlobs(p.cfg.path(workDir), j.ID, prep.inputs, files, p.cfg.LocalBlobs, filepath.Join(prep.startSubdir, dir))
+		if err != nil {
+			return errors.Join(err, p.stage.Release(prep.fetchedInputs))
 		}
 	}
 	if checker := inputcheck.NewForJob(ctx, watched, j.Spec); checker != nil {
@@ -271,6 +274,29 @@ func inputsBelow(startSubdir string, inputs []*volleyv1.Input) []*volleyv1.Input
 	return out
 }
 
+// fetchProjectFiles is fetchInputs for those of the job's inputs that slots do not copy from Config.LocalBlobs. It sets
+// prep.fetchedInputs.
+func (p *preparer) fetchProjectFiles(ctx context.Context, j *Job, prep *Prepared) ([]string, error) {
+	var positions []int
+	var inputs []*volleyv1.Input
+	for i, in := range prep.inputs {
+		if !p.stage.NeedsNoFetch(in) {
+			positions = append(positions, i)
+			inputs = append(inputs, in)
+		}
+	}
+	paths, err := p.fetchInputs(ctx, inputs, j)
+	if err != nil {
+		return nil, err
+	}
+	prep.fetchedInputs = inputs
+	files := make([]string, len(prep.inputs))
+	for n, i := range positions {
+		files[i] = paths[n]
+	}
+	return files, nil
+}
+
 // fetchInputs puts the inputs into the store and returns their paths. The caller releases them, unless
 // there is an error.
 func (p *preparer) fetchInputs(ctx context.Context, inputs []*volleyv1.Input, j *Job) ([]string, error) {
@@ -286,10 +312,16 @@ func (p *preparer) fetchInputs(ctx context.Context, inputs []*volleyv1.Input, j 
 	}
 	step := j.preparation.begin("fetching input files", total)
 	defer step.end()
+	small := smallFiles{store: p.stage, inputs: inputs, paths: files, step: step}
+	p.fetchSmallFiles(ctx, j, &small)
 	group, tries := errgroup.WithContext(ctx)
 	group.SetLimit(fetchesAtOnce)
 	fetched := make([]*volleyv1.Input, len(inputs))
 	for i, in := range inputs {
+		if files[i] != "" {
+			fetched[i] = in
+			continue
+		}
 		group.Go(func() (err error) {
 			if files[i], err = p.fetchInput(tries, in, j, step); err != nil {
 				return explainLostInput(j.Spec, in, err)
@@ -307,6 +339,35 @@ func (p *preparer) fetchInputs(ctx context.Context, inputs []*volleyv1.Input, j 
 		err = p.cfg.cache.ExplainNoSpace(err, total)
 	}
 	return nil, errors.Join(fmt.Errorf("%w: %w", errFetch, err), releaseErr)
+}
+
+// fetchSmallFiles gets as many as it can in one stream. It leaves all errors to fetchInput, which asks for each of the
+// others: older coordinators have no such stream.
+func (p *preparer) fetchSmallFiles(ctx context.Context, j *Job, files *smallFiles) {
+	canStream := p.cfg.LocalBlobs == nil && p.cfg.Agent.ReadSmallBlobs != nil
+	if !canStream {
+		return
+	}
+	if missing := files.takeStored(ctx); len(missing) < 2 {
+		return
+	}
+	_ = j.downloads.watchTry(ctx, nil, func(moved func()) error {
+		select {
+		case p.streaming <- struct{}{}:
+			defer func() { <-p.streaming }()
+		case <-ctx.Done():
+			return nil
+		}
+		missing := files.takeStored(ctx) // another job may have fetched some meanwhile
+		err := p.cfg.Agent.ReadSmallBlobs(ctx, missing, func(digest, content []byte) {
+			moved()
+			files.add(ctx, digest, content)
+		})
+		if err != nil {
+			p.log.Debug("input files are fetched one by one", "job", j.ID, "error", err)
+		}
+		return nil
+	})
 }
 
 // bytesToFetch is 0 for an input that is read in place, or whose size is not known.
@@ -358,7 +419,7 @@ func (p *preparer) prepareScript(ctx context.Context, spec *volleyv1.JobSpec, pr
 			file = proto.CloneOf(file)
 			file.Path = filepath.Join(prep.startSubdir, file.GetPath())
 		}
-		prep.project, err = stage.NewProject(append(slices.Clip(prep.inputs), file), append(slices.Clip(prep.files), prep.script.Path()), prep.checkpointDir)
+		prep.project, err = stage.NewProjectWithBlobs(append(slices.Clip(prep.inputs), file), append(slices.Clip(prep.files), prep.script.Path()), p.cfg.LocalBlobs, prep.checkpointDir)
 	}
 	return err
 }

@@ -164,12 +164,13 @@ func Open(cfg Config) (p *Processes, err error) {
 		p.stage.KeepIn(p.cfg.cache, p.log)
 	}
 	if err == nil {
+		p.stage.UseLocal(p.cfg.LocalBlobs)
 		p.fetched, err = openFetched(p.cfg, p.adopted)
 	}
 	if err == nil {
 		p.images, err = openImageLoader(p.cfg)
 	}
-	p.preparer = preparer{cfg: p.cfg, log: p.log, stage: p.stage, fetched: p.fetched, wg: &p.wg}
+	p.preparer = preparer{cfg: p.cfg, log: p.log, stage: p.stage, fetched: p.fetched, wg: &p.wg, streaming: make(chan struct{}, 1)}
 	if err == nil {
 		p.recordLogs, err = openRecordLogs(p.cfg.path(recordsDir), cfg.Epoch, p.adopted)
 	}
@@ -178,6 +179,7 @@ func Open(cfg Config) (p *Processes, err error) {
 	}
 	if err == nil {
 		p.readMonitor.Dir, p.readMonitor.DataDir, p.readMonitor.CacheDir = p.sockets.Path, p.cfg.DataDir, p.cfg.cache.Dir()
+		p.readMonitor.SetSupervisor(p.supervisorPID)
 		var running []string
 		for _, x := range p.adopted {
 			p.sockets.Reserve(x.socket)
@@ -201,6 +203,17 @@ func Open(cfg Config) (p *Processes, err error) {
 		return nil, errors.Join(err, p.Output.Close())
 	}
 	return p, nil
+}
+
+// supervisorPID is 0 while no supervisor runs.
+func (p *Processes) supervisorPID() int {
+	if p.Supervisor == nil {
+		return 0
+	}
+	if c := p.Supervisor.Client(); c != nil && c.IsAttached() {
+		return c.PID()
+	}
+	return 0
 }
 
 // addSpareProc raises GOMAXPROCS by one, once per process. Slots wait for their tasks in system calls.
@@ -497,12 +510,12 @@ func (p *Processes) useSupervisor(j *Job) bool {
 	return true
 }
 
-// Forget releases, in the background, what only the tasks of the jobs needed. A job that is not prepared yet
-// has nil. It may be called under the agent's lock.
+// Forget releases, in the background, what only the tasks of the jobs needed; their files stay in the cache. A job that
+// is not prepared yet has nil. It may be called under the agent's lock.
 func (p *Processes) Forget(jobs map[*Job]*Prepared) {
 	p.wg.Go(func() {
 		for j, prep := range jobs {
-			p.ReleaseFiles(j, prep)
+			p.releaseFiles(j, prep, p.stage.ReleaseToCache)
 			if j.hasSpecFile.Load() {
 				p.specs.remove(j.Number)
 			}
@@ -513,11 +526,13 @@ func (p *Processes) Forget(jobs map[*Job]*Prepared) {
 
 // ReleaseFiles removes the files that no other job uses of a job without tasks. prep, which may be nil, is of no use
 // afterwards. It blocks on the disk.
-func (p *Processes) ReleaseFiles(j *Job, prep *Prepared) {
-	err := p.stage.Release(p.space.takeAdoptedFiles(j.Number))
+func (p *Processes) ReleaseFiles(j *Job, prep *Prepared) { p.releaseFiles(j, prep, p.stage.Release) }
+
+func (p *Processes) releaseFiles(j *Job, prep *Prepared, release func([]*volleyv1.Input) error) {
+	err := release(p.space.takeAdoptedFiles(j.Number))
 	if prep != nil && prep.err == nil {
 		prep.environment.Release()
-		err = errors.Join(err, p.stage.Release(prep.stagedFiles()), prep.removeObjects(), prep.uv.RemoveAll())
+		err = errors.Join(err, release(prep.stagedFiles()), prep.removeObjects(), prep.uv.RemoveAll())
 	}
 	if err != nil {
 		p.log.Warn("cannot remove input files", "job", j.ID, "error", err)

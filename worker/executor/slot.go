@@ -295,7 +295,12 @@ func (s *Slot) prepareForJob(t *Task) error {
 		}
 	}
 	s.prep, s.lastWarmEnd, s.replacements = nil, warmEnd{}, warm.Replacements{}
-	s.workdir.SwitchJob(t.Prepared.project, t.Size == 1 && t.Spec.GetWorkdir() == "")
+	s.workdir.SwitchUser(t.job.user)
+	if t.Spec.GetWorkdir() == "" {
+		s.workdir.SwitchJob(t.Prepared.project, t.Size == 1)
+	} else {
+		s.workdir.SwitchJob(nil, false)
+	}
 	s.command.prep = t.Prepared
 	s.command.env.SetBase(t.Prepared.baseEnv)
 	s.point = sharding.Point{}
@@ -418,11 +423,8 @@ func (s *Slot) fetchOwnInputs(c *execution) error {
 		return err
 	}
 	c.ownInputs = inputs
-	if c.project, err = s.prep.project.With(inputs, files); err != nil {
-		return err
-	}
-	s.workdir.SwitchJob(c.project, true)
-	return nil
+	c.project, err = s.prep.project.With(inputs, files)
+	return err
 }
 
 // awaitSpace blocks until no disk is full. It returns false if the task is stopped first, or the worker leaves.

@@ -3,11 +3,12 @@
 package stage
 
 import (
+	"cmp"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -17,11 +18,11 @@ import (
 // time. A killed worker process leaves the tree where its last task ran.
 const treeAttribute = "user.volley.project"
 
-// markTree stores the project's creation time, in Unix seconds, on a tree's directory for StripAbandoned;
-// 0: the tree is incomplete and no task has used it. On file systems without extended attributes,
+// markTree stores the project's creation time, in Unix seconds, and the mark of its files on a tree's directory for
+// StripAbandoned; 0: the tree is incomplete and has nothing of a task. On file systems without extended attributes,
 // abandoned trees are not cleaned up.
 func markTree(dir string, made int64) {
-	_ = unix.Setxattr(dir, treeAttribute, strconv.AppendInt(nil, made, 10), 0)
+	_ = unix.Setxattr(dir, treeAttribute, fmt.Appendf(nil, "%d %d", made, markOf(processStart)), 0)
 }
 
 // StripAbandoned is Strip for a working directory that a killed worker process has left. It recognises
@@ -31,13 +32,13 @@ func StripAbandoned(dir string) {
 	if info, err := os.Lstat(dir); err != nil || !info.IsDir() {
 		return
 	}
-	var b [20]byte
+	var b [32]byte
 	n, err := unix.Getxattr(dir, treeAttribute, b[:])
 	if err != nil {
 		return // not the directory of a tree
 	}
-	seconds, err := strconv.ParseInt(string(b[:n]), 10, 64)
-	if err != nil {
+	var seconds, mark int64
+	if fields, _ := fmt.Sscan(string(b[:n]), &seconds, &mark); fields == 0 {
 		return
 	}
 	if seconds == 0 {
@@ -50,6 +51,7 @@ func StripAbandoned(dir string) {
 	}
 	defer top.Close() //nolint:errcheck // only read
 	made := time.Unix(seconds, 0)
+	timeMark := cmp.Or(time.Duration(mark), markOf(made)) // releases before 0.5.0 store none
 	var dirs []string
 	_ = fs.WalkDir(top.FS(), ".", func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -65,7 +67,7 @@ func StripAbandoned(dir string) {
 		case err != nil || path == ".":
 		case info.IsDir():
 			dirs = append(dirs, path)
-		case isFileTime(info.ModTime(), made):
+		case isFileTime(info.ModTime(), made, timeMark):
 			_ = top.Remove(path) // leftovers are harmless
 		}
 		return nil

@@ -18,6 +18,11 @@
 // environment has ten thousand files that nobody changes. Tasks get one link to it. Hard-linking each
 // file would cost a slot a second, and a change to one would show in all slots.
 //
+// The files of a job that has ended stay for the next one, until a Sweep. So an edit costs the transfer of one file.
+//
+// A worker in the process of its coordinator fetches no file of a project: slots copy from [LocalBlobs]. Only what tasks
+// use at a path of its own comes into the store, without a transfer: archives, large files and the data of maps.
+//
 // Methods may be called concurrently.
 //
 // # Trees
@@ -33,9 +38,11 @@
 // events or a directory was replaced, the tree is created again. Where a rename cannot refuse to replace
 // its target (macOS), each task gets its own copies.
 //
+// From one job to the next, Tree.Update changes the files that differ in content, mode or time, and no others.
+//
 // Files share their blocks with the store where the file system can (XFS, Btrfs). Those above
 // 64 MiB are links into the store, to be read only.
 //
-// Files keep their modification times, to the millisecond: see fileTime. Compiled Python modules
-// (__pycache__) stay for the next task of the job in the slot, and are no result.
+// Files keep their modification times, to the millisecond: see setFileTimes. Compiled Python modules
+// (__pycache__) stay in the tree until the content of any file changes, and are no result.
 package stage

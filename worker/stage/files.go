@@ -21,6 +21,11 @@ type dirOpener struct {
 	top *os.Root
 	dir string
 	sub *os.Root // of dir; nil: none is open
+	// file is the directory fileDir, for calls that take a descriptor; nil: none is open.
+	file    *os.File
+	fileDir string
+	// plainMode is a mode that a new file has got as it was asked for, in spite of the umask.
+	plainMode fs.FileMode
 	// owner is the user who owns the tree and gets new entries too; nil: the worker's user.
 	owner *syscall.Stat_t
 }
@@ -65,8 +70,95 @@ func (d *dirOpener) dirOf(path string) (*os.Root, string, error) {
 	return d.sub, name, nil
 }
 
-// closeSub closes the directory that dirOf has opened last.
+// descriptorOf is dirOf for system calls on a clean path, of which an os.Root would make several.
+func (d *dirOpener) descriptorOf(path string) (fd int, name string, err error) {
+	dir, name := splitPath(path)
+	if d.file == nil || d.fileDir != dir {
+		d.closeFile()
+		d.file, err = d.top.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY, 0)
+		if err != nil {
+			return 0, "", err
+		}
+		d.fileDir = dir
+	}
+	return int(d.file.Fd()), name, nil
+}
+
+// callAt makes a system call on a path, again if a signal interrupts it.
+func (d *dirOpener) callAt(path string, call func(dir int, name string) error) error {
+	dir, name, err := d.descriptorOf(path)
+	if err != nil {
+		return err
+	}
+	for {
+		if err := call(dir, name); !errors.Is(err, unix.EINTR) {
+			return err
+		}
+	}
+}
+
+// splitPath returns the directory and the name of a clean relative path.
+func splitPath(path string) (dir, name string) {
+	if i := strings.LastIndexByte(path, '/'); i >= 0 {
+		return path[:i], path[i+1:]
+	}
+	return ".", path
+}
+
+// createFile makes a file with the content and the mode.
+func (d *dirOpener) createFile(path string, mode fs.FileMode, content Section) error {
+	var fd int
+	err := d.callAt(path, func(dir int, name string) (err error) {
+		fd, err = unix.Openat(dir, name, unix.O_CREAT|unix.O_EXCL|unix.O_WRONLY|unix.O_CLOEXEC, uint32(mode))
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	f := os.NewFile(uintptr(fd), path)
+	if err = content.copyTo(f); err == nil {
+		err = d.completeMode(f, mode)
+	}
+	return cmp.Or(err, closeWrittenFile(d.top, path, f, mode))
+}
+
+// completeMode gives a new file the bits that the umask has taken.
+func (d *dirOpener) completeMode(f *os.File, mode fs.FileMode) error {
+	if mode == d.plainMode {
+		return nil
+	}
+	if info, err := f.Stat(); err == nil && info.Mode() == mode {
+		d.plainMode = mode
+		return nil
+	}
+	return f.Chmod(mode)
+}
+
+// setTime sets the modification time of a file or a symbolic link, and not of where that leads.
+func (d *dirOpener) setTime(path string, t time.Time) error {
+	ts := unix.NsecToTimespec(t.UnixNano())
+	return d.callAt(path, func(dir int, name string) error {
+		return unix.UtimesNanoAt(dir, name, []unix.Timespec{ts, ts}, unix.AT_SYMLINK_NOFOLLOW)
+	})
+}
+
+// stampAt follows no link.
+func (d *dirOpener) stampAt(path string) (stamp, error) {
+	var st unix.Stat_t
+	err := d.callAt(path, func(dir int, name string) error { return unix.Fstatat(dir, name, &st, unix.AT_SYMLINK_NOFOLLOW) })
+	return stampOf(&st), err
+}
+
+func (d *dirOpener) closeFile() {
+	if d.file != nil {
+		_ = d.file.Close() // only read
+		d.file = nil
+	}
+}
+
+// closeSub closes the directories that dirOf and descriptorOf have opened last.
 func (d *dirOpener) closeSub() {
+	d.closeFile()
 	if d.sub != nil {
 		_ = d.sub.Close() // only read
 		d.sub = nil
@@ -104,17 +196,6 @@ func moveEntry(from, to *os.Root, name string) error {
 		return err
 	}
 	return to.Chmod(name, info.Mode())
-}
-
-// setLinkTime sets the modification time of a symbolic link, and not of where it leads.
-func setLinkTime(dir *os.Root, name string, t time.Time) error {
-	f, err := dir.Open(".")
-	if err != nil {
-		return err
-	}
-	defer f.Close() // only read
-	ts := unix.NsecToTimespec(t.UnixNano())
-	return unix.UtimesNanoAt(int(f.Fd()), name, []unix.Timespec{ts, ts}, unix.AT_SYMLINK_NOFOLLOW)
 }
 
 // RemoveAll is os.RemoveAll for a tree that may have read-only directories.

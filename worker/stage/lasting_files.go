@@ -114,6 +114,9 @@ func (l *lastingFiles) holdFile(ctx context.Context, in *volleyv1.Input, name st
 }
 
 func (l *lastingFiles) addFile(ctx context.Context, in *volleyv1.Input, path string, source Source) error {
+	if source == nil {
+		return errNotStored
+	}
 	l.mu.Lock()
 	refusedAt := l.refusedAt
 	l.mu.Unlock()

@@ -16,6 +16,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -30,7 +32,8 @@ const (
 type Project struct {
 	entries   []entry // a directory before its contents
 	index     map[string]int
-	createdAt time.Time // when it was laid out, in whole seconds
+	createdAt time.Time  // when it was laid out, in whole seconds
+	local     LocalBlobs // has the content of the copied entries without a source
 }
 
 type entryKind uint8
@@ -50,61 +53,89 @@ type entry struct {
 	input    *volleyv1.Input // nil: an implied parent directory
 }
 
+func kindOf(in *volleyv1.Input) entryKind {
+	switch {
+	case in.GetLink() != "", in.GetExternal() != "":
+		return linked
+	case in.GetArchive(), in.GetSize() > maxCopyBytes:
+		return linked
+	case in.GetDirectory():
+		return directory
+	}
+	return copied
+}
+
 // NewProject lays out the inputs, whose content Fetch has put at the paths in files. It leaves out
 // excludeDir and its contents, unless that is empty.
 func NewProject(inputs []*volleyv1.Input, files []string, excludeDir string) (*Project, error) {
-	p := &Project{createdAt: time.Now().Truncate(time.Second)}
-	known := make(map[string]*entry, len(inputs))
+	return NewProjectWithBlobs(inputs, files, nil, excludeDir)
+}
+
+// NewProjectWithBlobs is NewProject with an empty path for each input that Store.NeedsNoFetch. local has their content.
+func NewProjectWithBlobs(inputs []*volleyv1.Input, files []string, local LocalBlobs, excludeDir string) (*Project, error) {
+	p := &Project{
+		createdAt: time.Now().Truncate(time.Second), local: local,
+		entries: make([]entry, 0, len(inputs)+len(inputs)/4), index: make(map[string]int, len(inputs)),
+	}
 	external := map[string]bool{} // directories that are read in place, with their contents
-	newest := int64(0)
 	for _, in := range inputs {
-		newest = max(newest, in.GetModifiedMs())
 		if in.GetExternal() != "" && in.GetDirectory() {
 			external[filepath.Clean(filepath.FromSlash(in.GetPath()))] = true
 		}
 	}
 	for i, in := range inputs {
-		e := entry{path: filepath.Clean(filepath.FromSlash(in.GetPath())), source: files[i], mode: fs.FileMode(in.GetMode()) & fs.ModePerm, input: in}
+		e := entry{path: filepath.Clean(filepath.FromSlash(in.GetPath())), kind: kindOf(in), source: files[i], mode: fs.FileMode(in.GetMode()) & fs.ModePerm, input: in}
 		if excludeDir != "" && (e.path == excludeDir || strings.HasPrefix(e.path, excludeDir+"/")) {
 			continue
 		}
 		if len(external) > 0 && isBelowAny(e.path, external) {
 			continue
 		}
-		switch {
-		case in.GetLink() != "", in.GetExternal() != "", in.GetArchive(), in.GetSize() > maxCopyBytes:
-			e.kind = linked
-		case in.GetDirectory():
-			e.kind, e.mode = directory, cmp.Or(e.mode, 0o755)
-		default:
+		switch e.kind {
+		case directory:
+			e.mode = cmp.Or(e.mode, 0o755)
+		case copied:
 			e.mode = cmp.Or(e.mode, 0o644)
+		case linked:
 		}
-		e.modified = fileTime(in.GetModifiedMs(), newest, p.createdAt)
-		if known[e.path] != nil {
+		if p.Has(e.path) {
 			return nil, fmt.Errorf("input %q is there twice", in.GetPath())
 		}
-		known[e.path] = &e
-		p.entries = append(p.entries, e)
+		p.add(e)
 	}
-	for _, e := range p.entries { // the appended entries need no visit: the inner loop adds their parents
-		for dir := filepath.Dir(e.path); dir != "."; dir = filepath.Dir(dir) {
-			if above := known[dir]; above == nil {
-				known[dir] = &entry{path: dir, kind: directory, mode: 0o755}
-				p.entries = append(p.entries, *known[dir])
-			} else if above.kind != directory {
-				return nil, fmt.Errorf("input %q lies in %q, which is no directory of the project", e.path, dir)
-			}
-		}
+	setFileTimes(p.entries, p.createdAt)
+	if err := p.addParents(); err != nil {
+		return nil, err
 	}
 	slices.SortFunc(p.entries, func(a, b entry) int { return strings.Compare(a.path, b.path) })
-	p.index = make(map[string]int, len(p.entries))
 	for i := range p.entries {
 		p.index[p.entries[i].path] = i
 	}
 	return p, nil
 }
 
-// With returns a project that also has these inputs, in place of those at the same paths. p may be nil.
+func (p *Project) add(e entry) {
+	p.index[e.path] = len(p.entries)
+	p.entries = append(p.entries, e)
+}
+
+// addParents adds the directories that the entries imply.
+func (p *Project) addParents() error {
+	for i := 0; i < len(p.entries); i++ { // the added ones have parents too
+		dir, _ := splitPath(p.entries[i].path)
+		above, isKnown := p.index[dir]
+		switch {
+		case dir == ".":
+		case !isKnown:
+			p.add(entry{path: dir, kind: directory, mode: 0o755})
+		case p.entries[above].kind != directory:
+			return fmt.Errorf("input %q lies in %q, which is no directory of the project", p.entries[i].path, dir)
+		}
+	}
+	return nil
+}
+
+// With returns a project that also has these fetched inputs, in place of those at the same paths. p may be nil.
 func (p *Project) With(inputs []*volleyv1.Input, files []string) (*Project, error) {
 	added, err := NewProject(inputs, files, "")
 	if err != nil || p == nil {
@@ -116,7 +147,7 @@ func (p *Project) With(inputs []*volleyv1.Input, files []string) (*Project, erro
 			inputs, files = append(inputs, e.input), append(files, e.source)
 		}
 	}
-	return NewProject(inputs, files, "")
+	return NewProjectWithBlobs(inputs, files, p.local, "")
 }
 
 // isBelowAny says whether a path is below one of the directories.
@@ -158,19 +189,21 @@ func (p *Project) Put(dir string) error {
 	}
 	defer at.close()
 	for i := range p.entries {
-		if err := p.entries[i].put(at); err != nil {
-			return fmt.Errorf("put %q in place: %w", p.entries[i].path, withoutPath(err))
+		if err := p.entries[i].put(at, p.local); err != nil {
+			return p.entries[i].explain(err)
 		}
 	}
-	// Set the modes of directories last, since they may be read-only.
 	for i := len(p.entries) - 1; i >= 0; i-- {
-		if e := &p.entries[i]; e.kind == directory {
-			if err := at.top.Chmod(e.path, e.mode); err != nil {
-				return fmt.Errorf("put %q in place: %w", e.path, withoutPath(err))
-			}
+		if err := p.entries[i].completeDirMode(at); err != nil {
+			return p.entries[i].explain(err)
 		}
 	}
 	return nil
+}
+
+// explain returns the error for an entry that cannot be created.
+func (e *entry) explain(err error) error {
+	return fmt.Errorf("put %q in place: %w", e.path, withoutPath(err))
 }
 
 // withoutPath strips from an error the path on this node, which would mean nothing to the user.
@@ -184,48 +217,44 @@ func withoutPath(err error) error {
 	return err
 }
 
-// put creates the entry in a working directory.
-func (e *entry) put(at *dirOpener) error {
-	root, name, err := at.dirOf(e.path)
-	if err != nil {
-		return err
-	}
+// put creates the entry in a working directory. A directory needs completeDirMode when it is filled.
+func (e *entry) put(at *dirOpener, local LocalBlobs) (err error) {
 	switch e.kind {
 	case directory:
-		err = root.Mkdir(name, 0o700)
+		err = at.callAt(e.path, func(dir int, name string) error { return unix.Mkdirat(dir, name, uint32(e.mode|0o700)) })
 	case linked:
-		if err = root.Symlink(e.source, name); err == nil {
-			err = setLinkTime(root, name, e.modified)
-		}
-	default:
-		err = copyFile(root, name, e)
+		err = at.callAt(e.path, func(dir int, name string) error { return unix.Symlinkat(e.source, dir, name) })
+	case copied:
+		err = e.readContent(local, func(content Section) error { return at.createFile(e.path, e.mode, content) })
 	}
-	if err == nil && at.owner != nil {
-		err = root.Lchown(name, int(at.owner.Uid), int(at.owner.Gid))
+	if err == nil && e.kind != directory {
+		err = at.setTime(e.path, e.modified)
 	}
-	return err
+	if err != nil || at.owner == nil {
+		return err
+	}
+	return at.callAt(e.path, func(dir int, name string) error {
+		return unix.Fchownat(dir, name, int(at.owner.Uid), int(at.owner.Gid), unix.AT_SYMLINK_NOFOLLOW)
+	})
 }
 
-func copyFile(root *os.Root, name string, e *entry) error {
-	src, err := os.Open(e.source)
-	if err != nil {
+func (e *entry) readContent(local LocalBlobs, read func(Section) error) error {
+	if e.source == "" && local != nil {
+		return local.Read(e.input.GetDigest(), read)
+	}
+	return readWholeFile(e.source, read)
+}
+
+// completeDirMode gives a directory its mode, which may be read-only, or have bits that the umask has taken.
+func (e *entry) completeDirMode(at *dirOpener) error {
+	if e.kind != directory {
+		return nil
+	}
+	is, err := at.stampAt(e.path)
+	if err != nil || is.mode&^unix.S_IFMT == uint32(e.mode) {
 		return err
 	}
-	defer src.Close() // only read
-	dst, err := root.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	if !cloneFile(dst, src) {
-		_, err = io.Copy(dst, src)
-	}
-	if err == nil {
-		err = dst.Chmod(e.mode)
-	}
-	if err = errors.Join(err, closeWrittenFile(root, name, dst, e.mode)); err != nil {
-		return err
-	}
-	return root.Chtimes(name, e.modified, e.modified)
+	return at.top.Chmod(e.path, e.mode)
 }
 
 // Strip removes the project's unchanged files from dir, and leaves what a task has created or changed. It
@@ -302,7 +331,7 @@ func (p *Project) PutTree(dir string, w *Watcher) (_ *Tree, err error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &Tree{project: p, dirs: at, stamps: make([]stamp, len(p.entries)), touched: make(map[string]bool)}
+	t := &Tree{project: p, dirs: at, stamps: make([]stamp, len(p.entries)), touched: make(map[string]bool), compiled: make(map[string]bool)}
 	defer func() {
 		if err != nil {
 			t.Close()
@@ -312,13 +341,13 @@ func (p *Project) PutTree(dir string, w *Watcher) (_ *Tree, err error) {
 	if err != nil {
 		return nil, err
 	}
-	t.owner, t.mode = stampOf(info).owner, info.Mode()
+	t.owner = uidOf(info)
+	t.mode = info.Mode()
 	markTree(dir, p.createdAt.Unix())
-	// Watch before taking the stamps, or a change in between would be missed.
 	t.watch = w.watch(t, dir)
 	for i := range p.entries {
-		if err := t.updateStamp(i); err != nil {
-			return nil, fmt.Errorf("put %q in place: %w", p.entries[i].path, withoutPath(err))
+		if err := t.follow(dir, i); err != nil {
+			return nil, err
 		}
 	}
 	return t, nil

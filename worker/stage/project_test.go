@@ -85,6 +85,7 @@ func TestProjectAsItLies(t *testing.T) {
 	p := project(
 		t,
 		file("pkg/sub/mod.py", 0o644), file("run.sh", 0o755), file("id_key", 0o600), file("read", 0o444), file("old", 0),
+		file("shared/a", 0o666), file("shared/b", 0o666), &volleyv1.Input{Path: "shared", Directory: true, Mode: 0o777},
 		&volleyv1.Input{Path: "out", Directory: true, Mode: 0o700},
 		&volleyv1.Input{Path: "closed", Directory: true, Mode: 0o555}, file("closed/f", 0o644),
 		&volleyv1.Input{Path: "pkg/latest", Link: "../run.sh"},
@@ -96,6 +97,7 @@ func TestProjectAsItLies(t *testing.T) {
 		"closed": "dr-xr-xr-x", "closed/f": "-rw-r--r-- closed/f", "data": "-> " + data, "id_key": "-rw------- id_key", "old": "-rw-r--r-- old",
 		"out": "drwx------", "pkg": "drwxr-xr-x", "pkg/latest": "-> ../run.sh", "pkg/sub": "drwxr-xr-x",
 		"pkg/sub/mod.py": "-rw-r--r-- pkg/sub/mod.py", "read": "-r--r--r-- read", "run.sh": "-rwxr-xr-x run.sh",
+		"shared": "drwxrwxrwx", "shared/a": "-rw-rw-rw- shared/a", "shared/b": "-rw-rw-rw- shared/b",
 	}
 	if diff := cmp.Diff(want, tree(t, dir)); diff != "" {
 		t.Error(diff)
@@ -153,6 +155,24 @@ func TestFileTimes(t *testing.T) {
 		}
 		if s, b, o := modified("sim.c"), modified("sim"), modified("out"); s-b != 5 || o <= s || ahead < 0 && s != source.GetModifiedMs() {
 			t.Errorf("clock ahead by %s: source of %d has %d, its product %d, a new file %d", ahead, source.GetModifiedMs(), s, b, o)
+		}
+	}
+}
+
+func TestMoveBack(t *testing.T) {
+	t.Parallel()
+	const latest = 100_000
+	for name, tt := range map[string]struct {
+		times []int64
+		want  map[int64]int64
+	}{
+		"all are old":               {[]int64{5, latest}, nil},
+		"an edit moves no old file": {[]int64{5, 98_000, 100_700}, map[int64]int64{100_700: latest}},
+		"close ones keep distance":  {[]int64{100_500, 5, 99_900, 100_500}, map[int64]int64{100_500: latest, 99_900: 99_400}},
+		"a clock far ahead":         {[]int64{900_000, 500_000, 99_000, 5}, map[int64]int64{900_000: latest, 500_000: 99_000, 99_000: 98_000}},
+	} {
+		if diff := cmp.Diff(tt.want, moveBack(tt.times, latest)); diff != "" {
+			t.Errorf("%s: %s", name, diff)
 		}
 	}
 }

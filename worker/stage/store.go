@@ -3,6 +3,7 @@
 package stage
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"context"
@@ -38,10 +39,12 @@ type Store struct {
 	boot string // boot ID, a part of the names of unpacked archives
 	// lasting is tried before dir. nil: there is none.
 	lasting *lastingFiles
+	local   LocalBlobs // nil: the coordinator is in another process
 
 	mu        sync.Mutex
 	fetching  map[string]chan struct{} // closed when that transfer has ended
 	refCounts map[string]int           // references, by file name
+	overdue   map[string]bool          // files that only a reference has saved from a Sweep
 
 	transfers atomic.Int64 // that have succeeded
 }
@@ -67,7 +70,7 @@ func Open(dir string) (*Store, error) {
 			return nil, fmt.Errorf("open blob store: %w", err)
 		}
 	}
-	s := &Store{dir: dir, boot: bootSuffix(), fetching: make(map[string]chan struct{}), refCounts: make(map[string]int)}
+	s := &Store{dir: dir, boot: bootSuffix(), fetching: make(map[string]chan struct{}), refCounts: make(map[string]int), overdue: make(map[string]bool)}
 	if err := s.sweepUnpacked(); err != nil {
 		return nil, fmt.Errorf("open blob store: %w", err)
 	}
@@ -80,6 +83,16 @@ func (s *Store) KeepIn(cache *hostcache.Cache, log *slog.Logger) {
 	s.lasting = &lastingFiles{cache: cache, log: log, held: map[string]heldContent{}}
 }
 
+// UseLocal makes the store take content from the coordinator in this process, as far as that has it. It must be called
+// before the first Fetch.
+func (s *Store) UseLocal(blobs LocalBlobs) { s.local = blobs }
+
+// NeedsNoFetch reports whether projects copy an input straight from the blobs of UseLocal.
+func (s *Store) NeedsNoFetch(in *volleyv1.Input) bool {
+	isCopied := s.local != nil && hasStoredContent(in) && kindOf(in) == copied
+	return isCopied && ValidateInput(in) == nil && hasContentOf(s.local, in)
+}
+
 // Reserve keeps what the cache has of the inputs from eviction until release is called. Fetch is cheaper meanwhile.
 func (s *Store) Reserve(ctx context.Context, inputs []*volleyv1.Input) (release func()) {
 	if s.lasting == nil {
@@ -87,7 +100,7 @@ func (s *Store) Reserve(ctx context.Context, inputs []*volleyv1.Input) (release 
 	}
 	var names []string
 	for _, in := range inputs {
-		if hasStoredContent(in) && !in.GetArchive() {
+		if IsFile(in) {
 			name, _ := s.contentName(in)
 			names = append(names, name)
 		}
@@ -150,6 +163,9 @@ func hasStoredContent(in *volleyv1.Input) bool {
 	return in.GetExternal() == "" && in.GetLink() == "" && !in.GetDirectory()
 }
 
+// IsFile reports whether an input is a single file whose content comes from the coordinator.
+func IsFile(in *volleyv1.Input) bool { return hasStoredContent(in) && !in.GetArchive() }
+
 // UnknownSize is the Input.Size of a blob that is known only by its digest.
 const UnknownSize = -1
 
@@ -184,18 +200,37 @@ func (s *Store) Fetch(ctx context.Context, in *volleyv1.Input, source Source) (s
 		return "", fmt.Errorf("input %q: %w", in.GetPath(), err)
 	}
 	defer endFetch()
-	isNew := false
-	path, err := s.provide(ctx, in, file, func(ctx context.Context, digest []byte, write func([]byte) error) error {
-		isNew = true
-		return source(ctx, digest, write)
-	})
-	if isNew && err == nil {
-		s.transfers.Add(1)
-	}
+	path, err := s.provide(ctx, in, file, s.countTransfers(source))
 	if err != nil {
 		return "", errors.Join(fmt.Errorf("input %q: %w", in.GetPath(), err), s.Release([]*volleyv1.Input{in}))
 	}
 	return filepath.Join(path, inner), nil
+}
+
+// countTransfers returns source, which may be nil, with its successful calls counted.
+func (s *Store) countTransfers(source Source) Source {
+	if source == nil {
+		return nil
+	}
+	return func(ctx context.Context, digest []byte, write func([]byte) error) error {
+		err := source(ctx, digest, write)
+		if err == nil {
+			s.transfers.Add(1)
+		}
+		return err
+	}
+}
+
+// errNotStored is what a Fetch without a source fails with.
+var errNotStored = errors.New("the input has not been fetched")
+
+// FetchIfStored is Fetch for a file whose content the store has. For any other input it adds no reference.
+func (s *Store) FetchIfStored(ctx context.Context, in *volleyv1.Input) (path string, ok bool) {
+	if !IsFile(in) {
+		return "", false
+	}
+	path, err := s.Fetch(ctx, in, nil)
+	return path, err == nil
 }
 
 // beginFetch waits until nobody else fetches a file, and adds a reference to it.
@@ -232,12 +267,32 @@ func (s *Store) provide(ctx context.Context, in *volleyv1.Input, file string, so
 			return kept, err
 		}
 	}
-	if in.GetArchive() {
-		err = s.fetchArchive(ctx, in, path, source)
-	} else {
+	switch {
+	case source == nil:
+		return "", errNotStored
+	case hasContentOf(s.local, in):
+		err = s.local.Read(in.GetDigest(), func(content Section) error { return s.addLocal(in, path, content) })
+	case in.GetArchive():
+		err = s.addArchive(path, func(parent string) error { return downloadArchive(ctx, in, parent, source) })
+	default:
 		err = fetchFile(ctx, in, path, source)
 	}
 	return path, err
+}
+
+// addLocal adds an input that tasks use at a path of its own.
+func (s *Store) addLocal(in *volleyv1.Input, path string, content Section) error {
+	defer s.transfers.Add(1)
+	if !in.GetArchive() {
+		return copyIntoStore(in, path, content)
+	}
+	return s.addArchive(path, func(parent string) error {
+		dir, err := makeArchiveDir(in, parent)
+		if err != nil {
+			return err
+		}
+		return unpackArchive(dir, bufio.NewReaderSize(content.reader(), 256<<10))
+	})
 }
 
 // copyAndVerify writes the content of an input to w, and returns ErrCorrupt if it does not match its
@@ -263,7 +318,15 @@ func copyAndVerify(ctx context.Context, in *volleyv1.Input, w io.Writer, source 
 
 // Release drops one reference to each input, and removes the files that have none left, except for those in
 // the cache of KeepIn.
-func (s *Store) Release(inputs []*volleyv1.Input) error {
+func (s *Store) Release(inputs []*volleyv1.Input) error { return s.release(inputs, false) }
+
+// ReleaseToCache is Release for files that a later job may need. They stay until a Sweep, unless they would not have
+// to travel again.
+func (s *Store) ReleaseToCache(inputs []*volleyv1.Input) error {
+	return s.release(inputs, s.local == nil)
+}
+
+func (s *Store) release(inputs []*volleyv1.Input, keep bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var errs []error
@@ -277,6 +340,10 @@ func (s *Store) Release(inputs []*volleyv1.Input) error {
 		}
 		delete(s.refCounts, file)
 		s.lasting.release(file)
+		if keep && !s.overdue[file] {
+			continue
+		}
+		delete(s.overdue, file)
 		if err := s.removeContent(file); err != nil {
 			errs = append(errs, err)
 		}
@@ -285,7 +352,7 @@ func (s *Store) Release(inputs []*volleyv1.Input) error {
 }
 
 // Sweep removes files that no job uses and that were last changed before the
-// given time: what earlier processes fetched.
+// given time. Those in use go with their last reference.
 func (s *Store) Sweep(before time.Time) error {
 	entries, err := os.ReadDir(s.dir)
 	if err != nil {
@@ -296,10 +363,14 @@ func (s *Store) Sweep(before time.Time) error {
 	var errs []error
 	for _, e := range entries {
 		info, err := e.Info()
-		if err != nil || s.refCounts[e.Name()] > 0 || e.Name() == CacheDir || !info.ModTime().Before(before) || strings.Contains(e.Name(), partialMarker) {
-			continue
+		switch {
+		case err != nil || !info.ModTime().Before(before):
+		case e.Name() == CacheDir || strings.Contains(e.Name(), partialMarker):
+		case s.refCounts[e.Name()] > 0:
+			s.overdue[e.Name()] = true
+		default:
+			errs = append(errs, s.removeContent(e.Name()))
 		}
-		errs = append(errs, s.removeContent(e.Name()))
 	}
 	return errors.Join(errs...)
 }
@@ -377,8 +448,8 @@ func (s *Store) sweepUnpacked() error {
 	return err
 }
 
-// fetchArchive is fetchFile for an archive, which is unpacked while it is downloaded.
-func (s *Store) fetchArchive(ctx context.Context, in *volleyv1.Input, path string, source Source) (err error) {
+// addArchive has unpack fill a new directory, which then gets the path.
+func (s *Store) addArchive(path string, unpack func(parent string) error) (err error) {
 	part, err := os.MkdirTemp(s.dir, partialMarker)
 	if err != nil {
 		return err
@@ -388,16 +459,22 @@ func (s *Store) fetchArchive(ctx context.Context, in *volleyv1.Input, path strin
 			err = errors.Join(err, RemoveAll(part))
 		}
 	}()
-	if err := downloadArchive(ctx, in, part, source); err != nil {
+	if err := unpack(part); err != nil {
 		return err
 	}
 	return os.Rename(part, path)
 }
 
-// downloadArchive unpacks an archive into a directory of parent that is named like the input.
-func downloadArchive(ctx context.Context, in *volleyv1.Input, parent string, source Source) error {
+// makeArchiveDir makes the directory in parent that is named like the input.
+func makeArchiveDir(in *volleyv1.Input, parent string) (string, error) {
 	dir := filepath.Join(parent, filepath.Base(filepath.FromSlash(in.GetPath())))
-	if err := cmp.Or(os.MkdirAll(dir, 0o755), os.Chmod(dir, 0o755), os.Chmod(parent, 0o755)); err != nil {
+	return dir, cmp.Or(os.MkdirAll(dir, 0o755), os.Chmod(dir, 0o755), os.Chmod(parent, 0o755))
+}
+
+// downloadArchive unpacks an archive into a directory of parent while it is downloaded.
+func downloadArchive(ctx context.Context, in *volleyv1.Input, parent string, source Source) error {
+	dir, err := makeArchiveDir(in, parent)
+	if err != nil {
 		return err
 	}
 	r, w := io.Pipe()
@@ -407,7 +484,7 @@ func downloadArchive(ctx context.Context, in *volleyv1.Input, parent string, sou
 		r.CloseWithError(err)
 		unpacked <- err
 	}()
-	err := copyAndVerify(ctx, in, w, source)
+	err = copyAndVerify(ctx, in, w, source)
 	_ = w.CloseWithError(err) // it never fails
 	if uerr := <-unpacked; uerr != nil && (err == nil || errors.Is(err, uerr)) {
 		return uerr

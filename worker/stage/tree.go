@@ -8,9 +8,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
-	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // pycacheName is where Python keeps the modules that it has compiled, beside their
@@ -18,7 +20,8 @@ import (
 const pycacheName = "__pycache__"
 
 // Tree is a copy of a project that the tasks of one slot reuse. Between two tasks, what the first has
-// created or changed is moved out. It belongs to one goroutine, and to one task at a time.
+// created or changed is moved out, and between two jobs it is updated. It belongs to one goroutine, and to one task at
+// a time.
 type Tree struct {
 	project *Project
 	dirs    *dirOpener
@@ -33,41 +36,49 @@ type Tree struct {
 	touched map[string]bool
 	// missedEvents is set if the kernel has dropped events.
 	missedEvents bool
+	// compiled are the __pycache__ directories that tasks have made or changed.
+	compiled map[string]bool
 }
 
 // stamp tells whether a file is as it was put there. Its modification time was set into the past, so
 // any write changes it.
 type stamp struct {
-	inode, links uint64
-	size         int64
-	mode         fs.FileMode
-	modified     time.Time
-	changed      int64 // see changeTime
-	owner        uint32
+	inode, links      uint64
+	size              int64
+	modified, changed int64 // Unix nanoseconds; a task cannot set the latter
+	mode, owner       uint32
 }
 
-func stampOf(info fs.FileInfo) stamp {
-	s := stamp{size: info.Size(), mode: info.Mode(), modified: info.ModTime(), changed: changeTime(info)}
+//nolint:unconvert // the types differ from system to system
+func stampOf(st *unix.Stat_t) stamp {
+	return stamp{inode: st.Ino, links: uint64(st.Nlink), size: st.Size, modified: st.Mtim.Nano(), changed: st.Ctim.Nano(), mode: uint32(st.Mode), owner: st.Uid}
+}
+
+func uidOf(info fs.FileInfo) uint32 {
 	if st, ok := info.Sys().(*syscall.Stat_t); ok {
-		s.inode, s.links, s.owner = st.Ino, uint64(st.Nlink), st.Uid //nolint:unconvert // 32 bits on arm64
+		return st.Uid
 	}
-	return s
+	return 0
 }
 
-func (t *Tree) updateStamp(i int) error {
-	info, err := t.lstat(t.project.entries[i].path)
-	if err == nil {
-		t.stamps[i] = stampOf(info)
-	}
+func (t *Tree) updateStamp(i int) (err error) {
+	t.stamps[i], err = t.dirs.stampAt(t.project.entries[i].path)
 	return err
 }
 
-func (t *Tree) lstat(path string) (fs.FileInfo, error) {
-	root, name, err := t.dirs.dirOf(path)
-	if err != nil {
-		return nil, err
+// follow begins to look for changes to an entry that was just put into the tree, which is in dir now. Without room for
+// another watch, the tree goes on without any.
+func (t *Tree) follow(dir string, i int) error {
+	e := &t.project.entries[i]
+	// Watch before taking the stamp, or a change in between would be missed.
+	if !t.watch.add(dir, e) {
+		t.watch.close()
+		t.watch = nil
 	}
-	return root.Lstat(name)
+	if err := t.updateStamp(i); err != nil {
+		return e.explain(err)
+	}
+	return nil
 }
 
 // IsOf reports whether it is a tree of the project.
@@ -136,17 +147,19 @@ func (t *Tree) findChanges() (c changes, err error) {
 	t.dirs.closeSub() // the directory of that name may be another one now
 	for path, written := range t.touched {
 		i, ours := t.project.index[path]
-		info, err := t.lstat(path)
+		is, err := t.dirs.stampAt(path)
 		gone := errors.Is(err, fs.ErrNotExist)
 		switch {
 		case err != nil && !gone:
 			return c, err
 		case ours && t.project.entries[i].kind == directory:
-			if gone || !t.isDirUnchanged(i, info) {
+			if gone || !t.isDirUnchanged(i, is) {
 				return c, errDirectoriesChanged
 			}
 		case strings.Contains("/"+path+"/", "/"+pycacheName+"/"):
 			// Kept: Python validates it against the time of the source.
+			above, _, _ := strings.Cut("/"+path+"/", "/"+pycacheName+"/")
+			t.compiled[filepath.Join(".", above, pycacheName)] = true
 		case !ours && !gone:
 			c.byTask = append(c.byTask, path)
 			continue
@@ -154,8 +167,8 @@ func (t *Tree) findChanges() (c changes, err error) {
 			c.repair = append(c.repair, i)
 			continue
 		case ours:
-			same := t.isFileUnchanged(i, info, written)
-			if same && t.isUnshared(i, info) {
+			same := t.isFileUnchanged(i, is, written)
+			if same && t.isUnshared(i, is) {
 				break
 			}
 			c.repair = append(c.repair, i)
@@ -176,7 +189,7 @@ func (t *Tree) checkTop() error {
 	if err != nil {
 		return err
 	}
-	if owner := stampOf(info).owner; owner != t.owner {
+	if owner := uidOf(info); owner != t.owner {
 		t.owner, t.mode = owner, info.Mode()
 		t.dirs.owner = ownerOf(info)
 	}
@@ -221,18 +234,19 @@ func (t *Tree) touchAll() error {
 	return nil
 }
 
-func (t *Tree) isDirUnchanged(i int, info fs.FileInfo) bool {
-	was, is := t.stamps[i], stampOf(info)
-	return was.inode == is.inode && was.mode == is.mode
+func (t *Tree) isDirUnchanged(i int, is stamp) bool {
+	was := t.stamps[i]
+	return was.inode == is.inode && was.mode == is.mode && is.owner == t.owner
 }
 
 // isFileUnchanged reports whether a file is as it was put there.
-func (t *Tree) isFileUnchanged(i int, info fs.FileInfo, written bool) bool {
-	was, is := t.stamps[i], stampOf(info)
+func (t *Tree) isFileUnchanged(i int, is stamp, written bool) bool {
+	was := t.stamps[i]
 	if was.inode != is.inode || was.mode != is.mode || was.size != is.size {
 		return false
 	}
-	if !written && was.modified.Equal(is.modified) && (t.watch != nil || was.changed == is.changed) {
+	hasSameTimes := was.modified == is.modified && (t.watch != nil || was.changed == is.changed)
+	if !written && hasSameTimes {
 		return true
 	}
 	// Compare the content: the file may have been opened without a write, and writes to mapped memory do
@@ -245,7 +259,7 @@ func (t *Tree) isFileUnchanged(i int, info fs.FileInfo, written bool) bool {
 	if err != nil || !sameContent(root, name, e.input.GetDigest()) {
 		return false
 	}
-	return (was.modified.Equal(is.modified) || root.Chtimes(name, e.modified, e.modified) == nil) && t.updateStamp(i) == nil
+	return (was.modified == is.modified || t.dirs.setTime(e.path, e.modified) == nil) && t.updateStamp(i) == nil
 }
 
 // forgetInode notes that a file or directory of the project is gone. Another one may have its name,
@@ -258,8 +272,7 @@ func (t *Tree) forgetInode(path string) {
 
 // isUnshared reports whether a file has no additional hard link and belongs to the task's user. A
 // later write through another link would change the tree.
-func (t *Tree) isUnshared(i int, info fs.FileInfo) bool {
-	is := stampOf(info)
+func (t *Tree) isUnshared(i int, is stamp) bool {
 	return is.links == t.stamps[i].links && is.owner == t.owner
 }
 
@@ -293,20 +306,122 @@ func (t *Tree) Restore(dir, to string) error {
 				return err
 			}
 		}
-		if err := e.put(t.dirs); err != nil {
-			return fmt.Errorf("put %q in place: %w", e.path, withoutPath(err))
+		if err := e.put(t.dirs, t.project.local); err != nil {
+			return e.explain(err)
 		}
-		if !t.watch.add(dir, i) {
-			return errors.New("files of the project cannot be watched any more")
-		}
-		if err := t.updateStamp(i); err != nil {
+		if err := t.follow(dir, i); err != nil {
 			return err
 		}
 	}
-	// Discard the events that the repair itself has caused.
+	t.discardOwnEvents()
+	return nil
+}
+
+// discardOwnEvents is called after the worker has changed a tree that no task uses.
+func (t *Tree) discardOwnEvents() {
 	t.mayHaveChanged()
 	clear(t.touched)
+}
+
+// Update turns the unused tree in dir into one of another project, by changing what differs. Compiled modules stay only
+// if no content does. After an error the tree cannot be reused.
+func (t *Tree) Update(dir string, p *Project) error {
+	if !t.Unchanged() {
+		return errors.New("the tree has changed since its last task")
+	}
+	d, err := compareProjects(t.project, p)
+	if err != nil {
+		return err
+	}
+	if d.isEmpty() {
+		t.project = p
+		return nil
+	}
+	markTree(dir, 0)
+	if err := t.removeStale(d); err != nil {
+		return err
+	}
+	stamps := make([]stamp, len(p.entries))
+	for i, old := range d.oldIndex {
+		if old >= 0 {
+			stamps[i] = t.stamps[old]
+		}
+	}
+	t.project = p
+	t.stamps = stamps
+	if err := t.addFresh(dir, d); err != nil {
+		return err
+	}
+	t.discardOwnEvents()
+	markTree(dir, p.createdAt.Unix())
 	return nil
+}
+
+// changesBetweenDrains keeps the events of an update well below the kernel's queue of 16,384, which all slots share.
+const changesBetweenDrains = 64
+
+// forEach calls change for entries of the project.
+func (t *Tree) forEach(indexes []int, change func(i int, e *entry) error) error {
+	for n, i := range indexes {
+		if err := change(i, &t.project.entries[i]); err != nil {
+			return fmt.Errorf("update %q: %w", t.project.entries[i].path, withoutPath(err))
+		}
+		if (n+1)%changesBetweenDrains == 0 {
+			t.discardOwnEvents()
+		}
+	}
+	return nil
+}
+
+// removeStale is the part of Update that needs the old project.
+func (t *Tree) removeStale(d *difference) error {
+	if len(d.stale)+len(d.fresh) == 0 {
+		return nil
+	}
+	// All of them: Python knows a source only by its size and second, and Numba's cache there depends on other files too.
+	for path := range t.compiled {
+		if t.project.Has(path) {
+			return errors.New("compiled modules are among the files of the project")
+		}
+		if err := t.dirs.top.RemoveAll(path); err != nil {
+			return err
+		}
+	}
+	clear(t.compiled)
+	t.dirs.closeSub()
+	defer t.dirs.closeSub() // another directory may get the name of a removed one
+	return t.forEach(d.stale, func(_ int, e *entry) error {
+		t.watch.remove(e.path)
+		flags := 0
+		if e.kind == directory {
+			flags = unix.AT_REMOVEDIR
+		}
+		return t.dirs.callAt(e.path, func(dir int, name string) error { return unix.Unlinkat(dir, name, flags) })
+	})
+}
+
+// addFresh is the part of Update that needs the new project.
+func (t *Tree) addFresh(dir string, d *difference) error {
+	err := t.forEach(d.fresh, func(_ int, e *entry) error { return e.put(t.dirs, t.project.local) })
+	if err != nil {
+		return err
+	}
+	slices.Reverse(d.fresh)
+	err = t.forEach(d.fresh, func(i int, e *entry) error {
+		if err := e.completeDirMode(t.dirs); err != nil {
+			return err
+		}
+		return t.follow(dir, i)
+	})
+	if err != nil {
+		return err
+	}
+	return t.forEach(d.retimed, func(i int, e *entry) error {
+		if err := t.dirs.setTime(e.path, e.modified); err != nil {
+			return err
+		}
+		return t.updateStamp(i)
+	})
 }
 
 // moveOut moves files and directories out of the tree, to the same relative paths below `to`.

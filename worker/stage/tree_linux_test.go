@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -172,6 +173,8 @@ func TestTreeGoesFromTaskToTask(t *testing.T) {
 	}
 }
 
+func changeTime(info os.FileInfo) int64 { return info.Sys().(*syscall.Stat_t).Ctim.Nano() }
+
 func overwrite(path string) error { return os.WriteFile(path, []byte("CONF"), 0o644) }
 
 func overwriteMapped(path string) error {
@@ -266,5 +269,20 @@ func TestStripAbandoned(t *testing.T) {
 		if diff := cmp.Diff(want, tree(t, dir)); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
+	}
+}
+
+// TestStripAbandonedOfRelease040: its attribute has no mark, which follows from the time.
+func TestStripAbandonedOfRelease040(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	modified := time.Unix(1_600_000_000, 123_457)
+	must(t, unix.Setxattr(dir, treeAttribute, []byte("1700123456"), 0))
+	must(t, os.WriteFile(dir+"/mine", nil, 0o600))
+	must(t, os.WriteFile(dir+"/conf", nil, 0o600))
+	must(t, os.Chtimes(dir+"/conf", modified, modified))
+	StripAbandoned(dir)
+	if diff := cmp.Diff(map[string]string{"mine": "-rw------- "}, tree(t, dir)); diff != "" {
+		t.Error(diff)
 	}
 }

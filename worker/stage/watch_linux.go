@@ -4,11 +4,9 @@ package stage
 
 import (
 	"encoding/binary"
-	"io/fs"
 	"path/filepath"
 	"strings"
 	"sync"
-	"syscall"
 
 	"golang.org/x/sys/unix"
 )
@@ -47,19 +45,15 @@ type watch struct {
 	missed  bool             // the kernel has dropped events
 }
 
-// watch starts watching a tree in dir. It returns nil if that fails, as when the user has too many
+// watch starts watching the top of a tree in dir. It returns nil if that fails, as when the user has too many
 // watches.
 func (w *Watcher) watch(t *Tree, dir string) *watch {
 	if w == nil || !w.open() {
 		return nil
 	}
-	h := &watch{watcher: w, tree: t, ids: make(map[string]int32), touched: make(map[string]bool), ended: make(map[string]int32)}
-	ok := h.watchPath(dir, ".", dirEvents)
-	for i := range t.project.entries {
-		if ok = ok && h.add(dir, i); !ok {
-			h.close()
-			return nil
-		}
+	h := &watch{watcher: w, tree: t, ids: make(map[string]int32, len(t.stamps)+1), touched: make(map[string]bool), ended: make(map[string]int32)}
+	if !h.watchPath(dir, ".", dirEvents) {
+		return nil
 	}
 	return h
 }
@@ -87,11 +81,10 @@ func (w *Watcher) Close() {
 }
 
 // add watches an entry that was just put there, in the tree that is in dir now.
-func (h *watch) add(dir string, i int) bool {
+func (h *watch) add(dir string, e *entry) bool {
 	if h == nil {
 		return true
 	}
-	e := &h.tree.project.entries[i]
 	switch e.kind {
 	case directory:
 		return h.watchPath(dir, e.path, dirEvents)
@@ -105,7 +98,7 @@ func (h *watch) add(dir string, i int) bool {
 func (h *watch) watchPath(dir, path string, events uint32) bool {
 	h.watcher.mu.Lock()
 	defer h.watcher.mu.Unlock()
-	id, err := unix.InotifyAddWatch(h.watcher.fd, filepath.Join(dir, path), events)
+	id, err := unix.InotifyAddWatch(h.watcher.fd, dir+"/"+path, events)
 	if err != nil {
 		return false
 	}
@@ -115,6 +108,19 @@ func (h *watch) watchPath(dir, path string, events uint32) bool {
 	h.ids[path] = int32(id)
 	h.watcher.byID[int32(id)] = watchedPath{h, path}
 	return true
+}
+
+// remove ends the watch of an entry that leaves the tree.
+func (h *watch) remove(path string) {
+	if h == nil {
+		return
+	}
+	h.watcher.mu.Lock()
+	defer h.watcher.mu.Unlock()
+	if id, ok := h.ids[path]; ok {
+		h.watcher.removeWatch(id)
+		delete(h.ids, path)
+	}
 }
 
 // removeWatch ends a watch. Called under mu.
@@ -131,16 +137,7 @@ func (h *watch) drain() {
 	w := h.watcher
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for {
-		n, err := unix.Read(w.fd, w.buf)
-		if err == unix.EINTR {
-			continue
-		}
-		if err != nil || n <= 0 {
-			break
-		}
-		w.dispatchEvents(w.buf[:n])
-	}
+	w.readEvents()
 	for path, written := range h.touched {
 		h.tree.touched[path] = h.tree.touched[path] || written
 	}
@@ -152,6 +149,20 @@ func (h *watch) drain() {
 	}
 	clear(h.ended)
 	h.tree.missedEvents = h.tree.missedEvents || h.missed
+}
+
+// readEvents empties the kernel's queue. Called under mu.
+func (w *Watcher) readEvents() {
+	for w.fd != 0 {
+		n, err := unix.Read(w.fd, w.buf)
+		if err == unix.EINTR {
+			continue
+		}
+		if err != nil || n <= 0 {
+			return
+		}
+		w.dispatchEvents(w.buf[:n])
+	}
 }
 
 // dispatchEvents adds inotify events to the watches of their trees.
@@ -186,16 +197,15 @@ func (h *watch) close() {
 	}
 	h.watcher.mu.Lock()
 	defer h.watcher.mu.Unlock()
+	// Each removal is an event, and a full queue would cost all other slots their trees.
+	const removalsBetweenReads = 1024
+	removed := 0
 	for _, id := range h.ids {
 		h.watcher.removeWatch(id)
+		removed++
+		if removed%removalsBetweenReads == 0 || removed == len(h.ids) {
+			h.watcher.readEvents()
+		}
 	}
 	h.ids = nil
-}
-
-// changeTime returns a file's ctime, which a task cannot set.
-func changeTime(info fs.FileInfo) int64 {
-	if st, ok := info.Sys().(*syscall.Stat_t); ok {
-		return st.Ctim.Nano()
-	}
-	return 0
 }

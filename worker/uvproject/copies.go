@@ -41,6 +41,11 @@ type Copies struct {
 // New returns the Copies of a job, below the root of all working directories. inputs and files are as for
 // stage.NewProject, and uvDir is the directory of uv's project among them.
 func New(root, job string, inputs []*volleyv1.Input, files []string, uvDir string) (*Copies, error) {
+	return NewWithBlobs(root, job, inputs, files, nil, uvDir)
+}
+
+// NewWithBlobs is New with the arguments of stage.NewProjectWithBlobs.
+func NewWithBlobs(root, job string, inputs []*volleyv1.Input, files []string, local stage.LocalBlobs, uvDir string) (*Copies, error) {
 	var keptInputs []*volleyv1.Input
 	var keptFiles []string
 	for i, in := range inputs {
@@ -48,7 +53,7 @@ func New(root, job string, inputs []*volleyv1.Input, files []string, uvDir strin
 			keptInputs, keptFiles = append(keptInputs, in), append(keptFiles, files[i])
 		}
 	}
-	project, err := stage.NewProject(keptInputs, keptFiles, "")
+	project, err := stage.NewProjectWithBlobs(keptInputs, keptFiles, local, "")
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,9 @@
 // next, it renames the job's directory instead. That needs renameat2; elsewhere each task gets a new
 // directory.
 //
+// The files also stay for the slot's next job, if the same user has submitted it. Then only those that differ are
+// changed. Another user's job, or one whose user the coordinator does not name, gets a new copy.
+//
 // # Stable paths
 //
 // Programs store the resolved path of their folder in their checkpoints. So while a task with checkpoints runs, its

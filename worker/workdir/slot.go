@@ -15,8 +15,7 @@ import (
 	"github.com/volley-batch/volley/worker/stage"
 )
 
-// keepProjectFor is how long an idle slot keeps the files of its last job, in case another task of
-// that job comes.
+// keepProjectFor is how long an idle slot keeps the files of its last job, in case another task needs them.
 const keepProjectFor = 30 * time.Second
 
 // Slot makes the directories of the tasks of one slot, one after the other.
@@ -24,7 +23,8 @@ type Slot struct {
 	root       string
 	watcher    *stage.Watcher
 	hasBacklog func() bool
-	parent     string // of the last task's directory; empty: none
+	parent     string  // of the last task's directory; empty: none
+	user       *string // of the last job; nil: not known
 	// spare belongs to the slot's goroutine, and to dropProject while the slot is idle.
 	spare  spareDir
 	jobDir jobDir // parent, if it can go to the next job
@@ -93,13 +93,23 @@ func (s *Slot) Close() {
 	s.spare.remove()
 }
 
-// SwitchJob is called before a task of another job than the last, whose files are project. willMake says
+// SwitchUser is called with SwitchJob, and names who has submitted the job; nil: that is not known.
+func (s *Slot) SwitchUser(user *string) {
+	// Not all that a task can leave in a tree is noticed, and compiled modules even stay on purpose.
+	isSameUser := user != nil && s.user != nil && *user == *s.user
+	if s.spare.tree != nil && !isSameUser {
+		s.spare.remove()
+	}
+	s.user = user
+}
+
+// SwitchJob is called before a task of another job than the last, whose tasks get the files of project. willMake says
 // that Make follows.
 func (s *Slot) SwitchJob(project *stage.Project, willMake bool) {
 	if !willMake {
 		s.leaveParent()
 	}
-	if s.spare.tree != nil && !s.spare.tree.IsOf(project) {
+	if s.spare.tree != nil && project.Empty() {
 		s.spare.remove()
 	}
 }
@@ -199,10 +209,19 @@ func (s *Slot) removeEmptyParent(parent string) {
 	}
 }
 
-// PutProject puts the files of a job into dir, unless they are there from the last task.
+// PutProject puts the files of a job into dir, as far as they are not there from the last task.
 func (s *Slot) PutProject(dir string, project *stage.Project) error {
 	d := &s.spare
-	if project.Empty() || d.tree.IsOf(project) && d.at == dir {
+	if d.tree != nil && d.at == dir {
+		if d.reuseTree(project) {
+			return nil
+		}
+		d.remove()
+		if err := s.makeAt(dir); err != nil {
+			return fmt.Errorf("working directory: %w", err)
+		}
+	}
+	if project.Empty() {
 		return nil
 	}
 	tree, err := project.PutTree(dir, s.watcher)

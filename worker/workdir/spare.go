@@ -59,6 +59,17 @@ func (d *spareDir) adopt(path string) bool {
 	return true
 }
 
+// reuseTree reports whether the directory has the project now. Otherwise it must be removed.
+func (d *spareDir) reuseTree(project *stage.Project) bool {
+	if d.tree.IsOf(project) {
+		return true
+	}
+	if project.Empty() {
+		return false
+	}
+	return d.tree.Update(d.at, project) == nil // a new copy reports what is wrong with the project
+}
+
 // takeBack reports whether the directory at path can be the spare one again: it is the same directory, and
 // unchanged. It stays where it is until moveTo or hide.
 func (d *spareDir) takeBack(path string) bool {
@@ -137,12 +148,13 @@ func (d *spareDir) remove() {
 }
 
 func (d *spareDir) destroy() {
-	if d.tree == nil {
-		_ = os.Remove(d.at) // a leftover is hidden, and the next process removes it
-	} else {
+	hasTree := d.tree != nil
+	d.forget() // first, or each removal would be an event
+	if hasTree {
 		_ = stage.RemoveAll(d.at)
+	} else {
+		_ = os.Remove(d.at) // a leftover is hidden, and the next process removes it
 	}
-	d.forget()
 }
 
 // leaveChanges moves the project out of the task's directory, and leaves there what the task has created

@@ -194,9 +194,14 @@ func TestDamageIsFound(t *testing.T) {
 		"journal of a later version": {func(t *testing.T, d string) {
 			rewrite(t, one(t, d, "coordinator/journal/FORMAT"), func(b []byte) []byte { return bytes.Replace(b, []byte("journal 1"), []byte("journal 9"), 1) })
 		}, Fail, "journal", "use the program that wrote it"},
-		"blob":             {func(t *testing.T, d string) { rewrite(t, one(t, d, "coordinator/blobs/*"), flip(43)) }, Fail, "blobs", "does not match the digest"},
-		"index of a pack":  {func(t *testing.T, d string) { rewrite(t, one(t, d, "coordinator/blobs/*"), flip(100)) }, Fail, "blobs", "1 blob can be saved"},
-		"blob of a worker": {func(t *testing.T, d string) { rewrite(t, one(t, d, "worker/blobs/*"), flip(3)) }, Fail, "blobs", "does not match the digest"},
+		"blob":            {func(t *testing.T, d string) { rewrite(t, one(t, d, "coordinator/blobs/*"), flip(43)) }, Fail, "blobs", "does not match the digest"},
+		"index of a pack": {func(t *testing.T, d string) { rewrite(t, one(t, d, "coordinator/blobs/*"), flip(100)) }, Fail, "blobs", "1 blob can be saved"},
+		"blob of a worker": {func(t *testing.T, d string) {
+			name := fmt.Sprintf("%s/worker/blobs/%x-444", d, sha256.Sum256([]byte("a model")))
+			if err := os.WriteFile(name, []byte("a modem"), 0o444); err != nil {
+				t.Fatal(err)
+			}
+		}, Fail, "blobs", "does not match the digest"},
 		"spool torn": {func(t *testing.T, d string) {
 			rewrite(t, one(t, d, "worker/spool/*.spool"), func(b []byte) []byte { return append(b, 1, 2, 3) })
 		}, Warn, "spool", "3 bytes are torn"},
