@@ -120,12 +120,9 @@ func writeRows(w io.Writer, f Format, eachRow func(func([]cell) error) error, l 
 			return 0, err
 		}
 	case XLSX:
-		sheet, err := newSheet(buf, l.columns)
-		if err != nil {
+		if e, err = newSheet(buf, l.columns); err != nil {
 			return 0, err
 		}
-		defer sheet.removeTemporaryFiles()
-		e = sheet
 	default:
 		e = newTable(buf, l.columns, o)
 	}
