@@ -90,6 +90,33 @@ func TestExitStatus(t *testing.T) {
 	}
 }
 
+func TestOnlyTheNamedCommandIsBuilt(t *testing.T) {
+	t.Parallel()
+	build := func(args ...string) (names []string) {
+		a := &app{out: io.Discard, err: io.Discard, getenv: func(string) string { return "" }}
+		for _, c := range newRootCommand(a, args...).Commands() {
+			if c.IsAvailableCommand() {
+				names = append(names, c.Name())
+			}
+		}
+		if a.output != "table" {
+			t.Errorf("%v: the default of -o is %q", args, a.output)
+		}
+		return names
+	}
+	all := build()
+	for _, name := range all {
+		if got := build(name, "--help"); !slices.Equal(got, []string{name}) {
+			t.Errorf("%s builds %v", name, got)
+		}
+	}
+	for _, first := range []string{"help", "__complete", "--dir", "sumbit"} {
+		if got := build(first, "run"); !slices.Equal(got, all) {
+			t.Errorf("%s builds only %v", first, got)
+		}
+	}
+}
+
 // Every command has the statuses in its help, an example or no arguments, and
 // one line of description without a full stop.
 func TestHelpIsComplete(t *testing.T) {

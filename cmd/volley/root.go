@@ -37,7 +37,7 @@ is one task of an array job.
 
 // execute runs the command and returns the exit status.
 func execute(ctx context.Context, a *app, args []string) int {
-	root := newRootCommand(a)
+	root := newRootCommand(a, args...)
 	fixCompletionErrors(root)
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(image.WithPauseNote(ctx, func(note string) { fmt.Fprintln(a.err, note) }))
@@ -57,7 +57,8 @@ func execute(ctx context.Context, a *app, args []string) int {
 	return serviceStatus(cmd.CommandPath(), a.getenv, status, err)
 }
 
-func newRootCommand(a *app) *cobra.Command {
+// newRootCommand returns a tree of commands that can run args. Without any, it has all commands.
+func newRootCommand(a *app, args ...string) *cobra.Command {
 	root := &cobra.Command{
 		Use:           "volley",
 		Short:         "Run array jobs, sweeps and maps",
@@ -83,31 +84,10 @@ func newRootCommand(a *app) *cobra.Command {
 	f.BoolVarP(&a.verbose, "verbose", "v", false, "print the logs of the embedded coordinator and worker to stderr")
 	root.AddGroup(&cobra.Group{ID: "everyday", Title: "Everyday commands:"}, &cobra.Group{ID: "job", Title: "Jobs:"}, &cobra.Group{ID: "server", Title: "Servers:"},
 		&cobra.Group{ID: "access", Title: "Access:"})
-	add := func(group string, cmds ...*cobra.Command) {
-		for _, c := range cmds {
-			c.GroupID = group
-			c.Long = strings.TrimRight(c.Long, "\n") + "\n" + exitHelp(c.Name())
-			c.DisableFlagsInUseLine = true
-			args := c.Args
-			c.Args = func(cmd *cobra.Command, list []string) error {
-				err := args(cmd, list)
-				if _, told := errors.AsType[*usageError](err); told {
-					return err
-				}
-				if err != nil {
-					return &usageError{err: wrongArgs(cmd, list), command: cmd.CommandPath()}
-				}
-				return nil
-			}
-			root.AddCommand(c)
-		}
+	for _, entry := range commandsFor(args) {
+		root.AddCommand(entry.build(a))
 	}
-	add("everyday", newInitCommand(a), newRunCommand(a), newSubmitCommand(a), newLsCommand(a), newShowCommand(a), newLogsCommand(a), newWhyCommand(a), newResultsCommand(a), newGetCommand(a), newCancelCommand(a), newConsoleCommand(a))
-	add("job", newEventsCommand(a), newEventCommand(a), newWaitCommand(a), newRecallCommand(a),
-		newRerunCommand(a), newMarkCommand(a), newRmCommand(a), newPinCommand(a), newUnpinCommand(a), newDuCommand(a), newCompareCommand(a), newShellCommand(a), newCheckpointCommand(a), newDefinitionCommand(a), newScheduleCommand(a), newNodesCommand(a), newTopCommand(a), newSchemaCommand(a))
-	add("server", newNodeCommand(a), newGPUCommand(a), newQueueCommand(a), newPoolCommand(a), newEC2Command(a), newShareCommand(a), newQuotaCommand(a), newClusterCommand(a), newImageCommand(a), newLimitCommand(a), newNotifyCommand(a), newDoctorCommand(a), newCoordinatorCommand(a), newWorkerCommand(a), newDevCommand(a), newBenchCommand(a))
-	add("access", newLoginCommand(a), newContextCommand(a), newTokenCommand(a), newIdentityCommand(a), newAuditCommand(a), newAwsCommand(a))
-	add("", newVersionCommand(a))
+	a.output = "table" // all commands share it, and each has stored its own default
 	root.AddCommand(jobfileTopic(), newKubernetesSecretCommand(a))
 	root.SetHelpCommand(helpCommand())
 	root.SuggestionsMinimumDistance = 2

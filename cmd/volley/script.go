@@ -140,7 +140,7 @@ func callForScript(ctx context.Context, a *app, args []string) error {
 	if len(args) > 0 && args[0] == "logs" { // its stderr is the tasks'
 		a.err = &output
 	}
-	root := newRootCommand(a)
+	root := newRootCommand(a, args...)
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
 	a.script.Send("stderr", messages.String())

@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// commandEntry is a command directly below `volley`. group is its section of the help.
+type commandEntry struct {
+	name, group string
+	create      func(*app) *cobra.Command
+}
+
+func listCommands() []commandEntry {
+	return []commandEntry{
+		{"init", "everyday", newInitCommand},
+		{"run", "everyday", newRunCommand},
+		{"submit", "everyday", newSubmitCommand},
+		{"ls", "everyday", newLsCommand},
+		{"show", "everyday", newShowCommand},
+		{"logs", "everyday", newLogsCommand},
+		{"why", "everyday", newWhyCommand},
+		{"results", "everyday", newResultsCommand},
+		{"get", "everyday", newGetCommand},
+		{"cancel", "everyday", newCancelCommand},
+		{"console", "everyday", newConsoleCommand},
+		{"events", "job", newEventsCommand},
+		{"event", "job", newEventCommand},
+		{"wait", "job", newWaitCommand},
+		{"recall", "job", newRecallCommand},
+		{"rerun", "job", newRerunCommand},
+		{"mark", "job", newMarkCommand},
+		{"rm", "job", newRmCommand},
+		{"pin", "job", newPinCommand},
+		{"unpin", "job", newUnpinCommand},
+		{"du", "job", newDuCommand},
+		{"compare", "job", newCompareCommand},
+		{"shell", "job", newShellCommand},
+		{"checkpoint", "job", newCheckpointCommand},
+		{"definition", "job", newDefinitionCommand},
+		{"schedule", "job", newScheduleCommand},
+		{"nodes", "job", newNodesCommand},
+		{"top", "job", newTopCommand},
+		{"schema", "job", newSchemaCommand},
+		{"node", "server", newNodeCommand},
+		{"gpu", "server", newGPUCommand},
+		{"queue", "server", newQueueCommand},
+		{"pool", "server", newPoolCommand},
+		{"ec2", "server", newEC2Command},
+		{"share", "server", newShareCommand},
+		{"quota", "server", newQuotaCommand},
+		{"cluster", "server", newClusterCommand},
+		{"image", "server", newImageCommand},
+		{"limit", "server", newLimitCommand},
+		{"notify", "server", newNotifyCommand},
+		{"doctor", "server", newDoctorCommand},
+		{"coordinator", "server", newCoordinatorCommand},
+		{"worker", "server", newWorkerCommand},
+		{"dev", "server", newDevCommand},
+		{"bench", "server", newBenchCommand},
+		{"login", "access", newLoginCommand},
+		{"context", "access", newContextCommand},
+		{"token", "access", newTokenCommand},
+		{"identity", "access", newIdentityCommand},
+		{"audit", "access", newAuditCommand},
+		{"aws", "access", newAwsCommand},
+		{"version", "", newVersionCommand},
+	}
+}
+
+// commandsFor returns the command that the first argument names, since to build all with their flags takes as long as to
+// read a job file. For anything else, such as help, completion or a typo, it returns all.
+func commandsFor(args []string) []commandEntry {
+	all := listCommands()
+	i := slices.IndexFunc(all, func(entry commandEntry) bool { return len(args) > 0 && entry.name == args[0] })
+	if i < 0 {
+		return all
+	}
+	return all[i : i+1]
+}
+
+// build creates the command, and adds what all have in their help and in their errors.
+func (e commandEntry) build(a *app) *cobra.Command {
+	c := e.create(a)
+	c.GroupID = e.group
+	c.Long = strings.TrimRight(c.Long, "\n") + "\n" + exitHelp(c.Name())
+	c.DisableFlagsInUseLine = true
+	check := c.Args
+	c.Args = func(cmd *cobra.Command, args []string) error {
+		err := check(cmd, args)
+		if _, told := errors.AsType[*usageError](err); told || err == nil {
+			return err
+		}
+		return &usageError{err: wrongArgs(cmd, args), command: cmd.CommandPath()}
+	}
+	return c
+}
