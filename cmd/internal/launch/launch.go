@@ -83,6 +83,7 @@ func (l *Launch) follows() bool { return l.request.Worker != nil }
 
 // Load reads all jobs, so that a mistake in one starts none.
 func (l *Launch) Load(ctx context.Context) (err error) {
+	go warmUp()
 	from := l.request.Source
 	l.target, err = parseTarget(l.request)
 	if err != nil {
