@@ -137,10 +137,12 @@ def _find_library_caller() -> FrameType | None:
 
 
 def _find_unseeded_numpy_generators() -> list[Any]:
+    """It looks at all objects. isinstance could run their code, and id would call the audit hook for each."""
     if "numpy.random" not in sys.modules:
         return []
-    kinds = set(map(id, sys.modules["numpy.random"].BitGenerator.__subclasses__()))
-    seeds = [(value, getattr(value._seed_seq, "entropy", None)) for value in gc.get_objects() if id(type(value)) in kinds]
+    base = sys.modules["numpy.random"].BitGenerator
+    generators = [value for value in gc.get_objects() if issubclass(type(value), base) and base in type(value).__bases__]
+    seeds = [(value, getattr(value._seed_seq, "entropy", None)) for value in generators]
     return [generator for generator, seed in seeds if isinstance(seed, int) and seed > _MAX_CHOSEN_SEED]
 
 
