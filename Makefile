@@ -6,9 +6,14 @@ GO ?= go
 # Without the directory's name in what is compiled, all clones and worktrees share Go's build cache.
 export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 
-# The compiler needs a seventh less time when it collects garbage less often.
+# The compiler needs a fifth less time when it collects garbage less often.
 ifeq ($(findstring -toolexec,$(GOFLAGS)),)
-GOFLAGS += '-toolexec=env GOGC=400'
+GOFLAGS += '-toolexec=env GOGC=1600 GOMEMLIMIT=2GiB'
+endif
+
+# Debug information takes a tenth of its time, and the linker drops it from the program and from tests.
+ifeq ($(findstring -gcflags,$(GOFLAGS)),)
+GOFLAGS += -gcflags=all=-dwarf=false
 endif
 
 # Flags for the `volley run` of `make demo`.
@@ -26,6 +31,14 @@ help:
 help-all: ## List the other targets too: benchmarks, packages, parts of the tests
 	@$(LIST_TARGETS) $(MAKEFILE_LIST)
 
+# The demo uses no GPU, so it builds without cgo as the tests do, and nothing is compiled again for them.
+# It keeps cgo on a machine with a GPU, and if bin/volley was built with it.
+ifeq ($(MAKECMDGOALS),demo)
+ifeq ($(shell command -v nvidia-smi; $(GO) version -m bin/volley 2>/dev/null | grep CGO_ENABLED=1),)
+CGO ?= 0
+endif
+endif
+
 # NVIDIA's devices are read through C, by a driver that is looked for when the
 # program runs; without a compiler bin/volley says that it reads none.
 CGO ?= $(shell [ "$$(uname)" = Linux ] && { command -v gcc || command -v clang; } >/dev/null 2>&1 && echo 1 || echo 0)
@@ -38,18 +51,17 @@ export CGO_CFLAGS ?= -O2 -g -Wno-deprecated-declarations
 build: ## Build bin/volley
 	CGO_ENABLED=$(CGO) $(GO) build -ldflags '-s -w' -o bin/volley ./cmd/volley
 
+EXAMPLES := examples/digits/train examples/images/classify examples/allreduce/allreduce examples/crawler/crawler examples/heat/heat examples/oracle/oracle
+
+.PHONY: examples $(EXAMPLES)
+examples: $(EXAMPLES) ## Build the programs that the examples run
+
 # Without the commit in them, they change only with their source, and their results stay done.
-.PHONY: examples
-examples: ## Build the programs that the examples run
-	CGO_ENABLED=0 $(GO) build -buildvcs=false -o examples/digits/train ./examples/digits
-	CGO_ENABLED=0 $(GO) build -buildvcs=false -o examples/images/classify ./examples/images
-	CGO_ENABLED=0 $(GO) build -buildvcs=false -o examples/allreduce/allreduce ./examples/allreduce
-	CGO_ENABLED=0 $(GO) build -buildvcs=false -o examples/crawler/crawler ./examples/crawler
-	CGO_ENABLED=0 $(GO) build -buildvcs=false -o examples/heat/heat ./examples/heat
-	CGO_ENABLED=0 $(GO) build -buildvcs=false -o examples/oracle/oracle ./examples/oracle
+$(EXAMPLES):
+	CGO_ENABLED=0 $(GO) build -buildvcs=false -o $@ ./$(@D)
 
 .PHONY: demo
-demo: build examples ## Run the digits sweep, embedded, and rank its result
+demo: build examples/digits/train ## Run the digits sweep, embedded, and rank its result
 	@set -e; dir=$$(mktemp -d); \
 	trap 'rm -rf "$$dir"' EXIT; trap 'exit 130' INT; trap 'exit 143' TERM; \
 	cd "$$dir"; \
@@ -92,4 +104,4 @@ generate: $(BUF) ## Generate the Go code of the protobuf files
 
 .PHONY: clean
 clean: ## Remove everything that make built
-	rm -rf bin .bin dist examples/digits/train examples/images/classify examples/allreduce/allreduce examples/crawler/crawler examples/heat/heat examples/oracle/oracle
+	rm -rf bin .bin dist $(EXAMPLES)

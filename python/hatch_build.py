@@ -27,7 +27,7 @@ def build_program(repository: Path, program: Path) -> None:
     if shutil.which("go") is None:
         version = re.findall(r"^go (\S+)", (repository / "go.mod").read_text(), re.MULTILINE)[0]
         sys.exit(f"Building volley-batch needs Go {version} on PATH (https://go.dev/dl). A wheel from `make dist` needs no Go.")
-    flags = ["-trimpath", f"-ldflags=-s -w -X main.release=v{VERSION}"]
+    flags = ["-trimpath", "-gcflags=all=-dwarf=false", f"-ldflags=-s -w -X main.release=v{VERSION}"]
     subprocess.run(["go", "build", *flags, "-o", program, "./cmd/volley"], cwd=repository, check=True)
 
 
