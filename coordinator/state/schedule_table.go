@@ -167,7 +167,7 @@ func (t *ScheduleTable) store(s *volleyv1.ScheduleStatus) {
 func (t *ScheduleTable) countUsage(s *volleyv1.ScheduleStatus, sign int) {
 	if s != nil {
 		own := t.usageByUser[s.User]
-		bytes := sign*ScheduleSize(s.Schedule)
+		bytes := sign * ScheduleSize(s.Schedule)
 		t.usageByUser[s.User] = scheduleUsage{own.count + sign, own.bytes + bytes}
 		t.bytes += bytes
 	}

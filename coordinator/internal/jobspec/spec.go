@@ -304,7 +304,7 @@ func checkInputs(spec *volleyv1.JobSpec) error {
 	if len(spec.GetBundles()) > len(spec.GetInputs()) {
 		return request.Invalid("bundles: there are %d for %d inputs", len(spec.GetBundles()), len(spec.GetInputs()))
 	}
-	seen := map[string]bool{}
+	seen := make(map[string]bool, len(spec.GetInputs()))
 	start, layout := sharding.StartSubdir(spec), spec.GetLayout()
 	for _, dir := range append([]string{layout.GetUvProject()}, layout.GetEditableDirs()...) {
 		if escapesRoot(path.Join(start, "x"), dir) {
@@ -313,7 +313,10 @@ func checkInputs(spec *volleyv1.JobSpec) error {
 	}
 	for n, in := range spec.GetInputs() {
 		p := in.GetPath()
-		at := path.Join(start, p) // from the top of a task's directory
+		at := p // from the top of a task's directory
+		if start != "" {
+			at = path.Join(start, p)
+		}
 		switch {
 		case p == "" || path.IsAbs(p) || path.Clean(p) != p || p == "." || at == "." || at == ".." || strings.HasPrefix(at, "../") || strings.Contains(p, "\x00"):
 			return request.Invalid("inputs[%d]: path %q must be relative and must not lead out of the job's directory", n, request.Clip(p))

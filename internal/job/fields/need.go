@@ -114,6 +114,8 @@ type searchedField struct {
 	// format is what the field itself needs, and newest the most that it or anything in it does.
 	format, newest uint32
 	inner          search
+	// isInputs is set for JobSpec.inputs.
+	isInputs bool
 }
 
 func newSearch(d protoreflect.MessageDescriptor, of programs) (s search) {
@@ -123,6 +125,7 @@ func newSearch(d protoreflect.MessageDescriptor, of programs) (s search) {
 			f.format = r.format
 		}
 		f.newest = f.format
+		f.isInputs = d == jobDescriptor() && r.name == "inputs"
 		if inner := f.field.Message(); inner != nil && inner != jobDescriptor() {
 			f.inner = newSearch(inner, of)
 		}
@@ -153,6 +156,12 @@ func (s search) raise(need Need, m protoreflect.Message, outer string) Need {
 		}
 		switch {
 		case len(f.inner) == 0:
+		case f.isInputs:
+			for _, in := range m.Interface().(*volleyv1.JobSpec).GetInputs() { //nolint:forcetypeassert // see isInputs
+				if !isPlainFile(in) {
+					need = f.inner.raise(need, in.ProtoReflect(), key)
+				}
+			}
 		case f.field.IsList():
 			list := m.Get(f.field).List()
 			for n := range list.Len() {
@@ -163,4 +172,10 @@ func (s search) raise(need Need, m protoreflect.Message, outer string) Need {
 		}
 	}
 	return need
+}
+
+// isPlainFile reports whether an input has no field that a program needs to know. Reflection would take a millisecond for each
+// job of a project. TestNeedsFollowTable fails if a field is missing here.
+func isPlainFile(in *volleyv1.Input) bool {
+	return in.GetLink() == "" && !in.GetArchive() && !in.GetEscaped()
 }

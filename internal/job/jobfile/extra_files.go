@@ -129,6 +129,11 @@ func (f *extraFinder) addFilesBesideData(ctx context.Context) {
 			stems[dir][reads.ModuleOf(abs)] = true
 		}
 	}
+	for _, tracked := range f.foundFiles {
+		if stems[folderOf(tracked.Path)] != nil {
+			f.closed[tracked.Path] = true
+		}
+	}
 	for _, dir := range slices.Sorted(maps.Keys(stems)) {
 		entries, _ := f.files().ReadDir(dir) // tasks could not list it either
 		var files []*extraFile
@@ -229,7 +234,6 @@ func (f *extraFinder) add(ctx context.Context, file *extraFile, why string) {
 		input = proto.CloneOf(input)
 		input.OfRecord = true
 	}
-	f.closed[file.abs] = true
 	f.found = append(f.found, input)
 	f.foundFiles = append(f.foundFiles, InputFile{Path: file.abs, Name: file.name, Why: why, Incidental: true})
 }
@@ -311,4 +315,4 @@ func (f *extraFinder) isOpen(dir string) bool {
 }
 
 // folderOf is filepath.Dir for an absolute path that is clean.
-func folderOf(abs string) string { return cmp.Or(abs[:strings.LastIndexByte(abs, '/')], "/") }
+func folderOf(abs string) string { return cmp.Or(abs[:max(0, strings.LastIndexByte(abs, '/'))], "/") }

@@ -27,7 +27,7 @@ func TestExtraFiles(t *testing.T) {
 	if out, err := git.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	for limit, want := range map[int]string{100: "README.md lib/plugin.py data/meta.pkl", 3: "data/meta.pkl"} {
+	for limit, want := range map[int]string{100: "README.md lib/plugin.py data/meta.pkl", 4: "data/meta.pkl"} {
 		getenv := func(name string) (string, bool) { return "made-up-value", name == "KEY" }
 		l := loadIn(t, dir, "command: [python3, main.py]\noutputs: [model.pt]\nsecrets: [KEY]\n", Options{SnapshotFiles: limit, Getenv: getenv})
 		identity, found := sharding.JobIdentity(l.Spec), len(l.Inputs)

@@ -23,8 +23,11 @@ import (
 type ignoreRules struct {
 	dir, repository string
 	volley, git     *gitignore.Matcher
-	loaded          map[string]bool
-	reincluded      []string // directories with a `!` rule in .volleyignore
+	// loaded and loadedForGit have the folders whose .volleyignore and .gitignore were read.
+	loaded, loadedForGit map[string]bool
+	// hasVolleyRules says that one of those folders has a .volleyignore.
+	hasVolleyRules bool
+	reincluded     []string // directories with a `!` rule in .volleyignore
 	// tracked are the files that git tracks, read when the first file matches.
 	tracked map[string]bool
 	// excludes are the files with the user's own rules for the repository.
@@ -33,7 +36,7 @@ type ignoreRules struct {
 
 // newIgnoreRules reads the rules for dir, which holds the job file self or lies above it.
 func newIgnoreRules(dir, self string, getenv func(string) (string, bool)) *ignoreRules {
-	i := &ignoreRules{dir: dir, repository: dir, volley: gitignore.New(""), loaded: map[string]bool{}}
+	i := &ignoreRules{dir: dir, repository: dir, volley: gitignore.New(""), loaded: map[string]bool{}, loadedForGit: map[string]bool{dir: true}}
 	for at := dir; ; at = filepath.Dir(at) {
 		if _, err := os.Stat(filepath.Join(at, ".git")); err == nil {
 			i.repository = at
@@ -53,8 +56,6 @@ func newIgnoreRules(dir, self string, getenv func(string) (string, bool)) *ignor
 	if all := path.Join(i.inRepository(dir), "\x01"); i.git.MatchPath(all, false) && i.gitIgnoresAll(self) {
 		i.git = i.gitRules(all, false)
 	}
-	i.volley.AddFromFile(filepath.Join(dir, ".volleyignore"), "")
-	i.loaded[dir] = true
 	return i
 }
 
@@ -133,16 +134,29 @@ func (i *ignoreRules) inRepository(path string) string {
 	return rel
 }
 
-// loadDir reads the ignore files of dir and its parents, once.
-func (i *ignoreRules) loadDir(dir string) {
+// loadVolleyRules reads the .volleyignore files of dir and its parents, once.
+func (i *ignoreRules) loadVolleyRules(dir string) {
 	if i.loaded[dir] || !dirContains(i.dir, dir) {
 		return
 	}
-	i.loadDir(filepath.Dir(dir))
 	i.loaded[dir] = true
+	i.loadVolleyRules(filepath.Dir(dir))
+	file := filepath.Join(dir, ".volleyignore")
+	if _, err := os.Stat(file); err == nil {
+		rel, _ := relWithin(i.dir, dir)
+		i.volley.AddFromFile(file, rel)
+		i.hasVolleyRules = true
+	}
+}
+
+// loadGitRules reads the .gitignore files of dir and its parents, once.
+func (i *ignoreRules) loadGitRules(dir string) {
+	if i.loadedForGit[dir] || !dirContains(i.dir, dir) {
+		return
+	}
+	i.loadedForGit[dir] = true
+	i.loadGitRules(filepath.Dir(dir))
 	i.git.AddFromFile(filepath.Join(dir, ".gitignore"), i.inRepository(dir))
-	rel, _ := relWithin(i.dir, dir)
-	i.volley.AddFromFile(filepath.Join(dir, ".volleyignore"), rel)
 }
 
 // match reports whether a path is ignored. whole says that the walk covers the
@@ -152,7 +166,11 @@ func (i *ignoreRules) match(name string, directory, whole bool) bool {
 	if !ok {
 		return false
 	}
-	i.loadDir(filepath.Dir(name))
+	folder := folderOf(strings.TrimRight(name, "/"))
+	i.loadVolleyRules(folder)
+	if !whole && !i.hasVolleyRules {
+		return false
+	}
 	if directory {
 		rel += "/"
 	}
@@ -165,6 +183,7 @@ func (i *ignoreRules) match(name string, directory, whole bool) bool {
 	if !whole || slices.ContainsFunc(i.reincluded, func(dir string) bool { return dirContains(dir, name) }) {
 		return false
 	}
+	i.loadGitRules(folder)
 	rel = i.inRepository(name)
 	if !i.git.MatchPath(rel, directory) {
 		return false

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/reads"
@@ -78,19 +79,19 @@ func untrackedDataWarnings(spec *volleyv1.JobSpec, record *volleyv1.Reads) []str
 	if spec.GetWorkdir() != "" || record.GetGaps()&reads.LookupsUnknown != 0 && isSearchedByWorker {
 		return nil
 	}
-	sent, named := map[string]bool{}, map[string]bool{".": true}
-	for _, in := range spec.GetInputs() {
-		for at := in.GetPath(); at != path.Dir(at); at = path.Dir(at) {
-			sent[at], named[at] = true, named[at] || in.GetRole() != volleyv1.InputRole_INPUT_ROLE_EXTRA
-		}
-	}
+	isExtra := func(in *volleyv1.Input) bool { return in.GetRole() == volleyv1.InputRole_INPUT_ROLE_EXTRA }
+	sent := sync.OnceValue(func() map[string]bool { return sentPaths(spec.GetInputs()) })
+	named := sync.OnceValue(func() map[string]bool { return sentPaths(slices.DeleteFunc(slices.Clone(spec.GetInputs()), isExtra)) })
 	outputs := outputGlobs(spec, sharding.StartDir(spec), nil)
 	if dir := spec.GetCheckpoint().GetDir(); dir != "" && !spec.GetCheckpoint().GetWholeDir() {
 		outputs = append(outputs, provenance.AbsolutePath(spec, dir))
 	}
 	for _, use := range record.GetPaths() {
 		dir := use.GetPath()
-		if use.GetUses()&(reads.Listed|reads.Written) != reads.Listed || use.GetStamp() != 0 || !sent[dir] || named[dir] {
+		if use.GetUses()&(reads.Listed|reads.Written) != reads.Listed || use.GetStamp() != 0 || dir == "." {
+			continue
+		}
+		if !sent()[dir] || named()[dir] {
 			continue
 		}
 		abs := provenance.AbsolutePath(spec, dir)
@@ -98,7 +99,7 @@ func untrackedDataWarnings(spec *volleyv1.JobSpec, record *volleyv1.Reads) []str
 		for _, e := range entries {
 			name := path.Join(dir, e.Name())
 			isUnwanted := hasSecretName(name) || provenance.Ignores(outputs, filepath.Join(abs, e.Name())) || provenance.Ignores(spec.GetProvenance().GetIgnore(), name)
-			if !sent[name] && isDataName(name) && !isUnwanted {
+			if !sent()[name] && isDataName(name) && !isUnwanted {
 				return []string{fmt.Sprintf("tasks listed %s, but their copy lacks %s: if the folder has their data, add `inputs: [%s]`", dir, name, flowWord(relOrAbs(spec.GetSubmitDir(), abs)))}
 			}
 		}

@@ -233,7 +233,10 @@ func (pd *projectDir) isIgnored(abs string, directory, whole bool) bool {
 	if pd.inPlace && !pd.contains(abs) {
 		return false
 	}
-	top := environment.ProjectOf(pd.dir, abs)
+	top := pd.dir
+	if _, isBelow := relWithin(top, abs); !isBelow {
+		top = environment.ProjectOf(pd.dir, abs)
+	}
 	if pd.ignored[top] == nil {
 		if pd.ignored == nil {
 			pd.ignored = map[string]*ignoreRules{}

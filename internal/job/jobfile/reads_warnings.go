@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/volley-batch/volley/internal/data/environment"
 	"github.com/volley-batch/volley/internal/job/provenance"
@@ -68,20 +69,18 @@ func findMissedFiles(spec *volleyv1.JobSpec, record *volleyv1.Reads) []string {
 	if spec.GetWorkdir() != "" || len(record.GetPaths()) == 0 {
 		return nil
 	}
-	sent := map[string]bool{".": true, "results.json": true, "results.jsonl": true}
-	for _, in := range spec.GetInputs() {
-		for at := in.GetPath(); !sent[at]; at = path.Dir(at) {
-			sent[at] = true
-		}
-	}
+	sent := sync.OnceValue(func() map[string]bool { return sentPaths(spec.GetInputs()) })
 	outputs, missed := outputGlobs(spec, sharding.StartDir(spec), nil), map[string]bool{}
 	add := func(name string) {
 		abs := provenance.AbsolutePath(spec, name)
 		isSearchUpwards := escapes(name) && strings.HasPrefix(path.Base(name), ".")
-		if sent[name] || isSearchUpwards || dirContains(abs, spec.GetSubmitDir()) || provenance.Ignores(outputs, abs) || provenance.Ignores(spec.GetProvenance().GetIgnore(), name) {
+		if slices.Contains([]string{".", "results.json", "results.jsonl"}, name) || isSearchUpwards || dirContains(abs, spec.GetSubmitDir()) {
 			return
 		}
-		if _, err := os.Stat(abs); err == nil && !environment.Is(abs) {
+		if provenance.Ignores(outputs, abs) || provenance.Ignores(spec.GetProvenance().GetIgnore(), name) {
+			return
+		}
+		if _, err := os.Stat(abs); err == nil && !sent()[name] && !environment.Is(abs) {
 			missed[name] = true
 		}
 	}
@@ -109,18 +108,32 @@ func findMissedFiles(spec *volleyv1.JobSpec, record *volleyv1.Reads) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(missed)), func(name string) bool { return hasParentIn(missed, path.Dir(name)) })
 }
 
+// sentPaths returns the paths of inputs, and of the folders in which they lie, less the top.
+func sentPaths(inputs []*volleyv1.Input) map[string]bool {
+	sent := make(map[string]bool, len(inputs))
+	for _, in := range inputs {
+		for at := in.GetPath(); !sent[at] && at != path.Dir(at); at = path.Dir(at) {
+			sent[at] = true
+		}
+	}
+	return sent
+}
+
 // listSiblingsOfExtraFiles returns the project's files that are like an extra file which tasks have found by listing its
 // folder. Tasks lack those that git does not track yet.
 func listSiblingsOfExtraFiles(spec *volleyv1.JobSpec, record *volleyv1.Reads) (names []string) {
 	patterns := map[string]bool{}
 	for _, in := range spec.GetInputs() {
+		if reads.FindUse(record, in.GetPath()).GetUses()&reads.Read == 0 {
+			continue
+		}
 		name, folder := in.GetPath(), path.Dir(in.GetPath())
 		if in.GetRole() != volleyv1.InputRole_INPUT_ROLE_EXTRA || path.Ext(name) == "" || folder == "." && reads.IsSourceText(name) {
 			continue
 		}
 		pattern := reads.SiblingPattern(folder, name)
 		isListed := (reads.FindUse(record, folder).GetUses()|reads.FindUse(record, pattern).GetUses())&reads.Listed != 0
-		if isListed && reads.FindUse(record, name).GetUses()&reads.Read != 0 {
+		if isListed {
 			patterns[pattern] = true
 		}
 	}

@@ -597,7 +597,10 @@ func (l *AccessLog) Role(path, dir string) Role {
 		return Output
 	}
 	role := Input
-	for at := path; len(at) >= len(dir) && at != filepath.Dir(at); at = filepath.Dir(at) {
+	if len(l.outputPaths) == 0 && len(l.outputPatterns) == 0 { // this is asked for every file of a project
+		return role
+	}
+	for at := path; len(at) >= len(dir) && len(at) > 1; at = at[:max(0, strings.LastIndexByte(at, '/'))] {
 		written, anyName := l.outputPaths[at], false
 		for pattern := range l.outputPatterns {
 			if ok, _ := filepath.Match(pattern, at); ok {
