@@ -75,7 +75,7 @@ func (d *dirOpener) descriptorOf(path string) (fd int, name string, err error) {
 	dir, name := splitPath(path)
 	if d.file == nil || d.fileDir != dir {
 		d.closeFile()
-		d.file, err = d.top.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY, 0)
+		d.file, err = d.top.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY|unix.O_NONBLOCK, 0) // as in readWholeFile
 		if err != nil {
 			return 0, "", err
 		}

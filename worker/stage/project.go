@@ -323,10 +323,7 @@ func sameContent(root *os.Root, name string, digest []byte) bool {
 // PutTree is Put for a directory that several tasks will use, one after the other.
 func (p *Project) PutTree(dir string, w *Watcher) (_ *Tree, err error) {
 	markTree(dir, 0)
-	if err := p.Put(dir); err != nil {
-		markTree(dir, p.createdAt.Unix()) // the directory may be reused
-		return nil, err
-	}
+	defer markTree(dir, p.createdAt.Unix()) // also after an error, since the directory may be reused
 	at, err := newDirOpener(dir)
 	if err != nil {
 		return nil, err
@@ -343,12 +340,14 @@ func (p *Project) PutTree(dir string, w *Watcher) (_ *Tree, err error) {
 	}
 	t.owner = uidOf(info)
 	t.mode = info.Mode()
-	markTree(dir, p.createdAt.Unix())
 	t.watch = w.watch(t, dir)
-	for i := range p.entries {
-		if err := t.follow(dir, i); err != nil {
-			return nil, err
-		}
+	all := make([]int, len(p.entries))
+	for i := range all {
+		all[i] = i
 	}
+	if err := t.create(dir, all); err != nil {
+		return nil, err
+	}
+	t.discardOwnEvents()
 	return t, nil
 }

@@ -75,10 +75,7 @@ func (t *Tree) follow(dir string, i int) error {
 		t.watch.close()
 		t.watch = nil
 	}
-	if err := t.updateStamp(i); err != nil {
-		return e.explain(err)
-	}
-	return nil
+	return t.updateStamp(i)
 }
 
 // IsOf reports whether it is a tree of the project.
@@ -310,7 +307,7 @@ func (t *Tree) Restore(dir, to string) error {
 			return e.explain(err)
 		}
 		if err := t.follow(dir, i); err != nil {
-			return err
+			return e.explain(err)
 		}
 	}
 	t.discardOwnEvents()
@@ -349,7 +346,10 @@ func (t *Tree) Update(dir string, p *Project) error {
 	}
 	t.project = p
 	t.stamps = stamps
-	if err := t.addFresh(dir, d); err != nil {
+	if err := t.create(dir, d.fresh); err != nil {
+		return err
+	}
+	if err := t.forEach(d.retimed, t.retime); err != nil {
 		return err
 	}
 	t.discardOwnEvents()
@@ -357,14 +357,14 @@ func (t *Tree) Update(dir string, p *Project) error {
 	return nil
 }
 
-// changesBetweenDrains keeps the events of an update well below the kernel's queue of 16,384, which all slots share.
+// changesBetweenDrains keeps the events of the worker's own changes well below the kernel's queue of 16,384, which all slots share.
 const changesBetweenDrains = 64
 
 // forEach calls change for entries of the project.
 func (t *Tree) forEach(indexes []int, change func(i int, e *entry) error) error {
 	for n, i := range indexes {
 		if err := change(i, &t.project.entries[i]); err != nil {
-			return fmt.Errorf("update %q: %w", t.project.entries[i].path, withoutPath(err))
+			return t.project.entries[i].explain(err)
 		}
 		if (n+1)%changesBetweenDrains == 0 {
 			t.discardOwnEvents()
@@ -400,28 +400,36 @@ func (t *Tree) removeStale(d *difference) error {
 	})
 }
 
-// addFresh is the part of Update that needs the new project.
-func (t *Tree) addFresh(dir string, d *difference) error {
-	err := t.forEach(d.fresh, func(_ int, e *entry) error { return e.put(t.dirs, t.project.local) })
-	if err != nil {
-		return err
-	}
-	slices.Reverse(d.fresh)
-	err = t.forEach(d.fresh, func(i int, e *entry) error {
-		if err := e.completeDirMode(t.dirs); err != nil {
+// create puts entries of the project into the tree, in one pass over their directories.
+func (t *Tree) create(dir string, indexes []int) error {
+	var dirs []int
+	err := t.forEach(indexes, func(i int, e *entry) error {
+		if err := e.put(t.dirs, t.project.local); err != nil {
 			return err
+		}
+		if e.kind == directory {
+			dirs = append(dirs, i) // watched last, or each of its files would be an event
+			return nil
 		}
 		return t.follow(dir, i)
 	})
 	if err != nil {
 		return err
 	}
-	return t.forEach(d.retimed, func(i int, e *entry) error {
-		if err := t.dirs.setTime(e.path, e.modified); err != nil {
+	slices.Reverse(dirs)
+	return t.forEach(dirs, func(i int, e *entry) error {
+		if err := e.completeDirMode(t.dirs); err != nil {
 			return err
 		}
-		return t.updateStamp(i)
+		return t.follow(dir, i)
 	})
+}
+
+func (t *Tree) retime(i int, e *entry) error {
+	if err := t.dirs.setTime(e.path, e.modified); err != nil {
+		return err
+	}
+	return t.updateStamp(i)
 }
 
 // moveOut moves files and directories out of the tree, to the same relative paths below `to`.
