@@ -48,7 +48,8 @@ var layers = []layer{
 	{folder: "internal/aws/awsstack", allow: []string{"proto", "sharding", "internal"}, reason: "it makes calls of the AWS Batch API, and knows no server"},
 	{folder: "internal/job/binding", allow: []string{"proto", "sharding", "internal", "internal/job/definition"}, reason: "pure: a stored spec and values in, a JobSpec out"},
 	{folder: "internal/job/project", allow: []string{"proto", "sharding", "internal"}, reason: "it finds the files that programs use, and knows no job file"},
-	{folder: "internal/job/flow", allow: []string{"proto", "sharding", "internal", "internal/job/binding", "internal/job/project"}, reason: "pure: the rules of flows, for job files and the coordinator"},
+	{folder: "internal/job/inputdiff", allow: []string{"proto", "sharding"}, reason: "pure: two lists of inputs in, their differences out"},
+	{folder: "internal/job/flow", allow: []string{"proto", "sharding", "internal", "internal/job/inputdiff", "internal/job/binding", "internal/job/project"}, reason: "pure: the rules of flows, for job files and the coordinator"},
 	{folder: "internal/data/dataset/remote", allow: []string{"sharding", "internal"}, reason: "it knows buckets and objects, and no job"},
 	{folder: "internal/data/destination", allow: []string{"internal", "internal/data/dataset/remote"}, reason: "it writes files, and knows no job"},
 	{folder: "internal/data/tablefolder", allow: []string{"internal/data/export", "proto", "sharding", "internal/data/inventory", "internal/data/parquetpart", "internal", "internal/data/destination"}, reason: "it gets rows, and knows no coordinator"},
@@ -162,7 +163,7 @@ var layers = []layer{
 		tests:  []string{"coordinator/scheduler", "coordinator/sim"},
 		reason: "it guesses from a copy of the state; no decision may depend on it",
 	},
-	{folder: "coordinator/internal/reuse", allow: []string{"proto", "sharding", "internal", "internal/job/binding", "internal/job/flow"}, reason: "pure: specs and times of jobs in, verdicts out"},
+	{folder: "coordinator/internal/reuse", allow: []string{"proto", "sharding", "internal", "internal/job/inputdiff", "internal/job/binding", "internal/job/flow"}, reason: "pure: specs and times of jobs in, verdicts out"},
 	{folder: "coordinator/internal/outputloss", allow: []string{"proto", "internal", "coordinator/blob"}, reason: "it looks for content, and knows no job"},
 	{
 		folder: "coordinator/internal/request",
@@ -233,7 +234,7 @@ var layers = []layer{
 		folder: "coordinator/internal/planner",
 		allow: []string{
 			"internal/job/tpe", "proto", "internal/data/inventory", "sharding", "internal", "internal/job/flow", "internal/data/dataset", "coordinator/blob", "coordinator/state",
-			"coordinator/internal/reuse", "coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobresults", "coordinator/internal/jobspec", "internal/job/binding",
+			"coordinator/internal/reuse", "coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobresults", "coordinator/internal/jobspec", "internal/job/binding", "internal/job/inputdiff",
 		},
 		reason: "it completes a submit that was checked, and serves no call",
 	},

@@ -8,6 +8,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
@@ -280,14 +281,15 @@ func tasksOf(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
 // findChangedFile names a file that both specs watch and have found to differ, such as a script outside the project.
 func findChangedFile(now, was *volleyv1.JobSpec) string {
 	digests := map[string][]byte{}
-	own := ownfiles.Find(now, was)
 	for _, w := range was.GetProvenance().GetWatched() {
-		if !own.Has(w.GetPath()) {
-			digests[w.GetPath()] = w.GetDigest()
-		}
+		digests[w.GetPath()] = w.GetDigest()
 	}
+	own := sync.OnceValue(func() ownfiles.Set { return ownfiles.Find(now, was) })
 	for _, w := range now.GetProvenance().GetWatched() {
-		if before := digests[w.GetPath()]; w.FileSize != nil && !w.GetMayWrite() && len(before) > 0 && !bytes.Equal(before, w.GetDigest()) {
+		before := digests[w.GetPath()]
+		isReadFile := w.FileSize != nil && !w.GetMayWrite()
+		hasChanged := len(before) > 0 && !bytes.Equal(before, w.GetDigest())
+		if isReadFile && hasChanged && !own().Has(w.GetPath()) {
 			return w.GetPath() + " changed"
 		}
 	}

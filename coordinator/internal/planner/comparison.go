@@ -22,6 +22,7 @@ import (
 // a new job.
 type comparison struct {
 	*points.Points
+	// program is zero. It stands for the new job and for all whose results count, see earlierJob.program.
 	program sharding.ID
 	// use is what the tasks read of their position. The new job's applies to all
 	// jobs, because a job that reads something else has another program identity.

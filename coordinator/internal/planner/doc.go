@@ -5,6 +5,10 @@
 // Only the caller's own jobs are compared, since anybody can submit a job of any name. A change that concerns single
 // tasks drops only their results (dropStale in stale_tasks.go).
 //
+// The decisions about whole jobs are lists of named rules in rules.go, each with rows in rules_test.go: which jobs are
+// compared (sourceRules, projectRules), whether the newest is enough (newestJobRules), and whether a live one does the
+// same work (joinRules).
+//
 // Planning grows with the number of points, so it runs in the caller's goroutine on copies from bounded
 // views, and only a few plans run at a time. The state may change meanwhile: it checks the reused
 // results again when it applies the submit. [Planner.Preview] stores nothing durable.

@@ -153,6 +153,21 @@ type earlierJob struct {
 	adjusted bool
 }
 
+// takeVerdict says in the job's Progress which of its results do not count: those that it has only reused, if they may
+// come from other inputs, and those of tasks that ran while an input changed, or on a node that had other ones.
+func (j *earlierJob) takeVerdict(now *comparison, v reuse.Verdict) {
+	j.verdict = v
+	j.program = now.program
+	if !v.Same {
+		j.program = reuse.IdentifyProgram(now.facts, j.facts)
+	}
+	if v.OwnResultsOnly && !now.keepDone {
+		j.Foreign = true
+	}
+	j.InputsChanged = (j.InputsChanged && !v.Accepted) || len(v.StaleWorkers) > 0
+	j.StaleWorkers = v.StaleWorkers
+}
+
 // hasPairsOf reports whether each task of the job has had the results that the new job's task with its index
 // depends on.
 func (j *earlierJob) hasPairsOf(now *comparison) bool {
@@ -212,7 +227,7 @@ func withOpened(spec, next *volleyv1.JobSpec) (*volleyv1.JobSpec, bool) {
 	if len(inputs) == len(had) {
 		return spec, false
 	}
-	spec = proto.CloneOf(spec)
+	spec = reuse.WithoutInputs(spec)
 	spec.Inputs = inputs
 	return spec, true
 }
@@ -243,7 +258,7 @@ func withWritten(spec *volleyv1.JobSpec, texts map[paramNumber]*volleyv1.Value) 
 	if spec.GetFindsOpened() || spec.GetSpace().GetSweep() == nil || len(texts) == 0 {
 		return spec, false
 	}
-	spec = proto.CloneOf(spec)
+	spec = withOwnSpace(spec)
 	changed := false
 	eachValue(spec.GetSpace().GetSweep(), func(param string, v **volleyv1.Value) {
 		if text := texts[paramNumber{param, sharding.ValueOf(*v).Canonical()}]; text != nil {
@@ -274,11 +289,20 @@ func withCellsAsWritten(spec, next *volleyv1.JobSpec, texts map[paramNumber]*vol
 			continue
 		}
 		if !changed {
-			spec, changed = proto.CloneOf(spec), true
+			spec = withOwnSpace(spec)
+			changed = true
 		}
 		spec.GetSpace().GetSweep().GetTable().Cells[i] = cell
 	}
 	return spec, changed
+}
+
+// withOwnSpace returns a copy of spec whose space may be written to. It shares all else.
+func withOwnSpace(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
+	out := reuse.WithoutInputs(spec)
+	out.Inputs = spec.GetInputs()
+	out.Space = proto.CloneOf(spec.GetSpace())
+	return out
 }
 
 // eachValue calls f with all values that a sweep lists.

@@ -150,11 +150,13 @@ func (h *jobHistory) submit(name string) uint64 {
 	return h.apply(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: op}}).Job
 }
 
-func (h *jobHistory) succeed(job uint64) {
+func (h *jobHistory) succeed(job uint64) { h.succeedWithReads(job, nil) }
+
+func (h *jobHistory) succeedWithReads(job uint64, record *volleyv1.Reads) {
 	h.reports++
 	grant := &journalv1.Grant{NodeId: "n", Job: job, Attempt: 1, Parallel: 1, Runs: []uint64{0, 1}}
 	lease := h.apply(&journalv1.Entry{Op: &journalv1.Entry_Grant{Grant: grant}}).Lease
-	done := &volleyv1.LeaseReport{LeaseId: lease, Finished: []uint64{0, 1}, StartMs: []int64{0}, DurationUs: []uint64{1000}}
+	done := &volleyv1.LeaseReport{LeaseId: lease, Finished: []uint64{0, 1}, StartMs: []int64{0}, DurationUs: []uint64{1000}, Reads: record}
 	h.apply(&journalv1.Entry{TimeMs: h.Now() + 1, Op: &journalv1.Entry_WorkerReport{WorkerReport: &journalv1.WorkerReport{
 		NodeId: "n", Epoch: 1, Session: 1, Report: &volleyv1.Report{Seq: h.reports, Leases: []*volleyv1.LeaseReport{done}},
 	}}})

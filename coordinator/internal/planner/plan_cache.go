@@ -9,19 +9,25 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/coordinator/internal/reuse"
+	"github.com/volley-batch/volley/internal/job/inputdiff"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // planLifetime is how long a plan waits for its submit.
 const planLifetime = time.Minute
 
-// planKey is the digest of all that a plan depends on.
-type planKey [sha256.Size]byte
+// planKey is all that a plan depends on.
+type planKey struct {
+	// inputs are not in the digest: most are the same messages for a preview and its submit.
+	inputs []*volleyv1.Input
+	digest [sha256.Size]byte
+}
 
 // planKeyOf returns false if the plan depends on a job that has not ended.
 func planKeyOf(now *comparison, jobs []*earlierJob) (planKey, bool) {
 	// These may be set for the submit only, and do not matter.
-	spec := proto.CloneOf(now.Spec)
+	spec := reuse.WithoutInputs(now.Spec)
 	spec.Queue, spec.Secrets, spec.BaseEnv = "", nil, nil
 	parts := []proto.Message{&volleyv1.PlanJobRequest{Spec: spec, KeepDone: now.keepDone}}
 	for _, j := range jobs {
@@ -44,7 +50,7 @@ func planKeyOf(now *comparison, jobs []*earlierJob) (planKey, bool) {
 		}
 		h.Write(b)
 	}
-	return planKey(h.Sum(nil)), true
+	return planKey{now.Spec.GetInputs(), [sha256.Size]byte(h.Sum(nil))}, true
 }
 
 // planCache keeps the last plan of a map for the submit that follows it, since
@@ -72,7 +78,7 @@ func (c *planCache) put(key planKey, p *plan) {
 func (c *planCache) take(key planKey) (p *plan) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.key == key {
+	if c.key.digest == key.digest && len(inputdiff.NewIndex(key.inputs).Compare(c.key.inputs).Changes) == 0 {
 		p, c.plan = c.plan, nil
 	}
 	return p

@@ -131,7 +131,7 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, removed *rem
 	releaseSlot := sync.OnceFunc(func() { <-pl.slots })
 	defer releaseSlot()
 	out := &plan{response: &volleyv1.PlanJobResponse{Total: p.Size(), KnowsProvenance: state.MaxFormat() >= state.FormatProvenance}}
-	now := &comparison{Points: p, program: sharding.JobIdentity(p.Spec), use: sharding.PlaceUseOf(p.Spec), keepDone: keepDone, removed: removed}
+	now := &comparison{Points: p, use: sharding.PlaceUseOf(p.Spec), keepDone: keepDone, removed: removed}
 	if !forSubmit {
 		out.runReasons = map[string]*sharding.Set{}
 		defer out.listRunReasons()
@@ -274,13 +274,7 @@ func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 		attempts, isOnlySource := findOwnAttempts(st, now.Spec)
 		for _, id := range comparableJobs(st, who, now.Spec.GetName()) {
 			j := st.Job(id)
-			if grows(j.Spec) != grows(now.Spec) || j.IsFlow() {
-				continue // their rows mean different things
-			}
-			if reuse.HasOtherDaysRecords(now.Spec, j.Spec) || isOnlySource && !attempts[id] {
-				continue
-			}
-			if series := now.Spec.GetStepOf().GetSeries(); series != 0 && series != id && series != j.Spec.GetStepOf().GetSeries() {
+			if !sourceRules.Decide(sourceCase{now.Spec, id, j.Spec, isOnlySource && !attempts[id]}).Then {
 				continue
 			}
 			e := &earlierJob{
@@ -324,10 +318,7 @@ func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 	if i := slices.IndexFunc(jobs, func(j *earlierJob) bool { return j.Live }); i >= 0 {
 		j := jobs[i]
 		out.response.LiveJobId = request.FormatID(j.ID)
-		out.response.SameWork = j.program == now.program && !j.OtherStopRule && len(j.verdict.Stale) == 0 && !j.verdict.MayYetDiffer && j.verdict.NodeChange == "" && j.hasPairsOf(now) && (j.Size == now.Size() || now.Set != nil) &&
-			WriteSameTable(j.Spec, now.Spec) && proto.Equal(j.Spec.GetJobInputs(), now.Spec.GetJobInputs()) &&
-			!reuse.HasOtherPattern(now.Spec, j.Spec) && !reuse.AddsOutputs(now.Spec, j.Spec) &&
-			proto.Equal(submittedSpace(j.Spec), submittedSpace(now.Spec))
+		out.response.SameWork = joinRules.Decide(joinCase{now, j}).Then
 	}
 	return jobs, nil
 }

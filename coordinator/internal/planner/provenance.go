@@ -5,9 +5,9 @@ package planner
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/volley-batch/volley/coordinator/internal/jobspec"
 	"github.com/volley-batch/volley/coordinator/internal/request"
@@ -147,7 +147,7 @@ func markWrittenByDependencies(now *reuse.Job) {
 	}
 }
 
-// judgeEarlierJobs returns those jobs of a name that are of the new job's project, each with its verdict.
+// judgeEarlierJobs returns those jobs of a name that are of the new job's project and may matter, each with its verdict.
 func judgeEarlierJobs(now *comparison, jobs []*earlierJob, out *plan) []*earlierJob {
 	p := now.Spec.GetProvenance()
 	newest := jobs[0]
@@ -166,40 +166,19 @@ func judgeEarlierJobs(now *comparison, jobs []*earlierJob, out *plan) []*earlier
 		p.Outputs = reuse.FindOutputs(now.facts, facts)
 		out.response.Outputs = p.GetOutputs()
 	}
-	verdicts := reuse.Compare(now.facts, facts)
-	if p.GetAccept() && !slices.ContainsFunc(p.GetUpstream(), (*volleyv1.Upstream).GetPending) {
-		p.AcceptedJobs = reuse.JobsToAccept(facts, verdicts, func(j *reuse.Job) bool {
-			return now.earlier[j.ID].InputsChanged || !now.earlier[j.ID].hasPairsOf(now) || !provenance.SameProject(j.Spec, now.Spec)
-		})
-	} else if p.GetAccept() {
-		out.response.Hints = append(out.response.Hints, "--accept is ignored: a job that this one depends on has not succeeded yet")
+	verdicts := judgeNewest(now, jobs, facts)
+	if verdicts == nil {
+		verdicts = judgeAll(now, jobs, facts, out)
 	}
-	if len(p.GetAcceptedJobs()) > 0 {
-		i := slices.IndexFunc(jobs, func(j *earlierJob) bool { return j.ID == p.GetAcceptedJobs()[0] })
-		jobs[i].verdict = verdicts[i]
-		changes := differences(now.Spec, jobs[i], true)
-		for _, stale := range verdicts[i].Stale {
-			changes = append(changes, stale.Reason)
-		}
-		out.response.Reasons = append(out.response.Reasons, "accepted: "+cmp.Or(firstReasons(changes), fmt.Sprintf("the results of job %d", jobs[i].ID)))
-		verdicts = reuse.Compare(now.facts, facts)
-	}
+	jobs = jobs[:len(verdicts)]
 	if p.GetNodeCheck() != nil {
 		p.NodeCheck.Inherited = reuse.InheritNodeFacts(facts, verdicts)
 	}
 	if p.GetTracking() != nil {
-		p.Tracking.Inherited = reuse.InheritReads(now.facts, facts, verdicts)
+		p.Tracking.Inherited = reuse.InheritReads(now.facts, facts[:len(jobs)], verdicts)
 	}
 	for i, j := range jobs {
-		j.verdict, j.program = verdicts[i], now.program
-		if !j.verdict.Same {
-			id := sharding.JobIdentity(j.Spec)
-			sum := sha256.Sum256(id[:])
-			copy(j.program[:], sum[:])
-		}
-		j.Foreign = j.Foreign || j.verdict.OwnResultsOnly && !now.keepDone
-		j.InputsChanged = j.InputsChanged && !j.verdict.Accepted || len(j.verdict.StaleWorkers) > 0
-		j.StaleWorkers = j.verdict.StaleWorkers
+		j.takeVerdict(now, verdicts[i])
 	}
 	askForProbe(out.response, now, jobs)
 	out.response.Hints = slices.Concat(out.response.Hints, jobs[0].verdict.Hints)
@@ -209,17 +188,51 @@ func judgeEarlierJobs(now *comparison, jobs []*earlierJob, out *plan) []*earlier
 	return jobs
 }
 
-// jobsOfProject leaves out the jobs of other projects. Where a client has not said what its project is, a job
-// from another folder counts if nothing else differs. --accept takes the newest job if the project has none.
-func jobsOfProject(now *comparison, jobs []*earlierJob) []*earlierJob {
-	if len(now.Spec.GetProvenance().GetProject()) == 0 {
-		return jobs
+// judgeNewest returns the verdict on the newest job if that has every result, as after most runs, and otherwise nil.
+// The older jobs then have nothing to add, however many there are.
+func judgeNewest(now *comparison, jobs []*earlierJob, facts []*reuse.Job) []reuse.Verdict {
+	if !newestJobRules.Decide(newestJobCase{now, jobs}).Then {
+		return nil
 	}
-	programs := []sharding.ID{now.program, reuse.IdentityBeforeMove(now.Spec)}
-	own := slices.DeleteFunc(slices.Clone(jobs), func(j *earlierJob) bool {
-		isKnown := len(j.Spec.GetProvenance().GetProject()) > 0
-		return !provenance.SameProject(j.Spec, now.Spec) && (isKnown || !slices.Contains(programs, sharding.JobIdentity(j.Spec)))
+	if v := reuse.CompareNewest(now.facts, facts); v.IsBeyondDoubt() {
+		return []reuse.Verdict{v}
+	}
+	return nil
+}
+
+// judgeAll returns a verdict for each job, and carries out --accept.
+func judgeAll(now *comparison, jobs []*earlierJob, facts []*reuse.Job, out *plan) []reuse.Verdict {
+	p := now.Spec.GetProvenance()
+	verdicts := reuse.Compare(now.facts, facts)
+	if !p.GetAccept() {
+		return verdicts
+	}
+	if slices.ContainsFunc(p.GetUpstream(), (*volleyv1.Upstream).GetPending) {
+		out.response.Hints = append(out.response.Hints, "--accept is ignored: a job that this one depends on has not succeeded yet")
+		return verdicts
+	}
+	p.AcceptedJobs = reuse.JobsToAccept(facts, verdicts, func(j *reuse.Job) bool {
+		return now.earlier[j.ID].InputsChanged || !now.earlier[j.ID].hasPairsOf(now) || !provenance.SameProject(j.Spec, now.Spec)
 	})
+	if len(p.GetAcceptedJobs()) == 0 {
+		return verdicts
+	}
+	i := slices.IndexFunc(jobs, func(j *earlierJob) bool { return j.ID == p.GetAcceptedJobs()[0] })
+	jobs[i].verdict = verdicts[i]
+	changes := differences(now.Spec, jobs[i], true)
+	for _, stale := range verdicts[i].Stale {
+		changes = append(changes, stale.Reason)
+	}
+	out.response.Reasons = append(out.response.Reasons, "accepted: "+cmp.Or(firstReasons(changes), fmt.Sprintf("the results of job %d", jobs[i].ID)))
+	return reuse.Compare(now.facts, facts)
+}
+
+// jobsOfProject leaves out the jobs of other projects. --accept takes the newest job if the project has none.
+func jobsOfProject(now *comparison, jobs []*earlierJob) []*earlierJob {
+	programs := sync.OnceValue(func() []sharding.ID {
+		return []sharding.ID{sharding.JobIdentity(now.Spec), reuse.IdentityBeforeMove(now.Spec)}
+	})
+	own := slices.DeleteFunc(slices.Clone(jobs), func(j *earlierJob) bool { return !projectRules.Decide(projectCase{now.Spec, j.Spec, programs}).Then })
 	if len(own) == 0 && now.Spec.GetProvenance().GetAccept() {
 		return jobs[:1]
 	}

@@ -3,11 +3,7 @@
 package reuse
 
 import (
-	"fmt"
-
 	"github.com/volley-batch/volley/internal/job/binding"
-	"github.com/volley-batch/volley/internal/job/flow"
-	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -15,21 +11,11 @@ import (
 // Files are told apart by their paths anyway.
 func HasOtherDaysRecords(now, earlier *volleyv1.JobSpec) bool {
 	m := now.GetSpace().GetMap()
-	return m.GetEachDay() && binding.DayOf(now) != binding.DayOf(earlier) ||
-		m.GetOverHasDay() && m.GetFormat() != volleyv1.MapFormat_MAP_FORMAT_FILES && m.GetOver() != earlier.GetSpace().GetMap().GetOver()
-}
-
-// keepDaysWork returns the verdict on a job by Provenance.continues_day, which is v unless that applies.
-func keepDaysWork(now, j *Job, v Verdict) Verdict {
-	day := binding.DayOf(now.Spec)
-	if !now.Spec.GetProvenance().GetContinuesDay() || day != binding.DayOf(j.Spec) || !j.IsKeptDespiteEdits && len(flow.FindEdits(now.Spec, j.Spec)) > 0 {
-		return v
+	if m.GetEachDay() && binding.DayOf(now) != binding.DayOf(earlier) {
+		return true
 	}
-	kept := Verdict{Same: true, Accepted: true}
-	if len(v.Changes) > 0 && j.HasResults {
-		kept.Hints = []string{fmt.Sprintf("%s, but what has succeeded for %s stays done: --fresh repeats it", render.FirstNames(v.Changes), day)}
-	}
-	return kept
+	hasTableOfDay := m.GetOverHasDay() && m.GetFormat() != volleyv1.MapFormat_MAP_FORMAT_FILES
+	return hasTableOfDay && m.GetOver() != earlier.GetSpace().GetMap().GetOver()
 }
 
 // isAcceptedChange reports whether Provenance.accepted_at covers a change since an earlier job. changedAt is 0 for

@@ -1,16 +1,46 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package reuse decides whether all that the tasks of an earlier job could have read is as it was:
-// files, watched paths and the results of dependencies. It is pure. The caller compares commands and
-// matches points.
+// Package reuse decides whether the results of an earlier job count for a new one, as far as Volley can tell. It is
+// pure. The caller chooses the earlier jobs, and matches points and records. docs/reuse.md says what users may expect.
 //
-// What tasks were seen to read corrects the guesses of clients in both directions (readsJudge in reads_judge.go).
-// Workers record it with package taskreads. Where that record has gaps, all that a client has found counts.
+// # The rules
+//
+// Each decision is a list of named [Rules], each with its reason. A rule only answers, and the function beside its
+// list acts on the answer. [Compare] asks them in this order (judge in compare.go):
+//
+//	outputRules           Is a watched path one that the job has made? [FindOutputs] asks this beforehand.
+//	leftOutRules          Does a path never count?
+//	useRules              Can tasks have noticed that a named input differs?
+//	packageRules          Does a changed package of an environment count?
+//	reusedResultRules     Does a path cast doubt on the results that the earlier job has only reused?
+//	evidenceRules         What tells the state of a path that the tasks have seen?
+//	contentRules          Is it the present one, by the content?
+//	timeRules             Is it, by the time of the last change?
+//	writerRules           Who has changed it between two jobs?
+//	historyRules          Is it, by the records of all jobs since?
+//	scopeRules            Does a change concern all tasks?
+//	formerPathRules       Is it a change that a path is no longer named?
+//	extraFileRules        Does a changed file count that nothing names?
+//	inPlaceRules          Has a path changed that tasks have used in place, and that nothing names?
+//	settingRules          Does the job differ in more than files?
+//	factRules             Would tasks get what the nodes of the earlier job had?
+//	overrideRules         Do the results count in spite of all that?
+//	unnoticedChangeRules  May a client without provenance have reused stale results?
+//
+// Last, a result is stale if a later job has overwritten its file (markOverwritten in outputs.go).
+//
+// A new rule needs a row in rules_test.go, which fails without one.
+//
+// # Evidence
+//
+// What tasks were seen to read corrects the guesses of clients in both directions. Workers record it with package
+// taskreads. Where that record has gaps, all that a client has found counts.
 //
 // Volley's own files and its Python package never count: see package ownfiles, and packageHistory for jobs of 0.3.0.
+// Litter such as .DS_Store counts only if the job names it or a task has opened it: see package litter.
 //
 // All of that is about the submitter's machine. Workers report what they had with package nodefacts. Where a node had
-// something else, nodeJudge decides (compareNodes in node_judge.go).
+// something else, factRules decide (compareNodes in node_judge.go).
 //
 // Nobody traces what tasks write. Clients record the state of each path at the submit, the coordinator
 // knows when each job ran, and a change is explained by its time:
@@ -33,4 +63,9 @@
 //
 // The records of a scheduled map may belong to its day. Those of another day are then not reused, however equal they
 // look (HasOtherDaysRecords in days.go).
+//
+// # Cost
+//
+// No rule walks the inputs of a job. Package inputdiff lists those that differ, once for each distinct list. So a
+// comparison grows with the earlier jobs, and for each with its watched paths and the files that have changed since.
 package reuse

@@ -8,11 +8,11 @@ import (
 	"math"
 	"path/filepath"
 	"slices"
-	"strings"
 
-	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/job/builtin"
+	"github.com/volley-batch/volley/internal/job/inputdiff"
 	"github.com/volley-batch/volley/internal/job/ownfiles"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -50,9 +50,18 @@ type Job struct {
 	// Steps is the same for all jobs of one comparison.
 	Steps OtherSteps
 
-	// recordedPaths sets these.
-	paths  map[string]*volleyv1.WatchedPath
-	inputs map[string]*volleyv1.Input
+	// The fields below are set when they are first needed. Spec must not be replaced afterwards.
+
+	paths    map[string]*volleyv1.WatchedPath
+	outputs  map[string]bool
+	index    *inputdiff.Index
+	packages map[string]ownfiles.Packages
+	// relation is shared by all jobs of a comparison, and diff is relative to its new job.
+	relation *relation
+	diff     *inputdiff.Diff
+
+	// onRule tells a test which rules have decided about this job, as the new one.
+	onRule func(name string)
 }
 
 // OtherSteps are the jobs that have run for the other steps of a job's flow, in any of its runs. They only explain
@@ -119,7 +128,7 @@ func (j *Job) wasRunning(at int64) bool {
 // hasMade reports whether a path had no files at the job's submit, and got its oldest while the job ran.
 func (j *Job) hasMade(w *volleyv1.WatchedPath) bool {
 	at := w.GetCreatedAt()
-	if len(w.GetDigest()) == 0 || !j.wasRunning(at) || len(j.recordedPaths()[w.GetPath()].GetDigest()) > 0 {
+	if len(w.GetDigest()) == 0 || !j.wasRunning(at) || len(j.recordedPath(w.GetPath()).GetDigest()) > 0 {
 		return false
 	}
 	// Beside a dependency, what all tasks name is the job's unless it was there before the first began.
@@ -181,14 +190,16 @@ func overlap(a, b string) bool {
 
 // dependentHasMade is hasMade for the job's dependents that name the path.
 func (j *Job) dependentHasMade(w *volleyv1.WatchedPath) bool {
-	return slices.ContainsFunc(j.Dependents, func(d *Job) bool { return d.hasMade(w) && d.recordedPaths()[w.GetPath()] != nil })
+	return slices.ContainsFunc(j.Dependents, func(d *Job) bool { return d.hasMade(w) && d.recordedPath(w.GetPath()) != nil })
 }
 
 // dependentHasWritten reports whether the last change of a path was while a dependent ran whose output it is.
 func (j *Job) dependentHasWritten(w *volleyv1.WatchedPath) bool {
 	return slices.ContainsFunc(j.Dependents, func(d *Job) bool {
-		return d.mayHaveWritten(w.GetPath(), w.GetChangedAt()) &&
-			(d.hasMade(w) || d.recordedPaths()[w.GetPath()].GetMayWrite() || slices.Contains(d.Spec.GetProvenance().GetOutputs(), w.GetPath()))
+		if !d.mayHaveWritten(w.GetPath(), w.GetChangedAt()) {
+			return false
+		}
+		return d.hasMade(w) || d.recordedPath(w.GetPath()).GetMayWrite() || d.hasOutput(w.GetPath())
 	})
 }
 
@@ -217,33 +228,122 @@ func (d Dependency) MayHaveWritten(abs string, at int64) bool {
 	})
 }
 
-// recordedPaths returns the job's inputs and watched paths by name. Inputs that are not watched have no times.
-func (j *Job) recordedPaths() map[string]*volleyv1.WatchedPath {
-	if j.paths != nil {
-		return j.paths
+// relation is what the jobs of one comparison have in common.
+type relation struct {
+	// inputs are those of the new job. The others are known by how they differ.
+	inputs *inputdiff.Index
+	// withoutLitter has the digests of folders, by those that clients before 0.5.0 compute for them.
+	withoutLitter map[pathDigest][]byte
+}
+
+type pathDigest struct{ path, digest string }
+
+// relateJobs prepares jobs for recordedPath. Those that are prepared already stay as they are.
+func relateJobs(now *Job, earlier []*Job) {
+	r := now.relation
+	if r == nil {
+		r = &relation{inputs: now.indexInputs(), withoutLitter: map[pathDigest][]byte{}}
 	}
-	j.paths, j.inputs = map[string]*volleyv1.WatchedPath{}, map[string]*volleyv1.Input{}
-	for _, in := range j.Spec.GetInputs() {
-		if !sharding.IsEmptyDir(in) && !isExtra(in) {
-			name := sharding.InputName(in)
-			j.inputs[name] = in
-			j.paths[name] = &volleyv1.WatchedPath{Path: name, Digest: sharding.InputIdentity(in), AlwaysInput: true, Copied: in.GetExternal() == ""}
+	now.join(r)
+	for _, j := range earlier {
+		j.join(r)
+	}
+}
+
+func (j *Job) join(r *relation) {
+	if j.relation != nil {
+		return
+	}
+	j.relation = r
+	for _, w := range j.Spec.GetProvenance().GetWatched() {
+		if len(w.GetDigestWithLitter()) > 0 {
+			r.withoutLitter[pathDigest{w.GetPath(), string(w.GetDigestWithLitter())}] = w.GetDigest()
 		}
 	}
-	for _, w := range j.Spec.GetProvenance().GetWatched() {
-		j.paths[w.GetPath()] = w
+	for _, d := range j.Dependents {
+		d.join(r)
 	}
-	return j.paths
 }
 
-// hasInput reports whether a path is among JobSpec.inputs.
-func (j *Job) hasInput(path string) bool {
-	return j.recordedPaths()[path] != nil && j.inputs[path] != nil
+func (j *Job) indexInputs() *inputdiff.Index {
+	if j.index == nil {
+		j.index = inputdiff.NewIndex(j.Spec.GetInputs())
+	}
+	return j.index
 }
 
-// hasSameInput reports whether a path is among the inputs of both jobs, with one identity.
-func (j *Job) hasSameInput(now *Job, path string) bool {
-	return j.hasInput(path) && now.hasInput(path) && bytes.Equal(sharding.InputIdentity(j.inputs[path]), sharding.InputIdentity(now.inputs[path]))
+// diffFrom returns how the inputs of an earlier job differ from this one's.
+func (j *Job) diffFrom(earlier *Job) *inputdiff.Diff {
+	return j.indexInputs().Compare(earlier.Spec.GetInputs())
+}
+
+// namedInput returns the input of a name, unless it is an extra file or an empty folder.
+func (j *Job) namedInput(name string) *volleyv1.Input {
+	if j.diff == nil {
+		j.diff = j.relation.inputs.Compare(j.Spec.GetInputs())
+	}
+	if in := j.diff.Find(name).Was; inputdiff.IsNamed(in) {
+		return in
+	}
+	return nil
+}
+
+// recordedPath returns what the job has recorded of a watched path or a named input, or nil. Inputs that are not
+// watched have no times. The digest of a folder is that without litter, if any job of the comparison tells it.
+func (j *Job) recordedPath(name string) *volleyv1.WatchedPath {
+	if j.paths == nil {
+		j.paths = map[string]*volleyv1.WatchedPath{}
+		for _, w := range j.Spec.GetProvenance().GetWatched() {
+			j.paths[w.GetPath()] = j.withoutLitter(w)
+		}
+	}
+	if w := j.paths[name]; w != nil {
+		return w
+	}
+	in := j.namedInput(name)
+	if in == nil {
+		return nil
+	}
+	return j.withoutLitter(&volleyv1.WatchedPath{Path: name, Digest: sharding.InputIdentity(in), AlwaysInput: true, Copied: in.GetExternal() == ""})
+}
+
+func (j *Job) withoutLitter(w *volleyv1.WatchedPath) *volleyv1.WatchedPath {
+	if len(j.relation.withoutLitter) == 0 {
+		return w
+	}
+	digest, ok := j.relation.withoutLitter[pathDigest{w.GetPath(), string(w.GetDigest())}]
+	if !ok {
+		return w
+	}
+	w = proto.CloneOf(w)
+	w.Digest = digest
+	return w
+}
+
+// hasOutput reports whether a path is in the job's Provenance.outputs.
+func (j *Job) hasOutput(path string) bool {
+	outputs := j.Spec.GetProvenance().GetOutputs()
+	if len(j.outputs) == 0 && len(outputs) > 0 {
+		j.outputs = make(map[string]bool, len(outputs))
+		for _, name := range outputs {
+			j.outputs[name] = true
+		}
+	}
+	return j.outputs[path]
+}
+
+// listPackages returns the packages that the job has recorded, by their environment.
+func (j *Job) listPackages() map[string]ownfiles.Packages {
+	if j.packages == nil {
+		j.packages = ownfiles.ListPackages(j.Spec)
+	}
+	return j.packages
+}
+
+func (j *Job) noteRule(name string) {
+	if j.onRule != nil {
+		j.onRule(name)
+	}
 }
 
 // recordsLike reports whether the job's client has looked at the same paths in the same way as now's has,
@@ -298,71 +398,4 @@ func (j *Job) hasPlaceOf(now *Job) bool {
 
 func (j *Job) pairsTasks() bool {
 	return slices.ContainsFunc(j.Dependencies, func(d Dependency) bool { return d.PairsTasks })
-}
-
-// commandIdentity is sharding.JobIdentity without the inputs, with the workdir as it is called in the job now.
-func commandIdentity(spec, now *volleyv1.JobSpec) sharding.ID {
-	rest := shallowCopy(spec)
-	rest.Inputs, rest.Workdir = nil, WorkdirAfterMove(spec, now)
-	if spec.GetEnvironment().GetChosen() { // no other is part of the identity
-		rest.Environment = ownfiles.OtherEnvironment(spec.GetEnvironment())
-	}
-	adoptRereadSettings(rest, now)
-	return sharding.JobIdentity(rest)
-}
-
-// HaveSameProgram reports whether two jobs have one sharding.JobIdentity, apart from the version of Volley that they use.
-func HaveSameProgram(a, b *volleyv1.JobSpec) bool {
-	identify := func(spec, other *volleyv1.JobSpec) sharding.ID {
-		rest := shallowCopy(spec)
-		rest.Inputs = ownfiles.OtherInputs(spec, other)
-		rest.Environment = ownfiles.OtherEnvironment(spec.GetEnvironment())
-		return sharding.JobIdentity(rest)
-	}
-	return sharding.JobIdentity(a) == sharding.JobIdentity(b) || identify(a, b) == identify(b, a)
-}
-
-// shallowCopy shares the fields of spec: the space may have megabytes.
-func shallowCopy(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
-	out := &volleyv1.JobSpec{}
-	spec.ProtoReflect().Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
-		out.ProtoReflect().Set(field, value)
-		return true
-	})
-	return out
-}
-
-// IdentityBeforeMove returns the sharding.JobIdentity that a job has where its environments were made.
-func IdentityBeforeMove(spec *volleyv1.JobSpec) sharding.ID {
-	paths, before := (&Job{Spec: spec}).recordedPaths(), shallowCopy(spec)
-	before.Inputs = slices.Clone(spec.GetInputs())
-	for i, in := range before.Inputs {
-		if in.GetArchive() {
-			before.Inputs[i] = &volleyv1.Input{Path: in.GetPath(), Identity: paths[sharding.InputName(in)].GetDigest()}
-		}
-	}
-	return sharding.JobIdentity(before)
-}
-
-// ranOnSlurm reports whether an earlier job was in a pool of `--on slurm`, or in that of a job that is on Slurm now.
-func ranOnSlurm(earlier, now *volleyv1.JobSpec) bool {
-	pool := earlier.GetPlacement().GetPool()
-	return strings.HasPrefix(pool, "on.slurm-") || pool != "" && pool == now.GetPlacement().GetPool()
-}
-
-// WorkdirAfterMove returns where the workdir of an earlier job is now, if it has moved with the project.
-func WorkdirAfterMove(earlier, now *volleyv1.JobSpec) string {
-	dir := earlier.GetWorkdir()
-	// Older clients gave the tasks of an sbatch script directories of their own. Their results in a pool still count.
-	if dir == "" && now.GetSbatch().GetImpliedWorkdir() && earlier.GetSbatch() == nil && ranOnSlurm(earlier, now) {
-		return now.GetWorkdir()
-	}
-	if dir == "" || dir == now.GetWorkdir() || !provenance.SameFolder(earlier, now) {
-		return dir
-	}
-	rel, err := filepath.Rel(earlier.GetSubmitDir(), dir)
-	if moved := filepath.Join(now.GetSubmitDir(), rel); err == nil && moved == now.GetWorkdir() {
-		return moved
-	}
-	return dir
 }

@@ -74,33 +74,31 @@ func workersOf(facts []*volleyv1.NodeFact) map[uint32]bool {
 
 // findStaleFacts returns those of a job's facts that do not hold for the new one, and adds the others to v.
 func (n *nodeJudge) findStaleFacts(j *Job, facts []*volleyv1.NodeFact, v *Verdict) (stale []*volleyv1.NodeFact) {
-	isSamePlace, probed := n.check.GetRemote() && j.hasPlaceOf(n.comparer.now), n.check.GetProbed()
-	// A probe reaches one node. If its software is that of an earlier node, the others of the pool count as unchanged too.
-	keepsSoftware := n.check.GetRemote() && len(nodefacts.ListInterpreters(facts)) == 0 || isSamePlace && len(probed) > 0 && hasKnownSoftware(facts, probed)
-	mayCount := v.Same && slices.ContainsFunc(facts, n.isPresentSetup)
+	c := factCase{nodes: n, job: j, isSamePlace: n.check.GetRemote() && j.hasPlaceOf(n.comparer.now)}
+	c.keepsSoftware = n.keepsSoftware(facts, c.isSamePlace)
+	isWorthAProbe := v.Same && n.check.GetRemote() && slices.ContainsFunc(facts, n.isPresentSetup)
 	for _, f := range facts {
-		holds := true
-		switch {
-		case f.GetKind() == nodefacts.Setup:
-			holds = n.isPresentSetup(f)
-		case !f.GetDiffers(), nodefacts.HoldsOn(n.check.GetSubmitter(), f, 0), n.isNoInput(f), isSoftware(f) && keepsSoftware:
-		case len(probed) > 0:
-			holds = nodefacts.HoldsOn(probed, f, j.Created/1000)
-		default:
-			// Unless a probe follows, the nodes count as unchanged. But the user was told to renew a copy that differs.
-			isOtherCopy := !isSoftware(f) && nodefacts.FindCounterpart(n.check.GetSubmitter(), f).GetValue() != ""
-			holds = isSamePlace && (j.IsLive || !isOtherCopy)
-			if mayCount && n.check.GetRemote() {
-				v.NeedsProbe = nodefacts.Describe(f)
-			}
+		c.fact = f
+		outcome := decide(n.comparer.now, factRules, c)
+		if outcome.isGuess && isWorthAProbe {
+			v.NeedsProbe = nodefacts.Describe(f)
 		}
-		if holds {
+		if outcome.holds {
 			v.validFacts = append(v.validFacts, f)
 		} else {
 			stale = append(stale, f)
 		}
 	}
 	return stale
+}
+
+// keepsSoftware reports whether the software of all the nodes of a job counts as unchanged.
+func (n *nodeJudge) keepsSoftware(facts []*volleyv1.NodeFact, isSamePlace bool) bool {
+	if n.check.GetRemote() && len(nodefacts.ListInterpreters(facts)) == 0 {
+		return true // no probe could ask for it
+	}
+	probed := n.check.GetProbed()
+	return isSamePlace && len(probed) > 0 && hasKnownSoftware(facts, probed)
 }
 
 func (n *nodeJudge) isPresentSetup(f *volleyv1.NodeFact) bool {

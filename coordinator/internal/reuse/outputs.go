@@ -11,50 +11,72 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
+// outputCase is a watched path of the new job.
+type outputCase struct {
+	path    *volleyv1.WatchedPath
+	earlier []*Job
+	// last is the newest job that has found files there, or nil. since are that job and the newer ones.
+	last  *Job
+	since []*Job
+}
+
+// outputRules say whether a watched path is an output, which never counts.
+var outputRules = Rules[outputCase, bool]{
+	// reuse.watch names it, or it is a program.
+	{"always-an-input", func(c outputCase) bool { return c.path.GetAlwaysInput() }, false},
+	// It got its first files while a job or a dependent ran, and no job has found those there since.
+	{"made-by-a-job", outputCase.isNewlyMade, true},
+	// No job has made it, or the last job that has found files there took them for the user's.
+	{"not-made-by-a-job", func(c outputCase) bool { return c.last == nil || !c.last.hasOutput(c.path.GetPath()) }, false},
+	// What one run has made, such as a download, is an input of the next that leaves it as it is.
+	{"left-as-it-was", outputCase.isLeftAsItWas, false},
+	// The last job that has found files there has decided already.
+	{"still-an-output", nil, true},
+}
+
+func (c outputCase) isNewlyMade() bool {
+	if c.last != nil && c.path.GetCreatedAt() <= c.last.Stopped {
+		return false
+	}
+	return slices.ContainsFunc(c.earlier, func(j *Job) bool { return j.hasMade(c.path) || j.dependentHasMade(c.path) })
+}
+
+func (c outputCase) isLeftAsItWas() bool {
+	w := c.path
+	hasRunAllTasks := c.last.Succeeded && !c.last.Reuses
+	isUntouched := len(w.GetDigest()) > 0 && !isNewsTo(c.last, w)
+	if !hasRunAllTasks || !isUntouched || len(w.GetTasks()) > 0 {
+		return false
+	}
+	return !anyMayHaveWritten(c.since, w) && !anyDependentHasWritten(c.earlier, w)
+}
+
 // FindOutputs returns the watched paths of a new job that earlier jobs or their dependents have made. earlier are those of
 // its name and project, the newest first.
 func FindOutputs(now *Job, earlier []*Job) (outputs []string) {
-	known := map[*Job]map[string]bool{} // the outputs that a job knew of
+	relateJobs(now, earlier)
 	for _, w := range now.Spec.GetProvenance().GetWatched() {
-		if w.GetAlwaysInput() {
-			continue
-		}
-		path, exists := w.GetPath(), len(w.GetDigest()) > 0
-		isOutput := slices.ContainsFunc(earlier, func(j *Job) bool { return j.hasMade(w) || j.dependentHasMade(w) })
+		c := outputCase{path: now.withoutLitter(w), earlier: earlier}
 		if i := slices.IndexFunc(earlier, func(j *Job) bool {
-			return len(j.recordedPaths()[path].GetDigest()) > 0 && j.Spec.GetProvenance() != nil
+			return j.Spec.GetProvenance() != nil && len(j.recordedPath(w.GetPath()).GetDigest()) > 0
 		}); i >= 0 {
-			// The last job that has found files there has decided already, unless they were made again since.
-			last := earlier[i]
-			if known[last] == nil {
-				known[last] = setOf(last.Spec.GetProvenance().GetOutputs())
-			}
-			// What one run has made, such as a download, is an input of the next that leaves it as it is.
-			leftAsItWas := exists && last.Succeeded && !last.Reuses && len(w.GetTasks()) == 0 && !isNewsTo(last, w) &&
-				!anyMayHaveWritten(earlier[:i+1], w) && !anyDependentHasWritten(earlier, w)
-			isOutput = isOutput && w.GetCreatedAt() > last.Stopped || known[last][path] && !leftAsItWas
+			c.last = earlier[i]
+			c.since = earlier[:i+1]
 		}
-		if isOutput {
-			outputs = append(outputs, path)
+		if decide(now, outputRules, c) {
+			outputs = append(outputs, w.GetPath())
 		}
 	}
 	return outputs
 }
 
-func setOf(names []string) map[string]bool {
-	set := make(map[string]bool, len(names))
-	for _, name := range names {
-		set[name] = true
-	}
-	return set
-}
-
 // OutputHints names the first output that is gone, and the first that has changed while no job ran, or is
 // taken for one by its time alone. None of that runs a task again, which the user may expect.
 func OutputHints(now *Job, earlier []*Job) (hints []string) {
+	relateJobs(now, earlier)
 	var gone, changed bool
 	for _, path := range now.Spec.GetProvenance().GetOutputs() {
-		switch w := now.recordedPaths()[path]; {
+		switch w := now.recordedPath(path); {
 		case len(w.GetDigest()) == 0:
 			if !gone {
 				hints = append(hints, path+", which this job has written, is gone: --fresh runs the job again")
@@ -73,13 +95,13 @@ func OutputHints(now *Job, earlier []*Job) (hints []string) {
 // markOverwritten notes which jobs have written the outputs last. What only one task names has then lost
 // the results of older jobs, if it is a file or named for that task alone.
 func markOverwritten(now *Job, earlier []*Job, verdicts []Verdict) {
-	outputs := setOf(now.Spec.GetProvenance().GetOutputs())
 	for _, w := range now.Spec.GetProvenance().GetWatched() {
-		if len(w.GetDigest()) == 0 || !outputs[w.GetPath()] && !w.GetMayWrite() {
+		isWritten := now.hasOutput(w.GetPath()) || w.GetMayWrite()
+		if len(w.GetDigest()) == 0 || !isWritten {
 			continue
 		}
 		last := slices.IndexFunc(earlier, func(j *Job) bool {
-			return j.recordedPaths()[w.GetPath()] != nil && j.mayHaveWritten(w.GetPath(), w.GetChangedAt())
+			return j.mayHaveWritten(w.GetPath(), w.GetChangedAt()) && j.recordedPath(w.GetPath()) != nil
 		})
 		if last < 0 {
 			continue
@@ -99,7 +121,7 @@ func markOverwritten(now *Job, earlier []*Job, verdicts []Verdict) {
 
 // isNewsTo reports whether a path has changed since the submit of a job.
 func isNewsTo(j *Job, w *volleyv1.WatchedPath) bool {
-	return !slices.Equal(j.recordedPaths()[w.GetPath()].GetDigest(), w.GetDigest())
+	return !slices.Equal(j.recordedPath(w.GetPath()).GetDigest(), w.GetDigest())
 }
 
 func anyMayHaveWritten(jobs []*Job, w *volleyv1.WatchedPath) bool {

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/volley-batch/volley/internal/job/ownfiles"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -20,41 +21,53 @@ type packageHistory map[string]environmentState
 // environmentState is an environment as the last job that was judged had it.
 type environmentState struct {
 	identity []byte
-	packages ownfiles.Packages
+	// packages builds its map when that is first needed.
+	packages func() ownfiles.Packages
 	// isAssumed says that the packages are from after an upgrade. No second change is explained by the same upgrade.
 	isAssumed bool
 }
 
-func newPackageHistory(now *sentFiles) packageHistory {
+func newPackageHistory(now *Job) packageHistory {
 	h := packageHistory{}
-	for name, packages := range now.packages {
-		h[name] = environmentState{identity: sharding.InputIdentity(now.inputs[name]), packages: packages}
+	for name, packages := range now.listPackages() {
+		h[name] = environmentState{identity: sharding.InputIdentity(now.indexInputs().Find(name)), packages: func() ownfiles.Packages { return packages }}
 	}
 	return h
 }
 
-// completePackages adds to the files of a job the packages that it has not listed, and returns a hint for each
-// environment that was judged by times. It must be called with each earlier job in turn.
-func (h packageHistory) completePackages(j *Job, files *sentFiles) (hints []string) {
+// completePackages sets the packages of the earlier job, also where it has not listed them, and returns a hint for
+// each environment that was judged by times. It must be called with each earlier job in turn.
+func (h packageHistory) completePackages(p *pair) (hints []string) {
+	if len(h) == 0 {
+		return nil
+	}
+	j := p.job
+	p.packagesBefore = map[string]func() ownfiles.Packages{}
 	for _, name := range slices.Sorted(maps.Keys(h)) {
 		newer := h[name]
-		state := environmentState{identity: sharding.InputIdentity(files.inputs[name]), packages: files.packages[name]}
+		input := p.inputs.Find(name).Was
+		state := environmentState{identity: sharding.InputIdentity(input)}
+		isListed := slices.ContainsFunc(j.Spec.GetProvenance().GetTracking().GetPackages(), func(listed *volleyv1.InstalledPackage) bool {
+			return listed.GetEnvironment() == name
+		})
 		switch {
-		case files.inputs[name] == nil:
+		case input == nil:
 			continue
-		case state.packages != nil:
+		case isListed:
+			state.packages = func() ownfiles.Packages { return j.listPackages()[name] }
 		case bytes.Equal(state.identity, newer.identity):
 			state = newer
-		case !newer.isAssumed && newer.packages.HasOnlyUpgradeSince(j.Created):
-			state.packages = maps.Clone(newer.packages)
-			delete(state.packages, ownfiles.PackageName) // its earlier version is not known
+		case !newer.isAssumed && newer.packages().HasOnlyUpgradeSince(j.Created):
+			assumed := maps.Clone(newer.packages())
+			delete(assumed, ownfiles.PackageName) // its earlier version is not known
+			state.packages = func() ownfiles.Packages { return assumed }
 			state.isAssumed = true
 			hints = append(hints, fmt.Sprintf("warning: only Volley was installed in %s since job %d, so its results count; if you also removed a package, use --fresh", name, j.ID))
 		default:
 			continue
 		}
 		h[name] = state
-		files.packages[name] = state.packages
+		p.packagesBefore[name] = state.packages
 	}
 	return hints
 }

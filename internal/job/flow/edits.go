@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/internal/job/inputdiff"
 	"github.com/volley-batch/volley/internal/job/ownfiles"
 	"github.com/volley-batch/volley/internal/job/project"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -54,15 +55,17 @@ func EditOfFile(name string) string { return name + " changed" }
 // ChangedInputs returns the files that a job names, and that an earlier job had with other content. Volley's own are
 // left out.
 func ChangedInputs(now, was *volleyv1.JobSpec) []*volleyv1.Input {
-	digests := map[string][]byte{}
-	for _, in := range was.GetInputs() {
-		digests[in.GetPath()] = sharding.InputIdentity(in)
+	isChanged := map[*volleyv1.Input]bool{}
+	for _, file := range inputdiff.Compare(now, was).Changes {
+		isNamed := inputdiff.IsNamed(file.Is) && file.Is.GetRole() != volleyv1.InputRole_INPUT_ROLE_INCIDENTAL
+		if isNamed && file.Was != nil && !bytes.Equal(sharding.InputIdentity(file.Is), sharding.InputIdentity(file.Was)) {
+			isChanged[file.Is] = true
+		}
 	}
-	return slices.DeleteFunc(ownfiles.OtherInputs(now, was), func(in *volleyv1.Input) bool {
-		before, had := digests[in.GetPath()]
-		isNamed := in.GetRole() != volleyv1.InputRole_INPUT_ROLE_EXTRA && in.GetRole() != volleyv1.InputRole_INPUT_ROLE_INCIDENTAL
-		return !had || !isNamed || bytes.Equal(before, sharding.InputIdentity(in))
-	})
+	if len(isChanged) == 0 {
+		return nil
+	}
+	return slices.DeleteFunc(ownfiles.OtherInputs(now, was), func(in *volleyv1.Input) bool { return !isChanged[in] })
 }
 
 // isCode goes by name and mode. On some file systems all files are executable, so an ending decides first.

@@ -34,25 +34,48 @@ type Set struct {
 }
 
 // Find looks at the inputs of jobs, and at the paths that their tasks use in place.
-func Find(specs ...*volleyv1.JobSpec) Set {
-	s := Set{isProgram: map[string]bool{}}
-	markers := markerFiles{}
+func Find(specs ...*volleyv1.JobSpec) Set { return NewFinder(specs...).Set() }
+
+// Finder is Find for a caller that has many jobs with nearly the same inputs, and adds only those that differ.
+type Finder struct {
+	markers   markerFiles
+	isProgram map[string]bool
+}
+
+// NewFinder begins with all that some jobs have.
+func NewFinder(specs ...*volleyv1.JobSpec) *Finder {
+	f := &Finder{markers: markerFiles{}, isProgram: map[string]bool{}}
 	for _, spec := range specs {
 		for _, in := range spec.GetInputs() {
-			for _, name := range []string{in.GetPath(), in.GetExternal()} {
-				markers.note(name)
-				if hasProgramName(name) {
-					s.isProgram[name] = !in.GetDirectory() && in.GetSize() >= minProgramBytes
-				}
-			}
+			f.AddInput(in)
 		}
-		for _, state := range spec.GetProvenance().GetTracking().GetStates() {
-			markers.note(state.GetPath())
+		f.AddUsedInPlace(spec)
+	}
+	return f
+}
+
+// AddInput looks at an input, which may be nil.
+func (f *Finder) AddInput(in *volleyv1.Input) {
+	for _, name := range []string{in.GetPath(), in.GetExternal()} {
+		if !strings.Contains(name, moduleName) { // the program has that name too
+			continue
+		}
+		f.markers.note(name)
+		if hasProgramName(name) {
+			f.isProgram[name] = !in.GetDirectory() && in.GetSize() >= minProgramBytes
 		}
 	}
-	s.sites = markers.listSites()
-	return s
 }
+
+// AddUsedInPlace looks at the paths that the tasks of a job use in place.
+func (f *Finder) AddUsedInPlace(spec *volleyv1.JobSpec) {
+	for _, state := range spec.GetProvenance().GetTracking().GetStates() {
+		f.markers.note(state.GetPath())
+	}
+}
+
+// Set returns what was found. The Finder must not be used afterwards.
+func (f *Finder) Set() Set { return Set{sites: f.markers.listSites(), isProgram: f.isProgram} }
 
 // Has reports whether a path is one of Volley's files, or a folder of nothing else.
 func (s Set) Has(name string) bool {

@@ -73,14 +73,32 @@ func FindUse(r *volleyv1.Reads, name string) *volleyv1.PathUse {
 
 // CombineUses returns the sum of two uses of one name: known itself, which may be nil, if more adds nothing.
 func CombineUses(known, more *volleyv1.PathUse) *volleyv1.PathUse {
-	uses, stamp := known.GetUses()|more.GetUses(), cmp.Or(known.GetStamp(), more.GetStamp())
-	if more.GetStamp() != 0 && more.GetStamp() != stamp {
-		stamp = Varies
-	}
-	if uses == known.GetUses() && stamp == known.GetStamp() {
+	uses := known.GetUses() | more.GetUses()
+	stamp := combineStamps(known.GetStamp(), more.GetStamp())
+	entries := combineEntries(known, more)
+	if uses == known.GetUses() && stamp == known.GetStamp() && entries == known.GetEntriesStamp() {
 		return known
 	}
-	return &volleyv1.PathUse{Path: more.GetPath(), Uses: uses, Stamp: stamp}
+	return &volleyv1.PathUse{Path: more.GetPath(), Uses: uses, Stamp: stamp, EntriesStamp: entries}
+}
+
+func combineStamps(a, b uint64) uint64 {
+	if a != 0 && b != 0 && a != b {
+		return Varies
+	}
+	return cmp.Or(a, b)
+}
+
+// combineEntries takes care of a use that has seen another state of a folder and does not tell its entries, as those of
+// older workers do not.
+func combineEntries(a, b *volleyv1.PathUse) uint64 {
+	entries := combineStamps(a.GetEntriesStamp(), b.GetEntriesStamp())
+	isOneUntold := entries != 0 && min(a.GetEntriesStamp(), b.GetEntriesStamp()) == 0
+	haveStamps := a.GetStamp() != 0 && b.GetStamp() != 0
+	if isOneUntold && haveStamps && combineStamps(a.GetStamp(), b.GetStamp()) == Varies {
+		return Varies
+	}
+	return entries
 }
 
 // Merge returns the sum of two records, sorted by name. known is nil or an earlier result, and is returned if more adds
@@ -88,8 +106,11 @@ func CombineUses(known, more *volleyv1.PathUse) *volleyv1.PathUse {
 func Merge(known, more *volleyv1.Reads) *volleyv1.Reads {
 	gaps, count := known.GetGaps()|more.GetGaps(), len(known.GetPaths())
 	changed := map[string]*volleyv1.PathUse{}
-	for _, use := range more.GetPaths() {
-		was := cmp.Or(changed[use.GetPath()], FindUse(known, use.GetPath()))
+	for i, use := range more.GetPaths() {
+		was := changed[use.GetPath()]
+		if was == nil {
+			was = findUseNear(known, use.GetPath(), i)
+		}
 		if was == nil && (count >= maxPaths || len(use.GetPath()) > MaxPathBytes) {
 			gaps |= OpensUnknown | LookupsUnknown
 			continue
@@ -111,14 +132,38 @@ func Merge(known, more *volleyv1.Reads) *volleyv1.Reads {
 	return &volleyv1.Reads{Paths: paths, Gaps: gaps}
 }
 
-// MergeAll is Merge for records of which the first is nil or a result of Merge. It returns nil if there are none.
+// findUseNear is FindUse with a guess of the position: the runs of one job mostly have the same names.
+func findUseNear(r *volleyv1.Reads, name string, guess int) *volleyv1.PathUse {
+	if paths := r.GetPaths(); guess < len(paths) && paths[guess].GetPath() == name {
+		return paths[guess]
+	}
+	return FindUse(r, name)
+}
+
+// MergeAll is Merge for records of which the first is nil or a result of Merge. It returns nil if there are none, and
+// may return one of them.
 func MergeAll(records []*volleyv1.Reads) *volleyv1.Reads {
 	if len(records) == 0 {
 		return nil
 	}
 	all := cmp.Or(records[0], &volleyv1.Reads{})
 	for _, more := range records[1:] {
-		all = Merge(all, more)
+		if isEmpty := len(all.GetPaths()) == 0 && all.GetGaps() == 0; isEmpty && isMerged(more) {
+			all = more // as for each job that has only reused results
+		} else {
+			all = Merge(all, more)
+		}
 	}
 	return all
+}
+
+// isMerged reports whether a record has each name once and in order, like a result of Merge.
+func isMerged(r *volleyv1.Reads) bool {
+	paths := r.GetPaths()
+	for i := 1; i < len(paths); i++ {
+		if paths[i-1].GetPath() >= paths[i].GetPath() {
+			return false
+		}
+	}
+	return r != nil
 }

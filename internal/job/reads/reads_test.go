@@ -3,6 +3,8 @@
 package reads
 
 import (
+	"os"
+	"path/filepath"
 	"strconv"
 	"testing"
 
@@ -41,5 +43,49 @@ func TestOnlyProgram(t *testing.T) {
 		if got != want {
 			t.Errorf("%q: %q, want %q", line, got, want)
 		}
+	}
+}
+
+func TestEntriesStampsAreMerged(t *testing.T) {
+	t.Parallel()
+	seen := func(stamp, entries uint64) *volleyv1.PathUse {
+		return &volleyv1.PathUse{Path: "d", Uses: Listed, Stamp: stamp, EntriesStamp: entries}
+	}
+	for name, tt := range map[string]struct {
+		a, b *volleyv1.PathUse
+		want uint64
+	}{
+		"litter came between two tasks":        {seen(7, 70), seen(8, 70), 70},
+		"data came between two tasks":          {seen(7, 70), seen(8, 80), Varies},
+		"an older worker saw the same state":   {seen(7, 70), seen(7, 0), 70},
+		"an older worker saw another state":    {seen(7, 70), seen(8, 0), Varies},
+		"a use that says nothing of the state": {seen(Varies, 70), seen(0, 0), 70},
+	} {
+		for _, got := range []*volleyv1.PathUse{CombineUses(tt.a, tt.b), CombineUses(tt.b, tt.a)} {
+			if got.GetEntriesStamp() != tt.want {
+				t.Errorf("%s: %v, want the entries %d", name, got, tt.want)
+			}
+		}
+	}
+}
+
+func TestEntryStamper(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	var stamper EntryStamper
+	for _, step := range []struct {
+		name, text string
+		counts     bool
+	}{{".DS_Store", "1", false}, {"a.csv", "1", true}, {"a.csv~", "1", false}, {"a.csv", "22", true}, {".zarray", "", true}} {
+		before := stamper.Stamp(dir)
+		if err := os.WriteFile(filepath.Join(dir, step.name), []byte(step.text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if after := stamper.Stamp(dir); before == 0 || (after != before) != step.counts {
+			t.Errorf("%+v: the stamp was %x, and is %x", step, before, after)
+		}
+	}
+	if stamp := stamper.Stamp(filepath.Join(dir, "a.csv")); stamp != 0 {
+		t.Errorf("a file has the stamp %x", stamp)
 	}
 }

@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package planner
+
+import (
+	"testing"
+
+	"github.com/volley-batch/volley/coordinator/internal/jobresults"
+	"github.com/volley-batch/volley/coordinator/internal/points"
+	"github.com/volley-batch/volley/coordinator/internal/reuse"
+	"github.com/volley-batch/volley/internal/testing/ruletest"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// decision is the name of the rule that has decided a case, and its answer.
+type decision struct {
+	rule   string
+	answer bool
+}
+
+func decide[Case any](rules reuse.Rules[Case, bool], c Case) decision {
+	r := rules.Decide(c)
+	return decision{r.Name, r.Then}
+}
+
+func decideSource(now, earlier *volleyv1.JobSpec) decision {
+	return decide(sourceRules, sourceCase{now: now, id: 7, earlier: earlier})
+}
+
+func decideProject(now, earlier *volleyv1.JobSpec) decision {
+	return decide(projectRules, projectCase{now, earlier, func() []sharding.ID { return []sharding.ID{sharding.JobIdentity(now)} }})
+}
+
+// newTwins returns a new job, and an earlier one like it that has succeeded, after a change to the latter.
+func newTwins(t *testing.T, change func(*earlierJob)) (*comparison, *earlierJob) {
+	t.Helper()
+	p, err := points.New(&volleyv1.JobSpec{Run: "a"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	j := &earlierJob{
+		Progress: jobresults.Progress{Spec: &volleyv1.JobSpec{Run: "a", Provenance: &volleyv1.Provenance{}}, Size: 1, Succeeded: true},
+		verdict:  reuse.Verdict{Same: true}, counts: &volleyv1.Counts{Succeeded: 1},
+	}
+	change(j)
+	return &comparison{Points: p, facts: &reuse.Job{}}, j
+}
+
+func decideJoin(t *testing.T, change func(*earlierJob)) decision {
+	t.Helper()
+	now, live := newTwins(t, change)
+	return decide(joinRules, joinCase{now, live})
+}
+
+func decideNewest(t *testing.T, change func(*earlierJob), older ...*earlierJob) decision {
+	t.Helper()
+	now, newest := newTwins(t, change)
+	return decide(newestJobRules, newestJobCase{now, append([]*earlierJob{newest}, older...)})
+}
+
+func TestRules(t *testing.T) {
+	t.Parallel()
+	ofMap := func(m *volleyv1.Map, day string) *volleyv1.JobSpec {
+		return &volleyv1.JobSpec{Space: &volleyv1.Space{Kind: &volleyv1.Space_Map{Map: m}}, Env: []*volleyv1.EnvVar{{Name: sharding.DayVariable, Value: day}}}
+	}
+	daily := &volleyv1.Map{EachDay: new(true)}
+	inSeries := func(series uint64) *volleyv1.JobSpec {
+		return &volleyv1.JobSpec{StepOf: &volleyv1.StepOf{Series: series}}
+	}
+	in := func(dir, run string, marks ...string) *volleyv1.JobSpec {
+		return &volleyv1.JobSpec{SubmitDir: dir, Run: run, Provenance: &volleyv1.Provenance{Project: marks}}
+	}
+	unchanged := func(*earlierJob) {}
+	aMap, twin := newTwins(t, unchanged)
+	aMap.Spec.Space = ofMap(daily, "").GetSpace()
+	var names []string
+	for _, tt := range []struct{ want, got decision }{
+		{decision{"flow", false}, decideSource(nil, &volleyv1.JobSpec{Flow: &volleyv1.Flow{}})},
+		{decision{"other-kind-of-map", false}, decideSource(ofMap(&volleyv1.Map{}, ""), ofMap(&volleyv1.Map{Grow: &volleyv1.Grow{}}, ""))},
+		{decision{"records-of-other-day", false}, decideSource(ofMap(daily, "2026-01-02"), ofMap(daily, "2026-01-01"))},
+		{decision{"other-run-of-schedule", false}, decide(sourceRules, sourceCase{isOfOtherRun: true})},
+		{decision{"other-series", false}, decideSource(inSeries(8), inSeries(5))},
+		{decision{"comparable-job", true}, decideSource(inSeries(7), inSeries(0))},
+		{decision{"comparable-job", true}, decideSource(inSeries(5), inSeries(5))},
+		{decision{"comparable-job", true}, decideSource(ofMap(daily, "2026-01-01"), ofMap(daily, "2026-01-01"))},
+
+		{decision{"new-job-without-project", true}, decideProject(in("/a", "x"), in("/b", "y", "b"))},
+		{decision{"same-project", true}, decideProject(in("/a", "x", "a", "git"), in("/b", "y", "b", "git"))},
+		{decision{"other-project", false}, decideProject(in("/a", "x", "a"), in("/b", "x", "b"))},
+		{decision{"same-program-elsewhere", true}, decideProject(in("/a", "x", "a"), in("/b", "x"))},
+		{decision{"other-program-elsewhere", false}, decideProject(in("/a", "x", "a"), in("/b", "y"))},
+
+		{decision{"verdict-needs-older-jobs", false}, decideNewest(t, func(j *earlierJob) { j.Spec.Provenance = nil })},
+		{decision{"some-job-is-live", false}, decideNewest(t, unchanged, &earlierJob{Progress: jobresults.Progress{Live: true}})},
+		{decision{"matched-one-by-one", false}, decide(newestJobRules, newestJobCase{aMap, []*earlierJob{twin}})},
+		{decision{"newest-has-other-tasks", false}, decideNewest(t, func(j *earlierJob) { j.Size = 2 })},
+		{decision{"newest-lacks-results", false}, decideNewest(t, func(j *earlierJob) { j.counts.Succeeded = 0 })},
+		{decision{"newest-lacks-results", false}, decideNewest(t, func(j *earlierJob) { j.Foreign = true })},
+		{decision{"newest-has-all-results", true}, decideNewest(t, unchanged, &earlierJob{})},
+
+		{decision{"live-job-is-stale", false}, decideJoin(t, func(j *earlierJob) { j.verdict.Same = false })},
+		{decision{"live-job-is-stale", false}, decideJoin(t, func(j *earlierJob) { j.verdict.NodeChange = "one node had another package" })},
+		{decision{"live-job-may-differ", false}, decideJoin(t, func(j *earlierJob) { j.verdict.MayYetDiffer = true })},
+		{decision{"live-job-has-other-upstream", false}, decideJoin(t, func(j *earlierJob) { j.Spec.JobInputs = &volleyv1.JobInputs{} })},
+		{decision{"live-job-stops-otherwise", false}, decideJoin(t, func(j *earlierJob) { j.OtherStopRule = true })},
+		{decision{"live-job-keeps-other-results", false}, decideJoin(t, func(j *earlierJob) { j.Spec.Metric = &volleyv1.Metric{Pattern: "loss=(.*)"} })},
+		{decision{"live-job-has-other-tasks", false}, decideJoin(t, func(j *earlierJob) { j.Size = 2 })},
+		{decision{"same-work", true}, decideJoin(t, func(j *earlierJob) { j.Spec.Resources = &volleyv1.Resources{CpuMilli: 4000} })},
+	} {
+		if tt.got != tt.want {
+			t.Errorf("got %+v, want %+v", tt.got, tt.want)
+		}
+		names = append(names, tt.want.rule)
+	}
+	ruletest.CheckRows(t, names)
+}
