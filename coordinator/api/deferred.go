@@ -18,6 +18,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/credential"
+	"github.com/volley-batch/volley/internal/data/litter"
 	"github.com/volley-batch/volley/internal/job/ownfiles"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/reads"
@@ -177,13 +178,14 @@ func hasSameWorkOnNodes(live, now *volleyv1.JobSpec) bool {
 	return len(work) > 0 && slices.Equal(work, identifyWorkOnNodes(now))
 }
 
-// hasSameExtraFiles reports whether no file but a README has changed among those that a waiting job may yet read.
+// hasSameExtraFiles reports whether no file but a README or litter has changed among those that a waiting job may yet read.
 func hasSameExtraFiles(waiting, now *volleyv1.JobSpec) bool {
 	digests := map[string][]byte{}
 	for _, in := range now.GetInputs() {
 		digests[in.GetPath()] = in.GetDigest()
 	}
 	return !slices.ContainsFunc(ownfiles.OtherInputs(waiting, now), func(in *volleyv1.Input) bool {
-		return in.GetRole() == volleyv1.InputRole_INPUT_ROLE_EXTRA && !reads.DescribesProject(in.GetPath()) && !slices.Equal(in.GetDigest(), digests[in.GetPath()])
+		mayBeRead := !reads.DescribesProject(in.GetPath()) && !litter.IsIn(in.GetPath())
+		return in.GetRole() == volleyv1.InputRole_INPUT_ROLE_EXTRA && mayBeRead && !slices.Equal(in.GetDigest(), digests[in.GetPath()])
 	})
 }

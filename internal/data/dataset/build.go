@@ -177,6 +177,11 @@ func (b *builder) list() (pattern bool, err error) {
 			Name: sharding.FoundFile{Path: link}.Name(b.at.dir), Msg: "this link leads nowhere, and is left out", Hint: "remove it, or restore its target",
 		}})
 	}
+	if found.litter != "" && (found.format == formatFiles || found.format == formatAuto) {
+		b.warnings = append(b.warnings, table.Warning{Error: table.Error{
+			Name: found.litter, Msg: "such files of file managers and editors are no records, and are left out", Hint: "to map over them, name them in the pattern",
+		}})
+	}
 	return found.isPattern, err
 }
 
@@ -313,7 +318,7 @@ func (b *builder) copyRecordFiles() error {
 // addFiles makes each file a record.
 func (b *builder) addFiles() error {
 	b.index.files, b.data.Columns = b.found, slices.Clone(fileColumns)
-	b.warnings = warnOfLFSPointers(b.at, &b.found)
+	b.warnings = append(b.warnings, warnOfLFSPointers(b.at, &b.found)...)
 	if b.m.GetTyped() {
 		if err := b.describeFiles(); err != nil {
 			return err

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
+	"github.com/volley-batch/volley/internal/data/litter"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -33,6 +34,8 @@ type listing struct {
 	// isPattern is false for the name of one file.
 	isPattern, isFolder bool
 	deadLinks           []string
+	// litter is the name of a file such as Thumbs.db that a wildcard has matched, and that is left out; "": there is none.
+	litter string
 }
 
 // FindFiles returns the paths of the local files that a map names now. For S3 it only says whether the objects can be listed.
@@ -93,6 +96,7 @@ func listNames(ctx context.Context, dir string, m *volleyv1.Map, names []string)
 				err, failedAt = failure, i
 			}
 			all.files, all.deadLinks = append(all.files, one.files...), append(all.deadLinks, one.deadLinks...)
+			all.litter = max(all.litter, one.litter)
 			return nil
 		})
 	}
@@ -205,14 +209,29 @@ func withoutMarkers(files []listedFile, format volleyv1.MapFormat, dir, over str
 		return files
 	}
 	isMarker := markerFilter(dir, over)
-	return slices.DeleteFunc(files, func(f listedFile) bool {
-		isLock := format == volleyv1.MapFormat_MAP_FORMAT_XLSX && strings.HasPrefix(filepath.Base(f.name), "~$") // of a workbook that is open in Excel
-		return isMarker(f.name) || isLock
-	})
+	return slices.DeleteFunc(files, func(f listedFile) bool { return isMarker(f.name) })
 }
 
-// search returns all that a name or pattern matches below root, with names relative to dir. A folder is an error, and sets isFolder.
+// search is matchAll without litter, unless the pattern asks for that.
 func search(ctx context.Context, dir, root, over string) (listing, error) {
+	found, err := matchAll(ctx, dir, root, over)
+	patterns, _ := sharding.ExpandBraces(over) // braces that it refuses are text
+	if err != nil || slices.ContainsFunc(append(patterns, over, root), litter.IsIn) {
+		return found, err
+	}
+	isLitter := func(f listedFile) bool { return litter.IsIn(f.name) }
+	if i := slices.IndexFunc(found.files, isLitter); i >= 0 {
+		found.litter = found.files[i].name
+		found.files = slices.DeleteFunc(found.files, isLitter)
+	}
+	if len(found.files) == 0 {
+		return listing{}, noRecordsError(over, "no records: only files like %s match, which file managers and editors leave", found.litter)
+	}
+	return found, nil
+}
+
+// matchAll returns all that a name or pattern matches below root, with names relative to dir. A folder is an error, and sets isFolder.
+func matchAll(ctx context.Context, dir, root, over string) (listing, error) {
 	if !remote.IsURL(over) {
 		found, err := sharding.SearchFiles(ctx, root, over)
 		if err != nil {

@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/data/litter"
 )
 
 // Package is an installed Python package. The one without a name stands for the rest of the environment.
@@ -39,6 +41,18 @@ func ListPackages(dir string, listing *Listing) []*Package {
 	}
 	rest := &Package{ActsWithoutImport: true, sum: sha256.New()}
 	packages, owners := []*Package{rest}, map[string]*Package{} // by path in dir
+	var littered *Package                                       // nil while there is no litter
+	add := func(e entry) {
+		if owners[e.rel] != nil || !litter.IsIn(e.rel) {
+			addToOwner(owners, rest, e)
+			return
+		}
+		if littered == nil {
+			littered = &Package{Name: litter.PackageName, sum: sha256.New()}
+			packages = append(packages, littered)
+		}
+		fmt.Fprintln(littered.sum, e.rel, e.info.Size(), e.info.ModTime().UnixNano())
+	}
 	for _, site := range append(sites, "conda-meta") {
 		if _, err := os.Readlink(filepath.Join(dir, path.Dir(site))); err == nil && site != "conda-meta" {
 			continue // conda's python3.1 -> python3.12
@@ -51,7 +65,7 @@ func ListPackages(dir string, listing *Listing) []*Package {
 		}
 		for _, e := range entries {
 			if info, err := e.Info(); err == nil {
-				addToOwner(owners, rest, entry{site + "/" + e.Name(), info})
+				add(entry{site + "/" + e.Name(), info})
 				dateFolder(owners, rest, dir, entry{site + "/" + e.Name(), info})
 			}
 		}
@@ -59,7 +73,7 @@ func ListPackages(dir string, listing *Listing) []*Package {
 	if listing != nil {
 		for _, e := range listing.entries {
 			if !e.info.IsDir() {
-				addToOwner(owners, rest, e)
+				add(e)
 			}
 		}
 	}

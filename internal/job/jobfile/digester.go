@@ -5,7 +5,6 @@ package jobfile
 import (
 	"context"
 	"crypto/sha256"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -13,6 +12,7 @@ import (
 	"slices"
 
 	"github.com/volley-batch/volley/internal/data/environment"
+	"github.com/volley-batch/volley/internal/data/litter"
 	"github.com/volley-batch/volley/internal/job/project"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -123,7 +123,7 @@ func (d *digester) largeEnvironmentInput(it *inputItem) *volleyv1.Input {
 }
 
 // externalInput returns the Input of an external directory. Its digest covers
-// the names, sizes and times of the files, because there may be too much to
+// the names, sizes and times of the files other than litter, because there may be too much to
 // read at every submission.
 func externalInput(ctx context.Context, it *inputItem) (*volleyv1.Input, error) {
 	place, err := externalPlace(it.abs)
@@ -131,8 +131,8 @@ func externalInput(ctx context.Context, it *inputItem) (*volleyv1.Input, error) 
 		return nil, err
 	}
 	in := &volleyv1.Input{Path: it.name, Directory: true, External: place}
-	sum := sha256.New()
-	fmt.Fprintf(sum, "volley external directory 1\x00%s\x00", it.name)
+	sum := litter.NewFolderSum()
+	sum.Add(false, "volley external directory 1\x00%s\x00", it.name)
 	err = filepath.WalkDir(it.abs+string(filepath.Separator), func(path string, e fs.DirEntry, err error) error {
 		switch {
 		case ctx.Err() != nil:
@@ -148,19 +148,25 @@ func externalInput(ctx context.Context, it *inputItem) (*volleyv1.Input, error) 
 		case it.isOutput != nil && it.isOutput(path):
 			return nil
 		}
-		info, err := e.Info()
-		if err != nil {
-			return err
-		}
 		rel, err := filepath.Rel(it.abs, path)
 		if err != nil {
 			return err
 		}
-		in.Size += info.Size()
-		fmt.Fprintf(sum, "%q %o %d %d\n", rel, info.Mode().Type(), info.Size(), info.ModTime().UnixNano())
+		isLitter := litter.IsIn(rel) && !slices.Contains(it.namedFiles, path)
+		info, err := e.Info()
+		if err != nil && isLitter {
+			return nil // an editor has removed it meanwhile
+		} else if err != nil {
+			return err
+		}
+		if !isLitter {
+			in.Size += info.Size()
+		}
+		sum.Add(isLitter, "%q %o %d %d\n", rel, info.Mode().Type(), info.Size(), info.ModTime().UnixNano())
 		return nil
 	})
-	in.Digest = sum.Sum(nil)
+	in.Digest = sum.Digest()
+	it.identityWithLitter = sum.DigestWithLitter()
 	return in, err
 }
 

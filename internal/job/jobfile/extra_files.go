@@ -16,6 +16,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/internal/data/litter"
 	"github.com/volley-batch/volley/internal/job/project"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/reads"
@@ -139,7 +140,7 @@ func (f *extraFinder) addFilesBesideData(ctx context.Context) {
 		var files []*extraFile
 		for _, e := range entries {
 			name := e.Name()
-			isLeftover := strings.HasPrefix(name, ".") || strings.HasSuffix(name, "~") || slices.Contains([]string{".log", ".out", ".err", ".tmp", ".bak"}, filepath.Ext(name))
+			isLeftover := strings.HasPrefix(name, ".") || litter.Is(name) || slices.Contains([]string{".log", ".out", ".err", ".tmp", ".bak"}, filepath.Ext(name))
 			if !isLeftover && (!f.isTop(dir) || stems[dir][reads.ModuleOf(name)] && !reads.IsSourceText(name)) {
 				files = append(files, f.sharedFile(filepath.Join(dir, name)))
 			}

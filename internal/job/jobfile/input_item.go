@@ -44,10 +44,14 @@ type inputItem struct {
 	identityBeforeMove []byte
 	// identity replaces the content in the job's identity, if set.
 	identity []byte
+	// identityWithLitter is WatchedPath.digest_with_litter for an externalDirectory or a watchedDirectory.
+	identityWithLitter []byte
 	// isOutput reports whether tasks write a file of an externalDirectory; nil: they write none.
 	isOutput func(file string) bool
 	// incidental: see InputFile.Incidental.
 	incidental bool
+	// isLitter: it is named like .DS_Store, and has only come with a folder or a glob. It counts once a task has opened it.
+	isLitter bool
 	// ofRecord: it is an input only because a record names it.
 	ofRecord bool
 	// staysInPlace: it is linked because a copy would not do, so it is never sent.

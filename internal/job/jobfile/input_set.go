@@ -18,6 +18,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/data/environment"
+	"github.com/volley-batch/volley/internal/data/litter"
 	"github.com/volley-batch/volley/internal/job/project"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -55,6 +56,8 @@ type inputSet struct {
 	declaredFolders []string
 	// environments are the paths of the items of kind packageEnvironment.
 	environments []string
+	// litter has the files of that kind until finish adds them, so that nothing is concluded from their content.
+	litter []*inputItem
 	// leftOut are the files and directories that ignore rules have excluded.
 	leftOut []string
 }
@@ -89,7 +92,9 @@ func (s *inputSet) addDeclared(ctx context.Context, n *node, path string) error 
 	case err == nil && s.isVolleyState(abs):
 		s.report.errorf(n, path, "the outputs of tasks are in .volley/worker/work", "%s: %s changes with every job", path, clip(n.text, 200))
 	case err == nil && info.IsDir():
-		items, left := len(s.items), len(s.leftOut)
+		items := len(s.items)
+		left := len(s.leftOut)
+		littered := len(s.litter)
 		if s.addExternalDirectory(abs, n, path) {
 			return nil
 		}
@@ -102,6 +107,7 @@ func (s *inputSet) addDeclared(ctx context.Context, n *node, path string) error 
 		switch {
 		case len(s.items) > items || s.full || s.hasItemsBelow(abs) || s.inExternal(abs):
 		case s.isTop(abs) && len(s.leftOut) > left: // --dry-run lists what is left out
+		case len(s.litter) > littered && (s.isTop(abs) || s.inPlace):
 		case s.isTop(abs) || s.inPlace:
 			s.report.errorf(n, path, "", "%s: there are no files in %q", path, n.text)
 		default:
@@ -275,6 +281,41 @@ func (s *inputSet) addTree(ctx context.Context, top string, n *node, path string
 // addFile adds one file. A file that cannot be used is an error if the job file
 // names it, and otherwise a warning.
 func (s *inputSet) addFile(abs string, n *node, path string, named bool) {
+	if !named && litter.IsIn(s.rel(abs)) && !s.asksForLitter() {
+		s.litter = append(s.litter, &inputItem{abs: abs, at: n, path: path, why: s.currentReason()})
+		return
+	}
+	s.addItem(abs, n, path, named)
+}
+
+// asksForLitter reports whether the element of `inputs` that is added now is one like .vscode or "*~".
+func (s *inputSet) asksForLitter() bool { return s.declared != "" && litter.IsIn(s.rel(s.declared)) }
+
+// addLitter adds the litter that nothing has named since. Tasks that work in place have it anyway.
+func (s *inputSet) addLitter() {
+	if s.inPlace {
+		return
+	}
+	for _, found := range s.litter {
+		info, err := s.files().Stat(found.abs) // a lock of Emacs is a broken link
+		if err != nil || !info.Mode().IsRegular() {
+			continue
+		}
+		if s.items[found.abs] != nil || s.inExternal(found.abs) {
+			continue // tasks get it already
+		}
+		s.why = found.why
+		s.addItem(found.abs, found.at, found.path, false)
+		if it := s.items[found.abs]; it != nil {
+			it.isLitter = true
+			it.incidental = true
+		}
+	}
+	s.why = ""
+}
+
+// addItem is addFile for any file.
+func (s *inputSet) addItem(abs string, n *node, path string, named bool) {
 	if s.full || s.items[abs] != nil || s.isVolleyState(abs) || s.isImage(abs) || abs != s.declared && s.outputs.isOutput(abs) {
 		return
 	}
@@ -328,7 +369,7 @@ func (s *inputSet) addFile(abs string, n *node, path string, named bool) {
 	}
 	if len(s.items) >= s.o.SnapshotFiles {
 		if ok := s.shareLargestFolder(func(*inputItem) int64 { return 1 }, int64(s.o.SnapshotFiles)); ok {
-			s.addFile(abs, n, path, named)
+			s.addItem(abs, n, path, named)
 			return
 		}
 		s.full = true
@@ -435,6 +476,7 @@ func (s *inputSet) inWatchedDirectory(path string) bool {
 
 // finish checks the set as a whole, and returns its items sorted by name.
 func (s *inputSet) finish(ctx context.Context, spec *volleyv1.JobSpec) ([]*inputItem, error) {
+	s.addLitter()
 	s.fitSnapshot()
 	s.resolveLinksAndDirs()
 	if err := s.listEnvironments(ctx); err != nil {

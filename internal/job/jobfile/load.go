@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -146,6 +147,8 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 			return nil, err
 		}
 	}
+	withLitter := inputs
+	inputs = slices.DeleteFunc(slices.Clone(inputs), func(it *inputItem) bool { return it.isLitter }) // its content says nothing about the job
 	l.loadCredentials(ctx, root)
 	schedule := loadSchedule(l.report, root, spec.Name, l.dir)
 	checkDayKeys(l.report, spec, root)
@@ -175,14 +178,15 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	}
 	out := &Loaded{Spec: spec, Size: l.size, Array: spec.Space != nil, Warnings: sortDiagnostics(l.report.warnings), LeftOut: l.leftOut, LocalImage: l.localImage, doc: l.doc}
 	out.Watched, out.NoReuse, out.Schedule = l.watched, forbidsReuse(root), schedule
-	if hasReadsToTrack(spec, inputs) {
+	if hasReadsToTrack(spec, withLitter) {
 		out.programs = l.programs
 	}
-	out.SendPolicy, out.largeInputs = sendPolicyOf(root), findLargeInputs(l.programs, inputs, sendPolicyOf(root))
+	out.SendPolicy = sendPolicyOf(root)
+	out.largeInputs = findLargeInputs(l.programs, withLitter, sendPolicyOf(root))
 	out.EnvironmentFiles = environmentFiles
 	out.SbatchOptions = sbatchOptions
 	spec.FindsOpened = true
-	for _, it := range inputs {
+	for _, it := range withLitter {
 		spec.Inputs = append(spec.Inputs, it.input)
 		if it.opened {
 			spec.Opened = append(spec.Opened, it.input.Path)
@@ -363,6 +367,14 @@ func (l *loader) loadInputs(ctx context.Context, root *node, base string) ([]*in
 	d := digester{projectDir: dir, cache: openDigestCache(l.o, dir.dir)}
 	defer d.cache.save()
 	for _, it := range list {
+		if it.isLitter {
+			// A digester of its own, since no task reads VOLLEY_INDEX because of a backup that mentions it.
+			ofLitter := digester{projectDir: dir, cache: d.cache}
+			if err := ofLitter.digest(ctx, it); err != nil {
+				delete(inputs.items, it.abs) // it is gone, or being written
+			}
+			continue
+		}
 		if err := d.digest(ctx, it); err != nil {
 			if ctx.Err() != nil {
 				return nil, ctx.Err()
@@ -370,6 +382,7 @@ func (l *loader) loadInputs(ctx context.Context, root *node, base string) ([]*in
 			l.report.errorf(it.at, it.path, "", "input %s: %s", it.label(), errorReason(err))
 		}
 	}
+	list = slices.DeleteFunc(list, func(it *inputItem) bool { return it.isLitter && it.input == nil })
 	if proto.Size(&d.placeUse) > 0 {
 		l.Spec.PlaceUse = &d.placeUse
 	}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/volley-batch/volley/internal/data/litter"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/reads"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -21,7 +22,8 @@ import (
 // isDataName is false for what a repository keeps in place of its data, such as .gitkeep, a README or download.sh.
 func isDataName(name string) bool {
 	base := path.Base(name)
-	return !strings.HasPrefix(base, ".") && !reads.IsSourceText(name) && !slices.Contains(skippedDirs, base)
+	isHidden := strings.HasPrefix(base, ".") || slices.Contains(skippedDirs, base) || litter.Is(base)
+	return !isHidden && !reads.IsSourceText(name)
 }
 
 // dataSetOf returns what `inputs` should name for a path that tasks have missed. A program fails at its first missing

@@ -87,7 +87,7 @@ func textsOf(spec *volleyv1.JobSpec) (texts []jobText) {
 func (pn *pathNamer) addAllTexts(size uint64) {
 	pn.addJobTexts(size)
 	for _, it := range slices.SortedFunc(maps.Values(pn.items), func(a, b *inputItem) int { return cmp.Or(cmp.Compare(a.size, b.size), cmp.Compare(a.abs, b.abs)) }) {
-		if !it.input.GetDirectory() && !it.input.GetArchive() {
+		if !it.input.GetDirectory() && !it.input.GetArchive() && !it.isLitter {
 			pn.addFileTexts(it.abs, it.size)
 		}
 	}

@@ -123,6 +123,7 @@ func ProbeNode(ctx context.Context, spec *volleyv1.JobSpec) {
 	for _, python := range spec.GetDeferred().GetProbe().GetPythons() {
 		check.Probed = append(check.Probed, nodefacts.ProbePython(ctx, python)...)
 	}
+	var folders reads.EntryStamper
 	for _, state := range tracking.GetStates() {
 		abs := provenance.AbsolutePath(spec, state.GetPath())
 		path := abs
@@ -137,6 +138,8 @@ func ProbeNode(ctx context.Context, spec *volleyv1.JobSpec) {
 		state.Stamp, state.ChangedAt = reads.StampOf(info.Size(), info.ModTime().UnixNano()), max(state.GetChangedAt(), changed.UnixMilli())
 		if path != abs {
 			_, state.Stamp = reads.ListSiblings(abs)
+		} else if info.IsDir() {
+			state.EntriesStamp = folders.Stamp(abs)
 		}
 	}
 }

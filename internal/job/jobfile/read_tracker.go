@@ -52,7 +52,9 @@ func (t *readTracker) completeSpec(ctx context.Context) {
 	usesPython := strings.Contains(spec.GetRun()+strings.Join(spec.GetCommand(), " "), "python")
 	for i, file := range t.job.Inputs {
 		it, in := t.inputs.items[file.Path], spec.Inputs[i]
-		if !provenance.Ignores(pinned, it.abs) {
+		if it.isLitter {
+			in.Role = volleyv1.InputRole_INPUT_ROLE_EXTRA
+		} else if !provenance.Ignores(pinned, it.abs) {
 			in.Role = t.roleOf(it)
 			if it.ofRecord && !in.GetDirectory() {
 				in.Role, in.OfRecord = volleyv1.InputRole_INPUT_ROLE_EXTRA, true
@@ -111,6 +113,7 @@ func (t *readTracker) observeUsedPaths() (states []*volleyv1.PathState) {
 			globs = append(globs, t.nameOf(filepath.Clean(text)), t.nameOf(filepath.Join(t.jobDir(), text)))
 		}
 	}
+	var folders reads.EntryStamper
 	for _, name := range t.options.UsedInPlace {
 		abs := provenance.AbsolutePath(spec, name)
 		if hasParentIn(covered, name) || provenance.Ignores(globs, name) || t.recordFiles.covers(abs) || t.neverCounts(abs) {
@@ -133,6 +136,8 @@ func (t *readTracker) observeUsedPaths() (states []*volleyv1.PathState) {
 			state.Stamp, state.ChangedAt = reads.StampOf(info.Size(), info.ModTime().UnixNano()), changed.UnixMilli()
 			if reads.IsSiblingPattern(name) {
 				_, state.Stamp = reads.ListSiblings(provenance.AbsolutePath(spec, name))
+			} else if info.IsDir() {
+				state.EntriesStamp = folders.Stamp(abs)
 			}
 			t.job.Watched = append(t.job.Watched, WatchedPath{Name: name, Why: "used by an earlier run", Folder: info.IsDir(), Files: 1, Bytes: info.Size()})
 		}

@@ -55,6 +55,7 @@ func renewProvenance(ctx context.Context, spec *volleyv1.JobSpec, isOwn func(pat
 			continue
 		}
 		w.Digest, w.CreatedAt, w.ChangedAt, w.FileSize, w.ChangedEntry = state.Digest, state.CreatedAt, state.ChangedAt, nil, ""
+		w.DigestWithLitter = state.DigestWithLitter
 		if state.NewestFile == abs && state.Bytes <= defaultFileBytes {
 			w.Digest, w.FileSize = digestOfContent(abs), &state.Bytes
 		}

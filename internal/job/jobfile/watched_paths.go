@@ -234,7 +234,7 @@ func (w *pathWatcher) watchNamed(ctx context.Context, abs string, named *namedPa
 }
 
 func (w *pathWatcher) newWatchedPath(abs, name string, state provenance.State) *volleyv1.WatchedPath {
-	watched := &volleyv1.WatchedPath{Path: name, Digest: state.Digest, CreatedAt: state.CreatedAt, ChangedAt: state.ChangedAt}
+	watched := &volleyv1.WatchedPath{Path: name, Digest: state.Digest, DigestWithLitter: state.DigestWithLitter, CreatedAt: state.CreatedAt, ChangedAt: state.ChangedAt}
 	watched.MayWrite = slices.ContainsFunc(w.programs.logs, func(log *project.AccessLog) bool {
 		return log.MayWrite(abs, filepath.Dir(abs)) || state.NewestFile != "" && state.NewestFile != abs && log.MayWrite(state.NewestFile, abs)
 	})
@@ -255,10 +255,20 @@ func (w *pathWatcher) watchInput(ctx context.Context, it *inputItem) {
 		return
 	}
 	isFolder := it.kind == externalDirectory || it.kind == watchedDirectory && it.incidental
-	if it.ofRecord || !isFolder && (it.input.GetDirectory() || it.input.GetArchive()) {
+	name := sharding.InputName(it.input)
+	if it.ofRecord && it.identityWithLitter != nil { // it needs no times
+		w.out.Watched = append(w.out.Watched, &volleyv1.WatchedPath{Path: name, Digest: it.input.GetDigest(), DigestWithLitter: it.identityWithLitter, AlwaysInput: true})
+	}
+	isFile := !it.input.GetDirectory() && !it.input.GetArchive()
+	isWatchable := isFolder || isFile
+	if it.ofRecord || !isWatchable {
 		return
 	}
-	name := sharding.InputName(it.input)
+	named := cmp.Or(w.paths[it.abs], &namedPath{})
+	it.isLitter = it.isLitter && !named.pinned // reuse.watch names this very file
+	if it.isLitter {
+		return
+	}
 	observe := func() provenance.State {
 		return rememberFact(w.o.Cache, "state without "+strings.Join(w.out.Ignore, "\x00"), it.abs, func() provenance.State {
 			return provenance.Observe(ctx, it.abs, []string{it.abs}, w.o.WatchedEntries, func(path string, _ fs.FileInfo) bool {
@@ -270,9 +280,10 @@ func (w *pathWatcher) watchInput(ctx context.Context, it *inputItem) {
 	if isFolder {
 		state = observe()
 	}
-	watched, named := w.newWatchedPath(it.abs, name, state), cmp.Or(w.paths[it.abs], &namedPath{})
+	watched := w.newWatchedPath(it.abs, name, state)
 	if !isFolder || len(w.out.Ignore) == 0 || state.Truncated {
 		watched.Digest = sharding.InputIdentity(it.input)
+		watched.DigestWithLitter = it.identityWithLitter
 	}
 	if !isFolder && it.size <= w.o.FileBytes {
 		watched.FileSize = new(it.size)

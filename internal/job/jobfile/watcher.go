@@ -4,7 +4,6 @@ package jobfile
 
 import (
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"io/fs"
 	"os"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/environment"
+	"github.com/volley-batch/volley/internal/data/litter"
 	"github.com/volley-batch/volley/internal/job/project"
 )
 
@@ -46,15 +46,18 @@ const (
 func (w *watcher) watchDirectory(ctx context.Context, log *project.AccessLog, dir string, n *node, path string) (unwatched []project.Found, err error) {
 	var files []string
 	var bytes int64
-	sum := sha256.New()
+	sum := litter.NewFolderSum()
 	complete, err := w.eachUnwatched(ctx, dir, func(file string, info fs.FileInfo) bool {
-		switch log.Role(file, dir) {
-		case project.Input:
-			files, bytes = append(files, file), bytes+info.Size()
-			fmt.Fprintf(sum, "%q %d %d\n", file, info.Size(), info.ModTime().UnixNano())
-		case project.Unclear:
+		isLitter := litter.IsIn(strings.TrimPrefix(file, dir))
+		switch role := log.Role(file, dir); {
+		case role == project.Input:
+			sum.Add(isLitter, "%q %d %d\n", file, info.Size(), info.ModTime().UnixNano())
+			if !isLitter {
+				files = append(files, file)
+				bytes += info.Size()
+			}
+		case role == project.Unclear && !isLitter:
 			unwatched = append(unwatched, project.Found{Path: file, Why: w.inputs.why})
-		case project.Output:
 		}
 		return true
 	})
@@ -68,7 +71,8 @@ func (w *watcher) watchDirectory(ctx context.Context, log *project.AccessLog, di
 		}
 	default:
 		name, _ := w.inputName(dir)
-		w.inputs.items[dir] = &inputItem{abs: dir, name: name, at: n, path: path, size: bytes, why: w.inputs.currentReason(), kind: watchedDirectory, identity: sum.Sum(nil), opened: true, incidental: true}
+		w.inputs.items[dir] = &inputItem{abs: dir, name: name, at: n, path: path, size: bytes, why: w.inputs.currentReason(), kind: watchedDirectory, identity: sum.Digest(), opened: true, incidental: true}
+		w.inputs.items[dir].identityWithLitter = sum.DigestWithLitter()
 	}
 	return unwatched, nil
 }
@@ -120,11 +124,12 @@ func (w *watcher) watchDoubtful(ctx context.Context, list []project.Found, n *no
 	}
 	for _, found := range list {
 		switch {
-		case declared[found.Path]:
+		case declared[found.Path], litter.IsIn(w.rel(found.Path)):
 		case !dirContains(found.Path, w.base) && !dirContains(found.Path, w.dir):
 			w.inPlaceOnly = append(w.inPlaceOnly, found)
 		default:
-			if complete, _ := w.eachUnwatched(ctx, found.Path, func(string, fs.FileInfo) bool { return false }); complete { // the caller sees the context end
+			isLitter := func(file string, _ fs.FileInfo) bool { return litter.IsIn(strings.TrimPrefix(file, found.Path)) }
+			if complete, _ := w.eachUnwatched(ctx, found.Path, isLitter); complete { // the caller sees the context end
 				continue
 			}
 			what := w.rel(found.Path)
@@ -191,7 +196,9 @@ func filesBesideRecords(ctx context.Context, set *dataset.Set) (map[string]bool,
 			listed[dir] = true
 			entries, _ := os.ReadDir(dir) // it was read a moment ago
 			for _, e := range entries {
-				others[filepath.Join(dir, e.Name())] = true
+				if !litter.Is(e.Name()) {
+					others[filepath.Join(dir, e.Name())] = true
+				}
 			}
 		}
 		delete(others, record.Path)

@@ -15,6 +15,7 @@ import (
 	"syscall"
 
 	"github.com/volley-batch/volley/internal/data/environment"
+	"github.com/volley-batch/volley/internal/data/litter"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -77,7 +78,7 @@ func observePath(ctx context.Context, abs string, isLeftOut func(string, fs.File
 	var files []string
 	var newestS int64
 	state := provenance.Observe(ctx, abs, findMatches(abs), maxEntries, func(path string, info fs.FileInfo) bool {
-		if isLeftOut(path, info) {
+		if isLeftOut(path, info) || (litter.Is(filepath.Base(path)) && !litter.IsIn(abs)) {
 			return true
 		}
 		if info.Mode().IsRegular() && (!strings.Contains(abs, "**") || provenance.Ignores([]string{abs}, path)) {

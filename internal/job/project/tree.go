@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/data/litter"
 )
 
 // tree is the file system as the tasks see it: what belongs to the project,
@@ -154,11 +156,11 @@ func readDirList(dir string) *dirList {
 	return l
 }
 
-// isEmptyDir reports whether a directory holds nothing but .gitkeep or
-// .gitignore.
+// isEmptyDir reports whether a directory holds nothing but .gitkeep,
+// .gitignore or litter.
 func (t *tree) isEmptyDir(dir string) bool {
 	for name := range t.listDir(dir).names {
-		if name != ".gitkeep" && name != ".gitignore" {
+		if name != ".gitkeep" && name != ".gitignore" && !litter.Is(name) {
 			return false
 		}
 	}

@@ -22,8 +22,9 @@ var hookFiles embed.FS
 
 // The kinds of record that the hook writes.
 const (
-	recordRead     = "r" // a regular file was opened or looked at
-	recordFound    = "d" // something else was, such as a folder
+	recordRead     = "r" // a regular file was opened
+	recordTested   = "t" // one was only looked at, as by os.stat
+	recordFound    = "d" // something else was opened or looked at, such as a folder
 	recordMissed   = "m"
 	recordListed   = "l"
 	recordSearched = "s" // the import system has listed a folder

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/volley-batch/volley/internal/data/litter"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/reads"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -208,6 +209,12 @@ func (o *Observer) addPathRecord(record hookRecord, at *places) {
 	name, isCopy := o.nameOf(abs, at)
 	if name == "" || job.isLeftOut(name) {
 		return
+	}
+	if record.kind == recordTested {
+		if litter.IsIn(name) {
+			return // programs test each entry of a folder
+		}
+		record.kind = recordRead
 	}
 	if isCopy && !job.inputs[name] && !job.written[name] && record.kind == recordRead { // the task may have made a link to its data
 		if target, err := filepath.EvalSymlinks(abs); err == nil && target != abs {

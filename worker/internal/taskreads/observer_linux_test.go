@@ -152,6 +152,17 @@ func TestCrowdedFolder(t *testing.T) {
 	newTask(t, files, "sh", "-c", "cat data/*").wantRecord(reads.LookupsUnknown, map[string]uint32{"data": reads.Crowded | reads.Listed})
 }
 
+// Litter counts only by a use of its own name, so that must mean an open, and must not get lost in a crowd.
+func TestLitterIsRecordedIfItIsOpened(t *testing.T) {
+	t.Parallel()
+	files := map[string]string{"data/z~": "", "data/.DS_Store": ""}
+	newTask(t, files, "python3", "-c", "import os; os.path.isfile('data/.DS_Store'), open('data/z~')").wantRecord(0, map[string]uint32{"data/z~": reads.Read, "data/.DS_Store": 0})
+	for i := range maxNamesInFolder + 1 {
+		files[fmt.Sprint("data/", i)] = ""
+	}
+	newTask(t, files, "sh", "-c", "cat data/*").wantRecord(reads.LookupsUnknown, map[string]uint32{"data/z~": reads.Read, "data/.DS_Store": 0})
+}
+
 func TestReadsInPlaceHaveStamps(t *testing.T) {
 	t.Parallel()
 	k := newTask(t, map[string]string{"data/a": "1", "data/b": "22"}, "python3", "-c",

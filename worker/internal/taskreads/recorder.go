@@ -15,6 +15,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/volley-batch/volley/internal/data/environment"
+	"github.com/volley-batch/volley/internal/data/litter"
 	"github.com/volley-batch/volley/internal/job/nodefacts"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/reads"
@@ -58,6 +59,7 @@ type Recorder struct {
 	inFolder map[string]int
 	written  map[string]bool
 	byPython map[string]bool // the files that Python itself has read
+	entries  reads.EntryStamper
 	record   *volleyv1.Reads // replaced for each change; its paths only grow
 }
 
@@ -184,6 +186,8 @@ func (r *Recorder) addUse(name string, uses uint32, stamp uint64) {
 	case r.inFolder[folder] < maxNamesInFolder && len(r.uses) < maxNames, r.inputs[name] && (folder == "." || uses != reads.Read):
 		r.inFolder[folder]++
 		r.storeUse(name, uses, stamp)
+	case r.inputs[name] && litter.IsIn(name): // it counts only by its own name
+		r.storeUse(name, uses, stamp)
 	case r.inputs[name]:
 		r.storeUse(folder, reads.Crowded, 0)
 	case stamp != 0 && uses == reads.Read:
@@ -195,7 +199,12 @@ func (r *Recorder) addUse(name string, uses uint32, stamp uint64) {
 
 func (r *Recorder) storeUse(name string, uses uint32, stamp uint64) {
 	known := r.uses[name]
-	sum := reads.CombineUses(known, &volleyv1.PathUse{Path: name, Uses: uses, Stamp: stamp})
+	use := &volleyv1.PathUse{Path: name, Uses: uses, Stamp: stamp}
+	isListedInPlace := uses == reads.Listed && stamp != 0 && !reads.IsSiblingPattern(name)
+	if isListedInPlace && stamp != known.GetStamp() {
+		use.EntriesStamp = r.entries.Stamp(provenance.AbsolutePath(r.spec, name))
+	}
+	sum := reads.CombineUses(known, use)
 	if sum != known {
 		r.uses[name], r.record = sum, &volleyv1.Reads{Paths: append(r.record.GetPaths(), sum), Gaps: r.record.GetGaps()}
 	}

@@ -38,15 +38,16 @@ class Log:
     def add(self, kind: str, name: str, has_state: bool = False) -> None:
         if len(self.records) >= MAX_RECORDS:
             kind, name, has_state = "x", "", False
-        key = kind, name
-        if key in self.records:
+        key = "r" if kind == "t" else kind, name  # the open of a file replaces a test for it
+        known = self.records.get(key)
+        if known is not None and not (kind == "r" and known.startswith(b"t")):
             return
         size = modified = 0
         if has_state:
             try:
                 state = real_stat(name)
                 size, modified = state.st_size, state.st_mtime_ns
-                if kind == "r" and state.st_mode & 0o170000 != 0o100000:
+                if kind in "rt" and state.st_mode & 0o170000 != 0o100000:
                     kind = "d"
             except OSError:
                 kind = "m"
@@ -68,7 +69,7 @@ class Log:
             elif not top.endswith("-info"):
                 self.add("i", top)
         elif not name.startswith((self.library, "/proc/", "/sys/")):
-            self.add(kind, name if name.startswith("/") else real_getcwd() + "/" + name, kind in "rl")
+            self.add(kind, name if name.startswith("/") else real_getcwd() + "/" + name, kind in "rtl")
 
     def add_program(self, program: "str | bytes", words: "list[str]", env: "dict[str, str] | None") -> None:
         """Note a new process, unless it is a Python that will load this hook."""
@@ -161,7 +162,7 @@ class ObservedLookup:
     def __call__(self, *args: object, **options: object) -> object:
         try:
             if options.get("dir_fd") is None and not is_called_by(("linecache",), 0) and not is_called_by(("inspect",), 1):
-                log.add_path("r", args[0] if args else options.get("path"))
+                log.add_path("t", args[0] if args else options.get("path"))
         except OWN_ERRORS as error:
             give_up(error)
         try:
