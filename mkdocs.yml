@@ -66,7 +66,8 @@ nav:
           - Repair a failed night: repairs.md
   - Concepts:
       - Jobs:
-          - Jobs and reuse: concepts.md
+          - Terms and promises: concepts.md
+          - Reuse: reuse.md
           - Projects: projects.md
           - Maps: maps.md
           - Python functions: python-functions.md

@@ -50,9 +50,10 @@ func newRunCommand(a *app) *cobra.Command {
 		Long: `Run a job and wait for it, here or on the coordinator that --coordinator names.
 
 A task that succeeded in an earlier job of the same name and project is not run again
-if all that it could have read is as it was: the command, the project's files, the paths
-that these name, and the results of its dependencies. --dry-run lists them, and says why
-each task runs. --accept declares that what has changed does not matter, for good.
+if its known inputs are as they were: the command, the project's files, the paths that
+these name, and the results of its dependencies. Volley can miss a change, for example in a
+database. --dry-run lists the inputs, and says why each task runs.
+--accept declares that what has changed does not matter, for good.
 --keep-done keeps results for this run only. --fresh runs everything. While a job of the same name
 does the same work (the same points, command and inputs), run follows that job, and
 runs the rest itself if the other command is interrupted.

@@ -44,6 +44,7 @@ func TestDocuments(t *testing.T) {
 		{"docs/troubleshooting.md", 1, 7},
 		{"docs/checkpoints.md", 1, 2},
 		{"docs/projects.md", 4, 4},
+		{"docs/reuse.md", 2, 6},
 		{"docs/multi-node.md", 1, 1},
 	}
 	for _, tt := range tests {

@@ -183,7 +183,7 @@ var jobFields = []field[jobSpec]{
 		read: func(d *decoder, n *node, _ string, _ jobSpec) { decodeSchedule(d, n) },
 	},
 	{
-		key: "reuse", typ: "false | mapping", def: "true", doc: "What counts when results of earlier jobs are reused: see docs/concepts.md. With `false`, every run runs all tasks.",
+		key: "reuse", typ: "false | mapping", def: "true", doc: "What counts when results of earlier jobs are reused: see docs/reuse.md. With `false`, every run runs all tasks.",
 		example: "reuse: {ignore: [/scratch/cache]}", read: readReuse,
 	},
 	{
