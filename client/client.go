@@ -3,7 +3,6 @@
 package client
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -676,9 +675,20 @@ func (c *Client) FindMissingBundleBlobs(ctx context.Context, digests [][]byte) (
 
 // PutBundleBlob stores a chunk or the index of a bundle. name is that of the data, for errors.
 func (c *Client) PutBundleBlob(ctx context.Context, name string, digest, content []byte) error {
-	op, open := "send "+name, func(context.Context) (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(content)), nil }
-	return c.wrap(ctx, op, c.retry(ctx, func() error {
-		return c.putBlobOnce(ctx, op, &volleyv1.PutBlobRequest{Digest: digest, OfBundle: true}, open)
+	return c.PutBundleBlobWithChecksum(ctx, name, digest, content, nil)
+}
+
+// PutBundleBlobWithChecksum is PutBundleBlob with PutBlobRequest.checksum, which may be nil.
+func (c *Client) PutBundleBlobWithChecksum(ctx context.Context, name string, digest, content []byte, checksum *uint32) error {
+	return c.wrap(ctx, "send "+name, c.retry(ctx, func() error {
+		s, err := c.blobs.PutBlob(ctx)
+		if err != nil {
+			return err
+		}
+		_ = s.Send(&volleyv1.PutBlobRequest{Digest: digest, OfBundle: true, Checksum: checksum}) // CloseAndRecv reports errors
+		_, _ = chunkstream.Writer{Size: blobChunk, Send: func(data []byte) error { return s.Send(&volleyv1.PutBlobRequest{Data: data}) }}.Write(content)
+		_, err = s.CloseAndRecv()
+		return err
 	}))
 }
 

@@ -47,6 +47,9 @@ const (
 	scrubDelay    = 30 * time.Minute
 )
 
+// BlobDir returns the directory of the blobs in a Config.DataDir.
+func BlobDir(dataDir string) string { return filepath.Join(dataDir, "blobs") }
+
 // servesOneCommand reports whether a coordinator is started again for each command, so that its start must be cheap.
 func servesOneCommand(c *Config) bool { return c.HoldSchedules }
 

@@ -46,6 +46,9 @@ type Config struct {
 	// HostCacheDir is the cache of the workers on this machine. Large data that is there needs no upload. It is only for a
 	// coordinator whose clients are all the user of that cache. Empty: there is none.
 	HostCacheDir string
+	// ServesOneUser says that all clients and workers act for the user of this process. Large data is then not hashed again:
+	// its sender's checksum is verified instead, and workers may read it from DataDir, which must be absolute.
+	ServesOneUser bool
 	// LocalNode is the node beside the coordinator, whose space is measured without its worker. Default: none.
 	LocalNode api.LocalNode
 	// RunOnHost replaces ssh for SSH pools, whose workers then join directly. Default: none.

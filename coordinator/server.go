@@ -8,6 +8,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"net"
@@ -187,7 +188,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	// After the journal, whose lock proves that no other process uses the
 	// directory. Opening removes half-written blobs, which might be another
 	// process's.
-	blobs, err := blob.Open(filepath.Join(c.DataDir, "blobs"))
+	blobs, err := blob.Open(BlobDir(c.DataDir))
 	if err == nil && c.Socket != "" {
 		var l net.Listener
 		if l, err = listenSocket(ctx, c.Socket); err != nil {
@@ -203,6 +204,9 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 		c.Logger.Error("a file of a job was damaged and is removed; it is fetched from another coordinator if one has it, otherwise submit the job again", "path", path)
 	})
 	s.dispatch = dispatch.New(c.Logger)
+	if c.ServesOneUser {
+		s.dispatch.SetBlobDir(BlobDir(c.DataDir))
+	}
 	s.dispatch.SetMalformedReportDir(filepath.Join(c.DataDir, "refused"))
 	cluster := rand.Text()
 	if c.CA != nil {
@@ -261,6 +265,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	a.DataDir, a.WorkerFiles, a.LocalNode = c.DataDir, s.workerFiles, c.LocalNode
 	a.Histories = s.dispatch.Histories()
 	a.OpenStore, a.LentDir, a.HostCacheDir = c.OpenStore, c.LentDir, c.HostCacheDir
+	a.ServesOneUser = c.ServesOneUser
 	a.Scaler = scaler.Config{CA: c.CA, Addr: replaceAnyHost(s.addr, "127.0.0.1"), JoinAddrs: s.joinAddrs, Dir: a.PoolStores.Dir, Log: c.Logger}
 	a.Scaler.WantedPools, a.Scaler.LimitInfo, a.Scaler.RunOnHost = c.WantedPools, s.dispatch.LimitInfo, c.RunOnHost
 	if c.CA == nil && c.Cluster == nil {
@@ -560,6 +565,11 @@ func (s *Server) Collect(ctx context.Context) error {
 
 // BlobStore has the files of jobs, for a worker in this process to read.
 func (s *Server) BlobStore() *blob.Store { return s.blobStore }
+
+// StoreOutputs is api.BlobService.StoreOutputs. It is for a coordinator without Config.OpenStore.
+func (s *Server) StoreOutputs(ctx context.Context, job uint64, contents []*io.LimitedReader) ([][]byte, error) {
+	return s.api.Blobs.StoreOutputs(ctx, job, contents)
+}
 
 // DataBlobs is api.OutputStore.OnlyInBundles.
 func (s *Server) DataBlobs(ctx context.Context) ([]string, error) {

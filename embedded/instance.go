@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"iter"
 	"net"
@@ -19,6 +20,8 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/coordinator"
+	"github.com/volley-batch/volley/internal/data/blobsum"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
 	"github.com/volley-batch/volley/worker/executor"
@@ -45,6 +48,21 @@ func (in *Instance) Client() *client.Client { return in.client }
 // Dir is the absolute path of the state directory.
 func (in *Instance) Dir() string { return string(in.dir) }
 
+// CopyBlob writes a blob from the directory's own store, and verifies it. After an error, what it has written does not
+// count. Only the owner finds the small blobs in packs.
+func (in *Instance) CopyBlob(w io.Writer, digest []byte) error {
+	err := blobsum.Copy(w, coordinator.BlobDir(in.dir.path("coordinator")), digest)
+	if !errors.Is(err, blobsum.ErrNoFile) || in.owner == nil {
+		return err
+	}
+	section, err := in.owner.srv.BlobStore().OpenSection(digest)
+	if err != nil {
+		return err
+	}
+	_, err = io.CopyN(w, section.Reader(), section.Size)
+	return errors.Join(err, section.Close())
+}
+
 // LentDir lists the large files of the user that the coordinator serves from their places, without a copy.
 func (in *Instance) LentDir() string { return in.dir.path(lentDir) }
 
@@ -59,9 +77,17 @@ func (in *Instance) ListenAddr() string {
 	return in.owner.srv.Addr()
 }
 
+// SocketPath is that of the coordinator's unix socket, or empty if it has none.
+func (in *Instance) SocketPath() string {
+	if path, ok := strings.CutPrefix(in.endpoint.Addr, "unix:"); ok {
+		return path
+	}
+	return ""
+}
+
 // DialSocket returns a plain connection to the coordinator on this machine, for a relay.
 func (in *Instance) DialSocket(ctx context.Context) (net.Conn, error) {
-	if path, ok := strings.CutPrefix(in.endpoint.Addr, "unix:"); ok {
+	if path := in.SocketPath(); path != "" {
 		return new(net.Dialer).DialContext(ctx, "unix", path)
 	}
 	return new(net.Dialer).DialContext(ctx, "tcp", in.endpoint.Addr)

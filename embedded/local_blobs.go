@@ -3,6 +3,9 @@
 package embedded
 
 import (
+	"context"
+	"io"
+
 	"github.com/volley-batch/volley/coordinator"
 	"github.com/volley-batch/volley/worker"
 )
@@ -19,4 +22,8 @@ func (b localBlobs) Read(digest []byte, read func(worker.BlobSection) error) err
 	}
 	defer section.Close() //nolint:errcheck // only read
 	return read(worker.BlobSection{File: section.File, Offset: section.Offset, Size: section.Size})
+}
+
+func (b localBlobs) StoreOutputs(ctx context.Context, job uint64, contents []*io.LimitedReader) ([][]byte, error) {
+	return b.srv.StoreOutputs(ctx, job, contents)
 }

@@ -71,6 +71,7 @@ func startOwner(ctx context.Context, d directory, lock *dirlock.Lock, c Config) 
 	if ep.Stays {
 		config.RunOnHost, config.EndFull, config.ExpectNoWorkers, config.LeaveNotifications, config.NotifyDir = c.RunOnHost, false, false, false, ""
 		config.HostCacheDir = hostcache.UserDir(os.Getenv)
+		config.ServesOneUser = true
 	}
 	idle := &idleNode{workerDir: workerDir(d.path("worker"))}
 	if !c.Worker {

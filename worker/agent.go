@@ -98,7 +98,7 @@ func New(cfg Config) (_ *Agent, err error) {
 		return nil, err
 	}
 	a := &Agent{cfg: cfg, log: cfg.Logger.With("node", dir.nodeID), dir: dir, mu: newStateLock(), detach: make(chan struct{}), detached: make(chan struct{})}
-	a.link = &link{mu: a.mu}
+	a.link = &link{mu: a.mu, localBlobs: cfg.LocalBlobs}
 	if cfg.UseCoordinatorStore {
 		a.cfg.Store = &rpcstore.Client{AwaitConn: a.link.awaitConn}
 		a.cfg.Labels = append(slices.Clip(cfg.Labels), &volleyv1.Label{Key: builtin.StoreLabel, Value: builtin.CoordinatorStore})
@@ -261,6 +261,7 @@ func (a *Agent) openProcesses() error {
 			ReadBlob:          a.link.readBlob,
 			ReadSmallBlobs:    a.link.readSmallBlobs,
 			PutOutput:         a.link.putOutput,
+			BlobDir:           a.link.blobDir,
 			AskUnneeded:       a.link.askUnneeded,
 			ReleaseIdleJobs:   a.sched.releaseIdleJobs,
 			MachineEnd:        a.machine.nearEnd.Load,

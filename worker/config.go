@@ -23,17 +23,20 @@ import (
 	"github.com/volley-batch/volley/worker/diskspace"
 	"github.com/volley-batch/volley/worker/executor"
 	"github.com/volley-batch/volley/worker/gpu"
+	"github.com/volley-batch/volley/worker/internal/outputfiles"
 	"github.com/volley-batch/volley/worker/sandbox"
 	"github.com/volley-batch/volley/worker/spot"
 	"github.com/volley-batch/volley/worker/stage"
 )
 
-type (
-	// LocalBlobs is the type of Config.LocalBlobs.
-	LocalBlobs = stage.LocalBlobs
-	// BlobSection is where LocalBlobs has a blob.
-	BlobSection = stage.Section
-)
+// LocalBlobs is the store of a coordinator in the worker's process. It is safe for concurrent use.
+type LocalBlobs interface {
+	stage.LocalBlobs
+	outputfiles.LocalStore
+}
+
+// BlobSection is where LocalBlobs has a blob.
+type BlobSection = stage.Section
 
 // Config configures an Agent.
 type Config struct {
@@ -90,8 +93,8 @@ type Config struct {
 	// called at the start and then hourly, with all jobs that have files here. Default: the files of jobs
 	// that are forgotten while this worker is offline stay.
 	Unneeded func(jobs []uint64) []uint64
-	// LocalBlobs is the store of a coordinator in this process, from which tasks then get their files. Default: the
-	// files are fetched into the cache.
+	// LocalBlobs is the store of a coordinator in this process. Tasks then get their files from it, and their outputs are
+	// copied into it. Default: files are fetched into the cache, and outputs are sent.
 	LocalBlobs LocalBlobs
 	// MinFreeBytes must be free on the disk of DataDir for tasks to start. Default: 64 MiB; negative: no
 	// minimum.

@@ -152,6 +152,7 @@ func (c *connector) runSession(ctx context.Context, timeout time.Duration) (welc
 	}
 	s := newSession(conn, stream, cancel)
 	s.lacksGPUNumbers, s.imageSupport = !hello.GetKnowsGpuNumbers(), hello.GetImages()
+	s.blobDir = first.GetWelcome().GetBlobDir()
 	s.images = c.images.connect() // before any grant: the coordinator delays pulls for what the first report waits for
 	defer c.images.disconnect()
 	var source *logs.Source // nil: the tasks of an Executor have no output

@@ -27,6 +27,8 @@ type link struct {
 	mu *stateLock
 	// poolStore is nil without Config.PoolStore.
 	poolStore *outputfiles.PoolStore
+	// localBlobs is Config.LocalBlobs.
+	localBlobs LocalBlobs
 
 	// Guarded by mu.
 	session *session // nil while there is no connection
@@ -172,16 +174,27 @@ func (k *link) readBlobStream(ctx context.Context, digests [][]byte, each func(d
 	return err
 }
 
-// putOutput stores the content of an output with the coordinator; it waits for a connection.
-func (k *link) putOutput(ctx context.Context, digest []byte, content io.Reader) error {
+// blobDir returns where the coordinator has its blobs, if it has said so.
+func (k *link) blobDir() string {
+	if s := k.currentSession(); s != nil {
+		return s.blobDir
+	}
+	return ""
+}
+
+// putOutput is an outputfiles.PutFunc. It waits for a connection, unless the coordinator is in this process.
+func (k *link) putOutput(ctx context.Context, files []outputfiles.File) error {
+	if k.localBlobs != nil {
+		return outputfiles.PutLocal(ctx, k.localBlobs, files)
+	}
 	var s *session
 	if err := k.mu.await(ctx, func() bool { s = k.session; return s != nil }); err != nil {
 		return err
 	}
 	if k.poolStore != nil {
-		return k.poolStore.Put(ctx, s.outputs, digest, content)
+		return k.poolStore.Put(ctx, s.outputs, files)
 	}
-	return outputfiles.Put(ctx, s.outputs, digest, content)
+	return outputfiles.Put(ctx, s.outputs, files)
 }
 
 // usePoolStore makes putOutput write to a bucket. Call it before the first session.

@@ -43,6 +43,7 @@ type session struct {
 	// lacksGPUNumbers: its Hello had no knows_gpu_numbers. It is set before the session is shared.
 	lacksGPUNumbers bool
 	imageSupport    *volleyv1.ImageSupport // of its Hello, set likewise
+	blobDir         string                 // of its Welcome, set likewise
 
 	// Read by connector.writeLoop.
 	images   *volleyv1.NodeImages // the first report; nil once it is sent

@@ -126,7 +126,7 @@ func runGet(ctx context.Context, a *app, s *session, args []string, o getOptions
 		}
 	}
 	if !o.list && !o.restore && o.to == "" {
-		if err := checkReplacesNothing(ctx, rows, selection.Folder); err != nil {
+		if err := checkReplacesNothing(ctx, outputSource(s, job.GetId()), rows, selection.Folder); err != nil {
 			return err
 		}
 	}
@@ -214,10 +214,10 @@ func resultsWhere(a *app, d *volleyv1.JobDetail, rows download.Results, where st
 }
 
 // checkReplacesNothing protects the user's files in a folder that the user has not named. Each row has one file.
-func checkReplacesNothing(ctx context.Context, rows []*volleyv1.Child, folder string) error {
+func checkReplacesNothing(ctx context.Context, source download.Source, rows []*volleyv1.Child, folder string) error {
 	for _, row := range rows {
 		f := row.GetFiles()[0]
-		if _, err := os.Lstat(f.GetDestination()); err == nil && !destination.HasContent(ctx, f.GetDestination(), f.GetSize(), f.GetDigest()) {
+		if _, err := os.Lstat(f.GetDestination()); err == nil && !source.IsAtDestination(ctx, f) {
 			return refusedf("%s exists with other content: `--to %s` replaces it, or name another folder", render.Clean(f.GetDestination()), folder)
 		}
 	}

@@ -66,7 +66,7 @@ func getLeftFiles(ctx context.Context, a *app, s *session, selection download.Se
 				return err
 			}
 			if !isWritten {
-				clash = cmp.Or(clash, checkReplacesNothing(ctx, []*volleyv1.Child{row}, folder))
+				clash = cmp.Or(clash, checkReplacesNothing(ctx, download.Source{}, []*volleyv1.Child{row}, folder))
 			}
 		}
 		found[f.Destination] = row

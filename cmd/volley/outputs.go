@@ -30,7 +30,11 @@ func copyOutputs(ctx context.Context, a *app, s *session, job string, results []
 		defer bar.Close()
 		draw = bar.UpdateBytes
 	}
-	return download.Copy(ctx, s.Client, job, files, draw)
+	return download.Copy(ctx, outputSource(s, job), files, draw)
+}
+
+func outputSource(s *session, job string) download.Source {
+	return download.Source{Job: job, ReadOutput: s.ReadOutput, CopyLocal: s.LocalBlobCopier()}
 }
 
 // restoreOutputs completes the `to` of a job that this command has submitted: with the outputs of reused results,

@@ -54,6 +54,8 @@ type BlobService struct {
 	poolStores *poolstore.Set
 	// hostCacheDir may be empty.
 	hostCacheDir string
+	// trustsChecksums is Config.ServesOneUser.
+	trustsChecksums bool
 }
 
 // FindMissingBlobs implements BlobService.
@@ -131,7 +133,11 @@ func (s *BlobService) PutBlob(stream grpc.ClientStreamingServer[volleyv1.PutBlob
 	if m.GetOfBundle() && s.outputs != nil {
 		err = receiveIntoObjectStore(s, m, stream)
 	} else {
-		err = receiveBlob(s, digest, chunkstream.NewReader(m.GetData(), stream.Recv))
+		var checksum *uint32
+		if s.trustsChecksums {
+			checksum = m.Checksum
+		}
+		err = receiveBlob(s, digest, checksum, chunkstream.NewReader(m.GetData(), stream.Recv))
 	}
 	if err != nil {
 		return err
@@ -203,26 +209,35 @@ func (s *BlobService) receivePack(stream volleyv1.BlobService_PutBlobsServer, ba
 	return digests, nil
 }
 
-// receiveBlob stores content as a blob.
-func receiveBlob(s *BlobService, digest []byte, content *chunkstream.Reader) error {
-	w, err := s.store.Create(digest)
+// createBlob begins a blob that is verified by its checksum, or by its digest if that is nil.
+func createBlob(store *blob.Store, digest []byte, checksum *uint32) (*blob.Writer, error) {
+	if checksum != nil {
+		return store.CreateWithChecksum(digest, *checksum)
+	}
+	return store.Create(digest)
+}
+
+// receiveBlob stores content as a blob. checksum is as for createBlob.
+func receiveBlob(s *BlobService, digest []byte, checksum *uint32, content *chunkstream.Reader) error {
+	w, err := createBlob(s.store, digest, checksum)
 	if err != nil {
 		return request.ToStatus(err)
 	}
-	unchecked := 0
-	receiveErr, writeErr := content.CopyTo(chunkstream.Writer{Send: func(data []byte) error {
-		_, err := w.Write(data)
-		unchecked += len(data)
-		if err == nil && unchecked >= spaceCheckBytes {
-			unchecked, err = 0, s.engine.CheckSpace()
-		}
-		return request.ToStatus(err)
-	}})
-	if err := cmp.Or(receiveErr, writeErr); err != nil {
+	receiveErr, writeErr := content.CopyTo(io.MultiWriter(w, &spaceChecker{engine: s.engine}))
+	if err := cmp.Or(receiveErr, request.ToStatus(writeErr)); err != nil {
 		w.Abort()
 		return err
 	}
 	return request.ToStatus(w.Commit())
+}
+
+// StoreOutputs is PutOutput for a worker in this process, which has not hashed the contents. It returns their digests.
+func (s *BlobService) StoreOutputs(ctx context.Context, job uint64, contents []*io.LimitedReader) ([][]byte, error) {
+	outputs := make([]outputContent, len(contents))
+	for i, content := range contents {
+		outputs[i].LimitedReader = content
+	}
+	return storeOutputBatch(ctx, s, job, outputs)
 }
 
 // checkInputsStored rejects a job whose files, layers or data set were not uploaded,

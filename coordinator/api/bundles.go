@@ -7,6 +7,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"io"
+	"math"
 	"slices"
 	"strings"
 
@@ -17,6 +18,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/internal/data/blobsum"
 	"github.com/volley-batch/volley/internal/data/bundle"
 	"github.com/volley-batch/volley/internal/data/chunkstream"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -72,21 +74,22 @@ func importCachedBlobs(ctx context.Context, s *BlobService, digests [][]byte) {
 			if err := s.engine.CheckSpace(); content == nil || err != nil {
 				return err
 			}
-			return receiveBlob(s, digest, chunkstream.NewReader(content, func() (chunkstream.Message, error) { return nil, io.EOF }))
+			// readCached has verified it.
+			return receiveBlob(s, digest, new(blobsum.Of(content)), chunkstream.NewReader(content, func() (chunkstream.Message, error) { return nil, io.EOF }))
 		})
 	}
 	_ = imports.Wait() // the upload of the rest meets the error again
 }
 
-// receiveIntoObjectStore stores the data of m and of the messages after it. It verifies them itself, since the store
-// does not read what it has already, and only who has the content may use it.
+// receiveIntoObjectStore stores the data of m and of the messages after it. The store verifies what it reads, but does
+// not read what it has already. That is verified here, since only who has the content may use it.
 func receiveIntoObjectStore(s *BlobService, m *volleyv1.PutBlobRequest, stream volleyv1.BlobService_PutBlobServer) error {
-	sum := sha256.New()
-	content := io.TeeReader(chunkstream.NewReader(m.GetData(), stream.Recv), sum)
-	if err := s.outputs.Put(stream.Context(), m.GetDigest(), content); err != nil {
+	content := &io.LimitedReader{R: chunkstream.NewReader(m.GetData(), stream.Recv), N: math.MaxInt64}
+	if err := s.outputs.Put(stream.Context(), m.GetDigest(), content); err != nil || content.N < math.MaxInt64 {
 		return request.ToStatus(err)
 	}
-	if _, err := io.Copy(io.Discard, content); err != nil {
+	sum := sha256.New()
+	if _, err := io.Copy(sum, content); err != nil {
 		return err
 	}
 	if !bytes.Equal(sum.Sum(nil), m.GetDigest()) {

@@ -4,6 +4,7 @@ package api
 
 import (
 	"context"
+	"crypto/sha256"
 	"os"
 	"testing"
 	"time"
@@ -12,6 +13,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/coordinator/dispatch/dispatchtest"
+	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/internal/data/blobsum"
 	"github.com/volley-batch/volley/internal/data/bundle"
 	"github.com/volley-batch/volley/internal/data/objstore"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -75,5 +78,40 @@ func TestBundleIsStoredWhole(t *testing.T) {
 		if onDisk, _ := c.blobs.Has(digests[1]); string(content) != "cd" || onDisk == hasStore {
 			t.Errorf("store: %t: got %q, %v; on the coordinator's disk: %t", hasStore, content, err, onDisk)
 		}
+	}
+}
+
+func TestOnlyACoordinatorOfOneUserTrustsChecksums(t *testing.T) {
+	t.Parallel()
+	content := []byte("chunk")
+	digest := sha256.Sum256(content)
+	other := sha256.Sum256([]byte("other"))
+	sum := blobsum.Of(content)
+	for name, tt := range map[string]struct {
+		trusts   bool
+		digest   []byte
+		checksum *uint32
+		want     codes.Code
+	}{
+		"right":                        {true, digest[:], &sum, codes.OK},
+		"changed since it was hashed":  {true, digest[:], new(sum + 1), codes.InvalidArgument},
+		"it is not hashed":             {true, other[:], &sum, codes.OK},
+		"without a checksum it is":     {true, other[:], nil, codes.InvalidArgument},
+		"other coordinators always do": {false, other[:], &sum, codes.InvalidArgument},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t, engine.Options{})
+			c.api.Blobs.trustsChecksums = tt.trusts
+			stream, err := c.files.PutBlob(c.Ctx)
+			if err != nil {
+				t.Fatal(err)
+			}
+			_ = stream.Send(&volleyv1.PutBlobRequest{Digest: tt.digest, Data: content, OfBundle: true, Checksum: tt.checksum}) // CloseAndRecv has the error
+			_, err = stream.CloseAndRecv()
+			if has, _ := c.blobs.Has(tt.digest); status.Code(err) != tt.want || has != (err == nil) {
+				t.Errorf("got %v, want %v; stored: %t", err, tt.want, has)
+			}
+		})
 	}
 }

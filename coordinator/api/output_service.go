@@ -3,13 +3,16 @@
 package api
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"sync"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -23,8 +26,12 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// cachedOutputJobs is for how many jobs outputService keeps the digests of the outputs.
-const cachedOutputJobs = 16
+const (
+	// cachedOutputJobs is for how many jobs outputService keeps the digests of the outputs.
+	cachedOutputJobs = 16
+	// outputUploadsAtOnce is how many files of one call are on their way to the object store.
+	outputUploadsAtOnce = 4
+)
 
 // outputService keeps the content of outputs in the object store, or as blobs if there is none.
 type outputService struct {
@@ -68,13 +75,35 @@ func (s *outputService) putAsBlob(m *volleyv1.PutOutputRequest, stream volleyv1.
 	if err == nil && !has {
 		// The rest of the disk is for the journal.
 		if err = s.engine.CheckSpace(); err == nil {
-			err = receiveBlob(s.blobs, m.GetDigest(), chunkstream.NewReader(m.GetData(), stream.Recv))
+			err = receiveBlob(s.blobs, m.GetDigest(), nil, chunkstream.NewReader(m.GetData(), stream.Recv))
 		}
 	}
 	if err == nil && s.blobs.peers != nil {
 		err = s.blobs.peers.Replicate(stream.Context(), [][]byte{m.GetDigest()})
 	}
 	return err
+}
+
+// PutOutputs implements OutputService.
+func (s *outputService) PutOutputs(ctx context.Context, req *volleyv1.PutOutputsRequest) (*volleyv1.PutOutputsResponse, error) {
+	var outputs []outputContent
+	for n, f := range req.GetFiles() {
+		if len(f.GetDigest()) != sha256.Size {
+			return nil, request.Invalid("files[%d].digest has %d bytes, not %d", n, len(f.GetDigest()), sha256.Size)
+		}
+		outputs = append(outputs, outputContent{f.GetDigest(), &io.LimitedReader{R: bytes.NewReader(f.GetData()), N: int64(len(f.GetData()))}})
+	}
+	if s.blobs.outputs == nil {
+		_, err := storeOutputBatch(ctx, s.blobs, req.GetJob(), outputs)
+		return &volleyv1.PutOutputsResponse{}, err
+	}
+	uploads, ctx := errgroup.WithContext(ctx)
+	uploads.SetLimit(outputUploadsAtOnce)
+	for _, output := range outputs {
+		s.blobs.claims.ClaimForJob(req.GetJob(), output.digest)
+		uploads.Go(func() error { return s.blobs.outputs.Put(ctx, output.digest, output) })
+	}
+	return &volleyv1.PutOutputsResponse{}, request.ToStatus(uploads.Wait())
 }
 
 // ReadOutput implements OutputService.

@@ -5,6 +5,7 @@ package api
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -127,4 +128,36 @@ func TestOutputsInObjectStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	collectAndRead(c.Ctx, "without the job", codes.NotFound)
+}
+
+func TestPutOutputs(t *testing.T) {
+	t.Parallel()
+	for _, hasStore := range []bool{false, true} {
+		c := &cluster{dir: t.TempDir()}
+		if hasStore {
+			dir := t.TempDir()
+			c.openStore = func(context.Context) (objstore.Store, error) { return objstore.OpenDir(dir) }
+		}
+		dispatchtest.New(t, dispatchtest.Config{Serve: c.serve})
+		c.submit(single("first"))
+		put := func(files ...*volleyv1.PutOutputsRequest_File) error {
+			_, err := volleyv1.NewOutputServiceClient(c.Conn).PutOutputs(c.Ctx, &volleyv1.PutOutputsRequest{Job: 1, Files: files})
+			return err
+		}
+		var files []*volleyv1.PutOutputsRequest_File
+		for _, content := range []string{"one", "", "two", "one"} {
+			digest := sha256.Sum256([]byte(content))
+			files = append(files, &volleyv1.PutOutputsRequest_File{Digest: digest[:], Data: []byte(content)})
+		}
+		wantStatus(t, put(&volleyv1.PutOutputsRequest_File{Data: []byte("one")}), codes.InvalidArgument, "files[0].digest")
+		wantStatus(t, put(&volleyv1.PutOutputsRequest_File{Digest: files[0].GetDigest(), Data: []byte("six")}), codes.InvalidArgument, "does not match")
+		if err := errors.Join(put(), put(files...)); err != nil {
+			t.Fatal(err)
+		}
+		for _, f := range files {
+			if got, err := c.api.Blobs.ReadBundleBlob(c.Ctx, f.GetDigest()); err != nil || string(got) != string(f.GetData()) {
+				t.Errorf("store: %t: got %q, want %q: %v", hasStore, got, f.GetData(), err)
+			}
+		}
+	}
 }

@@ -92,8 +92,9 @@ type Config struct {
 	StoredLogs StoredLogs
 	// OpenStore opens the object store for outputs. If it is nil, they are kept in Blobs.
 	OpenStore func(context.Context) (objstore.Store, error)
-	// LentDir and HostCacheDir are those of coordinator.Config.
+	// LentDir, HostCacheDir and ServesOneUser are those of coordinator.Config.
 	LentDir, HostCacheDir string
+	ServesOneUser         bool
 	// Events is the engine's log of events. If it is nil, EventService is not served.
 	Events *eventlog.Log
 	// LeadingSince returns when the coordinator last began to lead. If it is nil, its start counts.
@@ -204,7 +205,7 @@ func New(c Config) *Server {
 		cache     = points.NewCache(c.Secrets)
 		followers = newFollowers()
 		awsCache  = &AwsCache{engine: c.Engine}
-		blobs     = &BlobService{engine: c.Engine, store: c.Blobs, peers: c.Peers, receipts: uploadReceipts{c.Blobs, c.Peers, c.Secrets}, outputs: newOutputObjectStore(c), lender: bundle.Lender{Dir: c.LentDir}, hostCacheDir: c.HostCacheDir}
+		blobs     = &BlobService{engine: c.Engine, store: c.Blobs, peers: c.Peers, receipts: uploadReceipts{c.Blobs, c.Peers, c.Secrets}, outputs: newOutputObjectStore(c), lender: bundle.Lender{Dir: c.LentDir}, hostCacheDir: c.HostCacheDir, trustsChecksums: c.ServesOneUser}
 		outputs   = jobresults.NewOutputStore(c.Engine, blobs, c.Blobs, c.Peers)
 		watches   = &WatchService{secrets: c.Secrets, engine: c.Engine, hub: hub, followers: followers}
 		fetcher   = &logFetcher{workers: c.Workers, stored: c.StoredLogs, leadingSince: c.LeadingSince}

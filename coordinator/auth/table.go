@@ -79,6 +79,7 @@ var accessRules = map[string]accessRule{
 
 	// Outputs are part of results, which are not audited one by one either.
 	volleyv1.OutputService_PutOutput_FullMethodName:  {worker: true, local: true},
+	volleyv1.OutputService_PutOutputs_FullMethodName: {worker: true, local: true},
 	volleyv1.OutputService_ReadOutput_FullMethodName: {minRole: pki.Viewer},
 
 	volleyv1.StoreService_GetObject_FullMethodName:     {worker: true, local: true},

@@ -92,9 +92,8 @@ func (b *Batch) addAsFile(announced []byte, size int64, content io.Reader) ([]by
 	if err == nil && copied < size {
 		err = io.ErrUnexpectedEOF
 	}
-	digest := w.hash.Sum(nil)
 	if err == nil {
-		err = checkAnnounced(announced, digest)
+		err = w.checkContent()
 	}
 	if err != nil {
 		w.Abort()
@@ -102,7 +101,7 @@ func (b *Batch) addAsFile(announced []byte, size int64, content io.Reader) ([]by
 	}
 	b.files = append(b.files, w)
 	b.syncs.Go(w.syncAndClose)
-	return digest, nil
+	return w.digest, nil
 }
 
 // Commit makes the blobs durable. After an error, some of them may exist.

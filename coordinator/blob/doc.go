@@ -12,7 +12,7 @@
 //
 // The blobs of a [Batch] that have at most 256 KiB share a pack file, and so one sync. Every other blob is a file that
 // is named by its digest. A pack ends with a sorted index (see pack.go). The indexes are read when a blob is first
-// looked for in them, and they take 48 bytes for each blob. Eight packs of a similar size are merged into one, up to
+// looked for in them, and they take 58 bytes for each blob. Eight packs of a similar size are merged into one, up to
 // 16 MiB, so the number of packs grows with the bytes and not with the number of batches (mergeSmall in pack_set.go).
 //
 // The blobs in a pack never change. To remove one, the rest is copied to a pack with a new name, which is durable
@@ -21,10 +21,11 @@
 //
 // # Damage
 //
-// A blob is verified when it is read, and not when it is only named, as by Has and Keep. The first read in a process
-// hashes it. Later calls of OpenSection compare it with a CRC that the process remembers. A damaged blob is removed and
-// counts as missing: a coordinator of a cluster fetches it from the others, and a standalone one gets it with the next
-// submit of the job. A damaged index is made again from the blobs. A [Scrubber] finds damage in blobs that nobody reads.
+// A blob is verified when it is read, and not when it is only named, as by Has and Keep. It is compared with the CRC-32
+// that was noted when it was hashed, in the index of its pack or with package blobsum. Without such a note, the first
+// read hashes it. A damaged blob is removed and counts as missing: a coordinator of a cluster fetches it from the others,
+// and a standalone one gets it with the next submit of the job. A damaged index is made again from the blobs. A [Scrubber]
+// hashes all blobs, and so also finds damage in those that nobody reads.
 //
 // # Ages
 //

@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
+
+	"github.com/volley-batch/volley/internal/data/blobsum"
 )
 
 // looseSet is the blobs of a directory that have a file of their own, which is named by the digest. Its modification
@@ -102,10 +104,19 @@ func (s *looseSet) open(digest []byte) (storedCopy, error) {
 		return storedCopy{}, errors.Join(err, f.Close())
 	}
 	s.mu.Lock()
-	defer s.mu.Unlock()
+	known := s.sums[string(digest)]
+	s.mu.Unlock()
+	if !known.isKnown {
+		known.crc, known.isKnown = blobsum.Noted(f, info, digest)
+	}
 	return storedCopy{
-		Section: &Section{File: f, Size: info.Size()}, sum: s.sums[string(digest)], isWholeFile: true,
-		noteSound:     func(sum checksum) { s.noteSound(digest, sum) },
+		Section: &Section{File: f, Size: info.Size()}, sum: known, isWholeFile: true,
+		noteSound: func(sum checksum) {
+			if !known.isKnown || sum.crc != known.crc {
+				blobsum.Note(f, digest, sum.crc)
+			}
+			s.noteSound(digest, sum)
+		},
 		removeDamaged: func() error { return s.removeDamaged(digest, info) },
 	}, nil
 }

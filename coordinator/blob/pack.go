@@ -25,13 +25,13 @@ const PackPrefix = "pack-"
 // A pack file has four parts. All numbers are little-endian.
 //
 //	blobs   a blobstream, from which the index can be made again
-//	index   for each blob, in the order of digests: digest, offset of the content (4 bytes), size (4 bytes)
+//	index   for each blob, in the order of digests: digest, then offset, size and CRC-32 of the content (4 bytes each)
 //	times   for each blob, in the same order: when it was last stored or kept (8 bytes, Unix nanoseconds)
 //	footer  the number of blobs (4 bytes), and the CRC-32 of the index (4 bytes)
 //
 // Only the times are ever overwritten.
 const (
-	entryBytes  = sha256.Size + 4 + 4
+	entryBytes  = sha256.Size + 4 + 4 + 4
 	timeBytes   = 8
 	footerBytes = 4 + 4
 )
@@ -69,6 +69,7 @@ func newPack(path string, blobs []packedBlob) *pack {
 		p.index = append(p.index, b.digest[:]...)
 		p.index = binary.LittleEndian.AppendUint32(p.index, uint32(b.offset))
 		p.index = binary.LittleEndian.AppendUint32(p.index, uint32(b.size))
+		p.index = binary.LittleEndian.AppendUint32(p.index, b.sum.crc)
 		p.times = binary.LittleEndian.AppendUint64(p.times, uint64(b.usedAt.UnixNano()))
 		p.sums = append(p.sums, b.sum)
 	}
@@ -128,6 +129,9 @@ func readIndex(f *os.File, size int64) (*pack, error) {
 	}
 	if crc32.ChecksumIEEE(p.index) != binary.LittleEndian.Uint32(footer[4:]) {
 		return nil, errBadPack
+	}
+	for n := range p.sums {
+		p.sums[n] = checksum{crc: binary.LittleEndian.Uint32(p.index[(n+1)*entryBytes-crc32.Size:]), isKnown: true}
 	}
 	return p, nil
 }

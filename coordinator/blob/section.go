@@ -7,7 +7,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"io/fs"
 	"os"
@@ -15,6 +14,7 @@ import (
 	"syscall"
 
 	"github.com/volley-batch/volley/internal/data/blobstream"
+	"github.com/volley-batch/volley/internal/data/blobsum"
 )
 
 // Section is the content of a blob: Size bytes of File, from Offset on. The file is opened for this section alone, so
@@ -34,29 +34,34 @@ func (s *Section) Reader() *io.SectionReader { return io.NewSectionReader(s.File
 // match the known checksum.
 func (s *Section) verify(digest []byte, known checksum) (checksum, error) {
 	if known.isKnown {
-		crc := crc32.NewIEEE()
+		crc := blobsum.New()
 		if _, err := copyContent(crc, s.Reader()); err != nil || crc.Sum32() == known.crc {
-			return known, err
+			return soundChecksum(known.crc), err
 		}
 	}
 	hash := sha256.New()
-	crc := crc32.NewIEEE()
+	crc := blobsum.New()
 	if _, err := copyContent(io.MultiWriter(hash, crc), s.Reader()); err != nil {
 		return checksum{}, fmt.Errorf("verify a blob: %w", err)
 	}
-	return checksum{crc: crc.Sum32(), isKnown: bytes.Equal(hash.Sum(nil), digest)}, nil
+	if !bytes.Equal(hash.Sum(nil), digest) {
+		return checksum{}, nil
+	}
+	return soundChecksum(crc.Sum32()), nil
 }
 
-// checksum is the CRC-32 of content that has matched its digest in this process. Comparing with it finds later damage
-// for a small part of the cost of SHA-256.
+// checksum is the CRC-32 of content that has matched its digest, see package blobsum. Comparing with it finds later
+// damage for a small part of the cost of SHA-256.
 type checksum struct {
 	crc     uint32
 	isKnown bool
+	// isChecked means that this process has written the content, or has compared it.
+	isChecked bool
 }
 
-func checksumOf(content []byte) checksum {
-	return checksum{crc: crc32.ChecksumIEEE(content), isKnown: true}
-}
+func soundChecksum(crc uint32) checksum { return checksum{crc: crc, isKnown: true, isChecked: true} }
+
+func checksumOf(content []byte) checksum { return soundChecksum(blobsum.Of(content)) }
 
 func hasDigest(content, digest []byte) bool {
 	sum := sha256.Sum256(content)

@@ -49,6 +49,7 @@ type Store struct {
 	loose   looseSet
 	packs   packSet
 	mayPack func() bool
+	shared  sharedBatch
 }
 
 // storedCopy is an open copy of a blob, which may be damaged.
@@ -214,16 +215,16 @@ func (s *Store) remove(digests [][]byte, isOld func(usedAt time.Time) bool) (int
 }
 
 // OpenSection opens a blob for a caller who will read or copy all of it. It reads the blob to verify it, but hashes
-// only what this process has neither written nor hashed before.
+// it only if its checksum is not known.
 func (s *Store) OpenSection(digest []byte) (*Section, error) {
-	c, err := s.openSound(digest, true)
+	c, err := s.openSound(digest, checkAlways)
 	return c.Section, err
 }
 
 // Open opens a blob for reading. It verifies the blob only at its first use in this process, since the caller may want
 // a small part. For a packed blob it returns a copy.
 func (s *Store) Open(digest []byte) (*os.File, error) {
-	c, err := s.openSound(digest, false)
+	c, err := s.openSound(digest, checkOnce)
 	if err != nil {
 		return nil, err
 	}
@@ -241,8 +242,17 @@ func (s *Store) Open(digest []byte) (*os.File, error) {
 	return f, nil
 }
 
+// checkMode says when and how a blob is verified.
+type checkMode int
+
+const (
+	checkOnce   checkMode = iota // at its first use in this process, by its checksum if that is known
+	checkAlways                  // at each use, likewise
+	checkDigest                  // at each use, by its SHA-256
+)
+
 // openSound opens a sound copy of a blob. It removes damaged ones, so that the blob is uploaded or fetched again.
-func (s *Store) openSound(digest []byte, checksAgain bool) (storedCopy, error) {
+func (s *Store) openSound(digest []byte, mode checkMode) (storedCopy, error) {
 	for {
 		c, err := lookUp(s, digest, s.packs.open, s.loose.open)
 		if errors.Is(err, ErrNotFound) {
@@ -251,8 +261,11 @@ func (s *Store) openSound(digest []byte, checksAgain bool) (storedCopy, error) {
 		if err != nil {
 			return storedCopy{}, err
 		}
-		if c.sum.isKnown && !checksAgain {
+		if c.sum.isChecked && mode == checkOnce {
 			return c, nil
+		}
+		if mode == checkDigest {
+			c.sum = checksum{}
 		}
 		sum, err := c.verify(digest, c.sum)
 		if err == nil && sum.isKnown {
@@ -268,9 +281,9 @@ func (s *Store) openSound(digest []byte, checksAgain bool) (storedCopy, error) {
 	}
 }
 
-// Verify reads a blob as OpenSection does, and reports whether it exists and is sound.
+// Verify hashes a blob, and reports whether it exists and is sound.
 func (s *Store) Verify(digest []byte) (bool, error) {
-	section, err := s.OpenSection(digest)
+	section, err := s.openSound(digest, checkDigest)
 	if errors.Is(err, ErrNotFound) {
 		return false, nil
 	}
@@ -307,6 +320,32 @@ func (s *Store) Create(digest []byte) (*Writer, error) {
 	}
 	return newWriter(&s.loose, digest)
 }
+
+// CreateWithChecksum is Create for a sender who is trusted to have hashed the content. Commit compares the checksum of
+// what was hashed (see package blobsum) in place of the digest.
+func (s *Store) CreateWithChecksum(digest []byte, crc uint32) (*Writer, error) {
+	w, err := s.Create(digest)
+	if err != nil {
+		return nil, err
+	}
+	w.hash = nil
+	w.wantCRC = crc
+	return w, nil
+}
+
+// PutAlone lets add fill a new batch, and commits that unless add fails.
+func (s *Store) PutAlone(add func(*Batch) error) error {
+	batch := s.NewBatch()
+	defer batch.Abort()
+	if err := add(batch); err != nil {
+		return err
+	}
+	return batch.Commit()
+}
+
+// PutShared is PutAlone with a batch, and so a sync, that concurrent callers share. They wait for each other's add, so
+// that should be quick. What it has added before an error is stored all the same.
+func (s *Store) PutShared(add func(*Batch) error) error { return s.shared.put(s.NewBatch, add) }
 
 // NewBatch starts storing many blobs. The caller must call Commit or Abort.
 func (s *Store) NewBatch() *Batch {

@@ -7,9 +7,9 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"hash"
-	"hash/crc32"
 	"path/filepath"
 
+	"github.com/volley-batch/volley/internal/data/blobsum"
 	"github.com/volley-batch/volley/internal/sys/atomicfile"
 )
 
@@ -19,9 +19,11 @@ type Writer struct {
 	// digest is the announced one, or nil.
 	digest []byte
 	file   *atomicfile.File
-	hash   hash.Hash
-	crc    hash.Hash32
-	size   int64
+	// hash is nil if the sender's wantCRC is verified in place of the digest.
+	hash    hash.Hash
+	wantCRC uint32
+	crc     hash.Hash32
+	size    int64
 }
 
 func newWriter(loose *looseSet, digest []byte) (*Writer, error) {
@@ -29,7 +31,7 @@ func newWriter(loose *looseSet, digest []byte) (*Writer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("store a blob: %w", err)
 	}
-	return &Writer{loose: loose, digest: digest, file: f, hash: sha256.New(), crc: crc32.NewIEEE()}, nil
+	return &Writer{loose: loose, digest: digest, file: f, hash: sha256.New(), crc: blobsum.New()}, nil
 }
 
 // Write appends to the blob.
@@ -38,7 +40,9 @@ func (w *Writer) Write(b []byte) (int, error) {
 	if w.size > MaxSize {
 		return 0, ErrTooLarge
 	}
-	w.hash.Write(b)
+	if w.hash != nil {
+		w.hash.Write(b)
+	}
 	w.crc.Write(b)
 	return w.file.Write(b)
 }
@@ -46,7 +50,7 @@ func (w *Writer) Write(b []byte) (int, error) {
 // Commit checks the digest and makes the blob durable.
 func (w *Writer) Commit() error {
 	defer w.Abort()
-	if err := checkAnnounced(w.digest, w.hash.Sum(nil)); err != nil {
+	if err := w.checkContent(); err != nil {
 		return err
 	}
 	err := w.syncAndClose()
@@ -66,7 +70,21 @@ func (w *Writer) Commit() error {
 // Abort discards the blob. After Commit it does nothing.
 func (w *Writer) Abort() { w.file.Discard() }
 
+// checkContent ends the writing, and sets the digest if none was announced.
+func (w *Writer) checkContent() error {
+	if w.hash == nil {
+		if w.crc.Sum32() != w.wantCRC {
+			return fmt.Errorf("%w: announced the checksum %08x, received %08x", ErrDigest, w.wantCRC, w.crc.Sum32())
+		}
+		return nil
+	}
+	announced := w.digest
+	w.digest = w.hash.Sum(nil)
+	return checkAnnounced(announced, w.digest)
+}
+
 func (w *Writer) syncAndClose() error {
+	blobsum.Note(w.file.File, w.digest, w.crc.Sum32())
 	if err := w.file.Sync(); err != nil {
 		return err
 	}
@@ -75,7 +93,7 @@ func (w *Writer) syncAndClose() error {
 
 // publish gives the closed file its name. The caller syncs the directory.
 func (w *Writer) publish() error {
-	return w.loose.add(w.hash.Sum(nil), w.file.Name(), checksum{crc: w.crc.Sum32(), isKnown: true})
+	return w.loose.add(w.digest, w.file.Name(), soundChecksum(w.crc.Sum32()))
 }
 
 // checkAnnounced accepts any content if no digest was announced.

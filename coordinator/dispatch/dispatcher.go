@@ -56,6 +56,8 @@ type Dispatcher struct {
 	redirect func() error
 	// scoreReport may change a report before it is journaled; may be nil.
 	scoreReport func(context.Context, *volleyv1.Report) error
+	// blobDir is Welcome.blob_dir.
+	blobDir string
 
 	mu sync.Mutex
 	// pending has the sessions whose Hello the engine has not released yet.
@@ -93,6 +95,9 @@ func New(log *slog.Logger) *Dispatcher {
 	d.permits.checkPauses = d.checkPauses
 	return d
 }
+
+// SetBlobDir tells workers where they may read blobs. Call it before Bind.
+func (d *Dispatcher) SetBlobDir(dir string) { d.blobDir = dir }
 
 // checkPauses has the pauseAnnouncer run soon. It does not block.
 func (d *Dispatcher) checkPauses() { d.pauseLoop.Wake(struct{}{}) }
@@ -305,6 +310,7 @@ func (d *Dispatcher) attach(st *state.State, e state.HelloEffect, pace uint32) {
 	}
 	s.queue(func(m *volleyv1.ConnectResponse) {
 		m.Welcome = &volleyv1.Welcome{ClusterId: st.ClusterID(), LeaseTtlMs: d.engine.WorkerLease().Milliseconds(), EarliestLossMs: d.engine.EarliestLoss().Milliseconds()}
+		m.Welcome.BlobDir = d.blobDir
 		formats, knowsFormats := d.engine.(interface{ Writes(format uint32) bool })
 		m.Welcome.HeedsForeignUse = len(e.Hello.GetDevices()) > 0 && knowsFormats && formats.Writes(state.FormatForeignUse)
 		m.ReportEveryMs = pace

@@ -100,7 +100,10 @@ func (f bundleFetcher) extract(ctx context.Context, x *bundle.Index) (string, er
 		download := func(ctx context.Context, digest []byte) ([]byte, error) {
 			return f.downloadBlob(ctx, digest, x.BlobBytes(digest))
 		}
-		err := bundle.Extract(ctx, x, path+partialSuffix, download, func(bytes int64) error { return target.MakeRoom(ctx, bytes) }, step.addBytes)
+		err := bundle.Extract(ctx, x, path+partialSuffix, bundle.ExtractOptions{
+			Source: download, BlobDir: f.preparer.cfg.Agent.BlobDir(),
+			MakeRoom: func(bytes int64) error { return target.MakeRoom(ctx, bytes) }, AddBytes: step.addBytes,
+		})
 		if hostcache.IsNoSpace(err) {
 			os.RemoveAll(path + partialSuffix)
 		}

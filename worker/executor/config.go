@@ -5,7 +5,6 @@ package executor
 import (
 	"cmp"
 	"context"
-	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -20,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/worker/devices"
 	"github.com/volley-batch/volley/worker/diskspace"
 	"github.com/volley-batch/volley/worker/imagestore"
+	"github.com/volley-batch/volley/worker/internal/outputfiles"
 	"github.com/volley-batch/volley/worker/peer"
 	"github.com/volley-batch/volley/worker/sandbox"
 	"github.com/volley-batch/volley/worker/stage"
@@ -122,8 +122,10 @@ type Agent struct {
 	ReadBlob stage.Source
 	// ReadSmallBlobs calls each with those of the blobs that the coordinator sends in one stream. It may be nil.
 	ReadSmallBlobs func(ctx context.Context, digests [][]byte, each func(digest, content []byte)) error
-	// PutOutput stores the content of an output with the coordinator; it waits for a connection.
-	PutOutput func(ctx context.Context, digest []byte, content io.Reader) error
+	// PutOutput stores outputs with the coordinator; it waits for a connection.
+	PutOutput outputfiles.PutFunc
+	// BlobDir returns Welcome.blob_dir of the current session, or is empty.
+	BlobDir func() string
 	// AskUnneeded asks the coordinator which of the jobs it has forgotten.
 	AskUnneeded func(jobs []uint64)
 	// ReleaseIdleJobs calls Processes.ReleaseFiles for at most n jobs without tasks here, those first that have had none

@@ -351,7 +351,7 @@ func (p *preparer) fetchSmallFiles(ctx context.Context, j *Job, files *smallFile
 	if missing := files.takeStored(ctx); len(missing) < 2 {
 		return
 	}
-	_ = j.downloads.watchTry(ctx, nil, func(moved func()) error {
+	_ = j.downloads.watchTry(ctx, "", func(moved func()) error {
 		select {
 		case p.streaming <- struct{}{}:
 			defer func() { <-p.streaming }()

@@ -5,7 +5,6 @@ package executor
 import (
 	"context"
 	"errors"
-	"io"
 	"log/slog"
 	"path/filepath"
 	"strconv"
@@ -30,19 +29,19 @@ type rereader struct {
 	work   string // the root of those directories
 	userOf func(*outputfiles.Dir) outputfiles.User
 	put    outputfiles.PutFunc
+	// isLocal is outputfiles.Saver.IsLocal.
+	isLocal bool
 }
 
 func newRereader(p *Processes) *rereader {
-	return &rereader{work: p.work, put: p.cfg.Agent.PutOutput, userOf: func(dir *outputfiles.Dir) outputfiles.User { return taskUser(p, dir, "") }}
+	return &rereader{work: p.work, put: p.cfg.Agent.PutOutput, isLocal: p.cfg.LocalBlobs != nil, userOf: func(dir *outputfiles.Dir) outputfiles.User { return taskUser(p, dir, "") }}
 }
 
 // Reread answers LogRequest.reread for a data directory in which no worker runs, and whose tasks had the caller's user.
 func Reread(ctx context.Context, data string, outputs volleyv1.OutputServiceClient, req *volleyv1.LogRequest) ([]byte, error) {
 	r := &rereader{
 		work: filepath.Join(data, workDir), userOf: func(*outputfiles.Dir) outputfiles.User { return outputfiles.User{} },
-		put: func(ctx context.Context, digest []byte, content io.Reader) error {
-			return outputfiles.Put(ctx, outputs, digest, content)
-		},
+		put: func(ctx context.Context, files []outputfiles.File) error { return outputfiles.Put(ctx, outputs, files) },
 	}
 	return r.answer(ctx, req)
 }
@@ -89,8 +88,8 @@ func (r *rereader) saveOutputs(ctx context.Context, dir *outputfiles.Dir, req *v
 	if req.GetCheckOnly() || len(listed) == 0 {
 		return listed, nil
 	}
-	saver := outputfiles.Saver{SkipMissing: true, Log: slog.New(slog.DiscardHandler), Put: func(ctx context.Context, digest []byte, content io.Reader) error {
-		if err := r.put(ctx, digest, content); err != nil {
+	saver := outputfiles.Saver{SkipMissing: true, IsLocal: r.isLocal, Log: slog.New(slog.DiscardHandler), Put: func(ctx context.Context, files []outputfiles.File) error {
+		if err := r.put(ctx, files); err != nil {
 			return errors.New(err.Error()) // without its status it is not tried again: a submit waits for it
 		}
 		return nil

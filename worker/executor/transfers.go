@@ -27,8 +27,9 @@ const (
 // transfers follows files on their way to or from the coordinator, over all their tries, to tell why they do not
 // get on. The zero value is ready. It is safe for concurrent use.
 type transfers struct {
-	mu       sync.Mutex
-	byDigest map[string]*transfer
+	mu sync.Mutex
+	// byKey has inputs by their digest, and outputs by their name.
+	byKey map[string]*transfer
 }
 
 // transfer is guarded by transfers.mu.
@@ -40,15 +41,20 @@ type transfer struct {
 
 // watchPut returns put, with its calls followed.
 func (ts *transfers) watchPut(put outputfiles.PutFunc) outputfiles.PutFunc {
-	return func(ctx context.Context, digest []byte, content io.Reader) error {
-		return ts.watchTry(ctx, digest, func(moved func()) error { return put(ctx, digest, watchedReader{content, moved}) })
+	return func(ctx context.Context, files []outputfiles.File) error {
+		return ts.watchTry(ctx, files[0].Name, func(moved func()) error {
+			for i := range files {
+				files[i].Content = watchedReader{files[i].Content, moved}
+			}
+			return put(ctx, files)
+		})
 	}
 }
 
 // watchSource returns read, with its calls followed until tries ends.
 func (ts *transfers) watchSource(tries context.Context, read stage.Source) stage.Source {
 	return func(ctx context.Context, digest []byte, write func([]byte) error) error {
-		return ts.watchTry(tries, digest, func(moved func()) error {
+		return ts.watchTry(tries, string(digest), func(moved func()) error {
 			return read(ctx, digest, func(b []byte) error {
 				moved()
 				return write(b)
@@ -57,16 +63,16 @@ func (ts *transfers) watchSource(tries context.Context, read stage.Source) stage
 	}
 }
 
-func (ts *transfers) watchTry(ctx context.Context, digest []byte, try func(moved func()) error) error {
+func (ts *transfers) watchTry(ctx context.Context, key string, try func(moved func()) error) error {
 	t := &transfer{ctx: ctx, movedAt: time.Now()}
 	ts.mu.Lock()
-	if ts.byDigest == nil {
-		ts.byDigest = map[string]*transfer{}
+	if ts.byKey == nil {
+		ts.byKey = map[string]*transfer{}
 	}
-	if before := ts.byDigest[string(digest)]; before != nil && before.ctx.Err() == nil {
+	if before := ts.byKey[key]; before != nil && before.ctx.Err() == nil {
 		t.lastError = before.lastError
 	}
-	ts.byDigest[string(digest)] = t
+	ts.byKey[key] = t
 	ts.mu.Unlock()
 
 	err := try(func() {
@@ -80,7 +86,7 @@ func (ts *transfers) watchTry(ctx context.Context, digest []byte, try func(moved
 	if answer, isOfCall := status.FromError(err); err != nil && isOfCall && answer.Code() != codes.InvalidArgument {
 		t.lastError = text.Clip(answer.Message(), maxTrouble)
 	} else {
-		delete(ts.byDigest, string(digest))
+		delete(ts.byKey, key)
 	}
 	return err
 }
@@ -89,9 +95,9 @@ func (ts *transfers) watchTry(ctx context.Context, digest []byte, try func(moved
 func (ts *transfers) trouble() string {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	maps.DeleteFunc(ts.byDigest, func(_ string, t *transfer) bool { return t.ctx.Err() != nil })
+	maps.DeleteFunc(ts.byKey, func(_ string, t *transfer) bool { return t.ctx.Err() != nil })
 	lastError, stalled := "", false
-	for _, t := range ts.byDigest {
+	for _, t := range ts.byKey {
 		lastError = max(lastError, t.lastError) // the same in any order
 		stalled = stalled || time.Since(t.movedAt) >= stalledAfter
 	}

@@ -12,6 +12,8 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/volley-batch/volley/worker/internal/outputfiles"
 )
 
 func TestTaskWaitsWhileAnOutputIsNotStored(t *testing.T) {
@@ -24,8 +26,9 @@ func TestTaskWaitsWhileAnOutputIsNotStored(t *testing.T) {
 				t.Errorf("it waits with %q, want %q", got, detail)
 			}
 		}
-		put := func(ctx context.Context, digest string, answer func(io.Reader) error) {
-			_ = task.uploads.watchPut(func(_ context.Context, _ []byte, r io.Reader) error { return answer(r) })(ctx, []byte(digest), strings.NewReader("x"))
+		put := func(ctx context.Context, name string, answer func(io.Reader) error) {
+			watched := task.uploads.watchPut(func(_ context.Context, files []outputfiles.File) error { return answer(files[0].Content) })
+			_ = watched(ctx, []outputfiles.File{{Name: name, Content: strings.NewReader("x")}})
 		}
 		refuse := func(io.Reader) error { return status.Error(codes.Unavailable, "over quota") }
 		put(t.Context(), "a", func(r io.Reader) error {

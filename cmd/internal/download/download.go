@@ -5,15 +5,11 @@ package download
 import (
 	"context"
 	"fmt"
-	"io"
-	"io/fs"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/data/destination"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -29,18 +25,18 @@ type Totals struct {
 
 // Copy writes files of a job to their Destination. It calls progress from time to time with the bytes that are
 // done and those of all files, on the caller's goroutine.
-func Copy(ctx context.Context, c *client.Client, job string, files []*volleyv1.OutputFile, progress func(done, total int64)) (Totals, error) {
+func Copy(ctx context.Context, source Source, files []*volleyv1.OutputFile, progress func(done, total int64)) (Totals, error) {
 	var total int64
 	for _, f := range files {
 		total += f.GetSize()
 	}
-	d := &downloader{client: c, job: job}
+	d := &downloader{source: source}
 	ended := make(chan error)
 	go func() { ended <- d.copyAll(ctx, files) }()
 	for ticks := time.Tick(progressInterval); ; {
 		select {
 		case <-ticks:
-			progress(d.written.Load()+d.skipped.Load(), total)
+			progress(min(d.done.Load(), total), total)
 		case err := <-ended:
 			return Totals{Files: d.files.Load(), Bytes: d.written.Load()}, err
 		}
@@ -49,10 +45,11 @@ func Copy(ctx context.Context, c *client.Client, job string, files []*volleyv1.O
 
 // downloader is one call of Copy.
 type downloader struct {
-	client           *client.Client
-	job              string
-	files            atomic.Int64 // that were written
-	written, skipped atomic.Int64 // bytes
+	source Source
+	// files and written count the files that were written, and their bytes.
+	files, written atomic.Int64
+	// done also has the bytes of unfinished files, of failed tries, and of files that were there.
+	done atomic.Int64
 }
 
 func (d *downloader) copyAll(ctx context.Context, files []*volleyv1.OutputFile) error {
@@ -68,22 +65,20 @@ func (d *downloader) copyAll(ctx context.Context, files []*volleyv1.OutputFile) 
 }
 
 func (d *downloader) copyFile(ctx context.Context, f *volleyv1.OutputFile) error {
-	if destination.HasContent(ctx, f.GetDestination(), f.GetSize(), f.GetDigest()) {
-		d.skipped.Add(f.GetSize())
+	if d.source.IsAtDestination(ctx, f) {
+		d.done.Add(f.GetSize())
 		return nil
 	}
-	options := destination.Options{Mode: fs.FileMode(f.GetMode()).Perm(), Digest: f.GetDigest()}
-	if err := destination.Write(ctx, f.GetDestination(), options, func(w io.Writer) error {
-		return d.client.ReadOutput(ctx, d.job, f.GetDigest(), io.MultiWriter(w, d))
-	}); err != nil {
+	if err := d.source.writeFile(ctx, f, d); err != nil {
 		return fmt.Errorf("copy the output %q: %w", f.GetName(), err)
 	}
 	d.files.Add(1)
+	d.written.Add(f.GetSize())
 	return nil
 }
 
 // Write counts bytes.
 func (d *downloader) Write(p []byte) (int, error) {
-	d.written.Add(int64(len(p)))
+	d.done.Add(int64(len(p)))
 	return len(p), nil
 }

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"iter"
 	"os"
 	"sync"
@@ -171,6 +172,14 @@ func (s *Session) TaskFiles(job string) string {
 		return ""
 	}
 	return s.instance().TaskFiles(job)
+}
+
+// LocalBlobCopier returns embedded.Instance.CopyBlob for a coordinator on this machine, and nil for any other.
+func (s *Session) LocalBlobCopier() func(w io.Writer, digest []byte) error {
+	if !s.hasLocalCoordinator() {
+		return nil
+	}
+	return s.instance().CopyBlob
 }
 
 // LentDir lists the user's large files that the coordinator serves from their places. It is only for a folder.

@@ -8,9 +8,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync/atomic"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/volley-batch/volley/embedded"
 	"github.com/volley-batch/volley/internal/data/bundle"
@@ -19,9 +16,6 @@ import (
 	"github.com/volley-batch/volley/internal/sys/usage"
 	"github.com/volley-batch/volley/internal/text/render"
 )
-
-// chunksAtOnce is how many chunks are uploaded at a time. Each waits for a round trip and a disk.
-const chunksAtOnce = 8
 
 // networkFileSystems are as usage.FileSystem names them. The numbers are those of GPFS, BeeGFS, WekaFS and SMB2.
 var networkFileSystems = []string{"nfs", "cifs", "lustre", "ceph", "fuse", "0x47504653", "0x19830326", "0x18031977", "0xfe534d42"}
@@ -95,56 +89,34 @@ func (s dataSender) decideToSend(ctx context.Context, data *jobfile.LargeData) (
 
 // sendBundle returns an obstacle for data that cannot be read here: nodes may be able to.
 func (s dataSender) sendBundle(ctx context.Context, data *jobfile.LargeData) (obstacle string, err error) {
+	mayLend := s.Embedded != nil && !data.IsSmallMap() && !s.isStored()
+	uploader := newBundleUploader(s.Client, data.Name)
 	update, end := s.beginTransfer("reading " + data.Name)
-	x, err := data.Cut(ctx, update)
+	options := bundle.Options{OnProgress: update}
+	if !mayLend {
+		options.OnHashed = uploader.startEarly(ctx)
+	}
+	x, err := data.Cut(ctx, options)
+	uploadErr := uploader.stopEarly()
 	end()
 	if err != nil {
 		return err.Error(), context.Cause(ctx)
 	}
-	mayLend := s.Embedded != nil && !data.IsSmallMap() && !s.isStored()
+	if uploadErr != nil {
+		return "", uploadErr
+	}
 	if mayLend {
 		err = bundle.Lend(s.Embedded.LentDir(), x)
 	}
 	if !mayLend || err != nil { // some file systems keep no owners
-		err = s.uploadBundle(ctx, data.Name, x)
+		update, end := s.beginTransfer("sending " + data.Name)
+		defer end()
+		err = uploader.uploadMissing(ctx, x.Blobs(), update)
 	}
 	if err == nil {
 		data.Attach(x.Bundle())
 	}
 	return "", err
-}
-
-func (s dataSender) uploadBundle(ctx context.Context, name string, x *bundle.Index) error {
-	missing, err := s.Client.FindMissingBundleBlobs(ctx, bundle.BlobsOf(x.Bundle()))
-	if err != nil {
-		return err
-	}
-	total := int64(0)
-	for _, digest := range missing {
-		total += x.BlobBytes(digest)
-	}
-	update, end := s.beginTransfer("sending " + name)
-	defer end()
-	var done atomic.Int64
-	uploads, running := errgroup.WithContext(ctx)
-	uploads.SetLimit(chunksAtOnce)
-	for _, digest := range missing {
-		if running.Err() != nil {
-			break
-		}
-		uploads.Go(func() error {
-			content, err := x.ReadBlob(x.Root, digest)
-			if err != nil {
-				return fmt.Errorf("send %s: %w", name, err)
-			}
-			if err := s.Client.PutBundleBlob(running, name, digest, content); err != nil {
-				return err
-			}
-			update(done.Add(int64(len(content))), total)
-			return nil
-		})
-	}
-	return cmp.Or(uploads.Wait(), context.Cause(ctx))
 }
 
 func (s dataSender) beginTransfer(what string) (update func(done, total int64), end func()) {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -92,7 +93,7 @@ func countingSource(x *Index, bytes *atomic.Int64, limit int64) Source {
 }
 
 func extractFrom(t *testing.T, x *Index, dir string, source Source) error {
-	return Extract(t.Context(), x, dir, source, func(int64) error { return nil }, func(int64) {})
+	return Extract(t.Context(), x, dir, ExtractOptions{Source: source, MakeRoom: func(int64) error { return nil }, AddBytes: func(int64) {}})
 }
 
 // extractAndCompare returns the fetched bytes.
@@ -315,4 +316,32 @@ func FuzzParseIndex(f *testing.F) {
 			t.Error("a bad index is accepted")
 		}
 	})
+}
+
+func TestExtractReadsSoundChunksFromTheBlobDir(t *testing.T) {
+	t.Parallel()
+	x := cutFolder(t, newFolder(t))
+	blobDir := t.TempDir()
+	blobs := x.Blobs()
+	for n, b := range blobs {
+		content, err := b.Read(nil)
+		must(t, err)
+		if n == 0 {
+			content[0]++
+		}
+		if n != 1 {
+			writeFile(t, fmt.Sprintf("%s/%x", blobDir, b.Digest), content)
+		}
+	}
+	var fetched atomic.Int64
+	dir := t.TempDir() + "/copy"
+	must(t, Extract(t.Context(), x, dir, ExtractOptions{
+		Source: countingSource(x, &fetched, maxBytes), BlobDir: blobDir, MakeRoom: func(int64) error { return nil }, AddBytes: func(int64) {},
+	}))
+	if want := blobs[0].Size + blobs[1].Size; fetched.Load() != want {
+		t.Errorf("%d bytes were fetched, want the %d of the damaged and the missing chunk", fetched.Load(), want)
+	}
+	if !maps.Equal(describeFolder(t, x.Root), describeFolder(t, dir+"/"+FilesDir)) {
+		t.Error("the copy differs")
+	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/volley-batch/volley/internal/data/blobsum"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -42,6 +43,8 @@ type Options struct {
 	CacheDir string
 	// OnProgress, if set, gets the bytes that were read and that have to be. Calls may be concurrent.
 	OnProgress func(done, total int64)
+	// OnHashed, if set, gets each chunk that was read, so that it can be sent while others are. Calls may be concurrent.
+	OnHashed func(Blob)
 }
 
 // Cut returns the index of the files and directories among some clean paths below root.
@@ -142,7 +145,11 @@ func hashChunks(ctx context.Context, x *Index, o Options) error {
 					return fmt.Errorf("%s changed while it was read", touched)
 				}
 				x.chunks[n].Digest, buf = digestOf(content), content
+				x.checksums[n] = new(blobsum.Of(content))
 				cache.put(n, begun)
+				if o.OnHashed != nil {
+					o.OnHashed(x.chunkBlob(n))
+				}
 				if o.OnProgress != nil {
 					o.OnProgress(done.Add(x.chunks[n].Size), total)
 				}

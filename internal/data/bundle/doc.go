@@ -10,6 +10,9 @@
 // in place if it has them ([Index.IsInPlace]). Otherwise it gets them all ([Extract]), or only the chunks that it reads
 // ([Reader]). Hosts keep the data for the next run, with package hostcache.
 //
+// A chunk is hashed by Cut, and by whoever receives it. The exception is the coordinator of a folder on a host, and the
+// workers that can read its disk. They all act for the submitter, and compare a checksum of the bytes that Cut has hashed.
+//
 // Symbolic links are followed, so a bundle has only files and directories. Functions block on the disk and on their
 // [Source]. All exported types are safe for concurrent use.
 package bundle

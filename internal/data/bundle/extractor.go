@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/volley-batch/volley/internal/data/blobsum"
 )
 
 const (
@@ -26,12 +28,21 @@ const (
 	maxNeighbours = 16
 )
 
-// Extract makes a copy of a bundle in dir, with read-only files. It asks source only for the chunks that are neither
+// ExtractOptions say where Extract gets chunks and space.
+type ExtractOptions struct {
+	Source Source
+	// BlobDir may have the chunks as files, see blobsum.Copy. They are cheaper than those of Source. Empty: none.
+	BlobDir string
+	// MakeRoom gets the bytes that are left to write, and AddBytes the size of each finished chunk.
+	MakeRoom func(int64) error
+	AddBytes func(int64)
+}
+
+// Extract makes a copy of a bundle in dir, with read-only files. It fetches only the chunks that are neither
 // in dir, from a call that was interrupted, nor in the bundles that were extracted beside it. Unchanged files become
-// hard links to those. makeRoom gets the bytes that are left to write, and addBytes the size of each finished chunk.
-// Nothing is synced.
-func Extract(ctx context.Context, x *Index, dir string, source Source, makeRoom func(int64) error, addBytes func(int64)) error {
-	e := extractor{extracted: extracted{x, filepath.Join(dir, FilesDir)}, source: source, neighbours: listExtracted(filepath.Dir(dir), dir)}
+// hard links to those. Nothing is synced.
+func Extract(ctx context.Context, x *Index, dir string, o ExtractOptions) error {
+	e := extractor{extracted: extracted{x, filepath.Join(dir, FilesDir)}, options: o, neighbours: listExtracted(filepath.Dir(dir), dir)}
 	if err := e.layOut(ctx); err != nil {
 		return err
 	}
@@ -43,10 +54,10 @@ func Extract(ctx context.Context, x *Index, dir string, source Source, makeRoom 
 			missing -= info.Size()
 		}
 	}
-	if err := makeRoom(missing); err != nil {
+	if err := o.MakeRoom(missing); err != nil {
 		return err
 	}
-	if err := e.writeChunks(ctx, addBytes); err != nil {
+	if err := e.writeChunks(ctx); err != nil {
 		return err
 	}
 	return e.finishFiles()
@@ -89,7 +100,7 @@ func (e extracted) lacksFile(f *file) bool {
 
 type extractor struct {
 	extracted
-	source     Source
+	options    ExtractOptions
 	neighbours []extracted
 	// linked has the files that layOut has taken from neighbours.
 	linked map[*file]bool
@@ -140,7 +151,7 @@ func (e *extractor) linkFile(number int) (ok bool) {
 }
 
 // writeChunks writes the chunks in their order, so that a file that a power cut has damaged is too short.
-func (e *extractor) writeChunks(ctx context.Context, addBytes func(int64)) error {
+func (e *extractor) writeChunks(ctx context.Context) error {
 	group, running := errgroup.WithContext(ctx)
 	group.SetLimit(chunksAtOnce)
 	last := make(chan struct{})
@@ -155,7 +166,7 @@ func (e *extractor) writeChunks(ctx context.Context, addBytes func(int64)) error
 			if content != nil {
 				err = e.writeChunk(n, content)
 			}
-			addBytes(e.chunks[n].Size)
+			e.options.AddBytes(e.chunks[n].Size)
 			return err
 		})
 	}
@@ -181,12 +192,18 @@ func (e *extractor) getMissingChunk(ctx context.Context, number int) ([]byte, er
 			return nil, nil
 		}
 	}
+	if e.options.BlobDir != "" {
+		content := bytes.NewBuffer(make([]byte, 0, c.Size))
+		if err := blobsum.Copy(content, e.options.BlobDir, c.Digest); err == nil && int64(content.Len()) == c.Size {
+			return content.Bytes(), nil
+		}
+	}
 	for _, other := range e.neighbours {
 		if content, _ := other.ReadBlob(other.dir, c.Digest); int64(len(content)) == c.Size { // else it was changed or evicted
 			return content, nil
 		}
 	}
-	return fetchChunk(ctx, c, e.source)
+	return fetchChunk(ctx, c, e.options.Source)
 }
 
 func (e *extractor) writeChunk(number int, content []byte) error {

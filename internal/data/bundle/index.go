@@ -50,6 +50,8 @@ type Index struct {
 	isWholeFolder bool
 	files         []*file
 	chunks        []*chunk
+	// checksums has Blob.Checksum for each chunk.
+	checksums []*uint32
 	// fileStarts and chunkStarts are offsets in the content of all files. Both end with its size.
 	fileStarts, chunkStarts []int64
 	// chunkNumbers returns the numbers of chunks by their digests.
@@ -59,6 +61,7 @@ type Index struct {
 
 func newIndex(m *volleyv1.BundleIndex) *Index {
 	x := &Index{Root: string(m.Root), isWholeFolder: m.WholeFolder, files: m.Files, chunks: m.Chunks, fileStarts: startsOf(m.Files), chunkStarts: startsOf(m.Chunks)}
+	x.checksums = make([]*uint32, len(m.Chunks))
 	x.chunkNumbers = sync.OnceValue(func() map[string]int {
 		numbers := map[string]int{}
 		for n, c := range x.chunks {
@@ -262,11 +265,43 @@ func (x *Index) ReadBlob(dir string, digest []byte) ([]byte, error) {
 	if !ok {
 		return nil, nil
 	}
-	content, touched, err := x.readChunk(dir, n, nil)
-	if err == nil && (touched != "" || dir != x.Root) && !bytes.Equal(digestOf(content), digest) {
+	return x.readUnchangedChunk(dir, n, nil)
+}
+
+// readUnchangedChunk is readChunk, but fails if the files have other content by now.
+func (x *Index) readUnchangedChunk(dir string, number int, buf []byte) ([]byte, error) {
+	content, touched, err := x.readChunk(dir, number, buf)
+	mayDiffer := touched != "" || dir != x.Root
+	if err == nil && mayDiffer && !bytes.Equal(digestOf(content), x.chunks[number].Digest) {
 		return nil, fmt.Errorf("%s has changed since the submit", touched)
 	}
 	return content, err
+}
+
+// Blob is a chunk or the index, for the sender of a bundle.
+type Blob struct {
+	Digest []byte
+	Size   int64 // in bytes
+	// Checksum is of the bytes that gave Digest, see package blobsum. Nil: the digest was remembered.
+	Checksum *uint32
+	// Read returns the content from the original files, in buf if that has room.
+	Read func(buf []byte) ([]byte, error)
+}
+
+// Blobs returns the chunks, among which equal ones repeat, and then the index.
+func (x *Index) Blobs() (blobs []Blob) {
+	for n := range x.chunks {
+		blobs = append(blobs, x.chunkBlob(n))
+	}
+	readIndex := func(buf []byte) ([]byte, error) { return append(buf[:0], x.encoded...), nil }
+	return append(blobs, Blob{Digest: x.digest, Size: int64(len(x.encoded)), Read: readIndex})
+}
+
+func (x *Index) chunkBlob(number int) Blob {
+	return Blob{
+		Digest: x.chunks[number].Digest, Size: x.chunks[number].Size, Checksum: x.checksums[number],
+		Read: func(buf []byte) ([]byte, error) { return x.readUnchangedChunk(x.Root, number, buf) },
+	}
 }
 
 // IsInPlace reports whether this machine has the files at Root: an exact copy, or the very same files on a shared

@@ -54,6 +54,8 @@ type Options struct {
 	Mode fs.FileMode
 	// Digest is the SHA-256 of the content. HasContent knows an object in S3 only by this.
 	Digest []byte
+	// NoSync does not wait for the disk. It is for copies of what is stored elsewhere.
+	NoSync bool
 }
 
 // Write replaces the file at where with what write writes, and makes its folders. After an error it is as it was.
@@ -65,7 +67,7 @@ func Write(ctx context.Context, where string, o Options, write func(io.Writer) e
 		}
 		return remote.Upload(ctx, where, metadata, write)
 	}
-	err := writeFile(where, cmp.Or(o.Mode, 0o666), write)
+	err := writeFile(where, o, write)
 	// The name of the temporary file means nothing to the user.
 	if e, ok := errors.AsType[*fs.PathError](err); ok && strings.HasPrefix(filepath.Base(e.Path), atomicfile.Prefix) {
 		return &fs.PathError{Op: "write", Path: where, Err: e.Err}
@@ -76,20 +78,24 @@ func Write(ctx context.Context, where string, o Options, write func(io.Writer) e
 	return err
 }
 
-func writeFile(path string, mode fs.FileMode, write func(io.Writer) error) error {
+func writeFile(path string, o Options, write func(io.Writer) error) error {
+	o.Mode = cmp.Or(o.Mode, 0o666)
 	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
 		return err
 	}
-	if supported, err := writeUnnamed(path, mode, write); supported {
+	if supported, err := writeUnnamed(path, o, write); supported {
 		return err
 	}
-	f, err := atomicfile.Create(path, mode)
+	f, err := atomicfile.Create(path, o.Mode)
 	if err != nil {
 		return err
 	}
 	defer f.Discard()
 	if err := write(f.File); err != nil {
 		return err
+	}
+	if o.NoSync {
+		return f.CommitNoSync()
 	}
 	return f.Commit()
 }

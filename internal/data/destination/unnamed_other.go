@@ -6,9 +6,8 @@ package destination
 
 import (
 	"io"
-	"io/fs"
 )
 
-func writeUnnamed(string, fs.FileMode, func(io.Writer) error) (supported bool, _ error) {
+func writeUnnamed(string, Options, func(io.Writer) error) (supported bool, _ error) {
 	return false, nil
 }

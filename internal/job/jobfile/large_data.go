@@ -81,9 +81,8 @@ func (d *LargeData) IsSmallMap() bool {
 	return d.records != nil && (d.records.Bytes <= 1<<30 || d.spec.GetSpace().GetMap().GetCopy())
 }
 
-// Cut makes the bundle. It reads the files that have changed since the last time; see bundle.Options for onProgress.
-func (d *LargeData) Cut(ctx context.Context, onProgress func(done, total int64)) (*bundle.Index, error) {
-	o := bundle.Options{OnProgress: onProgress}
+// Cut makes the bundle. It reads the files that have changed since the last time. The caller sets the callbacks of o.
+func (d *LargeData) Cut(ctx context.Context, o bundle.Options) (*bundle.Index, error) {
 	if dir := defaultCacheDir(); dir != "" {
 		o.CacheDir = filepath.Join(filepath.Dir(dir), "chunks")
 	}

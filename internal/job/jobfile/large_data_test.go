@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/volley-batch/volley/internal/data/bundle"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -38,7 +39,7 @@ func TestLargeData(t *testing.T) {
 		o := Options{FileBytes: 1000, SnapshotBytes: 1000, SnapshotFiles: 21, Remote: true, SendData: true}
 		l, got := loadIn(t, dir, tt.job, o), ""
 		for _, data := range l.UnsentData() {
-			x, err := data.Cut(t.Context(), nil)
+			x, err := data.Cut(t.Context(), bundle.Options{})
 			if err != nil {
 				t.Fatal(err)
 			}

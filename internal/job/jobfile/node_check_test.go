@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/volley-batch/volley/internal/data/bundle"
 	"github.com/volley-batch/volley/internal/job/nodefacts"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -68,7 +69,7 @@ func TestNodeWithItsOwnLinkedFolder(t *testing.T) {
 		l.Spec.Provenance.NodeCheck = &volleyv1.NodeCheck{Remote: true, Submitter: ListNodePaths(l.Spec)}
 		l.Spec.Provenance.NodeCheck.Submitter = nodefacts.ObservePaths(t.Context(), l.Spec)
 		if data := l.UnsentData()[0]; tt.isSent {
-			x, err := data.Cut(t.Context(), nil)
+			x, err := data.Cut(t.Context(), bundle.Options{})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -7,6 +7,10 @@
 // the result or row (Prepend in internal/data/filelist/filelist.go), where the collector of blobs reads it
 // (AddOutputFiles in coordinator/internal/jobresults/output_files.go).
 //
+// A worker hashes an output once. Beside its coordinator it copies the file into the store while it does, and otherwise it
+// sends the file afterwards. The task's own file never becomes a blob, since a process that the task has left may still
+// write to it. The small files of a result are stored together, with one wait for the disk.
+//
 // Storing waits for a coordinator that is away or full, so that no work is lost. A copy that fails is only a warning:
 // the content is safe by then, and a client can copy it.
 //

@@ -83,12 +83,10 @@ func (p *Part) Stage(ctx context.Context, s *Saver, table *volleyv1.ResultTable,
 	if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) && !errors.Is(err, syscall.EROFS) {
 		return receipt, err
 	}
-	file := &volleyv1.OutputFile{Name: p.name, Size: p.Size}
-	if err := s.hashFile(ctx, p.File, file); err != nil {
-		return receipt, err
-	}
-	receipt.Digest = string(file.GetDigest())
-	return receipt, s.storeFile(ctx, p.File, file)
+	src := &source{OutputFile: &volleyv1.OutputFile{Name: p.name, Size: p.Size}, content: p.File}
+	err = s.storeGroup(ctx, []*source{src})
+	receipt.Digest = string(src.GetDigest())
+	return receipt, err
 }
 
 // linkOrCopyTo writes no byte again if the table is on the file system of the task.
@@ -109,6 +107,7 @@ func (p *Part) linkOrCopyTo(ctx context.Context, to string) error {
 
 func (p *Part) copyTo(ctx context.Context, to string) error {
 	return destination.Write(ctx, to, destination.Options{}, func(w io.Writer) error {
-		return copyInChunks(w, io.NewSectionReader(p, 0, p.Size), p.Size, func(int64) bool { return ctx.Err() != nil })
+		_, err := io.Copy(w, newSourceReader(p, p.Size, func(int64) bool { return ctx.Err() != nil }))
+		return err
 	})
 }

@@ -31,24 +31,25 @@ import (
 )
 
 const (
-	// filesAtOnce is how many files of one result are saved at a time.
+	// filesAtOnce is how many files of one result, or groups of small ones, are saved at a time.
 	filesAtOnce = 4
 	// The pause before another try to store a file doubles from firstPause to maxPause.
 	firstPause = 100 * time.Millisecond
 	maxPause   = 30 * time.Second
-	// chunkBytes is how much of a file is read between two checks for cancellation.
-	chunkBytes = 4 << 20
+	// sampleBytes is how much of a file must be read before its speed says anything.
+	sampleBytes = 64 << 20
 )
 
 // ErrInterrupted says that the task was stopped, or the worker leaves, before its outputs were stored.
 var ErrInterrupted = errors.New("stopped while its outputs were being saved")
 
-// PutFunc stores content with the coordinator. Errors of the call have a gRPC status, those of content have none.
-type PutFunc func(ctx context.Context, digest []byte, content io.Reader) error
+var errChanged = errors.New("the file has changed since it was stored")
 
 // Saver saves the outputs of one task, or of its records. It is safe for concurrent use.
 type Saver struct {
 	Put PutFunc
+	// IsLocal says that the coordinator is in this process. Put then computes the digests while it copies.
+	IsLocal bool
 	// Stopped ends the waiting for the coordinator.
 	Stopped <-chan struct{}
 	// Grace is how long saving may go on after Stopped. A file that would take longer is given up at once. 0: no bound.
@@ -93,28 +94,26 @@ func (s *Saver) Save(ctx context.Context, dir *Dir, paths outputpaths.Paths) ([]
 	}
 	names := slices.Sorted(maps.Keys(found))
 	files := make([]*volleyv1.OutputFile, len(names))
+	sources := make([]*source, len(names))
 	for i, name := range names {
 		files[i] = &volleyv1.OutputFile{Name: name, Size: found[name].Size(), Mode: uint32(found[name].Mode().Perm()), Digest: make([]byte, sha256.Size)}
+		sources[i] = &source{OutputFile: files[i]}
 	}
 	if len(filelist.Prepend(files, nil)) > filelist.MaxBytes {
 		return nil, errTooMany
 	}
-	if err := eachFile(ctx, root, user, names, func(ctx context.Context, i int, f *os.File) error {
-		err := s.hashFile(ctx, f, files[i])
-		if err == nil {
-			err = s.storeFile(ctx, f, files[i])
+	if err := runForEach(ctx, groupSources(sources), func(ctx context.Context, group []*source) error {
+		if group[0].GetSize() < smallBytes {
+			return s.storeSmall(ctx, root, user, group)
 		}
-		if err != nil {
-			return fmt.Errorf("the output %s: %w", names[i], err)
-		}
-		return nil
+		return useFile(root, user, group[0], func(f *os.File) error { return nameOutput(group[0], s.storeLarge(ctx, f, group[0])) })
 	}); err != nil {
 		return nil, err
 	}
 	if len(names) > 0 && paths.Destination(names[0]) != "" && !s.copyFailed.Load() {
 		if err = s.CheckTo(); err == nil {
-			err = eachFile(ctx, root, user, names, func(ctx context.Context, i int, f *os.File) error {
-				return copyFile(ctx, f, files[i], user, paths.Destination(names[i]))
+			err = runForEach(ctx, sources, func(ctx context.Context, src *source) error {
+				return useFile(root, user, src, func(*os.File) error { return s.copyFile(ctx, src, user, paths.Destination(src.GetName())) })
 			})
 		}
 		if err != nil && ctx.Err() != nil && !s.isStopped() {
@@ -139,27 +138,48 @@ func (s *Saver) findFiles(root tree, user User, paths outputpaths.Paths) (map[st
 	return f.files, err
 }
 
-// eachFile opens files and calls use for them, several at a time, until there is an error, which ends the other calls.
-func eachFile(ctx context.Context, root tree, user User, names []string, use func(ctx context.Context, i int, f *os.File) error) error {
+// runForEach calls do for several items at a time, until there is an error, which ends the other calls.
+func runForEach[T any](ctx context.Context, items []T, do func(context.Context, T) error) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(filesAtOnce)
-	for i := range names {
+	for _, item := range items {
 		group.Go(func() error {
 			if ctx.Err() != nil {
 				return ErrInterrupted
 			}
-			var f *os.File
-			if err := runAs(user, func() (err error) {
-				f, err = root.Open(names[i], syscall.O_NONBLOCK) // it may be a pipe
-				return err
-			}); err != nil {
-				return fmt.Errorf("read the outputs: %w", err)
-			}
-			defer f.Close()
-			return use(ctx, i, f)
+			return do(ctx, item)
 		})
 	}
 	return group.Wait()
+}
+
+// useFile opens an output as the content of src, until use returns.
+func useFile(root tree, user User, src *source, use func(*os.File) error) error {
+	var f *os.File
+	if err := runAs(user, func() (err error) {
+		f, err = root.Open(src.GetName(), syscall.O_NONBLOCK) // it may be a pipe
+		return err
+	}); err != nil {
+		return fmt.Errorf("read the outputs: %w", err)
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return nameOutput(src, err)
+	}
+	if !info.Mode().IsRegular() {
+		return nameOutput(src, errors.New("it is not a regular file"))
+	}
+	src.content = f
+	return use(f)
+}
+
+// nameOutput says which output an error is about. err may be nil.
+func nameOutput(src *source, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("the output %s: %w", src.GetName(), err)
 }
 
 func (s *Saver) isStopped() bool {
@@ -171,44 +191,103 @@ func (s *Saver) isStopped() bool {
 	}
 }
 
-// hashFile sets the digest of file.
-func (s *Saver) hashFile(ctx context.Context, f *os.File, file *volleyv1.OutputFile) error {
-	info, err := f.Stat()
+// newReader returns a reader that ends with ctx. It also ends after a stop if workBytes, at the speed of its reading,
+// would outlast the grace period.
+func (s *Saver) newReader(ctx context.Context, src *source, workBytes int64) *sourceReader {
+	began := time.Now()
+	return newSourceReader(src.content, src.GetSize(), func(done int64) bool {
+		secondsLeft := time.Since(began).Seconds() * float64(workBytes-done) / float64(max(done, sampleBytes))
+		isTooSlow := s.Grace > 0 && secondsLeft > s.Grace.Seconds()
+		return ctx.Err() != nil || (isTooSlow && s.isStopped())
+	})
+}
+
+// storeSmall stores a group from memory, so that it needs no open files.
+func (s *Saver) storeSmall(ctx context.Context, root tree, user User, group []*source) error {
+	for _, src := range group {
+		content := make([]byte, src.GetSize())
+		if err := useFile(root, user, src, func(*os.File) error {
+			_, err := io.ReadFull(s.newReader(ctx, src, 0), content)
+			return nameOutput(src, err)
+		}); err != nil {
+			return err
+		}
+		src.content = bytes.NewReader(content)
+	}
+	err := s.storeGroup(ctx, group)
+	for _, src := range group {
+		src.content = nil
+	}
+	return nameOutput(group[0], err)
+}
+
+// storeLarge refuses a file whose stored bytes were overwritten meanwhile. One that has only grown, like a log, is kept.
+func (s *Saver) storeLarge(ctx context.Context, f *os.File, src *source) error {
+	before, err := f.Stat()
 	if err != nil {
 		return err
 	}
-	if !info.Mode().IsRegular() {
-		return errors.New("it is not a regular file")
+	if err := s.storeGroup(ctx, []*source{src}); err != nil {
+		return err
 	}
-	hash, began := sha256.New(), time.Now()
-	err = copyInChunks(hash, f, file.GetSize(), func(done int64) bool {
-		// Storing reads it all again. The first chunks say too little about the speed.
-		secondsLeft := time.Since(began).Seconds() * float64(2*file.GetSize()-done) / float64(max(done, 16*chunkBytes))
-		return ctx.Err() != nil || s.Grace > 0 && s.isStopped() && secondsLeft > s.Grace.Seconds()
-	})
-	file.Digest = hash.Sum(nil)
+	after, err := f.Stat()
+	if err != nil || after.ModTime().Equal(before.ModTime()) {
+		return err
+	}
+	err = s.copyStored(ctx, io.Discard, src)
+	if errors.Is(err, errChanged) {
+		return errors.New("it was still being written")
+	}
 	return err
 }
 
-// copyInChunks copies size bytes, or returns ErrInterrupted as soon as giveUp says so.
-func copyInChunks(to io.Writer, from io.Reader, size int64, giveUp func(done int64) bool) error {
-	for done := int64(0); done < size; done += chunkBytes {
-		if giveUp(done) {
-			return ErrInterrupted
+// hashSource sets the digest of a file that is then read again, to be sent.
+func (s *Saver) hashSource(ctx context.Context, src *source) error {
+	hash := sha256.New()
+	content := s.newReader(ctx, src, 2*src.GetSize())
+	_, err := io.Copy(hash, content)
+	src.Digest = hash.Sum(nil)
+	src.checksum = content.checksum.Sum32()
+	return err
+}
+
+// putGroup is one try of storeGroup.
+func (s *Saver) putGroup(ctx context.Context, group []*source) error {
+	files := make([]File, len(group))
+	readers := make([]*sourceReader, len(group))
+	for i, src := range group {
+		if s.IsLocal {
+			readers[i] = s.newReader(ctx, src, src.GetSize())
+		} else {
+			readers[i] = s.newReader(ctx, src, 0) // hashSource has judged the time
+			files[i].Digest = src.GetDigest()
 		}
-		if _, err := io.CopyN(to, from, min(chunkBytes, size-done)); errors.Is(err, io.EOF) {
-			return errors.New("it has become shorter while it was read")
-		} else if err != nil {
+		files[i].Name = src.GetName()
+		files[i].Size = src.GetSize()
+		files[i].Content = readers[i]
+	}
+	err := s.Put(ctx, files)
+	for i, src := range group {
+		if readers[i].err != nil {
+			return readers[i].err
+		}
+		if s.IsLocal {
+			src.Digest = files[i].Digest
+			src.checksum = readers[i].checksum.Sum32()
+		}
+	}
+	return err
+}
+
+// storeGroup sets the digests, and tries until the coordinator has the content, or refuses it for good.
+func (s *Saver) storeGroup(ctx context.Context, group []*source) error {
+	for i := 0; i < len(group) && !s.IsLocal; i++ {
+		if err := s.hashSource(ctx, group[i]); err != nil {
 			return err
 		}
 	}
-	return nil
-}
-
-// storeFile tries until the coordinator has the content, or refuses it for good.
-func (s *Saver) storeFile(ctx context.Context, f *os.File, file *volleyv1.OutputFile) error {
 	for backoff := clock.NewBackoff(firstPause, maxPause); ; {
-		err := s.Put(ctx, file.GetDigest(), io.NewSectionReader(f, 0, file.GetSize()))
+		err := s.putGroup(ctx, group)
 		switch answer, isOfCall := status.FromError(err); {
 		case err == nil:
 			return nil
@@ -219,7 +298,7 @@ func (s *Saver) storeFile(ctx context.Context, f *os.File, file *volleyv1.Output
 		case answer.Code() == codes.InvalidArgument:
 			return fmt.Errorf("it is too large, or was still being written: %s", answer.Message())
 		case backoff.IsFirst():
-			s.Log.Warn("cannot store an output; its task waits and tries again", "file", file.GetName(), "error", answer.Message())
+			s.Log.Warn("cannot store an output; its task waits and tries again", "file", group[0].GetName(), "error", answer.Message())
 		}
 		select {
 		case <-time.After(backoff.Next()):
@@ -231,7 +310,17 @@ func (s *Saver) storeFile(ctx context.Context, f *os.File, file *volleyv1.Output
 	}
 }
 
-func copyFile(ctx context.Context, f *os.File, file *volleyv1.OutputFile, user User, to string) error {
+// copyStored writes a file, and returns errChanged at the end if it is not what was stored.
+func (s *Saver) copyStored(ctx context.Context, w io.Writer, src *source) error {
+	content := s.newReader(ctx, src, 0)
+	_, err := io.Copy(w, content)
+	if err == nil && content.checksum.Sum32() != src.checksum {
+		return errChanged
+	}
+	return err
+}
+
+func (s *Saver) copyFile(ctx context.Context, src *source, user User, to string) error {
 	if destination.IsURL(to) {
 		user = User{} // the credentials decide
 	}
@@ -241,14 +330,9 @@ func copyFile(ctx context.Context, f *os.File, file *volleyv1.OutputFile, user U
 				return err
 			}
 		}
-		return destination.Write(ctx, to, destination.Options{Mode: fs.FileMode(file.GetMode()), Digest: file.GetDigest()}, func(w io.Writer) error {
-			hash := sha256.New()
-			err := copyInChunks(io.MultiWriter(w, hash), f, file.GetSize(), func(int64) bool { return ctx.Err() != nil })
-			if err == nil && !bytes.Equal(hash.Sum(nil), file.GetDigest()) {
-				return errors.New("the file has changed since it was stored")
-			}
-			return err
-		})
+		// Another node may be switched off after its task, with what it has not yet written to a shared file system.
+		options := destination.Options{Mode: fs.FileMode(src.GetMode()), Digest: src.GetDigest(), NoSync: s.IsLocal && src.GetSize() < smallBytes}
+		return destination.Write(ctx, to, options, func(w io.Writer) error { return s.copyStored(ctx, w, src) })
 	})
 }
 

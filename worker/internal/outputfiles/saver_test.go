@@ -3,17 +3,23 @@
 package outputfiles
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -45,7 +51,7 @@ func TestWhatEntriesName(t *testing.T) {
 		"via": "via;", "last": "last/f.png;", "*/f.png": "last/f.png;", "out": ";the output out cannot be read", "self": ";the output self cannot be read",
 		"x": ";the output x is missing", "pipe": ";the output pipe: it is not a regular file", "odd": `;"odd/loop" is left out`,
 	} {
-		s := &Saver{Put: func(context.Context, []byte, io.Reader) error { return nil }}
+		s := &Saver{Put: func(context.Context, []File) error { return nil }}
 		files, err := saveEntry(t, s, task.Dir, entry, "")
 		var names []string
 		for _, f := range files {
@@ -68,7 +74,7 @@ func TestStopEndsTheWait(t *testing.T) {
 		t.Fatal(err)
 	}
 	close(stopped)
-	s := &Saver{Stopped: stopped, Put: func(context.Context, []byte, io.Reader) error { return status.Error(codes.Unavailable, "away") }}
+	s := &Saver{Stopped: stopped, Put: func(context.Context, []File) error { return status.Error(codes.Unavailable, "away") }}
 	if _, err := saveEntry(t, s, dir, "m", dir+"/to"); !errors.Is(err, ErrInterrupted) {
 		t.Errorf("got %v", err)
 	}
@@ -95,7 +101,7 @@ func TestLimitsAreCheckedBeforeAnythingIsStored(t *testing.T) {
 		}
 	}
 	for entry, want := range map[string]string{"*.pt": "b.pt is too large", "0*": "at most 4096", "*[0-8]": "list of 768 KiB"} {
-		s := &Saver{Put: func(context.Context, []byte, io.Reader) error { return errors.New("a file was stored") }}
+		s := &Saver{Put: func(context.Context, []File) error { return errors.New("a file was stored") }}
 		if _, err := saveEntry(t, s, dir, entry, ""); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %s", entry, err, want)
 		}
@@ -108,8 +114,8 @@ func TestHashingEndsEarly(t *testing.T) {
 	makeSparseFile(t, dir+"/large", filelist.MaxFileSize)
 	makeSparseFile(t, dir+"/small", 1)
 	close(stopped)
-	s := &Saver{Put: func(_ context.Context, _ []byte, content io.Reader) error {
-		if n, _ := content.Read(make([]byte, 2)); n > 1 {
+	s := &Saver{Put: func(_ context.Context, files []File) error {
+		if n, _ := files[0].Content.Read(make([]byte, 2)); n > 1 {
 			t.Error("the large file was hashed to its end")
 		}
 		return refused
@@ -120,5 +126,154 @@ func TestHashingEndsEarly(t *testing.T) {
 	s.Stopped, s.Grace = stopped, 10*time.Second
 	if _, err := saveEntry(t, s, dir, "large", ""); !errors.Is(err, ErrInterrupted) {
 		t.Errorf("after a stop: %v", err)
+	}
+}
+
+// localStore is the store of a coordinator in this process.
+type localStore struct {
+	mu    sync.Mutex
+	calls int
+	blobs map[string][]byte
+	// afterRead, if set, runs when a file was read.
+	afterRead func()
+}
+
+func (s *localStore) put(_ context.Context, files []File) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.calls++
+	for i, f := range files {
+		if f.Digest != nil {
+			return errors.New("it was hashed before")
+		}
+		content, err := io.ReadAll(f.Content)
+		if err != nil {
+			return status.Error(codes.Internal, err.Error())
+		}
+		if s.afterRead != nil {
+			s.afterRead()
+		}
+		sum := sha256.Sum256(content)
+		files[i].Digest = sum[:]
+		s.blobs[string(sum[:])] = content
+	}
+	return nil
+}
+
+func TestSmallFilesAreStoredTogether(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for i := range 100 {
+		makeSparseFile(t, fmt.Sprintf("%s/%d", dir, i), int64(i))
+	}
+	makeSparseFile(t, dir+"/5.pt", smallBytes)
+	store := &localStore{blobs: map[string][]byte{}}
+	to := t.TempDir()
+	files, err := saveEntry(t, &Saver{Put: store.put, IsLocal: true}, dir, "*", to)
+	if err != nil || len(files) != 101 || store.calls != 2 {
+		t.Fatalf("%d files in %d calls, want 101 in 2: %v", len(files), store.calls, err)
+	}
+	for _, f := range files {
+		stored, isStored := store.blobs[string(f.GetDigest())]
+		copied, err := os.ReadFile(to + "/" + f.GetName())
+		if !isStored || int64(len(stored)) != f.GetSize() {
+			t.Errorf("%s has %d bytes, and its digest names %d", f.GetName(), f.GetSize(), len(stored))
+		}
+		if err != nil || !bytes.Equal(copied, stored) {
+			t.Errorf("the copy of %s differs: %v", f.GetName(), err)
+		}
+	}
+}
+
+func TestGroupsAreBounded(t *testing.T) {
+	t.Parallel()
+	var sources []*source
+	for range 9 {
+		sources = append(sources, &source{OutputFile: &volleyv1.OutputFile{Size: smallBytes - 1}})
+	}
+	var got []int
+	for _, group := range groupSources(sources) {
+		got = append(got, len(group))
+	}
+	if !slices.Equal(got, []int{4, 4, 1}) {
+		t.Errorf("groups of %v files", got)
+	}
+}
+
+func TestWriteWhileALargeFileIsStored(t *testing.T) {
+	t.Parallel()
+	for offset, want := range map[int64]string{0: "the output log: it was still being written", smallBytes: "<nil>"} {
+		dir := t.TempDir()
+		makeSparseFile(t, dir+"/log", smallBytes)
+		store := &localStore{blobs: map[string][]byte{}, afterRead: func() {
+			f, _ := os.OpenFile(dir+"/log", os.O_WRONLY, 0) // WriteAt fails too
+			_, err := f.WriteAt([]byte("x"), offset)
+			if err := errors.Join(err, f.Close(), os.Chtimes(dir+"/log", time.Time{}, time.Unix(1e9, 0))); err != nil {
+				t.Error(err)
+			}
+		}}
+		if _, err := saveEntry(t, &Saver{Put: store.put, IsLocal: true}, dir, "log", ""); fmt.Sprint(err) != want {
+			t.Errorf("a write at %d: got %v, want %s", offset, err, want)
+		}
+	}
+}
+
+func TestShortenedFileIsNotTriedAgain(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	makeSparseFile(t, dir+"/model", smallBytes)
+	store := &localStore{}
+	s := &Saver{IsLocal: true, Put: func(ctx context.Context, files []File) error {
+		return cmp.Or(os.Truncate(dir+"/model", 1), store.put(ctx, files))
+	}}
+	if _, err := saveEntry(t, s, dir, "model", ""); err == nil || !strings.Contains(err.Error(), "shorter") {
+		t.Errorf("got %v", err)
+	}
+}
+
+// oldCoordinator knows only PutOutput.
+type oldCoordinator struct {
+	volleyv1.OutputServiceClient
+	stored chan string
+}
+
+func (oldCoordinator) PutOutputs(context.Context, *volleyv1.PutOutputsRequest, ...grpc.CallOption) (*volleyv1.PutOutputsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "unknown method")
+}
+
+func (c oldCoordinator) PutOutput(context.Context, ...grpc.CallOption) (volleyv1.OutputService_PutOutputClient, error) {
+	return &outputStream{stored: c.stored}, nil
+}
+
+type outputStream struct {
+	grpc.ClientStream
+	stored       chan string
+	digest, data []byte
+}
+
+func (s *outputStream) Send(m *volleyv1.PutOutputRequest) error {
+	s.digest = append(s.digest, m.GetDigest()...)
+	s.data = append(s.data, m.GetData()...)
+	return nil
+}
+
+func (s *outputStream) CloseAndRecv() (*volleyv1.PutOutputResponse, error) {
+	if sum := sha256.Sum256(s.data); !bytes.Equal(sum[:], s.digest) {
+		return nil, status.Error(codes.InvalidArgument, "wrong digest")
+	}
+	s.stored <- string(s.data)
+	return &volleyv1.PutOutputResponse{}, nil
+}
+
+func TestOldCoordinatorGetsSingleFiles(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	if err := errors.Join(os.WriteFile(dir+"/a", []byte("one"), 0o600), os.WriteFile(dir+"/b", []byte("two"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	old := oldCoordinator{stored: make(chan string, 2)}
+	s := &Saver{Put: func(ctx context.Context, files []File) error { return Put(ctx, old, files) }}
+	if _, err := saveEntry(t, s, dir, "*", ""); err != nil || len(old.stored) != 2 {
+		t.Errorf("%d files are stored: %v", len(old.stored), err)
 	}
 }
