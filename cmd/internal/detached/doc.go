@@ -11,7 +11,8 @@
 //	(a Link)           on the first host                  on each other host
 //
 // All three on the hosts are [Host.Main]. The relay starts the server if none runs. They speak TLS because a site's
-// login nodes may share a name and a home. The server is an embedded coordinator without a worker, and ends when it is idle.
+// login nodes may share a name and a home. A relay on the server's own machine passes calls to its socket. The server
+// is an embedded coordinator without a worker, and ends when it is idle.
 //
 // The first host has none of the user's keys. So a Link starts a launcher on each other host, which runs what the
 // provider would run there by ssh, and ends with the server. The Link takes names and options of hosts only from its own folder.

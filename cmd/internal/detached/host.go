@@ -152,10 +152,34 @@ func (h Host) relay(ctx context.Context, conn io.ReadWriter, r request) error {
 	}
 	defer func() { _ = server.Close() }()
 	context.AfterFunc(ctx, func() { _ = server.Close() })
-	if err = writeMessage(conn, answer); err == nil {
-		splice(conn, server)
+	if err := writeMessage(conn, answer); err != nil {
+		return err
 	}
-	return err
+	if r.BuildsEnvironment {
+		answer.Socket = ""
+	}
+	relayCalls(ctx, conn, server, answer.Socket)
+	return nil
+}
+
+// relayCalls connects a client to the coordinator's socket, which spares large data two hops and TLS. If that is on
+// another login node, it uses the connection to the server.
+func relayCalls(ctx context.Context, client, server io.ReadWriter, socket string) {
+	if socket == "" {
+		splice(client, server)
+		return
+	}
+	first := make([]byte, 1) // the coordinator would not wait while the client starts launchers
+	if _, err := io.ReadFull(client, first); err != nil {
+		return
+	}
+	if api, err := new(net.Dialer).DialContext(ctx, "unix", socket); err == nil {
+		defer func() { _ = api.Close() }()
+		context.AfterFunc(ctx, func() { _ = api.Close() })
+		server = api
+	}
+	_, _ = server.Write(first) // the next write fails too
+	splice(client, server)
 }
 
 // lockState takes the lock of a state directory's owner. It waits for one that is about to end.

@@ -54,6 +54,9 @@ type reply struct {
 	IsBusy bool
 	// DataFiles answers a Stop. They stay on the host, since the user's machine has the originals.
 	DataFiles map[string]bool
+	// Socket is the path of the coordinator's unix socket, or empty. A relay on the same machine may use it for gRPC, and
+	// then keeps this connection open and silent.
+	Socket string
 	// Dir is where opReceive puts the state.
 	Dir         string
 	Invitations []invitation
@@ -130,12 +133,15 @@ func readReply(r io.Reader) (answer reply, err error) {
 	return answer, err
 }
 
+// spliceBytes is the buffer of splice. Large data passes through it, and each read costs a wakeup of two processes.
+const spliceBytes = 256 << 10
+
 // splice copies in both directions until one of them ends.
 func splice(a, b io.ReadWriter) {
 	ended := make(chan struct{}, 2)
 	for _, ends := range [][2]io.ReadWriter{{a, b}, {b, a}} {
 		go func() {
-			_, _ = io.Copy(ends[0], ends[1]) // both ends notice
+			_, _ = io.CopyBuffer(struct{ io.Writer }{ends[0]}, struct{ io.Reader }{ends[1]}, make([]byte, spliceBytes)) // both ends notice
 			ended <- struct{}{}
 		}()
 	}

@@ -238,7 +238,7 @@ func (s *server) serveClient(ctx context.Context, conn net.Conn, r request) erro
 	if err != nil {
 		return err
 	}
-	if err := writeMessage(conn, reply{Invitations: invitations}); err != nil {
+	if err := writeMessage(conn, reply{Invitations: invitations, Socket: s.instance.SocketPath()}); err != nil {
 		return err
 	}
 	if r.BuildsEnvironment {
