@@ -14,6 +14,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sys/cpu"
+
 	"github.com/volley-batch/volley/coordinator/internal/provider"
 	"github.com/volley-batch/volley/coordinator/internal/provider/shell"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
@@ -72,7 +74,8 @@ func (c *client) runCommand(ctx context.Context, stdin io.Reader, line string, o
 }
 
 func (c *client) sshArgs(line string, options []string) []string {
-	return slices.Concat([]string{"ssh"}, options, defaultOptions(c.userSettings()), c.options, []string{"-oBatchMode=yes", "--", c.destination, line})
+	ciphers := cipherOptions(c.userSettings(), cpu.X86.HasAES || cpu.ARM64.HasAES)
+	return slices.Concat([]string{"ssh"}, options, defaultOptions(c.userSettings()), ciphers, c.options, []string{"-oBatchMode=yes", "--", c.destination, line})
 }
 
 // userConnectTimeout is how long the user lets ssh try to connect; 0: they have not said.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/provider/shell"
 	"github.com/volley-batch/volley/internal/sys/crossprogram"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
 // receiveProgram is one line that csh and fish read as sh does. gzip fails for a part of the file, and
@@ -48,10 +49,25 @@ func findProgram(binary string) (p program, err error) {
 		return p, err
 	}
 	defer file.Close()
-	hash := sha256.New()
-	_, err = io.Copy(hash, file)
-	p.remote = fmt.Sprintf(`"${XDG_CACHE_HOME:-$HOME/.cache}/volley/bin/%.12x/volley"`, hash.Sum(nil))
+	name := nameOfCopy(p.local)
+	if name == "" {
+		hash := sha256.New()
+		_, err = io.Copy(hash, file)
+		name = fmt.Sprintf("%.12x", hash.Sum(nil))
+	}
+	p.remote = `"${XDG_CACHE_HOME:-$HOME/.cache}/volley/bin/` + name + `/volley"`
 	return p, err
+}
+
+var copyPathRE = lazyregexp.New(`/volley/bin/([0-9a-f]{24})/volley$`)
+
+// nameOfCopy returns the digest in the path of a program that was copied to this host, which spares its coordinator
+// the hashing at each start. It is empty for any other program.
+func nameOfCopy(path string) string {
+	if match := copyPathRE.FindStringSubmatch(path); match != nil {
+		return match[1]
+	}
+	return ""
 }
 
 // install returns the path of a program that runs on the host, which has answered a probe with found.

@@ -40,3 +40,23 @@ func defaultOptions(settings map[string]string) (options []string) {
 	}
 	return options
 }
+
+// defaultCiphers are those of OpenSSH, sorted. Their order differs between its releases.
+var defaultCiphers = []string{"aes128-ctr", "aes128-gcm@openssh.com", "aes192-ctr", "aes256-ctr", fastCipher, slowCipher}
+
+const (
+	// slowCipher is OpenSSH's first choice. With AES instructions, it costs several times as much as fastCipher.
+	slowCipher = "chacha20-poly1305@openssh.com"
+	fastCipher = "aes256-gcm@openssh.com"
+)
+
+// cipherOptions puts fastCipher first, unless the user has chosen ciphers. A host without it takes the next one.
+func cipherOptions(settings map[string]string, hasAES bool) []string {
+	ciphers := strings.Split(settings["ciphers"], ",")
+	isDefault := ciphers[0] == slowCipher && slices.Equal(slices.Sorted(slices.Values(ciphers)), defaultCiphers)
+	if !isDefault || !hasAES {
+		return nil
+	}
+	others := slices.DeleteFunc(ciphers, func(cipher string) bool { return cipher == fastCipher })
+	return []string{"-oCiphers=" + fastCipher + "," + strings.Join(others, ",")}
+}
