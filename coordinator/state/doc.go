@@ -33,6 +33,10 @@
 // which raises the format of the record that contains it (TestFieldFormats in format_test.go). A program refuses a
 // newer format.
 //
+// From format 10 on, entries and snapshots name the inputs of a job by the root of a tree, and leave out the nodes that
+// the state has (treeTable in input_trees.go). The state keeps a tree as long as the job whose submit has named it, so
+// all coordinators have the same nodes. In memory a job has its whole list of inputs, which it shares with other jobs.
+//
 // # Jobs
 //
 // The id of a job is an increasing decimal number, not a UUID: people type it, it

@@ -5,7 +5,7 @@
 //
 // [Load] may ask a registry for an image. It reads each file once, and blocks
 // until it is done or its context ends. It writes only a cache of the digests
-// of large files, environments and images, in the user's cache directory, and
+// of files, environments and images, in the user's cache directory, and
 // for a map a temporary file that lasts until Loaded.Data is closed.
 //
 // Errors. Load returns an [*Error]: a list of [Diagnostic], in the order of the
