@@ -57,8 +57,8 @@ func (sn *snapshotter) due(j journal.Journal, s *state.State) bool {
 
 // A replay of less than this takes a few milliseconds, which no snapshot is worth.
 const (
-	minReplayRecords = 512
-	minReplayBytes   = 256 << 10
+	minReplayRecords = 128
+	minReplayBytes   = 64 << 10
 )
 
 // speedsUpStart reports whether a snapshot would make the next start much quicker. A byte of the journal takes
