@@ -120,9 +120,12 @@ func writeRows(w io.Writer, f Format, eachRow func(func([]cell) error) error, l 
 			return 0, err
 		}
 	case XLSX:
-		if e, err = newSheet(buf, l.columns); err != nil {
+		sheet, err := newSheet(buf, l.columns)
+		if err != nil {
 			return 0, err
 		}
+		defer sheet.removeTemporaryFiles()
+		e = sheet
 	default:
 		e = newTable(buf, l.columns, o)
 	}

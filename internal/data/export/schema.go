@@ -7,9 +7,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/xuri/excelize/v2"
+
 	"github.com/volley-batch/volley/internal/data/columntype"
 	"github.com/volley-batch/volley/internal/data/rows"
-	"github.com/volley-batch/volley/internal/data/xlsx"
 	"github.com/volley-batch/volley/internal/text"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
@@ -99,7 +100,7 @@ func (s *schema) readParamTypes(c *volleyv1.Child) {
 // addUnpickled adds a cell for the value that the members have as a pickle, if they do.
 func (s *schema) addUnpickled(group *column, members []rows.Member, key string) {
 	doc, t, ok := unpickleMember(members, key)
-	if !ok || (s.format == XLSX && len(doc) > xlsx.MaxTextLength) { // its pickle may still fit
+	if !ok || s.format == XLSX && len(doc) > excelize.TotalCellChars { // its pickle may still fit
 		return
 	}
 	c := s.addCell(group, key, s.cellValue(doc), t != nil)

@@ -11,7 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/volley-batch/volley/internal/data/xlsx"
+	"github.com/xuri/excelize/v2"
+
 	"github.com/volley-batch/volley/internal/text/jsonscan"
 )
 
@@ -31,11 +32,17 @@ func ReadSheet(src Source, o Options) (jsonLines []byte, warnings []Warning, err
 	if o.Delimiter != "" || o.Encoding != "" {
 		return nil, nil, &Error{Name: src.Name, Msg: "a workbook has cells, and no text to divide or decode", Hint: "remove `delimiter` and `encoding`"}
 	}
-	book, err := openWorkbook(src)
+	defer func() {
+		if cause := recover(); cause != nil { // the library has some for damaged files
+			err = damagedWorkbook(src.Name, fmt.Errorf("%v", cause))
+		}
+	}()
+	book, archive, err := openWorkbook(src)
 	if err != nil {
 		return nil, nil, err
 	}
-	s := &sheetReader{file: src.Name, book: book, formats: map[xlsx.NumberFormat]numberFormat{}}
+	defer func() { _ = book.Close() }() // opened for reading
+	s := &sheetReader{file: src.Name, book: book, archive: archive, formats: map[int]numberFormat{}}
 	if err := s.chooseSheet(o.Sheet); err != nil {
 		return nil, nil, err
 	}
@@ -54,36 +61,37 @@ func damagedWorkbook(name string, cause error) error {
 	return &Error{Name: name, Msg: fmt.Sprintf("this workbook is damaged: %v", cause), Hint: "was the file copied whole?"}
 }
 
-func openWorkbook(src Source) (*xlsx.Workbook, error) {
+func openWorkbook(src Source) (*excelize.File, *zip.Reader, error) {
 	head, err := (&input{src: src}).head()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if !bytes.HasPrefix(head, []byte(zipMagic)) {
 		if err := refuseForeign(src.Name, head); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		return nil, &Error{Name: src.Name, Msg: "this is not an Excel workbook (.xlsx)", Hint: "say what it is with `format`"}
+		return nil, nil, &Error{Name: src.Name, Msg: "this is not an Excel workbook (.xlsx)", Hint: "say what it is with `format`"}
 	}
 	archive, err := zip.NewReader(src, src.Size)
 	if err != nil {
-		return nil, damagedWorkbook(src.Name, err)
+		return nil, nil, damagedWorkbook(src.Name, err)
 	}
 	if !slices.ContainsFunc(archive.File, func(f *zip.File) bool { return strings.HasSuffix(f.Name, "workbook.xml") }) {
-		return nil, &Error{Name: src.Name, Msg: "this is a zip archive or a workbook of another kind than .xlsx", Hint: "save it as .xlsx or as CSV UTF-8"}
+		return nil, nil, &Error{Name: src.Name, Msg: "this is a zip archive or a workbook of another kind than .xlsx", Hint: "save it as .xlsx or as CSV UTF-8"}
 	}
 	var unpacked uint64
 	for _, f := range archive.File {
 		unpacked += min(f.UncompressedSize64, maxUnpackedWorkbook+1)
 	}
 	if unpacked > maxUnpackedWorkbook {
-		return nil, workbookTooLarge(src.Name)
+		return nil, nil, workbookTooLarge(src.Name)
 	}
-	book, err := xlsx.Open(archive)
+	book, err := excelize.OpenReader(io.NewSectionReader(src, 0, src.Size),
+		excelize.Options{RawCellValue: true, UnzipSizeLimit: maxUnpackedWorkbook, UnzipXMLSizeLimit: maxUnpackedWorkbook})
 	if err != nil {
-		return nil, damagedWorkbook(src.Name, err)
+		return nil, nil, damagedWorkbook(src.Name, err)
 	}
-	return book, nil
+	return book, archive, nil
 }
 
 func workbookTooLarge(name string) error {
@@ -156,8 +164,9 @@ func warnOfNumbersAsText(name string, rows [][]string, lines []int64) []Warning 
 	for _, line := range lines {
 		for i, cell := range rows[line-1] {
 			if hasNumbers[i] && strings.HasPrefix(cell, `"`) && amount.MatchString(cell) {
+				column, _ := excelize.ColumnNumberToName(i + 1) // it is below MaxColumns
 				return []Warning{{Error{
-					Name: name, Line: line, Msg: fmt.Sprintf("the cell %s is the text %.60s, in a column of numbers", xlsx.CellName(i+1, int(line)), cell),
+					Name: name, Line: line, Msg: fmt.Sprintf("the cell %s%d is the text %.60s, in a column of numbers", column, line, cell),
 					Hint: "convert it to a number; if it is meant so, name the sheet with `sheet`",
 				}, "sheet"}}
 			}

@@ -9,8 +9,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/xuri/excelize/v2"
+
 	"github.com/volley-batch/volley/internal/data/columntype"
-	"github.com/volley-batch/volley/internal/data/xlsx"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
@@ -30,12 +31,12 @@ var (
 	elapsedUnit      = lazyregexp.New(`(?i)\[(h+|m+|s+)\]`)
 )
 
-// toNumberFormat knows the built-in formats by their numbers in ECMA-376, part 1, 18.8.30.
-func toNumberFormat(stored xlsx.NumberFormat) numberFormat {
-	if stored.Code != "" {
-		return parseNumberFormat(stored.Code)
+// formatOfStyle knows the built-in formats by their numbers in ECMA-376, part 1, 18.8.30.
+func formatOfStyle(style *excelize.Style) numberFormat {
+	if style.CustomNumFmt != nil {
+		return parseNumberFormat(*style.CustomNumFmt)
 	}
-	switch id := stored.ID; {
+	switch id := style.NumFmt; {
 	case id == 22, id == 77:
 		return numberFormat{date: true, time: true}
 	case id == 46, id == 79:

@@ -1,7 +1,0 @@
-// SPDX-License-Identifier: Apache-2.0
-
-//test:norace
-
-package xlsx
-
-import _ "github.com/volley-batch/volley/internal/testing/envtest"
