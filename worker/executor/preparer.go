@@ -209,8 +209,11 @@ func (p *preparer) prepareInputs(ctx context.Context, j *Job, prep *Prepared) er
 		// Tasks open these by their absolute path, or do without them on a node that lacks them.
 		prep.inputs = slices.DeleteFunc(slices.Clone(prep.inputs), sharding.IsOutside)
 		watched = slices.DeleteFunc(slices.Clone(watched), func(in *volleyv1.Input) bool {
+			if !sharding.IsOutside(in) {
+				return false
+			}
 			_, err := os.Stat(in.GetExternal())
-			return sharding.IsOutside(in) && errors.Is(err, fs.ErrNotExist)
+			return errors.Is(err, fs.ErrNotExist)
 		})
 	}
 	for _, in := range watched {
