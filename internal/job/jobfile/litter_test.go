@@ -123,6 +123,32 @@ func TestDigestWithLitterIsThatOfAllFiles(t *testing.T) {
 	}
 }
 
+// Each run of a schedule looks at the folders of its map anew if they have a newer time.
+func TestTimeOfAFolderAloneRenewsNothing(t *testing.T) {
+	t.Parallel()
+	top, load := watchCase{files: files{"p/in/a": "", "d/1.txt": "1"}, job: "run: cat {path}\nmap: {over: 'in/*'}\ninputs: [link]"}.make(t)
+	if err := os.Symlink(filepath.Join(top, "d"), filepath.Join(top, "p/link")); err != nil {
+		t.Fatal(err)
+	}
+	spec := load().Spec
+	spec.Deferred = &volleyv1.Deferred{Records: &volleyv1.DeferredRecords{Stored: true}}
+	folder := spec.GetProvenance().GetWatched()[0]
+	stored := folder.GetDigest()
+	isRenewed := func() bool {
+		spec.Provenance.WatchedAt = 1
+		folder.ChangedAt = 1
+		renewProvenance(t.Context(), spec, func(string) bool { return false })
+		return !bytes.Equal(folder.GetDigest(), stored)
+	}
+	if isRenewed() {
+		t.Errorf("%s has another digest, although only its time is new", folder.GetPath())
+	}
+	writeFile(t, filepath.Join(top, "d/2.txt"), "2")
+	if !isRenewed() {
+		t.Errorf("%s has the same digest with a new file", folder.GetPath())
+	}
+}
+
 func TestLitterIsNoRecord(t *testing.T) {
 	t.Parallel()
 	for over, want := range map[string]struct{ records, warnings int }{

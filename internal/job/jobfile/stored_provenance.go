@@ -54,6 +54,9 @@ func renewProvenance(ctx context.Context, spec *volleyv1.JobSpec, isOwn func(pat
 		if state.Files == 0 || state.ChangedAt <= max(w.GetChangedAt(), p.GetWatchedAt()-maxClockSkewMS) {
 			continue
 		}
+		if isSameSharedFolder(ctx, abs, w) { // a swap file that came and went has given it a new time
+			continue
+		}
 		w.Digest, w.CreatedAt, w.ChangedAt, w.FileSize, w.ChangedEntry = state.Digest, state.CreatedAt, state.ChangedAt, nil, ""
 		w.DigestWithLitter = state.DigestWithLitter
 		if state.NewestFile == abs && state.Bytes <= defaultFileBytes {
@@ -64,6 +67,15 @@ func renewProvenance(ctx context.Context, spec *volleyv1.JobSpec, isOwn func(pat
 		}
 	}
 	p.WatchedAt = now
+}
+
+// isSameSharedFolder reports whether a watched path is a folder among the inputs, and still has the digest of that input.
+func isSameSharedFolder(ctx context.Context, abs string, w *volleyv1.WatchedPath) bool {
+	if w.FileSize != nil {
+		return false
+	}
+	in, err := externalInput(ctx, &inputItem{abs: abs, name: w.GetPath()})
+	return err == nil && bytes.Equal(in.GetDigest(), w.GetDigest())
 }
 
 // renewInput hashes a file that is used in place again if it has changed.

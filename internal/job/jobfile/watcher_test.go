@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/volley-batch/volley/internal/data/bundle"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -284,7 +285,7 @@ func TestSidecars(t *testing.T) {
 			t.Fatal(err)
 		}
 		records := sent.UnsentData()[0]
-		if x, err := records.Cut(t.Context(), nil); err != nil || x.IsWholeFolder() != counts || strings.Contains(records.Warning, "are not sent") == counts {
+		if x, err := records.Cut(t.Context(), bundle.Options{}); err != nil || x.IsWholeFolder() != counts || strings.Contains(records.Warning, "are not sent") == counts {
 			t.Errorf("%s: %v, warning %q; want the labels to be sent: %v", program, err, records.Warning, counts)
 		}
 		sent.Close()
