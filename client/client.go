@@ -29,7 +29,6 @@ import (
 	"github.com/volley-batch/volley/internal/cluster/credential"
 	"github.com/volley-batch/volley/internal/data/blobstream"
 	"github.com/volley-batch/volley/internal/data/chunkstream"
-	"github.com/volley-batch/volley/internal/data/environment"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/job/fields"
 	"github.com/volley-batch/volley/internal/job/inputtree"
@@ -788,28 +787,6 @@ func (c *Client) PutFile(ctx context.Context, path string, digest []byte) error 
 	return c.putBlob(ctx, path, digest, func(context.Context) (io.ReadCloser, error) { return os.Open(path) })
 }
 
-// putArchive stores the archive of an environment. It includes files that were
-// compiled since its digest was computed, so the input gets the current digest, as
-// do its copies among all.
-func (c *Client) putArchive(ctx context.Context, dir, startDir string, in *volleyv1.Input, all []*volleyv1.Input) error {
-	root := cmp.Or(startDir, strings.TrimSuffix(dir, "/"+in.Path))
-	sum, size := sha256.New(), int64(0)
-	if err := environment.Pack(ctx, root, dir, io.MultiWriter(sum, sizeWriter{&size})); err != nil {
-		return &Error{Kind: Invalid, Op: "store " + dir, Msg: err.Error(), Err: err}
-	}
-	before := in.Digest
-	for _, other := range all {
-		if other.Archive && slices.Equal(other.Digest, before) {
-			other.Digest, other.Size = sum.Sum(nil), size
-		}
-	}
-	return c.putBlob(ctx, dir, in.Digest, func(ctx context.Context) (io.ReadCloser, error) {
-		r, w := io.Pipe()
-		go func() { w.CloseWithError(environment.Pack(ctx, root, dir, w)) }()
-		return r, nil
-	})
-}
-
 func (c *Client) putBlob(ctx context.Context, path string, digest []byte, open func(context.Context) (io.ReadCloser, error)) error {
 	op := "store file " + path
 	return c.wrap(ctx, op, c.retry(ctx, func() error { return c.putBlobOnce(ctx, op, &volleyv1.PutBlobRequest{Digest: digest}, open) }))
@@ -831,13 +808,18 @@ func (c *Client) putBlobOnce(ctx context.Context, op string, m *volleyv1.PutBlob
 	h := sha256.New()
 	_ = s.Send(m) // CloseAndRecv reports the error
 	w := chunkstream.Writer{Size: blobChunk, Send: func(data []byte) error { return s.Send(&volleyv1.PutBlobRequest{Data: data}) }}
-	err, sendErr := w.CopyFrom(io.TeeReader(f, h))
+	content := io.TeeReader(f, h)
+	_, isHashed := f.(hashedContent)
+	if isHashed {
+		content = f
+	}
+	err, sendErr := w.CopyFrom(content)
 	if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) { // a file that was cut off has changed
 		return &Error{Kind: Invalid, Op: op, Msg: err.Error(), Err: err}
 	}
 	// The coordinator checks this too, but could only report a wrong digest, not
 	// that the file is being written to.
-	if sendErr == nil && string(h.Sum(nil)) != string(m.GetDigest()) {
+	if sendErr == nil && !isHashed && string(h.Sum(nil)) != string(m.GetDigest()) {
 		return changedError(op)
 	}
 	_, err = s.CloseAndRecv()

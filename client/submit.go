@@ -83,13 +83,6 @@ func explainInvalidUTF8(op string, spec *volleyv1.JobSpec, err error) error {
 	return err
 }
 
-type sizeWriter struct{ n *int64 }
-
-func (w sizeWriter) Write(b []byte) (int, error) {
-	*w.n += int64(len(b))
-	return len(b), nil
-}
-
 // StepChoice names the steps of a flow that run again with all that follow them, that run alone, and that count as
 // succeeded without running.
 type StepChoice struct{ From, Only, Skip []string }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package environment packs directories of installed packages: Python virtual
-// environments, conda prefixes and node_modules. Tasks only read them, and they
-// have ten thousand files and more, so each is sent as one tar archive.
+// Package environment identifies and packs directories of installed packages:
+// Python virtual environments, conda prefixes and node_modules. They have ten
+// thousand files and more, so one that travels is sent as one tar archive.
 //
 // The same files give the same archive, whoever packs them and when. Files that
 // contain the absolute path of the environment, or of a project installed with
@@ -13,6 +13,10 @@
 // A job's identity uses Summary.Identity, not the archive's digest, because
 // compiled files and times change with use. A moved environment also has
 // an [IdentityBeforeMove], by which it is compared with earlier jobs.
+//
+// The identity covers the content of every file, but Sum reads few. It takes the
+// digests that pip, uv and conda have recorded, for the files whose size and times
+// show no change since the install. npm records none, so node_modules is read.
 //
 // Sum caches its result in the user's cache directory, keyed by the names,
 // sizes, times and inodes of all files, so that the next call reads no

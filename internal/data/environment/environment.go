@@ -3,17 +3,16 @@
 package environment
 
 import (
-	"archive/tar"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
-	"hash"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -82,66 +81,96 @@ type Listing struct {
 }
 
 // List lists all files of an environment without reading them.
-func List(ctx context.Context, dir string) (*Listing, error) {
+func List(ctx context.Context, dir string) (*Listing, error) { return list(ctx, dir, true) }
+
+// ListInstalled is List without the folders of bytecode, which count for nothing but the totals.
+func ListInstalled(ctx context.Context, dir string) (*Listing, error) { return list(ctx, dir, false) }
+
+func list(ctx context.Context, dir string, withBytecode bool) (*Listing, error) {
 	l := &Listing{dir: dir}
+	if err := l.addFolder(ctx, "", withBytecode); err != nil {
+		return nil, fmt.Errorf("list %s: %w", dir, err)
+	}
 	mark := sha256.New()
 	var buf []byte
-	err := filepath.WalkDir(dir+string(filepath.Separator), func(path string, e fs.DirEntry, err error) error {
-		if err == nil {
-			err = ctx.Err()
-		}
-		if err != nil {
-			return err
-		}
-		rel := strings.TrimPrefix(strings.TrimPrefix(path, dir), string(filepath.Separator))
-		if rel == "" {
-			return nil
-		}
-		info, err := e.Info()
-		if err != nil {
-			return err
-		}
-		if t := info.Mode().Type(); t&^(fs.ModeDir|fs.ModeSymlink) != 0 {
-			return nil // sockets and pipes are not copied
-		}
-		l.entries = append(l.entries, entry{rel, info})
-		buf = append(append(buf[:0], rel...), 0)
-		buf = binary.LittleEndian.AppendUint32(buf, uint32(info.Mode()))
-		if !info.IsDir() { // a directory's size and time change with its bytecode
+	for _, e := range l.entries {
+		if !e.info.IsDir() {
 			l.Files++
-			l.Bytes += info.Size()
-			buf = binary.LittleEndian.AppendUint64(buf, uint64(info.Size()))
-			buf = binary.LittleEndian.AppendUint64(buf, uint64(info.ModTime().UnixNano()))
-			inode, changed := FileTimes(info)
+			l.Bytes += e.info.Size()
+		}
+		if isBytecode(e.rel) {
+			continue
+		}
+		buf = append(append(buf[:0], e.rel...), 0)
+		buf = binary.LittleEndian.AppendUint32(buf, uint32(e.info.Mode()))
+		if !e.info.IsDir() { // a directory's size and time change with its bytecode
+			buf = binary.LittleEndian.AppendUint64(buf, uint64(e.info.Size()))
+			buf = binary.LittleEndian.AppendUint64(buf, uint64(e.info.ModTime().UnixNano()))
+			inode, changed := FileTimes(e.info)
 			buf = binary.LittleEndian.AppendUint64(buf, inode)
 			buf = binary.LittleEndian.AppendUint64(buf, uint64(changed.UnixNano()))
-			if changed.After(l.newest) && !isBytecode(rel) {
+			if changed.After(l.newest) {
 				l.newest = changed
 			}
 		}
-		if !isBytecode(rel) {
-			mark.Write(buf)
-		}
-		return nil
-	})
-	if err != nil {
-		return nil, fmt.Errorf("list %s: %w", dir, err)
+		mark.Write(buf)
 	}
 	l.Fingerprint = [sha256.Size]byte(mark.Sum(nil))
 	return l, nil
 }
 
-// pack writes the archive to w and, if identity is not nil, the input of
-// Summary.Identity to it. root and dir are the paths that are rewritten in the files.
-func (l *Listing) pack(ctx context.Context, root, dir string, w io.Writer, identity hash.Hash) error {
-	t := tar.NewWriter(w)
-	for _, e := range l.entries {
-		if err := ctx.Err(); err != nil {
+// addFolder adds the entries whose names begin with prefix, in the order of filepath.WalkDir.
+func (l *Listing) addFolder(ctx context.Context, prefix string, withBytecode bool) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	infos, err := readFolder(l.dir + "/" + prefix)
+	if err != nil {
+		return err
+	}
+	for _, info := range infos {
+		isSpecial := info.Mode().Type()&^(fs.ModeDir|fs.ModeSymlink) != 0 // sockets and pipes are not copied
+		if isSpecial || (info.Name() == "__pycache__" && !withBytecode) {
+			continue
+		}
+		e := entry{prefix + info.Name(), info}
+		l.entries = append(l.entries, e)
+		if !info.IsDir() {
+			continue
+		}
+		if err := l.addFolder(ctx, e.rel+"/", withBytecode); err != nil {
 			return err
 		}
-		if err := l.addToArchive(t, root, dir, e, identity); err != nil {
-			return fmt.Errorf("pack %s: %w", filepath.Join(l.dir, e.rel), err)
-		}
 	}
-	return t.Close()
+	return nil
+}
+
+// readFolder returns the entries sorted by name. Unlike os.ReadDir, it does not resolve the folder's path again for each.
+func readFolder(dir string) ([]fs.FileInfo, error) {
+	f, err := os.OpenFile(dir, os.O_RDONLY|syscall.O_DIRECTORY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close() // opened for reading
+	infos, err := f.Readdir(0)
+	slices.SortFunc(infos, func(a, b fs.FileInfo) int { return strings.Compare(a.Name(), b.Name()) })
+	return infos, err
+}
+
+// toolCaches are the folders in node_modules to which bundlers and compilers write whenever they run.
+var toolCaches = []string{".cache", ".vite", ".vite-temp", ".tmp"}
+
+// MustBeCopied reports whether tasks would write to the environment, or reach the original project through it, if they
+// used it in place.
+func (l *Listing) MustBeCopied() bool {
+	if filepath.Base(l.dir) != "node_modules" {
+		return false
+	}
+	return slices.ContainsFunc(l.entries, func(e entry) bool {
+		if e.info.Mode()&fs.ModeSymlink == 0 || strings.Count(e.rel, "/") > 1 {
+			return slices.Contains(toolCaches, e.rel)
+		}
+		target, _ := os.Readlink(filepath.Join(l.dir, e.rel)) // as to a member of a workspace
+		return !filepath.IsAbs(target) && !filepath.IsLocal(filepath.Join(filepath.Dir(e.rel), target))
+	})
 }

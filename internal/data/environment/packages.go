@@ -32,11 +32,28 @@ type Package struct {
 	sum hash.Hash
 }
 
-// ListPackages returns the packages of a Python environment, or nil for any other. With a listing, their digests cover
-// the sizes and times of all files; without one, only what installers have recorded.
+// PackageFolders returns those in which installers add and remove entries, whatever they install.
+func PackageFolders(dir string) (folders []string) {
+	if filepath.Base(dir) == "node_modules" {
+		return []string{dir}
+	}
+	for _, pattern := range []string{sitePattern, "conda-meta"} {
+		matches, _ := fs.Glob(os.DirFS(dir), pattern) // the pattern is valid
+		for _, match := range matches {
+			folders = append(folders, filepath.Join(dir, match))
+		}
+	}
+	return folders
+}
+
+const sitePattern = "lib/python*/site-packages"
+
+// ListPackages returns the packages of an environment. With a listing, their digests cover the sizes and times of all
+// files; without one, only what installers have recorded. An environment without Python has only the package
+// without a name, and without a listing none.
 func ListPackages(dir string, listing *Listing) []*Package {
-	sites, _ := fs.Glob(os.DirFS(dir), "lib/python*/site-packages") // the pattern is valid
-	if len(sites) == 0 {
+	sites, _ := fs.Glob(os.DirFS(dir), sitePattern) // the pattern is valid
+	if len(sites) == 0 && listing == nil {
 		return nil
 	}
 	rest := &Package{ActsWithoutImport: true, sum: sha256.New()}

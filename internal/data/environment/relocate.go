@@ -20,17 +20,16 @@ func rewriter(start, dir, rel string, info fs.FileInfo) func(string) string {
 	if info.Size() > maxRewritten {
 		return nil
 	}
-	root, name := ProjectOf(start, dir), filepath.Base(rel)
-	parent := filepath.Join(dir, filepath.Dir(rel))
+	folder, name := filepath.Split(rel)
 	switch {
-	case filepath.Dir(rel) == "bin" && name == "activate":
+	case folder == "bin/" && name == "activate":
 		return func(s string) string { return relocateActivate(s, start, dir) }
-	case filepath.Dir(rel) == "bin" && info.Mode()&0o111 != 0:
+	case folder == "bin/" && info.Mode()&0o111 != 0:
 		return func(s string) string { return relocateShebang(s, dir) }
 	case strings.HasSuffix(name, ".pth") || strings.HasSuffix(name, ".egg-link"):
-		return func(s string) string { return relocatePathFile(s, root, parent) }
+		return func(s string) string { return relocatePathFile(s, ProjectOf(start, dir), filepath.Join(dir, folder)) }
 	case strings.HasPrefix(name, "__editable__") && strings.HasSuffix(name, ".py"):
-		return func(s string) string { return relocateFinder(s, root, parent) }
+		return func(s string) string { return relocateFinder(s, ProjectOf(start, dir), filepath.Join(dir, folder)) }
 	}
 	return nil
 }
@@ -142,6 +141,23 @@ func EditableDirs(root, dir string) (project, outside []string) {
 			}
 		}
 	}
+	visitEditablePaths(dir, "__editable__", add)
+	return project, outside
+}
+
+// EditablePaths returns the search paths, packages and modules inside the project root that the environment imports.
+func EditablePaths(root, dir string) (paths []string) {
+	visitEditablePaths(dir, "editable_", func(module, _ string) { // hatch and pdm write _editable_impl_NAME.py
+		if isInside(module, root) && !isInside(module, dir) {
+			paths = append(paths, strings.TrimSuffix(module, "/__init__.py"))
+		}
+	})
+	return paths
+}
+
+// visitEditablePaths visits each text of an editable install that may be a path, with the search path that has it.
+// It reads .pth files, and the modules that have finderMark in their names.
+func visitEditablePaths(dir, finderMark string, add func(module, from string)) {
 	files, _ := filepath.Glob(filepath.Join(dir, "lib", "python*", "site-packages", "*"))
 	for _, path := range files {
 		name := filepath.Base(path)
@@ -151,13 +167,12 @@ func EditableDirs(root, dir string) (project, outside []string) {
 				p := strings.TrimRight(line, "/ \r\n")
 				add(p, p)
 			}
-		case strings.HasPrefix(name, "__editable__") && strings.HasSuffix(name, ".py"):
+		case strings.Contains(name, finderMark) && strings.HasSuffix(name, ".py"):
 			for part := range strings.SplitSeq(readSmall(path), "'") {
 				add(part, filepath.Dir(part))
 			}
 		}
 	}
-	return project, outside
 }
 
 func isInside(path, root string) bool {

@@ -3,14 +3,16 @@
 package environment
 
 import (
+	"archive/tar"
 	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"io"
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/volley-batch/volley/internal/sys/atomicfile"
@@ -19,7 +21,7 @@ import (
 
 // Summary describes an environment in a job's spec.
 type Summary struct {
-	// Digest and Size are those of the archive.
+	// Digest and Size are those of the archive, if Pack has made one of these files. Otherwise they are zero.
 	Digest []byte
 	Size   int64
 	// Identity stands for the environment in the job's identity.
@@ -45,31 +47,109 @@ const packVersion = 1
 // Sum computes the summary of the environment in dir, or reads it from the
 // directory cache, which need not exist. An empty cache disables caching.
 func Sum(ctx context.Context, root, dir, cache string, l *Listing) (*Summary, error) {
+	file := summaryFile(root, dir, cache, l)
+	if s := readSummary(file, l); s != nil {
+		return s, nil
+	}
+	begun := time.Now()
+	identity, err := l.identify(ctx, root, dir)
+	if err != nil {
+		return nil, err
+	}
+	s := &Summary{Identity: identity}
+	writeSummary(file, l, begun, s)
+	return s, nil
+}
+
+// identify returns Summary.Identity. Changing its encoding runs all tasks of all users again.
+func (l *Listing) identify(ctx context.Context, root, dir string) ([]byte, error) {
+	identity := sha256.New()
+	recorded := readRecordedDigests(l)
+	buf := make([]byte, copyBufferBytes)
+	for _, e := range l.entries {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		if isBytecode(e.rel) {
+			continue
+		}
+		h, err := l.header(dir, e)
+		if err != nil {
+			return nil, err
+		}
+		note := func(kind, value string) { fmt.Fprintf(identity, "%s %q %o %q\n", kind, h.Name, h.Mode&0o111, value) }
+		switch digest := recorded.find(e); {
+		case h.Typeflag == tar.TypeDir:
+			note("directory", "")
+		case h.Typeflag == tar.TypeSymlink:
+			note("link", h.Linkname)
+		case filepath.Base(e.rel) == "pyvenv.cfg": // it records where and by whom the environment was made
+		case digest != nil && rewriter(root, dir, e.rel, e.info) == nil:
+			note("file", string(digest))
+		default:
+			sum := sha256.New()
+			if err := l.copyFile(sum, buf, root, dir, e, func(int64) error { return nil }); err != nil {
+				return nil, fmt.Errorf("read %s: %w", filepath.Join(l.dir, e.rel), err)
+			}
+			note("file", string(sum.Sum(nil)))
+		}
+	}
+	return identity.Sum(nil), nil
+}
+
+// DefaultCacheDir returns the user's directory for the cache of Sum and Pack, or "" if there is none.
+func DefaultCacheDir() string {
+	dir, err := os.UserCacheDir()
+	if err != nil || strings.TrimSpace(dir) == "" {
+		return ""
+	}
+	return filepath.Join(dir, "volley", "environments")
+}
+
+// summaryFile returns where the cache has a summary; empty: there is no cache.
+func summaryFile(root, dir, cache string, l *Listing) string {
+	if cache == "" {
+		return ""
+	}
 	key := root + "\x00" + dir
 	if dir != l.dir {
 		key += "\x00" + l.dir
 	}
 	place := sha256.Sum256([]byte(key))
-	file := filepath.Join(cache, hex.EncodeToString(place[:8])+".json")
-	if cache != "" {
-		var r cacheEntry
-		if src, err := os.ReadFile(file); err == nil && json.Unmarshal(src, &r) == nil && r.Version == packVersion && bytes.Equal(r.Mark, l.Fingerprint[:]) && len(r.Digest) == sha256.Size {
-			return &Summary{Digest: r.Digest, Size: r.Size, Identity: r.Identity}, nil
-		}
+	return filepath.Join(cache, hex.EncodeToString(place[:8])+".json")
+}
+
+// readSummary returns nil unless the file has the summary of the listed files.
+func readSummary(file string, l *Listing) *Summary {
+	var r cacheEntry
+	src, err := os.ReadFile(file)
+	if err == nil {
+		err = json.Unmarshal(src, &r)
 	}
-	begun := time.Now()
-	archive, identity := &countingWriter{Writer: sha256.New()}, sha256.New()
-	if err := l.pack(ctx, root, dir, archive, identity); err != nil {
-		return nil, err
+	if err != nil {
+		return nil
 	}
-	s := &Summary{Digest: archive.Writer.(interface{ Sum([]byte) []byte }).Sum(nil), Size: archive.n, Identity: identity.Sum(nil)}
-	if cache != "" && begun.Sub(l.newest) > minCachedAge {
-		src, err := json.Marshal(cacheEntry{packVersion, l.Fingerprint[:], s.Identity, s.Digest, s.Size})
-		if err == nil && os.MkdirAll(cache, 0o700) == nil {
-			_ = atomicfile.WriteNoSync(file, src, 0o600) // the next call computes it again
-		}
+	if r.Version != packVersion || !bytes.Equal(r.Mark, l.Fingerprint[:]) || len(r.Identity) != sha256.Size {
+		return nil
 	}
-	return s, nil
+	if len(r.Digest) != sha256.Size {
+		return &Summary{Identity: r.Identity}
+	}
+	return &Summary{Digest: r.Digest, Size: r.Size, Identity: r.Identity}
+}
+
+// writeSummary caches a summary of files that were read after begun.
+func writeSummary(file string, l *Listing, begun time.Time, s *Summary) {
+	if file == "" || begun.Sub(l.newest) <= minCachedAge {
+		return
+	}
+	src, err := json.Marshal(cacheEntry{packVersion, l.Fingerprint[:], s.Identity, s.Digest, s.Size})
+	if err == nil {
+		err = os.MkdirAll(filepath.Dir(file), 0o700)
+	}
+	if err == nil {
+		_ = atomicfile.WriteNoSync(file, src, 0o600) // the next call computes it again
+	}
 }
 
 // originLine matches where the activate script of venv, virtualenv or uv names its environment.
@@ -91,16 +171,6 @@ func IdentityBeforeMove(ctx context.Context, root, cache string, l *Listing) ([]
 		return nil, err
 	}
 	return s.Identity, nil
-}
-
-type countingWriter struct {
-	io.Writer
-	n int64
-}
-
-func (c *countingWriter) Write(b []byte) (int, error) {
-	c.n += int64(len(b))
-	return c.Writer.Write(b)
 }
 
 func readSmall(path string) string {

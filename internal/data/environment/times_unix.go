@@ -18,3 +18,9 @@ func FileTimes(info fs.FileInfo) (inode uint64, changed time.Time) {
 	}
 	return 0, info.ModTime()
 }
+
+// hasOtherNames reports whether a file has several hard links.
+func hasOtherNames(info fs.FileInfo) bool {
+	s, ok := info.Sys().(*syscall.Stat_t)
+	return ok && s.Nlink > 1
+}

@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/internal/sys/statcache"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
+	"github.com/volley-batch/volley/internal/data/environment"
 )
 
 // The statcache.Facts.Flags of a file. Its Mark is the secretsMark of the last secrets that were not found in it.
@@ -164,9 +165,5 @@ func (s secretFinder) find(ctx context.Context, abs string, info fs.FileInfo) st
 // defaultCacheDir returns the directory for cached digests, or "" if there is
 // none.
 func defaultCacheDir() string {
-	dir, err := os.UserCacheDir()
-	if err != nil || strings.TrimSpace(dir) == "" {
-		return ""
-	}
-	return filepath.Join(dir, "volley", "environments")
+	return environment.DefaultCacheDir()
 }

@@ -82,18 +82,7 @@ func (d *digester) nonFileInput(ctx context.Context, it *inputItem) (*volleyv1.I
 		if it.size > d.o.ArchiveBytes {
 			return d.largeEnvironmentInput(it), nil
 		}
-		s, err := environment.Sum(ctx, d.dir, it.abs, d.o.CacheDir, it.listing)
-		if err != nil {
-			return nil, err
-		}
-		if it.identityBeforeMove, err = environment.IdentityBeforeMove(ctx, d.dir, d.o.CacheDir, it.listing); err != nil {
-			return nil, err
-		}
-		if d.inPlace {
-			in.Directory, in.External, in.Digest, in.Size = true, it.abs, s.Identity, s.Size
-			return in, nil
-		}
-		in.Archive, in.Digest, in.Size, in.Identity = true, s.Digest, s.Size, s.Identity
+		return d.environmentInput(ctx, it)
 	case externalDirectory:
 		return externalInput(ctx, it)
 	case outputLink:
@@ -113,13 +102,42 @@ func (d *digester) nonFileInput(ctx context.Context, it *inputItem) (*volleyv1.I
 	return in, nil
 }
 
+// environmentInput returns the Input of an environment that is small enough to travel. It is not packed yet, and
+// Loaded.UseEnvironmentsInPlace may spare it that.
+func (d *digester) environmentInput(ctx context.Context, it *inputItem) (*volleyv1.Input, error) {
+	s, err := project.Remember(d.o.Cache, "summary for "+d.dir, it.abs, func() (*environment.Summary, error) {
+		return environment.Sum(ctx, d.dir, it.abs, d.o.CacheDir, it.listing)
+	})
+	if err != nil {
+		return nil, err
+	}
+	it.identityBeforeMove, err = project.Remember(d.o.Cache, "identity before a move for "+d.dir, it.abs, func() ([]byte, error) {
+		return environment.IdentityBeforeMove(ctx, d.dir, d.o.CacheDir, it.listing)
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case d.inPlace:
+		return environmentInPlace(it, s.Identity), nil
+	case s.Digest == nil: // no coordinator has a blob with this digest, so the upload packs the environment, and corrects it
+		return &volleyv1.Input{Path: it.name, Archive: true, Digest: s.Identity, Size: it.size, Identity: s.Identity}, nil
+	default:
+		return &volleyv1.Input{Path: it.name, Archive: true, Digest: s.Digest, Size: s.Size, Identity: s.Identity}, nil
+	}
+}
+
+// environmentInPlace returns the Input of an environment to which tasks get a link.
+func environmentInPlace(it *inputItem, identity []byte) *volleyv1.Input {
+	return &volleyv1.Input{Path: it.name, Digest: identity, Size: it.size, Directory: true, External: it.abs}
+}
+
 // largeEnvironmentInput returns the Input of an environment that is used in
 // place: copying it to a node would take too long, and each job would store it
 // again.
 func (d *digester) largeEnvironmentInput(it *inputItem) *volleyv1.Input {
 	l := it.listing
 	sum := sha256.Sum256(append([]byte("volley external environment 1\x00"+it.name+"\x00"), l.Fingerprint[:]...))
-	return &volleyv1.Input{Path: it.name, Digest: sum[:], Size: l.Bytes, Directory: true, External: it.abs}
+	return environmentInPlace(it, sum[:])
 }
 
 // externalInput returns the Input of an external directory. Its digest covers
