@@ -146,6 +146,10 @@ func (in *Instance) OnlyNode() bool {
 	return in.owner != nil && in.worker != nil && in.owner.listen == ""
 }
 
+// KeepsTasksHere reports whether the folder's own worker runs all jobs that name no pool or queue, as things are now.
+// It is false for an owner before 0.5.0, whose worker does not watch the environments that tasks use in place.
+func (in *Instance) KeepsTasksHere() bool { return !in.endpoint.Serves && in.endpoint.RecordsWorker }
+
 // WantedPools tells which pools may have machines now, see HoldPool. Those of the others are being ended.
 func (in *Instance) WantedPools() func(pool string) bool { return findWantedPools(in.dir, in.endpoint) }
 

@@ -33,7 +33,6 @@ type execution struct {
 	recordsPath   string           // file with its records; empty: none
 	stragglers    bool             // processes that can use dir may have outlived the first
 	staleResults  selfreport.Stamp // of a results.json that existed before the start
-	changedInput  string           // an input that differed from the submitted one at the start
 	foundOutputs  bool             // it began with outputs from its checkpoint; set when it has ended
 	socket        string           // path of the task's socket; empty: none
 	unsetVariable string           // warning about a parameter that no variable can hold; empty: none

@@ -4,13 +4,16 @@ package executor
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"slices"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/volley-batch/volley/internal/job/ownfiles"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -46,8 +49,12 @@ func ownInputsOf(spec *volleyv1.JobSpec, index uint64) *volleyv1.TaskInputs {
 	return nil
 }
 
-// explainLostInput replaces the error of a fetch if the input is an output of another job, and is gone.
+// explainLostInput replaces the error of a fetch if the input is an environment or an output of another job, and is gone.
 func explainLostInput(spec *volleyv1.JobSpec, in *volleyv1.Input, err error) error {
+	isLocalJob := len(spec.GetBaseEnv()) > 0 && spec.GetPlacement().GetPool() == ""
+	if isLocalJob && errors.Is(err, fs.ErrNotExist) && ownfiles.ListPackages(spec)[in.GetPath()] != nil {
+		return fmt.Errorf("the job uses the environment %s in place, and this node does not have it: run the job file again", in.GetExternal())
+	}
 	isInput := func(f *volleyv1.OutputFile) bool { return bytes.Equal(f.GetDigest(), in.GetDigest()) }
 	hasInput := func(t *volleyv1.TaskInputs) bool { return slices.ContainsFunc(t.GetFiles(), isInput) }
 	ofJobs := spec.GetJobInputs()

@@ -25,7 +25,6 @@ import (
 	"github.com/volley-batch/volley/internal/sys/hostcache"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
-	"github.com/volley-batch/volley/worker/inputcheck"
 	"github.com/volley-batch/volley/worker/multinode"
 	"github.com/volley-batch/volley/worker/runner"
 	"github.com/volley-batch/volley/worker/script"
@@ -142,14 +141,14 @@ type Prepared struct {
 	gpusByNumber bool // see GpuRequest.by_number
 
 	inputs           []*volleyv1.Input
-	fetchedInputs    []*volleyv1.Input   // those that the job holds in the store of inputs
-	external         []string            // files and directories of the machine that tasks use in place
-	files            []string            // path of the content of each input; empty: see stage.NewProjectWithBlobs
-	checkpointDir    string              // left out of the project; empty: the job has no checkpoints
-	project          *stage.Project      // of the inputs
-	inputCheck       *inputcheck.Checker // of the inputs that tasks use in place
-	writeRecords     bool                // each task gets a file with its records
-	readsRecordsFile bool                // the program is expected to take its records from that file
+	fetchedInputs    []*volleyv1.Input // those that the job holds in the store of inputs
+	external         []string          // files and directories of the machine that tasks use in place
+	files            []string          // path of the content of each input; empty: see stage.NewProjectWithBlobs
+	checkpointDir    string            // left out of the project; empty: the job has no checkpoints
+	project          *stage.Project    // of the inputs
+	inputChecks      inputChecks
+	writeRecords     bool // each task gets a file with its records
+	readsRecordsFile bool // the program is expected to take its records from that file
 	recordsName      string
 	fusable          bool
 	// bisectOnFailure: the coordinator would not retry some or all failures, so the worker bisects a

@@ -65,6 +65,8 @@ type preparer struct {
 	// streaming has an element while small files arrive together, so that jobs with the same files fetch them once.
 	streaming chan struct{}
 
+	environments inputcheck.Environments
+
 	// shellDir holds the program with which ranks start programs on other nodes; empty: they cannot. It is
 	// set up for the first job that needs it. portableDir is the same for tasks in images.
 	shellOnce, portableOnce sync.Once
@@ -245,8 +247,8 @@ func (p *preparer) prepareInputs(ctx context.Context, j *Job, prep *Prepared) er
 			return errors.Join(err, p.stage.Release(prep.fetchedInputs))
 		}
 	}
-	if checker := inputcheck.NewForJob(ctx, watched, j.Spec); checker != nil {
-		prep.inputCheck = checker
+	prep.inputChecks = newInputChecks(ctx, p, j.Spec, prep, watched)
+	if checker := prep.inputChecks.files; checker != nil {
 		p.wg.Go(func() { checker.Changed() }) // the first check reads the files, and no task needs it before its end
 	}
 	return nil

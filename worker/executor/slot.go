@@ -25,7 +25,6 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/devices"
-	"github.com/volley-batch/volley/worker/inputcheck"
 	"github.com/volley-batch/volley/worker/limit"
 	"github.com/volley-batch/volley/worker/multinode"
 	"github.com/volley-batch/volley/worker/output"
@@ -88,9 +87,10 @@ type Slot struct {
 	replacements warm.Replacements // of the processes of prep
 
 	// Of the current process.
-	current execution
-	spec    runner.Spec
-	saver   *saver.Saver // nil: the task has no checkpoints
+	current    execution
+	spec       runner.Spec
+	startCheck startCheck
+	saver      *saver.Saver // nil: the task has no checkpoints
 	// leftStablePath is where the last process ran, until removeDeadLink.
 	leftStablePath string
 	errPath        string // file of its standard error, if it has a checkpoint hook
@@ -304,6 +304,7 @@ func (s *Slot) prepareForJob(t *Task) error {
 	s.command.prep = t.Prepared
 	s.command.env.SetBase(t.Prepared.baseEnv)
 	s.point = sharding.Point{}
+	s.startCheck = startCheck{}
 	if t.Prepared.records != nil {
 		reader, err := t.Prepared.records.newReader(s.p.ctx)
 		if err != nil {
@@ -364,7 +365,7 @@ func (s *Slot) runCurrent(r *Result) {
 		s.endSaving(c, r)
 		s.notes.end(s, c, true, false)
 	} else {
-		c.changedInput = s.prep.inputCheck.ChangedRecently()
+		s.startCheck = s.prep.inputChecks.checkAtStart()
 		s.execute(c, r)
 		if c.mapTask != nil {
 			c.mapTask.part.stage(c, r, false)
@@ -908,9 +909,7 @@ func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
 		if awsid.RunsAsOnAws(c.task.Spec) {
 			r.Reason = "" // on AWS it is normal that the files and processes of a container go with it
 		}
-		if path := cmp.Or(s.prep.inputCheck.Changed(), c.changedInput); path != "" {
-			r.Reason = strings.TrimPrefix(r.Reason+"; "+inputcheck.Remark(path), "; ") // first, so that it is never truncated
-		}
+		r.noteChangedInput(s.prep.inputChecks.findChange(s.startCheck, s.reads.observer)) // first, so that it is never truncated
 	}
 	recycled := c.ownDir && c.homeDir == "" && c.staleResults == selfreport.Stamp{} && s.workdir.Recycle(c.attemptDir, c.stragglers)
 	if recycled {

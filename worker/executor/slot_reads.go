@@ -52,7 +52,7 @@ func (r *slotReads) beginTask(p *Processes, t *Task) {
 		if tracksReads(t.Spec) {
 			t.job.recorderOnce.Do(func() {
 				if t.Spec.GetWorkdir() != "" {
-					t.Prepared.inputCheck.Changed() // its first check opens every input, which is no task's doing
+					t.Prepared.inputChecks.files.Changed() // its first check opens every input, which is no task's doing
 				}
 				t.job.recorder = taskreads.NewRecorder(t.Spec)
 				t.job.recorder.Node = nodefacts.NewRecorder(context.Background(), t.Spec, taskUser(p, &outputfiles.Dir{}, "").Call)

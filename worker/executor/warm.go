@@ -290,6 +290,7 @@ func (x *warmRun) start() (err error) {
 		return err
 	}
 	x.tellRestart()
+	s.startCheck = s.prep.inputChecks.checkAtStart()
 	if w.proc, err = s.launcher.start(); err != nil {
 		return err
 	}

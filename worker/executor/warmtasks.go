@@ -151,6 +151,9 @@ func (ts *warmTasks) end(which func(*warmTask) bool, how Result) {
 		}
 	}
 	ts.takeShare(&how, uint64(len(ending)))
+	if how.succeeded() {
+		how.noteChangedInput(s.prep.inputChecks.findChange(s.startCheck, s.reads.observer))
+	}
 	for _, t := range ending {
 		r := how
 		how.StartedAt = how.StartedAt.Add(how.Duration)

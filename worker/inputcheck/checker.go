@@ -27,6 +27,8 @@ const (
 	maxRead = 64 << 20
 	// maxAge is how old an answer of ChangedRecently may be.
 	maxAge = time.Second
+	// fileClockTick is how much earlier than it happened a file system may date a change.
+	fileClockTick = 10 * time.Millisecond
 )
 
 // Checker checks the inputs of one job. Its methods may be called concurrently. A nil Checker has
@@ -48,13 +50,7 @@ func New(ctx context.Context, inputs []*volleyv1.Input) *Checker { return NewFor
 // nil: there are none.
 func NewForJob(ctx context.Context, inputs []*volleyv1.Input, spec *volleyv1.JobSpec) *Checker {
 	p := spec.GetProvenance()
-	skipped := map[string]bool{} // by name
-	for _, path := range p.GetOutputs() {
-		skipped[path] = true
-	}
-	for _, w := range p.GetWatched() {
-		skipped[w.GetPath()] = skipped[w.GetPath()] || w.GetMayWrite()
-	}
+	skipped := findWrittenPaths(p)
 	c := &Checker{ctx: ctx}
 	add := func(name string, in *volleyv1.Input) {
 		if !skipped[name] && !provenance.Ignores(p.GetIgnore(), name) {
@@ -79,6 +75,18 @@ func NewForJob(ctx context.Context, inputs []*volleyv1.Input, spec *volleyv1.Job
 		return nil
 	}
 	return c
+}
+
+// findWrittenPaths returns the names of the paths that are expected to change.
+func findWrittenPaths(p *volleyv1.Provenance) map[string]bool {
+	written := map[string]bool{}
+	for _, path := range p.GetOutputs() {
+		written[path] = true
+	}
+	for _, w := range p.GetWatched() {
+		written[w.GetPath()] = written[w.GetPath()] || w.GetMayWrite()
+	}
+	return written
 }
 
 // ChangedRecently is Changed for the start of a task: the answer may be a second old. It does not wait for

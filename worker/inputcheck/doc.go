@@ -1,10 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package inputcheck notices changes to the input files that tasks use in place, where anybody may
-// change them after the job was submitted. Later jobs may reuse a result only if these files were
-// as submitted at the start and at the end of its task.
+// Package inputcheck notices changes to what tasks use in place, where anybody may change it after the job was
+// submitted. Later jobs may reuse a result only if no such change can have reached its task.
 //
-// A file is read once for each size and modification time that it has, and one check serves all
-// tasks that wait for it. Directories are not checked: they are environments and the like, with
-// thousands of files.
+// A [Checker] has the files that all tasks read in place. They must be as submitted at the start and at the end of a
+// task. A file is read once for each size and modification time that it has, and one check serves all tasks that wait
+// for it. Folders of data are not checked, since they may have millions of files.
+//
+// [Originals] has the files of which tasks get copies. It is asked only about those that a task has read in place all
+// the same, which package taskreads tells.
+//
+// [Packages] has the environments. An install changes the time of a package folder, so one stat before and after each
+// task finds it. An edit by hand is only found by listing all files, which is done when a task ends, but for at most a
+// twentieth of the time. So an edit can go unnoticed by a task that is shorter than twenty listings.
 package inputcheck

@@ -100,6 +100,11 @@ func (s *Session) IsOwner() bool { return s.IsLocal() && s.instance().IsOwner() 
 // OnlyNode reports whether no worker but the one in this process can join.
 func (s *Session) OnlyNode() bool { return s.IsLocal() && s.instance().OnlyNode() }
 
+// KeepsTasksHere is that of embedded.Instance, for a folder whose coordinator is on this machine.
+func (s *Session) KeepsTasksHere() bool {
+	return s.hasLocalCoordinator() && s.instance().KeepsTasksHere()
+}
+
 // Failed delivers the error with which the coordinator or the worker of this process has stopped.
 func (s *Session) Failed() <-chan error {
 	if s.conn == nil {

@@ -41,6 +41,7 @@ type Folder interface {
 	LentDir() string
 	IsOwner() bool
 	OnlyNode() bool
+	KeepsTasksHere() bool
 }
 
 // Submitter gives jobs to one coordinator. Only Client is required.
@@ -135,7 +136,7 @@ func (s *Submitter) trackReads(ctx context.Context, j *Job) (warnings []string, 
 	}
 	for _, part := range j.withSteps() {
 		spec, comparesNow := part.Spec, j.Reuses() && !j.options.Stored
-		o := jobfile.TrackingOptions{Remote: s.Embedded == nil || spec.GetPlacement().GetPool() != "", Jobs: shares}
+		o := jobfile.TrackingOptions{Remote: s.Embedded == nil || spec.GetPlacement().GetPool() != "", Jobs: shares, IsStored: j.options.Stored}
 		mayRunElsewhere := o.Remote || cmp.Or(spec.GetQueue(), builtin.Queue) != builtin.Queue
 		isReusable := spec.GetProvenance().GetWatchedAt() != 0 && spec.GetFlow() == nil && spec.GetAws() == nil
 		if !part.CanTrackReads() && (!isReusable || !comparesNow && !mayRunElsewhere) {
@@ -159,6 +160,9 @@ func (s *Submitter) trackReads(ctx context.Context, j *Job) (warnings []string, 
 			o.UsedInPlace = earlier.GetUsedInPlace()
 			if err := part.TrackReads(ctx, o); err != nil {
 				return nil, err
+			}
+			if !mayRunElsewhere && s.Embedded.KeepsTasksHere() {
+				part.UseEnvironmentsInPlace()
 			}
 		}
 		if mayRunElsewhere || earlier.GetHasNodeFacts() {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
+	"github.com/volley-batch/volley/internal/data/environment"
 	"github.com/volley-batch/volley/internal/data/table"
 	"github.com/volley-batch/volley/internal/job/binding"
 	"github.com/volley-batch/volley/internal/job/project"
@@ -267,6 +268,9 @@ func hasChangedPaths(ctx context.Context, spec *volleyv1.JobSpec, isOwn func(pat
 		}
 	}
 	return slices.ContainsFunc(spec.GetInputs(), func(in *volleyv1.Input) bool {
+		if p.GetTracking().GetLateChanges() != nil && environment.Is(in.GetExternal()) {
+			return false // the workers watch it, and its folders change with their bytecode
+		}
 		return in.GetExternal() != "" && !watched[sharding.InputName(in)] && hasChanged(in.GetExternal(), in.GetSize() > 0, p.GetWatchedAt())
 	})
 }

@@ -16,11 +16,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/volley-batch/volley/internal/data/environment"
 	"github.com/volley-batch/volley/internal/job/project"
 	"github.com/volley-batch/volley/internal/sys/statcache"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
-	"github.com/volley-batch/volley/internal/data/environment"
 )
 
 // The statcache.Facts.Flags of a file. Its Mark is the secretsMark of the last secrets that were not found in it.

@@ -148,7 +148,8 @@ type Loaded struct {
 	// programs is what TrackReads needs; nil: there is nothing to track, or it was called.
 	programs *programInputs
 	// largeInputs are for UnsentData.
-	largeInputs []*LargeData
+	largeInputs    []*LargeData
+	environmentUse environmentUse
 }
 
 // InputFile is the location of one of Spec.Inputs on this machine.
@@ -271,6 +272,23 @@ func (l *Loaded) TrackReads(ctx context.Context, o TrackingOptions) error {
 	l.programs = nil
 	tracker.completeSpec(ctx)
 	return ctx.Err()
+}
+
+// UseEnvironmentsInPlace gives tasks links to the project's environments in place of copies, as far as that is safe. It
+// is for a job that runs only on this machine, and is called after TrackReads. The job's identity stays the same.
+func (l *Loaded) UseEnvironmentsInPlace() {
+	if l.Spec.GetProvenance().GetTracking().GetLateChanges() == nil { // nobody would tell of an install
+		return
+	}
+	for _, it := range l.environmentUse.linkable {
+		i := slices.IndexFunc(l.Inputs, func(file InputFile) bool { return file.Path == it.abs })
+		l.Spec.Inputs[i] = environmentInPlace(it, it.input.GetIdentity())
+		sharding.EscapeNames(l.Spec.Inputs[i])
+		l.Inputs[i].External = true
+		for _, w := range l.Spec.GetProvenance().GetWatched() {
+			w.Copied = w.GetCopied() && w.GetPath() != it.input.GetPath()
+		}
+	}
 }
 
 // UnsentData returns the inputs and records that tasks would use in place, and that can be sent instead.

@@ -184,6 +184,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	out.SendPolicy = sendPolicyOf(root)
 	out.largeInputs = findLargeInputs(l.programs, withLitter, sendPolicyOf(root))
 	out.EnvironmentFiles = environmentFiles
+	out.environmentUse = findEnvironmentUse(l.programs, inputs, texts)
 	out.SbatchOptions = sbatchOptions
 	spec.FindsOpened = true
 	for _, it := range withLitter {

@@ -552,8 +552,9 @@ func (pi *programInputs) addFoundEnvironment(found project.Found, n *node, path 
 	if pi.contains(found.Path) {
 		pi.inputs.addEnvironment(found.Path, n, path)
 	} else if pi.inputs.items[found.Path] == nil {
+		identity := rememberFact(pi.o.Cache, "installed packages", found.Path, func() []byte { return installedPackages(found.Path) })
 		pi.inputs.items[found.Path] = &inputItem{
-			abs: found.Path, name: outsideName(found.Path), at: n, path: path, why: pi.inputs.currentReason(), kind: watchedDirectory, identity: installedPackages(found.Path), opened: true,
+			abs: found.Path, name: outsideName(found.Path), at: n, path: path, why: pi.inputs.currentReason(), kind: watchedDirectory, identity: identity, opened: true,
 		}
 	}
 }

@@ -24,6 +24,12 @@ type programText struct {
 	isShell    bool
 }
 
+// isScript reports whether the text consists of commands.
+func (t programText) isScript() bool { return t.isShell || t.name == commandText }
+
+// commandText is the name of the programText with the job's command.
+const commandText = "the command"
+
 // readProgramTexts returns the command first.
 func readProgramTexts(spec *volleyv1.JobSpec, inputs []*inputItem) []programText {
 	commands := []string{spec.GetRun() + strings.Join(spec.GetCommand(), " ")}
@@ -32,7 +38,7 @@ func readProgramTexts(spec *volleyv1.JobSpec, inputs []*inputItem) []programText
 	}
 	command := strings.Join(commands, "\n")
 	script, err := sharding.ScriptOf(spec.GetRun())
-	texts := []programText{{"the command", withoutCommentLines(command), err == nil && script.Shell}}
+	texts := []programText{{commandText, withoutCommentLines(command), err == nil && script.Shell}}
 	left := int64(maxSearchedBytes)
 	for _, it := range inputs {
 		ext := path.Ext(it.name)

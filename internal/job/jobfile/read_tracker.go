@@ -24,6 +24,8 @@ type TrackingOptions struct {
 	// UsedInPlace is as in PlanJobResponse, and Remote as in ReadTracking.
 	UsedInPlace []string
 	Remote      bool
+	// IsStored says that a schedule will submit the job.
+	IsStored bool
 	// Jobs is how many steps of a flow share the limit on files. They must for a coordinator that knows no trees of inputs.
 	Jobs int
 }
@@ -61,13 +63,18 @@ func (t *readTracker) completeSpec(ctx context.Context) {
 			}
 			if it.kind == packageEnvironment || it.kind == watchedDirectory && !it.incidental {
 				tracking.Packages = append(tracking.Packages, rememberFact(t.o.Cache, "packages", it.abs, func() []*volleyv1.InstalledPackage {
-					return listPackages(sharding.InputName(in), it)
+					return provenance.ListPackages(sharding.InputName(in), it.abs, it.listing)
 				})...)
 			}
 		}
 		usesPython = usesPython || strings.HasSuffix(it.name, ".py") || strings.HasSuffix(it.name, ".ipynb")
 	}
-	tracking.Python = t.container == nil && (usesPython || len(tracking.Packages) > 0) // paths in an image mean other files
+	usesPython = usesPython || slices.ContainsFunc(tracking.Packages, func(p *volleyv1.InstalledPackage) bool { return filepath.Base(p.GetEnvironment()) != "node_modules" })
+	usesPython = usesPython || slices.ContainsFunc(t.finders, func(f *project.Finder) bool { return len(f.Python.Programs) > 0 })
+	tracking.Python = t.container == nil && usesPython // paths in an image mean other files
+	if !t.options.IsStored {
+		tracking.LateChanges = t.job.environmentUse.lateChanges
+	}
 	if !t.inPlace {
 		t.addExtraFiles(ctx)
 	}
@@ -165,24 +172,4 @@ func isMachinePath(abs string) bool {
 	return project.IsSystemPath(abs) || strings.Contains(abs, "/lib/python") || slices.ContainsFunc(strings.Split(abs, "/"), func(element string) bool {
 		return slices.Contains(credentialFolders, element) || slices.Contains([]string{".cache", "Caches", ".triton"}, element) || strings.HasPrefix(element, "torchinductor_")
 	})
-}
-
-func listPackages(name string, it *inputItem) (list []*volleyv1.InstalledPackage) {
-	for _, p := range environment.ListPackages(it.abs, it.listing) {
-		var modules []string
-		for _, entry := range append(p.Entries, p.Name) {
-			modules = append(modules, reads.ModuleOf(entry))
-		}
-		if p.IsPlugin {
-			modules = append(modules, reads.PluginModule)
-		}
-		if p.ActsWithoutImport {
-			modules = nil
-		}
-		slices.Sort(modules)
-		list = append(list, &volleyv1.InstalledPackage{
-			Environment: name, Name: p.Name, Version: p.Version, Digest: p.Digest, Modules: slices.Compact(modules), ChangedAt: p.ChangedAt,
-		})
-	}
-	return list
 }

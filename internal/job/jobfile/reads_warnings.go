@@ -100,6 +100,9 @@ func findMissedFiles(spec *volleyv1.JobSpec, record *volleyv1.Reads) []string {
 			if reads.FindUse(record, reads.ModuleOf(e.Name())).GetUses()&reads.Module == 0 || hasModule(spec, e.Name()) {
 				continue
 			}
+			if isImportedInPlace(record, path.Join(use.GetPath(), e.Name())) {
+				continue
+			}
 			if _, err := os.Stat(filepath.Join(dir, e.Name(), "__init__.py")); err == nil || path.Ext(e.Name()) == ".py" {
 				add(path.Join(use.GetPath(), e.Name()))
 			}
@@ -117,6 +120,11 @@ func sentPaths(inputs []*volleyv1.Input) map[string]bool {
 		}
 	}
 	return sent
+}
+
+// isImportedInPlace reports whether tasks have found the original of a module or package, as through an editable install.
+func isImportedInPlace(record *volleyv1.Reads, name string) bool {
+	return (reads.FindUse(record, name).GetUses()|reads.FindUse(record, name+"/__init__.py").GetUses())&reads.Read != 0
 }
 
 // listSiblingsOfExtraFiles returns the project's files that are like an extra file which tasks have found by listing its

@@ -117,8 +117,14 @@ func (f *Finder) AddEditableInstalls(top, dir string) {
 	if f.inside(dir) {
 		top = environment.ProjectOf(top, dir)
 	}
-	inside, outside := environment.EditableDirs(f.withoutRootLink(top), f.withoutRootLink(dir))
-	if top != f.withoutRootLink(top) {
+	root := f.withoutRootLink(top)
+	dirs, _ := Remember(f.Cache, "editable installs in "+root, f.withoutRootLink(dir), func() (dirs [2][]string, _ error) {
+		dirs[0], dirs[1] = environment.EditableDirs(root, f.withoutRootLink(dir))
+		return dirs, nil
+	})
+	inside := slices.Clone(dirs[0])
+	outside := dirs[1]
+	if top != root {
 		for i := range inside {
 			inside[i] = f.rootLink + inside[i]
 		}

@@ -128,7 +128,7 @@ func startShell(r visit.Request, note *Note) (int, error) {
 func shellEnv(note *Note) []string {
 	env := slices.DeleteFunc(slices.Clone(note.Env), func(variable string) bool {
 		switch name, value, _ := strings.Cut(variable, "="); name {
-		case "VOLLEY_SOCKET", "VOLLEY_WORKER", "VOLLEY_READS":
+		case "VOLLEY_SOCKET", "VOLLEY_WORKER", "VOLLEY_READS", "VOLLEY_ORIGINAL", "VOLLEY_COPY":
 			return true
 		case "UV_PROJECT", "TMPDIR": // they may have gone with the worker
 			_, err := os.Stat(value)

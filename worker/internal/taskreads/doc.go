@@ -13,6 +13,11 @@
 // Python processes load sitecustomize.py, which appends to a log what they open, list, import and look for in vain,
 // wherever that is. It does not see what compiled libraries open.
 //
+// The same module points Python at the task's copy of the project, where an editable install or PYTHONPATH names the
+// original (volley_project_copy.py). It works on the finished search path, so it need not know the installer or the
+// kind of environment. A process that reads an original all the same is reported by [Observer.OriginalReads]. The hook
+// sees such reads. For a Python that may have run without it, all modules count that the client has found importable.
+//
 // Whatever keeps a source from seeing all becomes a gap in the record, and never fails a task.
 //
 // A worker has one [Monitor], each job a [Recorder], and each slot an [Observer] for its present job. All are safe for

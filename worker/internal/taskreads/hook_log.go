@@ -34,6 +34,7 @@ const (
 	recordPlugins  = "e" // entry points were read
 	recordPython   = "y" // see nodefacts.Recorder.AddPython
 	recordStarted  = "p" // a program of this name has loaded the hook
+	recordLinked   = "k" // a link to the original was made in the copy
 	recordForeign  = "x" // one that will not was started; without a name: the hook has missed something
 )
 
@@ -74,6 +75,7 @@ type hookLog struct {
 type hookRecord struct {
 	kind, name string
 	stamp      uint64
+	modified   int64 // in Unix nanoseconds
 }
 
 // createHookLog makes a log that a task of any user can write if it knows the name. Tasks must not be able to list dir.
@@ -112,7 +114,7 @@ func (l *hookLog) readRecords(visit func(hookRecord)) bool {
 		}
 		size, _ := strconv.ParseInt(fields[1], 10, 64) // a wrong stamp counts as a change
 		modified, _ := strconv.ParseInt(fields[2], 10, 64)
-		visit(hookRecord{fields[0], fields[3], reads.StampOf(size, modified)})
+		visit(hookRecord{kind: fields[0], name: fields[3], stamp: reads.StampOf(size, modified), modified: modified})
 	}
 }
 

@@ -28,6 +28,7 @@ type Observer struct {
 	log       *hookLog // nil: tasks get no hook
 	dir       string   // where the process has started
 	lookups   dataLookups
+	originals *originalReads // of the last process; nil: it has no copy of a project on this node
 	isRunning bool
 	hasHook   bool // the job's program has loaded the hook
 	isBlind   bool // a folder with inputs could not be watched
@@ -57,6 +58,7 @@ func (o *Observer) Begin(dir string, hasNewFolders bool, env Environment) {
 	}
 	watch.takeOpens(&o.opens, true) // those so far are the worker's own
 	o.dir, o.isRunning, o.hasHook = dir, true, false
+	o.originals = beginOriginalReads(o.job, dir, env)
 	if o.log == nil {
 		return
 	}
@@ -91,6 +93,30 @@ func (o *Observer) Record() *volleyv1.Reads {
 	}
 	o.collectUses(true)
 	return o.job.Record()
+}
+
+// OriginalReads returns the inputs whose originals the last process has read so far, or may have.
+func (o *Observer) OriginalReads() []OriginalRead {
+	if o == nil || o.job.original == nil {
+		return nil
+	}
+	o.collectUses(true)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.job.mu.Lock()
+	defer o.job.mu.Unlock()
+	return o.originals.list(o.job.isPythonAlone())
+}
+
+// MayHaveImported reports whether a task of the job may have asked for a module so far. See reads.ModuleOf.
+func (o *Observer) MayHaveImported(module string) bool {
+	if o == nil {
+		return true
+	}
+	o.collectUses(true)
+	o.job.mu.Lock()
+	defer o.job.mu.Unlock()
+	return !o.job.isPythonAlone() || o.job.uses[module].GetUses()&reads.Module != 0
 }
 
 // Close releases its watches and its log.
@@ -131,6 +157,7 @@ func (o *Observer) collectUses(goesOn bool) {
 	}
 	if !goesOn {
 		o.lookups.addToRecord(o.job)
+		o.originals.removeLinks()
 	}
 }
 
@@ -145,7 +172,9 @@ func withRealPath(dir string) [2]string {
 func (o *Observer) readHookLog() bool {
 	var at *places
 	return o.log.readRecords(func(record hookRecord) {
+		o.originals.noteRecord(record)
 		switch record.kind {
+		case recordLinked:
 		case recordStarted:
 			o.hasHook = o.hasHook || record.name == o.job.program && record.name != ""
 		case recordForeign:
@@ -218,11 +247,11 @@ func (o *Observer) addPathRecord(record hookRecord, at *places) {
 	}
 	if isCopy && !job.inputs[name] && !job.written[name] && record.kind == recordRead { // the task may have made a link to its data
 		if target, err := filepath.EvalSymlinks(abs); err == nil && target != abs {
-			o.addPathRecord(hookRecord{record.kind, target, record.stamp}, at)
+			o.addPathRecord(hookRecord{kind: record.kind, name: target, stamp: record.stamp}, at)
 		}
 	}
 	if !isCopy {
-		o.lookups.note(hookRecord{record.kind, name, record.stamp})
+		o.lookups.note(hookRecord{kind: record.kind, name: name, stamp: record.stamp})
 	}
 	switch record.kind {
 	case recordWritten:
@@ -269,7 +298,7 @@ func (o *Observer) addMissInCopy(name, abs string) {
 // addOpen records one of the events that the kernel has reported.
 func (o *Observer) addOpen(event openEvent, all map[openEvent]bool) {
 	job, name := o.job, sourceOf(event.name)
-	isPythonAlone := job.record.GetGaps()&reads.LookupsUnknown == 0
+	isPythonAlone := job.isPythonAlone()
 	switch {
 	case job.isLeftOut(name):
 	case event.isFolder:
@@ -278,6 +307,7 @@ func (o *Observer) addOpen(event openEvent, all map[openEvent]bool) {
 		}
 	case job.inputs[name]:
 		job.addUse(name, reads.Read, 0)
+		o.originals.noteOpenedCopy(name)
 		if job.byPython[name] || reads.IsSourceText(name) {
 			return
 		}

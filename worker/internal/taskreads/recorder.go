@@ -53,6 +53,7 @@ type Recorder struct {
 	// subfolders are the other folders among the inputs that lie in one of those. Only their listing is recorded.
 	subfolders []string
 	beganAt    time.Time
+	original   *originalProject // may be nil
 
 	mu       sync.Mutex
 	uses     map[string]*volleyv1.PathUse
@@ -103,6 +104,7 @@ func NewRecorder(spec *volleyv1.JobSpec) *Recorder {
 		_, liesInWatched := r.folders[path.Dir(name)]
 		return isWatched || !liesInWatched
 	})
+	r.original = findOriginalProject(spec)
 	r.beganAt = time.Now().Add(-fileClockTick)
 	return r
 }
@@ -161,6 +163,9 @@ func (r *Recorder) Record() *volleyv1.Reads {
 }
 
 // The methods below are called under mu.
+
+// isPythonAlone reports whether the hook has seen all programs of the job.
+func (r *Recorder) isPythonAlone() bool { return r.record.GetGaps()&reads.LookupsUnknown == 0 }
 
 func (r *Recorder) addGaps(gaps uint32) {
 	if gaps&^r.record.GetGaps() != 0 {

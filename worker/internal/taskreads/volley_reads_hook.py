@@ -8,6 +8,8 @@ a process may fork or be killed at any time. It imports nothing that Python has 
 import os
 import sys
 
+import volley_project_copy
+
 HERE = os.path.dirname(__file__)
 MAX_RECORDS = 50000
 IMPORT_SYSTEM = ("importlib._bootstrap", "_frozen_importlib", "zipimport", "importlib.metadata", "importlib_metadata", "pkg_resources")
@@ -97,7 +99,7 @@ def is_called_by(modules: "tuple[str, ...]", depth: int) -> bool:
 
 EVENTS = frozenset((
     "open", "import", "sqlite3.connect", "os.link", "os.listdir", "os.scandir", "os.rename", "os.remove", "os.mkdir",
-    "subprocess.Popen", "os.exec", "os.posix_spawn", "os.system", "volley.forked",
+    "subprocess.Popen", "os.exec", "os.posix_spawn", "os.system", "volley.forked", "volley.linked",
 ))  # fmt: skip
 
 
@@ -121,12 +123,16 @@ def on_event(event: str, args: tuple) -> None:
         elif event in ("sqlite3.connect", "os.link"):
             log.add_path("r", args[0])
         elif event in ("os.listdir", "os.scandir"):
-            log.add_path("s" if is_called_by(IMPORT_SYSTEM, 0) else "l", args[0] or ".")
+            if not is_called_by((volley_project_copy.__name__,), 0):
+                log.add_path("s" if is_called_by(IMPORT_SYSTEM, 0) else "l", args[0] or ".")
         elif event in ("os.rename", "os.remove", "os.mkdir"):
             log.add_path("w", args[0])
             log.add_path("w", args[1])
         elif event == "volley.forked":
             log.continue_in_next_task()
+            volley_project_copy.project.continue_in_next_task()
+        elif event == "volley.linked":
+            log.add("k", args[0])
         elif event == "os.system":
             log.add("x", "sh")
         else:
@@ -213,6 +219,7 @@ def install_hook() -> None:
 
 
 try:
+    volley_project_copy.project.redirect()
     log = Log()
     install_hook()
 except OWN_ERRORS:

@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package provenance
+
+import (
+	"slices"
+
+	"github.com/volley-batch/volley/internal/data/environment"
+	"github.com/volley-batch/volley/internal/job/reads"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// ListPackages is environment.ListPackages for the input with a name.
+func ListPackages(name, dir string, listing *environment.Listing) (list []*volleyv1.InstalledPackage) {
+	for _, p := range environment.ListPackages(dir, listing) {
+		var modules []string
+		for _, entry := range append(p.Entries, p.Name) {
+			modules = append(modules, reads.ModuleOf(entry))
+		}
+		if p.IsPlugin {
+			modules = append(modules, reads.PluginModule)
+		}
+		if p.ActsWithoutImport {
+			modules = nil
+		}
+		slices.Sort(modules)
+		list = append(list, &volleyv1.InstalledPackage{
+			Environment: name, Name: p.Name, Version: p.Version, Digest: p.Digest, Modules: slices.Compact(modules), ChangedAt: p.ChangedAt,
+		})
+	}
+	return list
+}
