@@ -65,8 +65,11 @@ func IdentityBeforeMove(spec *volleyv1.JobSpec) sharding.ID {
 	relateJobs(j, nil)
 	before.Inputs = slices.Clone(spec.GetInputs())
 	for i, in := range before.Inputs {
-		if in.GetArchive() {
-			before.Inputs[i] = &volleyv1.Input{Path: in.GetPath(), Identity: j.recordedPath(sharding.InputName(in)).GetDigest()}
+		if !in.GetArchive() && !in.GetDirectory() {
+			continue
+		}
+		if w := j.recordedPath(sharding.InputName(in)); w != nil && w.GetChangedAt() == 0 { // a folder of data has times
+			before.Inputs[i] = &volleyv1.Input{Path: in.GetPath(), Identity: w.GetDigest()}
 		}
 	}
 	return sharding.JobIdentity(before)

@@ -38,6 +38,8 @@ var useRules = Rules[fileCase, bool]{
 	{"no-changed-input", fileCase.hasSameIdentity, true},
 	// An environment counts by its packages: see packageRules.
 	{"only-unused-packages", fileCase.hasOnlyUnusedPackageChanges, false},
+	// Clients before 0.5.0 hashed all files of an environment, and got another identity where an installer's record is wrong.
+	{"environment-identified-anew", fileCase.hasSameFilesAsOlderJob, false},
 	// The job file names it, or workers cannot observe its use, as that of an environment.
 	{"input-always-counts", func(c fileCase) bool { return alwaysCounts(c.Is) || alwaysCounts(c.Was) }, true},
 	// The job has not ended, or nobody has seen all that it opened.
@@ -67,6 +69,16 @@ func (c fileCase) hasSameIdentity() bool {
 func (c fileCase) hasOnlyUnusedPackageChanges() bool {
 	used, count := c.changedPackages(c.Name)
 	return count > 0 && len(used) == 0
+}
+
+// hasSameFilesAsOlderJob reports whether no file of an environment in the project has another size or time.
+func (c fileCase) hasSameFilesAsOlderJob() bool {
+	isOlder := c.job.Spec.GetProvenance().GetTracking().GetLateChanges() == nil
+	if !isOlder || c.packagesBefore[c.Name] == nil || sharding.IsOutside(c.Was) {
+		return false
+	}
+	_, count := c.changedPackages(c.Name)
+	return count == 0
 }
 
 func (c fileCase) isGuessed() bool {

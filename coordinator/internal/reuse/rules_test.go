@@ -237,6 +237,17 @@ func upgrading(name string, used uses) []*Job {
 	return list
 }
 
+// identifyingAnew returns two jobs whose environments in the project have equal packages, but not one identity.
+func identifyingAnew(ofEarlier *volleyv1.LateChanges) []*Job {
+	list := changing(".venv", "1", "2", named, 0, nil)
+	for _, j := range list {
+		j.Spec.Provenance.Tracking = &volleyv1.ReadTracking{
+			LateChanges: ofEarlier, Packages: []*volleyv1.InstalledPackage{{Environment: ".venv", Name: "numpy", Digest: []byte("same")}},
+		}
+	}
+	return list
+}
+
 func withoutRecord(list []*Job) []*Job {
 	list[0].Reads = nil
 	return list
@@ -254,6 +265,8 @@ func readRows() []row {
 		{"same-file-in-other-role", "+", jobs(tracked("a.csv", "1", named, unseen, nil), tracked("a.csv", "1", extra, 0, nil))},
 		{"no-changed-input", "-", jobs(first(old()), last(edited(150)))},
 		{"only-unused-packages", "+", upgrading("pytest", nil)},
+		{"environment-identified-anew", "+", identifyingAnew(nil)},
+		{"input-always-counts", "-", identifyingAnew(&volleyv1.LateChanges{})},
 		{"input-always-counts", "-", changing("a.csv", "1", "2", named, 0, nil)},
 		{"input-always-counts", "-", changing(finders, "1", "2", named, 0, nil)},
 		{"input-always-counts", "-", changing(finders, "1", "", named, 0, uses{finders: reads.Read})},
