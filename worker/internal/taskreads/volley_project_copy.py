@@ -67,7 +67,7 @@ class ProjectCopy:
                 is_only_data = exists(path + "/__init__.py") and not exists(self.copy + relative + "/__init__.py")
                 if not is_only_data:
                     table[name] = self.copy + relative
-                    self.packages[name] = relative[: -len("/__init__.py")] if relative.endswith("/__init__.py") else relative
+                    self.packages[name] = relative.partition("/__init__.py")[0]
         if self.search_paths or self.packages:
             sys.meta_path.insert(0, self)
 
