@@ -4,7 +4,6 @@ package bench
 
 import (
 	"fmt"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -13,20 +12,23 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/embedded"
 	"github.com/volley-batch/volley/internal/testing/benchtest"
+	"github.com/volley-batch/volley/internal/testing/projecttest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// BenchmarkCommands times whole commands that open a .volley with ended jobs.
+// BenchmarkCommands times whole commands in a git project whose .volley has ended jobs. Its `run` finds all done.
 func BenchmarkCommands(b *testing.B) {
 	bin := volley(b)
 	for _, jobs := range []int{1, benchtest.Size(10_000)} {
-		dir := directoryWithJobs(b, jobs)
-		for _, command := range []string{"version", "ls", "show 1"} {
+		project := projecttest.Usual(b)
+		project.Commit(projecttest.Files{"job.yaml": "command: [python, train.py]\n", "train.py": "import package0\n"})
+		project.Run(bin, "run", "job.yaml")
+		addEndedJobs(b, project.Dir, jobs-1)
+		for _, command := range []string{"version", "ls", "show 1", "run job.yaml"} {
 			b.Run(fmt.Sprintf("jobs=%d/%s", jobs, command), func(b *testing.B) {
 				var wall, cpu []time.Duration
 				for b.Loop() {
-					cmd := exec.CommandContext(b.Context(), bin, strings.Fields(command)...)
-					cmd.Dir = dir
+					cmd := project.Command(bin, strings.Fields(command)...)
 					begin := time.Now()
 					if out, err := cmd.CombinedOutput(); err != nil {
 						b.Fatalf("volley %s: %v\n%s", command, err, out)
@@ -40,10 +42,9 @@ func BenchmarkCommands(b *testing.B) {
 	}
 }
 
-// directoryWithJobs returns a project in whose .volley that many jobs of one task have run.
-func directoryWithJobs(b *testing.B, jobs int) string {
+// addEndedJobs runs that many jobs of one task in the .volley of dir.
+func addEndedJobs(b *testing.B, dir string, jobs int) {
 	b.Helper()
-	dir := b.TempDir()
 	in, err := embedded.Open(b.Context(), embedded.Config{Dir: filepath.Join(dir, ".volley"), Worker: true, Version: "bench"})
 	if err != nil {
 		b.Fatal(err)
@@ -64,5 +65,4 @@ func directoryWithJobs(b *testing.B, jobs int) string {
 	if err := in.Close(); err != nil {
 		b.Fatal(err)
 	}
-	return dir
 }

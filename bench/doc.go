@@ -8,5 +8,8 @@
 // machine that others use, a ratio of two such runs means something and a
 // single time does not. No test passes or fails by these figures.
 //
+// Those of users' work, such as commands and flows, run in a git project with an
+// environment (package projecttest). Those of dispatch alone run in an empty folder.
+//
 // Benchmarks of single functions stand beside the functions.
 package bench

@@ -4,30 +4,30 @@ package bench
 
 import (
 	"fmt"
-	"os/exec"
 	"strings"
 	"testing"
 
 	"github.com/volley-batch/volley/internal/testing/benchtest"
+	"github.com/volley-batch/volley/internal/testing/projecttest"
 )
 
-// BenchmarkFlowChain is `volley run` of a chain of trivial steps in a new directory, from start to exit.
+// BenchmarkFlowChain is the first `volley run` of a chain of trivial steps in a git project, from start to exit. The steps
+// run a script, since a command such as `true` would get none of the tracked files.
 func BenchmarkFlowChain(b *testing.B) {
 	program := volley(b)
 	for _, steps := range benchtest.Cases([]int{100, 1000}) {
 		b.Run(fmt.Sprintf("steps=%d", steps), func(b *testing.B) {
 			var chain strings.Builder
-			chain.WriteString("name: chain\nsteps:\n  s1: {run: \"true\"}\n")
+			chain.WriteString("name: chain\nsteps:\n  s1: {run: sh step.sh}\n")
 			for i := 2; i <= steps; i++ {
-				fmt.Fprintf(&chain, "  s%d: {after: s%d, run: \"true\"}\n", i, i-1)
+				fmt.Fprintf(&chain, "  s%d: {after: s%d, run: sh step.sh}\n", i, i-1)
 			}
 			for b.Loop() {
-				dir := b.TempDir()
-				cmd := exec.CommandContext(b.Context(), program, "run", writeJob(b, dir, chain.String()))
-				cmd.Dir = dir
-				if out, err := cmd.CombinedOutput(); err != nil {
-					b.Fatalf("%v: %s", err, out)
-				}
+				b.StopTimer()
+				project := projecttest.Usual(b)
+				project.Commit(projecttest.Files{"chain.yaml": chain.String(), "step.sh": "true\n"})
+				b.StartTimer()
+				project.Run(program, "run", "chain.yaml")
 			}
 			b.ReportMetric(ms(b.Elapsed())/float64(b.N*steps), "ms/step")
 		})

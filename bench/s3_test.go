@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/objstore/s3test"
 	"github.com/volley-batch/volley/internal/testing/benchtest"
 	"github.com/volley-batch/volley/internal/testing/buildtest"
+	"github.com/volley-batch/volley/internal/testing/projecttest"
 	"github.com/volley-batch/volley/test/turntest"
 )
 
@@ -31,8 +32,8 @@ var (
 )
 
 // BenchmarkMapOverS3 labels the same images from the local disk and from an S3 server on loopback, with the warm
-// program of examples/images. Each run is the whole command, listing included. The server shares the machine's
-// CPUs, so the ratio depends on how much work an image is.
+// program of examples/images. Each run is the whole command in a git project, listing included. The server shares the
+// machine's CPUs, so the ratio depends on how much work an image is.
 func BenchmarkMapOverS3(b *testing.B) {
 	n, load := benchtest.Size(*s3Objects), *s3Load
 	if testing.Short() {
@@ -57,10 +58,11 @@ func BenchmarkMapOverS3(b *testing.B) {
 		putImages(b, server, data, samples, n)
 		server.Kill() // its CPU time is known when it ends
 		label := func(over string) *exec.Cmd {
-			dir := b.TempDir()
-			job := writeJob(b, dir, fmt.Sprintf("name: label\ncommand: [%q, -model, %q, -serve, -load, %v]\nmap: {over: %q, serve: true}\n", classify, model, load, over))
+			project := projecttest.Usual(b)
+			job := writeJob(b, project.Dir, fmt.Sprintf("name: label\ncommand: [%q, -model, %q, -serve, -load, %v]\nmap: {over: %q, serve: true}\n", classify, model, load, over))
 			run := exec.Command(bin, "run", "-o", "json", job)
-			run.Dir, run.Env = dir, append(append(os.Environ(), server.Env()...), "XDG_CONFIG_HOME="+dir, "XDG_CACHE_HOME="+dir)
+			run.Dir = project.Dir
+			run.Env = append(project.Env, server.Env()...)
 			return run
 		}
 		checkRows := func(run *exec.Cmd) (cpu time.Duration) {

@@ -57,6 +57,12 @@ bench-peers: build ## Compare with xargs, make, parallel, Slurm, Dask, Ray, Hype
 	CGO_ENABLED=0 $(GO) build -o .bench/peers ./bench/peers
 	.bench/peers $(PEERS)
 
+# Each target has an environment of its own, since its size is part of what is measured.
+BENCH_PYTHON = .bench/venvs/$@/bin/python
+
+# bench-packages installs packages ($1) into the target's environment.
+bench-packages = { [ -x .bench/venvs/$@/bin/pip ] || python3 -m venv .bench/venvs/$@; } && .bench/venvs/$@/bin/pip install --quiet $(1)
+
 .PHONY: bench-project
 bench-project: build ## CPU time for a project's files, environment, history and outputs (PROJECT='--only first step --rounds 3')
 	@$(call install-python,.bench/project-venv,bench/project/requirements.txt,$(WITHOUT_PIP))
@@ -64,40 +70,34 @@ bench-project: build ## CPU time for a project's files, environment, history and
 
 .PHONY: bench-search
 bench-search: build ## Compare the sampler tpe with Optuna's on test functions (SEARCH='--trials 50 --seeds 5')
-	@[ -x .bench/venv/bin/pip ] || python3 -m venv .bench/venv
-	@.bench/venv/bin/pip install --quiet optuna==5.1.0
-	.bench/venv/bin/python -B bench/search/compare.py $(SEARCH)
+	@$(call bench-packages,optuna==5.1.0)
+	$(BENCH_PYTHON) -B bench/search/compare.py $(SEARCH)
 
 .PHONY: bench-warm
 bench-warm: build ## Compare warm programs with multiprocessing.Pool and Dask, in records a second
-	@[ -x .bench/venv/bin/pip ] || python3 -m venv .bench/venv
-	@.bench/venv/bin/python -c 'import distributed' 2>/dev/null || .bench/venv/bin/pip install --quiet 'dask[distributed]==2026.8.0'
-	.bench/venv/bin/python -B bench/warm/compare.py $(WARM)
+	@$(call bench-packages,'dask[distributed]==2026.8.0')
+	$(BENCH_PYTHON) -B bench/warm/compare.py $(WARM)
 
 .PHONY: bench-batches
 bench-batches: build ## Time volley.map_batches beside a process pool and Daft (BATCHES='rows --kind masks', gpu, plan)
-	@[ -x .bench/venv/bin/pip ] || python3 -m venv .bench/venv
-	@.bench/venv/bin/pip install --quiet cloudpickle==3.1.3 daft==0.7.26 numpy==2.4.6 psutil==7.2.2 pyarrow==25.0.1
-	PYTHONPATH='$(CURDIR)/python/src' VOLLEY_BINARY='$(CURDIR)/bin/volley' .bench/venv/bin/python bench/batches/batch_times.py $(BATCHES)
+	@$(call bench-packages,cloudpickle==3.1.3 daft==0.7.26 numpy==2.4.6 psutil==7.2.2 pyarrow==25.0.1)
+	PYTHONPATH='$(CURDIR)/python/src' $(BENCH_PYTHON) bench/batches/batch_times.py $(BATCHES)
 
 .PHONY: bench-functions
 bench-functions: build ## Time volley.map with a slow model beside Pool, joblib, Dask and Ray (FUNCTIONS='--items 1000 --rounds 1')
-	@[ -x .bench/venv/bin/pip ] || python3 -m venv .bench/venv
-	@.bench/venv/bin/pip install --quiet 'dask[distributed]==2026.8.0' joblib==1.6.0 ray==2.61.0
-	@.bench/venv/bin/python -m compileall -q python/src
-	PYTHONPATH='$(CURDIR)/python/src' VOLLEY_BINARY='$(CURDIR)/bin/volley' .bench/venv/bin/python -B bench/functions/map_times.py $(FUNCTIONS)
+	@$(call bench-packages,cloudpickle==3.1.3 'dask[distributed]==2026.8.0' joblib==1.6.0 ray==2.61.0)
+	@$(BENCH_PYTHON) -m compileall -q python/src
+	PYTHONPATH='$(CURDIR)/python/src' $(BENCH_PYTHON) -B bench/functions/map_times.py $(FUNCTIONS)
 
 .PHONY: bench-trials
-bench-trials: build ## Time a sweep of short scikit-learn trials with volley.sweep and with joblib
-	@[ -x .bench/venv/bin/pip ] || python3 -m venv .bench/venv
-	@.bench/venv/bin/pip install --quiet cloudpickle==3.1.3 joblib==1.6.0 scikit-learn==1.9.1
-	PYTHONPATH='$(CURDIR)/python/src' VOLLEY_BINARY='$(CURDIR)/bin/volley' .bench/venv/bin/python bench/functions/short_trials.py
+bench-trials: build ## Time a sweep of short scikit-learn trials with volley.sweep and with joblib (TRIALS='--rounds 5')
+	@$(call bench-packages,cloudpickle==3.1.3 joblib==1.6.0 scikit-learn==1.9.1)
+	PYTHONPATH='$(CURDIR)/python/src' $(BENCH_PYTHON) bench/functions/short_trials.py $(TRIALS)
 
 .PHONY: bench-pools
 bench-pools: build deps ## Time to the first result from an empty pool by SSH and Slurm, beside Dask-jobqueue (root; POOLS='--rounds 3')
-	@[ -x .bench/venv/bin/pip ] || python3 -m venv .bench/venv
-	@.bench/venv/bin/pip install --quiet 'dask[distributed]==2026.8.0' dask-jobqueue==0.9.0
-	.bench/venv/bin/python -B bench/pools/first_result.py $(POOLS)
+	@$(call bench-packages,'dask[distributed]==2026.8.0' dask-jobqueue==0.9.0)
+	$(BENCH_PYTHON) -B bench/pools/first_result.py $(POOLS)
 
 .PHONY: bench-send
 bench-send: EXTRA_DEPS = rsync:rsync
@@ -106,9 +106,8 @@ bench-send: build deps ## Send 2 GiB to an SSH host, and run again after an edit
 
 .PHONY: bench-tables
 bench-tables: build ## Write embeddings to Parquet on a local S3 server while a map runs, beside Dask (TABLES='--layers 0')
-	@[ -x .bench/venv/bin/pip ] || python3 -m venv .bench/venv
-	@.bench/venv/bin/pip install --quiet 'dask[distributed]==2026.8.0' numpy==2.4.6 pyarrow==27.0.0
-	.bench/venv/bin/python -B bench/tables/embeddings.py $(TABLES)
+	@$(call bench-packages,'dask[distributed]==2026.8.0' numpy==2.4.6 pyarrow==27.0.0)
+	$(BENCH_PYTHON) -B bench/tables/embeddings.py $(TABLES)
 
 .PHONY: bench-limits
 bench-limits: ## Compare how limits are kept with Redis, gubernator and others; writes docs/performance.md (LIMITS='-rounds 1')

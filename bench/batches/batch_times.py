@@ -14,7 +14,6 @@ import socket
 import statistics
 import subprocess
 import sys
-import tempfile
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -24,6 +23,10 @@ import numpy as np
 import psutil
 import pyarrow as pa
 import pyarrow.parquet as pq
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "project"))
+
+import user_project
 
 FILE_ROWS = {"embeddings": 10_000, "masks": 500, "labels": 100_000}
 
@@ -51,7 +54,7 @@ def check_output(kind: str, rows: int) -> None:
 def time_script(name: str, kind: str) -> tuple[float, float, float]:
     """Return the seconds, the CPU seconds, and the most MiB that all its processes had at once."""
     began, peak = os.times(), 0
-    script = psutil.Popen([sys.executable, shutil.copy(contestants.__file__, "."), name, kind])
+    script = psutil.Popen(["python", "contestants.py", name, kind])
     while script.poll() is None:
         with contextlib.suppress(psutil.Error):
             peak = max(peak, sum(process.memory_info().rss for process in [script, *script.children(recursive=True)]))
@@ -62,15 +65,14 @@ def time_script(name: str, kind: str) -> tuple[float, float, float]:
     return ended.elapsed - began.elapsed, sum(ended[2:4]) - sum(began[2:4]), peak / 2**20
 
 
-def compare_runners(kind: str, rows: int, rounds: int) -> None:
+def compare_runners(project: user_project.Project, kind: str, rows: int, rounds: int) -> None:
     figures: dict[str, list[tuple[float, ...]]] = {"pool": [], "daft": [], "volley": []}
     for name in [*figures] * rounds:
         times = time_script(name, kind)
         check_output(kind, rows)
-        disk = 0
-        for folder in ("output", ".volley"):
-            disk += sum(path.lstat().st_size for path in Path(folder).rglob("*"))
-            shutil.rmtree(folder, ignore_errors=True)
+        disk = sum(path.lstat().st_size for folder in ("output", ".volley") for path in Path(folder).rglob("*"))
+        shutil.rmtree("output")
+        project.forget_runs()
         figures[name].append((*times, disk / 2**20))
     print(f"{rows:,} {kind}, median of {rounds}\n{'seconds':>18}{'CPU s':>10}{'MiB':>10}{'disk MiB':>10}")
     for name, runs in figures.items():
@@ -85,7 +87,7 @@ def measure_gpu(kind: str, rows: int) -> None:
 
 
 @contextlib.contextmanager
-def separate_coordinator(folder: str) -> Iterator[psutil.Process]:
+def separate_coordinator(folder: Path) -> Iterator[psutil.Process]:
     with socket.create_server(("127.0.0.1", 0)) as probe:
         address = os.environ["VOLLEY_ADDR"] = f"127.0.0.1:{probe.getsockname()[1]}"
     volley = os.environ["VOLLEY_BINARY"]
@@ -129,19 +131,21 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     args = parser.parse_args()
     rows = args.rows or (30_000 if args.what == "gpu" or args.kind == "masks" else 1_000_000)
-    with tempfile.TemporaryDirectory() as folder:
-        for name in ("VOLLEY_ADDR", "VOLLEY_CONTEXT"):
-            os.environ.pop(name, None)
-        os.environ.update(XDG_CONFIG_HOME=folder, VOLLEY_DIR_CEILING=folder, DO_NOT_TRACK="1", DAFT_PROGRESS_BAR="0")
-        os.environ.update(AWS_EC2_METADATA_DISABLED="true")
-        os.chdir(tempfile.mkdtemp(dir=folder))
+    sources = {".gitignore": ".venv/\n__pycache__/\ninput/\noutput/\n", **user_project.read_sources(contestants.__file__)}
+    # A separate coordinator would get a copy of the project's .venv, and that would count as its work on the rows.
+    environment = None if args.what == "plan" else Path(sys.prefix)
+    with user_project.create(sources, environment=environment) as project, contextlib.chdir(project.folder):
+        os.environ.clear()
+        os.environ.update(project.env, DO_NOT_TRACK="1", DAFT_PROGRESS_BAR="0")
+        if not environment:
+            os.environ["PATH"] = os.pathsep.join([os.path.dirname(sys.executable), project.env["PATH"]])
         write_input(args.kind, rows)
         if args.what == "rows":
-            compare_runners(args.kind, rows, args.rounds)
+            compare_runners(project, args.kind, rows, args.rounds)
         elif args.what == "gpu":
             measure_gpu(args.kind, rows)
         else:
-            with separate_coordinator(folder) as coordinator:
+            with separate_coordinator(project.folder.parent) as coordinator:
                 measure_planning(args.kind, rows, coordinator)
 
 

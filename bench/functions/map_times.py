@@ -1,102 +1,40 @@
 # SPDX-License-Identifier: Apache-2.0
 """volley.map beside multiprocessing.Pool, joblib, Dask and Ray, with a model that is slow to load: `make bench-functions`.
 
-Each turn is a new interpreter in a new folder. Times run from its start to its first and its last result. Only volley
-has the results on disk. Dask and Ray get batches of 256 items, as the pool and volley make them.
+Each turn is a new interpreter in a git project where nothing has run. Times run from its start to its first and its last
+result. Only volley has the results on disk. Dask and Ray get batches of 256 items, as the pool and volley make them.
 """
 
 import argparse
-import functools
-import itertools
-import os
 import statistics
 import subprocess
 import sys
-import tempfile
 import time
-from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
-from slow_model import label, label_batch, load_model
+import map_turn
+import slow_model
 
-BATCH = 256
-PROCESSES = os.cpu_count() or 1
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "project"))
 
-
-def split_batches(texts: list[str]) -> list[list[str]]:
-    return [texts[i : i + BATCH] for i in range(0, len(texts), BATCH)]
+import user_project
 
 
-def run_pool(texts: list[str]) -> Iterator[Any]:
-    import multiprocessing
-
-    with multiprocessing.Pool(PROCESSES, load_model) as pool:
-        yield from pool.imap(label, texts, BATCH)
-
-
-def run_volley(texts: list[str]) -> Iterator[Any]:
-    import volley
-
-    yield from volley.map(label, texts)
-
-
-def run_joblib(texts: list[str]) -> Iterator[Any]:
-    import joblib
-
-    yield from joblib.Parallel(PROCESSES, return_as="generator", batch_size=BATCH)(map(joblib.delayed(label), texts))
-
-
-def run_dask(texts: list[str]) -> Iterator[Any]:
-    import distributed
-
-    with distributed.Client(n_workers=PROCESSES, threads_per_worker=1, host="127.0.0.1", dashboard_address=None) as client:
-        for _, labels in distributed.as_completed(client.map(label_batch, split_batches(texts), pure=False), with_results=True):
-            yield from labels
-
-
-def run_ray(texts: list[str]) -> Iterator[Any]:
-    # Without this file in its home, Ray asks the metadata services of three clouds, even if statistics are off.
-    Path("ray_bootstrap_config.yaml").write_text("{}")
-    os.environ.update(HOME=os.getcwd(), RAY_USAGE_STATS_ENABLED="0", RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER="0")
-    import ray
-
-    ray.init(num_cpus=PROCESSES, include_dashboard=False, object_store_memory=256 << 20, logging_level="error")
-    remote = ray.remote(label_batch)
-    yield from itertools.chain.from_iterable(map(ray.get, [remote.remote(batch) for batch in split_batches(texts)]))
-
-
-CONTESTANTS = {"pool": run_pool, "volley": run_volley, "joblib": run_joblib, "dask": run_dask, "ray": run_ray}
-
-
-def take_turn(name: str, count: int) -> None:
-    results = CONTESTANTS[name]([f"{i:0100}" for i in range(count)])
-    total, first = next(results), time.time()
-    total += sum(itertools.islice(results, count - 1))
-    print(first, time.time())
-    if total != 100 * count or list(results):
-        sys.exit(f"{name} has wrong results")
-
-
-def time_turn(args: argparse.Namespace, name: str) -> list[float]:
-    with tempfile.TemporaryDirectory(dir=args.scratch) as folder:  # not in a tmpfs, where fsync is free
-        Path(folder, ".volley").mkdir(0o700)
-        began = time.time()
-        output = subprocess.check_output([sys.executable, __file__, f"--turn={name}", f"--items={args.items}"], cwd=folder)
-        return [float(word) - began for word in output.split()[-2:]]
+def time_turn(project: user_project.Project, name: str, items: int) -> list[float]:
+    project.forget_runs()
+    began = time.time()
+    output = subprocess.check_output([project.python, "map_turn.py", name, str(items)], cwd=project.folder, env=project.env)
+    return [float(word) - began for word in output.split()[-2:]]
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--items", type=int, default=100_000)
     parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--only", nargs="+", choices=CONTESTANTS, default=list(CONTESTANTS))
-    parser.add_argument("--scratch", default=".bench", help="directory for data during the run")
-    parser.add_argument("--turn", help=argparse.SUPPRESS)
+    parser.add_argument("--only", nargs="+", choices=map_turn.CONTESTANTS, default=list(map_turn.CONTESTANTS))
     args = parser.parse_args()
-    if args.turn:
-        return take_turn(args.turn, args.items)
-    rounds = [list(map(functools.partial(time_turn, args), args.only)) for _ in range(args.rounds)]
+    with user_project.create(user_project.read_sources(map_turn.__file__, slow_model.__file__)) as project:
+        rounds = [[time_turn(project, name, args.items) for name in args.only] for _ in range(args.rounds)]
     medians = [list(map(statistics.median, zip(*turns))) for turns in zip(*rounds)]
     print(f"| | first result | last result | of {args.only[0]} |\n|---|---|---|---|")
     for name, (first, last) in zip(args.only, medians):

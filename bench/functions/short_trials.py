@@ -1,47 +1,35 @@
 # SPDX-License-Identifier: Apache-2.0
 """A sweep of short scikit-learn trials with volley.sweep and with joblib: `make bench-trials`.
 
-Each turn is a new interpreter in a new folder, and is timed as a whole. Only volley has the results on disk.
+Each turn is a new interpreter in a git project where nothing has run, and is timed as a whole. Only volley has the results on disk.
 """
 
-import os
+import argparse
 import statistics
 import subprocess
 import sys
-import tempfile
 import time
+from pathlib import Path
 
-ROUNDS = 3
-PENALTIES = [step / 4 for step in range(1, 41)]
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "project"))
 
+import user_project
 
-def accuracy(penalty: float) -> float:
-    from sklearn import datasets, model_selection, svm
-
-    images, digits = datasets.load_digits(return_X_y=True)
-    return float(model_selection.cross_val_score(svm.SVC(C=penalty), images, digits, cv=3).mean())
+TURN = Path(__file__).with_name("trials_turn.py")
 
 
-def best_accuracy(system: str) -> float:
-    if system == "volley":
-        import volley
-
-        job = volley.sweep(accuracy, {"penalty": PENALTIES}, metric="max accuracy")
-        return float(job.results().best()[0]["accuracy"])
-    import joblib
-
-    return float(max(joblib.Parallel(os.cpu_count())(joblib.delayed(accuracy)(penalty) for penalty in PENALTIES)))
-
-
-def compare_systems() -> None:
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--rounds", type=int, default=3)
+    args = parser.parse_args()
     seconds: dict[str, list[float]] = {"volley": [], "joblib": []}
     answers = set()
-    for _ in range(ROUNDS):
-        for system, times in seconds.items():
-            with tempfile.TemporaryDirectory() as folder:
-                begin = time.perf_counter()
-                answers.add(subprocess.check_output([sys.executable, os.path.abspath(__file__), system], cwd=folder))
-                times.append(time.perf_counter() - begin)
+    with user_project.create(user_project.read_sources(TURN)) as project:
+        for system in [*seconds] * args.rounds:
+            project.forget_runs()
+            begin = time.perf_counter()
+            answers.add(subprocess.check_output([project.python, TURN.name, system], cwd=project.folder, env=project.env))
+            seconds[system].append(time.perf_counter() - begin)
     if len(answers) != 1:
         sys.exit(f"the systems disagree about the best accuracy: {answers}")
     for system, times in seconds.items():
@@ -49,7 +37,4 @@ def compare_systems() -> None:
 
 
 if __name__ == "__main__":
-    if len(sys.argv) > 1:
-        print(f"{best_accuracy(sys.argv[1]):.6f}")
-    else:
-        compare_systems()
+    main()

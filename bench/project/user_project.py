@@ -35,7 +35,6 @@ class Project:
         self.env.update(
             # The interpreter itself comes first: the shim of a version manager costs more than a short task.
             PATH=os.pathsep.join([str(self.python.parent), os.environ["PATH"]]),
-            PYTHONPATH=str(ROOT / "python/src"),
             VOLLEY_BINARY=os.environ.get("VOLLEY_BINARY", str(ROOT / "bin/volley")),
             VOLLEY_DIR_CEILING=str(self.folder),
             XDG_CACHE_HOME=str(scratch / "cache"),

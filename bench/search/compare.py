@@ -6,13 +6,15 @@ import json
 import math
 import statistics
 import subprocess
-import tempfile
+import sys
 from pathlib import Path
 from typing import Any
 
 import optuna
 
-VOLLEY = Path(__file__).resolve().parents[2] / "bin" / "volley"
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "project"))
+
+import user_project
 
 # The parameters of a sweep, as in a job file.
 Params = dict[str, dict[str, list[Any]]]
@@ -47,7 +49,7 @@ FUNCTIONS: dict[str, tuple[str, Params]] = {
 }
 
 
-def best_of_volley(formula: str, params: Params, trials: int, seed: int) -> float:
+def best_of_volley(project: user_project.Project, formula: str, params: Params, trials: int, seed: int) -> float:
     variables = [word for name in params for word in ("-v", f"{name}={{{name}}}")]
     job = {
         "command": ["awk", *variables, f"BEGIN {{ loss = {formula.replace('**', '^')}; print loss }}"],
@@ -55,10 +57,10 @@ def best_of_volley(formula: str, params: Params, trials: int, seed: int) -> floa
         "metric": {"name": "loss", "goal": "min", "pattern": r"(\S+)"},
         "concurrency": 1,
     }
-    with tempfile.TemporaryDirectory() as folder:
-        Path(folder, "search.yaml").write_text(json.dumps(job))
-        command = [str(VOLLEY), "run", "search.yaml", "-o", "json"]
-        done = subprocess.run(command, cwd=folder, check=True, capture_output=True)
+    project.forget_runs()
+    (project.folder / "search.yaml").write_text(json.dumps(job))
+    command = [project.env["VOLLEY_BINARY"], "run", "search.yaml", "-o", "json"]
+    done = subprocess.run(command, cwd=project.folder, env=project.env, check=True, capture_output=True)
     return float(json.loads(done.stdout)["best"]["value"])
 
 
@@ -94,7 +96,8 @@ def main() -> None:
     print(f"| function | Volley | Optuna {optuna.__version__} | random |\n|---|---|---|---|")
     seeds = range(args.seeds)
     for name, (formula, params) in FUNCTIONS.items():
-        columns = [[best_of_volley(formula, params, args.trials, seed) for seed in seeds]]
+        with user_project.create({}) as project:
+            columns = [[best_of_volley(project, formula, params, args.trials, seed) for seed in seeds]]
         for sampler in (optuna.samplers.TPESampler, optuna.samplers.RandomSampler):
             columns.append([best_of_optuna(formula, params, args.trials, sampler(seed=seed)) for seed in seeds])
         print(f"| {name} | {' | '.join(map(format_quartiles, columns))} |", flush=True)

@@ -26,6 +26,10 @@ import pyarrow.dataset
 import pyarrow.fs
 import pyarrow.parquet
 
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "project"))
+
+import user_project
+
 ROWS_PER_TASK = 1000
 
 
@@ -54,21 +58,22 @@ def s3() -> Any:
     return pyarrow.fs.S3FileSystem(endpoint_override=os.environ["AWS_ENDPOINT_URL_S3"], region="us-east-1")
 
 
-def run_volley(args: argparse.Namespace, folder: pathlib.Path) -> tuple[float, str]:
+def run_volley(args: argparse.Namespace, project: user_project.Project, has_table: bool) -> tuple[float, str]:
     """Returns the seconds, and what the processes of volley have used."""
-    folder.mkdir()
+    project.forget_runs()
+    folder = project.folder
     (folder / "ids.jsonl").write_text("".join(json.dumps({"id": i}) + "\n" for i in range(args.rows)))
     job = {
-        "command": [sys.executable, "-B", model.__file__, str(args.layers)],
+        "command": [str(project.python), "model.py", str(args.layers)],
         "map": {"over": "ids.jsonl", "serve": True, "shard": {"rows": ROWS_PER_TASK}},
     }
-    if folder.name == "table":
+    if has_table:
         job["results"] = {"to": "s3://bench/table"}
     (folder / "embed.yaml").write_text(json.dumps(job))
     peak: dict[str, int] = {}
     cpu: dict[str, float] = {}
     began = time.monotonic()
-    run = psutil.Popen([args.volley, "run", "-j", str(args.slots), "embed.yaml"], cwd=folder, stdout=sys.stderr)
+    run = psutil.Popen([args.volley, "run", "-j", str(args.slots), "embed.yaml"], cwd=folder, env=project.env, stdout=sys.stderr)
     while run.poll() is None:
         with contextlib.suppress(psutil.Error):
             writers = [("writer", p) for p in run.children(recursive=True) if "companion" in p.cmdline()]
@@ -116,9 +121,13 @@ def main() -> None:
     parser.add_argument("--slots", type=int, default=os.cpu_count())
     parser.add_argument("contestants", nargs="*", default=["map", "table", "dask"])
     args = parser.parse_args()
-    with tempfile.TemporaryDirectory() as folder, s3_server(pathlib.Path(folder, "s3")):
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        s3_server(pathlib.Path(folder, "s3")),
+        user_project.create(user_project.read_sources(model.__file__)) as project,
+    ):
         for name in args.contestants:
-            seconds, usage = run_dask(args) if name == "dask" else run_volley(args, pathlib.Path(folder, name))
+            seconds, usage = run_dask(args) if name == "dask" else run_volley(args, project, has_table=name == "table")
             table = "" if name == "map" else check_table(name, args.rows)
             print(f"{name:6}{seconds:6.1f} s {args.rows / seconds:6.0f} rows/s  {usage}  {table}", flush=True)
 

@@ -2,8 +2,8 @@
 """Records a second through a warm program of volley, multiprocessing.Pool and Dask: `make bench-warm`.
 
 All do the same trivial work in Python on texts of 100 bytes, and take turns in each round. Volley's time is
-all of `volley run`: it reads the records from a file, starts its processes, and has every row in its journal
-on disk. The pool and Dask are running and have the records in memory when their time begins, and keep the
+all of `volley run` in a git project: it reads the records from a file, starts its processes, and has every row
+in its journal on disk. The pool and Dask are running and have the records in memory when their time begins, and keep the
 rows in memory. "pool-files" is a pool that does all that volley does, but syncs its rows only at the end.
 """
 
@@ -14,7 +14,6 @@ import multiprocessing
 import os
 import pathlib
 import resource
-import shutil
 import statistics
 import subprocess
 import sys
@@ -24,6 +23,10 @@ from collections.abc import Callable
 from typing import Any
 
 import program
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "project"))
+
+import user_project
 
 Records = list[dict[str, Any]]
 
@@ -58,24 +61,22 @@ def write_records(path: pathlib.Path, records: Records) -> None:
 
 def run_volley(records: Records, batch: int, args: argparse.Namespace) -> Turn:
     volley = os.path.abspath(args.volley)
-    # On the disk of the working copy: in a tmpfs, fsync would be free.
-    with tempfile.TemporaryDirectory(dir=args.scratch) as name:
-        folder = pathlib.Path(name).resolve()
-        shutil.copy(program.__file__, folder)
+    with user_project.create(user_project.read_sources(program.__file__)) as project:
+        folder = project.folder
         write_records(folder / "texts.jsonl", records)
         under_way = 16 if batch == 1 else 2
         job = {
             "name": "lengths",
-            "command": [sys.executable, "program.py", str(batch), str(under_way), f"{folder}/cpu"],
+            "command": [str(project.python), "program.py", str(batch), str(under_way), f"{folder}/cpu"],
             "map": {"over": "texts.jsonl", "serve": True},
         }
         (folder / "job.yaml").write_text(json.dumps(job))
         command = [volley, "run", "job.yaml", "-j", str(args.processes)]
         cpu, began = cpu_seconds(), time.perf_counter()
-        subprocess.run(command, cwd=folder, check=True, stdout=subprocess.DEVNULL)
+        subprocess.run(command, cwd=folder, env=project.env, check=True, stdout=subprocess.DEVNULL)
         turn = Turn(len(records), time.perf_counter() - began, cpu_seconds() - cpu)
         turn.cpu_of_programs = sum(map(float, (folder / "cpu").read_text().split()))
-        table = subprocess.check_output([volley, "results", "lengths", "-o", "jsonl"], cwd=folder)
+        table = subprocess.check_output([volley, "results", "lengths", "-o", "jsonl"], cwd=folder, env=project.env)
         check(table.count(b'"length":100'), records)
         return turn
 
@@ -150,7 +151,7 @@ def print_rows(batch: int, turns: dict[str, list[Turn]]) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--volley", default="bin/volley")
-    parser.add_argument("--scratch", default=".bench", help="directory for data during the run")
+    parser.add_argument("--scratch", default=".bench", help="directory for the data of pool-files")
     parser.add_argument("--only", nargs="+", choices=CONTESTANTS, default=list(CONTESTANTS))
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--processes", type=int, default=2)
