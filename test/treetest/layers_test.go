@@ -403,6 +403,10 @@ var layers = []layer{
 	{folder: "test/internal/conditions", reason: "it reads the sources, and must build in seconds"},
 	{folder: "test/guides", tests: []string{"internal"}, reason: "it does what a reader of the manual does"},
 	{folder: "test/histories", tests: []string{"internal"}, reason: "it uses only the command line, so that it can judge other versions"},
+	{
+		folder: "test/growth", tests: []string{"internal", "coordinator/journal", "coordinator/state", "coordinator/engine"},
+		reason: "it starts the binary, and replays its journal to see how large a snapshot would be",
+	},
 	{folder: "test/treetest", reason: "it reads the sources, and runs none of them"},
 	{
 		folder: "test/compat", tests: []string{"internal"},

@@ -101,13 +101,17 @@ func Run(m *testing.M) int {
 }
 
 func run(ctx context.Context, cgo string, args ...string) (string, error) {
-	cmd := exec.CommandContext(ctx, "go", args...)
-	cmd.Env = append(envtest.ShellEnviron(), "CGO_ENABLED="+cgo)
+	return runGo(exec.CommandContext(ctx, "go", args...), "CGO_ENABLED="+cgo)
+}
+
+// runGo runs a go command with the shell's variables and those of env, and returns its output.
+func runGo(cmd *exec.Cmd, env ...string) (string, error) {
+	cmd.Env = append(envtest.ShellEnviron(), env...)
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return "", fmt.Errorf("go %s: %w\n%s", strings.Join(args, " "), err, &stderr)
+		return "", fmt.Errorf("go %s: %w\n%s", strings.Join(cmd.Args[1:], " "), err, &stderr)
 	}
 	return string(out), nil
 }
