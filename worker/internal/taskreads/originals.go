@@ -76,7 +76,7 @@ type originalReads struct {
 
 	seen         []OriginalRead
 	openedCopies map[string]bool
-	// links are those that volley_project_copy.py has made, relative to copyTop.
+	// links are the links and folders that volley_project_copy.py has made, in their order and relative to copyTop.
 	links []string
 	// These say which kinds of Python have run.
 	hasHookedPython, hasOtherPython bool
@@ -164,9 +164,9 @@ func (r *originalReads) removeLinks() {
 		return
 	}
 	defer root.Close() //nolint:errcheck // nothing was written through it
-	for _, name := range r.links {
-		if info, err := root.Lstat(name); err == nil && info.Mode()&fs.ModeSymlink != 0 {
-			_ = root.Remove(name) // it then stays in the task's directory
+	for _, name := range slices.Backward(r.links) {
+		if info, err := root.Lstat(name); err == nil && info.Mode()&(fs.ModeSymlink|fs.ModeDir) != 0 {
+			_ = root.Remove(name) // a folder stays if the task has written into it
 		}
 	}
 }

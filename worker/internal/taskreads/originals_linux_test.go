@@ -114,3 +114,54 @@ func TestOwnSearchPathIsNoReadOfOriginals(t *testing.T) {
 		t.Errorf("printed %q, with the reads %v", out, o.OriginalReads())
 	}
 }
+
+//test:system
+func TestWritesStayInTheCopy(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct{ code, want string }{
+		"overwrite":     {`open(d + "/a", "w").write("new"); print(open(d + "/a").read())`, "new\n"},
+		"append":        {`open(d + "/a", "a").write("s"); print(open(d + "/a").read())`, "tables\n"},
+		"new file":      {`open(d + "/b", "w").write("new"); print(sorted(os.listdir(d)))`, "['a', 'b']\n"},
+		"remove":        {`os.remove(d + "/a"); print(os.listdir(d))`, "[]\n"},
+		"remove folder": {`shutil.rmtree(d); print(os.path.exists(d))`, "False\n"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			line := `python -c 'import os, shutil, nets; d = nets.__path__[0] + "/tables"; ` + tt.code + `'`
+			k := newEditableTask(t, map[string]string{"nets.pth": "ORIGINAL/src"}, line)
+			o := k.beginObserving()
+			out := k.runCommand()
+			o.End()
+			tables := k.spec.GetSubmitDir() + "/src/nets/tables"
+			entries, _ := os.ReadDir(tables)
+			content, _ := os.ReadFile(tables + "/a")
+			if out != tt.want || len(entries) != 1 || string(content) != "table" {
+				t.Errorf("printed %q, and the original has %v with %q", out, entries, content)
+			}
+		})
+	}
+}
+
+//test:system
+func TestNamespacePackageLeadsToTheCopy(t *testing.T) {
+	t.Parallel()
+	const finder = `import sys
+from importlib.machinery import ModuleSpec
+NAMESPACES = {"org": ["ORIGINAL/src"]}
+class Finder:
+    @staticmethod
+    def find_spec(name, path=None, target=None):
+        if name in NAMESPACES:
+            spec = ModuleSpec(name, None, is_package=True)
+            spec.submodule_search_locations = NAMESPACES[name]
+            return spec
+sys.meta_path.append(Finder)
+`
+	site := map[string]string{"org.pth": "import __editable___org_finder", "__editable___org_finder.py": finder}
+	k := newEditableTask(t, site, "python -c 'import org.nets.built; print(org.nets.CODE, org.nets.built.NAME)'")
+	o := k.beginObserving()
+	defer o.End()
+	if out := k.runCommand(); out != "submitted built\n" {
+		t.Errorf("printed %q", out)
+	}
+}

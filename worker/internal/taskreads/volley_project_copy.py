@@ -2,7 +2,8 @@
 """Makes Python import the project's modules from the task's copy, where an editable install or PYTHONPATH names the original.
 
 What only the original has is still found. The original stays on the search path behind its copy, and the copy of a
-package gets links to the files that it lacks, such as a compiled extension.
+package gets links to the files that it lacks, such as a compiled extension. A link becomes a file of the task's own
+before Python writes to it.
 
 Like the hook, this imports nothing that Python has not loaded already. Its own looks at files are not recorded.
 """
@@ -11,8 +12,12 @@ import os
 import sys
 
 CODE_SUFFIXES = (".py", ".so", ".dylib")
+# A folder with more entries is a data set, and gets one link.
+MAX_LINKS_IN_FOLDER = 1000
 # The hook, programs and their tests may replace these later.
 real_access = os.access
+real_mkdir = os.mkdir
+real_readlink = os.readlink
 real_scandir = os.scandir
 real_symlink = os.symlink
 
@@ -36,6 +41,9 @@ class ProjectCopy:
         # The paths that lead into the copy now, relative to it: those of sys.path, and those of single packages.
         self.search_paths = []  # type: list[str]
         self.packages = {}  # type: dict[str, str]
+        self.namespaces = set()  # type: set[str]
+        # The folders whose copies show all files of their originals.
+        self.completed = set()  # type: set[str]
 
     def find_relative_path(self, path: object) -> "str | None":
         """Return where the copy has a path of the original, if it does."""
@@ -59,6 +67,12 @@ class ProjectCopy:
             if relative is not None and relative not in self.search_paths:
                 self.search_paths.append(relative)
                 sys.path.insert(sys.path.index(entry), self.copy + relative)
+        for folders in list_namespace_folders():
+            for entry in list(folders):
+                relative = self.find_relative_path(entry)
+                if relative is not None:
+                    self.namespaces.add(relative)
+                    folders.insert(folders.index(entry), self.copy + relative)
         for table in list_package_tables():
             for name, path in table.items():
                 relative = self.find_relative_path(path)
@@ -68,15 +82,19 @@ class ProjectCopy:
                 if not is_only_data:
                     table[name] = self.copy + relative
                     self.packages[name] = relative.partition("/__init__.py")[0]
-        if self.search_paths or self.packages:
+        if self.is_redirected():
             sys.meta_path.insert(0, self)
+
+    def is_redirected(self) -> bool:
+        return bool(self.search_paths or self.packages or self.namespaces)
 
     def continue_in_next_task(self) -> None:
         """Follow a process that was forked from one of an earlier task, whose copy may have had another path."""
         old = self.copy
         self.copy = os.environ.get("VOLLEY_COPY", "")
-        moved = {old + relative: self.copy + relative for relative in self.search_paths}
-        sys.path[:] = [moved.get(entry, entry) for entry in sys.path]
+        moved = {old + relative: self.copy + relative for relative in (*self.search_paths, *self.namespaces)}
+        for folders in (sys.path, *list_namespace_folders()):
+            folders[:] = [moved.get(entry, entry) for entry in folders]
         for entry in moved:
             sys.path_importer_cache.pop(entry, None)
         for table in list_package_tables():
@@ -87,6 +105,8 @@ class ProjectCopy:
         if name in self.packages:
             self.link_missing_files(self.packages[name], only_code=False)
         if path is not None:
+            for relative in self.namespaces:
+                self.link_missing_files(relative + "/" + name.rpartition(".")[2], only_code=True)
             return
         for relative in self.search_paths:
             folder = self.copy + relative
@@ -101,7 +121,9 @@ class ProjectCopy:
             copies = list_folder(self.copy + relative)
         except OSError:  # it is a single module, or the original is gone
             return
-        for name in originals:
+        if not only_code:
+            self.completed.add(relative)
+        for name, is_folder in originals.items():
             path = relative + "/" + name
             hides_module = name + ".py" in copies
             if copies.get(name):
@@ -110,13 +132,55 @@ class ProjectCopy:
                 continue
             elif name.endswith(CODE_SUFFIXES) or not only_code:
                 try:
-                    real_symlink(self.original + path, self.copy + path)
+                    self.add_entry(path, is_folder, only_code)
                 except OSError:  # another process of the task has made it
                     continue
-                sys.audit("volley.linked", self.copy + path)
+
+    def add_entry(self, relative: str, is_folder: bool, only_code: bool) -> None:
+        """A folder is made anew, so that what the task creates or removes there does not reach the original."""
+        if is_folder and len(list_folder(self.original + relative)) <= MAX_LINKS_IN_FOLDER:
+            real_mkdir(self.copy + relative)
+            sys.audit("volley.linked", self.copy + relative)
+            self.link_missing_files(relative, only_code)
+        else:
+            real_symlink(self.original + relative, self.copy + relative)
+            sys.audit("volley.linked", self.copy + relative)
+
+    def find_completed_original(self, folder: object) -> "str | None":
+        """Return the original of a folder in the copy, if a listing of the copy shows its files."""
+        if not self.completed or not isinstance(folder, (str, bytes, os.PathLike)):
+            return None
+        for relative in self.completed:
+            if os.path.abspath(os.fsdecode(folder)) == self.copy + relative:
+                return self.original + relative
+        return None
+
+    def replace_link(self, path: object, keeps_content: bool) -> None:
+        """Give the task its own file in place of a link to the original, which it is about to write to."""
+        if not self.is_redirected() or not isinstance(path, (str, bytes, os.PathLike)):
+            return
+        name = os.path.abspath(os.fsdecode(path))
+        try:
+            original = real_readlink(name)
+        except OSError:  # it is no link
+            return
+        relative = name[len(self.copy) :]
+        if original != self.original + relative or os.path.dirname(relative) not in self.completed:
+            return
+        os.remove(name)
+        with open(name, "xb") as own:
+            if keeps_content:
+                with open(original, "rb") as source:
+                    own.writelines(iter(lambda: source.read(1 << 20), b""))
 
     def invalidate_caches(self) -> None:
         pass
+
+
+def list_namespace_folders() -> "list[list[str]]":
+    """Return the lists of the folders of each package without __init__.py, in the finders of setuptools."""
+    tables = [getattr(module, "NAMESPACES", None) for name, module in list(sys.modules.items()) if name.startswith("__editable__")]
+    return [folders for table in tables if isinstance(table, dict) for folders in table.values() if isinstance(folders, list)]
 
 
 def list_package_tables() -> "list[dict[str, str]]":

@@ -108,6 +108,8 @@ def on_event(event: str, args: tuple) -> None:
         return
     try:
         if event == "open":
+            if args[2] & (os.O_WRONLY | os.O_RDWR | os.O_TRUNC):
+                volley_project_copy.project.replace_link(args[0], keeps_content=not args[2] & os.O_TRUNC)
             if args[2] & (os.O_WRONLY | os.O_TRUNC | os.O_EXCL):
                 log.add_path("w", args[0])
             elif not (is_called_by(("linecache",), 1) and str(args[0]).endswith(".py")):  # it only quotes a line in a warning
@@ -123,11 +125,15 @@ def on_event(event: str, args: tuple) -> None:
         elif event in ("sqlite3.connect", "os.link"):
             log.add_path("r", args[0])
         elif event in ("os.listdir", "os.scandir"):
-            if not is_called_by((volley_project_copy.__name__,), 0):
-                log.add_path("s" if is_called_by(IMPORT_SYSTEM, 0) else "l", args[0] or ".")
+            if is_called_by(IMPORT_SYSTEM, 0):
+                log.add_path("s", args[0] or ".")
+            elif not is_called_by((volley_project_copy.__name__,), 0):
+                log.add_path("l", args[0] or ".")
+                log.add_path("l", volley_project_copy.project.find_completed_original(args[0] or "."))
         elif event in ("os.rename", "os.remove", "os.mkdir"):
-            log.add_path("w", args[0])
-            log.add_path("w", args[1])
+            if not is_called_by((volley_project_copy.__name__,), 0):
+                log.add_path("w", args[0])
+                log.add_path("w", args[1])
         elif event == "volley.forked":
             log.continue_in_next_task()
             volley_project_copy.project.continue_in_next_task()
