@@ -188,11 +188,12 @@ func (s *Submitter) sharesOfFileLimit(ctx context.Context, j *Job) (int, error) 
 	return len(j.Steps), err
 }
 
-// noteCuts makes the job say which of its files were left out at a limit, and returns the same as warnings.
+// noteCuts makes the job, or each of its steps, say which of its files were left out at a limit, and returns the same as warnings.
 func noteCuts(j *Job, stepsShareLimit bool) (warnings []string) {
 	const most = 5
 	var cuts []string
 	for _, part := range j.withSteps() {
+		part.Spec.Warnings = append(part.Spec.Warnings, part.Cuts...)
 		for _, cut := range part.Cuts {
 			if len(cuts) < most && !slices.Contains(cuts, cut) {
 				cuts = append(cuts, cut)
@@ -202,7 +203,6 @@ func noteCuts(j *Job, stepsShareLimit bool) (warnings []string) {
 	if len(cuts) > 0 && stepsShareLimit {
 		cuts = append(cuts, "the steps share the limit on files, since a coordinator runs an older volley")
 	}
-	j.Spec.Warnings = append(j.Spec.Warnings, cuts...)
 	for _, cut := range cuts {
 		warnings = append(warnings, warningPrefix+render.Clean(cut))
 	}

@@ -125,10 +125,13 @@ const (
 	extraIsNoChange extraOutcome = iota
 	extraIsChange
 	extraMayYetBeChange
+	extraIsWorthAHint
 )
 
 // extraFileRules judge a changed file that tasks get although nothing names it. It counts if the record shows its use.
 var extraFileRules = Rules[fileCase, extraOutcome]{
+	// Whoever deletes .ipynb_checkpoints may do so because the program took it for data.
+	{"listed-litter-was-removed", func(c fileCase) bool { return c.Is == nil && c.isUnopenedLitter(c.Name) && c.showsUse(c.Change) }, extraIsWorthAHint},
 	// .DS_Store and the like come and go while somebody looks at a folder, also at one that tasks list.
 	{"litter", func(c fileCase) bool { return c.isUnopenedLitter(c.Name) }, extraIsNoChange},
 	// The identity of a record covers the files that it names, unless the program has used one before any record named it.
@@ -139,6 +142,8 @@ var extraFileRules = Rules[fileCase, extraOutcome]{
 	{"extra-file-unobserved", func(c fileCase) bool { return c.hasGap(reads.OpensUnknown) && c.mayHaveBeenRead() }, extraIsChange},
 	// An empty file is there to be tested for, and only Python tells of such a test.
 	{"marker-file", func(c fileCase) bool { return c.hasGap(reads.LookupsUnknown) && !isEdit(c.Change) && c.isMarker() }, extraIsChange},
+	// The project had it, but a limit kept it from the tasks, and only Python tells of a look in vain.
+	{"extra-file-was-cut", func(c fileCase) bool { return c.hasGap(reads.LookupsUnknown) && c.wasCut() }, extraIsChange},
 	// The unfinished tasks of the job have the old file.
 	{"extra-file-of-live-job", func(c fileCase) bool { return c.job.IsLive && c.mayHaveBeenRead() }, extraMayYetBeChange},
 	// No task has touched it.
@@ -151,6 +156,13 @@ func (c fileCase) countsWithRecord() bool {
 
 func (c fileCase) mayHaveBeenRead() bool { return c.Was != nil && !reads.DescribesProject(c.Name) }
 
+func (c fileCase) wasCut() bool {
+	if c.Was != nil || c.Is.GetModifiedMs() > c.job.Created || reads.DescribesProject(c.Name) {
+		return false
+	}
+	return slices.ContainsFunc(c.job.Spec.GetWarnings(), func(warning string) bool { return strings.Contains(warning, reads.CutAtLimit) })
+}
+
 func (c fileCase) isMarker() bool {
 	return cmp.Or(c.Is, c.Was).GetSize() == 0 && !strings.HasPrefix(filepath.Base(c.Name), ".git")
 }
@@ -160,6 +172,7 @@ func compareExtraFiles(p *pair, v *Verdict) {
 	if len(p.job.Reads) == 0 {
 		return // it had no extra files, and did not miss them
 	}
+	hasLitterHint := false
 	for _, file := range p.inputs.Changes {
 		isExtraInBoth := isExtra(cmp.Or(file.Is, file.Was)) && !inputdiff.IsNamed(file.Was)
 		if !isExtraInBoth || bytes.Equal(file.Is.GetDigest(), file.Was.GetDigest()) {
@@ -167,6 +180,13 @@ func compareExtraFiles(p *pair, v *Verdict) {
 		}
 		outcome := decide(p.now, extraFileRules, fileCase{p, file})
 		if outcome == extraIsNoChange || p.isJudgedElsewhere(file.Name) {
+			continue
+		}
+		if outcome == extraIsWorthAHint {
+			if !hasLitterHint && p.job == p.comparer.earlier[0] {
+				v.Hints = append(v.Hints, p.describe(file.Name, "was removed")+", which runs nothing again; if tasks took it for data, use --fresh")
+			}
+			hasLitterHint = true
 			continue
 		}
 		what := "changed"

@@ -259,6 +259,8 @@ func readRows() []row {
 	live := changing("plugin.py", "1", "2", extra, 0, nil)
 	live[0].IsLive = true
 	live[0].Stopped = Never
+	cut := changing("a.csv", "", "1", extra, reads.LookupsUnknown, nil)
+	cut[0].Spec.Warnings = []string{"the files that git tracks" + reads.CutAtLimit + "10000 files"}
 	return []row{
 		{"former-litter", "+", jobs(tracked(finders, "1", named, unseen, nil), tracked(finders, "2", extra, 0, nil))},
 		{"former-litter", "+", withoutRecord(changing(finders, "1", "", named, 0, nil))},
@@ -284,6 +286,7 @@ func readRows() []row {
 		{"package-not-imported", "+", upgrading("pytest", uses{"numpy": reads.Module})},
 		{"package-may-be-used", "-", upgrading("numpy", uses{"numpy": reads.Module})},
 
+		{"listed-litter-was-removed", "+", changing(finders, "1", "", extra, 0, uses{"conf": reads.Listed})},
 		{"litter", "+", changing(finders, "", "1", extra, 0, uses{"conf": reads.Listed})},
 		{"litter", "+", changing(finders, "1", "2", extra, unseen, uses{"conf": reads.Crowded})},
 		{"file-of-a-record", "+", withFile(changing("a.jpg", "1", "2", extra, 0, uses{"a.jpg": reads.Read}), func(in *volleyv1.Input) { in.OfRecord = true })},
@@ -291,6 +294,8 @@ func readRows() []row {
 		{"extra-file-was-used", "-", changing(finders, "1", "2", extra, 0, uses{finders: reads.Read})},
 		{"extra-file-unobserved", "-", changing("a.csv", "1", "2", extra, reads.OpensUnknown, nil)},
 		{"marker-file", "-", withFile(changing("DEBUG", "", "1", extra, reads.LookupsUnknown, nil), func(in *volleyv1.Input) { in.Size = 0 })},
+		{"extra-file-was-cut", "-", cut},
+		{"extra-file-unused", "+", changing("a.csv", "", "1", extra, reads.LookupsUnknown, nil)},
 		{"extra-file-of-live-job", "y", live},
 		{"extra-file-unused", "+", changing("a.csv", "1", "2", extra, reads.LookupsUnknown, nil)},
 	}
