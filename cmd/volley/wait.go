@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,6 +18,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 func newWaitCommand(a *app) *cobra.Command {
@@ -78,11 +80,34 @@ func runWait(ctx context.Context, a *app, names []string) (err error) {
 	}
 	others, err := deliverResults(ctx, a, s, jobs)
 	warnOfMissingCopies(ctx, a, s, others)
+	warnOfChangedInputs(ctx, a, s, jobs)
 	err = errors.Join(err, publishAwaitedTables(ctx, a, s, others))
 	for _, j := range jobs {
 		err = errors.Join(err, jobExitError(j))
 	}
 	return err
+}
+
+// warnOfChangedInputs says which of the first jobs ran with another file or package than was submitted.
+func warnOfChangedInputs(ctx context.Context, a *app, s *session, jobs []*volleyv1.Job) {
+	const most = 100
+	for _, j := range jobs[:min(len(jobs), most)] {
+		if j.GetFlow() {
+			flow, _ := s.Flow(ctx, j.GetId()) // the job has ended either way
+			for _, step := range flow.GetSteps() {
+				if hasResults(step.GetJob()) {
+					warnOfChangedInputs(ctx, a, s, []*volleyv1.Job{step.GetJob()})
+				}
+			}
+			continue
+		}
+		e, _ := s.Explain(ctx, client.Ref{ID: j.GetId()}) // as above
+		for _, remark := range e.GetRemarks() {
+			if strings.Contains(remark.GetReason(), sharding.ChangedInput) {
+				fmt.Fprintf(a.err, "warning: job %s: %s: %s\n", j.GetId(), render.Plural(remark.GetCount(), "task"), render.Clean(remark.GetReason()))
+			}
+		}
+	}
 }
 
 // printFailuresOf writes the table of failures of the first few failed jobs to stderr.
