@@ -23,8 +23,8 @@ import (
 const restoreRemedy = "keep a copy of the directory; in a cluster, `volley coordinator repair --data DIR` rebuilds it from the " +
 	"other coordinators; on a standalone coordinator, restore the last `volley coordinator snapshot`"
 
-const damagedBlobRemedy = "start the coordinator, or `volley dev` for a .volley: it removes what is damaged, and fetches it from another " +
-	"coordinator; without one, then submit the job again, which stores it again"
+const damagedBlobRemedy = "start the coordinator, or `volley dev` for a .volley: it removes what is damaged. A cluster fetches it " +
+	"from another coordinator; otherwise run the job again, which stores or makes it anew"
 
 // deniedRemedy is for files that may be sound, but that this process may not read.
 const deniedRemedy = "run this as the user of the server, or as root"
@@ -180,9 +180,9 @@ func checkBlobFile(path string) (checkedBlobs, error) {
 		return checkPack(path)
 	}
 	name, _, _ := strings.Cut(filepath.Base(path), "-") // a worker's blobs have the file mode as a suffix
-	want, _ := hex.DecodeString(name)
-	if len(want) != sha256.Size {
-		return checkedBlobs{}, nil // half-stored: removed at the next start
+	want, notHex := hex.DecodeString(name)
+	if isDigest := notHex == nil && len(want) == sha256.Size; !isDigest {
+		return checkedBlobs{}, nil // half-stored, or an unpacked environment
 	}
 	sum, size, err := digest(path)
 	if err != nil {
