@@ -80,21 +80,36 @@ func TestCountsSeeWork(t *testing.T) {
 
 func TestOneMoreFile(t *testing.T) {
 	t.Parallel()
-	for name, job := range map[string]string{"tracked": shellJob, "in inputs": shellJob + "inputs: [.]\n"} {
+	for name, tt := range map[string]struct {
+		job, extension string
+		// calls and read are the budgets of an unchanged file.
+		calls, read float64
+	}{
+		"tracked":        {job: shellJob, extension: ".py", calls: 2},
+		"data in inputs": {job: shellJob + "inputs: [src]\n", extension: ".jpg", calls: 2},
+		// What a program names depends on the job and on other files, so it is looked for in each run.
+		"program in inputs": {job: shellJob + "inputs: [.]\n", extension: ".py", calls: 8, read: once * fileSize},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			checkGrowth(t, 60, func(p *project, files int) {
-				p.Commit(projecttest.Modules("src", files, fileSize))
-				p.Commit(projecttest.Files{"job.yaml": job, "task.sh": shellTask})
+			task := strings.Replace(shellTask, ".py", tt.extension, 1)
+			checkGrowth(t, 60, func(p *project, n int) {
+				files := projecttest.Files{"job.yaml": tt.job, "task.sh": task}
+				for path, content := range projecttest.Modules("src", n, fileSize) {
+					files[strings.Replace(path, ".py", tt.extension, 1)] = content
+				}
+				p.Commit(files)
 				p.count("first run", run)
 				p.count("unchanged run", run)
-				p.Commit(projecttest.Files{"task.sh": shellTask + "# an edit\n"})
+				p.Commit(projecttest.Files{"task.sh": task + "# an edit\n"})
 				p.count("run after an edit", run)
 			}, budgets{
-				// A file is hashed for its digest, and again when it is read from the store.
-				"first run":         {syncs: none, bytesHashed: 2 * (fileSize + listEntry), stateBytes: fileSize + listEntry},
-				"unchanged run":     {fileCalls: 2, helperCalls: oneGitStatus, syncs: none, contentRead: 0, bytesRead: listEntry, bytesHashed: listEntry, stateBytes: 1},
-				"run after an edit": {syncs: none, contentRead: 0, bytesHashed: fileSize + 2*listEntry, stateBytes: 20},
+				// A file is hashed for its digest, and again when it is stored.
+				"first run": {syncs: none, bytesHashed: 2 * (fileSize + listEntry), stateBytes: fileSize + listEntry},
+				"unchanged run": {
+					fileCalls: tt.calls, helperCalls: oneGitStatus, syncs: none, contentRead: tt.read, bytesRead: tt.read + listEntry, bytesHashed: listEntry, stateBytes: 1,
+				},
+				"run after an edit": {syncs: none, contentRead: tt.read, bytesHashed: fileSize + 2*listEntry, stateBytes: 20},
 			})
 		})
 	}

@@ -3,9 +3,11 @@
 package jobfile
 
 import (
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/volley-batch/volley/internal/job/project"
 )
@@ -34,6 +36,29 @@ func (c cachedFiles) ReadDir(path string) ([]fs.DirEntry, error) {
 
 func (c cachedFiles) entryInfo(path string, e fs.DirEntry) (fs.FileInfo, error) {
 	return project.Remember(c.cache, "lstat", path, e.Info)
+}
+
+// text returns the content of a regular file, or "" if it cannot be read: that is reported when it is hashed.
+func (c cachedFiles) text(path string) string {
+	return rememberFact(c.cache, "text", path, func() string {
+		info, err := c.Stat(path)
+		if err != nil || !info.Mode().IsRegular() {
+			return ""
+		}
+		f, err := openForReading(path)
+		if err != nil {
+			return ""
+		}
+		defer f.Close() // opened for reading
+		content := make([]byte, info.Size())
+		n, _ := io.ReadFull(f, content)
+		return string(content[:n])
+	})
+}
+
+// openForReading is os.Open for a regular file. The flag saves four system calls.
+func openForReading(path string) (*os.File, error) {
+	return os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 }
 
 // evalSymlinks looks at each folder once, where filepath.EvalSymlinks does so for each file in it.

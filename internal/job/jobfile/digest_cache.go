@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -67,7 +66,7 @@ func (d *digestCache) hash(ctx context.Context, abs string, info fs.FileInfo) (h
 		return hashedFile{info: info, digest: facts.Digest[:], flags: facts.Flags}, nil
 	}
 	readAt := time.Now()
-	f, err := os.Open(abs)
+	f, err := openForReading(abs)
 	if err != nil {
 		return hashedFile{}, err
 	}

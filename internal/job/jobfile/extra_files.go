@@ -192,7 +192,7 @@ func (f *extraFinder) noteCut(what, limit, largest string) {
 	if largest != "" {
 		largest = " (most are in " + largest + ")"
 	}
-	f.cuts = append(f.cuts, fmt.Sprintf("%s are left out, since the job would have more than %s%s: %s", what, limit, largest, cutHint))
+	f.cuts = append(f.cuts, what+reads.CutAtLimit+limit+largest+": "+cutHint)
 }
 
 func (f *extraFinder) noteTooLarge(names []string, why string) {

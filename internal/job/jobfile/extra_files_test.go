@@ -130,3 +130,15 @@ func TestSecretNames(t *testing.T) {
 		}
 	}
 }
+
+func TestSplitIndexHasAllTrackedFiles(t *testing.T) {
+	t.Parallel()
+	dir := tree(t, map[string]string{"a.txt": "", "b/c.txt": ""})
+	trackAll(t, dir)
+	if out, err := waittest.Command(t, "git", "-C", dir, "update-index", "--split-index").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	if got := trackedNames(dir); !slices.Equal(got, []string{"a.txt", "b/c.txt"}) {
+		t.Errorf("got %q", got)
+	}
+}

@@ -4,10 +4,13 @@ package jobfile
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"os"
+	"os/exec"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -54,14 +57,16 @@ func trackedFiles(repository string) map[string]bool {
 }
 
 // trackedNames returns the files that git tracks,
-// relative to the repository. For a damaged or split index
-// (`git update-index --split-index`) it returns the names that it can read.
+// relative to the repository. For a damaged index it returns the names that it can read.
 //
 // The index is parsed here because go-git rejects SHA-256 repositories and
 // unknown extensions, and `git ls-files` rejects repositories of other users,
 // such as a project mounted into a container.
 func trackedNames(repository string) []string {
 	dir := gitDir(repository)
+	if names, ok := namesOfSplitIndex(repository, dir); ok {
+		return names
+	}
 	index := filepath.Join(dir, "index")
 	if info, err := os.Stat(index); err != nil || !info.Mode().IsRegular() || info.Size() > maxIndex {
 		return nil
@@ -75,6 +80,18 @@ func trackedNames(repository string) []string {
 		hash = 32
 	}
 	return indexNames(data, hash)
+}
+
+// namesOfSplitIndex asks git, if most names may be in a second file (`git update-index --split-index`).
+func namesOfSplitIndex(repository, dir string) (names []string, ok bool) {
+	entries, _ := os.ReadDir(dir) // the caller finds no index either
+	if !slices.ContainsFunc(entries, func(e os.DirEntry) bool { return strings.HasPrefix(e.Name(), "sharedindex.") }) {
+		return nil, false
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), gitTimeout)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, "git", "-c", "core.fsmonitor=false", "-C", repository, "ls-files", "-z").Output()
+	return strings.FieldsFunc(string(out), func(r rune) bool { return r == 0 }), err == nil
 }
 
 // indexNames returns the file names in an index of version 2 to 4; see

@@ -166,7 +166,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	checkGrow(ctx, l.report, spec, l.data, root)
 	warnOfWholeShards(l.report, spec, root)
 	warnOfPitfalls(l.report, spec, l.size, root, inputs)
-	texts := readProgramTexts(spec, inputs)
+	texts := readProgramTexts(cachedFiles{l.o.Cache}, spec, inputs)
 	spec.NeedsMetricFiles = needsMetricFiles(spec, texts, inputs)
 	warnOfDroppedFalse(l.report, spec, root, texts)
 	if !l.o.Register { // each job of a definition has its own shell

@@ -236,7 +236,7 @@ func (pn *pathNamer) addFileTexts(abs string, size int64) {
 		return
 	}
 	isInPlace := isSettings && (pn.inPlace || !pn.contains(abs)) // so tasks find what lies beside it
-	texts := rememberFact(pn.o.Cache, "texts "+strconv.FormatBool(isInPlace), abs, func() fileTexts { return readFileTexts(abs, isInPlace, pn.o.sharesCache) })
+	texts := rememberFact(pn.o.Cache, "texts "+strconv.FormatBool(isInPlace), abs, func() fileTexts { return readFileTexts(pn.files().text(abs), isInPlace, pn.o.sharesCache) })
 	if it := pn.items[abs]; it != nil && it.incidental && isSettings && jobFileKey.MatchString(texts.whole) {
 		return // another job file, which came with the folder
 	}
@@ -262,9 +262,8 @@ type fileTexts struct {
 	names        []project.Name
 }
 
-func readFileTexts(abs string, withRelativePaths, isShared bool) fileTexts {
-	src, _ := os.ReadFile(abs) // an error is reported when it is hashed
-	t := fileTexts{whole: string(src)}
+func readFileTexts(content string, withRelativePaths, isShared bool) fileTexts {
+	t := fileTexts{whole: content}
 	t.words = t.whole
 	if isShared {
 		t.words = strings.Join(slices.Compact(slices.Sorted(strings.FieldsFuncSeq(t.whole, endsFileName))), " ")

@@ -31,7 +31,7 @@ func (t programText) isScript() bool { return t.isShell || t.name == commandText
 const commandText = "the command"
 
 // readProgramTexts returns the command first.
-func readProgramTexts(spec *volleyv1.JobSpec, inputs []*inputItem) []programText {
+func readProgramTexts(files cachedFiles, spec *volleyv1.JobSpec, inputs []*inputItem) []programText {
 	commands := []string{spec.GetRun() + strings.Join(spec.GetCommand(), " ")}
 	for _, g := range spec.GetMultiNode().GetGroups() {
 		commands = append(commands, g.GetRun()+strings.Join(g.GetCommand(), " "))
@@ -47,7 +47,7 @@ func readProgramTexts(spec *volleyv1.JobSpec, inputs []*inputItem) []programText
 			continue
 		}
 		left -= it.size
-		text := string(readPrefix(it.abs, maxSearchedFile))
+		text := files.text(it.abs)
 		texts = append(texts, programText{it.label(), withoutCommentLines(text), slices.Contains(shellExtensions, ext) || shellShebangRE.MatchString(text)})
 	}
 	return texts
@@ -55,6 +55,7 @@ func readProgramTexts(spec *volleyv1.JobSpec, inputs []*inputItem) []programText
 
 func withoutCommentLines(text string) string {
 	var kept strings.Builder
+	kept.Grow(len(text))
 	for line := range strings.Lines(text) {
 		if !strings.HasPrefix(strings.TrimSpace(line), "#") {
 			kept.WriteString(line)

@@ -160,6 +160,9 @@ func (lf layoutFinder) addOutputLinks(log *project.AccessLog, all []project.Foun
 
 // relOrAbs returns path relative to dir, with forward slashes.
 func relOrAbs(dir, path string) string {
+	if below, ok := relWithin(dir, path); ok {
+		return below
+	}
 	if rel, err := filepath.Rel(dir, path); err == nil {
 		return filepath.ToSlash(rel)
 	}

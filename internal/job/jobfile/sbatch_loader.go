@@ -159,7 +159,7 @@ func (s *sbatchLoader) addSubmitterEnv(ctx context.Context, inputs []*inputItem)
 		s.report.errors = append(s.report.errors, programDiagnostic(s.doc.root, err.Error(), withoutSbatchHint))
 		return
 	}
-	texts := append(readProgramTexts(spec, inputs), programText{"the script", withoutCommentLines(s.script), true})
+	texts := append(readProgramTexts(cachedFiles{s.o.Cache}, spec, inputs), programText{"the script", withoutCommentLines(s.script), true})
 	read, _ := findUnsentVariables(s.o, spec, texts)
 	read = append(read, "LOADEDMODULES")
 	slices.Sort(read)

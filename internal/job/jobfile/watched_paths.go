@@ -269,6 +269,12 @@ func (w *pathWatcher) watchInput(ctx context.Context, it *inputItem) {
 	if it.isLitter {
 		return
 	}
+	// A new file that merely matches a glob or lies in a folder of inputs is more likely the user's.
+	isPinned := named.pinned || w.isProgram(it.abs, it.size) || it.why == declaredPrefix+it.name
+	isPlainCopy := it.input.GetExternal() == "" && !named.pinned && named.tasks == nil
+	if isPinned && isPlainCopy { // its digest says all
+		return
+	}
 	observe := func() provenance.State {
 		return rememberFact(w.o.Cache, "state without "+strings.Join(w.out.Ignore, "\x00"), it.abs, func() provenance.State {
 			return provenance.Observe(ctx, it.abs, []string{it.abs}, w.o.WatchedEntries, func(path string, _ fs.FileInfo) bool {
@@ -289,8 +295,6 @@ func (w *pathWatcher) watchInput(ctx context.Context, it *inputItem) {
 		watched.FileSize = new(it.size)
 	}
 	watched.Copied = it.input.GetExternal() == ""
-	// A new file that merely matches a glob or lies in a folder of inputs is more likely the user's.
-	isPinned := named.pinned || w.isProgram(it.abs, it.size) || it.why == declaredPrefix+it.name
 	watched.MayWrite = !isPinned && watched.MayWrite
 	watched.AlwaysInput = isPinned || !watched.MayWrite && !w.fileNames[filepath.Base(it.abs)]
 	if named.tasks != nil && (it.kind == outsideFile && !project.IsProgram(it.abs, it.size) || it.why == project.ByParameter) {

@@ -9,7 +9,7 @@ import (
 )
 
 // firstPercent is a GOGC, with which the runtime also scales the 4 MiB of its first collection.
-const firstPercent = 400
+const firstPercent = 800
 
 func init() {
 	if os.Getenv("GOGC") == "" {
