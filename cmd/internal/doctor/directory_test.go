@@ -380,3 +380,14 @@ func TestSpoolPending(t *testing.T) {
 		t.Errorf("%v", r)
 	}
 }
+
+func TestUnpackedEnvironmentIsNoBlob(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), fmt.Sprintf("%x.1a2b3c4d.tree", sha256.Sum256(nil)))
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if found, err := checkBlobFile(dir); err != nil || len(found.damage) > 0 {
+		t.Errorf("got %v and %v", found, err)
+	}
+}
