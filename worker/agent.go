@@ -260,7 +260,7 @@ func (a *Agent) openProcesses() error {
 			AwaitClusterID:    a.link.awaitClusterID,
 			ReadBlob:          a.link.readBlob,
 			ReadSmallBlobs:    a.link.readSmallBlobs,
-			PutOutput:         a.link.putOutput,
+			PutOutputs:        a.link.putOutput,
 			BlobDir:           a.link.blobDir,
 			AskUnneeded:       a.link.askUnneeded,
 			ReleaseIdleJobs:   a.sched.releaseIdleJobs,

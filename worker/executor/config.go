@@ -5,6 +5,7 @@ package executor
 import (
 	"cmp"
 	"context"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -122,8 +123,10 @@ type Agent struct {
 	ReadBlob stage.Source
 	// ReadSmallBlobs calls each with those of the blobs that the coordinator sends in one stream. It may be nil.
 	ReadSmallBlobs func(ctx context.Context, digests [][]byte, each func(digest, content []byte)) error
-	// PutOutput stores outputs with the coordinator; it waits for a connection.
-	PutOutput outputfiles.PutFunc
+	// PutOutputs stores outputs with the coordinator; it waits for a connection. If it is nil, PutOutput is called for
+	// each, and Config.LocalBlobs must be nil too.
+	PutOutputs outputfiles.PutFunc
+	PutOutput  func(ctx context.Context, digest []byte, content io.Reader) error
 	// BlobDir returns Welcome.blob_dir of the current session, or is empty.
 	BlobDir func() string
 	// AskUnneeded asks the coordinator which of the jobs it has forgotten.
@@ -171,3 +174,16 @@ func (c *Config) slotsHaveOwnUsers() bool {
 
 // hasHostCache reports whether the files of jobs outlast the data directory.
 func (c *Config) hasHostCache() bool { return c.cache != c.ownCache }
+
+// putOutputs is an outputfiles.PutFunc.
+func (a *Agent) putOutputs(ctx context.Context, files []outputfiles.File) error {
+	if a.PutOutputs != nil {
+		return a.PutOutputs(ctx, files)
+	}
+	for _, f := range files {
+		if err := a.PutOutput(ctx, f.Digest, f.Content); err != nil {
+			return err
+		}
+	}
+	return nil
+}

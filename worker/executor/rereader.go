@@ -34,7 +34,7 @@ type rereader struct {
 }
 
 func newRereader(p *Processes) *rereader {
-	return &rereader{work: p.work, put: p.cfg.Agent.PutOutput, isLocal: p.cfg.LocalBlobs != nil, userOf: func(dir *outputfiles.Dir) outputfiles.User { return taskUser(p, dir, "") }}
+	return &rereader{work: p.work, put: p.cfg.Agent.putOutputs, isLocal: p.cfg.LocalBlobs != nil, userOf: func(dir *outputfiles.Dir) outputfiles.User { return taskUser(p, dir, "") }}
 }
 
 // Reread answers LogRequest.reread for a data directory in which no worker runs, and whose tasks had the caller's user.

@@ -62,7 +62,7 @@ func newTaskOutputs(s *Slot, t *Task) *taskOutputs {
 		return nil
 	}
 	o := &taskOutputs{slot: s, task: t, templates: s.prep.outputs}
-	o.saver = outputfiles.Saver{Put: t.uploads.watchPut(s.p.cfg.Agent.PutOutput), IsLocal: s.p.cfg.LocalBlobs != nil, Stopped: t.Stopped(), Grace: Grace(t.Spec), CheckTo: o.checkTo, Log: s.p.log.With("job", t.JobID, "index", t.Index)}
+	o.saver = outputfiles.Saver{Put: t.uploads.watchPut(s.p.cfg.Agent.putOutputs), IsLocal: s.p.cfg.LocalBlobs != nil, Stopped: t.Stopped(), Grace: Grace(t.Spec), CheckTo: o.checkTo, Log: s.p.log.With("job", t.JobID, "index", t.Index)}
 	o.ctx, o.cancel = context.WithCancel(t.job.withCredentials(outputfiles.WithJob(s.p.outputsCtx, t.Job)))
 	go o.cancelAfterStop(Grace(t.Spec))
 	return o
