@@ -6112,7 +6112,7 @@ type PutBlobRequest struct {
 	// In the first message: it is a blob of a Bundle, and goes to the object store
 	// if the cluster has one.
 	OfBundle bool `protobuf:"varint,740,opt,name=of_bundle,json=ofBundle,proto3" json:"of_bundle,omitempty"`
-	// In the first message: the CRC-32C of the very bytes from which the caller has
+	// In the first message: the CRC-32 (IEEE) of the bytes from which the caller has
 	// computed the digest. The coordinator of a folder that has moved to a host
 	// serves one user, and verifies this in place of the digest. Others ignore it.
 	Checksum      *uint32 `protobuf:"fixed32,1064,opt,name=checksum,proto3,oneof" json:"checksum,omitempty"`
