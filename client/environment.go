@@ -33,7 +33,7 @@ func (c *Client) putArchive(ctx context.Context, dir, startDir string, in *volle
 	if err != nil {
 		return &Error{Kind: Invalid, Op: "store " + dir, Msg: err.Error(), Err: err}
 	}
-	defer archive.Close() //nolint:errcheck // it is thrown away
+	defer archive.Close() // it is thrown away
 	before := in.Digest
 	for _, other := range all {
 		if other.Archive && slices.Equal(other.Digest, before) {

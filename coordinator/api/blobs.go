@@ -438,7 +438,7 @@ func (s *BlobService) sendBlob(ctx context.Context, digest []byte, offset int64,
 	if err != nil {
 		return request.ToStatus(cmp.Or(storeErr, err))
 	}
-	defer section.Close()
+	defer section.Close() //nolint:errcheck // only read
 	readErr, sendErr := chunkstream.Writer{Size: 64 << 10, Send: send}.CopyFrom(io.NewSectionReader(section.Reader(), offset, max(section.Size-offset, 0)))
 	if readErr != nil {
 		return status.Errorf(codes.Internal, "read blob: %v", readErr)

@@ -235,7 +235,7 @@ func (r *Replicator) upload(ctx context.Context, c volleyv1.BlobServiceClient, d
 	if err != nil {
 		return err
 	}
-	defer section.Close()
+	defer section.Close() //nolint:errcheck // only read
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	s, err := c.PutBlob(ctx)

@@ -231,7 +231,7 @@ func (s *Store) Open(digest []byte) (*os.File, error) {
 	if c.isWholeFile {
 		return c.File, nil
 	}
-	defer c.Close()
+	defer c.Close() //nolint:errcheck // only read
 	f, err := createScratchFile(s.dir)
 	if err != nil {
 		return nil, fmt.Errorf("open a blob: %w", err)
@@ -385,7 +385,7 @@ func (s *Store) writeToStream(w io.Writer, digest []byte) error {
 	if err != nil {
 		return err
 	}
-	defer section.Close()
+	defer section.Close() //nolint:errcheck // only read
 	if err := blobstream.WriteHeader(w, digest, section.Size); err != nil {
 		return err
 	}
