@@ -21,8 +21,9 @@ USUAL_FILES = 300
 FILES_IN_A_FOLDER = 15
 FILE_BYTES = 1400
 
-# They would send the commands to a cluster or to another repository, or give tasks another Python.
-FOREIGN_VARIABLES = ("VOLLEY_", "GIT_", "CONDA_", "VIRTUAL_ENV")
+# They would send the commands to a cluster or to another repository, or give tasks another Python. With the last,
+# the clone's Python package would be compiled at each start, which no installed package is.
+FOREIGN_VARIABLES = ("VOLLEY_", "GIT_", "CONDA_", "VIRTUAL_ENV", "PYTHONDONTWRITEBYTECODE")
 
 
 class Project:
