@@ -101,7 +101,7 @@ func (f bundleFetcher) extract(ctx context.Context, x *bundle.Index) (string, er
 			return f.downloadBlob(ctx, digest, x.BlobBytes(digest))
 		}
 		err := bundle.Extract(ctx, x, path+partialSuffix, bundle.ExtractOptions{
-			Source: download, BlobDir: f.preparer.cfg.Agent.BlobDir(),
+			Source: download, BlobDir: f.preparer.cfg.Agent.coordinatorBlobDir(),
 			MakeRoom: func(bytes int64) error { return target.MakeRoom(ctx, bytes) }, AddBytes: step.addBytes,
 		})
 		if hostcache.IsNoSpace(err) {

@@ -127,7 +127,7 @@ type Agent struct {
 	// each, and Config.LocalBlobs must be nil too.
 	PutOutputs outputfiles.PutFunc
 	PutOutput  func(ctx context.Context, digest []byte, content io.Reader) error
-	// BlobDir returns Welcome.blob_dir of the current session, or is empty.
+	// BlobDir returns Welcome.blob_dir of the current session, or is empty. It may be nil.
 	BlobDir func() string
 	// AskUnneeded asks the coordinator which of the jobs it has forgotten.
 	AskUnneeded func(jobs []uint64)
@@ -174,6 +174,14 @@ func (c *Config) slotsHaveOwnUsers() bool {
 
 // hasHostCache reports whether the files of jobs outlast the data directory.
 func (c *Config) hasHostCache() bool { return c.cache != c.ownCache }
+
+// coordinatorBlobDir is BlobDir, which programs that were written for 0.4.0 do not set.
+func (a *Agent) coordinatorBlobDir() string {
+	if a.BlobDir == nil {
+		return ""
+	}
+	return a.BlobDir()
+}
 
 // putOutputs is an outputfiles.PutFunc.
 func (a *Agent) putOutputs(ctx context.Context, files []outputfiles.File) error {
