@@ -58,7 +58,7 @@ func buildOptions(spec *volleyv1.JobSpec, r *volleyv1.DeferredRecords) dataset.B
 		Partitions: r.GetPartitions(), NoPartitions: r != nil && r.Partitions != nil && !r.GetPartitions(),
 		HashValues: spec.GetResults().GetWrittenByTasks(), Temporary: spec.GetSpace().GetMap().GetCopy(),
 	}
-	if dir := defaultCacheDir(); dir != "" {
+	if dir := environment.DefaultCacheDir(); dir != "" {
 		o.CacheDir = filepath.Join(filepath.Dir(dir), "records")
 	}
 	return o

@@ -15,7 +15,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/volley-batch/volley/internal/data/environment"
 	"github.com/volley-batch/volley/internal/job/project"
 	"github.com/volley-batch/volley/internal/sys/statcache"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -159,10 +158,4 @@ func (s secretFinder) find(ctx context.Context, abs string, info fs.FileInfo) st
 		}
 		return name
 	})
-}
-
-// defaultCacheDir returns the directory for cached digests, or "" if there is
-// none.
-func defaultCacheDir() string {
-	return environment.DefaultCacheDir()
 }

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/data/environment"
 	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/job/project"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -219,7 +220,7 @@ func (f *File) load(ctx context.Context, abs string, o Options) (*Loaded, error)
 		o.WatchedEntries = defaultWatchedEntries
 	}
 	if o.CacheDir == "" {
-		o.CacheDir = defaultCacheDir()
+		o.CacheDir = environment.DefaultCacheDir()
 	}
 	o.sharesCache = o.Cache != nil
 	if !o.sharesCache {

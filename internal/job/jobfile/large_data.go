@@ -11,6 +11,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/bundle"
 	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/data/environment"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -83,7 +84,7 @@ func (d *LargeData) IsSmallMap() bool {
 
 // Cut makes the bundle. It reads the files that have changed since the last time. The caller sets the callbacks of o.
 func (d *LargeData) Cut(ctx context.Context, o bundle.Options) (*bundle.Index, error) {
-	if dir := defaultCacheDir(); dir != "" {
+	if dir := environment.DefaultCacheDir(); dir != "" {
 		o.CacheDir = filepath.Join(filepath.Dir(dir), "chunks")
 	}
 	switch {
