@@ -61,9 +61,9 @@ type sharedEnvironment struct {
 	last    *environmentState
 }
 
-// observe returns the environment's state, or nil if nothing suggests a change since submitted. It looks again after
+// currentState returns the environment's state, or nil if nothing suggests a change since submitted. It looks again after
 // each install, and with findsEdits also when the pause after the last look is over.
-func (e *sharedEnvironment) observe(ctx context.Context, submitted time.Time, findsEdits bool) *environmentState {
+func (e *sharedEnvironment) currentState(ctx context.Context, submitted time.Time, findsEdits bool) *environmentState {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	installedAt, exists := newestTime(e.folders)
@@ -80,7 +80,7 @@ func (e *sharedEnvironment) observe(ctx context.Context, submitted time.Time, fi
 	case !findsEdits && exists && installedAt.Before(submitted.Add(-fileClockTick)):
 		return nil
 	}
-	e.last = e.look(ctx, installedAt)
+	e.last = e.readState(ctx, installedAt)
 	return e.last
 }
 
@@ -98,7 +98,7 @@ func newestTime(folders []string) (newest time.Time, exist bool) {
 	return newest, len(folders) > 0
 }
 
-func (e *sharedEnvironment) look(ctx context.Context, installedAt time.Time) *environmentState {
+func (e *sharedEnvironment) readState(ctx context.Context, installedAt time.Time) *environmentState {
 	state := &environmentState{installedAt: installedAt, began: time.Now(), packages: ownfiles.Packages{}}
 	defer func() { state.took = time.Since(state.began) }()
 	var listing *environment.Listing

@@ -104,7 +104,7 @@ func (p *Packages) Changed(mayHaveImported func(module string) bool) string {
 
 // compare adds to e.changed.
 func (p *Packages) compare(e *jobEnvironment, findsEdits bool) {
-	state := e.shared.observe(p.ctx, p.submitted, findsEdits)
+	state := e.shared.currentState(p.ctx, p.submitted, findsEdits)
 	if state == nil || state == e.compared {
 		return
 	}
