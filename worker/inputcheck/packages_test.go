@@ -39,6 +39,9 @@ func TestPackages(t *testing.T) {
 		{"bytecode", true, func(t *testing.T, site string, _ *Packages) {
 			writeFile(t, site+"__pycache__/solver.pyc", "", time.Now())
 		}, ""},
+		{"the cache of a library", true, func(t *testing.T, site string, _ *Packages) {
+			writeFile(t, site+"solver_cache/a.json", "", time.Now())
+		}, ""},
 		{"an upgrade", true, upgrade, ".venv (solver)"},
 		{"an upgrade on a shared file system", false, upgrade, ".venv (solver)"},
 		{"an edit", true, edit, ".venv (solver)"},

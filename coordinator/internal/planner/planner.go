@@ -297,6 +297,7 @@ func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 		}
 		addDependents(st, who, facts)
 		addOtherSteps(st, who, now.facts, facts)
+		addEnvironmentUsers(st, who, now.facts, facts)
 	}); err != nil || len(jobs) == 0 {
 		return nil, err
 	}

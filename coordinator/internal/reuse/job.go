@@ -49,6 +49,9 @@ type Job struct {
 	Setups []string
 	// Steps is the same for all jobs of one comparison.
 	Steps OtherSteps
+	// EnvironmentUsers are the jobs of any name that may have written into the environments of a new job. Only their
+	// specs and times are set.
+	EnvironmentUsers []*Job
 
 	// The fields below are set when they are first needed. Spec must not be replaced afterwards.
 

@@ -118,11 +118,12 @@ func (p *pair) changedPackages(environment string) (used []string, count int) {
 	names := slices.AppendSeq(slices.Collect(maps.Keys(now)), maps.Keys(before))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
-		if bytes.Equal(now[name].GetDigest(), before[name].GetDigest()) {
+		c := packageCase{p, name, now, before}
+		if bytes.Equal(now[name].GetDigest(), before[name].GetDigest()) && !c.hasOnlyDataOfTasks() { // no digest covers an empty folder
 			continue
 		}
 		count++
-		if decide(p.now, packageRules, packageCase{p, name, now, before}) {
+		if decide(p.now, packageRules, c) {
 			used = append(used, describePackageChange(name, now[name], before[name]))
 		}
 	}

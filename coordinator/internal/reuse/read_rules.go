@@ -102,12 +102,23 @@ var packageRules = Rules[packageCase, bool]{
 	{"package-of-volley", func(c packageCase) bool { return c.is.IsChangedByUpgrade(c.was, c.name) }, false},
 	// Somebody has only looked into the environment.
 	{"litter-in-environment", func(c packageCase) bool { return c.name == litter.PackageName }, false},
+	// A library has written a cache, a lock or a download beside its code, in a task of this job or of another.
+	{"data-written-by-tasks", packageCase.hasOnlyDataOfTasks, false},
 	// Python has told of all imports, and the package acts only if it is imported.
 	{"package-not-imported", func(c packageCase) bool {
 		return c.isComplete(reads.LookupsUnknown) && !c.mayBeUsed(c.is) && !c.mayBeUsed(c.was)
 	}, false},
 	// A task has asked for it, or another program may have.
 	{"package-may-be-used", nil, true},
+}
+
+func (c packageCase) hasOnlyDataOfTasks() bool {
+	is := c.is[c.name]
+	since := c.job.Spec.GetProvenance().GetWatchedAt()
+	isSomebodyElses := func(at int64) bool {
+		return !slices.ContainsFunc(c.now.EnvironmentUsers, func(j *Job) bool { return j.wasRunning(at) })
+	}
+	return ownfiles.HasOnlyNewData(is, c.was[c.name], since) && !slices.ContainsFunc(ownfiles.DataChangesSince(is, since), isSomebodyElses)
 }
 
 func (c packageCase) mayBeUsed(packages ownfiles.Packages) bool {

@@ -237,6 +237,21 @@ func upgrading(name string, used uses) []*Job {
 	return list
 }
 
+// writingData returns two jobs between which data files of a package have changed at some times, the newest first.
+// The first job and writerJob have used the environment.
+func writingData(codeBefore, code string, times ...int64) []*Job {
+	list := withoutRecord(upgrading("ocr", nil))
+	list[0].Spec.Provenance.Tracking.Packages[0].CodeDigest = []byte(codeBefore)
+	is := list[1].Spec.GetProvenance().GetTracking().GetPackages()[0]
+	is.CodeDigest = []byte(code)
+	is.ChangedAt = second
+	for _, at := range times {
+		is.DataChangedAt = append(is.DataChangedAt, at*second)
+	}
+	list[1].EnvironmentUsers = jobs(list[0], writerJob())
+	return list
+}
+
 // identifyingAnew returns two jobs whose environments in the project have equal packages, but not one identity.
 func identifyingAnew(ofEarlier *volleyv1.LateChanges) []*Job {
 	list := changing(".venv", "1", "2", named, 0, nil)
@@ -283,6 +298,12 @@ func readRows() []row {
 
 		{"package-of-volley", "+", withoutRecord(upgrading("volley_batch", nil))},
 		{"litter-in-environment", "+", withoutRecord(upgrading(litter.PackageName, nil))},
+		{"data-written-by-tasks", "+", writingData("code", "code", 115)},
+		{"data-written-by-tasks", "+", writingData("code", "code", 135, 115, 50)},
+		{"data-written-by-tasks", "+", writingData("", "code", 135)},
+		{"package-may-be-used", "-", writingData("code", "code", 135, 125)},
+		{"package-may-be-used", "-", writingData("code", "code", 50)},
+		{"package-may-be-used", "-", writingData("code", "edited", 115)},
 		{"package-not-imported", "+", upgrading("pytest", uses{"numpy": reads.Module})},
 		{"package-may-be-used", "-", upgrading("numpy", uses{"numpy": reads.Module})},
 

@@ -145,6 +145,11 @@ func (l *Listing) addFolder(ctx context.Context, prefix string, withBytecode boo
 	return nil
 }
 
+// isEmptyFolder reports whether nothing lies in the entry with an index.
+func (l *Listing) isEmptyFolder(i int) bool {
+	return i+1 == len(l.entries) || !strings.HasPrefix(l.entries[i+1].rel, l.entries[i].rel+"/")
+}
+
 // readFolder returns the entries sorted by name. Unlike os.ReadDir, it does not resolve the folder's path again for each.
 func readFolder(dir string) ([]fs.FileInfo, error) {
 	f, err := os.OpenFile(dir, os.O_RDONLY|syscall.O_DIRECTORY|syscall.O_NONBLOCK, 0)

@@ -3,6 +3,7 @@
 package environment
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"hash"
@@ -11,7 +12,9 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/volley-batch/volley/internal/data/litter"
 )
@@ -27,9 +30,16 @@ type Package struct {
 	// ActsWithoutImport says that it has a .pth file, or a library that others may load.
 	ActsWithoutImport bool
 	// ChangedAt is when it was installed, or when the newest file that Digest covers was written, in Unix milliseconds.
+	// If there is a CodeDigest, only its files count.
 	ChangedAt int64
+	// CodeDigest is Digest without the files for which isData holds. It is nil without a listing.
+	CodeDigest []byte
+	// DataChangedAt is as in volleyv1.InstalledPackage.
+	DataChangedAt []int64
 
-	sum hash.Hash
+	sum, codeSum hash.Hash
+	// recordedAt is when its installer listed its files, which is the last step of an install.
+	recordedAt time.Time
 }
 
 // PackageFolders returns those in which installers add and remove entries, whatever they install.
@@ -46,7 +56,10 @@ func PackageFolders(dir string) (folders []string) {
 	return folders
 }
 
-const sitePattern = "lib/python*/site-packages"
+const (
+	sitePattern = "lib/python*/site-packages"
+	digestBytes = 12
+)
 
 // ListPackages returns the packages of an environment. With a listing, their digests cover the sizes and times of all
 // files; without one, only what installers have recorded. An environment without Python has only the package
@@ -56,19 +69,24 @@ func ListPackages(dir string, listing *Listing) []*Package {
 	if len(sites) == 0 && listing == nil {
 		return nil
 	}
-	rest := &Package{ActsWithoutImport: true, sum: sha256.New()}
+	rest := &Package{ActsWithoutImport: true, sum: sha256.New(), codeSum: sha256.New()}
 	packages, owners := []*Package{rest}, map[string]*Package{} // by path in dir
 	var littered *Package                                       // nil while there is no litter
+	var line []byte
 	add := func(e entry) {
-		if owners[e.rel] != nil || !litter.IsIn(e.rel) {
-			addToOwner(owners, rest, e)
-			return
+		owner := owners[e.rel]
+		switch {
+		case owner == nil && litter.IsIn(e.rel):
+			if littered == nil {
+				littered = &Package{Name: litter.PackageName, sum: sha256.New()}
+				packages = append(packages, littered)
+			}
+			fmt.Fprintln(littered.sum, e.rel, e.info.Size(), e.info.ModTime().UnixNano())
+		case isBytecode(e.rel), e.info.IsDir() && owner != nil:
+		default:
+			line = appendState(line[:0], e)
+			cmp.Or(owner, rest).add(e, line, listing != nil && isData(e, owners))
 		}
-		if littered == nil {
-			littered = &Package{Name: litter.PackageName, sum: sha256.New()}
-			packages = append(packages, littered)
-		}
-		fmt.Fprintln(littered.sum, e.rel, e.info.Size(), e.info.ModTime().UnixNano())
 	}
 	for _, site := range append(sites, "conda-meta") {
 		if _, err := os.Readlink(filepath.Join(dir, path.Dir(site))); err == nil && site != "conda-meta" {
@@ -88,31 +106,50 @@ func ListPackages(dir string, listing *Listing) []*Package {
 		}
 	}
 	if listing != nil {
-		for _, e := range listing.entries {
+		for i, e := range listing.entries {
 			if !e.info.IsDir() {
 				add(e)
+			} else if listing.isEmptyFolder(i) && !isBytecode(e.rel) {
+				rest.noteDataChange(e)
 			}
 		}
 	}
 	for _, p := range packages {
-		p.Digest = p.sum.Sum(nil)[:12]
+		p.Digest = p.sum.Sum(nil)[:digestBytes]
+		if listing != nil && p.codeSum != nil {
+			p.CodeDigest = p.codeSum.Sum(nil)[:digestBytes]
+			p.DataChangedAt = thinTimes(p.DataChangedAt)
+		}
 	}
 	return packages
 }
 
-func addToOwner(owners map[string]*Package, rest *Package, e entry) {
-	owner := owners[e.rel]
-	if isBytecode(e.rel) || e.info.IsDir() && owner != nil {
-		return
+// appendState appends what a digest covers of an entry. Stored jobs have digests of this encoding.
+func appendState(line []byte, e entry) []byte {
+	line = append(strconv.AppendQuote(line, e.rel), '\n')
+	if e.info.IsDir() {
+		return line
 	}
-	if owner == nil {
-		owner = rest
+	line = append(strconv.AppendInt(line, e.info.Size(), 10), ' ')
+	return append(strconv.AppendInt(line, e.info.ModTime().UnixNano(), 10), '\n')
+}
+
+// add takes an entry with the result of appendState.
+func (p *Package) add(e entry, state []byte, isData bool) {
+	p.sum.Write(state)
+	switch {
+	case e.info.IsDir():
+	case !isData:
+		p.codeSum.Write(state)
+		p.ChangedAt = max(p.ChangedAt, e.info.ModTime().UnixMilli())
+	case p.Name == "" || e.info.ModTime().After(p.recordedAt):
+		p.noteDataChange(e)
 	}
-	fmt.Fprintf(owner.sum, "%q\n", e.rel)
-	if !e.info.IsDir() {
-		fmt.Fprintln(owner.sum, e.info.Size(), e.info.ModTime().UnixNano())
-		owner.ChangedAt = max(owner.ChangedAt, e.info.ModTime().UnixMilli())
-	}
+}
+
+func (p *Package) noteDataChange(e entry) {
+	_, changed := FileTimes(e.info) // a download that was unpacked has old times of modification
+	p.DataChangedAt = append(p.DataChangedAt, changed.UnixMilli())
 }
 
 // dateFolder raises ChangedAt for a folder at the top of site-packages.
@@ -137,10 +174,13 @@ func dateFolder(owners map[string]*Package, rest *Package, dir string, e entry) 
 
 // readPackage reads a folder such as numpy-2.1.0.dist-info, and adds the package's files to owners.
 func readPackage(dir, site, folder string, owners map[string]*Package) *Package {
-	p := &Package{sum: sha256.New()}
+	p := &Package{sum: sha256.New(), codeSum: sha256.New()}
 	p.Name, p.Version, _ = strings.Cut(strings.ToValidUTF8(strings.TrimSuffix(folder, ".dist-info"), "?"), "-")
 	record, _ := os.ReadFile(filepath.Join(dir, site, folder, "RECORD"))
 	fmt.Fprintf(p.sum, "%s\n%s", folder, record)
+	if info, err := os.Stat(filepath.Join(dir, site, folder, "RECORD")); err == nil {
+		p.recordedAt = info.ModTime()
+	}
 	owners[site+"/"+folder] = p
 	for line := range strings.Lines(strings.ToValidUTF8(string(record), "?")) {
 		file, _, _ := strings.Cut(line, ",") // one with a comma in its name counts with the rest

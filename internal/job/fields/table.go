@@ -604,6 +604,8 @@ var table = []message{
 		{"digest", 9, nobody, 0, ""},
 		{"modules", 9, nobody, 0, ""},
 		{"changed_at", 6, nobody, 0, ""},
+		{"code_digest", 6, nobody, 0, ""},
+		{"data_changed_at", 6, nobody, 0, ""},
 	}},
 	{"Reads", []row{
 		{"paths", 9, nobody, 0, ""},

@@ -46,23 +46,28 @@ func (now Packages) IsChangedByUpgrade(before Packages, name string) bool {
 // was. It cannot tell that a package was removed.
 func (now Packages) HasOnlyUpgradeSince(at int64) bool {
 	for name, p := range now {
-		if name != PackageName && p.GetChangedAt() > at {
+		if name != PackageName && (p.GetChangedAt() > at || len(DataChangesSince(p, at)) > 0) {
 			return false
 		}
 	}
 	return now[PackageName].GetChangedAt() > at
 }
 
-// differsOnlyByUpgrade reports whether Volley has changed since an earlier state, and nothing else has.
-func (now Packages) differsOnlyByUpgrade(before Packages) bool {
-	for _, packages := range []Packages{now, before} {
+// differsOnlyByOwnFiles reports whether two states differ, but only by Volley and by data that tasks may have written.
+// at is the time of the older one.
+func (now Packages) differsOnlyByOwnFiles(other Packages, at int64) bool {
+	hasOwnChange := false
+	for _, packages := range []Packages{now, other} {
 		for name := range packages {
-			if now.differs(before, name) && !now.IsChangedByUpgrade(before, name) {
+			switch {
+			case now.IsChangedByUpgrade(other, name), HasOnlyNewData(now[name], other[name], at), HasOnlyNewData(other[name], now[name], at):
+				hasOwnChange = true
+			case now.differs(other, name):
 				return false
 			}
 		}
 	}
-	return now.differs(before, PackageName)
+	return hasOwnChange
 }
 
 func (now Packages) differs(before Packages, name string) bool {

@@ -11,14 +11,15 @@ import (
 )
 
 // OtherInputs returns the inputs of a job without Volley's files, and without the environments in which the job
-// differs from another only by Volley.
+// differs from another only by Volley, or by data that tasks may have written there.
 func OtherInputs(spec, other *volleyv1.JobSpec) []*volleyv1.Input {
 	own := Find(spec, other)
 	packages := ListPackages(spec)
 	otherPackages := ListPackages(other)
+	older := min(spec.GetProvenance().GetWatchedAt(), other.GetProvenance().GetWatchedAt())
 	isOwn := func(name string) bool {
 		isListed := packages[name] != nil && otherPackages[name] != nil
-		return own.Has(name) || (isListed && packages[name].differsOnlyByUpgrade(otherPackages[name]))
+		return own.Has(name) || (isListed && packages[name].differsOnlyByOwnFiles(otherPackages[name], older))
 	}
 	return slices.DeleteFunc(slices.Clone(spec.GetInputs()), func(in *volleyv1.Input) bool {
 		if in.GetExternal() == "/"+in.GetPath() { // it is outside the project

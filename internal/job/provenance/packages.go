@@ -26,6 +26,7 @@ func ListPackages(name, dir string, listing *environment.Listing) (list []*volle
 		slices.Sort(modules)
 		list = append(list, &volleyv1.InstalledPackage{
 			Environment: name, Name: p.Name, Version: p.Version, Digest: p.Digest, Modules: slices.Compact(modules), ChangedAt: p.ChangedAt,
+			CodeDigest: p.CodeDigest, DataChangedAt: p.DataChangedAt,
 		})
 	}
 	return list

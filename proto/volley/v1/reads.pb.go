@@ -460,7 +460,13 @@ type InstalledPackage struct {
 	// When it was installed or last changed, in Unix milliseconds. 0: not known.
 	// It only serves to judge earlier jobs that list no packages, so a coordinator
 	// that does not know this field may skip it.
-	ChangedAt     int64 `protobuf:"varint,6,opt,name=changed_at,json=changedAt,proto3" json:"changed_at,omitempty"`
+	ChangedAt int64 `protobuf:"varint,6,opt,name=changed_at,json=changedAt,proto3" json:"changed_at,omitempty"`
+	// As `digest`, without the data files, which a library may write while it
+	// runs. Empty: not known. An older program may skip it, and the next field.
+	CodeDigest []byte `protobuf:"bytes,7,opt,name=code_digest,json=codeDigest,proto3" json:"code_digest,omitempty"`
+	// When data files changed that are not as they were installed, in Unix
+	// milliseconds: the last change of each second, the newest first, up to 100.
+	DataChangedAt []int64 `protobuf:"varint,8,rep,packed,name=data_changed_at,json=dataChangedAt,proto3" json:"data_changed_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -537,6 +543,20 @@ func (x *InstalledPackage) GetChangedAt() int64 {
 	return 0
 }
 
+func (x *InstalledPackage) GetCodeDigest() []byte {
+	if x != nil {
+		return x.CodeDigest
+	}
+	return nil
+}
+
+func (x *InstalledPackage) GetDataChangedAt() []int64 {
+	if x != nil {
+		return x.DataChangedAt
+	}
+	return nil
+}
+
 var File_volley_v1_reads_proto protoreflect.FileDescriptor
 
 const file_volley_v1_reads_proto_rawDesc = "" +
@@ -568,7 +588,7 @@ const file_volley_v1_reads_proto_rawDesc = "" +
 	"\x05stamp\x18\x02 \x01(\x06B\x04\x80\xd3\x18\tR\x05stamp\x12#\n" +
 	"\n" +
 	"changed_at\x18\x03 \x01(\x03B\x04\x80\xd3\x18\tR\tchangedAt\x12#\n" +
-	"\rentries_stamp\x18\x04 \x01(\x06R\fentriesStamp\"\xd1\x01\n" +
+	"\rentries_stamp\x18\x04 \x01(\x06R\fentriesStamp\"\x9a\x02\n" +
 	"\x10InstalledPackage\x12&\n" +
 	"\venvironment\x18\x01 \x01(\tB\x04\x80\xd3\x18\tR\venvironment\x12\x18\n" +
 	"\x04name\x18\x02 \x01(\tB\x04\x80\xd3\x18\tR\x04name\x12\x1e\n" +
@@ -576,7 +596,10 @@ const file_volley_v1_reads_proto_rawDesc = "" +
 	"\x06digest\x18\x04 \x01(\fB\x04\x80\xd3\x18\tR\x06digest\x12\x1e\n" +
 	"\amodules\x18\x05 \x03(\tB\x04\x80\xd3\x18\tR\amodules\x12\x1d\n" +
 	"\n" +
-	"changed_at\x18\x06 \x01(\x03R\tchangedAt*p\n" +
+	"changed_at\x18\x06 \x01(\x03R\tchangedAt\x12\x1f\n" +
+	"\vcode_digest\x18\a \x01(\fR\n" +
+	"codeDigest\x12&\n" +
+	"\x0fdata_changed_at\x18\b \x03(\x03R\rdataChangedAt*p\n" +
 	"\tInputRole\x12\x1a\n" +
 	"\x16INPUT_ROLE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12INPUT_ROLE_GUESSED\x10\x01\x12\x19\n" +
