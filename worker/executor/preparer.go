@@ -200,7 +200,11 @@ func (p *preparer) fetchDataBlobs(ctx context.Context, j *Job, prep *Prepared, d
 
 // prepareInputs fetches the input files of j and builds its project from them.
 func (p *preparer) prepareInputs(ctx context.Context, j *Job, prep *Prepared) error {
-	prep.inputs = withRealNames(prep.environment.RewriteInputs(j.Spec.GetInputs()))
+	spec := j.Spec
+	if p.cfg.UseBaseEnvOfJobs { // the worker's directory is in a .volley
+		spec = withMovedEnvironments(spec, filepath.Dir(p.cfg.DataDir))
+	}
+	prep.inputs = withRealNames(prep.environment.RewriteInputs(spec.GetInputs()))
 	placed, err := newBundleFetcher(p, j, prep).placeInputs(ctx, prep.inputs)
 	if err != nil {
 		return err
@@ -247,7 +251,7 @@ func (p *preparer) prepareInputs(ctx context.Context, j *Job, prep *Prepared) er
 			return errors.Join(err, p.stage.Release(prep.fetchedInputs))
 		}
 	}
-	prep.inputChecks = newInputChecks(ctx, p, j.Spec, prep, watched)
+	prep.inputChecks = newInputChecks(ctx, p, spec, prep, watched)
 	if checker := prep.inputChecks.files; checker != nil {
 		p.wg.Go(func() { checker.Changed() }) // the first check reads the files, and no task needs it before its end
 	}

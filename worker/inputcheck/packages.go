@@ -4,6 +4,7 @@ package inputcheck
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -55,7 +56,7 @@ func NewPackages(ctx context.Context, all *Environments, spec *volleyv1.JobSpec,
 			continue
 		}
 		if dir := provenance.AbsolutePath(spec, name); isUsed(in, dir) {
-			shared := all.get(environmentKey{dir: dir, countsEdits: !sharding.IsOutside(in)})
+			shared := all.get(environmentKey{dir: cmp.Or(in.GetExternal(), dir), countsEdits: !sharding.IsOutside(in)})
 			p.environments = append(p.environments, &jobEnvironment{name: name, shared: shared, submitted: submitted[name], changed: map[string][]string{}})
 		}
 	}

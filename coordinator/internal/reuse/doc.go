@@ -53,6 +53,9 @@
 // The paths of all steps of a flow are recorded when the flow is loaded. What a step before the job has written since
 // was there when the job began; what any other step has written counts like the job's own writing.
 //
+// Data files in an environment of the project are written by libraries, for whichever job. Their change is no change
+// if one of Job.EnvironmentUsers was running.
+//
 // Times also judge the jobs of clients that recorded nothing. They need the clocks of coordinator and
 // file server to agree; where they do not, a job's own writing counts as a change.
 //

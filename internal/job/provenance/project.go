@@ -40,6 +40,18 @@ func GlobalMarks(spec *volleyv1.JobSpec, cluster string) (folder, project []stri
 	return folder, project
 }
 
+// SubmitDirBeside returns where the folder of a job is, given where its state directory is now. It is empty for a job
+// that was not submitted in or below the folder that had the state directory.
+func SubmitDirBeside(spec *volleyv1.JobSpec, stateDir string) string {
+	for top := spec.GetSubmitDir(); top != filepath.Dir(top); top = filepath.Dir(top) {
+		rel, err := filepath.Rel(top, spec.GetSubmitDir())
+		if err == nil && slices.Contains(spec.GetProvenance().GetFolder(), newMark("state", rel)) {
+			return filepath.Join(filepath.Dir(stateDir), rel)
+		}
+	}
+	return ""
+}
+
 func shareMark(a, b []string) bool {
 	return slices.ContainsFunc(a, func(mark string) bool { return slices.Contains(b, mark) })
 }
