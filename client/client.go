@@ -18,6 +18,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -347,7 +348,9 @@ func (c *Client) upload(ctx context.Context, spec *volleyv1.JobSpec, files []str
 			}})
 			continue
 		}
-		uploads = append(uploads, c.newUpload(ctx, files[i], in.Digest, in.Size, func() (io.ReadCloser, error) { return os.Open(files[i]) }))
+		uploads = append(uploads, c.newUpload(ctx, files[i], in.Digest, in.Size, func() (io.ReadCloser, error) {
+			return os.OpenFile(files[i], os.O_RDONLY|syscall.O_NONBLOCK, 0) // the flag saves Go four calls of fcntl
+		}))
 	}
 	return c.uploadMissing(ctx, uploads, 1)
 }

@@ -24,6 +24,10 @@ func (b localBlobs) Read(digest []byte, read func(worker.BlobSection) error) err
 	return read(worker.BlobSection{File: section.File, Offset: section.Offset, Size: section.Size})
 }
 
+func (b localBlobs) ReadPacked(digests [][]byte, each func(i int, content []byte) error) error {
+	return b.srv.BlobStore().ReadPacked(digests, each)
+}
+
 func (b localBlobs) StoreOutputs(ctx context.Context, job uint64, contents []*io.LimitedReader) ([][]byte, error) {
 	return b.srv.StoreOutputs(ctx, job, contents)
 }

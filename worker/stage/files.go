@@ -105,8 +105,8 @@ func splitPath(path string) (dir, name string) {
 	return ".", path
 }
 
-// createFile makes a file with the content and the mode.
-func (d *dirOpener) createFile(path string, mode fs.FileMode, content Section) error {
+// createFile makes a file with the mode, and lets fill write its content.
+func (d *dirOpener) createFile(path string, mode fs.FileMode, fill func(*os.File) error) error {
 	var fd int
 	err := d.callAt(path, func(dir int, name string) (err error) {
 		fd, err = unix.Openat(dir, name, unix.O_CREAT|unix.O_EXCL|unix.O_WRONLY|unix.O_CLOEXEC, uint32(mode))
@@ -116,7 +116,7 @@ func (d *dirOpener) createFile(path string, mode fs.FileMode, content Section) e
 		return err
 	}
 	f := os.NewFile(uintptr(fd), path)
-	if err = content.copyTo(f); err == nil {
+	if err = fill(f); err == nil {
 		err = d.completeMode(f, mode)
 	}
 	return cmp.Or(err, closeWrittenFile(d.top, path, f, mode))

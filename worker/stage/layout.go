@@ -59,7 +59,7 @@ func (f *LaidFile) putFromBlobs(at *dirOpener) error {
 		if !bytes.Equal(sum.Sum(nil), f.Digest) {
 			return ErrCorrupt
 		}
-		if err := at.createFile(f.Path, f.Mode, content); err != nil {
+		if err := at.createFile(f.Path, f.Mode, content.copyTo); err != nil {
 			return err
 		}
 		return at.setTime(f.Path, f.Modified)

@@ -18,6 +18,9 @@ type LocalBlobs interface {
 	Size(digest []byte) (int64, error)
 	// Read calls read with a blob, whose content it has verified.
 	Read(digest []byte, read func(Section) error) error
+	// ReadPacked calls each with the position of a digest and its verified content, for those blobs that it can read
+	// faster together. The content is valid until each returns.
+	ReadPacked(digests [][]byte, each func(i int, content []byte) error) error
 }
 
 // Section is the part of a file that has some content. Others may read the file at the same time, so its position

@@ -71,6 +71,21 @@ func (b *packedBlobs) Read(digest []byte, read func(Section) error) error {
 	return readWholeFile(b.path, func(whole Section) error { return read(Section{whole.File, s.Offset, s.Size}) })
 }
 
+// ReadPacked leaves every second blob to Read.
+func (b *packedBlobs) ReadPacked(digests [][]byte, each func(i int, content []byte) error) error {
+	for i, digest := range digests {
+		s, ok := b.sections[string(digest)]
+		if !ok || i%2 == 1 {
+			continue
+		}
+		b.reads.Add(1)
+		if err := each(i, b.content[s.Offset:][:s.Size]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func TestOnlyCopiesOfLocalBlobsNeedNoFetch(t *testing.T) {
 	t.Parallel()
 	b := newPackedBlobs(t)

@@ -225,9 +225,28 @@ func (e *entry) put(at *dirOpener, local LocalBlobs) (err error) {
 	case linked:
 		err = at.callAt(e.path, func(dir int, name string) error { return unix.Symlinkat(e.source, dir, name) })
 	case copied:
-		err = e.readContent(local, func(content Section) error { return at.createFile(e.path, e.mode, content) })
+		err = e.readContent(local, func(content Section) error { return at.createFile(e.path, e.mode, content.copyTo) })
 	}
-	if err == nil && e.kind != directory {
+	if err != nil {
+		return err
+	}
+	return e.setTimeAndOwner(at)
+}
+
+// putContent is put for a copied entry whose content is in memory.
+func (e *entry) putContent(at *dirOpener, content []byte) error {
+	err := at.createFile(e.path, e.mode, func(f *os.File) error {
+		_, err := f.Write(content)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return e.setTimeAndOwner(at)
+}
+
+func (e *entry) setTimeAndOwner(at *dirOpener) (err error) {
+	if e.kind != directory {
 		err = at.setTime(e.path, e.modified)
 	}
 	if err != nil || at.owner == nil {

@@ -38,6 +38,8 @@ type Tree struct {
 	missedEvents bool
 	// compiled are the __pycache__ directories that tasks have made or changed.
 	compiled map[string]bool
+	// ownChanges counts the calls of change.
+	ownChanges int
 }
 
 // stamp tells whether a file is as it was put there. Its modification time was set into the past, so
@@ -361,14 +363,23 @@ func (t *Tree) Update(dir string, p *Project) error {
 const changesBetweenDrains = 64
 
 // forEach calls change for entries of the project.
-func (t *Tree) forEach(indexes []int, change func(i int, e *entry) error) error {
-	for n, i := range indexes {
-		if err := change(i, &t.project.entries[i]); err != nil {
-			return t.project.entries[i].explain(err)
+func (t *Tree) forEach(indexes []int, apply func(i int, e *entry) error) error {
+	for _, i := range indexes {
+		if err := t.change(i, apply); err != nil {
+			return err
 		}
-		if (n+1)%changesBetweenDrains == 0 {
-			t.discardOwnEvents()
-		}
+	}
+	return nil
+}
+
+// change lets apply change an entry of a tree that no task uses.
+func (t *Tree) change(i int, apply func(i int, e *entry) error) error {
+	if err := apply(i, &t.project.entries[i]); err != nil {
+		return t.project.entries[i].explain(err)
+	}
+	t.ownChanges++
+	if t.ownChanges%changesBetweenDrains == 0 {
+		t.discardOwnEvents()
 	}
 	return nil
 }
@@ -400,22 +411,33 @@ func (t *Tree) removeStale(d *difference) error {
 	})
 }
 
-// create puts entries of the project into the tree, in one pass over their directories.
+// create puts entries of the project into the tree.
 func (t *Tree) create(dir string, indexes []int) error {
-	var dirs []int
-	err := t.forEach(indexes, func(i int, e *entry) error {
+	var dirs, files []int
+	for _, i := range indexes {
+		if t.project.entries[i].kind == directory {
+			dirs = append(dirs, i)
+		} else {
+			files = append(files, i)
+		}
+	}
+	if err := t.forEach(dirs, func(_ int, e *entry) error { return e.put(t.dirs, nil) }); err != nil {
+		return err
+	}
+	files, err := t.createPacked(dir, files)
+	if err != nil {
+		return err
+	}
+	err = t.forEach(files, func(i int, e *entry) error {
 		if err := e.put(t.dirs, t.project.local); err != nil {
 			return err
-		}
-		if e.kind == directory {
-			dirs = append(dirs, i) // watched last, or each of its files would be an event
-			return nil
 		}
 		return t.follow(dir, i)
 	})
 	if err != nil {
 		return err
 	}
+	// Directories are watched last, or each of their files would be an event.
 	slices.Reverse(dirs)
 	return t.forEach(dirs, func(i int, e *entry) error {
 		if err := e.completeDirMode(t.dirs); err != nil {
@@ -423,6 +445,32 @@ func (t *Tree) create(dir string, indexes []int) error {
 		}
 		return t.follow(dir, i)
 	})
+}
+
+// createPacked creates those of the files that LocalBlobs can read together, and returns the others.
+func (t *Tree) createPacked(dir string, files []int) (others []int, _ error) {
+	var inBlobs []int
+	var digests [][]byte
+	for _, i := range files {
+		if e := &t.project.entries[i]; e.kind == copied && e.source == "" && t.project.local != nil {
+			inBlobs = append(inBlobs, i)
+			digests = append(digests, e.input.GetDigest())
+		}
+	}
+	if len(inBlobs) == 0 {
+		return files, nil
+	}
+	isCreated := make([]bool, len(t.project.entries))
+	err := t.project.local.ReadPacked(digests, func(n int, content []byte) error {
+		isCreated[inBlobs[n]] = true
+		return t.change(inBlobs[n], func(i int, e *entry) error {
+			if err := e.putContent(t.dirs, content); err != nil {
+				return err
+			}
+			return t.follow(dir, i)
+		})
+	})
+	return slices.DeleteFunc(files, func(i int) bool { return isCreated[i] }), err
 }
 
 func (t *Tree) retime(i int, e *entry) error {
