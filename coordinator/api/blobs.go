@@ -259,12 +259,7 @@ func (s *BlobService) checkInputsStored(ctx context.Context, spec *volleyv1.JobS
 	if err != nil {
 		return err
 	}
-	ofInputs := make([][]byte, 0, len(spec.GetInputs()))
-	for _, in := range spec.GetInputs() {
-		if hasBlob(spec, in) {
-			ofInputs = append(ofInputs, in.GetDigest())
-		}
-	}
+	ofInputs := blobsOfInputs(spec)
 	if err := s.checkAllStored(ctx, hidden, ofInputs, func(digest []byte) string { return nameInput(spec, digest) }); err != nil {
 		return err
 	}

@@ -280,7 +280,7 @@ func (s *submitter) prepareEntry(ctx context.Context, who request.Caller, req *v
 		if check := spec.GetProvenance().GetNodeCheck(); check != nil {
 			check.SubmittedWork = identifyWorkOnNodes(spec)
 		}
-		return op, cmp.Or(s.planEmptyMap(ctx, op, p), s.encryptSecrets(spec))
+		return op, cmp.Or(s.blobs.checkInputsSound(ctx, op), s.planEmptyMap(ctx, op, p), s.encryptSecrets(spec))
 	}
 	switch {
 	case spec.GetFlow() != nil:
@@ -292,6 +292,9 @@ func (s *submitter) prepareEntry(ctx context.Context, who request.Caller, req *v
 	}
 	if err != nil {
 		return nil, request.ToStatus(err)
+	}
+	if err := s.blobs.checkInputsSound(ctx, op); err != nil {
+		return nil, err
 	}
 	if table := spec.GetResults(); table != nil {
 		table.Inventory = nil // only the plan needs it

@@ -127,6 +127,12 @@ func (s *looseSet) noteSound(digest []byte, sum checksum) {
 	s.sums[string(digest)] = sum
 }
 
+func (s *looseSet) isChecked(digest []byte) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.sums[string(digest)].isChecked
+}
+
 // removeDamaged removes a file, unless a new copy has replaced it.
 func (s *looseSet) removeDamaged(digest []byte, damaged fs.FileInfo) error {
 	removed, err := s.remove(digest, func(now fs.FileInfo) bool { return os.SameFile(damaged, now) })

@@ -206,6 +206,13 @@ func (s *packSet) noteSound(at location, sum checksum) {
 	at.pack.sums[at.n] = sum
 }
 
+func (s *packSet) isChecked(digest []byte) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	at, ok := s.find(digest)
+	return ok && at.pack.sums[at.n].isChecked
+}
+
 // open returns a copy of a blob, or ErrNotFound.
 func (s *packSet) open(digest []byte) (storedCopy, error) {
 	s.mu.Lock()

@@ -5,8 +5,6 @@ package blob
 import (
 	"errors"
 	"io/fs"
-
-	"github.com/volley-batch/volley/internal/data/blobsum"
 )
 
 // wantedBlobs are the blobs of one pack that a call of ReadPacked asks for. The lists are in one order.
@@ -34,14 +32,13 @@ func (s *Store) ReadPacked(digests [][]byte, each func(i int, content []byte) er
 			i := wanted.positions[next]
 			known := wanted.sums[next]
 			next++
-			switch {
-			case content == nil:
+			sum := checksumOf(content)
+			hasKnownSum := known.isKnown && sum.crc == known.crc
+			if content == nil || (!hasKnownSum && !hasDigest(content, digests[i])) {
 				return nil
-			case known.isKnown && blobsum.Of(content) == known.crc:
-			case hasDigest(content, digests[i]):
-				s.packs.noteSound(location{wanted.pack, n}, checksumOf(content))
-			default:
-				return nil
+			}
+			if sum != known {
+				s.packs.noteSound(location{wanted.pack, n}, sum)
 			}
 			errOfEach = each(i, content)
 			return errOfEach

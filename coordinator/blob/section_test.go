@@ -53,3 +53,30 @@ func TestVerifyDoesNotRelyOnTheSendersChecksum(t *testing.T) {
 		t.Errorf("sound: %t, %v", isSound, err)
 	}
 }
+
+func TestRemoveDamaged(t *testing.T) {
+	t.Parallel()
+	for _, content := range [][]byte{[]byte("packed"), bytes.Repeat([]byte("loose"), blobstream.MaxPackedBytes)} {
+		dir := t.TempDir()
+		sound := []byte("sound")
+		storeBatch(t, openStore(t, dir), sound, content)
+		hasAll := func(s *Store) bool {
+			all, err := s.RemoveDamaged(digestsOf(sound, content))
+			must(t, err)
+			return all
+		}
+		earlier := openStore(t, dir)
+		if !hasAll(earlier) {
+			t.Errorf("%d bytes: a sound blob is missing", len(content))
+		}
+		damageContent(t, dir, content)
+		if !hasAll(earlier) {
+			t.Errorf("%d bytes: one process has read the blob twice", len(content))
+		}
+		s := openStore(t, dir)
+		if hasAll(s) {
+			t.Errorf("%d bytes: the damage was not found", len(content))
+		}
+		wantBlobs(t, s, sound)
+	}
+}

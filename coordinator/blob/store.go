@@ -281,6 +281,32 @@ func (s *Store) openSound(digest []byte, mode checkMode) (storedCopy, error) {
 	}
 }
 
+// RemoveDamaged verifies those of the blobs that this process has neither written nor read, and reports whether all are
+// there afterwards.
+func (s *Store) RemoveDamaged(digests [][]byte) (hasAll bool, _ error) {
+	unchecked := slices.DeleteFunc(slices.Clone(digests), func(digest []byte) bool { return s.packs.isChecked(digest) || s.loose.isChecked(digest) })
+	isSound := make([]bool, len(unchecked))
+	if err := s.ReadPacked(unchecked, func(i int, _ []byte) error { isSound[i] = true; return nil }); err != nil {
+		return false, err
+	}
+	hasAll = true
+	for i, digest := range unchecked {
+		if isSound[i] {
+			continue
+		}
+		c, err := s.openSound(digest, checkOnce)
+		if errors.Is(err, ErrNotFound) {
+			hasAll = false
+			continue
+		}
+		if err != nil {
+			return false, err
+		}
+		_ = c.Close() // only read
+	}
+	return hasAll, nil
+}
+
 // Verify hashes a blob, and reports whether it exists and is sound.
 func (s *Store) Verify(digest []byte) (bool, error) {
 	section, err := s.openSound(digest, checkDigest)
