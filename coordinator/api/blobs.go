@@ -177,17 +177,16 @@ func (s *BlobService) PutBlobs(stream grpc.ClientStreamingServer[volleyv1.PutBlo
 
 // receivePack adds the blobs of a stream to a batch, and returns their digests.
 func (s *BlobService) receivePack(stream volleyv1.BlobService_PutBlobsServer, batch *blob.Batch) (digests [][]byte, _ error) {
-	unchecked := spaceCheckBytes
+	space := &spaceChecker{engine: s.engine, unchecked: spaceCheckBytes} // so that it looks before the first blob
 	content := chunkstream.NewReader(nil, func() (*volleyv1.PutBlobsRequest, error) {
-		if unchecked >= spaceCheckBytes {
-			unchecked = 0
-			if err := s.engine.CheckSpace(); err != nil {
-				return nil, fmt.Errorf("store an input file: %w", err)
-			}
-		}
 		m, err := stream.Recv()
-		unchecked += len(m.GetData())
-		return m, err
+		if err != nil {
+			return nil, err
+		}
+		if _, err := space.Write(m.GetData()); err != nil {
+			return nil, fmt.Errorf("store an input file: %w", err)
+		}
+		return m, nil
 	})
 	err := blobstream.Read(content, func(digest []byte, size int64) error {
 		if len(digests) == maxBlobsPerPack {

@@ -15,6 +15,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -129,7 +130,7 @@ const copyBufferBytes = 64 << 10
 // copyFile writes a file to w as the archive has it, after it has told begin its size. root and dir are the paths that
 // are rewritten.
 func (l *Listing) copyFile(w io.Writer, buf []byte, root, dir string, e entry, begin func(size int64) error) error {
-	f, err := os.Open(filepath.Join(l.dir, e.rel))
+	f, err := os.OpenFile(filepath.Join(l.dir, e.rel), os.O_RDONLY|syscall.O_NONBLOCK, 0) // the flag saves Go four calls of fcntl
 	if err != nil {
 		return err
 	}
