@@ -24,8 +24,8 @@
 // A blob is verified when it is read, and not when it is only named, as by Has and Keep. It is compared with the CRC-32
 // that was noted when it was hashed, in the index of its pack or with package blobsum. Without such a note, the first
 // read hashes it. A damaged blob is removed and counts as missing: a coordinator of a cluster fetches it from the others,
-// and a standalone one gets it with the next submit of the job. A damaged index is made again from the blobs. A [Scrubber]
-// hashes all blobs, and so also finds damage in those that nobody reads.
+// and a standalone one gets it with the next submit that has tasks to run (see [Store.RemoveDamaged]). A damaged index is
+// made again from the blobs. A [Scrubber] hashes all blobs, and so also finds damage in those that nobody reads.
 //
 // # Ages
 //

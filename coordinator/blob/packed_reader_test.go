@@ -15,7 +15,10 @@ import (
 func TestReadPacked(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	a, b, damaged, empty := []byte("<a>"), []byte("<b>"), []byte("<damaged>"), []byte{}
+	a := []byte("<a>")
+	b := []byte("<b>")
+	damaged := []byte("<damaged>")
+	empty := []byte{}
 	loose := bytes.Repeat([]byte("loose"), blobstream.MaxPackedBytes)
 	storeBatch(t, openStore(t, dir), a, damaged, loose)
 	storeBatch(t, openStore(t, dir), b, empty)

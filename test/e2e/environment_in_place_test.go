@@ -53,7 +53,8 @@ def download():
 			t.Fatalf("%s: exit %d, want %q and no warning:\n%s%s", name, code, want, out, errs)
 		}
 	}
-	const ran, reused = "2 succeeded\n", "2 tasks: 2 done before"
+	const ran = "2 succeeded\n"
+	const reused = "2 tasks: 2 done before"
 	run("prepare", ran)
 	run("prepare", reused)
 	run("lock", ran)

@@ -12,5 +12,6 @@
 //
 // [Packages] has the environments. An install changes the time of a package folder, so one stat before and after each
 // task finds it. An edit by hand is only found by listing all files, which is done when a task ends, but for at most a
-// twentieth of the time. So an edit can go unnoticed by a task that is shorter than twenty listings.
+// twentieth of the time. So an edit can go unnoticed by a task that is shorter than twenty listings. Data files
+// do not count, since libraries write them.
 package inputcheck

@@ -72,7 +72,8 @@ func TestDataFiles(t *testing.T) {
 
 func TestThinTimes(t *testing.T) {
 	t.Parallel()
-	if got, want := thinTimes([]int64{1001, 5000, 1999, 2000}), []int64{5000, 2000, 1999}; !slices.Equal(got, want) {
+	want := []int64{5000, 2000, 1999}
+	if got := thinTimes([]int64{1001, 5000, 1999, 2000}); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 	var many []int64

@@ -49,6 +49,21 @@ func TestPackagesAreDated(t *testing.T) {
 	}
 }
 
+// TestStateIsEncodedAsStoredJobsHaveIt: another encoding would make every package differ from those of earlier jobs.
+func TestStateIsEncodedAsStoredJobsHaveIt(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	must(t, os.WriteFile(dir+"/file", []byte("abc"), 0o600))
+	must(t, os.Chtimes(dir+"/file", time.Time{}, time.Unix(7, 0)))
+	for path, want := range map[string]string{dir + "/file": "\"é\\t\"\n3 7000000000\n", dir: "\"é\\t\"\n"} {
+		info, err := os.Stat(path)
+		must(t, err)
+		if got := string(appendState(nil, entry{"é\t", info})); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {

@@ -28,8 +28,10 @@ func TestOtherInputsWithNewData(t *testing.T) {
 		"new data and code": {job(200, "b", "edited", 150), 1},
 		"nothing":           {job(200, "a", "code", 50), 1},
 	} {
-		if a, b := OtherInputs(tt.now, was), OtherInputs(was, tt.now); len(a) != tt.want || len(b) != tt.want {
-			t.Errorf("%s: %d and %d inputs remain, want %d", name, len(a), len(b), tt.want)
+		ofNew := OtherInputs(tt.now, was)
+		ofOld := OtherInputs(was, tt.now)
+		if len(ofNew) != tt.want || len(ofOld) != tt.want {
+			t.Errorf("%s: %d and %d inputs remain, want %d", name, len(ofNew), len(ofOld), tt.want)
 		}
 	}
 }
