@@ -4,8 +4,12 @@ package embedded
 
 import (
 	"errors"
+	"fmt"
 	"syscall"
 	"testing"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/text/why"
@@ -43,6 +47,16 @@ func TestLogInUnreadableStoreIsNotAbsent(t *testing.T) {
 	for message, want := range map[string]bool{"its node is away": true, "its node is away, and " + why.StoreUnreadable + "no credentials": false} {
 		if got := isLogAbsent(&client.Error{Kind: client.Refused, Msg: message}); got != want {
 			t.Errorf("%s: got %t, want %t", message, got, want)
+		}
+	}
+}
+
+// TestWorkerThatMeetsTheNextOwnerTriesAgain: the owner may change between a guest's first call and that of its worker.
+func TestWorkerThatMeetsTheNextOwnerTriesAgain(t *testing.T) {
+	t.Parallel()
+	for code, want := range map[codes.Code]bool{codes.Unauthenticated: true, codes.FailedPrecondition: false} {
+		if err := fmt.Errorf("worker: connect: %w", status.Error(code, "refused")); isTransient(err) != want {
+			t.Errorf("%v: transient is not %t", err, want)
 		}
 	}
 }

@@ -12,6 +12,9 @@ import (
 	"path/filepath"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/coordinator"
 	"github.com/volley-batch/volley/internal/data/objstore"
@@ -301,8 +304,8 @@ func isTransient(err error) bool {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, errNoWorker) {
 		return true
 	}
-	// The previous owner's token is refused until the new owner rewrites the endpoint.
-	return isUnreachable(err)
+	// The previous owner's token is refused until the new owner rewrites the endpoint. A guest's worker gets that as a bare status.
+	return isUnreachable(err) || status.Code(err) == codes.Unauthenticated
 }
 
 // DialOwner connects to the coordinator of the process that has a state directory open. Unlike Open it starts
