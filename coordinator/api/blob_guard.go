@@ -126,11 +126,7 @@ func blobsOfJob(spec *volleyv1.JobSpec) [][]byte {
 
 func blobsOutsideBundles(spec *volleyv1.JobSpec) [][]byte {
 	_, digests := dataset.BlobsOf(points.DataOf(spec))
-	for _, in := range spec.GetInputs() {
-		if hasBlob(spec, in) {
-			digests = append(digests, in.GetDigest())
-		}
-	}
+	digests = append(digests, blobsOfInputs(spec)...)
 	for _, file := range sharding.EnvironmentFiles(spec.GetEnvironment()) {
 		digests = append(digests, file.GetDigest())
 	}

@@ -38,7 +38,7 @@ type Tree struct {
 	missedEvents bool
 	// compiled are the __pycache__ directories that tasks have made or changed.
 	compiled map[string]bool
-	// ownChanges counts the calls of change.
+	// ownChanges counts the calls of changeEntry.
 	ownChanges int
 }
 
@@ -362,18 +362,18 @@ func (t *Tree) Update(dir string, p *Project) error {
 // changesBetweenDrains keeps the events of the worker's own changes well below the kernel's queue of 16,384, which all slots share.
 const changesBetweenDrains = 64
 
-// forEach calls change for entries of the project.
+// forEach calls changeEntry for entries of the project.
 func (t *Tree) forEach(indexes []int, apply func(i int, e *entry) error) error {
 	for _, i := range indexes {
-		if err := t.change(i, apply); err != nil {
+		if err := t.changeEntry(i, apply); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// change lets apply change an entry of a tree that no task uses.
-func (t *Tree) change(i int, apply func(i int, e *entry) error) error {
+// changeEntry lets apply change an entry of a tree that no task uses.
+func (t *Tree) changeEntry(i int, apply func(i int, e *entry) error) error {
 	if err := apply(i, &t.project.entries[i]); err != nil {
 		return t.project.entries[i].explain(err)
 	}
@@ -463,7 +463,7 @@ func (t *Tree) createPacked(dir string, files []int) (others []int, _ error) {
 	isCreated := make([]bool, len(t.project.entries))
 	err := t.project.local.ReadPacked(digests, func(n int, content []byte) error {
 		isCreated[inBlobs[n]] = true
-		return t.change(inBlobs[n], func(i int, e *entry) error {
+		return t.changeEntry(inBlobs[n], func(i int, e *entry) error {
 			if err := e.putContent(t.dirs, content); err != nil {
 				return err
 			}

@@ -85,7 +85,7 @@ func ListPackages(dir string, listing *Listing) []*Package {
 		case isBytecode(e.rel), e.info.IsDir() && owner != nil:
 		default:
 			line = appendState(line[:0], e)
-			cmp.Or(owner, rest).add(e, line, listing != nil && isData(e, owners))
+			cmp.Or(owner, rest).addEntry(e, line, listing != nil && isData(e, owners))
 		}
 	}
 	for _, site := range append(sites, "conda-meta") {
@@ -134,8 +134,8 @@ func appendState(line []byte, e entry) []byte {
 	return append(strconv.AppendInt(line, e.info.ModTime().UnixNano(), 10), '\n')
 }
 
-// add takes an entry with the result of appendState.
-func (p *Package) add(e entry, state []byte, isData bool) {
+// addEntry takes an entry with the result of appendState.
+func (p *Package) addEntry(e entry, state []byte, isData bool) {
 	p.sum.Write(state)
 	switch {
 	case e.info.IsDir():
