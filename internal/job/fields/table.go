@@ -93,6 +93,12 @@ var table = []message{
 		{"table", 6, nobody, 0, ""},
 		{"startup_points", 9, nobody, 0, "sweep.startupPoints"},
 		{"wandb", 9, both, identity, "sweep files of W&B"},
+		{"start_points", 10, both, 0, "sweep.startWith"},
+		{"config_files", 10, both, 0, "sweep.config"},
+	}},
+	{"ConfigFile", []row{
+		{"path", 10, nobody, 0, ""},
+		{"params", 10, nobody, 0, ""},
 	}},
 	{"Param", []row{
 		{"name", 6, nobody, 0, ""},
@@ -275,6 +281,7 @@ var table = []message{
 		{"score", 9, both, 0, "metric.score"},
 		{"mean_of_last", 9, nobody, 0, "metric.score"},
 		{"over", 9, coordinator, 0, "metric.over"},
+		{"per", 10, coordinator, 0, "metric.per"},
 	}},
 	{"ResultTable", []row{
 		{"to", 6, nobody, 0, "results.to"},

@@ -3486,8 +3486,13 @@ type ListResultsRequest struct {
 	// With RESULT_ORDER_METRIC and Metric.over: only the best task of each
 	// ScoreGroup. `ranked` still counts tasks.
 	OnePerScoreGroup bool `protobuf:"varint,520,opt,name=one_per_score_group,json=onePerScoreGroup,proto3" json:"one_per_score_group,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// With SCORE_BEST: fill in Child.score_step, for which histories are read.
+	WithScoreStep bool `protobuf:"varint,1020,opt,name=with_score_step,json=withScoreStep,proto3" json:"with_score_step,omitempty"`
+	// With RESULT_ORDER_METRIC and Metric.per: `limit` holds for each combination
+	// of values.
+	LimitPerValue bool `protobuf:"varint,1021,opt,name=limit_per_value,json=limitPerValue,proto3" json:"limit_per_value,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListResultsRequest) Reset() {
@@ -3586,6 +3591,20 @@ func (x *ListResultsRequest) GetFirstIndex() uint64 {
 func (x *ListResultsRequest) GetOnePerScoreGroup() bool {
 	if x != nil {
 		return x.OnePerScoreGroup
+	}
+	return false
+}
+
+func (x *ListResultsRequest) GetWithScoreStep() bool {
+	if x != nil {
+		return x.WithScoreStep
+	}
+	return false
+}
+
+func (x *ListResultsRequest) GetLimitPerValue() bool {
+	if x != nil {
+		return x.LimitPerValue
 	}
 	return false
 }
@@ -7091,7 +7110,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x04data\x18\x04 \x01(\fR\x04data\x12\x1d\n" +
 	"\n" +
 	"error_code\x18\x05 \x01(\x05R\terrorCode\x12\x14\n" +
-	"\x05error\x18\x06 \x01(\tR\x05error\"\xf2\x02\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\"\xc4\x03\n" +
 	"\x12ListResultsRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12+\n" +
 	"\x06states\x18\x02 \x03(\x0e2\x13.volley.v1.JobStateR\x06states\x12,\n" +
@@ -7103,7 +7122,9 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\fonly_outputs\x18\x90\x03 \x01(\bR\vonlyOutputs\x12 \n" +
 	"\vfirst_index\x18\xe8\x02 \x01(\x04R\n" +
 	"firstIndex\x12.\n" +
-	"\x13one_per_score_group\x18\x88\x04 \x01(\bR\x10onePerScoreGroup\"p\n" +
+	"\x13one_per_score_group\x18\x88\x04 \x01(\bR\x10onePerScoreGroup\x12'\n" +
+	"\x0fwith_score_step\x18\xfc\a \x01(\bR\rwithScoreStep\x12'\n" +
+	"\x0flimit_per_value\x18\xfd\a \x01(\bR\rlimitPerValue\"p\n" +
 	"\x13ListResultsResponse\x12$\n" +
 	"\x04rows\x18\x01 \x03(\v2\x10.volley.v1.ChildR\x04rows\x12\x16\n" +
 	"\x06ranked\x18\x02 \x01(\x04R\x06ranked\x12\x1b\n" +

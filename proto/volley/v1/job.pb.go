@@ -2976,7 +2976,12 @@ type Sweep struct {
 	// TPE only, where it is at least 1: so many points are drawn at random first.
 	StartupPoints uint64 `protobuf:"varint,7,opt,name=startup_points,json=startupPoints,proto3" json:"startup_points,omitempty"`
 	// Set if it comes from a sweep file of Weights & Biases.
-	Wandb         *WandbAgent `protobuf:"bytes,8,opt,name=wandb,proto3" json:"wandb,omitempty"`
+	Wandb *WandbAgent `protobuf:"bytes,8,opt,name=wandb,proto3" json:"wandb,omitempty"`
+	// With RANDOM, SOBOL, LHS and TPE: given points that come before the drawn ones.
+	// Needs a Hello.job_format of 10.
+	StartPoints *Table `protobuf:"bytes,9,opt,name=start_points,json=startPoints,proto3" json:"start_points,omitempty"`
+	// Needs a Hello.job_format of 10.
+	ConfigFiles   []*ConfigFile `protobuf:"bytes,10,rep,name=config_files,json=configFiles,proto3" json:"config_files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3067,6 +3072,76 @@ func (x *Sweep) GetWandb() *WandbAgent {
 	return nil
 }
 
+func (x *Sweep) GetStartPoints() *Table {
+	if x != nil {
+		return x.StartPoints
+	}
+	return nil
+}
+
+func (x *Sweep) GetConfigFiles() []*ConfigFile {
+	if x != nil {
+		return x.ConfigFiles
+	}
+	return nil
+}
+
+// ConfigFile is a YAML, JSON or TOML input. In each task's copy, the values of the
+// point are set at the keys that their parameters are named after.
+type ConfigFile struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Written like Input.path.
+	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// The parameters that are set in it, by their names in the job file.
+	Params        []string `protobuf:"bytes,2,rep,name=params,proto3" json:"params,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfigFile) Reset() {
+	*x = ConfigFile{}
+	mi := &file_volley_v1_job_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfigFile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfigFile) ProtoMessage() {}
+
+func (x *ConfigFile) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfigFile.ProtoReflect.Descriptor instead.
+func (*ConfigFile) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *ConfigFile) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *ConfigFile) GetParams() []string {
+	if x != nil {
+		return x.Params
+	}
+	return nil
+}
+
 // WandbAgent starts tasks as `wandb agent` would: words of the command such as
 // ${args} are expanded, and wandb.config has the point. Needs Hello.knows_format9.
 type WandbAgent struct {
@@ -3080,7 +3155,7 @@ type WandbAgent struct {
 
 func (x *WandbAgent) Reset() {
 	*x = WandbAgent{}
-	mi := &file_volley_v1_job_proto_msgTypes[19]
+	mi := &file_volley_v1_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3092,7 +3167,7 @@ func (x *WandbAgent) String() string {
 func (*WandbAgent) ProtoMessage() {}
 
 func (x *WandbAgent) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[19]
+	mi := &file_volley_v1_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3105,7 +3180,7 @@ func (x *WandbAgent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WandbAgent.ProtoReflect.Descriptor instead.
 func (*WandbAgent) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *WandbAgent) GetGroups() []string {
@@ -3131,7 +3206,7 @@ type Table struct {
 
 func (x *Table) Reset() {
 	*x = Table{}
-	mi := &file_volley_v1_job_proto_msgTypes[20]
+	mi := &file_volley_v1_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3143,7 +3218,7 @@ func (x *Table) String() string {
 func (*Table) ProtoMessage() {}
 
 func (x *Table) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[20]
+	mi := &file_volley_v1_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3156,7 +3231,7 @@ func (x *Table) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Table.ProtoReflect.Descriptor instead.
 func (*Table) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Table) GetColumns() []string {
@@ -3205,7 +3280,7 @@ type Value struct {
 
 func (x *Value) Reset() {
 	*x = Value{}
-	mi := &file_volley_v1_job_proto_msgTypes[21]
+	mi := &file_volley_v1_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3217,7 +3292,7 @@ func (x *Value) String() string {
 func (*Value) ProtoMessage() {}
 
 func (x *Value) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[21]
+	mi := &file_volley_v1_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3230,7 +3305,7 @@ func (x *Value) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Value.ProtoReflect.Descriptor instead.
 func (*Value) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Value) GetKind() isValue_Kind {
@@ -3349,7 +3424,7 @@ type Param struct {
 
 func (x *Param) Reset() {
 	*x = Param{}
-	mi := &file_volley_v1_job_proto_msgTypes[22]
+	mi := &file_volley_v1_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3361,7 +3436,7 @@ func (x *Param) String() string {
 func (*Param) ProtoMessage() {}
 
 func (x *Param) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[22]
+	mi := &file_volley_v1_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3374,7 +3449,7 @@ func (x *Param) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Param.ProtoReflect.Descriptor instead.
 func (*Param) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Param) GetName() string {
@@ -3485,7 +3560,7 @@ type Choices struct {
 
 func (x *Choices) Reset() {
 	*x = Choices{}
-	mi := &file_volley_v1_job_proto_msgTypes[23]
+	mi := &file_volley_v1_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3497,7 +3572,7 @@ func (x *Choices) String() string {
 func (*Choices) ProtoMessage() {}
 
 func (x *Choices) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[23]
+	mi := &file_volley_v1_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3510,7 +3585,7 @@ func (x *Choices) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Choices.ProtoReflect.Descriptor instead.
 func (*Choices) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Choices) GetValues() []*Value {
@@ -3555,7 +3630,7 @@ type FloatRange struct {
 
 func (x *FloatRange) Reset() {
 	*x = FloatRange{}
-	mi := &file_volley_v1_job_proto_msgTypes[24]
+	mi := &file_volley_v1_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3567,7 +3642,7 @@ func (x *FloatRange) String() string {
 func (*FloatRange) ProtoMessage() {}
 
 func (x *FloatRange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[24]
+	mi := &file_volley_v1_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3580,7 +3655,7 @@ func (x *FloatRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FloatRange.ProtoReflect.Descriptor instead.
 func (*FloatRange) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FloatRange) GetMin() float64 {
@@ -3642,7 +3717,7 @@ type IntRange struct {
 
 func (x *IntRange) Reset() {
 	*x = IntRange{}
-	mi := &file_volley_v1_job_proto_msgTypes[25]
+	mi := &file_volley_v1_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3654,7 +3729,7 @@ func (x *IntRange) String() string {
 func (*IntRange) ProtoMessage() {}
 
 func (x *IntRange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[25]
+	mi := &file_volley_v1_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3667,7 +3742,7 @@ func (x *IntRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IntRange.ProtoReflect.Descriptor instead.
 func (*IntRange) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *IntRange) GetMin() int64 {
@@ -3763,7 +3838,7 @@ type Map struct {
 
 func (x *Map) Reset() {
 	*x = Map{}
-	mi := &file_volley_v1_job_proto_msgTypes[26]
+	mi := &file_volley_v1_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3775,7 +3850,7 @@ func (x *Map) String() string {
 func (*Map) ProtoMessage() {}
 
 func (x *Map) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[26]
+	mi := &file_volley_v1_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3788,7 +3863,7 @@ func (x *Map) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Map.ProtoReflect.Descriptor instead.
 func (*Map) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Map) GetOver() string {
@@ -3984,7 +4059,7 @@ type DataSet struct {
 
 func (x *DataSet) Reset() {
 	*x = DataSet{}
-	mi := &file_volley_v1_job_proto_msgTypes[27]
+	mi := &file_volley_v1_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3996,7 +4071,7 @@ func (x *DataSet) String() string {
 func (*DataSet) ProtoMessage() {}
 
 func (x *DataSet) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[27]
+	mi := &file_volley_v1_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4009,7 +4084,7 @@ func (x *DataSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataSet.ProtoReflect.Descriptor instead.
 func (*DataSet) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DataSet) GetRecords() uint64 {
@@ -4123,7 +4198,7 @@ type IdentityPiece struct {
 
 func (x *IdentityPiece) Reset() {
 	*x = IdentityPiece{}
-	mi := &file_volley_v1_job_proto_msgTypes[28]
+	mi := &file_volley_v1_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4135,7 +4210,7 @@ func (x *IdentityPiece) String() string {
 func (*IdentityPiece) ProtoMessage() {}
 
 func (x *IdentityPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[28]
+	mi := &file_volley_v1_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4148,7 +4223,7 @@ func (x *IdentityPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentityPiece.ProtoReflect.Descriptor instead.
 func (*IdentityPiece) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *IdentityPiece) GetDigest() []byte {
@@ -4180,7 +4255,7 @@ type EarlierRows struct {
 
 func (x *EarlierRows) Reset() {
 	*x = EarlierRows{}
-	mi := &file_volley_v1_job_proto_msgTypes[29]
+	mi := &file_volley_v1_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4192,7 +4267,7 @@ func (x *EarlierRows) String() string {
 func (*EarlierRows) ProtoMessage() {}
 
 func (x *EarlierRows) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[29]
+	mi := &file_volley_v1_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4205,7 +4280,7 @@ func (x *EarlierRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierRows.ProtoReflect.Descriptor instead.
 func (*EarlierRows) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *EarlierRows) GetJob() uint64 {
@@ -4244,7 +4319,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_volley_v1_job_proto_msgTypes[30]
+	mi := &file_volley_v1_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4256,7 +4331,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[30]
+	mi := &file_volley_v1_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4269,7 +4344,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Shard) GetBy() isShard_By {
@@ -4350,7 +4425,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_volley_v1_job_proto_msgTypes[31]
+	mi := &file_volley_v1_job_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4362,7 +4437,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[31]
+	mi := &file_volley_v1_job_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4375,7 +4450,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Resources) GetCpuMilli() int64 {
@@ -4439,7 +4514,7 @@ type GpuRequest struct {
 
 func (x *GpuRequest) Reset() {
 	*x = GpuRequest{}
-	mi := &file_volley_v1_job_proto_msgTypes[32]
+	mi := &file_volley_v1_job_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4451,7 +4526,7 @@ func (x *GpuRequest) String() string {
 func (*GpuRequest) ProtoMessage() {}
 
 func (x *GpuRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[32]
+	mi := &file_volley_v1_job_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4464,7 +4539,7 @@ func (x *GpuRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuRequest.ProtoReflect.Descriptor instead.
 func (*GpuRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *GpuRequest) GetShareMilli() uint32 {
@@ -4521,7 +4596,7 @@ type Retry struct {
 
 func (x *Retry) Reset() {
 	*x = Retry{}
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4533,7 +4608,7 @@ func (x *Retry) String() string {
 func (*Retry) ProtoMessage() {}
 
 func (x *Retry) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4546,7 +4621,7 @@ func (x *Retry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retry.ProtoReflect.Descriptor instead.
 func (*Retry) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Retry) GetAttempts() int32 {
@@ -4576,7 +4651,7 @@ type Deadline struct {
 
 func (x *Deadline) Reset() {
 	*x = Deadline{}
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4588,7 +4663,7 @@ func (x *Deadline) String() string {
 func (*Deadline) ProtoMessage() {}
 
 func (x *Deadline) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4601,7 +4676,7 @@ func (x *Deadline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deadline.ProtoReflect.Descriptor instead.
 func (*Deadline) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Deadline) GetAfterMs() int64 {
@@ -4632,7 +4707,7 @@ type MaxFailures struct {
 
 func (x *MaxFailures) Reset() {
 	*x = MaxFailures{}
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4644,7 +4719,7 @@ func (x *MaxFailures) String() string {
 func (*MaxFailures) ProtoMessage() {}
 
 func (x *MaxFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4657,7 +4732,7 @@ func (x *MaxFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaxFailures.ProtoReflect.Descriptor instead.
 func (*MaxFailures) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *MaxFailures) GetCount() uint64 {
@@ -4688,7 +4763,7 @@ type RetryRule struct {
 
 func (x *RetryRule) Reset() {
 	*x = RetryRule{}
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4700,7 +4775,7 @@ func (x *RetryRule) String() string {
 func (*RetryRule) ProtoMessage() {}
 
 func (x *RetryRule) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4713,7 +4788,7 @@ func (x *RetryRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRule.ProtoReflect.Descriptor instead.
 func (*RetryRule) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RetryRule) GetOnExitCode() string {
@@ -4758,7 +4833,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_volley_v1_job_proto_msgTypes[37]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4770,7 +4845,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[37]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4783,7 +4858,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Dependency) GetJobId() string {
@@ -4826,7 +4901,7 @@ type Deferred struct {
 
 func (x *Deferred) Reset() {
 	*x = Deferred{}
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4838,7 +4913,7 @@ func (x *Deferred) String() string {
 func (*Deferred) ProtoMessage() {}
 
 func (x *Deferred) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4851,7 +4926,7 @@ func (x *Deferred) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deferred.ProtoReflect.Descriptor instead.
 func (*Deferred) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Deferred) GetReuse() bool {
@@ -4916,7 +4991,7 @@ type DeferredRecords struct {
 
 func (x *DeferredRecords) Reset() {
 	*x = DeferredRecords{}
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4928,7 +5003,7 @@ func (x *DeferredRecords) String() string {
 func (*DeferredRecords) ProtoMessage() {}
 
 func (x *DeferredRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4941,7 +5016,7 @@ func (x *DeferredRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeferredRecords.ProtoReflect.Descriptor instead.
 func (*DeferredRecords) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DeferredRecords) GetFormat() MapFormat {
@@ -5055,7 +5130,7 @@ type LateValues struct {
 
 func (x *LateValues) Reset() {
 	*x = LateValues{}
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5067,7 +5142,7 @@ func (x *LateValues) String() string {
 func (*LateValues) ProtoMessage() {}
 
 func (x *LateValues) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5080,7 +5155,7 @@ func (x *LateValues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LateValues.ProtoReflect.Descriptor instead.
 func (*LateValues) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *LateValues) GetSteps() []string {
@@ -5113,14 +5188,17 @@ type Metric struct {
 	MeanOfLast uint32 `protobuf:"varint,521,opt,name=mean_of_last,json=meanOfLast,proto3" json:"mean_of_last,omitempty"`
 	// Parameters of the sweep, such as the seed. Points that differ only in these
 	// are a ScoreGroup.
-	Over          []string `protobuf:"bytes,522,rep,name=over,proto3" json:"over,omitempty"`
+	Over []string `protobuf:"bytes,522,rep,name=over,proto3" json:"over,omitempty"`
+	// Parameters of the sweep, such as the data set. Tasks are ranked, and compared
+	// by a StopRule, only among those that have the same values of these.
+	Per           []string `protobuf:"bytes,1020,rep,name=per,proto3" json:"per,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Metric) Reset() {
 	*x = Metric{}
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5132,7 +5210,7 @@ func (x *Metric) String() string {
 func (*Metric) ProtoMessage() {}
 
 func (x *Metric) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5145,7 +5223,7 @@ func (x *Metric) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Metric.ProtoReflect.Descriptor instead.
 func (*Metric) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Metric) GetName() string {
@@ -5186,6 +5264,13 @@ func (x *Metric) GetMeanOfLast() uint32 {
 func (x *Metric) GetOver() []string {
 	if x != nil {
 		return x.Over
+	}
+	return nil
+}
+
+func (x *Metric) GetPer() []string {
+	if x != nil {
+		return x.Per
 	}
 	return nil
 }
@@ -5241,7 +5326,7 @@ type Input struct {
 
 func (x *Input) Reset() {
 	*x = Input{}
-	mi := &file_volley_v1_job_proto_msgTypes[42]
+	mi := &file_volley_v1_job_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5253,7 +5338,7 @@ func (x *Input) String() string {
 func (*Input) ProtoMessage() {}
 
 func (x *Input) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[42]
+	mi := &file_volley_v1_job_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5266,7 +5351,7 @@ func (x *Input) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Input.ProtoReflect.Descriptor instead.
 func (*Input) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Input) GetPath() string {
@@ -5388,7 +5473,7 @@ type InputNode struct {
 
 func (x *InputNode) Reset() {
 	*x = InputNode{}
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5400,7 +5485,7 @@ func (x *InputNode) String() string {
 func (*InputNode) ProtoMessage() {}
 
 func (x *InputNode) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5413,7 +5498,7 @@ func (x *InputNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputNode.ProtoReflect.Descriptor instead.
 func (*InputNode) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *InputNode) GetInputs() []*Input {
@@ -5444,7 +5529,7 @@ type Bundle struct {
 
 func (x *Bundle) Reset() {
 	*x = Bundle{}
-	mi := &file_volley_v1_job_proto_msgTypes[44]
+	mi := &file_volley_v1_job_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5456,7 +5541,7 @@ func (x *Bundle) String() string {
 func (*Bundle) ProtoMessage() {}
 
 func (x *Bundle) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[44]
+	mi := &file_volley_v1_job_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5469,7 +5554,7 @@ func (x *Bundle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bundle.ProtoReflect.Descriptor instead.
 func (*Bundle) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Bundle) GetIndex() []byte {
@@ -5502,7 +5587,7 @@ type BundleIndex struct {
 
 func (x *BundleIndex) Reset() {
 	*x = BundleIndex{}
-	mi := &file_volley_v1_job_proto_msgTypes[45]
+	mi := &file_volley_v1_job_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5514,7 +5599,7 @@ func (x *BundleIndex) String() string {
 func (*BundleIndex) ProtoMessage() {}
 
 func (x *BundleIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[45]
+	mi := &file_volley_v1_job_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5527,7 +5612,7 @@ func (x *BundleIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BundleIndex.ProtoReflect.Descriptor instead.
 func (*BundleIndex) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{45}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *BundleIndex) GetRoot() []byte {
@@ -5578,7 +5663,7 @@ type ProjectLayout struct {
 
 func (x *ProjectLayout) Reset() {
 	*x = ProjectLayout{}
-	mi := &file_volley_v1_job_proto_msgTypes[46]
+	mi := &file_volley_v1_job_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5590,7 +5675,7 @@ func (x *ProjectLayout) String() string {
 func (*ProjectLayout) ProtoMessage() {}
 
 func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[46]
+	mi := &file_volley_v1_job_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5603,7 +5688,7 @@ func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectLayout.ProtoReflect.Descriptor instead.
 func (*ProjectLayout) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{46}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ProjectLayout) GetStartDir() string {
@@ -5648,7 +5733,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_volley_v1_job_proto_msgTypes[47]
+	mi := &file_volley_v1_job_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5660,7 +5745,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[47]
+	mi := &file_volley_v1_job_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5673,7 +5758,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{47}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Counts) GetSubmitted() uint64 {
@@ -5771,8 +5856,10 @@ type Job struct {
 	Labels       []*Label `protobuf:"bytes,15,rep,name=labels,proto3" json:"labels,omitempty"`
 	// The best task so far when the job has a metric. With Metric.over: the best
 	// task of the best complete ScoreGroup, with the mean of that group.
-	Best   *Best   `protobuf:"bytes,16,opt,name=best,proto3" json:"best,omitempty"`
-	Metric *Metric `protobuf:"bytes,17,opt,name=metric,proto3" json:"metric,omitempty"`
+	Best *Best `protobuf:"bytes,16,opt,name=best,proto3" json:"best,omitempty"`
+	// With Metric.per: as `best`, for each combination of values, at most 100.
+	BestPerValue []*Best `protobuf:"bytes,1020,rep,name=best_per_value,json=bestPerValue,proto3" json:"best_per_value,omitempty"`
+	Metric       *Metric `protobuf:"bytes,17,opt,name=metric,proto3" json:"metric,omitempty"`
 	// Sum of the durations of recorded attempts, in milliseconds.
 	TaskMs uint64 `protobuf:"varint,18,opt,name=task_ms,json=taskMs,proto3" json:"task_ms,omitempty"`
 	// The sum over the recorded attempts. Unset: none has reported any.
@@ -5828,6 +5915,9 @@ type Job struct {
 	Terminated bool `protobuf:"varint,37,opt,name=terminated,proto3" json:"terminated,omitempty"`
 	// It stays until it is unpinned, see SpaceService.PinJob.
 	Pinned bool `protobuf:"varint,340,opt,name=pinned,proto3" json:"pinned,omitempty"`
+	// When the coordinator deletes it for its age, in Unix milliseconds. 0: it has
+	// not ended, or does not age by time.
+	AgesAt int64 `protobuf:"varint,1021,opt,name=ages_at,json=agesAt,proto3" json:"ages_at,omitempty"`
 	// Its tasks have written parts, and PartService.ReleaseParts has not been
 	// called since: the table is not complete.
 	HasUnpublishedParts bool `protobuf:"varint,560,opt,name=has_unpublished_parts,json=hasUnpublishedParts,proto3" json:"has_unpublished_parts,omitempty"`
@@ -5841,7 +5931,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_volley_v1_job_proto_msgTypes[48]
+	mi := &file_volley_v1_job_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5853,7 +5943,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[48]
+	mi := &file_volley_v1_job_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5866,7 +5956,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{48}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Job) GetId() string {
@@ -5991,6 +6081,13 @@ func (x *Job) GetLabels() []*Label {
 func (x *Job) GetBest() *Best {
 	if x != nil {
 		return x.Best
+	}
+	return nil
+}
+
+func (x *Job) GetBestPerValue() []*Best {
+	if x != nil {
+		return x.BestPerValue
 	}
 	return nil
 }
@@ -6191,6 +6288,13 @@ func (x *Job) GetPinned() bool {
 	return false
 }
 
+func (x *Job) GetAgesAt() int64 {
+	if x != nil {
+		return x.AgesAt
+	}
+	return 0
+}
+
 func (x *Job) GetHasUnpublishedParts() bool {
 	if x != nil {
 		return x.HasUnpublishedParts
@@ -6235,7 +6339,7 @@ type RecordCounts struct {
 
 func (x *RecordCounts) Reset() {
 	*x = RecordCounts{}
-	mi := &file_volley_v1_job_proto_msgTypes[49]
+	mi := &file_volley_v1_job_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6247,7 +6351,7 @@ func (x *RecordCounts) String() string {
 func (*RecordCounts) ProtoMessage() {}
 
 func (x *RecordCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[49]
+	mi := &file_volley_v1_job_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6260,7 +6364,7 @@ func (x *RecordCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordCounts.ProtoReflect.Descriptor instead.
 func (*RecordCounts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{49}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RecordCounts) GetTotal() uint64 {
@@ -6335,7 +6439,7 @@ type Money struct {
 
 func (x *Money) Reset() {
 	*x = Money{}
-	mi := &file_volley_v1_job_proto_msgTypes[50]
+	mi := &file_volley_v1_job_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6347,7 +6451,7 @@ func (x *Money) String() string {
 func (*Money) ProtoMessage() {}
 
 func (x *Money) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[50]
+	mi := &file_volley_v1_job_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6360,7 +6464,7 @@ func (x *Money) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Money.ProtoReflect.Descriptor instead.
 func (*Money) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{50}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Money) GetTotal() float64 {
@@ -6419,7 +6523,7 @@ type Interruptions struct {
 
 func (x *Interruptions) Reset() {
 	*x = Interruptions{}
-	mi := &file_volley_v1_job_proto_msgTypes[51]
+	mi := &file_volley_v1_job_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6431,7 +6535,7 @@ func (x *Interruptions) String() string {
 func (*Interruptions) ProtoMessage() {}
 
 func (x *Interruptions) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[51]
+	mi := &file_volley_v1_job_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6444,7 +6548,7 @@ func (x *Interruptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Interruptions.ProtoReflect.Descriptor instead.
 func (*Interruptions) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{51}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Interruptions) GetCount() uint64 {
@@ -6476,16 +6580,18 @@ func (x *Interruptions) GetPreemptedFor() string {
 }
 
 type Best struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
-	Value         float64                `protobuf:"fixed64,2,opt,name=value,proto3" json:"value,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Index uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	Value float64                `protobuf:"fixed64,2,opt,name=value,proto3" json:"value,omitempty"`
+	// In Job.best_per_value: the values of Metric.per, as a JSON object.
+	Params        string `protobuf:"bytes,3,opt,name=params,proto3" json:"params,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Best) Reset() {
 	*x = Best{}
-	mi := &file_volley_v1_job_proto_msgTypes[52]
+	mi := &file_volley_v1_job_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6497,7 +6603,7 @@ func (x *Best) String() string {
 func (*Best) ProtoMessage() {}
 
 func (x *Best) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[52]
+	mi := &file_volley_v1_job_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6510,7 +6616,7 @@ func (x *Best) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Best.ProtoReflect.Descriptor instead.
 func (*Best) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{52}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Best) GetIndex() uint64 {
@@ -6525,6 +6631,13 @@ func (x *Best) GetValue() float64 {
 		return x.Value
 	}
 	return 0
+}
+
+func (x *Best) GetParams() string {
+	if x != nil {
+		return x.Params
+	}
+	return ""
 }
 
 // Attempt is one execution of a task.
@@ -6560,7 +6673,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_volley_v1_job_proto_msgTypes[53]
+	mi := &file_volley_v1_job_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6572,7 +6685,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[53]
+	mi := &file_volley_v1_job_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6585,7 +6698,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{53}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Attempt) GetAttempt() uint32 {
@@ -6715,7 +6828,7 @@ type GpuUsage struct {
 
 func (x *GpuUsage) Reset() {
 	*x = GpuUsage{}
-	mi := &file_volley_v1_job_proto_msgTypes[54]
+	mi := &file_volley_v1_job_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6727,7 +6840,7 @@ func (x *GpuUsage) String() string {
 func (*GpuUsage) ProtoMessage() {}
 
 func (x *GpuUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[54]
+	mi := &file_volley_v1_job_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6740,7 +6853,7 @@ func (x *GpuUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuUsage.ProtoReflect.Descriptor instead.
 func (*GpuUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{54}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *GpuUsage) GetDevices() []string {
@@ -6842,6 +6955,8 @@ type Child struct {
 	Metric *float64 `protobuf:"fixed64,6,opt,name=metric,proto3,oneof" json:"metric,omitempty"`
 	// With Metric.over, in listings of tasks.
 	ScoreGroup *ScoreGroup `protobuf:"bytes,520,opt,name=score_group,json=scoreGroup,proto3" json:"score_group,omitempty"`
+	// With ListResultsRequest.with_score_step. Unset: the task has no history.
+	ScoreStep *ScoreStep `protobuf:"bytes,1020,opt,name=score_step,json=scoreStep,proto3" json:"score_step,omitempty"`
 	// Succeeded without running (see Counts.skipped); the id of the job that ran it.
 	ReusedFrom string `protobuf:"bytes,7,opt,name=reused_from,json=reusedFrom,proto3" json:"reused_from,omitempty"`
 	// In a sweep with `multi_node`: the id of the point job that has the task's
@@ -6878,7 +6993,7 @@ type Child struct {
 
 func (x *Child) Reset() {
 	*x = Child{}
-	mi := &file_volley_v1_job_proto_msgTypes[55]
+	mi := &file_volley_v1_job_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6890,7 +7005,7 @@ func (x *Child) String() string {
 func (*Child) ProtoMessage() {}
 
 func (x *Child) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[55]
+	mi := &file_volley_v1_job_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6903,7 +7018,7 @@ func (x *Child) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Child.ProtoReflect.Descriptor instead.
 func (*Child) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{55}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Child) GetIndex() uint64 {
@@ -6965,6 +7080,13 @@ func (x *Child) GetMetric() float64 {
 func (x *Child) GetScoreGroup() *ScoreGroup {
 	if x != nil {
 		return x.ScoreGroup
+	}
+	return nil
+}
+
+func (x *Child) GetScoreStep() *ScoreStep {
+	if x != nil {
+		return x.ScoreStep
 	}
 	return nil
 }
@@ -7074,7 +7196,7 @@ type Saved struct {
 
 func (x *Saved) Reset() {
 	*x = Saved{}
-	mi := &file_volley_v1_job_proto_msgTypes[56]
+	mi := &file_volley_v1_job_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7086,7 +7208,7 @@ func (x *Saved) String() string {
 func (*Saved) ProtoMessage() {}
 
 func (x *Saved) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[56]
+	mi := &file_volley_v1_job_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7099,7 +7221,7 @@ func (x *Saved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saved.ProtoReflect.Descriptor instead.
 func (*Saved) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{56}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Saved) GetNumber() uint64 {
@@ -7141,7 +7263,7 @@ type Saving struct {
 
 func (x *Saving) Reset() {
 	*x = Saving{}
-	mi := &file_volley_v1_job_proto_msgTypes[57]
+	mi := &file_volley_v1_job_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7153,7 +7275,7 @@ func (x *Saving) String() string {
 func (*Saving) ProtoMessage() {}
 
 func (x *Saving) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[57]
+	mi := &file_volley_v1_job_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7166,7 +7288,7 @@ func (x *Saving) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saving.ProtoReflect.Descriptor instead.
 func (*Saving) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{57}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Saving) GetSavedAt() int64 {
@@ -7212,7 +7334,7 @@ type Overrides struct {
 
 func (x *Overrides) Reset() {
 	*x = Overrides{}
-	mi := &file_volley_v1_job_proto_msgTypes[58]
+	mi := &file_volley_v1_job_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7224,7 +7346,7 @@ func (x *Overrides) String() string {
 func (*Overrides) ProtoMessage() {}
 
 func (x *Overrides) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[58]
+	mi := &file_volley_v1_job_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7237,7 +7359,7 @@ func (x *Overrides) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overrides.ProtoReflect.Descriptor instead.
 func (*Overrides) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{58}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Overrides) GetParams() []string {
@@ -7286,7 +7408,7 @@ type RunLink struct {
 
 func (x *RunLink) Reset() {
 	*x = RunLink{}
-	mi := &file_volley_v1_job_proto_msgTypes[59]
+	mi := &file_volley_v1_job_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7298,7 +7420,7 @@ func (x *RunLink) String() string {
 func (*RunLink) ProtoMessage() {}
 
 func (x *RunLink) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[59]
+	mi := &file_volley_v1_job_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7311,7 +7433,7 @@ func (x *RunLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunLink.ProtoReflect.Descriptor instead.
 func (*RunLink) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{59}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *RunLink) GetAttemptOf() *Firing {
@@ -7359,7 +7481,7 @@ type BundleIndex_File struct {
 
 func (x *BundleIndex_File) Reset() {
 	*x = BundleIndex_File{}
-	mi := &file_volley_v1_job_proto_msgTypes[60]
+	mi := &file_volley_v1_job_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7371,7 +7493,7 @@ func (x *BundleIndex_File) String() string {
 func (*BundleIndex_File) ProtoMessage() {}
 
 func (x *BundleIndex_File) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[60]
+	mi := &file_volley_v1_job_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7384,7 +7506,7 @@ func (x *BundleIndex_File) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BundleIndex_File.ProtoReflect.Descriptor instead.
 func (*BundleIndex_File) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{45, 0}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{46, 0}
 }
 
 func (x *BundleIndex_File) GetPath() []byte {
@@ -7440,7 +7562,7 @@ type BundleIndex_Chunk struct {
 
 func (x *BundleIndex_Chunk) Reset() {
 	*x = BundleIndex_Chunk{}
-	mi := &file_volley_v1_job_proto_msgTypes[61]
+	mi := &file_volley_v1_job_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7452,7 +7574,7 @@ func (x *BundleIndex_Chunk) String() string {
 func (*BundleIndex_Chunk) ProtoMessage() {}
 
 func (x *BundleIndex_Chunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[61]
+	mi := &file_volley_v1_job_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7465,7 +7587,7 @@ func (x *BundleIndex_Chunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BundleIndex_Chunk.ProtoReflect.Descriptor instead.
 func (*BundleIndex_Chunk) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{45, 1}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{46, 1}
 }
 
 func (x *BundleIndex_Chunk) GetDigest() []byte {
@@ -7710,7 +7832,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x05array\x18\x01 \x01(\x04H\x00R\x05array\x12(\n" +
 	"\x05sweep\x18\x02 \x01(\v2\x10.volley.v1.SweepH\x00R\x05sweep\x12\"\n" +
 	"\x03map\x18\x03 \x01(\v2\x0e.volley.v1.MapH\x00R\x03mapB\x06\n" +
-	"\x04kind\"\xad\x02\n" +
+	"\x04kind\"\xa8\x03\n" +
 	"\x05Sweep\x12,\n" +
 	"\asampler\x18\x01 \x01(\x0e2\x12.volley.v1.SamplerR\asampler\x12\x16\n" +
 	"\x06points\x18\x02 \x01(\x04R\x06points\x12\x12\n" +
@@ -7719,7 +7841,18 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\aexclude\x18\x05 \x01(\tR\aexclude\x12&\n" +
 	"\x05table\x18\x06 \x01(\v2\x10.volley.v1.TableR\x05table\x12+\n" +
 	"\x0estartup_points\x18\a \x01(\x04B\x04\x80\xd3\x18\tR\rstartupPoints\x121\n" +
-	"\x05wandb\x18\b \x01(\v2\x15.volley.v1.WandbAgentB\x04\x80\xd3\x18\tR\x05wandb\"*\n" +
+	"\x05wandb\x18\b \x01(\v2\x15.volley.v1.WandbAgentB\x04\x80\xd3\x18\tR\x05wandb\x129\n" +
+	"\fstart_points\x18\t \x01(\v2\x10.volley.v1.TableB\x04\x80\xd3\x18\n" +
+	"R\vstartPoints\x12>\n" +
+	"\fconfig_files\x18\n" +
+	" \x03(\v2\x15.volley.v1.ConfigFileB\x04\x80\xd3\x18\n" +
+	"R\vconfigFiles\"D\n" +
+	"\n" +
+	"ConfigFile\x12\x18\n" +
+	"\x04path\x18\x01 \x01(\tB\x04\x80\xd3\x18\n" +
+	"R\x04path\x12\x1c\n" +
+	"\x06params\x18\x02 \x03(\tB\x04\x80\xd3\x18\n" +
+	"R\x06params\"*\n" +
 	"\n" +
 	"WandbAgent\x12\x1c\n" +
 	"\x06groups\x18\x01 \x03(\tB\x04\x80\xd3\x18\tR\x06groups\"i\n" +
@@ -7889,7 +8022,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"LateValues\x12\x1a\n" +
 	"\x05steps\x18\x01 \x03(\tB\x04\x80\xd3\x18\bR\x05steps\x12.\n" +
-	"\x06values\x18\x02 \x03(\v2\x10.volley.v1.LabelB\x04\x80\xd3\x18\bR\x06values\"\xd5\x01\n" +
+	"\x06values\x18\x02 \x03(\v2\x10.volley.v1.LabelB\x04\x80\xd3\x18\bR\x06values\"\xee\x01\n" +
 	"\x06Metric\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\x04goal\x18\x02 \x01(\x0e2\x0f.volley.v1.GoalR\x04goal\x12\x1f\n" +
@@ -7897,7 +8030,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x05score\x18\x88\x04 \x01(\x0e2\x10.volley.v1.ScoreB\x04\x80\xd3\x18\tR\x05score\x12'\n" +
 	"\fmean_of_last\x18\x89\x04 \x01(\rB\x04\x80\xd3\x18\tR\n" +
 	"meanOfLast\x12\x19\n" +
-	"\x04over\x18\x8a\x04 \x03(\tB\x04\x80\xd3\x18\tR\x04over\"\xe9\x03\n" +
+	"\x04over\x18\x8a\x04 \x03(\tB\x04\x80\xd3\x18\tR\x04over\x12\x17\n" +
+	"\x03per\x18\xfc\a \x03(\tB\x04\x80\xd3\x18\n" +
+	"R\x03per\"\xe9\x03\n" +
 	"\x05Input\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\fR\x06digest\x12\x12\n" +
@@ -7955,7 +8090,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\tsucceeded\x18\x06 \x01(\x04R\tsucceeded\x12\x16\n" +
 	"\x06failed\x18\a \x01(\x04R\x06failed\x12\x18\n" +
 	"\askipped\x18\b \x01(\x04R\askipped\x12\x19\n" +
-	"\astopped\x18\x82\x01 \x01(\x04R\astopped\"\xa0\r\n" +
+	"\astopped\x18\x82\x01 \x01(\x04R\astopped\"\xf2\r\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -7978,7 +8113,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\rstale_results\x18\r \x01(\x04R\fstaleResults\x12#\n" +
 	"\rlost_attempts\x18\x0e \x01(\x04R\flostAttempts\x12(\n" +
 	"\x06labels\x18\x0f \x03(\v2\x10.volley.v1.LabelR\x06labels\x12#\n" +
-	"\x04best\x18\x10 \x01(\v2\x0f.volley.v1.BestR\x04best\x12)\n" +
+	"\x04best\x18\x10 \x01(\v2\x0f.volley.v1.BestR\x04best\x126\n" +
+	"\x0ebest_per_value\x18\xfc\a \x03(\v2\x0f.volley.v1.BestR\fbestPerValue\x12)\n" +
 	"\x06metric\x18\x11 \x01(\v2\x11.volley.v1.MetricR\x06metric\x12\x17\n" +
 	"\atask_ms\x18\x12 \x01(\x04R\x06taskMs\x127\n" +
 	"\vstage_times\x18\x9c\x04 \x01(\v2\x15.volley.v1.StageTimesR\n" +
@@ -8014,7 +8150,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"terminated\x18% \x01(\bR\n" +
 	"terminated\x12\x17\n" +
-	"\x06pinned\x18\xd4\x02 \x01(\bR\x06pinned\x123\n" +
+	"\x06pinned\x18\xd4\x02 \x01(\bR\x06pinned\x12\x18\n" +
+	"\aages_at\x18\xfd\a \x01(\x03R\x06agesAt\x123\n" +
 	"\x15has_unpublished_parts\x18\xb0\x04 \x01(\bR\x13hasUnpublishedParts\x12)\n" +
 	"\x10share_identifier\x18& \x01(\tR\x0fshareIdentifier\x12&\n" +
 	"\x05waits\x18\xfe\x03 \x03(\v2\x0f.volley.v1.WaitR\x05waits\"\xc0\x01\n" +
@@ -8038,10 +8175,11 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\vrepeated_ms\x18\x02 \x01(\x04R\n" +
 	"repeatedMs\x12\x1c\n" +
 	"\tpreempted\x18\x03 \x01(\x04R\tpreempted\x12#\n" +
-	"\rpreempted_for\x18\x04 \x01(\tR\fpreemptedFor\"2\n" +
+	"\rpreempted_for\x18\x04 \x01(\tR\fpreemptedFor\"J\n" +
 	"\x04Best\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x01R\x05value\"\xa2\x03\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value\x12\x16\n" +
+	"\x06params\x18\x03 \x01(\tR\x06params\"\xa2\x03\n" +
 	"\aAttempt\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\rR\aattempt\x12\x1d\n" +
 	"\n" +
@@ -8080,7 +8218,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"unmeasuredB\r\n" +
 	"\v_dram_milliB\x0f\n" +
 	"\r_tensor_milliB\x14\n" +
-	"\x12_memory_busy_milli\"\x87\a\n" +
+	"\x12_memory_busy_milli\"\xbd\a\n" +
 	"\x05Child\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12)\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\x12.\n" +
@@ -8092,7 +8230,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x05files\x18d \x03(\v2\x15.volley.v1.OutputFileR\x05files\x12\x1b\n" +
 	"\x06metric\x18\x06 \x01(\x01H\x01R\x06metric\x88\x01\x01\x127\n" +
 	"\vscore_group\x18\x88\x04 \x01(\v2\x15.volley.v1.ScoreGroupR\n" +
-	"scoreGroup\x12\x1f\n" +
+	"scoreGroup\x124\n" +
+	"\n" +
+	"score_step\x18\xfc\a \x01(\v2\x14.volley.v1.ScoreStepR\tscoreStep\x12\x1f\n" +
 	"\vreused_from\x18\a \x01(\tR\n" +
 	"reusedFrom\x12\x1c\n" +
 	"\tpoint_job\x18\x8c\x01 \x01(\tR\bpointJob\x12\x1e\n" +
@@ -8221,7 +8361,7 @@ func file_volley_v1_job_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
-var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
+var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_volley_v1_job_proto_goTypes = []any{
 	(JobState)(0),             // 0: volley.v1.JobState
 	(PlacementStrategy)(0),    // 1: volley.v1.PlacementStrategy
@@ -8253,121 +8393,123 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*Label)(nil),             // 27: volley.v1.Label
 	(*Space)(nil),             // 28: volley.v1.Space
 	(*Sweep)(nil),             // 29: volley.v1.Sweep
-	(*WandbAgent)(nil),        // 30: volley.v1.WandbAgent
-	(*Table)(nil),             // 31: volley.v1.Table
-	(*Value)(nil),             // 32: volley.v1.Value
-	(*Param)(nil),             // 33: volley.v1.Param
-	(*Choices)(nil),           // 34: volley.v1.Choices
-	(*FloatRange)(nil),        // 35: volley.v1.FloatRange
-	(*IntRange)(nil),          // 36: volley.v1.IntRange
-	(*Map)(nil),               // 37: volley.v1.Map
-	(*DataSet)(nil),           // 38: volley.v1.DataSet
-	(*IdentityPiece)(nil),     // 39: volley.v1.IdentityPiece
-	(*EarlierRows)(nil),       // 40: volley.v1.EarlierRows
-	(*Shard)(nil),             // 41: volley.v1.Shard
-	(*Resources)(nil),         // 42: volley.v1.Resources
-	(*GpuRequest)(nil),        // 43: volley.v1.GpuRequest
-	(*Retry)(nil),             // 44: volley.v1.Retry
-	(*Deadline)(nil),          // 45: volley.v1.Deadline
-	(*MaxFailures)(nil),       // 46: volley.v1.MaxFailures
-	(*RetryRule)(nil),         // 47: volley.v1.RetryRule
-	(*Dependency)(nil),        // 48: volley.v1.Dependency
-	(*Deferred)(nil),          // 49: volley.v1.Deferred
-	(*DeferredRecords)(nil),   // 50: volley.v1.DeferredRecords
-	(*LateValues)(nil),        // 51: volley.v1.LateValues
-	(*Metric)(nil),            // 52: volley.v1.Metric
-	(*Input)(nil),             // 53: volley.v1.Input
-	(*InputNode)(nil),         // 54: volley.v1.InputNode
-	(*Bundle)(nil),            // 55: volley.v1.Bundle
-	(*BundleIndex)(nil),       // 56: volley.v1.BundleIndex
-	(*ProjectLayout)(nil),     // 57: volley.v1.ProjectLayout
-	(*Counts)(nil),            // 58: volley.v1.Counts
-	(*Job)(nil),               // 59: volley.v1.Job
-	(*RecordCounts)(nil),      // 60: volley.v1.RecordCounts
-	(*Money)(nil),             // 61: volley.v1.Money
-	(*Interruptions)(nil),     // 62: volley.v1.Interruptions
-	(*Best)(nil),              // 63: volley.v1.Best
-	(*Attempt)(nil),           // 64: volley.v1.Attempt
-	(*GpuUsage)(nil),          // 65: volley.v1.GpuUsage
-	(*Child)(nil),             // 66: volley.v1.Child
-	(*Saved)(nil),             // 67: volley.v1.Saved
-	(*Saving)(nil),            // 68: volley.v1.Saving
-	(*Overrides)(nil),         // 69: volley.v1.Overrides
-	(*RunLink)(nil),           // 70: volley.v1.RunLink
-	(*BundleIndex_File)(nil),  // 71: volley.v1.BundleIndex.File
-	(*BundleIndex_Chunk)(nil), // 72: volley.v1.BundleIndex.Chunk
-	(*ResultTable)(nil),       // 73: volley.v1.ResultTable
-	(*Companion)(nil),         // 74: volley.v1.Companion
-	(*Sbatch)(nil),            // 75: volley.v1.Sbatch
-	(*JobInputs)(nil),         // 76: volley.v1.JobInputs
-	(*Outputs)(nil),           // 77: volley.v1.Outputs
-	(*LimitUse)(nil),          // 78: volley.v1.LimitUse
-	(*Container)(nil),         // 79: volley.v1.Container
-	(*Environment)(nil),       // 80: volley.v1.Environment
-	(*Tag)(nil),               // 81: volley.v1.Tag
-	(*Provenance)(nil),        // 82: volley.v1.Provenance
-	(*StopRule)(nil),          // 83: volley.v1.StopRule
-	(*Firing)(nil),            // 84: volley.v1.Firing
-	(*Notify)(nil),            // 85: volley.v1.Notify
-	(*NamedJob)(nil),          // 86: volley.v1.NamedJob
-	(*BusinessCalendar)(nil),  // 87: volley.v1.BusinessCalendar
-	(*Submitter)(nil),         // 88: volley.v1.Submitter
-	(*Grow)(nil),              // 89: volley.v1.Grow
-	(*NodeProbe)(nil),         // 90: volley.v1.NodeProbe
-	(Score)(0),                // 91: volley.v1.Score
-	(InputRole)(0),            // 92: volley.v1.InputRole
-	(*WorkSummary)(nil),       // 93: volley.v1.WorkSummary
-	(*StageTimes)(nil),        // 94: volley.v1.StageTimes
-	(*ImageWait)(nil),         // 95: volley.v1.ImageWait
-	(*Wait)(nil),              // 96: volley.v1.Wait
-	(*OutputFile)(nil),        // 97: volley.v1.OutputFile
-	(*ScoreGroup)(nil),        // 98: volley.v1.ScoreGroup
-	(*EarlyStop)(nil),         // 99: volley.v1.EarlyStop
-	(*PartRows)(nil),          // 100: volley.v1.PartRows
+	(*ConfigFile)(nil),        // 30: volley.v1.ConfigFile
+	(*WandbAgent)(nil),        // 31: volley.v1.WandbAgent
+	(*Table)(nil),             // 32: volley.v1.Table
+	(*Value)(nil),             // 33: volley.v1.Value
+	(*Param)(nil),             // 34: volley.v1.Param
+	(*Choices)(nil),           // 35: volley.v1.Choices
+	(*FloatRange)(nil),        // 36: volley.v1.FloatRange
+	(*IntRange)(nil),          // 37: volley.v1.IntRange
+	(*Map)(nil),               // 38: volley.v1.Map
+	(*DataSet)(nil),           // 39: volley.v1.DataSet
+	(*IdentityPiece)(nil),     // 40: volley.v1.IdentityPiece
+	(*EarlierRows)(nil),       // 41: volley.v1.EarlierRows
+	(*Shard)(nil),             // 42: volley.v1.Shard
+	(*Resources)(nil),         // 43: volley.v1.Resources
+	(*GpuRequest)(nil),        // 44: volley.v1.GpuRequest
+	(*Retry)(nil),             // 45: volley.v1.Retry
+	(*Deadline)(nil),          // 46: volley.v1.Deadline
+	(*MaxFailures)(nil),       // 47: volley.v1.MaxFailures
+	(*RetryRule)(nil),         // 48: volley.v1.RetryRule
+	(*Dependency)(nil),        // 49: volley.v1.Dependency
+	(*Deferred)(nil),          // 50: volley.v1.Deferred
+	(*DeferredRecords)(nil),   // 51: volley.v1.DeferredRecords
+	(*LateValues)(nil),        // 52: volley.v1.LateValues
+	(*Metric)(nil),            // 53: volley.v1.Metric
+	(*Input)(nil),             // 54: volley.v1.Input
+	(*InputNode)(nil),         // 55: volley.v1.InputNode
+	(*Bundle)(nil),            // 56: volley.v1.Bundle
+	(*BundleIndex)(nil),       // 57: volley.v1.BundleIndex
+	(*ProjectLayout)(nil),     // 58: volley.v1.ProjectLayout
+	(*Counts)(nil),            // 59: volley.v1.Counts
+	(*Job)(nil),               // 60: volley.v1.Job
+	(*RecordCounts)(nil),      // 61: volley.v1.RecordCounts
+	(*Money)(nil),             // 62: volley.v1.Money
+	(*Interruptions)(nil),     // 63: volley.v1.Interruptions
+	(*Best)(nil),              // 64: volley.v1.Best
+	(*Attempt)(nil),           // 65: volley.v1.Attempt
+	(*GpuUsage)(nil),          // 66: volley.v1.GpuUsage
+	(*Child)(nil),             // 67: volley.v1.Child
+	(*Saved)(nil),             // 68: volley.v1.Saved
+	(*Saving)(nil),            // 69: volley.v1.Saving
+	(*Overrides)(nil),         // 70: volley.v1.Overrides
+	(*RunLink)(nil),           // 71: volley.v1.RunLink
+	(*BundleIndex_File)(nil),  // 72: volley.v1.BundleIndex.File
+	(*BundleIndex_Chunk)(nil), // 73: volley.v1.BundleIndex.Chunk
+	(*ResultTable)(nil),       // 74: volley.v1.ResultTable
+	(*Companion)(nil),         // 75: volley.v1.Companion
+	(*Sbatch)(nil),            // 76: volley.v1.Sbatch
+	(*JobInputs)(nil),         // 77: volley.v1.JobInputs
+	(*Outputs)(nil),           // 78: volley.v1.Outputs
+	(*LimitUse)(nil),          // 79: volley.v1.LimitUse
+	(*Container)(nil),         // 80: volley.v1.Container
+	(*Environment)(nil),       // 81: volley.v1.Environment
+	(*Tag)(nil),               // 82: volley.v1.Tag
+	(*Provenance)(nil),        // 83: volley.v1.Provenance
+	(*StopRule)(nil),          // 84: volley.v1.StopRule
+	(*Firing)(nil),            // 85: volley.v1.Firing
+	(*Notify)(nil),            // 86: volley.v1.Notify
+	(*NamedJob)(nil),          // 87: volley.v1.NamedJob
+	(*BusinessCalendar)(nil),  // 88: volley.v1.BusinessCalendar
+	(*Submitter)(nil),         // 89: volley.v1.Submitter
+	(*Grow)(nil),              // 90: volley.v1.Grow
+	(*NodeProbe)(nil),         // 91: volley.v1.NodeProbe
+	(Score)(0),                // 92: volley.v1.Score
+	(InputRole)(0),            // 93: volley.v1.InputRole
+	(*WorkSummary)(nil),       // 94: volley.v1.WorkSummary
+	(*StageTimes)(nil),        // 95: volley.v1.StageTimes
+	(*ImageWait)(nil),         // 96: volley.v1.ImageWait
+	(*Wait)(nil),              // 97: volley.v1.Wait
+	(*OutputFile)(nil),        // 98: volley.v1.OutputFile
+	(*ScoreGroup)(nil),        // 99: volley.v1.ScoreGroup
+	(*ScoreStep)(nil),         // 100: volley.v1.ScoreStep
+	(*EarlyStop)(nil),         // 101: volley.v1.EarlyStop
+	(*PartRows)(nil),          // 102: volley.v1.PartRows
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	26,  // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
 	28,  // 1: volley.v1.JobSpec.space:type_name -> volley.v1.Space
-	42,  // 2: volley.v1.JobSpec.resources:type_name -> volley.v1.Resources
-	44,  // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
-	46,  // 4: volley.v1.JobSpec.max_failures:type_name -> volley.v1.MaxFailures
-	48,  // 5: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
-	49,  // 6: volley.v1.JobSpec.deferred:type_name -> volley.v1.Deferred
-	52,  // 7: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
-	73,  // 8: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
-	74,  // 9: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
-	75,  // 10: volley.v1.JobSpec.sbatch:type_name -> volley.v1.Sbatch
-	57,  // 11: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
-	53,  // 12: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
-	76,  // 13: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
-	77,  // 14: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
+	43,  // 2: volley.v1.JobSpec.resources:type_name -> volley.v1.Resources
+	45,  // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
+	47,  // 4: volley.v1.JobSpec.max_failures:type_name -> volley.v1.MaxFailures
+	49,  // 5: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
+	50,  // 6: volley.v1.JobSpec.deferred:type_name -> volley.v1.Deferred
+	53,  // 7: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
+	74,  // 8: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
+	75,  // 9: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
+	76,  // 10: volley.v1.JobSpec.sbatch:type_name -> volley.v1.Sbatch
+	58,  // 11: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
+	54,  // 12: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
+	77,  // 13: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
+	78,  // 14: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
 	27,  // 15: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
 	22,  // 16: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
 	23,  // 17: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
 	24,  // 18: volley.v1.JobSpec.sweep_point:type_name -> volley.v1.SweepPoint
-	45,  // 19: volley.v1.JobSpec.deadline:type_name -> volley.v1.Deadline
-	78,  // 20: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
+	46,  // 19: volley.v1.JobSpec.deadline:type_name -> volley.v1.Deadline
+	79,  // 20: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
 	20,  // 21: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
 	18,  // 22: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
 	19,  // 23: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
-	79,  // 24: volley.v1.JobSpec.container:type_name -> volley.v1.Container
-	80,  // 25: volley.v1.JobSpec.environment:type_name -> volley.v1.Environment
+	80,  // 24: volley.v1.JobSpec.container:type_name -> volley.v1.Container
+	81,  // 25: volley.v1.JobSpec.environment:type_name -> volley.v1.Environment
 	15,  // 26: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
-	81,  // 27: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
+	82,  // 27: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
 	16,  // 28: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
-	82,  // 29: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
-	83,  // 30: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
-	55,  // 31: volley.v1.JobSpec.bundles:type_name -> volley.v1.Bundle
+	83,  // 29: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
+	84,  // 30: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
+	56,  // 31: volley.v1.JobSpec.bundles:type_name -> volley.v1.Bundle
 	12,  // 32: volley.v1.JobSpec.flow:type_name -> volley.v1.Flow
 	14,  // 33: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
-	69,  // 34: volley.v1.JobSpec.overrides:type_name -> volley.v1.Overrides
-	70,  // 35: volley.v1.JobSpec.run_link:type_name -> volley.v1.RunLink
-	84,  // 36: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
-	85,  // 37: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
-	86,  // 38: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
+	70,  // 34: volley.v1.JobSpec.overrides:type_name -> volley.v1.Overrides
+	71,  // 35: volley.v1.JobSpec.run_link:type_name -> volley.v1.RunLink
+	85,  // 36: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
+	86,  // 37: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
+	87,  // 38: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
 	13,  // 39: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
-	87,  // 40: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
-	88,  // 41: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
+	88,  // 40: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
+	89,  // 41: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
 	11,  // 42: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
 	27,  // 43: volley.v1.Origin.parameters:type_name -> volley.v1.Label
 	27,  // 44: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
@@ -8379,73 +8521,77 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	25,  // 50: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
 	29,  // 51: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
 	26,  // 52: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	42,  // 53: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	43,  // 53: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
 	29,  // 54: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
-	37,  // 55: volley.v1.Space.map:type_name -> volley.v1.Map
+	38,  // 55: volley.v1.Space.map:type_name -> volley.v1.Map
 	3,   // 56: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
-	33,  // 57: volley.v1.Sweep.params:type_name -> volley.v1.Param
-	31,  // 58: volley.v1.Sweep.table:type_name -> volley.v1.Table
-	30,  // 59: volley.v1.Sweep.wandb:type_name -> volley.v1.WandbAgent
-	32,  // 60: volley.v1.Table.cells:type_name -> volley.v1.Value
-	34,  // 61: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	35,  // 62: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	36,  // 63: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	32,  // 64: volley.v1.Choices.values:type_name -> volley.v1.Value
-	4,   // 65: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
-	4,   // 66: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
-	5,   // 67: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	41,  // 68: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	38,  // 69: volley.v1.Map.data:type_name -> volley.v1.DataSet
-	6,   // 70: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	89,  // 71: volley.v1.Map.grow:type_name -> volley.v1.Grow
-	39,  // 72: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	39,  // 73: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	40,  // 74: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	55,  // 75: volley.v1.DataSet.bundle:type_name -> volley.v1.Bundle
-	43,  // 76: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	47,  // 77: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,   // 78: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,   // 79: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	50,  // 80: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
-	90,  // 81: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
-	5,   // 82: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
-	51,  // 83: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
-	27,  // 84: volley.v1.LateValues.values:type_name -> volley.v1.Label
-	9,   // 85: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	91,  // 86: volley.v1.Metric.score:type_name -> volley.v1.Score
-	92,  // 87: volley.v1.Input.role:type_name -> volley.v1.InputRole
-	53,  // 88: volley.v1.InputNode.inputs:type_name -> volley.v1.Input
-	71,  // 89: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
-	72,  // 90: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
-	0,   // 91: volley.v1.Job.state:type_name -> volley.v1.JobState
-	58,  // 92: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	93,  // 93: volley.v1.Job.summary:type_name -> volley.v1.WorkSummary
-	27,  // 94: volley.v1.Job.labels:type_name -> volley.v1.Label
-	63,  // 95: volley.v1.Job.best:type_name -> volley.v1.Best
-	52,  // 96: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	94,  // 97: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
-	62,  // 98: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	61,  // 99: volley.v1.Job.cost:type_name -> volley.v1.Money
-	60,  // 100: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	95,  // 101: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	81,  // 102: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	96,  // 103: volley.v1.Job.waits:type_name -> volley.v1.Wait
-	65,  // 104: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,   // 105: volley.v1.Child.state:type_name -> volley.v1.JobState
-	64,  // 106: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	97,  // 107: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	98,  // 108: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
-	68,  // 109: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	67,  // 110: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	99,  // 111: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	100, // 112: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
-	10,  // 113: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	84,  // 114: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
-	115, // [115:115] is the sub-list for method output_type
-	115, // [115:115] is the sub-list for method input_type
-	115, // [115:115] is the sub-list for extension type_name
-	115, // [115:115] is the sub-list for extension extendee
-	0,   // [0:115] is the sub-list for field type_name
+	34,  // 57: volley.v1.Sweep.params:type_name -> volley.v1.Param
+	32,  // 58: volley.v1.Sweep.table:type_name -> volley.v1.Table
+	31,  // 59: volley.v1.Sweep.wandb:type_name -> volley.v1.WandbAgent
+	32,  // 60: volley.v1.Sweep.start_points:type_name -> volley.v1.Table
+	30,  // 61: volley.v1.Sweep.config_files:type_name -> volley.v1.ConfigFile
+	33,  // 62: volley.v1.Table.cells:type_name -> volley.v1.Value
+	35,  // 63: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	36,  // 64: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	37,  // 65: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	33,  // 66: volley.v1.Choices.values:type_name -> volley.v1.Value
+	4,   // 67: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
+	4,   // 68: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
+	5,   // 69: volley.v1.Map.format:type_name -> volley.v1.MapFormat
+	42,  // 70: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	39,  // 71: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,   // 72: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	90,  // 73: volley.v1.Map.grow:type_name -> volley.v1.Grow
+	40,  // 74: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	40,  // 75: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	41,  // 76: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	56,  // 77: volley.v1.DataSet.bundle:type_name -> volley.v1.Bundle
+	44,  // 78: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	48,  // 79: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,   // 80: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,   // 81: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	51,  // 82: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
+	91,  // 83: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
+	5,   // 84: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
+	52,  // 85: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
+	27,  // 86: volley.v1.LateValues.values:type_name -> volley.v1.Label
+	9,   // 87: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	92,  // 88: volley.v1.Metric.score:type_name -> volley.v1.Score
+	93,  // 89: volley.v1.Input.role:type_name -> volley.v1.InputRole
+	54,  // 90: volley.v1.InputNode.inputs:type_name -> volley.v1.Input
+	72,  // 91: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
+	73,  // 92: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
+	0,   // 93: volley.v1.Job.state:type_name -> volley.v1.JobState
+	59,  // 94: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	94,  // 95: volley.v1.Job.summary:type_name -> volley.v1.WorkSummary
+	27,  // 96: volley.v1.Job.labels:type_name -> volley.v1.Label
+	64,  // 97: volley.v1.Job.best:type_name -> volley.v1.Best
+	64,  // 98: volley.v1.Job.best_per_value:type_name -> volley.v1.Best
+	53,  // 99: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	95,  // 100: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
+	63,  // 101: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	62,  // 102: volley.v1.Job.cost:type_name -> volley.v1.Money
+	61,  // 103: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	96,  // 104: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	82,  // 105: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	97,  // 106: volley.v1.Job.waits:type_name -> volley.v1.Wait
+	66,  // 107: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,   // 108: volley.v1.Child.state:type_name -> volley.v1.JobState
+	65,  // 109: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	98,  // 110: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	99,  // 111: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
+	100, // 112: volley.v1.Child.score_step:type_name -> volley.v1.ScoreStep
+	69,  // 113: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	68,  // 114: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	101, // 115: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	102, // 116: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
+	10,  // 117: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	85,  // 118: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
+	119, // [119:119] is the sub-list for method output_type
+	119, // [119:119] is the sub-list for method input_type
+	119, // [119:119] is the sub-list for extension type_name
+	119, // [119:119] is the sub-list for extension extendee
+	0,   // [0:119] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -8479,36 +8625,36 @@ func file_volley_v1_job_proto_init() {
 		(*Space_Sweep)(nil),
 		(*Space_Map)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[21].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[22].OneofWrappers = []any{
 		(*Value_StringValue)(nil),
 		(*Value_IntValue)(nil),
 		(*Value_DoubleValue)(nil),
 		(*Value_BoolValue)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[22].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[23].OneofWrappers = []any{
 		(*Param_Choices)(nil),
 		(*Param_FloatRange)(nil),
 		(*Param_IntRange)(nil),
 		(*Param_Repeat)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[26].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[30].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[27].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[31].OneofWrappers = []any{
 		(*Shard_Rows)(nil),
 		(*Shard_Bytes)(nil),
 		(*Shard_TargetMs)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[39].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[53].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[40].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[54].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[55].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[57].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[56].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[58].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_job_proto_rawDesc), len(file_volley_v1_job_proto_rawDesc)),
 			NumEnums:      11,
-			NumMessages:   62,
+			NumMessages:   63,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

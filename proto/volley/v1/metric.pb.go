@@ -333,6 +333,60 @@ func (x *HistoryUpdate) GetAtRung() bool {
 	return false
 }
 
+// ScoreStep is the step of a task's history that SCORE_BEST has chosen.
+type ScoreStep struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Step  uint64                 `protobuf:"varint,1,opt,name=step,proto3" json:"step,omitempty"`
+	// JSON object: the other metrics at that step.
+	Values        string `protobuf:"bytes,2,opt,name=values,proto3" json:"values,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScoreStep) Reset() {
+	*x = ScoreStep{}
+	mi := &file_volley_v1_metric_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScoreStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScoreStep) ProtoMessage() {}
+
+func (x *ScoreStep) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_metric_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScoreStep.ProtoReflect.Descriptor instead.
+func (*ScoreStep) Descriptor() ([]byte, []int) {
+	return file_volley_v1_metric_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ScoreStep) GetStep() uint64 {
+	if x != nil {
+		return x.Step
+	}
+	return 0
+}
+
+func (x *ScoreStep) GetValues() string {
+	if x != nil {
+		return x.Values
+	}
+	return ""
+}
+
 // ScoreGroup is the tasks whose points differ only in the parameters of
 // Metric.over. They rank together, by their mean score.
 type ScoreGroup struct {
@@ -357,7 +411,7 @@ type ScoreGroup struct {
 
 func (x *ScoreGroup) Reset() {
 	*x = ScoreGroup{}
-	mi := &file_volley_v1_metric_proto_msgTypes[3]
+	mi := &file_volley_v1_metric_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -369,7 +423,7 @@ func (x *ScoreGroup) String() string {
 func (*ScoreGroup) ProtoMessage() {}
 
 func (x *ScoreGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_metric_proto_msgTypes[3]
+	mi := &file_volley_v1_metric_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -382,7 +436,7 @@ func (x *ScoreGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScoreGroup.ProtoReflect.Descriptor instead.
 func (*ScoreGroup) Descriptor() ([]byte, []int) {
-	return file_volley_v1_metric_proto_rawDescGZIP(), []int{3}
+	return file_volley_v1_metric_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ScoreGroup) GetFirst() uint64 {
@@ -454,7 +508,7 @@ type StopRule struct {
 
 func (x *StopRule) Reset() {
 	*x = StopRule{}
-	mi := &file_volley_v1_metric_proto_msgTypes[4]
+	mi := &file_volley_v1_metric_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -466,7 +520,7 @@ func (x *StopRule) String() string {
 func (*StopRule) ProtoMessage() {}
 
 func (x *StopRule) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_metric_proto_msgTypes[4]
+	mi := &file_volley_v1_metric_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -479,7 +533,7 @@ func (x *StopRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopRule.ProtoReflect.Descriptor instead.
 func (*StopRule) Descriptor() ([]byte, []int) {
-	return file_volley_v1_metric_proto_rawDescGZIP(), []int{4}
+	return file_volley_v1_metric_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *StopRule) GetMethod() StopMethod {
@@ -535,7 +589,7 @@ type EarlyStop struct {
 
 func (x *EarlyStop) Reset() {
 	*x = EarlyStop{}
-	mi := &file_volley_v1_metric_proto_msgTypes[5]
+	mi := &file_volley_v1_metric_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -547,7 +601,7 @@ func (x *EarlyStop) String() string {
 func (*EarlyStop) ProtoMessage() {}
 
 func (x *EarlyStop) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_metric_proto_msgTypes[5]
+	mi := &file_volley_v1_metric_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -560,7 +614,7 @@ func (x *EarlyStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlyStop.ProtoReflect.Descriptor instead.
 func (*EarlyStop) Descriptor() ([]byte, []int) {
-	return file_volley_v1_metric_proto_rawDescGZIP(), []int{5}
+	return file_volley_v1_metric_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *EarlyStop) GetMethod() StopMethod {
@@ -623,7 +677,10 @@ const file_volley_v1_metric_proto_rawDesc = "" +
 	"\ahistory\x18\x03 \x01(\fB\x04\x80\xd3\x18\bR\ahistory\x12\x1a\n" +
 	"\x05whole\x18\x04 \x01(\bB\x04\x80\xd3\x18\bR\x05whole\x12\x1e\n" +
 	"\aresumed\x18\x05 \x01(\bB\x04\x80\xd3\x18\bR\aresumed\x12\x1d\n" +
-	"\aat_rung\x18\x06 \x01(\bB\x04\x80\xd3\x18\bR\x06atRung\"\xb7\x01\n" +
+	"\aat_rung\x18\x06 \x01(\bB\x04\x80\xd3\x18\bR\x06atRung\"7\n" +
+	"\tScoreStep\x12\x12\n" +
+	"\x04step\x18\x01 \x01(\x04R\x04step\x12\x16\n" +
+	"\x06values\x18\x02 \x01(\tR\x06values\"\xb7\x01\n" +
 	"\n" +
 	"ScoreGroup\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
@@ -672,16 +729,17 @@ func file_volley_v1_metric_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_metric_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_volley_v1_metric_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_volley_v1_metric_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_volley_v1_metric_proto_goTypes = []any{
 	(Score)(0),            // 0: volley.v1.Score
 	(StopMethod)(0),       // 1: volley.v1.StopMethod
 	(*MetricSeries)(nil),  // 2: volley.v1.MetricSeries
 	(*MetricHistory)(nil), // 3: volley.v1.MetricHistory
 	(*HistoryUpdate)(nil), // 4: volley.v1.HistoryUpdate
-	(*ScoreGroup)(nil),    // 5: volley.v1.ScoreGroup
-	(*StopRule)(nil),      // 6: volley.v1.StopRule
-	(*EarlyStop)(nil),     // 7: volley.v1.EarlyStop
+	(*ScoreStep)(nil),     // 5: volley.v1.ScoreStep
+	(*ScoreGroup)(nil),    // 6: volley.v1.ScoreGroup
+	(*StopRule)(nil),      // 7: volley.v1.StopRule
+	(*EarlyStop)(nil),     // 8: volley.v1.EarlyStop
 }
 var file_volley_v1_metric_proto_depIdxs = []int32{
 	2, // 0: volley.v1.MetricHistory.series:type_name -> volley.v1.MetricSeries
@@ -706,7 +764,7 @@ func file_volley_v1_metric_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_metric_proto_rawDesc), len(file_volley_v1_metric_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
