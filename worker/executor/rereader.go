@@ -14,6 +14,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/metrichistory"
 	"github.com/volley-batch/volley/internal/job/outputpaths"
+	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/text"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/internal/metricfiles"
@@ -55,6 +56,7 @@ func (r *rereader) answer(ctx context.Context, of *volleyv1.LogRequest) ([]byte,
 	dir.User = func() outputfiles.User { return r.userOf(dir) }
 	if req.GetMetric() != nil && !dir.Shared {
 		files := metricfiles.NewReader(req.GetMetric().GetName(), &metricfiles.Folder{Path: dir.Top, Visit: dir.Visit, Starts: []string{"."}})
+		files.Score = score.Of(req.GetMetric())
 		files.Finish(time.Time{}, true) // the inputs have left the directory
 		answer.History, answer.Remark = metrichistory.Encode(files.Series()), files.Remark()
 	}

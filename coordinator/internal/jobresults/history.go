@@ -50,7 +50,7 @@ func (src HistorySource) Read(ctx context.Context, files *OutputReader, live *li
 	})
 	all := &metrichistory.History{Main: src.metric}
 	for _, p := range parts {
-		var attempt metrichistory.History
+		attempt := metrichistory.History{Main: src.metric}
 		var err error
 		if p.Stored.Length > 0 {
 			p.Held, err = files.Read(ctx, p.Stored)

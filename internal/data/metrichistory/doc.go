@@ -4,7 +4,8 @@
 //
 // Each metric is thinned by itself, so one that is reported once an epoch stays whole beside one that is
 // reported with each batch. Thinning drops values and never averages them. It keeps the lowest, the highest and the
-// last ones, of which scores are made.
+// last ones, of which scores are made, and the values at the steps where the other metrics are lowest and highest, which
+// are shown beside a score.
 //
 // A value replaces those at its step and after it. This one rule serves a progress bar that repeats a step, a
 // task that goes back to a checkpoint, and an update that arrives twice.

@@ -50,8 +50,11 @@ const (
 // History has the metrics of one task. The zero History is empty.
 type History struct {
 	// Main is the name of the job's metric, which comes first and always has room.
-	Main   string
-	series []*series
+	Main string
+	// KeptSteps returns further steps that thinning spares, for a task whose other metrics are not in this History. It may be nil.
+	KeptSteps func() []uint64
+	series    []*series
+	isThinned bool
 }
 
 type series struct {
@@ -85,7 +88,7 @@ func (h *History) Add(name string, step uint64, value float64) (err error) {
 	if step == NoStep {
 		step = LastStep(s.MetricSeries) + 1
 	}
-	s.add(step, value)
+	h.addValue(s, step, value)
 	return err
 }
 
@@ -142,7 +145,7 @@ func (h *History) mergeSeries(from *volleyv1.MetricSeries, offset uint64) {
 		s = h.addSeries(from.Name, from.Counted)
 	}
 	for i, step := range from.Steps {
-		s.add(step+offset, from.Values[i])
+		h.addValue(s, step+offset, from.Values[i])
 	}
 }
 
@@ -183,6 +186,41 @@ func (h *History) TakeChanges(to Receiver, whole bool) (list []*volleyv1.MetricS
 	return list
 }
 
+func (h *History) addValue(s *series, step uint64, value float64) {
+	s.add(step, value)
+	if len(s.Steps) <= MaxValues {
+		return
+	}
+	var spared []uint64
+	if h.KeptSteps != nil {
+		spared = h.KeptSteps()
+	}
+	for _, other := range h.series {
+		if other != s {
+			spared = AppendRankedSteps(spared, other.MetricSeries, h.isMain(other.Name))
+		}
+	}
+	slices.Sort(spared)
+	s.thin(spared)
+	h.isThinned = true
+}
+
+// IsThinned reports whether values were dropped for lack of room.
+func (h *History) IsThinned() bool { return h.isThinned }
+
+// AppendRankedSteps appends the steps that `score: best` may choose in a series. For the job's metric, those include
+// the ones that it would choose after a return to a checkpoint.
+func AppendRankedSteps(steps []uint64, s *volleyv1.MetricSeries, isMain bool) []uint64 {
+	count := 1
+	if isMain {
+		count = keptExtremes
+	}
+	for _, i := range latestExtremes(s.GetValues(), count) {
+		steps = append(steps, s.Steps[i])
+	}
+	return steps
+}
+
 func (s *series) add(step uint64, value float64) {
 	step = min(step, MaxStep)
 	at, _ := slices.BinarySearch(s.Steps, step)
@@ -190,19 +228,19 @@ func (s *series) add(step uint64, value float64) {
 	for to := range s.changedFrom {
 		s.changedFrom[to] = min(s.changedFrom[to], step)
 	}
-	if len(s.Steps) > MaxValues {
-		s.thin()
-	}
 }
 
-// thin keeps the values that scores need, and the first in each range of 2^width steps, for the least width that
-// leaves room.
-func (s *series) thin() {
+// thin keeps the values that scores need, those at the spared steps, which are ascending, and the first in each range of
+// 2^width steps, for the least width that leaves room.
+func (s *series) thin(spared []uint64) {
 	for width := 1; len(s.Steps) > thinnedValues && width <= bits.Len64(MaxStep); width++ {
-		kept, isExtreme := 1, markExtremes(s.Values)
+		if width == bits.Len64(MaxStep) {
+			spared = nil // the last round must leave room
+		}
+		kept, isNeeded := 1, s.markNeeded(spared)
 		for i := 1; i < len(s.Steps); i++ {
 			shift := min(width, max(bits.Len64(s.Steps[i])-1-earlyBits, 0))
-			if s.Steps[i]>>shift != s.Steps[kept-1]>>shift || i >= len(s.Steps)-KeptLast || isExtreme[i] {
+			if s.Steps[i]>>shift != s.Steps[kept-1]>>shift || i >= len(s.Steps)-KeptLast || isNeeded[i] {
 				s.Steps[kept], s.Values[kept] = s.Steps[i], s.Values[i]
 				kept++
 			}
@@ -211,22 +249,35 @@ func (s *series) thin() {
 	}
 }
 
-// markExtremes marks lows and highs alike, because a job that reuses the result may have another metric or goal.
-func markExtremes(values []float64) []bool {
-	marked := make([]bool, len(values))
-	for _, sign := range []float64{1, -1} {
-		var found []int
-		lowest := math.Inf(1)
-		for i, v := range values {
-			if sign*v < lowest && !math.IsInf(v, 0) {
-				found, lowest = append(found, i), sign*v
-			}
-		}
-		for _, i := range found[max(len(found)-keptExtremes, 0):] {
+func (s *series) markNeeded(spared []uint64) []bool {
+	marked := make([]bool, len(s.Values))
+	for _, i := range latestExtremes(s.Values, keptExtremes) {
+		marked[i] = true
+	}
+	for _, step := range spared {
+		if i, found := slices.BinarySearch(s.Steps, step); found {
 			marked[i] = true
 		}
 	}
 	return marked
+}
+
+// latestExtremes returns the positions of so many of the latest new lows, and of as many new highs. It takes both,
+// because a job that reuses the result may have another metric or goal.
+func latestExtremes(values []float64, count int) (positions []int) {
+	found := make([]int, 0, MaxValues+1)
+	for _, sign := range []float64{1, -1} {
+		found = found[:0]
+		lowest := math.Inf(1)
+		for i, v := range values {
+			if sign*v < lowest && !math.IsInf(v, 0) {
+				found = append(found, i)
+				lowest = sign * v
+			}
+		}
+		positions = append(positions, found[max(len(found)-count, 0):]...)
+	}
+	return positions
 }
 
 // Encode returns series as a volleyv1.MetricHistory; nil if there are none.

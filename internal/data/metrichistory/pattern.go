@@ -188,6 +188,9 @@ func (s *Scanner) addGroups(groups []string) (err error) {
 		if lost := s.History.Add(name, step, v); lost != nil {
 			err = lost
 		}
+		if numbered := s.History.find(name); s.hasFractions && numbered != nil {
+			numbered.Counted = true // also if it has begun at a whole step, such as epoch 0
+		}
 	}
 	return err
 }

@@ -8,5 +8,7 @@
 // come from a logger's files (package metricfiles). The planner applies a changed metric to finished tasks
 // (rereadResults in coordinator/internal/planner/reread.go).
 //
+// `score: best` also chooses a step (StepOf in step.go). That is not stored: a listing finds it in the task's history.
+//
 // With metric.over, tasks rank in Groups, by their mean score.
 package score

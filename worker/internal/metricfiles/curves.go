@@ -47,6 +47,8 @@ type curves struct {
 
 	list  []*curve
 	byKey map[curveKey]*curve
+	// keptSteps are those that a score may choose in other files.
+	keptSteps []uint64
 
 	hasMain, hasSteps, isDamaged bool
 	// mayBeDocument is for a .json file. isFallback says that it may be a summary, so that other logs are preferred.
@@ -162,10 +164,29 @@ func (c *curves) curveOf(key curveKey) *curve {
 	}
 	added := &curve{
 		curveKey: curveKey{key.split, strings.ToValidUTF8(key.name, "?")}, isMain: isMain,
-		history: metrichistory.History{Main: c.main}, last: rowLabels{epoch: math.NaN()}, lastStep: math.NaN(),
+		history: metrichistory.History{Main: c.main, KeptSteps: c.rankedSteps}, last: rowLabels{epoch: math.NaN()}, lastStep: math.NaN(),
 	}
 	c.list, c.byKey[key], c.hasMain = append(c.list, added), added, c.hasMain || isMain
 	return added
+}
+
+// rankedSteps returns the steps that a score may choose, at which thinning spares the values of all curves.
+func (c *curves) rankedSteps() []uint64 {
+	steps := slices.Clone(c.keptSteps)
+	for i, known := range c.list {
+		if known.isMain || i < metrichistory.MaxMetrics {
+			steps = metrichistory.AppendRankedSteps(steps, known.history.MainSeries(), known.isMain)
+		}
+	}
+	return steps
+}
+
+// mayHaveDropped reports whether thinning may have dropped a value at a step.
+func (c *curves) mayHaveDropped(step uint64) bool {
+	return slices.ContainsFunc(c.list, func(known *curve) bool {
+		_, hasStep := slices.BinarySearch(known.history.MainSeries().GetSteps(), step)
+		return known.history.IsThinned() && !hasStep && step < known.count
+	})
 }
 
 // rewind prepares for reading the file from its start. Unless steps have got another meaning, values stay until

@@ -111,6 +111,13 @@ func (f *file) readNew(root *os.Root, at phase) bool {
 	return true
 }
 
+// readAgainKeeping makes the next readNew begin at the start, and keep the values at a step.
+func (f *file) readAgainKeeping(step uint64) {
+	f.keptSteps = []uint64{step}
+	f.decoder = nil
+	f.isCaughtUp = false
+}
+
 func (f *file) restart() {
 	f.decoder, f.decoded = f.format.newDecoder(), fingerprint{}
 	f.rewind()

@@ -74,7 +74,7 @@ func joinCurves(files []*file) (j joinedCurves) {
 	for _, name := range j.names {
 		sources := slices.DeleteFunc(others[name], func(s source) bool { return s.file.isGivenUp() || !s.file.hasMain && (s.file.isFallback || !isLog(s)) })
 		if len(sources) > 0 && len(j.series) < metrichistory.MaxMetrics {
-			series, _ := joinSources(name, sources)
+			series, _ := joinSources(name, sources, j.main)
 			j.series = append(j.series, series)
 		}
 	}
@@ -89,7 +89,7 @@ func (j *joinedCurves) setMain(sources []source) {
 		sources = preferSources(sources, func(s source) bool { return s.curve.split == chosen })
 		j.doubt = fmt.Sprintf("%s is logged for %s, and %s/%[1]s is taken: say which in `metric`", name, strings.Join(splits, " and "), chosen)
 	}
-	j.main, sources = joinSources(name, sources)
+	j.main, sources = joinSources(name, sources, nil)
 	j.series = append(j.series, j.main)
 	newest := sources[len(sources)-1]
 	own := newest.curve.history.MainSeries()
@@ -136,14 +136,15 @@ func splitsOf(sources []source) []string {
 	})
 }
 
-// joinSources returns a metric in the format that has come furthest, and the sources of that format.
-func joinSources(name string, sources []source) (best *volleyv1.MetricSeries, used []source) {
+// joinSources returns a metric in the format that has come furthest, and the sources of that format. main is the job's
+// metric, or nil.
+func joinSources(name string, sources []source, main *volleyv1.MetricSeries) (best *volleyv1.MetricSeries, used []source) {
 	byFormat := map[format][]source{}
 	for _, s := range preferSources(sources, func(s source) bool { return s.file.hasSteps }) {
 		byFormat[s.file.format] = append(byFormat[s.file.format], s)
 	}
 	for _, f := range slices.Sorted(maps.Keys(byFormat)) {
-		if series := continueSources(byFormat[f]); best == nil || metrichistory.LastStep(series) > metrichistory.LastStep(best) {
+		if series := continueSources(byFormat[f], main); best == nil || metrichistory.LastStep(series) > metrichistory.LastStep(best) {
 			best, used = series, byFormat[f]
 		}
 	}
@@ -152,8 +153,8 @@ func joinSources(name string, sources []source) (best *volleyv1.MetricSeries, us
 }
 
 // continueSources lets each source continue those before it.
-func continueSources(sources []source) *volleyv1.MetricSeries {
-	all := metrichistory.History{Main: sources[0].file.main}
+func continueSources(sources []source, main *volleyv1.MetricSeries) *volleyv1.MetricSeries {
+	all := metrichistory.History{Main: sources[0].file.main, KeptSteps: func() []uint64 { return metrichistory.AppendRankedSteps(nil, main, true) }}
 	for _, s := range sources {
 		part := s.curve.history.MainSeries()
 		part.Counted = s.curve.isNumbered

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"math"
 	"os"
 	"path"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/data/metrichistory"
+	"github.com/volley-batch/volley/internal/job/score"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -38,6 +40,9 @@ type earlierFile struct {
 
 // Reader follows the metric files of one attempt.
 type Reader struct {
+	// Score is that of the job. The values at the step that it chooses survive thinning.
+	Score score.Rule
+
 	metric  string
 	folders []*Folder
 	began   time.Time
@@ -106,12 +111,32 @@ func (r *Reader) Finish(began time.Time, hasSucceeded bool) {
 		r.began = began
 	}
 	r.findFiles()
+	end := interrupted
 	if hasSucceeded {
-		r.readFiles(succeeded)
-	} else {
-		r.readFiles(interrupted)
+		end = succeeded
 	}
+	r.readFiles(end)
+	r.recoverScoreStep(end)
 	r.isFinished = true
+}
+
+// recoverScoreStep reads those files again that were thinned before the best step was known.
+func (r *Reader) recoverScoreStep(end phase) {
+	step, best := r.Score.BestStep(r.joined.main)
+	if r.isFinished || !r.Score.ChoosesStep() || math.IsNaN(best) {
+		return
+	}
+	needsReading := false
+	for _, f := range r.files {
+		isInStepWithMain := f.hasMain && !f.mayBeDocument // a document may have one list after another
+		if !isInStepWithMain && !f.isGivenUp() && f.mayHaveDropped(step) {
+			f.readAgainKeeping(step)
+			needsReading = true
+		}
+	}
+	if needsReading {
+		r.readFiles(end)
+	}
 }
 
 func (r *Reader) findFiles() {

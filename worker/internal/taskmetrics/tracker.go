@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/data/metrichistory"
+	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/job/stoprule"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/internal/metricfiles"
@@ -57,6 +58,9 @@ func (t *Tracker) Begin(a Attempt) {
 	if a.Socket != nil {
 		a.Socket.LockHistory().Main = a.Spec.GetMetric().GetName()
 		a.Socket.UnlockHistory()
+	}
+	if a.Files != nil {
+		a.Files.Score = score.Of(a.Spec.GetMetric())
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
