@@ -1267,7 +1267,17 @@ func (c *Client) Histories(ctx context.Context, req *volleyv1.ListHistoriesReque
 // number of tasks with a metric value. That is 0 if the coordinator is too old
 // to report it. With metric.over, it returns the best task of each group.
 func (c *Client) Best(ctx context.Context, job string, limit uint64) (rows []*volleyv1.Child, ranked uint64, err error) {
-	return c.best(ctx, &volleyv1.ListResultsRequest{JobId: job, Order: volleyv1.ResultOrder_RESULT_ORDER_METRIC, Limit: limit, OnePerScoreGroup: true})
+	return c.best(ctx, &volleyv1.ListResultsRequest{JobId: job, Order: volleyv1.ResultOrder_RESULT_ORDER_METRIC, Limit: limit, OnePerScoreGroup: true, WithScoreStep: true})
+}
+
+// TaskResult returns the row of one task, with the step that `score: best` has chosen.
+func (c *Client) TaskResult(ctx context.Context, job string, index uint64) (*volleyv1.Child, error) {
+	for task, err := range c.Results(ctx, &volleyv1.ListResultsRequest{JobId: job, FirstIndex: index, Limit: 1, WithScoreStep: true}) {
+		if err != nil || task.GetIndex() == index {
+			return task, err
+		}
+	}
+	return nil, &Error{Kind: NotFound, Msg: fmt.Sprintf("job %s lists no task %d", job, index)}
 }
 
 // BestRecords is Best for the records of a map, by the values in their rows.

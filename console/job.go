@@ -6,16 +6,19 @@ import (
 	"cmp"
 	"fmt"
 	"html/template"
+	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/job/query"
 	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/text"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 const (
@@ -40,6 +43,7 @@ type jobPage struct {
 	Failures                         []failureRow
 	MoreFailures                     int
 	Best                             []*volleyv1.Child
+	BestSteps                        query.RankingSteps
 	Timeline                         template.HTML
 }
 
@@ -121,11 +125,28 @@ func (p *jobPage) readBest() (err error) {
 	case p.Job.GetCounts().GetSucceeded() <= maxTasksToRank, len(p.Job.GetMetric().GetOver()) > 0:
 		p.Best, _, err = p.client.Best(p.Context(), p.Job.GetId(), bestTasksShown)
 	default:
-		var d *volleyv1.JobDetail
-		d, err = p.client.Job(p.Context(), client.ChildRef(p.Job, p.Job.GetBest().GetIndex()))
-		p.Best = append(p.Best, d.GetChild())
+		var best *volleyv1.Child
+		best, err = p.readTask(p.Job.GetBest().GetIndex())
+		p.Best = append(p.Best, best)
 	}
+	p.BestSteps = query.ReadRankingSteps(p.Best, p.Spec, p.readTask)
 	return err
+}
+
+func (p *jobPage) readTask(index uint64) (*volleyv1.Child, error) {
+	return p.client.TaskResult(p.Context(), p.Job.GetId(), index)
+}
+
+// StepCells has a text for each of BestSteps.Names.
+func (p *jobPage) StepCells(task *volleyv1.Child) (cells []string) {
+	for _, v := range p.BestSteps.ValuesOf(task) {
+		cell := ""
+		if !math.IsNaN(v) {
+			cell = formatNumber(v)
+		}
+		cells = append(cells, cell)
+	}
+	return cells
 }
 
 func (p *jobPage) RankedBy() string { return score.Describe(p.Job.GetMetric()) }
@@ -153,7 +174,7 @@ func (p *jobPage) IsSampled() bool {
 // Script is the start of the job's `run`, or of its command with one argument on each line.
 func (p *jobPage) Script() string {
 	const maxBytes = 4096
-	return text.Clip(cmp.Or(p.Spec.GetRun(), strings.Join(p.Spec.GetCommand(), "\n  ")), maxBytes)
+	return text.Clip(sharding.AsWritten(cmp.Or(p.Spec.GetRun(), strings.Join(p.Spec.GetCommand(), "\n  "))), maxBytes)
 }
 
 // A taskRow is a task with its last attempt, as a table shows them.

@@ -9,7 +9,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/data/export"
 	"github.com/volley-batch/volley/internal/data/rows"
+	"github.com/volley-batch/volley/internal/job/query"
 	"github.com/volley-batch/volley/internal/text"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -97,6 +99,23 @@ func appendFields(fields []resultField, prefix, object string) []resultField {
 		}
 		f.Text = text.Clip(value, maxFieldBytes)
 		fields = append(fields, f)
+	}
+	return fields
+}
+
+// scoreStepFields returns the step that `score: best` has chosen and the other metrics there, named as `volley results` does.
+func scoreStepFields(task *volleyv1.Child) (fields []resultField) {
+	values := query.StepValuesOf(task)
+	if len(values) == 0 {
+		return nil
+	}
+	own := append(parseFields(task.GetParams()), parseFields(task.GetOutput())...)
+	for _, v := range values {
+		name := v.Name
+		if slices.ContainsFunc(own, func(f resultField) bool { return strings.TrimPrefix(f.Name, "metrics.") == v.Name }) {
+			name = export.ScoreStepPrefix + name
+		}
+		fields = append(fields, newNumberField(name, v.Value))
 	}
 	return fields
 }

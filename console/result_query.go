@@ -70,7 +70,7 @@ func (q resultQuery) rowKind() export.RowKind {
 func (q resultQuery) listRows(yield func(*volleyv1.Child, error) bool) {
 	tooLarge := queryError{errors.New(q.T("The console reads at most %s rows and %s for this. Use volley results %s.",
 		render.Count(q.maxRows), render.Bytes(int64(maxQueriedBytes)), q.Job.GetId()))}
-	req := &volleyv1.ListResultsRequest{JobId: q.Job.GetId(), Records: q.Job.GetRecords() != nil}
+	req := &volleyv1.ListResultsRequest{JobId: q.Job.GetId(), Records: q.Job.GetRecords() != nil, WithScoreStep: true}
 	if q.Query("failed") != "" {
 		req.States = []volleyv1.JobState{volleyv1.JobState_JOB_STATE_FAILED}
 	} else if countResults(q.Job) > q.maxRows {

@@ -93,6 +93,7 @@ func (p *sweepPage) readTrials() error {
 }
 
 func (p *sweepPage) addTrials(req *volleyv1.ListResultsRequest, seen map[uint64]bool) error {
+	req.WithScoreStep = true
 	tasks, hasMore, err := readResults(p.request, req, maxSweepTasks)
 	p.IsPartial = p.IsPartial || hasMore
 	for _, c := range tasks {

@@ -37,6 +37,7 @@ func newSweepTrial(c *volleyv1.Child, metric *volleyv1.Metric) *sweepTrial {
 	if !score.Of(metric).IsLast() { // a last value must not stand in for a missing score
 		t.Values = slices.DeleteFunc(t.Values, func(f resultField) bool { return f.Name == metric.GetName() })
 	}
+	t.Values = append(scoreStepFields(c), t.Values...)
 	if c.Metric != nil {
 		t.Values = slices.Insert(t.Values, 0, newNumberField(metric.GetName(), c.GetMetric()))
 	}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/job/query"
+	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/text/plot"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
@@ -33,6 +35,7 @@ type taskPage struct {
 	Attempt        *volleyv1.Attempt
 	Attempts       []*volleyv1.Attempt
 	Params, Result []resultField
+	ScoreStep      []resultField
 	Files          []fileLink
 	FilePage       paged[*volleyv1.OutputFile]
 	Usage, Curves  template.HTML
@@ -88,6 +91,9 @@ func (s *Server) readTask(r *request) (*page, error) {
 		return nil, err
 	}
 	p.Params, p.Result = parseFields(p.Task.GetParams()), parseFields(p.Task.GetOutput())
+	if err := p.readScoreStep(); err != nil {
+		return nil, err
+	}
 	files := slices.SortedFunc(slices.Values(p.Task.GetFiles()), func(a, b *volleyv1.OutputFile) int { return compareNames(a.GetName(), b.GetName()) })
 	p.FilePage = cutPage(r, "files", files, maxTaskRows)
 	p.Files = linkOutputs(p.Job, p.FilePage.Rows)
@@ -107,6 +113,18 @@ func (s *Server) readTask(r *request) (*page, error) {
 	}
 	isLongSearch := slices.ContainsFunc(p.Logs, func(l *logPane) bool { return l.End-l.Start > logSearchChunk })
 	return &page{Template: "task.html", Title: r.T("Task %s", p.Ref), Data: p, Static: isLongSearch}, err
+}
+
+func (p *taskPage) readScoreStep() error {
+	if !score.Of(p.Job.GetMetric()).ChoosesStep() {
+		return nil
+	}
+	task, err := p.client.TaskResult(p.Context(), p.Job.GetId(), p.Task.GetIndex())
+	p.ScoreStep = scoreStepFields(task)
+	if len(p.ScoreStep) > 0 {
+		p.ScoreStep = slices.Insert(p.ScoreStep, 0, newNumberField(p.Job.GetMetric().GetName()+query.ScoreSuffix, task.GetMetric()))
+	}
+	return err
 }
 
 func (p *taskPage) drawUsage() error {

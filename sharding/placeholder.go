@@ -93,6 +93,25 @@ func Placeholders(src string) []Placeholder {
 	return list
 }
 
+// AsWritten returns a template as a job file has it, without FormatMark. It is for people: the result is no template.
+func AsWritten(template string) string {
+	var written strings.Builder
+	done := 0
+	for _, p := range Placeholders(template) {
+		if p.Format == "" {
+			continue
+		}
+		format := ":" + p.Format
+		if p.Name == AllParams && p.Format == "argparse" { // what a plain {args} means
+			format = ""
+		}
+		written.WriteString(template[done:p.From])
+		written.WriteString(strings.Replace(template[p.From:p.To], FormatMark+p.Format, format, 1))
+		done = p.To
+	}
+	return written.String() + template[done:]
+}
+
 // leadingFormat returns the format in a text that begins with FormatMark, a format and a closing
 // brace, or else "".
 func leadingFormat(text string) string {

@@ -97,7 +97,7 @@ func loadForComparison(ctx context.Context, a *app, s *session, name string, o q
 	if err = cmp.Or(checkMayRead(d.Job), err); err != nil {
 		return nil, nil, err
 	}
-	req := &volleyv1.ListResultsRequest{JobId: d.Job.Id, Records: kind != export.Tasks}
+	req := &volleyv1.ListResultsRequest{JobId: d.Job.Id, Records: kind != export.Tasks, WithScoreStep: true}
 	rows := s.Results(ctx, req)
 	if p := newPartResults(s, d, kind, export.Table, resultsOptions{}); p != nil {
 		rows = partrows.WithValues(ctx, p.table, p.listRows(ctx, s, req), partrows.FieldsAsBoth)

@@ -22,6 +22,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/results"
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/text/failure"
+	"github.com/volley-batch/volley/internal/job/query"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -197,12 +198,26 @@ func buildReport(ctx context.Context, a *app, s *session, job *volleyv1.Job, spe
 	}
 	if job.GetMetric().GetName() != "" && (job.GetBest() != nil || job.GetCounts().GetStopped() > 0 || len(job.GetMetric().GetOver()) > 0) {
 		r.Top, r.Ranked, _ = s.Best(ctx, job.Id, most) // a partial ranking is still shown
+		spec = withScoreGroups(ctx, s, job, spec)
+		r.TopSteps = query.ReadRankingSteps(r.Top, spec, func(index uint64) (*volleyv1.Child, error) { return s.TaskResult(ctx, job.Id, index) })
 		r.ScoreNote = progress.ReadScoreNote(ctx, s.Client, job, spec)
 	}
 	if job.GetMetric().GetName() != "" && job.GetBest() == nil && len(r.Top) == 0 && job.GetCounts().GetSucceeded() > 0 {
 		r.Reported = reportedMetrics(ctx, s, job.Id, r.RanksRecords)
 	}
 	return r
+}
+
+// withScoreGroups returns the stored spec in place of a submitted one that lacks the groups, which the coordinator finds.
+func withScoreGroups(ctx context.Context, s *session, job *volleyv1.Job, spec *volleyv1.JobSpec) *volleyv1.JobSpec {
+	if len(spec.GetMetric().GetOver()) == 0 || len(spec.GetNextInScoreGroup()) > 0 {
+		return spec
+	}
+	d, _ := s.Job(ctx, client.Ref{ID: job.GetId()}) // the summary does without
+	if d.GetSpec() == nil {
+		return spec
+	}
+	return d.GetSpec()
 }
 
 // addFailures adds the table of failures, from the explanation of the whole job.

@@ -110,6 +110,7 @@ func selectTasksWithFiles(ctx context.Context, a *app, s *session, selection dow
 	if o.best > 0 {
 		req.Order, req.States, req.OnePerScoreGroup = volleyv1.ResultOrder_RESULT_ORDER_METRIC, req.States[:1], o.where == ""
 	}
+	req.WithScoreStep = o.where != ""
 	rows := s.Results(ctx, req)
 	if o.where != "" {
 		rows = resultsWhere(a, &volleyv1.JobDetail{Job: job}, rows, o.where)

@@ -153,7 +153,7 @@ func runResults(ctx context.Context, a *app, name string, format export.Format, 
 	if o.plot != "" && !strings.EqualFold(filepath.Ext(o.plot), ".svg") {
 		return usagef("--plot %q: the picture is SVG, so the name must end in .svg", o.plot)
 	}
-	req := &volleyv1.ListResultsRequest{Limit: o.limit, Order: volleyv1.ResultOrder_RESULT_ORDER_INDEX}
+	req := &volleyv1.ListResultsRequest{Limit: o.limit, Order: volleyv1.ResultOrder_RESULT_ORDER_INDEX, WithScoreStep: true}
 	if o.sort == "metric" && len(o.by) == 0 && !o.history {
 		req.Order = volleyv1.ResultOrder_RESULT_ORDER_METRIC
 	}

@@ -247,11 +247,13 @@ func dependencyText(d *volleyv1.Dependency) string {
 
 func commandLine(spec *volleyv1.JobSpec) string {
 	if spec.GetRun() != "" {
-		return render.Truncate(strings.Join(strings.Fields(render.Clean(spec.Run)), " "), 200)
+		return render.Truncate(strings.Join(strings.Fields(render.Clean(sharding.AsWritten(spec.Run))), " "), 200)
 	}
 	words := make([]string, len(spec.GetCommand()))
 	for i, w := range spec.GetCommand() {
-		if words[i] = w; w == "" || strings.ContainsAny(w, " \t\n'\"\\$`&|;<>*?") {
+		w = sharding.AsWritten(w)
+		words[i] = w
+		if w == "" || strings.ContainsAny(w, " \t\n'\"\\$`&|;<>*?") {
 			words[i] = "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"
 		}
 	}

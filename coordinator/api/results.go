@@ -140,6 +140,7 @@ func (l *resultLister) ListResults(req *volleyv1.ListResultsRequest, stream grpc
 	if left == 0 {
 		left = math.MaxUint64
 	}
+	r.steps = newScoreSteps(req, r.points.Spec.GetMetric(), l.outputs, l.live)
 	next := r.read
 	if req.GetOrder() == volleyv1.ResultOrder_RESULT_ORDER_METRIC {
 		r.onePerGroup = req.GetOnePerScoreGroup()
@@ -205,6 +206,7 @@ const maxScan = 20_000
 // rowReader reads the tasks of one job, page by page.
 type rowReader struct {
 	latest  latestValues
+	steps   *scoreSteps // may be nil
 	engine  Engine
 	outputs *jobresults.OutputStore
 	job     uint64
@@ -232,6 +234,7 @@ func (r *rowReader) read(ctx context.Context, limit int) ([]*volleyv1.Child, err
 	var out []*volleyv1.Child
 	var stored jobresults.StoredOutputs
 	var running map[*volleyv1.Child]leasedTask
+	var histories []taskHistory
 	err := request.ViewJobByNumber(ctx, r.engine, r.job, func(st *state.State, j *state.Job) {
 		r.points.SetAdded(j.AddedRecords())
 		size := 0
@@ -251,6 +254,7 @@ func (r *rowReader) read(ctx context.Context, limit int) ([]*volleyv1.Child, err
 		}
 		r.more = r.next < j.Size
 		running = leasesOfRunning(st, j, out)
+		histories = r.steps.findHistories(st, j, out)
 	})
 	if r.hidden {
 		for i, c := range out {
@@ -263,7 +267,7 @@ func (r *rowReader) read(ctx context.Context, limit int) ([]*volleyv1.Child, err
 	for c, t := range running {
 		r.latest.fill(c, t)
 	}
-	return out, err
+	return out, cmp.Or(err, r.steps.fill(ctx, histories))
 }
 
 // leasesOfRunning says where those of the tasks run that do.
@@ -297,6 +301,7 @@ func (r *rowReader) ranked(ctx context.Context, limit uint64) (func(context.Cont
 	return func(ctx context.Context, limit int) ([]*volleyv1.Child, error) {
 		var out []*volleyv1.Child
 		var stored jobresults.StoredOutputs
+		var histories []taskHistory
 		err := request.ViewJobByNumber(ctx, r.engine, r.job, func(st *state.State, j *state.Job) {
 			r.points.SetAdded(j.AddedRecords())
 			size := 0
@@ -311,10 +316,11 @@ func (r *rowReader) ranked(ctx context.Context, limit uint64) (func(context.Cont
 				}
 			}
 			r.more = len(best) > 0
+			histories = r.steps.findHistories(st, j, out)
 		})
 		r.renderParams(out)
 		r.outputs.Fill(ctx, stored)
-		return out, err
+		return out, cmp.Or(err, r.steps.fill(ctx, histories))
 	}, err
 }
 

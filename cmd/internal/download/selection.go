@@ -56,6 +56,7 @@ func (s Selection) List(ctx context.Context, c *client.Client) (results []*volle
 	if s.Where == nil {
 		req.Limit = s.Best
 	}
+	req.WithScoreStep = s.Where != nil
 	matched, taken := make([]bool, len(s.Names)), map[string]uint64{} // by destination, the index
 	rows, seen := c.Results(ctx, req), uint64(0)
 	if s.Where != nil {

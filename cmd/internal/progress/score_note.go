@@ -6,9 +6,11 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"strconv"
 	"time"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/data/metrichistory"
 	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -50,6 +52,17 @@ func ReadScoreNote(ctx context.Context, c *client.Client, job *volleyv1.Job, spe
 		}
 	}
 	return ""
+}
+
+// StepValueText formats a step, or a metric at a step, which is NaN if there is none. A large step keeps all its digits.
+func StepValueText(v float64) string {
+	switch {
+	case math.IsNaN(v):
+		return "-"
+	case v == math.Trunc(v) && math.Abs(v) <= metrichistory.MaxStep:
+		return strconv.FormatInt(int64(v), 10)
+	}
+	return render.Number(v)
 }
 
 func otherWinnerNote(job *volleyv1.Job, spec *volleyv1.JobSpec, histories map[uint64]*volleyv1.ListHistoriesResponse) string {

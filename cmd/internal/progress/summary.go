@@ -13,6 +13,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/data/metrichistory"
+	"github.com/volley-batch/volley/internal/job/query"
 	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -55,6 +56,8 @@ type Report struct {
 	Top []*volleyv1.Child
 	// ScoreNote follows the ranking: see ReadScoreNote.
 	ScoreNote string
+	// TopSteps has the step that `score: best` has chosen for each of Top, and other metrics there.
+	TopSteps query.RankingSteps
 	// Ranked is the number of tasks with a value of the metric, or 0 if unknown.
 	Ranked uint64
 	// Reported lists the metrics that tasks did report, if none reported the job's metric.
@@ -430,6 +433,10 @@ func Ranking(w io.Writer, r Report) error {
 		t.Header = append(t.Header, render.Clean(n))
 		t.Right = append(t.Right, true)
 	}
+	for _, name := range r.TopSteps.Names {
+		t.Header = append(t.Header, render.Clean(name))
+		t.Right = append(t.Right, true)
+	}
 	if slices.ContainsFunc(r.Top, func(c *volleyv1.Child) bool { return c.GetStopped() != nil }) {
 		t.Header, t.Right = append(t.Header, "STOPPED"), append(t.Right, false)
 	}
@@ -448,6 +455,9 @@ func Ranking(w io.Writer, r Report) error {
 				v = "-"
 			}
 			row = append(row, render.Short(v))
+		}
+		for _, v := range r.TopSteps.ValuesOf(c) {
+			row = append(row, StepValueText(v))
 		}
 		if c.GetStopped() != nil {
 			row = append(row, fmt.Sprintf("at step %d", c.GetStopped().GetStep()))

@@ -10,6 +10,7 @@
 //	peakMemory startedAt node reason reusedFrom
 //	gpus gpuUtilization gpuSmActive gpuTensor gpuDram gpuMemoryBusy
 //	gpuPeakMemory gpuMs gpuEnergyJ  error  totalDurationMs  dir
+//	best_step <metrics at that step…>
 //
 // The records of a map have their fields as parameters and their rows as outputs, then state and
 // error. Only where a task is one record do they have its columns too. Scripts count columns, so a

@@ -63,9 +63,15 @@ func newLayout(s *schema, rowCount uint64, o Options) (*layout, error) {
 	if s.format.hasHeader() && len(l.columns) > maxColumns {
 		return nil, fmt.Errorf("the tasks report more than %d different names, too many for a table; -o jsonl has no such limit", maxColumns)
 	}
+	if s.format == Table { // people read them beside the score, and scripts count the columns of the other formats
+		l.addScoreSteps(s, taken)
+	}
 	l.addFixed(after)
 	l.addPlaced(lateParams, "param", taken)
 	l.addPlaced(lateOutputs, "output", taken)
+	if s.format != Table {
+		l.addScoreSteps(s, taken)
+	}
 	if len(l.columns) == 0 {
 		return nil, errors.New("there is no column to write: no task has parameters or has reported a value")
 	}
@@ -181,6 +187,18 @@ func (l *layout) addReported(s *schema, group *column, rowCount uint64, taken ma
 		}
 	}
 	return late
+}
+
+// addScoreSteps adds the ScoreStepColumns. They also give way to the metrics of the socket, which are known without their prefix.
+func (l *layout) addScoreSteps(s *schema, taken map[string]bool) {
+	for _, c := range s.scoreSteps.members.list {
+		l.reported[c.slot-fixedSlots] = source{column: c}
+		name := c.name
+		if taken[name] || taken[metricsKey+"."+name] {
+			name = ScoreStepPrefix + name
+		}
+		l.addPlaced([]placedColumn{{column: c, path: name}}, "output", taken)
+	}
 }
 
 func (l *layout) addPlaced(placed []placedColumn, noun string, taken map[string]bool) {

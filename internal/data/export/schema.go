@@ -30,7 +30,9 @@ type schema struct {
 
 	// params and outputs have the documents of the rows as their objects.
 	params, outputs column
-	// reported has the members of both, in the order of their slots.
+	// scoreSteps has the ScoreStepColumns of the rows as its objects.
+	scoreSteps column
+	// reported has the members of all three, in the order of their slots.
 	reported []*column
 	// gpu is set if some row had GPUs.
 	gpu bool
@@ -82,6 +84,7 @@ func (s *schema) observe(c *volleyv1.Child) []cell {
 		s.addUnpickled(&s.params, s.fields, ItemKey)
 		s.addUnpickled(&s.outputs, s.members, ValueKey)
 	}
+	s.members = s.addDocument(&s.scoreSteps, ScoreStepColumns(c), nil, s.members)
 	return s.cells
 }
 

@@ -7,13 +7,16 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/volley-batch/volley/internal/data/export"
 	"github.com/volley-batch/volley/sharding"
 )
 
 // Column is a column of a Table.
 type Column struct {
-	// key is unique: the name of a fixed column, or a path after paramPrefix or outputPrefix.
+	// key is unique: the name of a fixed column, or a path after paramPrefix, outputPrefix or export.ScoreStepPrefix.
 	key string
+	// isShadowed is set for a column of the score's step whose name means another column.
+	isShadowed bool
 	// examples has one value of each kind.
 	examples []sharding.Value
 	// kindsSeen has the kinds of examples.
@@ -27,13 +30,18 @@ type cellKind struct {
 
 // Name is what the program or the job file calls the column.
 func (c *Column) Name() string {
-	for _, prefix := range []string{paramPrefix, metricsPrefix, outputPrefix} {
+	if c.isShadowed {
+		return c.key
+	}
+	for _, prefix := range []string{paramPrefix, metricsPrefix, outputPrefix, export.ScoreStepPrefix} {
 		if name, ok := strings.CutPrefix(c.key, prefix); ok {
 			return name
 		}
 	}
 	return c.key
 }
+
+func (c *Column) isOfScoreStep() bool { return strings.HasPrefix(c.key, export.ScoreStepPrefix) }
 
 func (c *Column) noteKind(cell Cell) {
 	kind := cellKind{cell.toValue().Kind(), cell.isString()}

@@ -70,8 +70,19 @@ func isSameCell(a, b Cell) bool {
 func (c *Comparison) pairColumns() (pairs []*columnPair) {
 	a, b := c.tables[0], c.tables[1]
 	seen := map[string]bool{}
+	var ofStep []*columnPair // scripts count the others
 	for _, column := range slices.Concat(a.ReportedColumns(), b.ReportedColumns()) {
-		if name := column.Name(); !seen[name] {
+		name := column.Name()
+		switch {
+		case column.isOfScoreStep():
+			if b.byKey[column.key] == column && a.byKey[column.key] != nil {
+				continue // it has its pair
+			}
+			if cmp.Or(a.reportedColumn(name), b.reportedColumn(name)) != nil {
+				name = column.key
+			}
+			ofStep = append(ofStep, &columnPair{name: name, sides: [2]*Column{a.byKey[column.key], b.byKey[column.key]}})
+		case !seen[name]:
 			seen[name] = true
 			pairs = append(pairs, &columnPair{name: name, sides: [2]*Column{a.reportedColumn(name), b.reportedColumn(name)}})
 		}
@@ -80,7 +91,7 @@ func (c *Comparison) pairColumns() (pairs []*columnPair) {
 	if seen[state.name] {
 		state.name = "taskState"
 	}
-	return append(pairs, state)
+	return append(append(pairs, state), ofStep...)
 }
 
 func (c *Comparison) pairRows(areRecords bool) (pairs [][2]int, err error) {

@@ -18,6 +18,7 @@ const (
 )
 
 // WithScores adds the columns of metric.score and metric.over to the reported values of tasks. metric may be nil.
+// Tasks that were listed with ListResultsRequest.with_score_step also have the export.ScoreStepColumns in a Table.
 func WithScores(tasks iter.Seq2[*volleyv1.Child, error], metric *volleyv1.Metric) iter.Seq2[*volleyv1.Child, error] {
 	if score.Of(metric).IsLast() && len(metric.GetOver()) == 0 {
 		return tasks

@@ -54,7 +54,17 @@ func fillTable(t *Table, results iter.Seq2[*volleyv1.Child, error]) (_ *Table, e
 		t.Close()
 		return nil, err
 	}
+	t.placeScoreStepsLast()
 	return t, nil
+}
+
+// placeScoreStepsLast lets the columns of the score's step take neither the position nor the name of another.
+func (t *Table) placeScoreStepsLast() {
+	ofStep := t.columnsWithPrefix(export.ScoreStepPrefix)
+	t.columns = append(slices.DeleteFunc(t.columns, (*Column).isOfScoreStep), ofStep...)
+	for _, c := range ofStep {
+		c.isShadowed = t.byKey[paramPrefix+c.Name()] != nil || t.reportedColumn(c.Name()) != nil
+	}
 }
 
 func (t *Table) addRows(results iter.Seq2[*volleyv1.Child, error]) error {
@@ -94,6 +104,7 @@ func (t *Table) addRows(results iter.Seq2[*volleyv1.Child, error]) error {
 func (t *Table) visitCells(c *volleyv1.Child, visit func(key string, cell Cell)) {
 	visitMembers(paramPrefix, c.GetParams(), 0, visit)
 	visitMembers(outputPrefix, c.GetOutput(), 0, visit)
+	visitMembers(export.ScoreStepPrefix, export.ScoreStepColumns(c), 0, visit)
 	if t.kind != export.Tasks {
 		visitMembers(paramPrefix, export.Unpickled(c.GetParams(), export.ItemKey), 0, visit)
 		visitMembers(outputPrefix, export.Unpickled(c.GetOutput(), export.ValueKey), 0, visit)
@@ -162,9 +173,9 @@ func (t *Table) columnsWithPrefix(prefix string) []*Column {
 	return slices.DeleteFunc(slices.Clone(t.columns), func(c *Column) bool { return !strings.HasPrefix(c.key, prefix) })
 }
 
-// ReportedColumns returns the columns of reported values, that of the metric first.
+// ReportedColumns returns the columns of reported values, that of the metric first, and those of the score's step last.
 func (t *Table) ReportedColumns() []*Column {
-	list := t.columnsWithPrefix(outputPrefix)
+	list := append(t.columnsWithPrefix(outputPrefix), t.columnsWithPrefix(export.ScoreStepPrefix)...)
 	if at := slices.Index(list, t.Metric()); at > 0 {
 		list = slices.Concat(list[at:at+1], list[:at], list[at+1:])
 	}
@@ -179,11 +190,16 @@ func (t *Table) Metric() *Column {
 	if !score.Of(t.metric).IsLast() {
 		return cmp.Or(t.reportedColumn(t.metric.GetName()+ScoreSuffix), t.reportedColumn(t.metric.GetName()))
 	}
-	return t.reportedColumn(t.metric.GetName())
+	return t.measuredColumn(t.metric.GetName())
 }
 
 func (t *Table) reportedColumn(name string) *Column {
 	return cmp.Or(t.byKey[outputPrefix+name], t.byKey[metricsPrefix+name], t.byKey[outputPrefix+strings.TrimPrefix(name, "metrics.")+meanSuffix])
+}
+
+// measuredColumn returns the one of ReportedColumns that a name means, or nil.
+func (t *Table) measuredColumn(name string) *Column {
+	return cmp.Or(t.reportedColumn(name), t.byKey[export.ScoreStepPrefix+strings.TrimPrefix(name, export.ScoreStepPrefix)])
 }
 
 // MeanOf returns the column in which GroupBy has put the means of a reported value, or nil.
