@@ -237,7 +237,8 @@ func (s *series) thin(spared []uint64) {
 		if width == bits.Len64(MaxStep) {
 			spared = nil // the last round must leave room
 		}
-		kept, isNeeded := 1, s.markNeeded(spared)
+		isNeeded := s.markNeeded(spared)
+		kept := 1
 		for i := 1; i < len(s.Steps); i++ {
 			shift := min(width, max(bits.Len64(s.Steps[i])-1-earlyBits, 0))
 			if s.Steps[i]>>shift != s.Steps[kept-1]>>shift || i >= len(s.Steps)-KeptLast || isNeeded[i] {

@@ -72,8 +72,8 @@ func GroupBy(t *Table, names []string) (*Table, error) {
 		by = append(by, c)
 	}
 	measured := slices.DeleteFunc(t.ReportedColumns(), func(c *Column) bool {
-		isRepeated := t.byKey[paramPrefix+c.Name()] != nil || t.measuredColumn(c.Name()) != c ||
-			len(t.metric.GetOver()) > 0 && c.Name() == t.metric.GetName()+groupScoreSuffix
+		isGroupScore := len(t.metric.GetOver()) > 0 && c.Name() == t.metric.GetName()+groupScoreSuffix
+		isRepeated := t.byKey[paramPrefix+c.Name()] != nil || t.measuredColumn(c.Name()) != c || isGroupScore
 		return c != t.Metric() && (!c.IsMeasurement() || isRepeated || slices.Contains(by, c))
 	})
 	if len(measured) > maxMeasurements {

@@ -15,7 +15,10 @@ import (
 
 // A logged value is taken to have between so many significant digits: 0.25 may have been printed as 0.2500, and a
 // float32 has no more.
-const minLoggedDigits, maxLoggedDigits = 3, 6
+const (
+	minLoggedDigits = 3
+	maxLoggedDigits = 6
+)
 
 // ChoosesStep reports whether the score is the value of one step that need not be the last.
 func (r Rule) ChoosesStep() bool { return r.kind == volleyv1.Score_SCORE_BEST }
@@ -71,7 +74,8 @@ func isLoggedAs(taskScore, logged float64) bool {
 // countsStepsAlike reports whether a step means the same moment in two series. Many programs log one metric by epoch
 // and another by batch, and then these end at very different steps.
 func countsStepsAlike(main, other *volleyv1.MetricSeries, bestStep uint64) bool {
-	mainEnd, otherEnd := metrichistory.LastStep(main), metrichistory.LastStep(other)
+	mainEnd := metrichistory.LastStep(main)
+	otherEnd := metrichistory.LastStep(other)
 	switch {
 	case main.GetCounted() != other.GetCounted():
 		return false
@@ -87,7 +91,8 @@ func countsStepsAlike(main, other *volleyv1.MetricSeries, bestStep uint64) bool 
 
 // longestInterval returns the most steps that have passed before a value of a series, at least 1.
 func longestInterval(s *volleyv1.MetricSeries) uint64 {
-	longest, before := uint64(1), uint64(0)
+	longest := uint64(1)
+	before := uint64(0)
 	for _, step := range s.GetSteps() {
 		longest = max(longest, step-before)
 		before = step
