@@ -44,6 +44,7 @@ var layers = []layer{
 	{folder: "internal/data/inventory", allow: []string{"proto", "sharding"}, reason: "the coordinator plans with it, and must not bring what opens a table"},
 	{folder: "internal/job/tpe", allow: []string{"proto", "sharding"}, reason: "pure: results in, points out"},
 	{folder: "internal/job/wandb", allow: []string{"proto", "sharding"}, reason: "pure: a point in, what W&B's agent makes of it out"},
+	{folder: "internal/job/configfile", allow: []string{"proto", "sharding", "internal"}, reason: "pure: a file and a point in, a file out"},
 	{folder: "internal/job/definition", allow: []string{"proto", "sharding"}, reason: "pure: a definition and values in, a JobSpec out"},
 	{folder: "internal/aws/awsstack", allow: []string{"proto", "sharding", "internal"}, reason: "it makes calls of the AWS Batch API, and knows no server"},
 	{folder: "internal/job/binding", allow: []string{"proto", "sharding", "internal", "internal/job/definition"}, reason: "pure: a stored spec and values in, a JobSpec out"},
@@ -65,7 +66,7 @@ var layers = []layer{
 		reason: "the paths of outputs are the same for client, coordinator and worker",
 	},
 	{
-		folder: "internal/job/jobfile", allow: []string{"internal/data/export", "internal/job/wandb", "internal/job/tpe", "proto", "internal/data/inventory", "sharding", "internal", "internal/job/resumeargs", "internal/job/flow", "internal/job/binding", "internal/job/outputpaths", "internal/job/definition", "internal/job/project", "internal/job/pyenv", "internal/data/destination", "internal/data/tablefolder", "internal/data/dataset", "internal/data/dataset/remote"},
+		folder: "internal/job/jobfile", allow: []string{"internal/data/export", "internal/job/configfile", "internal/job/wandb", "internal/job/tpe", "proto", "internal/data/inventory", "sharding", "internal", "internal/job/resumeargs", "internal/job/flow", "internal/job/binding", "internal/job/outputpaths", "internal/job/definition", "internal/job/project", "internal/job/pyenv", "internal/data/destination", "internal/data/tablefolder", "internal/data/dataset", "internal/data/dataset/remote"},
 		reason: "the job file becomes a JobSpec; what happens to it then is the coordinator's business",
 	},
 	{folder: "internal/job/query", allow: []string{"internal/data/export", "proto", "sharding", "internal"}, reason: "results in, results out; it makes no call"},
@@ -177,7 +178,7 @@ var layers = []layer{
 	{
 		folder: "coordinator/internal/jobspec",
 		allow: []string{
-			"internal/job/tpe", "proto", "internal/data/inventory", "sharding", "internal", "internal/job/resumeargs", "internal/job/binding", "internal/job/flow", "internal/data/dataset", "internal/data/dataset/remote", "internal/data/destination", "internal/job/definition",
+			"internal/job/tpe", "internal/job/configfile", "proto", "internal/data/inventory", "sharding", "internal", "internal/job/resumeargs", "internal/job/binding", "internal/job/flow", "internal/data/dataset", "internal/data/dataset/remote", "internal/data/destination", "internal/job/definition",
 			"coordinator/state", "coordinator/internal/request", "coordinator/internal/points",
 		},
 		reason: "a spec is checked by itself, without other jobs or their results",
@@ -351,7 +352,7 @@ var layers = []layer{
 	{
 		folder: "worker/executor",
 		allow: []string{
-			"proto", "sharding", "internal", "internal/job/resumeargs", "internal/data/destination", "internal/job/outputpaths", "internal/job/wandb", "worker/internal/outputfiles", "internal/data/dataset", "internal/data/dataset/remote", "worker/fetch",
+			"proto", "sharding", "internal", "internal/job/resumeargs", "internal/data/destination", "internal/job/outputpaths", "internal/job/configfile", "internal/job/wandb", "worker/internal/outputfiles", "internal/data/dataset", "internal/data/dataset/remote", "worker/fetch",
 			"worker/runner", "worker/sandbox", "worker/supervisor", "worker/proctree", "worker/output", "worker/logs", "worker/stage", "worker/workdir", "worker/script", "worker/internal/taskreads", "worker/internal/taskdir",
 			"worker/selfreport", "worker/inputcheck", "worker/retention", "worker/diskspace", "worker/tasksocket", "worker/tasksample", "worker/limit", "worker/internal/taskmetrics",
 			"worker/internal/metricfiles", "worker/warm", "worker/saver", "worker/checkpoint", "worker/multinode", "worker/peer", "worker/devices", "worker/gpu", "worker/core", "worker/records",

@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package configfile
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"unicode"
+
+	"github.com/volley-batch/volley/sharding"
+)
+
+var errNullInTOML = errors.New("TOML has no null")
+
+// valueAsJSON returns the value of a parameter that replaces old. Where the value leaves its type open, old decides.
+func valueAsJSON(v sharding.Value, old *node, in format) string {
+	text := string(v.AppendJSON(nil))
+	isNumber := v.Kind() == sharding.KindInt || v.Kind() == sharding.KindFloat
+	switch {
+	case !isNumber, text[0] == '"': // the latter is a cell in a column of text
+		return text
+	case old.kind == kindText && sharding.IsVersion(v.String()): // 3.10, 007
+		return quote(v.String())
+	case kindOfNumber(text) == kindFloat:
+		return text
+	case v.Kind() == sharding.KindFloat && old.kind != kindInteger: // a whole number from a range, or 1e5
+		return text + ".0"
+	case in == formatTOML && old.kind == kindFloat: // its readers may refuse an integer
+		return text + ".0"
+	}
+	return text
+}
+
+// formatValue returns a value that is given as JSON, written for a format.
+func formatValue(value string, in format) (string, kind, error) {
+	roots, err := parseJSON(value)
+	if err != nil {
+		return "", 0, err
+	}
+	text, err := formatNode(roots[0], value, in)
+	return text, roots[0].kind, err
+}
+
+func formatNode(n *node, source string, in format) (string, error) {
+	text := source[n.from:n.to]
+	switch {
+	case n.kind == kindNull && in == formatTOML:
+		return "", errNullInTOML
+	case n.kind == kindFloat:
+		return spellFloat(text), nil
+	case n.kind == kindText:
+		var s string
+		err := json.Unmarshal([]byte(text), &s)
+		return quote(s), err
+	case n.kind != kindList && n.kind != kindMapping:
+		return text, nil
+	}
+	separator := ": "
+	if in == formatTOML {
+		separator = " = "
+	}
+	parts := make([]string, len(n.entries))
+	for i, e := range n.entries {
+		part, err := formatNode(e.value, source, in)
+		if err != nil {
+			return "", err
+		}
+		if n.kind == kindMapping {
+			part = quote(e.key) + separator + part
+		}
+		parts[i] = part
+	}
+	return text[:1] + strings.Join(parts, ", ") + text[len(text)-1:], nil
+}
+
+// spellFloat adds what YAML 1.1 needs to a float with an exponent: PyYAML takes 1e-05 and 1.0e5 for text.
+func spellFloat(jsonNumber string) string {
+	mantissa, exponent, hasExponent := strings.Cut(strings.ToLower(jsonNumber), "e")
+	if !hasExponent {
+		return jsonNumber
+	}
+	if !strings.Contains(mantissa, ".") {
+		mantissa += ".0"
+	}
+	if !strings.ContainsAny(exponent, "+-") {
+		exponent = "+" + exponent
+	}
+	return mantissa + "e" + exponent
+}
+
+// quote returns text as YAML, JSON and TOML all read it.
+func quote(text string) string {
+	var b strings.Builder
+	b.WriteByte('"')
+	for _, c := range text {
+		switch {
+		case c == '"' || c == '\\':
+			b.WriteString(`\` + string(c))
+		case c == '\n':
+			b.WriteString(`\n`)
+		case c <= 0xffff && !unicode.IsPrint(c): // the formats escape larger ones differently, and need not
+			fmt.Fprintf(&b, `\u%04x`, c)
+		default:
+			b.WriteRune(c)
+		}
+	}
+	return b.String() + `"`
+}
