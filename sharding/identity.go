@@ -31,7 +31,8 @@ const (
 // run line as templates, the environment of the job, the working directory if
 // the job names one (its tasks leave their work there), the declared inputs by
 // path and content, the ranks, whether it is a warm program, the checkpoint of
-// another job that it starts from, its container image, and the names of its outputs.
+// another job that it starts from, its container image, the names of its outputs, and
+// which parameters are set in configuration files.
 // It does not cover how tasks run: queue, resources, retries, limits.
 func JobIdentity(spec *volleyv1.JobSpec) ID { return truncateToID(jobDigest(spec)) }
 
@@ -85,6 +86,7 @@ func jobDigest(spec *volleyv1.JobSpec) [sha256.Size]byte {
 			b = appendField(b, group)
 		}
 	}
+	b = appendConfigFiles(b, spec.GetSpace().GetSweep().GetConfigFiles())
 	if e := spec.GetEnvironment(); e.GetChosen() {
 		b = appendField(append(b, 'E'), EnvironmentIdentity(e).String())
 	}
@@ -92,6 +94,18 @@ func jobDigest(spec *volleyv1.JobSpec) [sha256.Size]byte {
 		b = appendContainer(append(b, 'o'), c)
 	}
 	return sha256.Sum256(b)
+}
+
+// appendConfigFiles encodes which parameters are set in which file, whatever their order. It appends nothing for no files.
+func appendConfigFiles(b []byte, configs []*volleyv1.ConfigFile) []byte {
+	byPath := func(a, b *volleyv1.ConfigFile) int { return cmp.Compare(a.GetPath(), b.GetPath()) }
+	for _, config := range slices.SortedFunc(slices.Values(configs), byPath) {
+		b = binary.AppendUvarint(appendField(append(b, 'C'), config.GetPath()), uint64(len(config.GetParams())))
+		for _, name := range slices.Sorted(slices.Values(config.GetParams())) {
+			b = appendField(b, name)
+		}
+	}
+	return b
 }
 
 // appendContainer encodes the files that tasks see, and how they are started there. It leaves out the

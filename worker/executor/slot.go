@@ -445,6 +445,9 @@ func (s *Slot) enterDir(c *execution) error {
 	t := c.task
 	if c.dir = t.Spec.GetWorkdir(); c.dir == "" {
 		err := s.fetchOwnInputs(c)
+		if err == nil {
+			err = setConfigValues(s, c)
+		}
 		if err != nil {
 			return err
 		}

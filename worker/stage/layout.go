@@ -24,6 +24,8 @@ type LaidFile struct {
 	// InBlobs says that the content is a part of Source, which is a file of LocalBlobs.
 	InBlobs      bool  `json:",omitempty"`
 	Offset, Size int64 `json:",omitempty"`
+	// Content replaces Source for a file that Project.WithEdit has changed.
+	Content []byte `json:",omitempty"`
 }
 
 // LayoutOf returns what PutBack needs of a project, which may be nil.
@@ -32,8 +34,8 @@ func LayoutOf(p *Project) (layout []LaidFile) {
 		return nil
 	}
 	for _, e := range p.entries {
-		f := LaidFile{Path: e.path, Source: e.source, Kind: uint8(e.kind), Mode: e.mode, Modified: e.modified, Digest: e.input.GetDigest()}
-		if e.kind == copied && e.source == "" {
+		f := LaidFile{Path: e.path, Source: e.source, Kind: uint8(e.kind), Mode: e.mode, Modified: e.modified, Digest: e.input.GetDigest(), Content: e.content}
+		if e.isInBlobs() {
 			f.InBlobs = true
 			_ = e.readContent(p.local, func(content Section) error { // else PutBack takes the original
 				f.Source = content.File.Name()
@@ -90,6 +92,10 @@ func PutBack(layout []LaidFile, dir, originals string) (p *Project, differing []
 func putBackFile(at *dirOpener, f *LaidFile, e *entry, originals string) bool {
 	_, err := at.top.Lstat(e.path)
 	exists := err == nil
+	if f.Content != nil {
+		e.input.Size = int64(len(f.Content))
+		return exists || e.putContent(at, f.Content) == nil
+	}
 	if f.InBlobs {
 		if exists {
 			return true

@@ -51,6 +51,7 @@ type entry struct {
 	mode     fs.FileMode
 	modified time.Time
 	input    *volleyv1.Input // nil: an implied parent directory
+	content  []byte          // replaces source for a copied entry; see WithEdit
 }
 
 func kindOf(in *volleyv1.Input) entryKind {
@@ -150,6 +151,35 @@ func (p *Project) With(inputs []*volleyv1.Input, files []string) (*Project, erro
 	return NewProjectWithBlobs(inputs, files, p.local, "")
 }
 
+// WithEdit returns a project in which one file has the content that edit makes of the original. With must not follow.
+func (p *Project) WithEdit(path string, edit func(original []byte) ([]byte, error)) (*Project, error) {
+	if !p.Has(path) || p.entries[p.index[path]].kind != copied {
+		return nil, errors.New("the task has no copy of it; the folder of checkpoints gets no inputs")
+	}
+	edited := *p
+	edited.entries = slices.Clone(p.entries)
+	e := &edited.entries[p.index[path]]
+	var original []byte
+	err := e.readContent(p.local, func(content Section) (err error) {
+		original, err = io.ReadAll(content.reader())
+		return err
+	})
+	if err != nil {
+		return nil, withoutPath(err)
+	}
+	content, err := edit(original)
+	if err != nil {
+		return nil, err
+	}
+	digest := sha256.Sum256(content)
+	e.content = append([]byte{}, content...) // never nil
+	e.input = &volleyv1.Input{Path: e.input.GetPath(), Digest: digest[:], Size: int64(len(content)), Mode: e.input.GetMode()}
+	return &edited, nil
+}
+
+// isInBlobs reports whether the content of the entry comes from LocalBlobs.
+func (e *entry) isInBlobs() bool { return e.kind == copied && e.source == "" && e.content == nil }
+
 // isBelowAny says whether a path is below one of the directories.
 func isBelowAny(path string, dirs map[string]bool) bool {
 	for dir := filepath.Dir(path); dir != "."; dir = filepath.Dir(dir) {
@@ -225,6 +255,9 @@ func (e *entry) put(at *dirOpener, local LocalBlobs) (err error) {
 	case linked:
 		err = at.callAt(e.path, func(dir int, name string) error { return unix.Symlinkat(e.source, dir, name) })
 	case copied:
+		if e.content != nil {
+			return e.putContent(at, e.content)
+		}
 		err = e.readContent(local, func(content Section) error { return at.createFile(e.path, e.mode, content.copyTo) })
 	}
 	if err != nil {

@@ -452,7 +452,7 @@ func (t *Tree) createPacked(dir string, files []int) (others []int, _ error) {
 	var inBlobs []int
 	var digests [][]byte
 	for _, i := range files {
-		if e := &t.project.entries[i]; e.kind == copied && e.source == "" && t.project.local != nil {
+		if e := &t.project.entries[i]; e.isInBlobs() && t.project.local != nil {
 			inBlobs = append(inBlobs, i)
 			digests = append(digests, e.input.GetDigest())
 		}

@@ -18,6 +18,10 @@ import (
 // worker can fill, such as {records}, stays as it is.
 func LineByHand(d *volleyv1.JobDetail) string {
 	spec, point := d.GetSpec(), pointOf(d)
+	if len(spec.GetSpace().GetSweep().GetConfigFiles()) > 0 { // the files in the submitter's folder lack the point's values
+		task := fmt.Sprintf("%s:%d", d.GetJob().GetId(), d.GetChild().GetIndex())
+		return fmt.Sprintf("volley get %s --source --to %s && cd %[2]s && volley run", task, "task-"+strings.ReplaceAll(task, ":", "-"))
+	}
 	builtins := map[string]any{"index": d.GetChild().GetIndex(), "attempt": 1, "job": d.GetJob().GetId(), "size": d.GetJob().GetSize()}
 	expand := func(parse func(string) (*sharding.Template, error), text string) []string {
 		t, err := parse(text)

@@ -19,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/metrichistory"
 	"github.com/volley-batch/volley/internal/image/imagespec"
+	"github.com/volley-batch/volley/internal/job/configfile"
 	"github.com/volley-batch/volley/internal/job/inputtree"
 	"github.com/volley-batch/volley/internal/job/resumeargs"
 	"github.com/volley-batch/volley/internal/job/score"
@@ -223,7 +224,7 @@ func checkBounds(spec *volleyv1.JobSpec) error {
 	case g != volleyv1.Goal_GOAL_MIN && g != volleyv1.Goal_GOAL_MAX:
 		return request.Invalid("metric.goal %s must be GOAL_MIN or GOAL_MAX", g)
 	}
-	if err := cmp.Or(metrichistory.CheckPattern(spec), score.CheckScore(spec), score.CheckOver(spec), stoprule.Check(spec)); err != nil {
+	if err := cmp.Or(metrichistory.CheckPattern(spec), score.CheckScore(spec), score.CheckOver(spec), stoprule.Check(spec), configfile.CheckJob(spec)); err != nil {
 		return request.Invalid("%v", err)
 	}
 	return nil

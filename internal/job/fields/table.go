@@ -94,11 +94,11 @@ var table = []message{
 		{"startup_points", 9, nobody, 0, "sweep.startupPoints"},
 		{"wandb", 9, both, identity, "sweep files of W&B"},
 		{"start_points", 10, both, 0, "sweep.startWith"},
-		{"config_files", 10, both, 0, "sweep.config"},
+		{"config_files", 10, both, identity, "sweep.config"},
 	}},
 	{"ConfigFile", []row{
-		{"path", 10, nobody, 0, ""},
-		{"params", 10, nobody, 0, ""},
+		{"path", 10, nobody, identity, ""},
+		{"params", 10, nobody, identity, ""},
 	}},
 	{"Param", []row{
 		{"name", 6, nobody, 0, ""},

@@ -32,6 +32,8 @@ type inputSet struct {
 	items  map[string]*inputItem // by absolute path
 	// full says that the limit on files was reported; nothing more is added.
 	full bool
+	// hasConfigFiles says that the job has sweep.config.
+	hasConfigFiles bool
 
 	// why and opened are given to the items that are added now. An empty why
 	// means that the command names them.

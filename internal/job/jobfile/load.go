@@ -344,6 +344,7 @@ func (l *loader) loadInputs(ctx context.Context, root *node, base string) ([]*in
 		return nil, err
 	}
 	dir.outputs = newOutputFilter(ctx, l.report, l.Spec, root, l.data, dir.base)
+	configs := addConfigInputs(inputs, l.Spec, root)
 	if err := inputs.addAllDeclared(ctx, root.get("inputs")); err != nil {
 		return nil, err
 	}
@@ -359,6 +360,7 @@ func (l *loader) loadInputs(ctx context.Context, root *node, base string) ([]*in
 		}
 	}
 	list, err := inputs.finish(ctx, l.Spec)
+	configs.completeSpec()
 	if err != nil || l.report.failed() {
 		return nil, err // report errors before reading gigabytes
 	}

@@ -79,6 +79,7 @@ func decodeFile(name string, root *node) (*File, error) {
 // decodeStored is decodeFile for a job that may use these late names.
 func decodeStored(name string, root *node, late *lateNames) (*File, error) {
 	d, spec := &decoder{report: report{late: late}}, &volleyv1.JobSpec{}
+	allowReservedNames(root)
 	if root.kind == kindMap && len(root.entries) == 0 {
 		d.errorf(root, "", "the smallest job file is `command: [/bin/true]`", "the job file is empty")
 	} else if readFields(d, root, "", jobFields, spec) {

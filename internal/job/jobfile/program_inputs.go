@@ -223,7 +223,7 @@ const maxVariants = 256
 
 // scanVariants looks for files that parameters name: conf/{model}.yaml.
 func (pi *programInputs) scanVariants(ctx context.Context, f *project.Finder, command []*node, run *node) {
-	if pi.spec.GetSpace().GetSweep().GetWandb() != nil { // the program gets all parameters, in one way or another
+	if pi.spec.GetSpace().GetSweep().GetWandb() != nil || pi.inputs.hasConfigFiles { // the program gets all parameters, in one way or another
 		command = append(slices.Clip(command), &node{text: "{" + sharding.AllParams + sharding.FormatMark + "argparse}"})
 	}
 	var program strings.Builder

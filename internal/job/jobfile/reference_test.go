@@ -104,6 +104,7 @@ func TestReferenceExamples(t *testing.T) {
 					"seed": ", sampler: lhs, points: 3, params: {lr: {float: [0, 1]}}", "exclude": ", params: {lr: [0.1], depth: [8, 9]}", "file": ", sampler: file",
 					"format": ", sampler: file, file: p", "delimiter": ", sampler: file, file: p", "encoding": ", sampler: file, file: p",
 					"header": ", sampler: file, file: p", "skip": ", sampler: file, file: p", "sheet": ", sampler: file, file: p",
+					"config": ", params: {lr: [1]}",
 				}[r.key]
 				if r.key == "startupPoints" {
 					more = ", sampler: tpe, points: 3, params: {lr: {float: [0, 1]}}"

@@ -29,11 +29,7 @@ func readScore(d *decoder, n *node, path string, m *volleyv1.Metric) {
 }
 
 func readMetricOver(d *decoder, n *node, path string, m *volleyv1.Metric) {
-	names := []*node{n}
-	if n.kind == kindList {
-		names = n.items
-	}
-	for _, item := range names {
+	for _, item := range oneOrMany(n) {
 		if name, ok := d.text(item, path); ok {
 			m.Over = append(m.Over, name)
 		}

@@ -62,6 +62,10 @@ var sweepFields = []field[*volleyv1.Sweep]{
 		read: func(d *decoder, n *node, path string, s *volleyv1.Sweep) { s.Exclude = d.expression(n, path) },
 	},
 	{
+		key: "config", typ: "path, or list of paths", example: "config: config.yaml", read: readConfigPaths,
+		doc: "A YAML, JSON or TOML file of at most 4 MiB. In each task's own copy, a parameter's value is set at the key that it is named after, such as `optimizer.lr` or `layers.0.size`. A parameter that is neither a key nor used in command, run or env is an error. Not with `workdir`.",
+	},
+	{
 		key: "file", typ: "path", doc: "For file: a table (.csv, .tsv, .jsonl, .json, .parquet or .xlsx; text also with .gz or .zst), one point in each row, at most 1,000,000 rows and 256 columns. It is read at submit.", example: "file: points.csv",
 		read: func(d *decoder, n *node, path string, _ *volleyv1.Sweep) {
 			if s, ok := d.text(n, path); ok && s == "" {

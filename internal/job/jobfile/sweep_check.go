@@ -25,8 +25,8 @@ func checkSweep(r *report, spec *volleyv1.JobSpec, root *node, sw *volleyv1.Swee
 	templates.warnOfUnused(root, sw)
 	warnOfCaseClashes(r, root, sc.params)
 	makesWords := func(use formatUse) bool { return use.format.MakesWords() }
-	if sw.GetSampler() == volleyv1.Sampler_SAMPLER_LIST && slices.ContainsFunc(templates.formats, makesWords) {
-		// Hydra must be told of nulls. In other jobs they stay absent cells, so that points keep their identities.
+	if sw.GetSampler() == volleyv1.Sampler_SAMPLER_LIST && (slices.ContainsFunc(templates.formats, makesWords) || configPaths(root) != nil) {
+		// Hydra and configuration files must be told of nulls. In other jobs they stay absent cells, so that points keep their identities.
 		readListedPoints(&decoder{}, root.get("sweep").get("points"), "sweep.points", sw, true)
 	}
 	space, err := sharding.NewSpace(sw)

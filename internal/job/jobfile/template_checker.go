@@ -275,6 +275,9 @@ func (c *templateChecker) checkShebang(n *node, path string) bool {
 // warnOfUnused warns of parameters that the command never uses. A `repeat`
 // parameter need not be used.
 func (c *templateChecker) warnOfUnused(root *node, sw *volleyv1.Sweep) {
+	if configPaths(root) != nil { // see configLoader.completeSpec
+		return
+	}
 	if strings.Contains(strings.Join(c.spec.GetCommand(), " ")+c.spec.GetRun(), "VOLLEY_PARAM") {
 		return
 	}
