@@ -62,7 +62,7 @@ func linearAxis(name string, values []float64) axis {
 	// Labels have all digits down to that of the step.
 	digits := int(min(max(6, 2+math.Log10(max(-a.low, a.high)/step)), 15))
 	for i := range maxTicks {
-		if v := (math.Ceil(a.low/step-0.1) + float64(i)) * step; v <= a.high+step/10 {
+		if v := (math.Ceil(a.low/step-0.1) + float64(i)) * step; v-step/10 <= a.high { // a sum could overflow
 			a.ticks = append(a.ticks, tick{v, strconv.FormatFloat(v, 'g', digits, 64)})
 		}
 	}

@@ -56,6 +56,11 @@ func (c *canvas) drawDot(p Point, color string, hollow bool) {
 // drawAxes draws the heading, the grid and the labels of a chart.
 func (c *canvas) drawAxes(f frame, x, y axis) {
 	c.drawText(f.left, f.top-10, "start", `font-weight="bold"`, render.Truncate(y.name+" by "+x.name, int(f.width/7)))
+	c.drawGrid(f, x, y)
+}
+
+// drawGrid is drawAxes without the heading.
+func (c *canvas) drawGrid(f frame, x, y axis) {
 	for _, t := range y.ticks {
 		p := f.pointAt(0, y.positionOf(t.value))
 		c.drawLine(gridColor, 1, p, Point{p.X + f.width, p.Y})

@@ -4,10 +4,12 @@
 // parallel coordinates. A trial has the same colour in all of them, by its rank, so that one diverged trial does
 // not make all others look alike.
 //
-// The picture has no script, style sheet or font of its own, so that papers and converters take it as it is.
+// [WriteMeanCurves] and [WriteErrorBars] draw groups of tasks for a paper, with a colour for each group or job.
 //
-// [InlineSweep], [InlineSteps] and [InlineTime] draw single charts for a web page instead. Those fill any box without
-// scaling their text, have their labels outside of it, and take all colours from the page's CSS classes.
+// A picture has no script, style sheet or font of its own, so that papers and converters take it as it is.
+//
+// [InlineSweep], [InlineMeanCurves], [InlineSteps] and [InlineTime] draw single charts for a web page instead. Those fill any
+// box without scaling their text, have their labels outside of it, and take all colours from the page's CSS classes.
 //
 // All names and values are escaped.
 package plot

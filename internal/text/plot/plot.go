@@ -86,11 +86,7 @@ func Write(w io.Writer, s Sweep) error {
 	if s.Chart != "" && p.top == headingHeight {
 		return fmt.Errorf("there is no chart %q of this job: metric needs values that were reported at steps, scatter and parallel a parameter that varies", s.Chart)
 	}
-	_, err := fmt.Fprintf(w, `<svg xmlns="http://www.w3.org/2000/svg" width="%[1]d" height="%.0[2]f" viewBox="0 0 %[1]d %.0[2]f" font-family="Helvetica, Arial, sans-serif" font-size="12" fill="#24292f">
-<rect width="100%%" height="100%%" fill="white"/>
-%s</svg>
-`, pageWidth, p.top-20, p.String())
-	return err
+	return writeSVG(w, pageWidth, p.top-20, p.String())
 }
 
 func varyingParams(s Sweep) (list []dimension) {
