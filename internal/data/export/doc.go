@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package export writes the results of a job as a table, JSON, YAML, CSV, TSV, JSON
-// lines, Parquet or an Excel workbook: one row per index, with the point and what the
+// lines, Parquet, an Excel workbook, Markdown or LaTeX: one row per index, with the point and what the
 // task reported as typed columns. docs/results.md says what a user gets.
 //
 // # Columns

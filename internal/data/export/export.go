@@ -42,6 +42,8 @@ type Options struct {
 	Width int
 	// spool is the memory of the spool; tests make it small.
 	spool int
+	// markup is the format that Write was asked for, if it lays that out as a Table.
+	markup Format
 }
 
 // Info says what a Write has done.
@@ -64,6 +66,11 @@ type encoder interface {
 func Write(w io.Writer, f Format, rows iter.Seq2[*volleyv1.Child, error], o Options) (Info, error) {
 	if o.spool == 0 {
 		o.spool = spoolMemory
+	}
+	if f.IsMarkup() {
+		o.markup = f
+		o.Width = 0
+		f = Table
 	}
 	sp := &spool{limit: o.spool}
 	defer sp.close()

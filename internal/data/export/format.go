@@ -28,10 +28,13 @@ const (
 	JSONL   Format = "jsonl"
 	Parquet Format = "parquet"
 	XLSX    Format = "xlsx"
+	// Markdown and LaTeX have the columns and cells of Table.
+	Markdown Format = "markdown"
+	LaTeX    Format = "latex"
 )
 
 // FormatNames lists the formats for a user.
-const FormatNames = "table, json, yaml, csv, tsv, jsonl, parquet, xlsx"
+const FormatNames = "table, json, yaml, csv, tsv, jsonl, parquet, xlsx, markdown, latex"
 
 // ParseFormat checks the value of -o.
 func ParseFormat(s string) (Format, error) {
@@ -43,6 +46,9 @@ func ParseFormat(s string) (Format, error) {
 
 // IsBinary reports whether the format is no text.
 func (f Format) IsBinary() bool { return f == Parquet || f == XLSX }
+
+// IsMarkup reports whether the format is a table for a document.
+func (f Format) IsMarkup() bool { return f == Markdown || f == LaTeX }
 
 // hasHeader reports whether each row has a cell in each column.
 func (f Format) hasHeader() bool { return f != JSON && f != YAML && f != JSONL }
@@ -78,8 +84,12 @@ func FormatOfFile(name string) (Format, error) {
 	switch ext := strings.ToLower(filepath.Ext(name)); {
 	case ext == ".yaml" || ext == ".yml":
 		return YAML, nil
+	case ext == ".md" || ext == ".markdown":
+		return Markdown, nil
+	case ext == ".tex":
+		return LaTeX, nil
 	case slices.Contains(unwrittenExtensions, ext):
-		return "", fmt.Errorf("results are not written as %s: name the file .csv, .tsv, .jsonl, .json, .yaml, .parquet or .xlsx, or choose with -o", ext)
+		return "", fmt.Errorf("results are not written as %s: name the file .csv, .tsv, .jsonl, .json, .yaml, .parquet, .xlsx, .md or .tex, or choose with -o", ext)
 	}
 	return Table, nil
 }

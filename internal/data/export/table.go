@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/volley-batch/volley/internal/text/papertable"
 	"github.com/volley-batch/volley/internal/text/render"
 )
 
@@ -23,10 +24,12 @@ type tableEncoder struct {
 	cols []*column
 	used []bool
 	rows [][]string
+	// markup is Options.markup.
+	markup Format
 }
 
 func newTable(w io.Writer, cols []*column, o Options) *tableEncoder {
-	return &tableEncoder{w: w, cols: cols, used: make([]bool, len(cols)), t: render.Table{Style: o.Style, MaxWidth: o.Width}}
+	return &tableEncoder{w: w, markup: o.markup, cols: cols, used: make([]bool, len(cols)), t: render.Table{Style: o.Style, MaxWidth: o.Width}}
 }
 
 func (e *tableEncoder) row(cells []value) error {
@@ -96,6 +99,9 @@ func (e *tableEncoder) close() error {
 		e.t.Header = append(e.t.Header, render.Clean(name))
 		e.t.Right = append(e.t.Right, c.kind == kindInt || c.kind == kindFloat)
 	}
+	if e.markup != "" {
+		return writeMarkup(e.w, e.markup, e.paperTable(keep))
+	}
 	for _, r := range e.rows {
 		row := make([]string, len(keep))
 		for i, k := range keep {
@@ -104,4 +110,17 @@ func (e *tableEncoder) close() error {
 		e.t.Add(row...)
 	}
 	return e.t.Write(e.w)
+}
+
+// paperTable takes the positions of the columns that have a header.
+func (e *tableEncoder) paperTable(keep []int) *papertable.Table {
+	var t papertable.Table
+	for i, k := range keep {
+		cells := make([]papertable.Cell, len(e.rows))
+		for n, r := range e.rows {
+			cells[n] = markupCell(r[k], e.t.Right[i])
+		}
+		t.AddColumn(e.t.Header[i], cells)
+	}
+	return &t
 }

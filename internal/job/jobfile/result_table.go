@@ -57,7 +57,7 @@ func readResultTable(d *decoder, n *node, path string, s jobSpec) {
 	case s.Results.Format != "":
 	case named == export.JSONL:
 		s.Results.Format = string(export.JSONL)
-	case err == nil && (named == export.Table || named == export.Parquet):
+	case named.IsMarkup(), err == nil && (named == export.Table || named == export.Parquet):
 		s.Results.Format = string(export.Parquet)
 	default:
 		d.errorf(n.get("to"), path+".to", "for one file in another format, use `volley results JOB --file FILE`", "%s.to is a folder of Parquet or JSON lines", path)

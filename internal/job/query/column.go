@@ -51,6 +51,14 @@ func (c *Column) noteKind(cell Cell) {
 	}
 }
 
+func (c *Column) isParam() bool { return strings.HasPrefix(c.key, paramPrefix) }
+
+// isMean reports whether a column of a table of groups has the means of a value.
+func (c *Column) isMean() bool { return !c.isParam() && strings.HasSuffix(c.key, meanSuffix) }
+
+// averagedName is the name of the value whose means the column has.
+func (c *Column) averagedName() string { return strings.TrimSuffix(c.Name(), meanSuffix) }
+
 // IsMeasurement reports whether the column has numbers or truth values that are no text.
 func (c *Column) IsMeasurement() bool {
 	return slices.ContainsFunc(c.kindsSeen, func(k cellKind) bool { return k.kind != sharding.KindString && !k.quoted })

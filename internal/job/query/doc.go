@@ -7,5 +7,9 @@
 // of an empty answer. So a Table reads all rows once, into a temporary file. Memory then grows with the number
 // of rows and with the keys that are sorted or grouped by, not with the rest of a row, such as an embedding.
 //
+// A table may have the rows of several jobs ([LoadJobs]). A group then stays within one job unless its [Grouping] merges
+// them, and never has a reused result twice. A [Summary] and [MeanCurves] turn groups into the table and the figures
+// of a paper, for the command and the console alike. They hold the groups, or the points of their curves, in memory.
+//
 // Nothing here is safe for concurrent use.
 package query

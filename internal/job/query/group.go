@@ -7,7 +7,6 @@ import (
 	"iter"
 	"math"
 	"slices"
-	"strings"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -15,6 +14,10 @@ import (
 const (
 	meanSuffix   = ".mean"
 	spreadSuffix = ".std"
+	countSuffix  = ".count"
+	// countColumn counts the complete rows of a group, and leftOutColumn the others.
+	countColumn   = "count"
+	leftOutColumn = "leftOut"
 	// maxMeasurements bounds the reported columns that are averaged or compared. More are data, such as word counts.
 	maxMeasurements = 3000
 )
@@ -30,6 +33,9 @@ func (m *moments) addValue(x float64) {
 	m.mean += step / m.count
 	m.squares += step * (x - m.mean)
 }
+
+// deviation is the sample standard deviation; NaN for one value.
+func (m *moments) deviation() float64 { return math.Sqrt(m.squares / (m.count - 1)) }
 
 // group is the rows that agree in some columns.
 type group struct {
@@ -63,17 +69,17 @@ func (g *group) addRow(r Row, measured []*Column) {
 // standard deviation of each reported number. Only complete rows count: the last loss of a trial that was cut
 // short says nothing of its final one.
 func GroupBy(t *Table, names []string) (*Table, error) {
-	var by []*Column
-	for _, name := range names {
-		c, err := t.Column(strings.TrimSpace(name))
-		if err != nil {
-			return nil, err
-		}
-		by = append(by, c)
+	return Grouping{By: names}.Apply(t)
+}
+
+// averageGroups is GroupBy for any Grouping.
+func averageGroups(t *Table, grouping Grouping) (*Table, error) {
+	by, err := grouping.columnsOf(t)
+	if err != nil {
+		return nil, err
 	}
 	measured := slices.DeleteFunc(t.ReportedColumns(), func(c *Column) bool {
-		isGroupScore := len(t.metric.GetOver()) > 0 && c.Name() == t.metric.GetName()+groupScoreSuffix
-		isRepeated := t.byKey[paramPrefix+c.Name()] != nil || t.measuredColumn(c.Name()) != c || isGroupScore
+		isRepeated := t.byKey[paramPrefix+c.Name()] != nil || t.measuredColumn(c.Name()) != c || t.isGroupScore(c)
 		return c != t.Metric() && (!c.IsMeasurement() || isRepeated || slices.Contains(by, c))
 	})
 	if len(measured) > maxMeasurements {
@@ -81,8 +87,7 @@ func GroupBy(t *Table, names []string) (*Table, error) {
 	}
 	var groups []*group
 	byKey := map[string]*group{}
-	err := t.VisitRows(func(_ int, r Row) {
-		key := r.KeyOf(by)
+	err = grouping.visitRows(t, by, func(key string, r Row) {
 		if byKey[key] == nil {
 			var params objectBuilder
 			for _, c := range by {
@@ -96,7 +101,7 @@ func GroupBy(t *Table, names []string) (*Table, error) {
 	if err != nil {
 		return nil, err
 	}
-	return fillTable(&Table{metric: t.metric, derived: true}, rowsOfGroups(groups, measured, slices.Index(measured, t.Metric())))
+	return fillTable(&Table{metric: t.metric, jobs: t.jobs, derived: true}, rowsOfGroups(groups, measured, slices.Index(measured, t.Metric())))
 }
 
 // rowsOfGroups adds the counts of what is missing only if something is. A group counts as complete if all its rows
@@ -110,19 +115,20 @@ func rowsOfGroups(groups []*group, measured []*Column, metricAt int) iter.Seq2[*
 	return func(yield func(*volleyv1.Child, error) bool) {
 		for _, g := range groups {
 			var output objectBuilder
-			output.addCell("count", numberCell(g.complete))
+			output.addCell(countColumn, numberCell(g.complete))
 			if anyLeftOut {
-				output.addCell("leftOut", numberCell(g.leftOut))
+				output.addCell(leftOutColumn, numberCell(g.leftOut))
 			}
 			for i, m := range g.measured {
 				var mean, spread Cell
 				if m.count > 0 {
-					mean, spread = numberCell(m.mean), numberCell(math.Sqrt(m.squares/(m.count-1)))
+					mean = numberCell(m.mean)
+					spread = numberCell(m.deviation())
 				}
 				output.addCell(measured[i].Name()+meanSuffix, mean)
 				output.addCell(measured[i].Name()+spreadSuffix, spread)
 				if hasGaps[i] {
-					output.addCell(measured[i].Name()+".count", numberCell(m.count))
+					output.addCell(measured[i].Name()+countSuffix, numberCell(m.count))
 				}
 			}
 			row := &volleyv1.Child{Params: g.params, Output: output.String()}

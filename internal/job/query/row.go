@@ -74,6 +74,19 @@ func (c Cell) Number() (float64, bool) {
 	return v.Float(), v.Kind() == sharding.KindInt || v.Kind() == sharding.KindFloat
 }
 
+func (c Cell) numberOrNaN() float64 {
+	if f, isNumber := c.Number(); isNumber {
+		return f
+	}
+	return math.NaN()
+}
+
+// fraction returns the number in a cell that is neither text nor an integer.
+func (c Cell) fraction() (float64, bool) {
+	f, isNumber := c.Number()
+	return f, isNumber && !c.isString() && strings.ContainsAny(string(c), ".eE")
+}
+
 // toValue converts the cell for conditions, in which text that spells a number is both.
 func (c Cell) toValue() sharding.Value {
 	text := c.Text()

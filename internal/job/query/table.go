@@ -28,6 +28,8 @@ const MetricName = "metric"
 type Table struct {
 	kind   export.RowKind
 	metric *volleyv1.Metric
+	// jobs is set by LoadJobs. With several, metric is the one that they share.
+	jobs []labeledJob
 	// derived: the rows are groups or pairs, which have no index, state or times.
 	derived bool
 	columns []*Column
@@ -138,9 +140,76 @@ func (t *Table) Row(i int) (Row, error) {
 	t.visitCells(c, func(key string, cell Cell) {
 		if cell != "" {
 			r.cells[t.byKey[key]] = cell
+			t.fillNamesake(r, key, cell)
 		}
 	})
 	return r, nil
+}
+
+// fillNamesake lets one name find a value that one job reports in results.json, and another on its socket.
+func (t *Table) fillNamesake(r Row, key string, cell Cell) {
+	name, isFromSocket := strings.CutPrefix(key, metricsPrefix)
+	if !isFromSocket || len(t.jobs) < 2 {
+		return
+	}
+	if c := t.byKey[outputPrefix+name]; c != nil && r.cells[c] == "" {
+		r.cells[c] = cell
+	}
+}
+
+// jobColumn returns nil unless the rows are of several jobs, and tell of which.
+func (t *Table) jobColumn() *Column {
+	if len(t.jobs) < 2 {
+		return nil
+	}
+	return t.byKey[paramPrefix+JobColumn]
+}
+
+// jobPosition is that of a row's job among those of LoadJobs, or 0 if the row does not tell.
+func (t *Table) jobPosition(r Row) int {
+	label := r.Cell(t.jobColumn()).Text()
+	return max(slices.IndexFunc(t.jobs, func(j labeledJob) bool { return j.label == label }), 0)
+}
+
+// JobOf returns the job of a row that LoadJobs has read.
+func (t *Table) JobOf(r Row) *volleyv1.Job { return t.jobs[t.jobPosition(r)].Job }
+
+// HasMetric reports whether MetricName stands for something.
+func (t *Table) HasMetric() bool { return t.metric != nil }
+
+// metrics returns those of all jobs that have one.
+func (t *Table) metrics() []*volleyv1.Metric {
+	list := []*volleyv1.Metric{t.metric}
+	for _, j := range t.jobs {
+		list = append(list, j.GetMetric())
+	}
+	return slices.DeleteFunc(list, func(m *volleyv1.Metric) bool { return m == nil })
+}
+
+// MetricNames returns the different names of the jobs' metrics, as far as the table has them.
+func (t *Table) MetricNames() (names []string) {
+	for _, m := range t.metrics() {
+		if c := t.scoreColumn(m); c != nil && !slices.Contains(names, c.averagedName()) {
+			names = append(names, c.averagedName())
+		}
+	}
+	return names
+}
+
+// AveragedNames returns the names of the values whose means a table of groups has.
+func (t *Table) AveragedNames() (names []string) {
+	for _, c := range t.columns {
+		if c.isMean() {
+			names = append(names, c.averagedName())
+		}
+	}
+	return names
+}
+
+func (t *Table) isGroupScore(c *Column) bool {
+	return slices.ContainsFunc(t.metrics(), func(m *volleyv1.Metric) bool {
+		return len(m.GetOver()) > 0 && c.Name() == m.GetName()+groupScoreSuffix
+	})
 }
 
 // VisitRows calls visit with each row and its position, in order.
@@ -187,10 +256,14 @@ func (t *Table) Metric() *Column {
 	if t.metric == nil {
 		return nil
 	}
-	if !score.Of(t.metric).IsLast() {
-		return cmp.Or(t.reportedColumn(t.metric.GetName()+ScoreSuffix), t.reportedColumn(t.metric.GetName()))
+	return t.scoreColumn(t.metric)
+}
+
+func (t *Table) scoreColumn(m *volleyv1.Metric) *Column {
+	if !score.Of(m).IsLast() {
+		return cmp.Or(t.reportedColumn(m.GetName()+ScoreSuffix), t.reportedColumn(m.GetName()))
 	}
-	return t.measuredColumn(t.metric.GetName())
+	return t.measuredColumn(m.GetName())
 }
 
 func (t *Table) reportedColumn(name string) *Column {
@@ -212,8 +285,16 @@ func (t *Table) SpreadOf(mean *Column) *Column {
 	return t.byKey[strings.TrimSuffix(mean.key, meanSuffix)+spreadSuffix]
 }
 
+// countOf returns the column that counts the values behind a mean, or nil if no group lacks any.
+func (t *Table) countOf(mean *Column) *Column {
+	return t.byKey[strings.TrimSuffix(mean.key, meanSuffix)+countSuffix]
+}
+
 // Column finds a column by its heading in `volley results`, or by a shorter name that means nothing else.
 func (t *Table) Column(name string) (*Column, error) {
+	if c := t.byKey[paramPrefix+ownJobParam]; c != nil && name == ownJobParam {
+		return c, nil
+	}
 	if c := cmp.Or(t.byKey[name], t.byKey[paramPrefix+name], t.reportedColumn(name)); c != nil {
 		return c, nil
 	}
@@ -224,9 +305,12 @@ func (t *Table) Column(name string) (*Column, error) {
 		}
 		names = append(names, c.Name())
 	}
+	aliased := slices.IndexFunc(t.columns, func(c *Column) bool { return aliasOf(c.averagedName()) == aliasOf(name) })
 	switch {
 	case name == MetricName, name == t.metric.GetName() && name != "":
 		return t.requireMetric()
+	case aliased >= 0:
+		return t.columns[aliased], nil
 	case t.Len() == 0: // nothing tells a right name from a wrong one
 		return &Column{key: name}, nil
 	}
@@ -246,6 +330,9 @@ func (t *Table) HeadingOf(c *Column) string {
 
 // requireMetric returns an empty column for a metric that nobody has reported yet.
 func (t *Table) requireMetric() (*Column, error) {
+	if t.metric == nil && len(t.jobs) > 1 {
+		return nil, fmt.Errorf("the jobs have no `metric` in common (%s): name a column", render.Clean(describeMetrics(t.jobs)))
+	}
 	if t.metric == nil {
 		return nil, errors.New("the job has no `metric`: name a column")
 	}
@@ -336,6 +423,34 @@ func (t *Table) Sort(keys ...string) error {
 		for i, row := range list {
 			t.places[i] = row.place
 		}
+	}
+	return nil
+}
+
+// LeadScoreGroups prepares a Sort by MetricName, so that the best task of a group of metric.over comes first in it,
+// and groups of equal means are in the coordinator's order.
+func (t *Table) LeadScoreGroups() error {
+	type member struct {
+		place
+		bestIndex uint64
+		// rank is 0 for the best task of a group, and 1 for its others.
+		rank int
+	}
+	members := make([]member, t.Len())
+	if err := t.VisitRows(func(i int, r Row) {
+		members[i].place = t.places[i]
+		if g := r.GetScoreGroup(); g != nil {
+			members[i].bestIndex = g.GetBestIndex()
+			if r.GetIndex() != g.GetBestIndex() {
+				members[i].rank = 1
+			}
+		}
+	}); err != nil {
+		return err
+	}
+	slices.SortStableFunc(members, func(a, b member) int { return cmp.Or(cmp.Compare(a.bestIndex, b.bestIndex), a.rank-b.rank) })
+	for i, m := range members {
+		t.places[i] = m.place
 	}
 	return nil
 }
