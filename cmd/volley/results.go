@@ -21,6 +21,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/export"
 	"github.com/volley-batch/volley/internal/data/partrows"
 	"github.com/volley-batch/volley/internal/job/query"
+	"github.com/volley-batch/volley/internal/text/plot"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -38,17 +39,24 @@ type resultsOptions struct {
 	dataOnly, raw bool
 	// At most one of these is set.
 	records, tasks bool
+	// columns are the only ones to write, or the values to draw.
+	columns        []string
+	hasSeveralJobs bool
 }
 
 func newResultsCommand(a *app) *cobra.Command {
 	var o resultsOptions
 	c := &cobra.Command{
-		Use:   "results JOB",
-		Short: "Write the results of a job: table, JSON, YAML, CSV, JSON lines, Parquet, Excel",
+		Use:   "results JOB...",
+		Short: "Write the results of jobs: table, JSON, YAML, CSV, Parquet, Excel, Markdown, LaTeX",
 		Long: `Write one row per task: parameters, reported values, state, exit code, attempts,
 duration, peak memory, start time, node, reason, the origin of a reused result, and
 the duration of all attempts.
 If the job has not ended, it writes the results so far and says so on stderr.
+
+Several jobs give one table, with a column "job". --by keeps their rows apart, unless
+--merge is given. With --by, Markdown and LaTeX have cells of mean ± standard deviation,
+and --history --plot draws mean curves with a band. --columns chooses the values.
 
 A map whose tasks have reported rows gets one row per record instead: its fields, its
 row, state and error, also for records that earlier jobs did. With onError or serve in
@@ -65,9 +73,9 @@ have a column for each member of an object, such as eval.loss.
 Without -o, the name of the --file gives the format; with .gz or .zst it is compressed.
 In CSV and TSV, a cell that a spreadsheet would run as a formula gets an apostrophe
 before it, unless --raw is given. For the table of another job, write --data-only.`,
-		Example:           "  volley results digits-sweep --sort metric --limit 20\n  volley results train --by rate,depth --where 'depth > 2'\n  volley results train --plot sweep.svg\n  volley results 3 --file sweep.parquet\n  volley results label --data-only --file labels.jsonl\n  volley results label --records --failed",
-		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: completeJob(a, 1),
+		Example:           "  volley results digits-sweep --sort metric --limit 20\n  volley results train --by rate,depth --where 'depth > 2'\n  volley results train --plot sweep.svg\n  volley results final ablation --by variant --columns loss,accuracy --file table.tex\n  volley results final ablation --by variant --history --plot curves.svg\n  volley results 3 --file sweep.parquet\n  volley results label --data-only --file labels.jsonl\n  volley results label --records --failed",
+		Args:              cobra.MinimumNArgs(1),
+		ValidArgsFunction: completeJob(a, 0),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			format, err := export.ParseFormat(a.output)
 			if !cmd.Flags().Changed("output") {
@@ -76,14 +84,17 @@ before it, unless --raw is given. For the table of another job, write --data-onl
 			if err != nil {
 				return usagef("%w", err)
 			}
-			return runResults(cmd.Context(), a, args[0], format, o)
+			o.hasSeveralJobs = len(args) > 1
+			return runResults(cmd.Context(), a, args, format, o)
 		},
 	}
-	a.outputFlag(c, "table", "table, json, yaml, csv, tsv, jsonl, parquet or xlsx")
+	a.outputFlag(c, "table", "table, json, yaml, csv, tsv, jsonl, parquet, xlsx, markdown or latex")
 	f := c.Flags()
 	f.StringVarP(&o.file, "file", "f", "", "write to this `file` or s3:// URL instead of stdout")
 	f.StringVar(&o.sort, "sort", "index", "sort by these `columns`, descending with - before one; metric: best first, without tasks that have no value")
 	o.addFlags(f)
+	f.BoolVar(&o.merge, "merge", false, "with --by, average the rows of different jobs together; a reused result counts once")
+	f.StringSliceVar(&o.columns, "columns", nil, "write only these `columns`; with --by, the values to average or to draw")
 	f.StringVar(&o.plot, "plot", "", "draw the metric, or the column of --sort, into this SVG `file` instead of writing rows")
 	f.StringVar(&o.chart, "chart", "", "with --plot, draw only this `kind` of chart: metric, scatter or parallel")
 	completeWords(c, "chart", "metric, scatter or parallel")
@@ -96,7 +107,7 @@ before it, unless --raw is given. For the table of another job, write --data-onl
 	f.BoolVar(&o.dataOnly, "data-only", false, "write only parameters and reported values, without index, state and times")
 	f.BoolVar(&o.raw, "raw", false, "write cells of CSV and TSV as they are, also those that look like formulas")
 	c.MarkFlagsMutuallyExclusive("records", "tasks")
-	for _, other := range []string{"records", "tasks", "dirs", "plot"} {
+	for _, other := range []string{"records", "tasks", "dirs"} {
 		c.MarkFlagsMutuallyExclusive("history", other)
 	}
 	c.MarkFlagsMutuallyExclusive("plot", "file")
@@ -143,122 +154,134 @@ func toTerminal(out io.Writer, path string) bool {
 	return f != nil && isatty.IsTerminal(f.Fd())
 }
 
-func runResults(ctx context.Context, a *app, name string, format export.Format, o resultsOptions) error {
-	if o.records && o.dirs {
+// checkResultsOptions refuses the flags that do not go together.
+func checkResultsOptions(o resultsOptions) error {
+	isGrouped := len(o.by) > 0
+	isPlot := o.plot != ""
+	switch {
+	case o.records && o.dirs:
 		return usagef("directories belong to tasks, not to records: use --dirs without --records")
-	}
-	if o.chart != "" && o.plot == "" {
+	case o.chart != "" && !isPlot:
 		return usagef("--chart needs --plot FILE")
-	}
-	if o.plot != "" && !strings.EqualFold(filepath.Ext(o.plot), ".svg") {
+	case isPlot && !strings.EqualFold(filepath.Ext(o.plot), ".svg"):
 		return usagef("--plot %q: the picture is SVG, so the name must end in .svg", o.plot)
+	case o.merge && !isGrouped:
+		return usagef("--merge needs --by")
+	case !isPlot:
+		return nil
+	case o.history && !isGrouped:
+		return usagef("--history --plot draws mean curves and needs --by, as in --by rate; without --history, --plot draws the curve of each task")
+	case o.chart != "" && (o.history || len(o.columns) > 0):
+		return usagef("--chart does not go with --history or --columns, which draw one kind of chart")
+	case len(o.columns) > 0 && !isGrouped:
+		return usagef("--plot takes --columns only with --by; otherwise name the value to draw with --sort")
+	case len(o.columns) > plot.MaxPanels:
+		return usagef("--columns: a picture has at most %d values", plot.MaxPanels)
 	}
-	req := &volleyv1.ListResultsRequest{Limit: o.limit, Order: volleyv1.ResultOrder_RESULT_ORDER_INDEX, WithScoreStep: true}
-	if o.sort == "metric" && len(o.by) == 0 && !o.history {
-		req.Order = volleyv1.ResultOrder_RESULT_ORDER_METRIC
-	}
-	if o.failed {
-		req.States = []volleyv1.JobState{volleyv1.JobState_JOB_STATE_FAILED}
-	}
-	if format == export.Table && (o.limit == 0 || o.limit > export.MaxTableRows) {
-		req.Limit = export.MaxTableRows + 1 // one more, to know that there are more
+	return nil
+}
+
+func runResults(ctx context.Context, a *app, names []string, format export.Format, o resultsOptions) error {
+	if err := checkResultsOptions(o); err != nil {
+		return err
 	}
 	if format.IsBinary() && toTerminal(a.out, o.file) {
 		return usagef("-o %s is not text: name a file for it with --file, or use a pipe", format)
 	}
 	return a.withSession(ctx, func(s *session) error {
-		// Read the job's state before the rows: tasks that end meanwhile may be missing from them.
-		d, err := describeWholeJob(ctx, a, s, "results", name)
+		jobs, err := openResultsOfJobs(ctx, a, s, names, format, o)
 		if err != nil {
 			return err
 		}
-		if err := checkMayRead(d.Job); err != nil {
-			return err
+		if o.plot != "" {
+			return plotResults(ctx, a, s, jobs, o)
 		}
-		kind, err := rowKind(o, d)
-		if err != nil {
-			return err
-		}
-		req.JobId, req.Records = d.Job.Id, kind != export.Tasks
-		var info export.Info
-		var parts splitTasks
-		opts := export.Options{Rows: kind, Dirs: o.dirs, DataOnly: o.dataOnly, Raw: o.raw, FileName: o.file}
-		limit, needsTable := req.Limit, o.needsTable() || o.plot != "" || o.history && o.sort != "index"
-		inParts := newPartResults(s, d, kind, format, o)
-		if inParts != nil && req.Order == volleyv1.ResultOrder_RESULT_ORDER_METRIC { // the coordinator knows no values
-			req.Order, needsTable = volleyv1.ResultOrder_RESULT_ORDER_INDEX, true
-		}
-		if needsTable {
-			req.Limit = 0
-		}
-		rows := query.WithScores(s.Results(ctx, req), d.Job.GetMetric())
-		if inParts != nil {
-			rows = inParts.readRows(ctx, s, req, needsTable)
-		}
-		if d.Job.Flow {
-			rows = firstN(stepResults(ctx, s, req), int(req.Limit), nil)
-		}
-		if o.history { // like records, steps have no times and exit codes
-			rows, opts.Rows, opts.NoError = historyRows(ctx, a, s, req), export.Records, true
-		}
-		if o.dirs {
-			rows = parts.watch(d, withWorkdirs(ctx, s, d, rows))
-		}
-		if needsTable {
-			t, err := o.loadTable(a, rows, opts.Rows, d.Job.GetMetric())
-			if err != nil {
-				return err
-			}
-			defer t.Close()
-			if o.plot != "" {
-				return writePlot(ctx, a, s, d.Job, t, o)
-			}
-			t.Limit(limit)
-			// Groups have no index and state. An empty table has no other columns.
-			rows, opts.DataOnly = t.Results(), (o.dataOnly || len(o.by) > 0) && t.Len() > 0
-		}
-		write := func(w io.Writer) error {
-			if o.file == "" {
-				opts.Style, opts.Width = a.outStyle(), a.width(a.out)
-			}
-			if inParts != nil && inParts.keepsTypes {
-				info, err = partrows.WriteParquet(ctx, w, inParts.table, rows, opts.DataOnly)
-				return err
-			}
-			info, err = export.Write(w, format, rows, opts)
-			return err
-		}
-		if o.file == "" {
-			err = write(a.out)
-		} else {
-			err = outfile.WriteOrUpload(ctx, o.file, write)
-		}
+		info, err := writeResults(ctx, a, jobs, format, o)
 		if errors.Is(err, outfile.ErrDirectory) {
 			return usagef("--file %w; name a file in it", err)
 		}
 		if err != nil {
 			return err
 		}
-		if j := d.Job; !client.Terminal(j.State) && !o.history {
-			ended, total, noun := countEnded(j, req.Records)
-			fmt.Fprintf(a.err, "job %s has not ended: these are results of %s of %s so far\n", j.Id, render.Count(ended), render.Plural(total, noun))
-			if j.GetRecords() != nil && s.LacksWorker() {
-				fmt.Fprintln(a.err, "if its run was killed, more may appear at the next `volley run`: the worker keeps the rows that it had not yet reported")
-			}
+		for _, j := range jobs {
+			j.noteMissingRows(ctx, a.err, s, format, o)
 		}
-		if req.Order == volleyv1.ResultOrder_RESULT_ORDER_METRIC && !o.failed {
-			warnUnranked(ctx, a.err, s, d.Job, req.Records)
-		}
-		if format == export.Table && !o.records && !o.tasks && !o.dirs && hasShardsWithoutRows(d) {
-			fmt.Fprintln(a.err, "these are shards: no task has reported rows, which are lines of JSON in results.jsonl; --records lists the records")
-		}
-		parts.warn(a.err, d.Job)
 		noteChangesOfExport(a.err, info)
 		if o.file != "" {
 			fmt.Fprintf(a.err, "%s in %s\n", render.Plural(info.Rows, "row"), o.file)
 		}
 		return nil
 	})
+}
+
+// writeResults writes the rows that the options ask for, to stdout or to the file.
+func writeResults(ctx context.Context, a *app, jobs []*jobResults, format export.Format, o resultsOptions) (info export.Info, err error) {
+	first := jobs[0]
+	opts := export.Options{Rows: commonRowKind(jobs), Dirs: o.dirs, DataOnly: o.dataOnly, NoError: o.history, Raw: o.raw, FileName: o.file}
+	rows := first.rows
+	var t *query.Table
+	if first.isQueried || o.hasSeveralJobs || len(o.columns) > 0 {
+		if t, err = queryResults(a, jobs, o, rowLimit(format, o)); err != nil {
+			return info, err
+		}
+		defer t.Close()
+		rows = t.Results()
+		// Groups have no index and state. An empty table has no other columns.
+		opts.DataOnly = (o.dataOnly || len(o.by) > 0 || len(o.columns) > 0) && t.Len() > 0
+		opts.Dirs = o.dirs && len(o.columns) == 0
+	}
+	write := func(w io.Writer) (err error) {
+		switch {
+		case format.IsMarkup() && len(o.by) > 0:
+			info, err = query.WriteGroups(w, format, t, o.file)
+		case first.inParts != nil && first.inParts.keepsTypes:
+			info, err = partrows.WriteParquet(ctx, w, first.inParts.table, rows, opts.DataOnly)
+		default:
+			info, err = export.Write(w, format, rows, opts)
+		}
+		return err
+	}
+	if o.file == "" {
+		opts.Style = a.outStyle()
+		opts.Width = a.width(a.out)
+		err = write(a.out)
+	} else {
+		err = outfile.WriteOrUpload(ctx, o.file, write)
+	}
+	return info, err
+}
+
+// rowLimit is how many rows are written; 0: all.
+func rowLimit(format export.Format, o resultsOptions) uint64 {
+	isTable := format == export.Table || format.IsMarkup()
+	if isTable && (o.limit == 0 || o.limit > export.MaxTableRows) {
+		return export.MaxTableRows + 1 // one more, to know that there are more
+	}
+	return o.limit
+}
+
+// queryResults returns the first rows that the options ask for, with their columns. The table must be closed.
+func queryResults(a *app, jobs []*jobResults, o resultsOptions, limit uint64) (*query.Table, error) {
+	t, err := loadResults(jobs)
+	if err != nil {
+		return nil, err
+	}
+	if !jobs[0].isQueried {
+		o.sort = "index" // the coordinator has sorted
+	}
+	if t, err = o.applyQuery(a, t); err != nil {
+		return nil, err
+	}
+	t.Limit(limit)
+	if len(o.columns) == 0 {
+		return t, nil
+	}
+	defer t.Close()
+	selected, err := query.SelectColumns(t, o.columns)
+	if err != nil {
+		return nil, fmt.Errorf("--columns: %w", err)
+	}
+	return selected, nil
 }
 
 // noteChangesOfExport says where the output is not simply the rows.

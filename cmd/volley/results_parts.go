@@ -28,7 +28,8 @@ func newPartResults(s *session, d *volleyv1.JobDetail, kind export.RowKind, form
 		return nil
 	}
 	isCompressed := slices.Contains([]string{".gz", ".zst"}, strings.ToLower(filepath.Ext(o.file)))
-	return &partResults{table: t, options: o, keepsTypes: format == export.Parquet && len(o.by) == 0 && !isCompressed}
+	keepsColumns := len(o.by) == 0 && len(o.columns) == 0 && !o.hasSeveralJobs
+	return &partResults{table: t, options: o, keepsTypes: format == export.Parquet && keepsColumns && !isCompressed}
 }
 
 // listRows answers a request with an entry for each row, in the order of the records. The entries have no values yet.

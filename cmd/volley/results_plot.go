@@ -4,7 +4,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -27,39 +26,84 @@ const (
 	maxCurves  = 200
 )
 
-// writePlot draws the rows of t. The value that is drawn is the one that they are sorted by, or else the job's metric.
-func writePlot(ctx context.Context, a *app, s *session, job *volleyv1.Job, t *query.Table, o resultsOptions) error {
+// plotResults draws the picture that fits the options.
+func plotResults(ctx context.Context, a *app, s *session, jobs []*jobResults, o resultsOptions) error {
+	if o.history {
+		return plotMeanCurves(a, jobs, o)
+	}
+	t, err := loadResults(jobs)
+	if err != nil {
+		return err
+	}
+	if t, err = o.applyQuery(a, t); err != nil {
+		return err
+	}
+	defer t.Close()
+	// Against single parameters, the groups of different jobs would lie on top of each other.
+	comparesGroups := len(o.by) > 0 && (o.hasSeveralJobs || len(o.columns) > 0)
+	if comparesGroups && o.chart == "" {
+		return plotErrorBars(a, t, o)
+	}
+	return plotSweep(ctx, a, s, jobs, t, o)
+}
+
+// plotSweep draws the rows of t. The value that is drawn is the one that they are sorted by, or else the job's metric.
+func plotSweep(ctx context.Context, a *app, s *session, jobs []*jobResults, t *query.Table, o resultsOptions) error {
 	key, _, _ := strings.Cut(o.sort, ",")
 	if key == "index" {
 		key = query.MetricName
 	}
 	column, _, err := t.SortColumn(key)
 	if err != nil {
-		return errors.New("--plot: the job has no `metric`: name the value to draw, as in --sort loss or --sort -accuracy")
+		return errNothingToPlot(o)
+	}
+	if key == query.MetricName {
+		if err := t.LeadScoreGroups(); err != nil {
+			return err
+		}
 	}
 	if err := t.Sort(key); err != nil {
 		return err
 	}
 	t.Limit(o.limit)
-	sweep, indexes, err := sweepOfTable(t, column)
+	sweep, tasks, err := sweepOfTable(t, column)
 	if err != nil {
 		return err
 	}
-	sweep.Chart, sweep.Title = o.chart, fmt.Sprintf("%s (job %s)", job.GetName(), job.GetId())
-	if len(o.by) == 0 && job.GetRecords() == nil {
-		if err := addCurves(ctx, s, job, sweep, indexes); err != nil {
+	var titles []string
+	for _, j := range jobs {
+		titles = append(titles, fmt.Sprintf("%s (job %s)", j.detail.Job.GetName(), j.detail.Job.GetId()))
+	}
+	sweep.Chart = o.chart
+	sweep.Title = strings.Join(titles, ", ")
+	if len(o.by) == 0 {
+		if err := addCurves(ctx, s, sweep, tasks); err != nil {
 			return err
 		}
 	}
 	if err := outfile.Write(o.plot, func(w io.Writer) error { return plot.Write(w, sweep) }); err != nil {
 		return err
 	}
-	fmt.Fprintf(a.err, "%s of %s drawn in %s\n", render.Count(len(indexes)), render.Plural(t.Len(), "row"), o.plot)
+	fmt.Fprintf(a.err, "%s of %s drawn in %s\n", render.Count(len(tasks)), render.Plural(t.Len(), "row"), o.plot)
 	return nil
 }
 
-// sweepOfTable returns the rows that have a number in column, and their indexes. Of too many it takes every nth.
-func sweepOfTable(t *query.Table, column *query.Column) (sweep plot.Sweep, indexes []uint64, err error) {
+func errNothingToPlot(o resultsOptions) error {
+	problem := "the job has no `metric`"
+	if o.hasSeveralJobs {
+		problem = "the jobs have no `metric` in common"
+	}
+	return fmt.Errorf("--plot: %s: name the value to draw, as in --sort loss or --sort -accuracy", problem)
+}
+
+// plottedTask is the task behind a trial.
+type plottedTask struct {
+	job   *volleyv1.Job
+	index uint64
+}
+
+// sweepOfTable returns the rows that have a number in column, and their tasks. Of too many it takes every nth.
+func sweepOfTable(t *query.Table, column *query.Column) (sweep plot.Sweep, tasks []plottedTask, err error) {
 	sweep.Metric = column.Name()
 	params := t.Params()
 	for _, p := range params {
@@ -85,19 +129,23 @@ func sweepOfTable(t *query.Table, column *query.Column) (sweep plot.Sweep, index
 		if len(params) == 0 {
 			trial.Params = []string{fmt.Sprint(row.GetIndex())}
 		}
-		sweep.Trials, indexes = append(sweep.Trials, trial), append(indexes, row.GetIndex())
+		sweep.Trials = append(sweep.Trials, trial)
+		tasks = append(tasks, plottedTask{t.JobOf(row), row.GetIndex()})
 	}
-	if len(indexes) == 0 {
+	if len(tasks) == 0 {
 		return sweep, nil, fmt.Errorf("--plot: no row has a number for %s", render.Clean(sweep.Metric))
 	}
-	return sweep, indexes, nil
+	return sweep, tasks, nil
 }
 
-// addCurves gives trials the history of the value that is drawn. indexes has the task of each.
-func addCurves(ctx context.Context, s *session, job *volleyv1.Job, sweep plot.Sweep, indexes []uint64) error {
+// addCurves gives trials the history of the value that is drawn. tasks has the task of each.
+func addCurves(ctx context.Context, s *session, sweep plot.Sweep, tasks []plottedTask) error {
 	const maxValues = 300
-	for i := 0; i < len(indexes); i += 1 + (len(indexes)-1)/maxCurves {
-		for h, err := range s.Histories(ctx, &volleyv1.ListHistoriesRequest{JobId: client.ChildRef(job, indexes[i]).String(), MaxValues: maxValues}) {
+	for i := 0; i < len(tasks); i += 1 + (len(tasks)-1)/maxCurves {
+		if tasks[i].job.GetRecords() != nil { // a map has no histories
+			continue
+		}
+		for h, err := range s.Histories(ctx, &volleyv1.ListHistoriesRequest{JobId: client.ChildRef(tasks[i].job, tasks[i].index).String(), MaxValues: maxValues}) {
 			if err != nil && status.Code(err) != codes.Unimplemented { // an older coordinator has no histories
 				return err
 			}

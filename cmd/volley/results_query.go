@@ -18,6 +18,8 @@ import (
 type queryOptions struct {
 	where string
 	by    []string
+	// merge is query.Grouping.MergesJobs.
+	merge bool
 	// sort has keys of query.Table.Sort, with commas between them.
 	sort string
 }
@@ -38,6 +40,15 @@ func (o *queryOptions) loadTable(a *app, rows iter.Seq2[*volleyv1.Child, error],
 	if err != nil {
 		return nil, err
 	}
+	return o.applyQuery(a, t)
+}
+
+func (o *queryOptions) grouping() query.Grouping {
+	return query.Grouping{By: o.by, MergesJobs: o.merge}
+}
+
+// applyQuery is loadTable for rows that are loaded. It closes t unless it returns it.
+func (o *queryOptions) applyQuery(a *app, t *query.Table) (_ *query.Table, err error) {
 	if err := applyWhere(a, t, o.where); err != nil {
 		t.Close()
 		return nil, err
@@ -48,10 +59,10 @@ func (o *queryOptions) loadTable(a *app, rows iter.Seq2[*volleyv1.Child, error],
 	}
 	if len(o.by) > 0 {
 		defer t.Close()
-		if t, err = query.GroupBy(t, o.by); err != nil {
+		if t, err = o.grouping().Apply(t); err != nil {
 			return nil, fmt.Errorf("--by: %w", err)
 		}
-		if keys == nil && metric != nil {
+		if keys == nil && t.HasMetric() {
 			keys = []string{query.MetricName}
 		}
 	}
