@@ -114,6 +114,8 @@ func (p *jobListPage) parsePeriod(req *volleyv1.ListJobsRequest) error {
 
 func (p *jobListPage) State() string { return strings.ToLower(p.Query("state")) }
 
+func (*jobListPage) IsComparable(j *volleyv1.Job) bool { return isComparable(j) }
+
 func (*jobListPage) TimeZone() string { return time.Now().Format("MST") }
 
 func (p *jobListPage) IsFiltered() bool {

@@ -66,10 +66,15 @@ func (q resultQuery) rowKind() export.RowKind {
 	return export.RecordTasks
 }
 
+// errTooManyRows takes the ids of the jobs, with spaces between them.
+func errTooManyRows(r *request, maxRows uint64, jobs string) error {
+	return queryError{errors.New(r.T("The console reads at most %s rows and %s for this. Use volley results %s.",
+		render.Count(maxRows), render.Bytes(int64(maxQueriedBytes)), jobs))}
+}
+
 // listRows ends with a queryError beyond the limits: at once, if the job's size tells.
 func (q resultQuery) listRows(yield func(*volleyv1.Child, error) bool) {
-	tooLarge := queryError{errors.New(q.T("The console reads at most %s rows and %s for this. Use volley results %s.",
-		render.Count(q.maxRows), render.Bytes(int64(maxQueriedBytes)), q.Job.GetId()))}
+	tooLarge := errTooManyRows(q.request, q.maxRows, q.Job.GetId())
 	req := &volleyv1.ListResultsRequest{JobId: q.Job.GetId(), Records: q.Job.GetRecords() != nil, WithScoreStep: true}
 	if q.Query("failed") != "" {
 		req.States = []volleyv1.JobState{volleyv1.JobState_JOB_STATE_FAILED}
@@ -85,7 +90,7 @@ func (q resultQuery) listRows(yield func(*volleyv1.Child, error) bool) {
 	for row, err := range rows {
 		count, size = count+1, size+len(row.GetParams())+len(row.GetOutput())
 		if err != nil || count > q.maxRows || size > maxQueriedBytes {
-			yield(nil, cmp.Or[error](err, tooLarge))
+			yield(nil, cmp.Or(err, tooLarge))
 			return
 		}
 		row.ScoreGroup = nil // its mean includes the tasks that a filter leaves out
@@ -98,18 +103,29 @@ func (q resultQuery) listRows(yield func(*volleyv1.Child, error) bool) {
 // loadTable returns the rows that the parameter "where" keeps. metric may be nil. The table must be closed.
 func (q resultQuery) loadTable(metric *volleyv1.Metric) (*query.Table, error) {
 	table, err := query.Load(q.listRows, q.rowKind(), metric)
-	if err != nil || q.Query("where") == "" {
-		return table, err
-	}
-	hint, err := table.Where(q.Query("where"))
-	if err == nil && hint == "" {
-		return table, nil
-	}
-	table.Close()
 	if err != nil {
-		hint = strings.Replace(err.Error(), "--where", q.T("Filter"), 1)
+		return nil, err
 	}
-	return nil, queryError{errors.New(hint)}
+	if err := applyFilter(q.request, table); err != nil {
+		table.Close()
+		return nil, err
+	}
+	return table, nil
+}
+
+// applyFilter keeps the rows of which the parameter "where" is true. It returns a queryError if there is none.
+func applyFilter(r *request, table *query.Table) error {
+	if r.Query("where") == "" {
+		return nil
+	}
+	hint, err := table.Where(r.Query("where"))
+	if err != nil {
+		hint = strings.Replace(err.Error(), "--where", r.T("Filter"), 1)
+	}
+	if hint == "" {
+		return nil
+	}
+	return queryError{errors.New(hint)}
 }
 
 // averageOver makes one row of the tasks that differ only in some parameters. by has the other parameters.

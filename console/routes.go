@@ -16,6 +16,8 @@ func (s *Server) addRoutes() {
 	s.handlePage("jobs/{job}/rows", readRows)
 	s.handlePage("jobs/{job}/gallery", readGallery)
 	s.handleFile("jobs/{job}/results.csv", writeResultsCSV)
+	s.handlePage("jobs/compare", readComparison)
+	s.handleFile("comparison/{file}", writeComparison)
 	s.handlePage("jobs/{job}/tasks/{task}", s.readTask)
 	s.handleAction("jobs/{job}/tasks/{task}/rerun", rerunTask)
 	s.handleFile("jobs/{job}/tasks/{task}/log/{stream}", writeLog)

@@ -30,6 +30,21 @@ def compare_means(page: Page) -> None:
     assert means == {"steady": 4, "noisy": 5}, means
 
 
+def compare_jobs(page: Page, sweep: str) -> None:
+    page.get_by_role("checkbox", name=f"Compare job {sweep}", exact=True).check()
+    page.evaluate("updatePage()")  # which must keep the tick
+    page.get_by_role("button", name="Compare ticked jobs").click()
+    page.wait_for_url(re.compile("jobs/compare"))
+    expect(page.locator("#means")).to_contain_text("4.0 ± 1.4")
+    check_width(page)
+    page.get_by_role("checkbox", name="opt").click()
+    page.wait_for_url(re.compile("where="))
+    expect(page.locator("#means tbody tr")).to_have_count(1)
+    page.goto(page.locator("#share code").first.inner_text())
+    page.wait_for_url(re.compile(r"\d/\w+/jobs/compare"))
+    expect(page.locator("#means tbody")).to_contain_text("7 of 8")
+
+
 def browse_gallery(page: Page) -> None:
     page.locator("[name=label]").select_option("<犬>")
     page.wait_for_url(re.compile("label=%3C"))
@@ -76,6 +91,8 @@ def main() -> None:
         root = page.url
         page.goto(f"{root}jobs/{sweep}/sweep?metric=loss")
         compare_means(page)
+        page.goto(f"{root}jobs?user=nora")
+        compare_jobs(page, sweep)
         page.goto(f"{root}jobs/{images}/gallery")
         browse_gallery(page)
         page.goto(root + schedule)
