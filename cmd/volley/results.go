@@ -227,7 +227,8 @@ func writeResults(ctx context.Context, a *app, jobs []*jobResults, format export
 		defer t.Close()
 		rows = t.Results()
 		// Groups have no index and state. An empty table has no other columns.
-		opts.DataOnly = (o.dataOnly || len(o.by) > 0 || len(o.columns) > 0) && t.Len() > 0
+		hasOnlyData := o.dataOnly || len(o.by) > 0 || len(o.columns) > 0
+		opts.DataOnly = hasOnlyData && t.Len() > 0
 		opts.Dirs = o.dirs && len(o.columns) == 0
 	}
 	write := func(w io.Writer) (err error) {

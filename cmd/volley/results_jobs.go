@@ -78,7 +78,8 @@ func openJobResults(ctx context.Context, a *app, s *session, d *volleyv1.JobDeta
 	// The coordinator ranks the tasks of one job, if it has their values.
 	isRanked := o.sort == query.MetricName && len(o.by) == 0
 	coordinatorRanks := j.inParts == nil && !o.history && !o.hasSeveralJobs
-	j.isQueried = o.needsTable() || o.plot != "" || (isRanked && !coordinatorRanks)
+	isRankedHere := isRanked && !coordinatorRanks
+	j.isQueried = o.needsTable() || o.plot != "" || isRankedHere
 	j.req = &volleyv1.ListResultsRequest{JobId: d.Job.Id, Records: kind != export.Tasks, Order: volleyv1.ResultOrder_RESULT_ORDER_INDEX, WithScoreStep: true}
 	if isRanked && coordinatorRanks {
 		j.req.Order = volleyv1.ResultOrder_RESULT_ORDER_METRIC

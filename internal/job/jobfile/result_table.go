@@ -53,11 +53,12 @@ func readResultTable(d *decoder, n *node, path string, s jobSpec) {
 	if readFields(d, n, path, resultTableFields, s.Results) {
 		requireKeys(d, n, path, resultTableFields, "to")
 	}
-	switch named, err := export.FormatOfFile(strings.TrimRight(s.Results.To, "/")); {
+	named, _ := export.FormatOfFile(strings.TrimRight(s.Results.To, "/")) // after an error it is none of the formats
+	switch {
 	case s.Results.Format != "":
 	case named == export.JSONL:
 		s.Results.Format = string(export.JSONL)
-	case named.IsMarkup(), err == nil && (named == export.Table || named == export.Parquet):
+	case named == export.Table, named == export.Parquet, named.IsMarkup():
 		s.Results.Format = string(export.Parquet)
 	default:
 		d.errorf(n.get("to"), path+".to", "for one file in another format, use `volley results JOB --file FILE`", "%s.to is a folder of Parquet or JSON lines", path)
