@@ -21,7 +21,7 @@ import (
 const (
 	maxComparedJobs = 20
 	// usualColumns is how many values a comparison shows until the user chooses.
-	usualColumns = 4
+	usualColumns = 5
 	// Curves are read of up to maxCurveTasks, with about maxCurveRows values of all tasks together.
 	maxCurveTasks = 2000
 	maxCurveRows  = 50_000
@@ -159,11 +159,24 @@ func (c *comparison) loadGroups() (*query.Table, error) {
 	c.Values = groups.AveragedNames()
 	c.Columns = slices.DeleteFunc(slices.Clone(c.Values), func(name string) bool { return !slices.Contains(c.URL.Query()["column"], name) })
 	if len(c.Columns) == 0 {
-		metrics := groups.MetricNames()
-		others := slices.DeleteFunc(slices.Clone(c.Values), func(name string) bool { return slices.Contains(metrics, name) })
-		c.Columns = firstRows(slices.Concat(metrics, others), max(usualColumns, len(metrics)))
+		c.Columns = chooseUsualColumns(c.Values, groups.MetricNames())
 	}
 	return query.SelectColumns(groups, c.Columns)
+}
+
+// chooseUsualColumns puts the values at the best step before the last ones, since only they belong beside a best score.
+func chooseUsualColumns(values, metrics []string) []string {
+	var atBest, others []string
+	for _, name := range values {
+		switch {
+		case slices.Contains(metrics, name):
+		case name == export.BestStepName, strings.HasSuffix(name, export.AtBestSuffix):
+			atBest = append(atBest, name)
+		default:
+			others = append(others, name)
+		}
+	}
+	return firstRows(slices.Concat(metrics, atBest, others), max(usualColumns, len(metrics)))
 }
 
 // readCurves averages the histories of the tasks that the filter keeps.

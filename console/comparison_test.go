@@ -51,3 +51,10 @@ func TestSweepsAreCompared(t *testing.T) {
 	checkStatuses(u, http.MethodGet, http.StatusBadRequest, "comparison/results.md", "comparison/results.svg"+jobs+"&where=(", "jobs/compare?"+strings.Repeat("job=1&", maxComparedJobs+1))
 	checkStatuses(sharedCluster.signIn(t, pki.Submitter, "colleague"), http.MethodGet, http.StatusForbidden, append(downloads, "jobs/compare?job="+first)...)
 }
+
+func TestComparisonPrefersValuesAtTheBestStep(t *testing.T) {
+	got := chooseUsualColumns(strings.Fields("loss loss_score acc time best_step acc_at_best"), []string{"loss_score"})
+	if want := "loss_score best_step acc_at_best loss acc"; strings.Join(got, " ") != want {
+		t.Errorf("got %q, want %s", got, want)
+	}
+}
