@@ -33,6 +33,7 @@ import (
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/job/fields"
 	"github.com/volley-batch/volley/internal/job/inputtree"
+	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -892,7 +893,17 @@ func (c *Client) Resolve(ctx context.Context, s string) (Ref, error) {
 		ref.ID = jobs[0].GetJob().GetId()
 		return ref, nil
 	}
-	return Ref{}, &Error{Kind: NotFound, Msg: fmt.Sprintf("there is no job %q: `volley ls` lists them", ref.ID)}
+	return Ref{}, c.explainMissingJob(ctx, ref.ID, fmt.Sprintf("%s %q: `volley ls` lists them", why.NoJob, ref.ID))
+}
+
+// explainMissingJob returns the error for a job that Describe has left out. It has the given message unless the job has
+// aged, which only a call for a single job tells.
+func (c *Client) explainMissingJob(ctx context.Context, id, message string) error {
+	_, err := c.jobs.ExplainJob(ctx, &volleyv1.ExplainJobRequest{JobId: id})
+	if s := status.Convert(err); s.Code() == codes.NotFound && !strings.HasPrefix(s.Message(), why.NoJob) {
+		return &Error{Kind: NotFound, Msg: s.Message(), Err: ErrAged}
+	}
+	return &Error{Kind: NotFound, Msg: message}
 }
 
 func (c *Client) resolveRankOfTask(ctx context.Context, task, rank string) (Ref, error) {
@@ -1013,7 +1024,7 @@ func (c *Client) Job(ctx context.Context, ref Ref) (*volleyv1.JobDetail, error) 
 		}
 	}
 	if len(jobs) == 0 {
-		return nil, &Error{Kind: NotFound, Msg: "there is no job " + ref.String()}
+		return nil, c.explainMissingJob(ctx, ref.ID, why.NoJob+" "+ref.String())
 	}
 	return nil, &Error{Kind: NotFound, Msg: noSuchTask(jobs[0].GetJob(), ref)}
 }

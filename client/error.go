@@ -52,6 +52,9 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Err }
 
+// ErrAged is wrapped by the NotFound error of [Client.Resolve] and [Client.Job] for a job that has aged.
+var ErrAged = errors.New("the job has aged")
+
 // Kind returns the kind of an error, which may be wrapped. Errors from other
 // packages are Internal.
 func Kind(err error) ErrorKind {

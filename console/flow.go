@@ -81,6 +81,9 @@ func (p flowPage) RerunQuestion(s *volleyv1.StepStatus) string {
 	case volleyv1.StepState_STEP_STATE_SUCCEEDED:
 		sentences = append(sentences, p.T("It has succeeded, and does its work a second time."))
 	}
+	if p.Job.GetPinned() {
+		sentences = append(sentences, p.T("The flow is pinned, and this replaces its results."))
+	}
 	return strings.Join(sentences, "\n\n")
 }
 

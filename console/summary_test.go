@@ -61,6 +61,20 @@ func TestSkippedRecordsStandBesideSuccess(t *testing.T) {
 	u.get("jobs?name=lossy", "badge succeeded", "records skipped: 2")
 }
 
+func TestJobPagesTellHowLongAJobIsKept(t *testing.T) {
+	t.Parallel()
+	u := sharedCluster.signIn(t, pki.Submitter, "keeper")
+	id := u.run("{name: kept, steps: {a: {run: 'true'}}}")
+	u.get("jobs/"+id, "Kept until")
+	if err := u.client.SetPinned(t.Context(), id, true); err != nil {
+		t.Fatal(err)
+	}
+	if strings.Contains(u.get("jobs/"+id), "Kept until") {
+		t.Error("a pinned job has a date")
+	}
+	u.get("jobs/"+id+"/flow", "The flow is pinned, and this replaces its results.")
+}
+
 func TestUnknownReasonsStayAsTheyAre(t *testing.T) {
 	got := translateReason(compileReasons(japanese().catalog), "{1} has failed, the moon is full; exit code 2")
 	if want := "{1} が失敗しました, the moon is full; 終了コード 2"; got != want {

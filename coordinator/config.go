@@ -104,6 +104,8 @@ type Config struct {
 	ReturnGrace    time.Duration
 	KeepAge        time.Duration
 	KeepJobs       int
+	// KeepExperiments is that of engine.Options.
+	KeepExperiments bool
 	// EndFull makes a full disk stop the server, see journal.RaftConfig.
 	EndFull bool
 	// Moving reports progress, in bytes, while Open moves task results from the

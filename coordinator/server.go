@@ -215,7 +215,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	e := engine.Config{
 		Options: engine.Options{
 			WorkerLease: c.WorkerLease, ReconnectGrace: c.ReconnectGrace, ProbeGrace: c.ProbeGrace, ReturnGrace: c.ReturnGrace, AmongHosts: c.RunOnHost != nil,
-			KeepAge: c.KeepAge, KeepJobs: c.KeepJobs, SnapshotRecords: c.snapshotRecords,
+			KeepAge: c.KeepAge, KeepJobs: c.KeepJobs, KeepExperiments: c.KeepExperiments, SnapshotRecords: c.snapshotRecords,
 			Events: eventlog.NewWithFile(eventlog.DefaultCapacity, filepath.Join(c.DataDir, "events", "saved")),
 		},
 		Journal: log, ClusterID: cluster, Release: s.release,
@@ -251,6 +251,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	a.Engine, a.Events = s.engine, e.Events
 	a.LeaveNotifications, a.NotifyDir, a.Log = c.LeaveNotifications, c.NotifyDir, c.Logger
 	a.LeadingSince = s.engine.LeadingSince
+	a.AgeLimit = s.engine.AgeLimit()
 	if c.ExpectNoWorkers {
 		a.LeadingSince = func() time.Time { return time.Time{} }
 	}

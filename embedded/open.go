@@ -100,7 +100,7 @@ type Config struct {
 	FireSchedules bool
 
 	// KeepAge and KeepJobs are how long, and how many, jobs are kept after their end. Default:
-	// that of engine.Options.
+	// that of engine.Options, with KeepExperiments.
 	KeepAge  time.Duration
 	KeepJobs int
 

@@ -62,6 +62,7 @@ func startOwner(ctx context.Context, d directory, lock *dirlock.Lock, c Config) 
 		DataDir: d.path("coordinator"), Listen: listen, Socket: socket, Version: c.Version, Logger: c.Logger, Token: c.Token, EndFull: c.Listen == "", KeepAge: c.KeepAge, KeepJobs: c.KeepJobs, Moving: c.OnMigration,
 		HTTP: c.HTTP, HTTPCert: c.HTTPCert, HTTPKey: c.HTTPKey, StoredLogs: c.StoredLogs, HoldSchedules: !c.FireSchedules,
 		OpenWorkerStore: c.OpenWorkerStore, WorkerStoreDir: filepath.Join(d.path("worker"), saver.StoreDir), ExpectNoWorkers: !c.Worker && c.Listen == "",
+		KeepExperiments:    true,
 		WantedPools:        watchWantedPools(d, ep, &isOpen),
 		LocalNode:          workerDir(d.path("worker")),
 		LentDir:            d.path(lentDir),

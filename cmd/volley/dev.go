@@ -80,7 +80,7 @@ func runDev(ctx context.Context, a *app, listen, consoleAddr string, jobs int, f
 		}
 	}()
 	in, err := folder.Serve(ctx, opener(a), folder.ServerOptions{
-		Listen: listen, Token: token, HTTP: http.addr, HTTPCert: http.cert, HTTPKey: http.key, KeepAge: ended.age, KeepJobs: ended.givenJobs(),
+		Listen: listen, Token: token, HTTP: http.addr, HTTPCert: http.cert, HTTPKey: http.key, KeepAge: ended.givenAge(), KeepJobs: ended.givenJobs(),
 		Worker: folder.WorkerOptions{CPUMilli: int64(jobs) * 1000, MaxOutput: kept, Devices: devices, FakeGPUs: fake},
 	})
 	if err != nil {

@@ -63,8 +63,16 @@ func durationText(d time.Duration) string {
 type keepOptions struct {
 	age  time.Duration
 	jobs int
-	// jobsFlag is nil unless the flags were registered.
-	jobsFlag *pflag.Flag
+	// ageFlag and jobsFlag are nil unless the flags were registered.
+	ageFlag, jobsFlag *pflag.Flag
+}
+
+// givenAge returns --keep-age, or 0 if it was not given: in a folder, the default spares experiments.
+func (o *keepOptions) givenAge() time.Duration {
+	if o.ageFlag == nil || !o.ageFlag.Changed {
+		return 0
+	}
+	return o.age
 }
 
 // givenJobs returns --keep-jobs, or 0 if it was not given: the coordinator's default is no strict bound.
@@ -76,8 +84,9 @@ func (o *keepOptions) givenJobs() int {
 }
 
 func (o *keepOptions) register(f *pflag.FlagSet) {
-	durationFlag(f, &o.age, "keep-age", 30*24*time.Hour, "delete jobs and their output this long after they have ended, as in 12h or 90d")
+	durationFlag(f, &o.age, "keep-age", 30*24*time.Hour, "delete jobs and their output this long after they have ended, as in 12h or 90d; if not given, a .volley keeps the jobs that were started by hand and have a metric or outputs")
 	f.IntVar(&o.jobs, "keep-jobs", 10_000, "keep this many ended jobs, besides pinned ones and those that schedules need; the longest series go first; if not given, up to 100000 for a day after AWS Batch jobs have ended")
+	o.ageFlag = f.Lookup("keep-age")
 	o.jobsFlag = f.Lookup("keep-jobs")
 }
 

@@ -110,7 +110,7 @@ func showFlow(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) er
 	f.add("created", "%s", render.Time(job.GetCreatedAt()))
 	f.add("user", "%s", render.Clean(job.GetUser()))
 	f.add("cancelled by", "%s", render.Clean(job.GetCancelledBy()))
-	f.add("pinned", "%s", pinnedCell(job.GetPinned()))
+	addKeepFacts(&f, d.GetJob())
 	addOwnershipFacts(&f, d)
 	for _, dep := range d.GetDependsOn() {
 		f.add("depends on", "%s", dependencyText(dep))

@@ -22,7 +22,7 @@ func newUnpinCommand(a *app) *cobra.Command {
 	return setPinnedCommand(a, false, &cobra.Command{
 		Use:     "unpin JOB...",
 		Short:   "Let pinned jobs age and be deleted",
-		Long:    "Undo volley pin. A job that ended longer ago than --keep-age is then deleted at once.",
+		Long:    "Undo volley pin. A job that would have aged by now is then deleted at once.",
 		Example: "  volley unpin 17",
 	})
 }

@@ -20,7 +20,7 @@ import (
 )
 
 func newRerunCommand(a *app) *cobra.Command {
-	var all, failed bool
+	var all, failed, yes bool
 	var steps client.StepChoice
 	req := &volleyv1.RerunJobRequest{}
 	c := &cobra.Command{
@@ -30,6 +30,11 @@ func newRerunCommand(a *app) *cobra.Command {
 full number of attempts. Records of a map that were skipped are tried again by
 running the job file again. The job keeps its files and the digest of its image.
 JOB:INDEX runs one failed task again, unless tasks of the job were cancelled.
+
+New results replace the old ones, and tasks use the packages that are installed now.
+rerun names the packages that have changed since the submit. Before it replaces results
+of a pinned job it warns, and asks if it runs on a terminal. To repeat a result and
+keep it, use volley get JOB:INDEX --source --to DIR.
 
 A flow continues with the steps that fail it and those that follow them, unless
 --from, --only or --skip choose otherwise. Its other steps may still be running.
@@ -48,27 +53,31 @@ waits for the schedule's other runs, unless the schedule has overlap: all.`,
 				return usagef("--failed=false leaves nothing to run again; --all means all tasks")
 			}
 			req.FailedOnly, req.From, req.Only, req.Skip = !all, steps.From, steps.Only, steps.Skip
-			return runRerun(cmd.Context(), a, args[0], req)
+			return runRerun(cmd.Context(), a, args[0], req, yes)
 		},
 	}
 	c.Flags().BoolVar(&all, "all", false, "run all tasks again")
 	c.Flags().BoolVar(&failed, "failed", true, "run the failed and cancelled tasks again")
 	c.Flags().BoolVar(&req.Newest, "newest", false, "continue the run of a schedule with the code and secrets that the schedule has now")
 	c.Flags().BoolVar(&req.IgnoreOverlap, "ignore-overlap", false, "do not wait for other runs of the schedule")
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "replace the results of a pinned job without asking")
 	registerStepFlags(c, &steps)
 	return c
 }
 
-func runRerun(ctx context.Context, a *app, name string, req *volleyv1.RerunJobRequest) error {
+func runRerun(ctx context.Context, a *app, name string, req *volleyv1.RerunJobRequest, yes bool) error {
 	return a.withSession(ctx, func(s *session) error {
 		ref, err := resolveJob(ctx, s, a.err, name)
-		if err == nil {
-			err = s.PlaceForJob(ctx, ref.ID, true)
-		}
 		if err != nil {
 			return err
 		}
 		req.JobId = ref.String()
+		if err := confirmRerun(ctx, a, s, ref.ID, req, yes); err != nil {
+			return err
+		}
+		if err := s.PlaceForJob(ctx, ref.ID, true); err != nil {
+			return err
+		}
 		answer, err := s.RerunJob(ctx, req)
 		if err != nil {
 			return err

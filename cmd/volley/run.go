@@ -216,7 +216,7 @@ func newRunner(a *app, o runOptions, interrupt func()) (*runner, error) {
 	launcher.Observer.OnSupersede = func(old launch.Superseded) { printSuperseded(r.messages, old) }
 	launcher.Observer.OnPoolTrial = r.showPoolTrial
 	r.launch = launcher.New(launch.Request{
-		Source: from, On: o.on, Yes: o.yes, Worker: worker, KeepAge: o.keep.age, KeepJobs: o.keep.givenJobs(), Script: a.script.forLaunch(),
+		Source: from, On: o.on, Yes: o.yes, Worker: worker, KeepAge: o.keep.givenAge(), KeepJobs: o.keep.givenJobs(), Script: a.script.forLaunch(),
 	})
 	return r, nil
 }
@@ -412,6 +412,9 @@ func (r *runner) followToEnd(ctx context.Context, started launch.Started) (resub
 	ctx = context.WithoutCancel(ctx)
 	if err := errors.Join(r.printResult(ctx, job), restoreErr); err != nil {
 		return false, err
+	}
+	if r.options.keep.givenAge() == 0 { // with it all jobs age, for as long as this command runs
+		warnOfKeptSpace(ctx, r.app, r.session)
 	}
 	if !r.options.from.IsFile() && !r.job.Array && !job.MultiNode {
 		return false, commandExitError(ctx, r.session, job)
@@ -636,6 +639,7 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 	if job.GetFlow() {
 		flow, err := printFlow(ctx, r.app, r.session, r.messages, job.Id, dropCopyWarnings)
 		if err == nil {
+			printAgeingDate(r.messages, job, r.job.Spec)
 			_, err = fmt.Fprintf(r.messages, "\nnext: %s\n", nextFlowCommands(flow, r.job.Reuses() && r.options.from.Steps.IsZero()))
 		}
 		return err
@@ -650,6 +654,7 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 	if err := progress.Summary(r.messages, report); err != nil {
 		return err
 	}
+	printAgeingDate(r.messages, job, r.job.Spec)
 	_, err := fmt.Fprintf(r.messages, "\nnext: %s\n", strings.Join(nextCommands(report), " · "))
 	return err
 }

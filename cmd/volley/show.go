@@ -196,7 +196,7 @@ func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) err
 	for _, l := range j.Labels {
 		f.add("label", "%s=%s", render.Clean(l.Key), render.Clean(l.Value))
 	}
-	f.add("pinned", "%s", pinnedCell(j.GetPinned()))
+	addKeepFacts(&f, j)
 	if j.KeptDone {
 		f.add("kept", "%s", keptText(ctx, s, d, reusedJobs(ctx, s, j)...))
 	}

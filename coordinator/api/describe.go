@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
+	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/internal/livehistory"
 	"github.com/volley-batch/volley/coordinator/internal/points"
@@ -42,6 +43,8 @@ type jobDescriber struct {
 	logs    *logFetcher
 	brief   *briefDescriber
 	secrets *secret.Keeper // may be nil
+
+	ageLimit engine.AgeLimit
 }
 
 const (
@@ -73,6 +76,7 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 		if len(req.GetJobIds()) <= maxAdvised { // advice scans all nodes for each job
 			pools = st.SpotPools(time.Now().UnixMilli())
 		}
+		ages := jd.ageLimit.Forecast(st)
 		for _, id := range req.GetJobIds() {
 			job, index, task, ok := request.LookupJob(st, who, id)
 			if !ok {
@@ -82,7 +86,7 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 			if task && (index >= j.Size || strings.Contains(id, "#") && j.MultiNode() == nil) {
 				continue
 			}
-			d := &volleyv1.JobDetail{Job: presentJob(who.AccessTo(st, j), liveJob(st, j, jd.images, jd.waits)), DependsOn: dependenciesOf(j), SpotAdvice: spotAdvice(st, j, pools)}
+			d := &volleyv1.JobDetail{Job: presentJob(who.AccessTo(st, j), liveJob(st, j, jd.images, jd.waits, ages)), DependsOn: dependenciesOf(j), SpotAdvice: spotAdvice(st, j, pools)}
 			if len(req.GetJobIds()) == 1 && !task {
 				d.Job.Summary = state.SummarizeWithRemarks(st, j)
 			}
@@ -167,11 +171,12 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 	return out, nil
 }
 
-// liveJob is j.Proto with what only the sessions of workers know.
-func liveJob(st *state.State, j *state.Job, images *dispatch.Images, waits *taskwaits.Registry) *volleyv1.Job {
+// liveJob is j.Proto with what only the sessions of workers and the engine know.
+func liveJob(st *state.State, j *state.Job, images *dispatch.Images, waits *taskwaits.Registry, ages *engine.AgeForecast) *volleyv1.Job {
 	p := j.Proto()
 	p.ImageWait, p.Waits = images.Wait(st, j), waits.OfJob(st, j, nil)
 	p.Summary = state.Summarize(st, j)
+	p.AgesAt = ages.AgesAt(j)
 	return p
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
+	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/internal/taskwaits"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -20,9 +21,10 @@ import (
 // topic holds only the newest reading, since queues of changes would grow with
 // the slowest watcher.
 type hub struct {
-	engine Engine
-	images *dispatch.Images
-	waits  *taskwaits.Registry
+	engine   Engine
+	images   *dispatch.Images
+	waits    *taskwaits.Registry
+	ageLimit engine.AgeLimit
 
 	mu     sync.Mutex
 	topics map[uint64]*topic
@@ -73,8 +75,8 @@ type watcher struct {
 	interval time.Duration
 }
 
-func newHub(e Engine, images *dispatch.Images, waits *taskwaits.Registry) *hub {
-	return &hub{engine: e, images: images, waits: waits, topics: map[uint64]*topic{}, closed: make(chan struct{})}
+func newHub(e Engine, images *dispatch.Images, waits *taskwaits.Registry, ageLimit engine.AgeLimit) *hub {
+	return &hub{engine: e, images: images, waits: waits, ageLimit: ageLimit, topics: map[uint64]*topic{}, closed: make(chan struct{})}
 }
 
 func (h *hub) close() {
@@ -181,7 +183,7 @@ func (h *hub) watch(st *state.State, j *state.Job, interval time.Duration) (*wat
 // read takes a reading of a job. Call it inside a view, with mu held.
 func (h *hub) read(st *state.State, j *state.Job) jobReading {
 	h.readings++
-	return jobReading{number: h.readings, job: liveJob(st, j, h.images, h.waits), terminal: j.Terminal(), tasksEnded: j.TasksEnded()}
+	return jobReading{number: h.readings, job: liveJob(st, j, h.images, h.waits, h.ageLimit.Forecast(st)), terminal: j.Terminal(), tasksEnded: j.TasksEnded()}
 }
 
 func (w *watcher) close() {
@@ -255,7 +257,7 @@ func (t *topic) read(ctx context.Context) (r jobReading) {
 	err := t.hub.engine.View(ctx, func(st *state.State) {
 		j := st.Job(t.job)
 		if j == nil {
-			r.err = request.NotFound(request.FormatID(t.job))
+			r.err = request.NotFound(st, request.RightsOf(ctx), request.FormatID(t.job))
 			return
 		}
 		t.hub.mu.Lock()

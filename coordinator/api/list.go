@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
+	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/internal/taskwaits"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -29,6 +30,8 @@ type jobLister struct {
 	secrets *secret.Keeper
 	images  *dispatch.Images
 	waits   *taskwaits.Registry
+
+	ageLimit engine.AgeLimit
 }
 
 // ListJobs implements JobService.
@@ -75,6 +78,7 @@ func (l *jobLister) ListJobs(ctx context.Context, req *volleyv1.ListJobsRequest)
 			} else if complete = search.searchMore(st, jobsPerSearchStep); !complete {
 				return
 			}
+			ages := l.ageLimit.Forecast(st)
 			for n, c := range search.found {
 				if n == size {
 					out.NextPageToken = search.found[n-1].token()
@@ -82,7 +86,7 @@ func (l *jobLister) ListJobs(ctx context.Context, req *volleyv1.ListJobsRequest)
 				}
 				// An earlier step may have found a job that has since changed, or was deleted.
 				if j := st.Job(c.id); j != nil && (byMeaning || matchesList(req, j, search.sortTime(j))) {
-					out.Jobs = append(out.Jobs, l.presentListedJob(st, who, j))
+					out.Jobs = append(out.Jobs, l.presentListedJob(st, who, j, ages))
 				}
 			}
 		}); err != nil {
@@ -98,9 +102,10 @@ func (l *jobLister) listNextToStart(ctx context.Context, who request.Caller, req
 	}
 	out := &volleyv1.ListJobsResponse{}
 	if err := l.engine.View(ctx, func(st *state.State) {
+		ages := l.ageLimit.Forecast(st)
 		for _, id := range findNextToStart(st, who, req, size) {
 			j := st.Job(id)
-			out.Jobs = append(out.Jobs, l.presentListedJob(st, who, j))
+			out.Jobs = append(out.Jobs, l.presentListedJob(st, who, j, ages))
 		}
 	}); err != nil {
 		return nil, request.ToStatus(err)
@@ -108,8 +113,8 @@ func (l *jobLister) listNextToStart(ctx context.Context, who request.Caller, req
 	return out, nil
 }
 
-func (l *jobLister) presentListedJob(st *state.State, who request.Caller, j *state.Job) *volleyv1.Job {
-	job := presentJob(who.AccessTo(st, j), liveJob(st, j, l.images, l.waits))
+func (l *jobLister) presentListedJob(st *state.State, who request.Caller, j *state.Job, ages *engine.AgeForecast) *volleyv1.Job {
+	job := presentJob(who.AccessTo(st, j), liveJob(st, j, l.images, l.waits, ages))
 	maskOfSpec(l.secrets, j.Spec).maskJob(job)
 	return job
 }

@@ -158,7 +158,7 @@ func findAttemptToRerun(ctx context.Context, st *state.State, job uint64) (*stat
 	case err != nil:
 		return nil, err
 	case st.Job(job) == nil:
-		return nil, request.NotFound(request.FormatID(job))
+		return nil, request.NotFound(st, who, request.FormatID(job))
 	case j == nil:
 		return nil, refuseDeletedAttempt(last, st.Job(job).Spec.GetFiring())
 	}

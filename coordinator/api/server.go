@@ -99,6 +99,8 @@ type Config struct {
 	Events *eventlog.Log
 	// LeadingSince returns when the coordinator last began to lead. If it is nil, its start counts.
 	LeadingSince func() time.Time
+	// AgeLimit is that of the engine. Without it, no job has Job.ages_at.
+	AgeLimit engine.AgeLimit
 	// Peers is nil for a single coordinator.
 	Peers Peers
 	// PeerConns returns the other coordinators. May be nil.
@@ -201,7 +203,7 @@ func New(c Config) *Server {
 	var (
 		started   = time.Now()
 		waits     = cmp.Or(c.Waits, taskwaits.New())
-		hub       = newHub(c.Engine, c.Images, waits)
+		hub       = newHub(c.Engine, c.Images, waits, c.AgeLimit)
 		cache     = points.NewCache(c.Secrets)
 		followers = newFollowers()
 		awsCache  = &AwsCache{engine: c.Engine}
@@ -234,8 +236,8 @@ func New(c Config) *Server {
 		jobs: jobService{
 			submitter:     &submitter{engine: c.Engine, workers: c.Workers, planner: plans, blobs: blobs, outputs: outputs, secrets: c.Secrets, aws: awsJobs},
 			jobController: &jobController{engine: c.Engine, blobs: blobs, workerFiles: c.WorkerFiles},
-			jobDescriber:  &jobDescriber{secrets: c.Secrets, engine: c.Engine, workers: c.Workers, live: c.Histories, waits: waits, images: c.Images, points: cache, outputs: outputs, logs: fetcher, brief: brief},
-			jobLister:     &jobLister{secrets: c.Secrets, engine: c.Engine, waits: waits, images: c.Images},
+			jobDescriber:  &jobDescriber{secrets: c.Secrets, engine: c.Engine, workers: c.Workers, live: c.Histories, waits: waits, images: c.Images, points: cache, outputs: outputs, logs: fetcher, brief: brief, ageLimit: c.AgeLimit},
+			jobLister:     &jobLister{secrets: c.Secrets, engine: c.Engine, waits: waits, images: c.Images, ageLimit: c.AgeLimit},
 			resultLister:  &resultLister{secrets: c.Secrets, engine: c.Engine, workers: c.Workers, live: c.Histories, points: cache, outputs: outputs},
 			explainer:     explains,
 			logService:    &logService{secrets: c.Secrets, engine: c.Engine, hub: hub, followers: followers, fetcher: fetcher},

@@ -496,15 +496,15 @@ func (s *submitter) resolveDependencies(ctx context.Context, spec *volleyv1.JobS
 			}
 			job, index, task, ok := request.LookupJobInProject(st, request.RightsOf(ctx), d.GetJobId(), spec)
 			if !ok && d.GetGivesRecords() {
-				refused = request.MissingJob("map.over", d.GetJobId(), spec)
+				refused = request.MissingJob(st, request.RightsOf(ctx), "map.over", d.GetJobId(), spec)
 				return
 			}
 			if !ok && jobspec.GivesOnlyFiles(spec, n) {
-				refused = request.MissingJob("inputs", d.GetJobId(), spec)
+				refused = request.MissingJob(st, request.RightsOf(ctx), "inputs", d.GetJobId(), spec)
 				return
 			}
 			if !ok {
-				refused = request.MissingJob(fmt.Sprintf("dependsOn[%d]", n), d.GetJobId(), spec)
+				refused = request.MissingJob(st, request.RightsOf(ctx), fmt.Sprintf("dependsOn[%d]", n), d.GetJobId(), spec)
 				return
 			}
 			if request.RightsOf(ctx).NamesJobOfStranger(st, d.GetJobId(), st.Job(job)) {

@@ -82,6 +82,11 @@ type Options struct {
 	KeepJobs int
 	// keepAWSJobs takes the place of KeepJobs for those; 0 if KeepJobs was given.
 	keepAWSJobs int
+	// KeepExperiments is for the coordinator of a folder. Jobs that were started by hand and have a metric or outputs
+	// then go last above KeepJobs, and age by time only if KeepAge was given.
+	KeepExperiments bool
+	// experimentsStay: KeepExperiments is set, and KeepAge was not given.
+	experimentsStay bool
 	// KeepNodes is how long a node is listed after it was lost or has left.
 	// Default: 7 days. Negative: for ever.
 	KeepNodes time.Duration
@@ -104,7 +109,10 @@ func (o Options) withDefaults() Options {
 	if o.Boot == nil {
 		o.Boot = func() time.Duration { return time.Duration(clock.Now()) }
 	}
-	setDefault(&o.KeepAge, 30*24*time.Hour)
+	if o.KeepAge == 0 {
+		o.KeepAge = 30 * 24 * time.Hour
+		o.experimentsStay = o.KeepExperiments
+	}
 	if o.KeepJobs == 0 {
 		o.KeepJobs, o.keepAWSJobs = 10_000, 100_000
 	}
@@ -129,6 +137,10 @@ func setDefault[T comparable](v *T, d T) {
 	if *v == zero {
 		*v = d
 	}
+}
+
+func (o Options) ageLimit() AgeLimit {
+	return AgeLimit{age: o.KeepAge, sparesExperiments: o.experimentsStay}
 }
 
 // EarliestLoss is the shortest silence after which a worker can be declared lost; every way to lose
@@ -555,7 +567,7 @@ func (c *Core) Tick(now time.Time) {
 	c.holds.tick(c.state, propose)
 	if at >= c.purgeAt {
 		c.purgeAt = at + time.Second
-		c.ageing.purgeIfDue(c.state, propose, &c.opts, now, at)
+		c.ageing.purgeIfDue(c.state, propose, &c.opts, now.Add(ageingLead), at)
 		purgeOldDefinitions(c.state, propose, &c.opts, now)
 		forgetOldNodes(c.state, propose, &c.opts, now)
 		c.blocks.tick(c.state, propose, at)

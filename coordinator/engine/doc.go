@@ -43,7 +43,11 @@
 // # Ageing
 //
 // Above the bound on ended jobs, the series with the most jobs loses its oldest run (chooseSurplusRuns in
-// job_series.go). Package filesweep then removes the job's files.
+// job_series.go). Package filesweep then removes the job's files, and the state remembers that the job has aged.
+//
+// What ages is decided anew from the jobs and the Options of this start, and no bound is stored. So a job of an earlier
+// release is an experiment like any other, and one start's KeepAge means nothing to the next. AgeForecast gives the API
+// the dates by the same rules.
 //
 // # Following and losing leadership
 //

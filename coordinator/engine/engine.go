@@ -130,6 +130,9 @@ func (e *Engine) WorkerLease() time.Duration { return e.core().Options().WorkerL
 // EarliestLoss is the shortest silence after which a worker can be declared lost.
 func (e *Engine) EarliestLoss() time.Duration { return e.core().Options().EarliestLoss() }
 
+// AgeLimit says when ended jobs age by time.
+func (e *Engine) AgeLimit() AgeLimit { return e.core().Options().ageLimit() }
+
 // ReportLag is how long the reports of workers have lately taken to become durable. Only Release may call it.
 func (e *Engine) ReportLag() time.Duration { return e.core().lag.average }
 

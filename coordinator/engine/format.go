@@ -96,6 +96,9 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 	if l := e.GetWorkerLost(); l.GetSilentMs() != 0 && mayWrite(j, state.FormatInterruptionTimes) != nil {
 		l.SilentMs = 0
 	}
+	if p := e.GetPurge(); p != nil && mayWrite(j, state.FormatAgedJobs) != nil {
+		p.Bound = journalv1.AgeingBound_AGEING_BOUND_UNSPECIFIED // nothing is remembered of the jobs
+	}
 	if c := e.GetCancel(); c.GetUser() != "" && mayWrite(j, state.FormatCancelledBy) != nil {
 		c.User = ""
 	}

@@ -63,7 +63,7 @@ func TestScheduleTracksAttemptsAfterAnUpgrade(t *testing.T) {
 	if r.core.State().Job(3).Ready() != 1 {
 		t.Error("job 3 was not released")
 	}
-	if spared := findSparedJobs(r.core.State()); !spared[1] {
+	if spared := findNewestRuns(r.core.State()); !spared[1] {
 		t.Errorf("the run of the latest day would age: %v are spared", spared)
 	}
 }

@@ -22,20 +22,26 @@ type endedRun struct {
 	job *state.Job
 	// jobs is for how many it counts.
 	jobs int
+	// isExperiment is set only with Options.KeepExperiments.
+	isExperiment bool
 }
 
 // seriesKey is the same for the runs of a job file, or of a schedule.
-type seriesKey struct{ user, project, name string }
+type seriesKey struct {
+	user, project, name string
+	isExperiment        bool
+}
 
-func seriesOf(j *state.Job) seriesKey {
+func seriesOf(run endedRun) seriesKey {
+	j := run.job
 	project := j.Spec.GetSubmitDir()
 	if marks := j.Spec.GetProvenance().GetProject(); len(marks) > 0 {
 		project = marks[0]
 	}
-	return seriesKey{j.User, project, cmp.Or(j.Spec.GetFiring().GetSchedule(), j.Name())}
+	return seriesKey{j.User, project, cmp.Or(j.Spec.GetFiring().GetSchedule(), j.Name()), run.isExperiment}
 }
 
-// runGroup is a series of several runs, or all of a user's series that have only one.
+// runGroup is a series of several runs, or all of a user's series that have only one. Its runs are all experiments, or none is.
 type runGroup struct {
 	// runs has positions in the order of ending.
 	runs minHeap[int]
@@ -47,18 +53,29 @@ type runGroup struct {
 type groupRank struct {
 	group          *runGroup
 	weight, oldest int
+	isExperiment   bool
+}
+
+// losesBefore reports whether a group loses a run before another does.
+func (r groupRank) losesBefore(other groupRank) bool {
+	if r.isExperiment != other.isExperiment {
+		return other.isExperiment
+	}
+	return cmp.Or(other.weight-r.weight, r.oldest-other.oldest) < 0
 }
 
 // chooseSurplusRuns returns the jobs to purge so that at most keep are left: always the oldest run of the heaviest
-// group. runs is in the order of ending, and is written to.
+// group, and experiments last. runs is in the order of ending, and is written to.
 func chooseSurplusRuns(runs []endedRun, keep int) (surplus []uint64) {
 	newGroup := func() *runGroup { return &runGroup{runs: minHeap[int]{less: cmp.Less[int]}} }
-	singlesOfUser := map[string]*runGroup{}
+	singlesOfUser := map[string]map[bool]*runGroup{} // by user and isExperiment
+	singlesOf := func(run endedRun) *runGroup { return singlesOfUser[run.job.User][run.isExperiment] }
 	total, firstRecent := 0, len(runs)
 	for i := len(runs) - 1; i >= 0; i-- {
 		if user := runs[i].job.User; singlesOfUser[user] == nil {
+			singlesOfUser[user] = map[bool]*runGroup{false: newGroup(), true: newGroup()}
 			// A flow with more steps than the bound must neither go at its end, nor push out all others.
-			singlesOfUser[user], runs[i].jobs = newGroup(), 1
+			runs[i].jobs = 1
 		}
 		total += runs[i].jobs
 		if total <= max(1, keep/recentShare) {
@@ -70,7 +87,7 @@ func chooseSurplusRuns(runs []endedRun, keep int) (surplus []uint64) {
 	}
 	series := map[seriesKey]*runGroup{}
 	for i, run := range runs {
-		key := seriesOf(run.job)
+		key := seriesOf(run)
 		g := series[key]
 		if g == nil {
 			g = newGroup()
@@ -78,18 +95,18 @@ func chooseSurplusRuns(runs []endedRun, keep int) (surplus []uint64) {
 		}
 		g.runs.items, g.weight = append(g.runs.items, i), g.weight+run.jobs*namesPerJob // ascending, so a heap
 	}
-	ranks := minHeap[groupRank]{less: func(a, b groupRank) bool { return cmp.Or(b.weight-a.weight, a.oldest-b.oldest) < 0 }}
+	ranks := minHeap[groupRank]{less: groupRank.losesBefore}
 	rankGroup := func(g *runGroup) {
 		if g.runs.Len() == 0 {
 			return
 		}
 		last := g.runs.items[0]
-		if singles := singlesOfUser[runs[last].job.User]; g.runs.Len() == 1 && g != singles {
+		if singles := singlesOf(runs[last]); g.runs.Len() == 1 && g != singles {
 			heap.Push(&singles.runs, last)
 			singles.weight += runs[last].jobs
 			g = singles
 		}
-		heap.Push(&ranks, groupRank{g, g.weight, g.runs.items[0]})
+		heap.Push(&ranks, groupRank{g, g.weight, g.runs.items[0], runs[last].isExperiment})
 	}
 	for _, g := range series {
 		rankGroup(g)
@@ -102,7 +119,7 @@ func chooseSurplusRuns(runs []endedRun, keep int) (surplus []uint64) {
 		}
 		heap.Pop(&g.runs)
 		surplus, total = append(surplus, run.job.ID), total-run.jobs
-		if g == singlesOfUser[run.job.User] {
+		if g == singlesOf(run) {
 			g.weight -= run.jobs
 		} else {
 			g.weight -= run.jobs * namesPerJob

@@ -8,7 +8,6 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // maxPurge bounds one purge entry.
@@ -29,6 +28,14 @@ func isAwaitingPoll(j *state.Job, now time.Time) bool {
 // agedJobsPerSecond is how many ended jobs are looked at in a second, on average, while few end.
 const agedJobsPerSecond = 1000
 
+// linkedAgeingLead is set by the linker in tests that let time pass for the ended jobs of a real process:
+//
+//	go build -ldflags '-X github.com/volley-batch/volley/coordinator/engine.linkedAgeingLead=8760h'
+var linkedAgeingLead string
+
+// ageingLead is how far the clock by which jobs age is ahead. It is 0 without linkedAgeingLead.
+var ageingLead, _ = time.ParseDuration(linkedAgeingLead)
+
 // ageingPacer makes ageing, which walks over all ended jobs, rarer the more there are.
 type ageingPacer struct {
 	// The next walk is due at this time since the boot, or with more ended jobs than this.
@@ -47,22 +54,23 @@ func (p *ageingPacer) purgeIfDue(s *state.State, propose proposeFunc, o *Options
 	}
 }
 
-func isTooOld(j *state.Job, o *Options, now time.Time) bool {
-	return o.KeepAge >= 0 && now.Sub(time.UnixMilli(j.Stopped)) > o.KeepAge
-}
-
 // purgeOldJobs purges the jobs that are beyond Options.KeepAge or KeepJobs.
 func purgeOldJobs(s *state.State, propose proposeFunc, o *Options, now time.Time) {
 	ended := s.EndedJobs()
 	tooMany := o.KeepJobs >= 0 && len(ended) > o.KeepJobs
-	if len(ended) == 0 || !tooMany && !isTooOld(s.Job(ended[0]), o, now) {
+	limit := o.ageLimit()
+	isTooOld := func(run endedRun) bool {
+		at := limit.agesAt(run.job, run.isExperiment)
+		return at != 0 && at < now.UnixMilli()
+	}
+	if len(ended) == 0 || (!tooMany && !isTooOld(endedRun{job: s.Job(ended[0])})) {
 		return
 	}
 	var old, awaitingPoll []uint64
 	var counted []endedRun
-	for _, run := range listAgeingRuns(s) {
+	for _, run := range listAgeingRuns(s, o.KeepExperiments) {
 		switch {
-		case isTooOld(run.job, o, now):
+		case isTooOld(run):
 			old = append(old, run.job.ID)
 		case o.keepAWSJobs > 0 && isAwaitingPoll(run.job, now):
 			awaitingPoll = append(awaitingPoll, run.job.ID)
@@ -70,19 +78,25 @@ func purgeOldJobs(s *state.State, propose proposeFunc, o *Options, now time.Time
 			counted = append(counted, run)
 		}
 	}
-	old = append(old, awaitingPoll[:max(0, len(awaitingPoll)-o.keepAWSJobs)]...)
+	surplus := awaitingPoll[:max(0, len(awaitingPoll)-o.keepAWSJobs)]
 	if tooMany {
-		old = append(old, chooseSurplusRuns(counted, o.KeepJobs)...)
+		surplus = append(surplus, chooseSurplusRuns(counted, o.KeepJobs)...)
 	}
-	for jobs := range slices.Chunk(old[:min(len(old), maxPurgeAtOnce)], maxPurge) {
-		_ = propose(&journalv1.Entry{Op: &journalv1.Entry_Purge{Purge: &journalv1.Purge{Jobs: jobs}}})
+	old = old[:min(len(old), maxPurgeAtOnce)]
+	proposePurge(propose, old, journalv1.AgeingBound_AGEING_BOUND_AGE)
+	proposePurge(propose, surplus[:min(len(surplus), maxPurgeAtOnce-len(old))], journalv1.AgeingBound_AGEING_BOUND_COUNT)
+}
+
+func proposePurge(propose proposeFunc, jobs []uint64, bound journalv1.AgeingBound) {
+	for part := range slices.Chunk(jobs, maxPurge) {
+		_ = propose(&journalv1.Entry{Op: &journalv1.Entry_Purge{Purge: &journalv1.Purge{Jobs: part, Bound: bound}}})
 	}
 }
 
 // listAgeingRuns returns the ended jobs that may be purged, in the order of ending. The others count under no bound,
 // or one user's pins would cost the others their jobs.
-func listAgeingRuns(s *state.State) []endedRun {
-	spared := findSparedJobs(s)
+func listAgeingRuns(s *state.State, findsExperiments bool) []endedRun {
+	spared := sparedJobs{state: s}
 	runs := make([]endedRun, 0, len(s.EndedJobs()))
 	counted := map[uint64]bool{} // a step that several flows show goes with the last
 	var parts []*state.Job
@@ -91,7 +105,7 @@ func listAgeingRuns(s *state.State) []endedRun {
 			continue
 		}
 		parts = state.AppendJobWithParts(parts[:0], s, s.Job(id))
-		run := endedRun{job: parts[0], jobs: 1}
+		run := endedRun{job: parts[0], jobs: 1, isExperiment: findsExperiments && state.IsExperiment(parts)}
 		for _, part := range parts[1:] {
 			if !part.IsPointJob() && !counted[part.ID] {
 				counted[part.ID] = true
@@ -99,44 +113,12 @@ func listAgeingRuns(s *state.State) []endedRun {
 			}
 		}
 		// A pinned step outlives its flow by itself.
-		if !slices.ContainsFunc(parts, func(j *state.Job) bool { return spared[j.ID] }) {
+		if !slices.ContainsFunc(parts, spared.contains) {
 			runs = append(runs, run)
 		}
 	}
 	slices.Reverse(runs)
 	return runs
-}
-
-// findSparedJobs returns the newest ended run of each schedule, and what schedules and unfinished flows name.
-func findSparedJobs(s *state.State) map[uint64]bool {
-	spared := map[uint64]bool{}
-	for id := range s.JobsNamedByStoredWork() {
-		spared[id] = true
-	}
-	newest := map[state.ScheduleKey]uint64{}
-	for _, id := range s.EndedJobs() {
-		j := s.Job(id)
-		if firing := j.Spec.GetFiring(); firing != nil && j.Spec.GetStepOf() == nil && !j.IsCompanion() {
-			key := state.ScheduleKey{User: firing.GetUser(), Name: firing.GetSchedule()}
-			newest[key] = max(newest[key], id)
-		}
-	}
-	for key, id := range newest {
-		if schedule := s.Schedules().Get(key); schedule != nil {
-			spared[id], spared[findLatestEndedRun(schedule).GetJob()] = true, true
-		}
-	}
-	return spared
-}
-
-// findLatestEndedRun goes by days and times. After a repair or a backfill, the newest job is that of another run.
-func findLatestEndedRun(s *volleyv1.ScheduleStatus) (latest *volleyv1.ScheduleRun) {
-	for _, run := range s.GetHistory() {
-		if run.GetJobState() != volleyv1.JobState_JOB_STATE_UNSPECIFIED && state.CompareRuns(run, latest) >= 0 {
-			latest = run
-		}
-	}
-	return latest
 }
 
 // purgeOldDefinitions forgets inactive definitions by the rules for ended jobs.

@@ -46,6 +46,8 @@
 // that was purged counts as satisfied, since its outcome is not known any more. After a restore from a backup the
 // numbers skip ahead, so that no job is mistaken for a lost one (BatchAfterRestore in skip_numbers.go).
 //
+// Of the jobs that have aged last, the state keeps number, name, user and time (AgedJobs in aged_jobs.go).
+//
 // There may be 10^5 jobs of one task, so nothing that happens often walks them all: JobIndex has
 // them by state and by user, and the counts of queues. A waiting job takes at most 1.5 KB. It
 // shares its empty sets and counters with all others (jobProgress), and the equal parts of its

@@ -158,6 +158,9 @@ func sharingSeed(f *testing.F, s *State) []byte {
 		add(e)
 	}
 	add(&journalv1.Entry{Op: &journalv1.Entry_QuotaDelete{QuotaDelete: GroupSubject("g").Proto()}})
+	aged := submit("ann", 1, &volleyv1.JobSpec{})
+	add(&journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: &journalv1.Cancel{Job: aged}}})
+	add(purgeEntry(&journalv1.Purge{Jobs: []uint64{aged}, Bound: agedByTime}))
 	data, err := proto.Marshal(batch)
 	if err != nil {
 		f.Fatal(err)

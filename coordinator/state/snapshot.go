@@ -43,6 +43,7 @@ type Frozen struct {
 	launches    []*journalv1.PoolLaunches
 	schedules   []*volleyv1.ScheduleStatus
 	receipts    []*journalv1.Receipt
+	aged        []*journalv1.AgedJob
 	keptTrees   map[uint64][]*inputtree.Tree   // by job
 	preemptions *journalv1.SnapshotPreemptions // nil: there were none
 
@@ -172,6 +173,11 @@ func (f *Frozen) Write(w io.Writer) error {
 			return err
 		}
 	}
+	for _, job := range f.aged {
+		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_AgedJob{AgedJob: job}}); err != nil {
+			return err
+		}
+	}
 	if f.preemptions != nil {
 		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_Preemptions{Preemptions: f.preemptions}}); err != nil {
 			return err
@@ -270,6 +276,8 @@ func Read(r io.Reader) (*State, error) {
 			err = s.nodes.spot.restore(m.SpotPool)
 		case *journalv1.SnapshotFrame_Receipt:
 			err = s.receipts.add(m.Receipt)
+		case *journalv1.SnapshotFrame_AgedJob:
+			s.aged.add(m.AgedJob)
 		case *journalv1.SnapshotFrame_Access:
 			err = s.access.restore(m.Access)
 		case *journalv1.SnapshotFrame_AwsSettings, *journalv1.SnapshotFrame_AwsKey, *journalv1.SnapshotFrame_AwsRecord:

@@ -72,6 +72,7 @@ type State struct {
 
 	definitions Definitions
 	receipts    ReceiptTable
+	aged        AgedJobs
 
 	accounts accountTable
 	lines    lineTable
@@ -288,11 +289,7 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 	case *journalv1.Entry_JobPin:
 		return pinJob(s, op.JobPin)
 	case *journalv1.Entry_Purge:
-		if err := s.lifecycle.purge(op.Purge); err != nil {
-			return Result{}, err
-		}
-		s.results.forgetPurged()
-		return Result{}, nil
+		return Result{}, purgeJobs(s, op.Purge)
 	case *journalv1.Entry_DeviceChange:
 		return s.nodes.deviceChange(op.DeviceChange)
 	case *journalv1.Entry_DeviceCordon:
@@ -688,6 +685,7 @@ func (s *State) Freeze() *Frozen {
 	f.aws = s.aws.snapshot()
 	f.definitions = s.definitions.snapshot()
 	f.receipts = s.receipts.snapshot()
+	f.aged = s.aged.snapshot()
 	f.keptTrees = maps.Clone(s.jobs.trees.byJob)
 	s.results.outputsMoved = 0
 	return f
@@ -812,6 +810,9 @@ func (s *State) LastJob() uint64 { return s.jobs.nextID - 1 }
 
 // EndedJobs lists terminal jobs in the order of ending.
 func (s *State) EndedJobs() []uint64 { return s.lifecycle.ended }
+
+// AgedJobs are the jobs that have aged last.
+func (s *State) AgedJobs() *AgedJobs { return &s.aged }
 
 // Purgeable reports whether the job has ended, is not pinned, and no live job depends on it.
 func (s *State) Purgeable(id uint64) bool { return s.jobs.purgeable(id) }

@@ -11,7 +11,7 @@ import (
 	"github.com/volley-batch/volley/internal/testing/buildtest"
 )
 
-// A link takes as long as most tests, so tests share these two variants of volley.
+// A link takes as long as most tests, so tests share these variants of volley.
 var (
 	// olderProgram reads and writes no newer format of the journal than 6, and speaks an older protocol with
 	// its supervisor.
@@ -19,6 +19,8 @@ var (
 	// newerProgram speaks a protocol with its supervisor that volley does not know. As a coordinator it cuts a
 	// snapshot every MiB.
 	newerProgram = variant("v9.0.0", "worker/supervisor.onlyVersion=9", "coordinator/engine.linkedSnapshotBytes=1048576")
+	// yearLaterProgram ages ended jobs as if a year had passed.
+	yearLaterProgram = variant("v9.0.1", "coordinator/engine.linkedAgeingLead=8760h")
 )
 
 // variant returns a function that links volley once under another version, with settings of the form

@@ -295,6 +295,7 @@ var layers = []layer{
 	{folder: "worker/checkpoint", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/spot", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/limit", allow: []string{"proto", "internal", "worker/internal/robots"}, apart: true, reason: "one concern each: the agent wires them"},
+	{folder: "cmd/internal/packagediff", allow: []string{"proto", "sharding", "internal"}, reason: "a spec and the disk in, changes out; it makes no call"},
 	{
 		folder: "cmd/internal/taskclient", allow: []string{"internal", "client", "worker/limit"},
 		reason: "it runs inside a task, and knows only the worker's line protocol",
@@ -444,6 +445,7 @@ var layers = []layer{
 		allow:  []string{"proto", "sharding", "internal", "client", "coordinator", "worker", "worker/core"},
 		reason: "the load driver meets coordinator and worker at their tops and over the wire: what it measures is what users run",
 	},
+	{folder: "cmd/internal/keptspace", allow: []string{"proto", "internal", "client", "worker/diskspace"}, reason: "it measures a folder through the client, and prints nothing"},
 	{
 		folder: "cmd/internal/script", allow: []string{"proto", "internal", "cmd/internal/progress"},
 		reason: "it passes on what a command prints and shows, and makes no call",
@@ -482,6 +484,7 @@ var layers = []layer{
 	{
 		folder: "cmd", allow: []string{
 			"proto", "sharding", "internal/...", "console", "bench/load", "cmd/internal/folder", "cmd/internal/launch",
+			"cmd/internal/keptspace", "cmd/internal/packagediff",
 			"cmd/internal/ratespec", "cmd/internal/tasklog", "cmd/internal/taskshell", "cmd/internal/progress", "cmd/internal/taskclient", "cmd/internal/doctor", "cmd/internal/submit",
 			"client", "coordinator/...", "worker/...", "cmd/internal/companion", "cmd/internal/pools", "cmd/internal/script", "cmd/internal/detached", "cmd/internal/ec2setup",
 		},

@@ -3,7 +3,6 @@
 package inputcheck
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"maps"
@@ -117,7 +116,7 @@ func (p *Packages) compare(e *jobEnvironment, findsEdits bool) {
 	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(now)), maps.Keys(e.submitted)) {
 		is := now[name]
 		was := e.submitted[name]
-		if isSameCode(is, was) || now.IsChangedByUpgrade(e.submitted, name) {
+		if ownfiles.IsSameCode(is, was) || now.IsChangedByUpgrade(e.submitted, name) {
 			continue
 		}
 		e.changed[name] = slices.Concat(is.GetModules(), was.GetModules())
@@ -125,14 +124,6 @@ func (p *Packages) compare(e *jobEnvironment, findsEdits bool) {
 			e.changed[name] = nil
 		}
 	}
-}
-
-// isSameCode leaves out the data files, which a task may be writing. The next submit judges those by their times.
-func isSameCode(is, was *volleyv1.InstalledPackage) bool {
-	if len(was.GetCodeDigest()) > 0 {
-		return bytes.Equal(is.GetCodeDigest(), was.GetCodeDigest())
-	}
-	return bytes.Equal(is.GetDigest(), was.GetDigest())
 }
 
 func alwaysCounts(p *volleyv1.InstalledPackage) bool { return p != nil && len(p.GetModules()) == 0 }

@@ -32,10 +32,14 @@ func checkStepDependencies(ctx context.Context, c *client.Client, j *Job, before
 			if name == "" || before[name] != nil || slices.ContainsFunc(j.Steps, func(l *jobfile.Loaded) bool { return l.Spec.GetName() == name }) {
 				continue
 			}
-			if _, err := c.Resolve(ctx, name); client.Kind(err) != client.NotFound {
+			_, err := c.Resolve(ctx, name)
+			if client.Kind(err) != client.NotFound {
 				continue // the submit reports other errors
 			}
 			problem := fmt.Sprintf("steps.%s: %q is neither a step nor a job", step.GetName(), name)
+			if errors.Is(err, client.ErrAged) {
+				problem = fmt.Sprintf("steps.%s: %v", step.GetName(), err)
+			}
 			if !j.options.Stored {
 				return nil, j.withSourcePosition(&client.Error{Kind: client.NotFound, Msg: problem})
 			}

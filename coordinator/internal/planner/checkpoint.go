@@ -210,7 +210,7 @@ func ResolveCheckpoint(ctx context.Context, eng request.Engine, spec *volleyv1.J
 		who := request.RightsOf(ctx)
 		job, index, task, ok := request.LookupJobInProject(st, who, id, spec)
 		if !ok {
-			refused = request.MissingJob("checkpoint.from", id, spec)
+			refused = request.MissingJob(st, who, "checkpoint.from", id, spec)
 			return
 		}
 		j := st.Job(job)

@@ -61,7 +61,9 @@ func (c Caller) MayReadAllBlobs() bool { return c.IsOperator() || !c.Role.IsUser
 
 // Owns reports whether the job counts as the caller's own. All jobs do for a caller with the token,
 // and a job without a known user does for everybody.
-func (c Caller) Owns(j *state.Job) bool { return !c.Certified || j.User == c.User || j.User == "" }
+func (c Caller) Owns(j *state.Job) bool { return c.ownsJobsOf(j.User) }
+
+func (c Caller) ownsJobsOf(user string) bool { return !c.Certified || user == c.User || user == "" }
 
 // isInGroupOf reports whether the caller is a member of the job's group.
 func (c Caller) isInGroupOf(j *state.Job) bool { return slices.Contains(c.Groups, j.Spec.GetGroup()) }

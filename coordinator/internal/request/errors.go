@@ -3,7 +3,9 @@
 package request
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"strings"
 
 	"google.golang.org/grpc/codes"
@@ -14,6 +16,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/refusal"
 	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/internal/text/why"
 )
 
 // ToStatus maps an error to a gRPC status, for all services.
@@ -62,8 +65,8 @@ func Invalid(format string, args ...any) error {
 }
 
 // NotFound returns the error for a job that does not exist.
-func NotFound(id string) error {
-	return status.Errorf(codes.NotFound, "there is no job %q", Clip(id))
+func NotFound(st *state.State, who Caller, id string) error {
+	return status.Error(codes.NotFound, cmp.Or(explainAgedJob(st, who, id), fmt.Sprintf("%s %q", why.NoJob, Clip(id))))
 }
 
 // Clip truncates user input that is quoted in an error.

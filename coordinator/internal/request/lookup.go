@@ -26,7 +26,7 @@ func ViewJob(ctx context.Context, eng Engine, id string, f func(st *state.State,
 	verr := eng.View(ctx, func(st *state.State) {
 		job, index, task, ok := LookupJob(st, who, id)
 		if !ok {
-			err = NotFound(id)
+			err = NotFound(st, who, id)
 			return
 		}
 		j := st.Job(job)

@@ -113,7 +113,7 @@ func lookupRecordedName(st *state.State, who Caller, reference string, spec *vol
 }
 
 // MissingJob is the error for a reference, in a field of spec, that LookupJobInProject does not find.
-func MissingJob(field, reference string, spec *volleyv1.JobSpec) error {
+func MissingJob(st *state.State, who Caller, field, reference string, spec *volleyv1.JobSpec) error {
 	meaning := state.MeaningOfName(spec, state.JobOfReference(reference))
 	if meaning.GetJob() != 0 {
 		return Invalid("%s: job %d, which %q meant when the flow was submitted, was deleted: submit the flow again", field, meaning.GetJob(), meaning.GetName())
@@ -124,6 +124,9 @@ func MissingJob(field, reference string, spec *volleyv1.JobSpec) error {
 	}
 	if meaning != nil {
 		problem += fmt.Sprintf(" from the project in %q: run it there; a schedule or flow takes no other job of that name until it is created again", meaning.GetSubmitDir())
+	}
+	if aged := explainAgedJob(st, who, reference); aged != "" {
+		problem = field + ": " + aged
 	}
 	return refusal.WithSubject(Invalid("%s", problem), refusal.UnknownDependency, reference)
 }

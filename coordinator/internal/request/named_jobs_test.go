@@ -69,7 +69,7 @@ func TestScheduleMeansTheNewestJobOfOneOwnerAndProject(t *testing.T) {
 		n.wantMeant(spec, first)
 		n.deleteJob(first)
 		n.wantMeant(spec, 0)
-		if err := MissingJob("inputs", "train", spec); !strings.Contains(err.Error(), `no job "train" of ann from the project in "/a"`) {
+		if err := MissingJob(n.State, ann, "inputs", "train", spec); !strings.Contains(err.Error(), `no job "train" of ann from the project in "/a"`) {
 			t.Error(err)
 		}
 	}
@@ -116,7 +116,7 @@ func TestFlowMeansTheJobOfItsSubmit(t *testing.T) {
 	n.wantMeant(step, meant)
 	n.deleteJob(meant)
 	n.wantMeant(step, 0)
-	if err := MissingJob("inputs", "train:3", step); !strings.Contains(err.Error(), `job 2, which "train" meant`) {
+	if err := MissingJob(n.State, ann, "inputs", "train:3", step); !strings.Contains(err.Error(), `job 2, which "train" meant`) {
 		t.Error(err)
 	}
 }

@@ -124,26 +124,10 @@ func (p *pair) changedPackages(environment string) (used []string, count int) {
 		}
 		count++
 		if decide(p.now, packageRules, c) {
-			used = append(used, describePackageChange(name, now[name], before[name]))
+			used = append(used, ownfiles.DescribeChange(name, now[name], before[name]))
 		}
 	}
 	return used, count
-}
-
-// describePackageChange returns "" for the files that belong to no package.
-func describePackageChange(name string, is, was *volleyv1.InstalledPackage) string {
-	switch {
-	case name == "":
-		return ""
-	case was == nil:
-		return name + " " + is.GetVersion() + " is new"
-	case is == nil:
-		return name + " was removed"
-	case is.GetVersion() != was.GetVersion():
-		return name + " " + was.GetVersion() + " is now " + is.GetVersion()
-	default:
-		return "files of " + name
-	}
 }
 
 // namePackages returns what to add to the reason for a changed input, if that is an environment.

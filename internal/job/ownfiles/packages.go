@@ -30,6 +30,30 @@ func ListPackages(spec *volleyv1.JobSpec) map[string]Packages {
 	return all
 }
 
+// DescribeChange words how a package differs. One of is and was may be nil. It returns "" for the files that belong to no package.
+func DescribeChange(name string, is, was *volleyv1.InstalledPackage) string {
+	switch {
+	case name == "":
+		return ""
+	case was == nil:
+		return name + " " + is.GetVersion() + " is new"
+	case is == nil:
+		return name + " was removed"
+	case is.GetVersion() != was.GetVersion():
+		return name + " " + was.GetVersion() + " is now " + is.GetVersion()
+	default:
+		return "files of " + name
+	}
+}
+
+// IsSameCode leaves out the data files, which a task may be writing. The next submit judges those by their times.
+func IsSameCode(is, was *volleyv1.InstalledPackage) bool {
+	if len(was.GetCodeDigest()) > 0 {
+		return bytes.Equal(is.GetCodeDigest(), was.GetCodeDigest())
+	}
+	return bytes.Equal(is.GetDigest(), was.GetDigest())
+}
+
 // IsChangedByUpgrade reports whether installing Volley explains how a package differs from an earlier state.
 func (now Packages) IsChangedByUpgrade(before Packages, name string) bool {
 	switch {

@@ -7,6 +7,10 @@ import "fmt"
 // StoreUnreadable is in the refusal of a log that may well exist, before the cause.
 const StoreUnreadable = "the store cannot be read: "
 
+// NoJob begins the error for a job of which a coordinator knows nothing, in every release. That for a job that has aged
+// begins otherwise.
+const NoJob = "there is no job"
+
 // OwnedJob is what a refusal says of a job.
 type OwnedJob interface {
 	GetId() string

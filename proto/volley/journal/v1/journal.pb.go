@@ -26,6 +26,58 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// AgeingBound is the bound on ended jobs that a job has passed.
+type AgeingBound int32
+
+const (
+	AgeingBound_AGEING_BOUND_UNSPECIFIED AgeingBound = 0
+	// --keep-age
+	AgeingBound_AGEING_BOUND_AGE AgeingBound = 1
+	// --keep-jobs
+	AgeingBound_AGEING_BOUND_COUNT AgeingBound = 2
+)
+
+// Enum value maps for AgeingBound.
+var (
+	AgeingBound_name = map[int32]string{
+		0: "AGEING_BOUND_UNSPECIFIED",
+		1: "AGEING_BOUND_AGE",
+		2: "AGEING_BOUND_COUNT",
+	}
+	AgeingBound_value = map[string]int32{
+		"AGEING_BOUND_UNSPECIFIED": 0,
+		"AGEING_BOUND_AGE":         1,
+		"AGEING_BOUND_COUNT":       2,
+	}
+)
+
+func (x AgeingBound) Enum() *AgeingBound {
+	p := new(AgeingBound)
+	*p = x
+	return p
+}
+
+func (x AgeingBound) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (AgeingBound) Descriptor() protoreflect.EnumDescriptor {
+	return file_volley_journal_v1_journal_proto_enumTypes[0].Descriptor()
+}
+
+func (AgeingBound) Type() protoreflect.EnumType {
+	return &file_volley_journal_v1_journal_proto_enumTypes[0]
+}
+
+func (x AgeingBound) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use AgeingBound.Descriptor instead.
+func (AgeingBound) EnumDescriptor() ([]byte, []int) {
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{0}
+}
+
 // Batch is one journal record: entries that become durable together.
 type Batch struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4118,7 +4170,9 @@ type Purge struct {
 	Jobs  []uint64               `protobuf:"varint,1,rep,packed,name=jobs,proto3" json:"jobs,omitempty"`
 	// A user deleted them: their files on nodes are removed at once instead of
 	// after a week. An older version that ignores this keeps them for the week.
-	Delete        bool `protobuf:"varint,2,opt,name=delete,proto3" json:"delete,omitempty"`
+	Delete bool `protobuf:"varint,2,opt,name=delete,proto3" json:"delete,omitempty"`
+	// If set, the state keeps an AgedJob for each job that goes.
+	Bound         AgeingBound `protobuf:"varint,1020,opt,name=bound,proto3,enum=volley.journal.v1.AgeingBound" json:"bound,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4167,6 +4221,101 @@ func (x *Purge) GetDelete() bool {
 	return false
 }
 
+func (x *Purge) GetBound() AgeingBound {
+	if x != nil {
+		return x.Bound
+	}
+	return AgeingBound_AGEING_BOUND_UNSPECIFIED
+}
+
+// AgedJob is what is left of a job that has aged. Everybody may see all of it.
+type AgedJob struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Empty: it was not found by name.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	User string `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	// Unix milliseconds.
+	AgedAt int64       `protobuf:"varint,4,opt,name=aged_at,json=agedAt,proto3" json:"aged_at,omitempty"`
+	Bound  AgeingBound `protobuf:"varint,5,opt,name=bound,proto3,enum=volley.journal.v1.AgeingBound" json:"bound,omitempty"`
+	// It was an experiment, see IsExperiment in coordinator/state.
+	Experiment    bool `protobuf:"varint,6,opt,name=experiment,proto3" json:"experiment,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AgedJob) Reset() {
+	*x = AgedJob{}
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AgedJob) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AgedJob) ProtoMessage() {}
+
+func (x *AgedJob) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AgedJob.ProtoReflect.Descriptor instead.
+func (*AgedJob) Descriptor() ([]byte, []int) {
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *AgedJob) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *AgedJob) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *AgedJob) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *AgedJob) GetAgedAt() int64 {
+	if x != nil {
+		return x.AgedAt
+	}
+	return 0
+}
+
+func (x *AgedJob) GetBound() AgeingBound {
+	if x != nil {
+		return x.Bound
+	}
+	return AgeingBound_AGEING_BOUND_UNSPECIFIED
+}
+
+func (x *AgedJob) GetExperiment() bool {
+	if x != nil {
+		return x.Experiment
+	}
+	return false
+}
+
 // SnapshotFrame is one piece of a snapshot, which is a stream of frames, each
 // preceded by its length as a varint. The first is a header and the last an
 // end; a stream without an end was truncated.
@@ -4203,6 +4352,7 @@ type SnapshotFrame struct {
 	//	*SnapshotFrame_PurgedDefinition
 	//	*SnapshotFrame_AddedRecords
 	//	*SnapshotFrame_Receipt
+	//	*SnapshotFrame_AgedJob
 	Frame         isSnapshotFrame_Frame `protobuf_oneof:"frame"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4210,7 +4360,7 @@ type SnapshotFrame struct {
 
 func (x *SnapshotFrame) Reset() {
 	*x = SnapshotFrame{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4222,7 +4372,7 @@ func (x *SnapshotFrame) String() string {
 func (*SnapshotFrame) ProtoMessage() {}
 
 func (x *SnapshotFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4235,7 +4385,7 @@ func (x *SnapshotFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotFrame.ProtoReflect.Descriptor instead.
 func (*SnapshotFrame) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{44}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SnapshotFrame) GetFrame() isSnapshotFrame_Frame {
@@ -4506,6 +4656,15 @@ func (x *SnapshotFrame) GetReceipt() *Receipt {
 	return nil
 }
 
+func (x *SnapshotFrame) GetAgedJob() *AgedJob {
+	if x != nil {
+		if x, ok := x.Frame.(*SnapshotFrame_AgedJob); ok {
+			return x.AgedJob
+		}
+	}
+	return nil
+}
+
 type isSnapshotFrame_Frame interface {
 	isSnapshotFrame_Frame()
 }
@@ -4636,6 +4795,11 @@ type SnapshotFrame_Receipt struct {
 	Receipt *Receipt `protobuf:"bytes,600,opt,name=receipt,proto3,oneof"`
 }
 
+type SnapshotFrame_AgedJob struct {
+	// The oldest of each kind first.
+	AgedJob *AgedJob `protobuf:"bytes,1020,opt,name=aged_job,json=agedJob,proto3,oneof"`
+}
+
 func (*SnapshotFrame_Header) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_Worker) isSnapshotFrame_Frame() {}
@@ -4694,6 +4858,8 @@ func (*SnapshotFrame_AddedRecords) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_Receipt) isSnapshotFrame_Frame() {}
 
+func (*SnapshotFrame_AgedJob) isSnapshotFrame_Frame() {}
+
 // SnapshotAccount is the past use of an owner, or of a whole group.
 type SnapshotAccount struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -4710,7 +4876,7 @@ type SnapshotAccount struct {
 
 func (x *SnapshotAccount) Reset() {
 	*x = SnapshotAccount{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4722,7 +4888,7 @@ func (x *SnapshotAccount) String() string {
 func (*SnapshotAccount) ProtoMessage() {}
 
 func (x *SnapshotAccount) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4735,7 +4901,7 @@ func (x *SnapshotAccount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotAccount.ProtoReflect.Descriptor instead.
 func (*SnapshotAccount) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{45}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SnapshotAccount) GetUser() string {
@@ -4790,7 +4956,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4802,7 +4968,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4815,7 +4981,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{46}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -4895,7 +5061,7 @@ type SnapshotWorker struct {
 
 func (x *SnapshotWorker) Reset() {
 	*x = SnapshotWorker{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4907,7 +5073,7 @@ func (x *SnapshotWorker) String() string {
 func (*SnapshotWorker) ProtoMessage() {}
 
 func (x *SnapshotWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4920,7 +5086,7 @@ func (x *SnapshotWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotWorker.ProtoReflect.Descriptor instead.
 func (*SnapshotWorker) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SnapshotWorker) GetHello() *v1.Hello {
@@ -5028,7 +5194,7 @@ type SnapshotSpotPool struct {
 
 func (x *SnapshotSpotPool) Reset() {
 	*x = SnapshotSpotPool{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5040,7 +5206,7 @@ func (x *SnapshotSpotPool) String() string {
 func (*SnapshotSpotPool) ProtoMessage() {}
 
 func (x *SnapshotSpotPool) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5053,7 +5219,7 @@ func (x *SnapshotSpotPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotSpotPool.ProtoReflect.Descriptor instead.
 func (*SnapshotSpotPool) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{48}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SnapshotSpotPool) GetPool() string {
@@ -5137,7 +5303,7 @@ type SnapshotDevice struct {
 
 func (x *SnapshotDevice) Reset() {
 	*x = SnapshotDevice{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5149,7 +5315,7 @@ func (x *SnapshotDevice) String() string {
 func (*SnapshotDevice) ProtoMessage() {}
 
 func (x *SnapshotDevice) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5162,7 +5328,7 @@ func (x *SnapshotDevice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDevice.ProtoReflect.Descriptor instead.
 func (*SnapshotDevice) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{49}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SnapshotDevice) GetDevice() *v1.Device {
@@ -5223,7 +5389,7 @@ type SnapshotQueue struct {
 
 func (x *SnapshotQueue) Reset() {
 	*x = SnapshotQueue{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5235,7 +5401,7 @@ func (x *SnapshotQueue) String() string {
 func (*SnapshotQueue) ProtoMessage() {}
 
 func (x *SnapshotQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5248,7 +5414,7 @@ func (x *SnapshotQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotQueue.ProtoReflect.Descriptor instead.
 func (*SnapshotQueue) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{50}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SnapshotQueue) GetQueue() *v1.Queue {
@@ -5269,7 +5435,7 @@ type SnapshotLimit struct {
 
 func (x *SnapshotLimit) Reset() {
 	*x = SnapshotLimit{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5281,7 +5447,7 @@ func (x *SnapshotLimit) String() string {
 func (*SnapshotLimit) ProtoMessage() {}
 
 func (x *SnapshotLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5294,7 +5460,7 @@ func (x *SnapshotLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotLimit.ProtoReflect.Descriptor instead.
 func (*SnapshotLimit) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{51}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SnapshotLimit) GetLimit() *v1.Limit {
@@ -5332,7 +5498,7 @@ type SnapshotDrain struct {
 
 func (x *SnapshotDrain) Reset() {
 	*x = SnapshotDrain{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5344,7 +5510,7 @@ func (x *SnapshotDrain) String() string {
 func (*SnapshotDrain) ProtoMessage() {}
 
 func (x *SnapshotDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5357,7 +5523,7 @@ func (x *SnapshotDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDrain.ProtoReflect.Descriptor instead.
 func (*SnapshotDrain) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{52}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SnapshotDrain) GetSince() int64 {
@@ -5501,7 +5667,7 @@ type SnapshotJob struct {
 
 func (x *SnapshotJob) Reset() {
 	*x = SnapshotJob{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5513,7 +5679,7 @@ func (x *SnapshotJob) String() string {
 func (*SnapshotJob) ProtoMessage() {}
 
 func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5526,7 +5692,7 @@ func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotJob.ProtoReflect.Descriptor instead.
 func (*SnapshotJob) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{53}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SnapshotJob) GetCompanions() []uint64 {
@@ -6015,7 +6181,7 @@ type SnapshotCancelReasons struct {
 
 func (x *SnapshotCancelReasons) Reset() {
 	*x = SnapshotCancelReasons{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6027,7 +6193,7 @@ func (x *SnapshotCancelReasons) String() string {
 func (*SnapshotCancelReasons) ProtoMessage() {}
 
 func (x *SnapshotCancelReasons) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6040,7 +6206,7 @@ func (x *SnapshotCancelReasons) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotCancelReasons.ProtoReflect.Descriptor instead.
 func (*SnapshotCancelReasons) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{54}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SnapshotCancelReasons) GetTasks() []uint64 {
@@ -6095,7 +6261,7 @@ type SnapshotRecords struct {
 
 func (x *SnapshotRecords) Reset() {
 	*x = SnapshotRecords{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6107,7 +6273,7 @@ func (x *SnapshotRecords) String() string {
 func (*SnapshotRecords) ProtoMessage() {}
 
 func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6120,7 +6286,7 @@ func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecords.ProtoReflect.Descriptor instead.
 func (*SnapshotRecords) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{55}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SnapshotRecords) GetReusedCount() uint64 {
@@ -6212,7 +6378,7 @@ type SnapshotGang struct {
 
 func (x *SnapshotGang) Reset() {
 	*x = SnapshotGang{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6224,7 +6390,7 @@ func (x *SnapshotGang) String() string {
 func (*SnapshotGang) ProtoMessage() {}
 
 func (x *SnapshotGang) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6237,7 +6403,7 @@ func (x *SnapshotGang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotGang.ProtoReflect.Descriptor instead.
 func (*SnapshotGang) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{56}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SnapshotGang) GetAttempt() uint32 {
@@ -6365,7 +6531,7 @@ type SnapshotPacking struct {
 
 func (x *SnapshotPacking) Reset() {
 	*x = SnapshotPacking{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6377,7 +6543,7 @@ func (x *SnapshotPacking) String() string {
 func (*SnapshotPacking) ProtoMessage() {}
 
 func (x *SnapshotPacking) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6390,7 +6556,7 @@ func (x *SnapshotPacking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotPacking.ProtoReflect.Descriptor instead.
 func (*SnapshotPacking) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{57}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SnapshotPacking) GetMeasured() uint32 {
@@ -6478,7 +6644,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6490,7 +6656,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6503,7 +6669,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{58}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SnapshotChunk) GetBase() uint64 {
@@ -6600,7 +6766,7 @@ type SnapshotHistory struct {
 
 func (x *SnapshotHistory) Reset() {
 	*x = SnapshotHistory{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6612,7 +6778,7 @@ func (x *SnapshotHistory) String() string {
 func (*SnapshotHistory) ProtoMessage() {}
 
 func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6625,7 +6791,7 @@ func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHistory.ProtoReflect.Descriptor instead.
 func (*SnapshotHistory) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{59}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SnapshotHistory) GetPosition() uint32 {
@@ -6676,7 +6842,7 @@ type SnapshotLease struct {
 
 func (x *SnapshotLease) Reset() {
 	*x = SnapshotLease{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6688,7 +6854,7 @@ func (x *SnapshotLease) String() string {
 func (*SnapshotLease) ProtoMessage() {}
 
 func (x *SnapshotLease) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6701,7 +6867,7 @@ func (x *SnapshotLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotLease.ProtoReflect.Descriptor instead.
 func (*SnapshotLease) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{60}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SnapshotLease) GetId() uint64 {
@@ -6849,7 +7015,7 @@ type SnapshotHalt struct {
 
 func (x *SnapshotHalt) Reset() {
 	*x = SnapshotHalt{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6861,7 +7027,7 @@ func (x *SnapshotHalt) String() string {
 func (*SnapshotHalt) ProtoMessage() {}
 
 func (x *SnapshotHalt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6874,7 +7040,7 @@ func (x *SnapshotHalt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHalt.ProtoReflect.Descriptor instead.
 func (*SnapshotHalt) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{61}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SnapshotHalt) GetCause() uint32 {
@@ -6922,7 +7088,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[62]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6934,7 +7100,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[62]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6947,7 +7113,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{62}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SnapshotEnd) GetFrames() uint64 {
@@ -6967,7 +7133,7 @@ type ImageDelete struct {
 
 func (x *ImageDelete) Reset() {
 	*x = ImageDelete{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[63]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6979,7 +7145,7 @@ func (x *ImageDelete) String() string {
 func (*ImageDelete) ProtoMessage() {}
 
 func (x *ImageDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[63]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6992,7 +7158,7 @@ func (x *ImageDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageDelete.ProtoReflect.Descriptor instead.
 func (*ImageDelete) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{63}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ImageDelete) GetName() string {
@@ -7329,10 +7495,27 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\tR\x03job\">\n" +
 	"\x06JobPin\x12\x16\n" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\tR\x03job\x12\x1c\n" +
-	"\x06pinned\x18\x02 \x01(\bB\x04\x80\xd3\x18\tR\x06pinned\"3\n" +
+	"\x06pinned\x18\x02 \x01(\bB\x04\x80\xd3\x18\tR\x06pinned\"p\n" +
 	"\x05Purge\x12\x12\n" +
 	"\x04jobs\x18\x01 \x03(\x04R\x04jobs\x12\x16\n" +
-	"\x06delete\x18\x02 \x01(\bR\x06delete\"\xea\r\n" +
+	"\x06delete\x18\x02 \x01(\bR\x06delete\x12;\n" +
+	"\x05bound\x18\xfc\a \x01(\x0e2\x1e.volley.journal.v1.AgeingBoundB\x04\x80\xd3\x18\n" +
+	"R\x05bound\"\xd4\x01\n" +
+	"\aAgedJob\x12\x14\n" +
+	"\x02id\x18\x01 \x01(\x04B\x04\x80\xd3\x18\n" +
+	"R\x02id\x12\x18\n" +
+	"\x04name\x18\x02 \x01(\tB\x04\x80\xd3\x18\n" +
+	"R\x04name\x12\x18\n" +
+	"\x04user\x18\x03 \x01(\tB\x04\x80\xd3\x18\n" +
+	"R\x04user\x12\x1d\n" +
+	"\aaged_at\x18\x04 \x01(\x03B\x04\x80\xd3\x18\n" +
+	"R\x06agedAt\x12:\n" +
+	"\x05bound\x18\x05 \x01(\x0e2\x1e.volley.journal.v1.AgeingBoundB\x04\x80\xd3\x18\n" +
+	"R\x05bound\x12$\n" +
+	"\n" +
+	"experiment\x18\x06 \x01(\bB\x04\x80\xd3\x18\n" +
+	"R\n" +
+	"experiment\"\xaa\x0e\n" +
 	"\rSnapshotFrame\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.volley.journal.v1.SnapshotHeaderH\x00R\x06header\x12;\n" +
 	"\x06worker\x18\x02 \x01(\v2!.volley.journal.v1.SnapshotWorkerH\x00R\x06worker\x122\n" +
@@ -7366,7 +7549,9 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x11purged_definition\x18K \x01(\tB\x04\x80\xd3\x18\aH\x00R\x10purgedDefinition\x12U\n" +
 	"\radded_records\x18\x96\x01 \x01(\v2'.volley.journal.v1.SnapshotAddedRecordsB\x04\x80\xd3\x18\bH\x00R\faddedRecords\x12=\n" +
 	"\areceipt\x18\xd8\x04 \x01(\v2\x1a.volley.journal.v1.ReceiptB\x04\x80\xd3\x18\n" +
-	"H\x00R\areceiptB\a\n" +
+	"H\x00R\areceipt\x12>\n" +
+	"\baged_job\x18\xfc\a \x01(\v2\x1a.volley.journal.v1.AgedJobB\x04\x80\xd3\x18\n" +
+	"H\x00R\aagedJobB\a\n" +
 	"\x05frame\"\xac\x01\n" +
 	"\x0fSnapshotAccount\x12\x18\n" +
 	"\x04user\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\x04user\x12\x1a\n" +
@@ -7616,7 +7801,11 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\vSnapshotEnd\x12\x16\n" +
 	"\x06frames\x18\x01 \x01(\x04R\x06frames\"'\n" +
 	"\vImageDelete\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\x04nameBBZ@github.com/volley-batch/volley/proto/volley/journal/v1;journalv1b\x06proto3"
+	"\x04name\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\x04name*Y\n" +
+	"\vAgeingBound\x12\x1c\n" +
+	"\x18AGEING_BOUND_UNSPECIFIED\x10\x00\x12\x14\n" +
+	"\x10AGEING_BOUND_AGE\x10\x01\x12\x16\n" +
+	"\x12AGEING_BOUND_COUNT\x10\x02BBZ@github.com/volley-batch/volley/proto/volley/journal/v1;journalv1b\x06proto3"
 
 var (
 	file_volley_journal_v1_journal_proto_rawDescOnce sync.Once
@@ -7630,274 +7819,280 @@ func file_volley_journal_v1_journal_proto_rawDescGZIP() []byte {
 	return file_volley_journal_v1_journal_proto_rawDescData
 }
 
-var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
+var file_volley_journal_v1_journal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
 var file_volley_journal_v1_journal_proto_goTypes = []any{
-	(*Batch)(nil),                 // 0: volley.journal.v1.Batch
-	(*Entry)(nil),                 // 1: volley.journal.v1.Entry
-	(*Receipt)(nil),               // 2: volley.journal.v1.Receipt
-	(*StoreRows)(nil),             // 3: volley.journal.v1.StoreRows
-	(*StoreOutputs)(nil),          // 4: volley.journal.v1.StoreOutputs
-	(*Init)(nil),                  // 5: volley.journal.v1.Init
-	(*SkipNumbers)(nil),           // 6: volley.journal.v1.SkipNumbers
-	(*Submit)(nil),                // 7: volley.journal.v1.Submit
-	(*Depend)(nil),                // 8: volley.journal.v1.Depend
-	(*Reuse)(nil),                 // 9: volley.journal.v1.Reuse
-	(*Cancel)(nil),                // 10: volley.journal.v1.Cancel
-	(*Rerun)(nil),                 // 11: volley.journal.v1.Rerun
-	(*WorkerHello)(nil),           // 12: volley.journal.v1.WorkerHello
-	(*WorkerReport)(nil),          // 13: volley.journal.v1.WorkerReport
-	(*WorkerLost)(nil),            // 14: volley.journal.v1.WorkerLost
-	(*WorkerLeft)(nil),            // 15: volley.journal.v1.WorkerLeft
-	(*WorkerDrain)(nil),           // 16: volley.journal.v1.WorkerDrain
-	(*WorkerMachine)(nil),         // 17: volley.journal.v1.WorkerMachine
-	(*NodeDrain)(nil),             // 18: volley.journal.v1.NodeDrain
-	(*NodeResume)(nil),            // 19: volley.journal.v1.NodeResume
-	(*NodeStop)(nil),              // 20: volley.journal.v1.NodeStop
-	(*NodeForget)(nil),            // 21: volley.journal.v1.NodeForget
-	(*Grant)(nil),                 // 22: volley.journal.v1.Grant
-	(*DeviceChange)(nil),          // 23: volley.journal.v1.DeviceChange
-	(*DeviceCordon)(nil),          // 24: volley.journal.v1.DeviceCordon
-	(*GangGrant)(nil),             // 25: volley.journal.v1.GangGrant
-	(*GangMember)(nil),            // 26: volley.journal.v1.GangMember
-	(*GangRelease)(nil),           // 27: volley.journal.v1.GangRelease
-	(*Preempt)(nil),               // 28: volley.journal.v1.Preempt
-	(*QueuePut)(nil),              // 29: volley.journal.v1.QueuePut
-	(*QueueDelete)(nil),           // 30: volley.journal.v1.QueueDelete
-	(*LimitPut)(nil),              // 31: volley.journal.v1.LimitPut
-	(*LimitDelete)(nil),           // 32: volley.journal.v1.LimitDelete
-	(*LimitReserve)(nil),          // 33: volley.journal.v1.LimitReserve
-	(*LimitTally)(nil),            // 34: volley.journal.v1.LimitTally
-	(*LimitTotals)(nil),           // 35: volley.journal.v1.LimitTotals
-	(*LimitLedger)(nil),           // 36: volley.journal.v1.LimitLedger
-	(*RateLedger)(nil),            // 37: volley.journal.v1.RateLedger
-	(*LeaseUses)(nil),             // 38: volley.journal.v1.LeaseUses
-	(*ResumePostponed)(nil),       // 39: volley.journal.v1.ResumePostponed
-	(*TakeBack)(nil),              // 40: volley.journal.v1.TakeBack
-	(*ReleaseParts)(nil),          // 41: volley.journal.v1.ReleaseParts
-	(*JobPin)(nil),                // 42: volley.journal.v1.JobPin
-	(*Purge)(nil),                 // 43: volley.journal.v1.Purge
-	(*SnapshotFrame)(nil),         // 44: volley.journal.v1.SnapshotFrame
-	(*SnapshotAccount)(nil),       // 45: volley.journal.v1.SnapshotAccount
-	(*SnapshotHeader)(nil),        // 46: volley.journal.v1.SnapshotHeader
-	(*SnapshotWorker)(nil),        // 47: volley.journal.v1.SnapshotWorker
-	(*SnapshotSpotPool)(nil),      // 48: volley.journal.v1.SnapshotSpotPool
-	(*SnapshotDevice)(nil),        // 49: volley.journal.v1.SnapshotDevice
-	(*SnapshotQueue)(nil),         // 50: volley.journal.v1.SnapshotQueue
-	(*SnapshotLimit)(nil),         // 51: volley.journal.v1.SnapshotLimit
-	(*SnapshotDrain)(nil),         // 52: volley.journal.v1.SnapshotDrain
-	(*SnapshotJob)(nil),           // 53: volley.journal.v1.SnapshotJob
-	(*SnapshotCancelReasons)(nil), // 54: volley.journal.v1.SnapshotCancelReasons
-	(*SnapshotRecords)(nil),       // 55: volley.journal.v1.SnapshotRecords
-	(*SnapshotGang)(nil),          // 56: volley.journal.v1.SnapshotGang
-	(*SnapshotPacking)(nil),       // 57: volley.journal.v1.SnapshotPacking
-	(*SnapshotChunk)(nil),         // 58: volley.journal.v1.SnapshotChunk
-	(*SnapshotHistory)(nil),       // 59: volley.journal.v1.SnapshotHistory
-	(*SnapshotLease)(nil),         // 60: volley.journal.v1.SnapshotLease
-	(*SnapshotHalt)(nil),          // 61: volley.journal.v1.SnapshotHalt
-	(*SnapshotEnd)(nil),           // 62: volley.journal.v1.SnapshotEnd
-	(*ImageDelete)(nil),           // 63: volley.journal.v1.ImageDelete
-	(*FlowChange)(nil),            // 64: volley.journal.v1.FlowChange
-	(*StopEarly)(nil),             // 65: volley.journal.v1.StopEarly
-	(*OutboxChange)(nil),          // 66: volley.journal.v1.OutboxChange
-	(*Access)(nil),                // 67: volley.journal.v1.Access
-	(*v1.Image)(nil),              // 68: volley.v1.Image
-	(*v1.Share)(nil),              // 69: volley.v1.Share
-	(*v1.SharePolicy)(nil),        // 70: volley.v1.SharePolicy
-	(*v1.Quota)(nil),              // 71: volley.v1.Quota
-	(*v1.Subject)(nil),            // 72: volley.v1.Subject
-	(*KeepRoom)(nil),              // 73: volley.journal.v1.KeepRoom
-	(*v1.Definition)(nil),         // 74: volley.v1.Definition
-	(*v1.Pool)(nil),               // 75: volley.v1.Pool
-	(*v1.Launch)(nil),             // 76: volley.v1.Launch
-	(*LaunchChange)(nil),          // 77: volley.journal.v1.LaunchChange
-	(*PoolPause)(nil),             // 78: volley.journal.v1.PoolPause
-	(*v1.ScheduleStatus)(nil),     // 79: volley.v1.ScheduleStatus
-	(*ScheduleChange)(nil),        // 80: volley.journal.v1.ScheduleChange
-	(*v1.ChangeTagsRequest)(nil),  // 81: volley.v1.ChangeTagsRequest
-	(*v1.AwsSettings)(nil),        // 82: volley.v1.AwsSettings
-	(*v1.AwsKey)(nil),             // 83: volley.v1.AwsKey
-	(*v1.AwsRecord)(nil),          // 84: volley.v1.AwsRecord
-	(*AddRecords)(nil),            // 85: volley.journal.v1.AddRecords
-	(*DrawPoints)(nil),            // 86: volley.journal.v1.DrawPoints
-	(*v1.JobSpec)(nil),            // 87: volley.v1.JobSpec
-	(*FlowRun)(nil),               // 88: volley.journal.v1.FlowRun
-	(*v1.RecordReport)(nil),       // 89: volley.v1.RecordReport
-	(*v1.AddedRecord)(nil),        // 90: volley.v1.AddedRecord
-	(v1.DependencyType)(0),        // 91: volley.v1.DependencyType
-	(*RereadResult)(nil),          // 92: volley.journal.v1.RereadResult
-	(*v1.FlowStep)(nil),           // 93: volley.v1.FlowStep
-	(*v1.Hello)(nil),              // 94: volley.v1.Hello
-	(*v1.Report)(nil),             // 95: volley.v1.Report
-	(*v1.Machine)(nil),            // 96: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),        // 97: volley.v1.DeviceEvent
-	(*v1.ForeignUse)(nil),         // 98: volley.v1.ForeignUse
-	(*v1.Queue)(nil),              // 99: volley.v1.Queue
-	(*v1.Limit)(nil),              // 100: volley.v1.Limit
-	(*v1.LimitUsage)(nil),         // 101: volley.v1.LimitUsage
-	(*v1.UpstreamRefusal)(nil),    // 102: volley.v1.UpstreamRefusal
-	(*v1.LeaseUse)(nil),           // 103: volley.v1.LeaseUse
-	(*v1.CpuLoan)(nil),            // 104: volley.v1.CpuLoan
-	(*v1.Pause)(nil),              // 105: volley.v1.Pause
-	(*Outbox)(nil),                // 106: volley.journal.v1.Outbox
-	(*SnapshotAccess)(nil),        // 107: volley.journal.v1.SnapshotAccess
-	(*SnapshotPreemptions)(nil),   // 108: volley.journal.v1.SnapshotPreemptions
-	(*PoolLaunches)(nil),          // 109: volley.journal.v1.PoolLaunches
-	(*SnapshotAddedRecords)(nil),  // 110: volley.journal.v1.SnapshotAddedRecords
-	(*v1.Device)(nil),             // 111: volley.v1.Device
-	(*v1.PostponedTasks)(nil),     // 112: volley.v1.PostponedTasks
-	(*v1.Reads)(nil),              // 113: volley.v1.Reads
-	(*v1.NodeFact)(nil),           // 114: volley.v1.NodeFact
-	(*v1.StageTimes)(nil),         // 115: volley.v1.StageTimes
-	(*SnapshotGrowth)(nil),        // 116: volley.journal.v1.SnapshotGrowth
-	(*SnapshotTaskMetrics)(nil),   // 117: volley.journal.v1.SnapshotTaskMetrics
+	(AgeingBound)(0),              // 0: volley.journal.v1.AgeingBound
+	(*Batch)(nil),                 // 1: volley.journal.v1.Batch
+	(*Entry)(nil),                 // 2: volley.journal.v1.Entry
+	(*Receipt)(nil),               // 3: volley.journal.v1.Receipt
+	(*StoreRows)(nil),             // 4: volley.journal.v1.StoreRows
+	(*StoreOutputs)(nil),          // 5: volley.journal.v1.StoreOutputs
+	(*Init)(nil),                  // 6: volley.journal.v1.Init
+	(*SkipNumbers)(nil),           // 7: volley.journal.v1.SkipNumbers
+	(*Submit)(nil),                // 8: volley.journal.v1.Submit
+	(*Depend)(nil),                // 9: volley.journal.v1.Depend
+	(*Reuse)(nil),                 // 10: volley.journal.v1.Reuse
+	(*Cancel)(nil),                // 11: volley.journal.v1.Cancel
+	(*Rerun)(nil),                 // 12: volley.journal.v1.Rerun
+	(*WorkerHello)(nil),           // 13: volley.journal.v1.WorkerHello
+	(*WorkerReport)(nil),          // 14: volley.journal.v1.WorkerReport
+	(*WorkerLost)(nil),            // 15: volley.journal.v1.WorkerLost
+	(*WorkerLeft)(nil),            // 16: volley.journal.v1.WorkerLeft
+	(*WorkerDrain)(nil),           // 17: volley.journal.v1.WorkerDrain
+	(*WorkerMachine)(nil),         // 18: volley.journal.v1.WorkerMachine
+	(*NodeDrain)(nil),             // 19: volley.journal.v1.NodeDrain
+	(*NodeResume)(nil),            // 20: volley.journal.v1.NodeResume
+	(*NodeStop)(nil),              // 21: volley.journal.v1.NodeStop
+	(*NodeForget)(nil),            // 22: volley.journal.v1.NodeForget
+	(*Grant)(nil),                 // 23: volley.journal.v1.Grant
+	(*DeviceChange)(nil),          // 24: volley.journal.v1.DeviceChange
+	(*DeviceCordon)(nil),          // 25: volley.journal.v1.DeviceCordon
+	(*GangGrant)(nil),             // 26: volley.journal.v1.GangGrant
+	(*GangMember)(nil),            // 27: volley.journal.v1.GangMember
+	(*GangRelease)(nil),           // 28: volley.journal.v1.GangRelease
+	(*Preempt)(nil),               // 29: volley.journal.v1.Preempt
+	(*QueuePut)(nil),              // 30: volley.journal.v1.QueuePut
+	(*QueueDelete)(nil),           // 31: volley.journal.v1.QueueDelete
+	(*LimitPut)(nil),              // 32: volley.journal.v1.LimitPut
+	(*LimitDelete)(nil),           // 33: volley.journal.v1.LimitDelete
+	(*LimitReserve)(nil),          // 34: volley.journal.v1.LimitReserve
+	(*LimitTally)(nil),            // 35: volley.journal.v1.LimitTally
+	(*LimitTotals)(nil),           // 36: volley.journal.v1.LimitTotals
+	(*LimitLedger)(nil),           // 37: volley.journal.v1.LimitLedger
+	(*RateLedger)(nil),            // 38: volley.journal.v1.RateLedger
+	(*LeaseUses)(nil),             // 39: volley.journal.v1.LeaseUses
+	(*ResumePostponed)(nil),       // 40: volley.journal.v1.ResumePostponed
+	(*TakeBack)(nil),              // 41: volley.journal.v1.TakeBack
+	(*ReleaseParts)(nil),          // 42: volley.journal.v1.ReleaseParts
+	(*JobPin)(nil),                // 43: volley.journal.v1.JobPin
+	(*Purge)(nil),                 // 44: volley.journal.v1.Purge
+	(*AgedJob)(nil),               // 45: volley.journal.v1.AgedJob
+	(*SnapshotFrame)(nil),         // 46: volley.journal.v1.SnapshotFrame
+	(*SnapshotAccount)(nil),       // 47: volley.journal.v1.SnapshotAccount
+	(*SnapshotHeader)(nil),        // 48: volley.journal.v1.SnapshotHeader
+	(*SnapshotWorker)(nil),        // 49: volley.journal.v1.SnapshotWorker
+	(*SnapshotSpotPool)(nil),      // 50: volley.journal.v1.SnapshotSpotPool
+	(*SnapshotDevice)(nil),        // 51: volley.journal.v1.SnapshotDevice
+	(*SnapshotQueue)(nil),         // 52: volley.journal.v1.SnapshotQueue
+	(*SnapshotLimit)(nil),         // 53: volley.journal.v1.SnapshotLimit
+	(*SnapshotDrain)(nil),         // 54: volley.journal.v1.SnapshotDrain
+	(*SnapshotJob)(nil),           // 55: volley.journal.v1.SnapshotJob
+	(*SnapshotCancelReasons)(nil), // 56: volley.journal.v1.SnapshotCancelReasons
+	(*SnapshotRecords)(nil),       // 57: volley.journal.v1.SnapshotRecords
+	(*SnapshotGang)(nil),          // 58: volley.journal.v1.SnapshotGang
+	(*SnapshotPacking)(nil),       // 59: volley.journal.v1.SnapshotPacking
+	(*SnapshotChunk)(nil),         // 60: volley.journal.v1.SnapshotChunk
+	(*SnapshotHistory)(nil),       // 61: volley.journal.v1.SnapshotHistory
+	(*SnapshotLease)(nil),         // 62: volley.journal.v1.SnapshotLease
+	(*SnapshotHalt)(nil),          // 63: volley.journal.v1.SnapshotHalt
+	(*SnapshotEnd)(nil),           // 64: volley.journal.v1.SnapshotEnd
+	(*ImageDelete)(nil),           // 65: volley.journal.v1.ImageDelete
+	(*FlowChange)(nil),            // 66: volley.journal.v1.FlowChange
+	(*StopEarly)(nil),             // 67: volley.journal.v1.StopEarly
+	(*OutboxChange)(nil),          // 68: volley.journal.v1.OutboxChange
+	(*Access)(nil),                // 69: volley.journal.v1.Access
+	(*v1.Image)(nil),              // 70: volley.v1.Image
+	(*v1.Share)(nil),              // 71: volley.v1.Share
+	(*v1.SharePolicy)(nil),        // 72: volley.v1.SharePolicy
+	(*v1.Quota)(nil),              // 73: volley.v1.Quota
+	(*v1.Subject)(nil),            // 74: volley.v1.Subject
+	(*KeepRoom)(nil),              // 75: volley.journal.v1.KeepRoom
+	(*v1.Definition)(nil),         // 76: volley.v1.Definition
+	(*v1.Pool)(nil),               // 77: volley.v1.Pool
+	(*v1.Launch)(nil),             // 78: volley.v1.Launch
+	(*LaunchChange)(nil),          // 79: volley.journal.v1.LaunchChange
+	(*PoolPause)(nil),             // 80: volley.journal.v1.PoolPause
+	(*v1.ScheduleStatus)(nil),     // 81: volley.v1.ScheduleStatus
+	(*ScheduleChange)(nil),        // 82: volley.journal.v1.ScheduleChange
+	(*v1.ChangeTagsRequest)(nil),  // 83: volley.v1.ChangeTagsRequest
+	(*v1.AwsSettings)(nil),        // 84: volley.v1.AwsSettings
+	(*v1.AwsKey)(nil),             // 85: volley.v1.AwsKey
+	(*v1.AwsRecord)(nil),          // 86: volley.v1.AwsRecord
+	(*AddRecords)(nil),            // 87: volley.journal.v1.AddRecords
+	(*DrawPoints)(nil),            // 88: volley.journal.v1.DrawPoints
+	(*v1.JobSpec)(nil),            // 89: volley.v1.JobSpec
+	(*FlowRun)(nil),               // 90: volley.journal.v1.FlowRun
+	(*v1.RecordReport)(nil),       // 91: volley.v1.RecordReport
+	(*v1.AddedRecord)(nil),        // 92: volley.v1.AddedRecord
+	(v1.DependencyType)(0),        // 93: volley.v1.DependencyType
+	(*RereadResult)(nil),          // 94: volley.journal.v1.RereadResult
+	(*v1.FlowStep)(nil),           // 95: volley.v1.FlowStep
+	(*v1.Hello)(nil),              // 96: volley.v1.Hello
+	(*v1.Report)(nil),             // 97: volley.v1.Report
+	(*v1.Machine)(nil),            // 98: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),        // 99: volley.v1.DeviceEvent
+	(*v1.ForeignUse)(nil),         // 100: volley.v1.ForeignUse
+	(*v1.Queue)(nil),              // 101: volley.v1.Queue
+	(*v1.Limit)(nil),              // 102: volley.v1.Limit
+	(*v1.LimitUsage)(nil),         // 103: volley.v1.LimitUsage
+	(*v1.UpstreamRefusal)(nil),    // 104: volley.v1.UpstreamRefusal
+	(*v1.LeaseUse)(nil),           // 105: volley.v1.LeaseUse
+	(*v1.CpuLoan)(nil),            // 106: volley.v1.CpuLoan
+	(*v1.Pause)(nil),              // 107: volley.v1.Pause
+	(*Outbox)(nil),                // 108: volley.journal.v1.Outbox
+	(*SnapshotAccess)(nil),        // 109: volley.journal.v1.SnapshotAccess
+	(*SnapshotPreemptions)(nil),   // 110: volley.journal.v1.SnapshotPreemptions
+	(*PoolLaunches)(nil),          // 111: volley.journal.v1.PoolLaunches
+	(*SnapshotAddedRecords)(nil),  // 112: volley.journal.v1.SnapshotAddedRecords
+	(*v1.Device)(nil),             // 113: volley.v1.Device
+	(*v1.PostponedTasks)(nil),     // 114: volley.v1.PostponedTasks
+	(*v1.Reads)(nil),              // 115: volley.v1.Reads
+	(*v1.NodeFact)(nil),           // 116: volley.v1.NodeFact
+	(*v1.StageTimes)(nil),         // 117: volley.v1.StageTimes
+	(*SnapshotGrowth)(nil),        // 118: volley.journal.v1.SnapshotGrowth
+	(*SnapshotTaskMetrics)(nil),   // 119: volley.journal.v1.SnapshotTaskMetrics
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
-	1,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
-	7,   // 1: volley.journal.v1.Entry.submit:type_name -> volley.journal.v1.Submit
-	10,  // 2: volley.journal.v1.Entry.cancel:type_name -> volley.journal.v1.Cancel
-	11,  // 3: volley.journal.v1.Entry.rerun:type_name -> volley.journal.v1.Rerun
-	64,  // 4: volley.journal.v1.Entry.flow_change:type_name -> volley.journal.v1.FlowChange
-	12,  // 5: volley.journal.v1.Entry.worker_hello:type_name -> volley.journal.v1.WorkerHello
-	13,  // 6: volley.journal.v1.Entry.worker_report:type_name -> volley.journal.v1.WorkerReport
-	14,  // 7: volley.journal.v1.Entry.worker_lost:type_name -> volley.journal.v1.WorkerLost
-	15,  // 8: volley.journal.v1.Entry.worker_left:type_name -> volley.journal.v1.WorkerLeft
-	22,  // 9: volley.journal.v1.Entry.grant:type_name -> volley.journal.v1.Grant
-	40,  // 10: volley.journal.v1.Entry.take_back:type_name -> volley.journal.v1.TakeBack
-	43,  // 11: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
-	42,  // 12: volley.journal.v1.Entry.job_pin:type_name -> volley.journal.v1.JobPin
-	41,  // 13: volley.journal.v1.Entry.release_parts:type_name -> volley.journal.v1.ReleaseParts
-	16,  // 14: volley.journal.v1.Entry.worker_drain:type_name -> volley.journal.v1.WorkerDrain
-	5,   // 15: volley.journal.v1.Entry.init:type_name -> volley.journal.v1.Init
-	6,   // 16: volley.journal.v1.Entry.skip_numbers:type_name -> volley.journal.v1.SkipNumbers
-	18,  // 17: volley.journal.v1.Entry.node_drain:type_name -> volley.journal.v1.NodeDrain
-	19,  // 18: volley.journal.v1.Entry.node_resume:type_name -> volley.journal.v1.NodeResume
-	20,  // 19: volley.journal.v1.Entry.node_stop:type_name -> volley.journal.v1.NodeStop
-	21,  // 20: volley.journal.v1.Entry.node_forget:type_name -> volley.journal.v1.NodeForget
-	23,  // 21: volley.journal.v1.Entry.device_change:type_name -> volley.journal.v1.DeviceChange
-	24,  // 22: volley.journal.v1.Entry.device_cordon:type_name -> volley.journal.v1.DeviceCordon
-	25,  // 23: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
-	27,  // 24: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
-	28,  // 25: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
-	65,  // 26: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
-	66,  // 27: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
-	29,  // 28: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
-	30,  // 29: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
-	31,  // 30: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
-	32,  // 31: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
-	33,  // 32: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
-	38,  // 33: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
-	39,  // 34: volley.journal.v1.Entry.resume_postponed:type_name -> volley.journal.v1.ResumePostponed
-	17,  // 35: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
-	4,   // 36: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
-	3,   // 37: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
-	67,  // 38: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
-	68,  // 39: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
-	63,  // 40: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
-	69,  // 41: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
-	70,  // 42: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
-	71,  // 43: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
-	72,  // 44: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
-	73,  // 45: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
-	74,  // 46: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
-	75,  // 47: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
-	76,  // 48: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
-	77,  // 49: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
-	78,  // 50: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
-	79,  // 51: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
-	80,  // 52: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
-	81,  // 53: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
-	82,  // 54: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
-	83,  // 55: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
-	84,  // 56: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
-	84,  // 57: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
-	85,  // 58: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
-	86,  // 59: volley.journal.v1.Entry.draw_points:type_name -> volley.journal.v1.DrawPoints
-	2,   // 60: volley.journal.v1.Entry.receipt:type_name -> volley.journal.v1.Receipt
-	87,  // 61: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
-	8,   // 62: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
-	9,   // 63: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	88,  // 64: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
-	89,  // 65: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	80,  // 66: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
-	90,  // 67: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
-	91,  // 68: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	92,  // 69: volley.journal.v1.Reuse.reread:type_name -> volley.journal.v1.RereadResult
-	88,  // 70: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
-	93,  // 71: volley.journal.v1.Rerun.steps:type_name -> volley.v1.FlowStep
-	94,  // 72: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	95,  // 73: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	96,  // 74: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	97,  // 75: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	98,  // 76: volley.journal.v1.DeviceChange.foreign_uses:type_name -> volley.v1.ForeignUse
-	26,  // 77: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	99,  // 78: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	100, // 79: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	36,  // 80: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	34,  // 81: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	101, // 82: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	35,  // 83: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
-	102, // 84: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
-	37,  // 85: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	103, // 86: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	104, // 87: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
-	105, // 88: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
-	46,  // 89: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	47,  // 90: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	53,  // 91: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	58,  // 92: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	60,  // 93: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	62,  // 94: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	50,  // 95: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	51,  // 96: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	48,  // 97: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	106, // 98: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
-	107, // 99: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	68,  // 100: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	69,  // 101: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	70,  // 102: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	71,  // 103: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
-	45,  // 104: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
-	108, // 105: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
-	74,  // 106: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
-	75,  // 107: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
-	109, // 108: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
-	79,  // 109: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
-	81,  // 110: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
-	82,  // 111: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
-	83,  // 112: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
-	84,  // 113: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
-	110, // 114: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
-	2,   // 115: volley.journal.v1.SnapshotFrame.receipt:type_name -> volley.journal.v1.Receipt
-	94,  // 116: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	52,  // 117: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	49,  // 118: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	111, // 119: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	98,  // 120: volley.journal.v1.SnapshotDevice.foreign_use:type_name -> volley.v1.ForeignUse
-	99,  // 121: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	100, // 122: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	36,  // 123: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	34,  // 124: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	87,  // 125: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	8,   // 126: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	56,  // 127: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	88,  // 128: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
-	57,  // 129: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	55,  // 130: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	54,  // 131: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
-	112, // 132: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
-	113, // 133: volley.journal.v1.SnapshotJob.reads:type_name -> volley.v1.Reads
-	114, // 134: volley.journal.v1.SnapshotJob.node_facts:type_name -> volley.v1.NodeFact
-	115, // 135: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
-	116, // 136: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
-	59,  // 137: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	117, // 138: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
-	61,  // 139: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	61,  // 140: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	141, // [141:141] is the sub-list for method output_type
-	141, // [141:141] is the sub-list for method input_type
-	141, // [141:141] is the sub-list for extension type_name
-	141, // [141:141] is the sub-list for extension extendee
-	0,   // [0:141] is the sub-list for field type_name
+	2,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
+	8,   // 1: volley.journal.v1.Entry.submit:type_name -> volley.journal.v1.Submit
+	11,  // 2: volley.journal.v1.Entry.cancel:type_name -> volley.journal.v1.Cancel
+	12,  // 3: volley.journal.v1.Entry.rerun:type_name -> volley.journal.v1.Rerun
+	66,  // 4: volley.journal.v1.Entry.flow_change:type_name -> volley.journal.v1.FlowChange
+	13,  // 5: volley.journal.v1.Entry.worker_hello:type_name -> volley.journal.v1.WorkerHello
+	14,  // 6: volley.journal.v1.Entry.worker_report:type_name -> volley.journal.v1.WorkerReport
+	15,  // 7: volley.journal.v1.Entry.worker_lost:type_name -> volley.journal.v1.WorkerLost
+	16,  // 8: volley.journal.v1.Entry.worker_left:type_name -> volley.journal.v1.WorkerLeft
+	23,  // 9: volley.journal.v1.Entry.grant:type_name -> volley.journal.v1.Grant
+	41,  // 10: volley.journal.v1.Entry.take_back:type_name -> volley.journal.v1.TakeBack
+	44,  // 11: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
+	43,  // 12: volley.journal.v1.Entry.job_pin:type_name -> volley.journal.v1.JobPin
+	42,  // 13: volley.journal.v1.Entry.release_parts:type_name -> volley.journal.v1.ReleaseParts
+	17,  // 14: volley.journal.v1.Entry.worker_drain:type_name -> volley.journal.v1.WorkerDrain
+	6,   // 15: volley.journal.v1.Entry.init:type_name -> volley.journal.v1.Init
+	7,   // 16: volley.journal.v1.Entry.skip_numbers:type_name -> volley.journal.v1.SkipNumbers
+	19,  // 17: volley.journal.v1.Entry.node_drain:type_name -> volley.journal.v1.NodeDrain
+	20,  // 18: volley.journal.v1.Entry.node_resume:type_name -> volley.journal.v1.NodeResume
+	21,  // 19: volley.journal.v1.Entry.node_stop:type_name -> volley.journal.v1.NodeStop
+	22,  // 20: volley.journal.v1.Entry.node_forget:type_name -> volley.journal.v1.NodeForget
+	24,  // 21: volley.journal.v1.Entry.device_change:type_name -> volley.journal.v1.DeviceChange
+	25,  // 22: volley.journal.v1.Entry.device_cordon:type_name -> volley.journal.v1.DeviceCordon
+	26,  // 23: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
+	28,  // 24: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
+	29,  // 25: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
+	67,  // 26: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
+	68,  // 27: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
+	30,  // 28: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
+	31,  // 29: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
+	32,  // 30: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
+	33,  // 31: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
+	34,  // 32: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
+	39,  // 33: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
+	40,  // 34: volley.journal.v1.Entry.resume_postponed:type_name -> volley.journal.v1.ResumePostponed
+	18,  // 35: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
+	5,   // 36: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
+	4,   // 37: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
+	69,  // 38: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
+	70,  // 39: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
+	65,  // 40: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
+	71,  // 41: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
+	72,  // 42: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
+	73,  // 43: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
+	74,  // 44: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
+	75,  // 45: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
+	76,  // 46: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
+	77,  // 47: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
+	78,  // 48: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
+	79,  // 49: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
+	80,  // 50: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
+	81,  // 51: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
+	82,  // 52: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
+	83,  // 53: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
+	84,  // 54: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
+	85,  // 55: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
+	86,  // 56: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
+	86,  // 57: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
+	87,  // 58: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
+	88,  // 59: volley.journal.v1.Entry.draw_points:type_name -> volley.journal.v1.DrawPoints
+	3,   // 60: volley.journal.v1.Entry.receipt:type_name -> volley.journal.v1.Receipt
+	89,  // 61: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	9,   // 62: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
+	10,  // 63: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
+	90,  // 64: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
+	91,  // 65: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	82,  // 66: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
+	92,  // 67: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
+	93,  // 68: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	94,  // 69: volley.journal.v1.Reuse.reread:type_name -> volley.journal.v1.RereadResult
+	90,  // 70: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
+	95,  // 71: volley.journal.v1.Rerun.steps:type_name -> volley.v1.FlowStep
+	96,  // 72: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	97,  // 73: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	98,  // 74: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	99,  // 75: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	100, // 76: volley.journal.v1.DeviceChange.foreign_uses:type_name -> volley.v1.ForeignUse
+	27,  // 77: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	101, // 78: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	102, // 79: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	37,  // 80: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	35,  // 81: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	103, // 82: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	36,  // 83: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
+	104, // 84: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
+	38,  // 85: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	105, // 86: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	106, // 87: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
+	107, // 88: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
+	0,   // 89: volley.journal.v1.Purge.bound:type_name -> volley.journal.v1.AgeingBound
+	0,   // 90: volley.journal.v1.AgedJob.bound:type_name -> volley.journal.v1.AgeingBound
+	48,  // 91: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	49,  // 92: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	55,  // 93: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	60,  // 94: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	62,  // 95: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	64,  // 96: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	52,  // 97: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	53,  // 98: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	50,  // 99: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	108, // 100: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
+	109, // 101: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	70,  // 102: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	71,  // 103: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	72,  // 104: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	73,  // 105: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	47,  // 106: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
+	110, // 107: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
+	76,  // 108: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
+	77,  // 109: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
+	111, // 110: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
+	81,  // 111: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
+	83,  // 112: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
+	84,  // 113: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
+	85,  // 114: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
+	86,  // 115: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
+	112, // 116: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
+	3,   // 117: volley.journal.v1.SnapshotFrame.receipt:type_name -> volley.journal.v1.Receipt
+	45,  // 118: volley.journal.v1.SnapshotFrame.aged_job:type_name -> volley.journal.v1.AgedJob
+	96,  // 119: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	54,  // 120: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	51,  // 121: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	113, // 122: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	100, // 123: volley.journal.v1.SnapshotDevice.foreign_use:type_name -> volley.v1.ForeignUse
+	101, // 124: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	102, // 125: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	37,  // 126: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	35,  // 127: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	89,  // 128: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	9,   // 129: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	58,  // 130: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	90,  // 131: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
+	59,  // 132: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	57,  // 133: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	56,  // 134: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
+	114, // 135: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
+	115, // 136: volley.journal.v1.SnapshotJob.reads:type_name -> volley.v1.Reads
+	116, // 137: volley.journal.v1.SnapshotJob.node_facts:type_name -> volley.v1.NodeFact
+	117, // 138: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
+	118, // 139: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	61,  // 140: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	119, // 141: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
+	63,  // 142: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	63,  // 143: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	144, // [144:144] is the sub-list for method output_type
+	144, // [144:144] is the sub-list for method input_type
+	144, // [144:144] is the sub-list for extension type_name
+	144, // [144:144] is the sub-list for extension extendee
+	0,   // [0:144] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -7983,7 +8178,7 @@ func file_volley_journal_v1_journal_proto_init() {
 	file_volley_journal_v1_journal_proto_msgTypes[11].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[18].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[28].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[44].OneofWrappers = []any{
+	file_volley_journal_v1_journal_proto_msgTypes[45].OneofWrappers = []any{
 		(*SnapshotFrame_Header)(nil),
 		(*SnapshotFrame_Worker)(nil),
 		(*SnapshotFrame_Job)(nil),
@@ -8013,21 +8208,23 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*SnapshotFrame_PurgedDefinition)(nil),
 		(*SnapshotFrame_AddedRecords)(nil),
 		(*SnapshotFrame_Receipt)(nil),
+		(*SnapshotFrame_AgedJob)(nil),
 	}
-	file_volley_journal_v1_journal_proto_msgTypes[52].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[60].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[53].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[61].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_journal_v1_journal_proto_rawDesc), len(file_volley_journal_v1_journal_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   64,
+			NumEnums:      1,
+			NumMessages:   65,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_volley_journal_v1_journal_proto_goTypes,
 		DependencyIndexes: file_volley_journal_v1_journal_proto_depIdxs,
+		EnumInfos:         file_volley_journal_v1_journal_proto_enumTypes,
 		MessageInfos:      file_volley_journal_v1_journal_proto_msgTypes,
 	}.Build()
 	File_volley_journal_v1_journal_proto = out.File

@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/packagediff"
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// maxNamedPackages bounds the changes in the warning of one environment.
+const maxNamedPackages = 20
+
+// confirmRerun warns of what a rerun would replace, and of what has changed since the submit. On a terminal it asks
+// before a pinned job loses results, unless yes is set. A job that cannot run again is left to RerunJob, which says why.
+func confirmRerun(ctx context.Context, a *app, s *session, id string, req *volleyv1.RerunJobRequest, yes bool) error {
+	d, err := s.Job(ctx, client.Ref{ID: id})
+	if err != nil {
+		return err
+	}
+	job := d.GetJob()
+	if !wouldRunAgain(job, req) {
+		return nil
+	}
+	isEnvironmentChanged := warnOfChangedPackages(ctx, a, s, d)
+	if !replacesResults(job, req) {
+		return nil
+	}
+	if job.GetPinned() {
+		a.warn("job " + id + " is pinned, and this rerun replaces its results")
+	}
+	if job.GetPinned() || isEnvironmentChanged {
+		a.note(fmt.Sprintf("to repeat a result without replacing it, run the folder that `volley get %s --source --to DIR` writes", sourceExample(job)))
+	}
+	isWatched := canAsk(a) && a.terminal(a.err) // a script that hides the question must not wait for an answer
+	if !job.GetPinned() || !isWatched {
+		return nil
+	}
+	return confirmAction(ctx, a, "Replace them?", yes, "--yes")
+}
+
+// wouldRunAgain reports whether tasks of the job would run with the job's own spec.
+func wouldRunAgain(job *volleyv1.Job, req *volleyv1.RerunJobRequest) bool {
+	switch {
+	case job.GetReadOnly(), job.GetFlowId() != "", req.GetNewest():
+		return false
+	case job.GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED:
+		return repeatsSuccesses(req)
+	default:
+		return job.GetFlow() || client.Terminal(job.GetState())
+	}
+}
+
+func repeatsSuccesses(req *volleyv1.RerunJobRequest) bool {
+	return !req.GetFailedOnly() || len(req.GetFrom())+len(req.GetOnly()) > 0
+}
+
+func replacesResults(job *volleyv1.Job, req *volleyv1.RerunJobRequest) bool {
+	isOneTask := strings.ContainsAny(req.GetJobId(), ":#") // only a failed one runs again
+	hasResults := job.GetCounts().GetSucceeded() > 0 || job.GetFlow()
+	return repeatsSuccesses(req) && hasResults && !isOneTask
+}
+
+// sourceExample names a result of a job for `volley get --source`.
+func sourceExample(job *volleyv1.Job) string {
+	switch {
+	case job.GetFlow():
+		return render.Clean(job.GetName()) + ".STEP"
+	case job.GetBest() != nil && job.GetArray():
+		return client.ChildRef(job, job.GetBest().GetIndex()).String()
+	case job.GetArray():
+		return job.GetId() + ":INDEX"
+	default:
+		return job.GetId()
+	}
+}
+
+// warnOfChangedPackages reports whether it has warned. Of another user's job it says nothing: the same path may be
+// another environment on this machine.
+func warnOfChangedPackages(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) (hasWarned bool) {
+	if me, err := s.CertifiedUser(ctx); err != nil || !isOwnJob(me, d.GetJob()) {
+		return false
+	}
+	for _, env := range packagediff.Find(ctx, state.SpecAndSteps(d.GetSpec())...) {
+		if env.IsGone && !s.IsLocal() { // it may have been submitted on another machine
+			continue
+		}
+		what := "it is gone"
+		if !env.IsGone {
+			what = strings.Join(env.Changes[:min(len(env.Changes), maxNamedPackages)], ", ")
+		}
+		if more := len(env.Changes) - maxNamedPackages; more > 0 {
+			what += fmt.Sprintf(", and %d more", more)
+		}
+		a.warn(render.Clean(fmt.Sprintf("the environment %s has changed since job %s was submitted: %s", env.Dir, d.GetJob().GetId(), what)))
+		hasWarned = true
+	}
+	return hasWarned
+}
