@@ -1213,10 +1213,15 @@ func (c *Client) Results(ctx context.Context, req *volleyv1.ListResultsRequest) 
 	return func(yield func(*volleyv1.Child, error) bool) {
 		req := proto.CloneOf(req)
 		limit := req.Limit
+		isPerValue := ranked && req.LimitPerValue // only the coordinator can count then
+		if isPerValue {
+			limit = 0
+		}
 		var rows, last uint64 // the number of rows yielded, and the index of the last
 		repeated := false     // the list restarted: skip up to the last row yielded
 		for m, err := range resumableStream(ctx, c, op, func(ctx context.Context) (grpc.ServerStreamingClient[volleyv1.ListResultsResponse], error) {
-			if repeated = ranked && rows > 0; repeated {
+			repeated = ranked && rows > 0
+			if repeated && !isPerValue {
 				req.Limit = 0 // better rows may have been added, and are skipped
 			}
 			return c.jobs.ListResults(ctx, req)
@@ -1277,8 +1282,9 @@ func (c *Client) Histories(ctx context.Context, req *volleyv1.ListHistoriesReque
 // Best returns at most limit tasks of a job, the best by its metric, and the
 // number of tasks with a metric value. That is 0 if the coordinator is too old
 // to report it. With metric.over, it returns the best task of each group.
+// With metric.per, the limit holds for each value.
 func (c *Client) Best(ctx context.Context, job string, limit uint64) (rows []*volleyv1.Child, ranked uint64, err error) {
-	return c.best(ctx, &volleyv1.ListResultsRequest{JobId: job, Order: volleyv1.ResultOrder_RESULT_ORDER_METRIC, Limit: limit, OnePerScoreGroup: true, WithScoreStep: true})
+	return c.best(ctx, &volleyv1.ListResultsRequest{JobId: job, Order: volleyv1.ResultOrder_RESULT_ORDER_METRIC, Limit: limit, OnePerScoreGroup: true, LimitPerValue: true, WithScoreStep: true})
 }
 
 // TaskResult returns the row of one task, with the step that `score: best` has chosen.

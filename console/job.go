@@ -121,6 +121,9 @@ func (p *jobPage) isInSummary(remark *volleyv1.FailureGroup) bool {
 
 func (p *jobPage) readBest() (err error) {
 	switch {
+	case score.IsPerValue(p.Job.GetMetric()):
+		p.Best, _, err = p.client.Best(p.Context(), p.Job.GetId(), bestTasksShown)
+		p.Best = score.Shorten(p.Job.GetMetric(), p.Best, bestTasksShown)
 	case p.Job.GetBest() == nil:
 	case p.Job.GetCounts().GetSucceeded() <= maxTasksToRank, len(p.Job.GetMetric().GetOver()) > 0:
 		p.Best, _, err = p.client.Best(p.Context(), p.Job.GetId(), bestTasksShown)

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/export"
@@ -128,6 +130,16 @@ func applyFilter(r *request, table *query.Table) error {
 	return queryError{errors.New(hint)}
 }
 
+// rankedAcross returns a metric, which may be nil, whose `per` lacks the parameters that the user has chosen to average over.
+func rankedAcross(metric *volleyv1.Metric, over []string) *volleyv1.Metric {
+	if len(metric.GetPer()) == 0 {
+		return metric
+	}
+	metric = proto.CloneOf(metric)
+	metric.Per = slices.DeleteFunc(metric.Per, func(name string) bool { return slices.Contains(over, name) })
+	return metric
+}
+
 // averageOver makes one row of the tasks that differ only in some parameters. by has the other parameters.
 func averageOver(r *request, tasks *query.Table, over []string) (means *query.Table, by []*query.Column, err error) {
 	names := columnNames(tasks.Params())
@@ -167,7 +179,7 @@ func writeResultsCSV(w http.ResponseWriter, r *request) error {
 	if r.Query("where") == "" && len(over) == 0 {
 		return writeCSV(w, q.listRows, export.Options{Rows: q.rowKind()})
 	}
-	table, err := q.loadTable(q.Job.GetMetric())
+	table, err := q.loadTable(rankedAcross(q.Job.GetMetric(), over))
 	if err != nil {
 		return err
 	}

@@ -83,6 +83,28 @@ metric: {name: loss, goal: min, pattern: 'loss=(\S+)', score: best, over: seed}`
 	}
 }
 
+func TestSweepRanksPerValue(t *testing.T) {
+	t.Parallel()
+	u := sharedCluster.signIn(t, pki.Submitter, "comparer")
+	job := "jobs/" + u.run(`run: echo loss={data}{x}
+sweep: {params: {data: [9, 1], x: [2, 1]}}
+metric: {name: loss, goal: min, pattern: 'loss=(\S+)', per: data}`)
+	u.get(job, "loss (per data)", "<b>91</b>", "<b>11</b>")
+	u.get(job+"/results.csv?over=data", "\ufeffx,count")
+	for query, want := range map[string]struct{ ranking, winners string }{
+		"":           {"1 0 3 2", "1 3"},
+		"?where=x>1": {"0 2", "0 2"},
+		"?over=data": {"3 2", "3"},
+	} {
+		page := u.get(job + "/sweep" + query)
+		ranking := findGroups(page, `id="trial-(\d+)`)
+		winners := findGroups(page, `class="stat" href="jobs/\d+/tasks/(\d+)`)
+		if ranking != want.ranking || winners != want.winners {
+			t.Errorf("%q ranks %q with the winners %q, want %q", query, ranking, winners, want)
+		}
+	}
+}
+
 func TestRowsArePaged(t *testing.T) {
 	t.Parallel()
 	u := sharedCluster.signIn(t, pki.Submitter, "pager")

@@ -83,8 +83,10 @@ func (p *sweepPage) readTrials() error {
 	seen := map[uint64]bool{}
 	started := []volleyv1.JobState{running, volleyv1.JobState_JOB_STATE_SUCCEEDED, volleyv1.JobState_JOB_STATE_FAILED}
 	err := p.addTrials(&volleyv1.ListResultsRequest{JobId: p.Job.GetId(), States: started, Limit: maxSweepTasks + 1}, seen)
-	if err == nil && p.IsPartial && p.Job.GetBest() != nil {
-		err = p.addTrials(&volleyv1.ListResultsRequest{JobId: p.Job.GetId(), Order: volleyv1.ResultOrder_RESULT_ORDER_METRIC, Limit: maxRanked, OnePerScoreGroup: true}, seen)
+	hasRanking := p.Job.GetBest() != nil || score.IsPerValue(p.Job.GetMetric())
+	if err == nil && p.IsPartial && hasRanking {
+		share := uint64(max(maxRanked/max(len(p.Job.GetBestPerValue()), 1), 1))
+		err = p.addTrials(&volleyv1.ListResultsRequest{JobId: p.Job.GetId(), Order: volleyv1.ResultOrder_RESULT_ORDER_METRIC, Limit: share, LimitPerValue: true, OnePerScoreGroup: true}, seen)
 	}
 	if n := p.Job.GetCounts().GetRunning(); err == nil && p.IsPartial && n > 0 {
 		err = p.addTrials(&volleyv1.ListResultsRequest{JobId: p.Job.GetId(), States: started[:1], Limit: min(n, maxRanked)}, seen)
@@ -126,6 +128,7 @@ func (p *sweepPage) RankedBy() string { return score.Describe(p.chosenMetric()) 
 // chosenMetric is what ranks on this page.
 func (p *sweepPage) chosenMetric() *volleyv1.Metric {
 	m := &volleyv1.Metric{Name: p.Metric, Over: p.Over, Goal: volleyv1.Goal_GOAL_MIN}
+	m.Per = rankedAcross(p.Job.GetMetric(), p.Over).GetPer()
 	if p.Goal == "max" {
 		m.Goal = volleyv1.Goal_GOAL_MAX
 	}
@@ -166,7 +169,7 @@ func (p *sweepPage) queryTrials() error {
 	}
 	var s trialSelection
 	if len(p.Over) > 0 {
-		s, err = selectMeans(p.request, tasks, p.Over, p.Metrics)
+		s, err = selectMeans(p.request, tasks, p.chosenMetric(), p.Metrics)
 	} else {
 		s, err = selectTasks(tasks, p.Job.GetMetric())
 	}
@@ -252,11 +255,18 @@ func (p *sweepPage) rankTrials() {
 		}
 		return cmp.Or(a.tier()-b.tier(), byValue, cmp.Compare(a.Index, b.Index))
 	})
-	for i, t := range p.Trials[:min(len(p.Trials), maxRanked)] {
-		if !math.IsNaN(t.Value) {
-			t.Rank, p.Ranking = i+1, append(p.Ranking, t)
+	per := p.chosenMetric().GetPer()
+	rankings := score.SplitByValue(p.Trials, func(t *sweepTrial) (string, uint64) { return t.valueOf(per), t.Index })
+	for number, ranking := range rankings {
+		for i, t := range ranking {
+			t.Rank = i + 1
+			isShown := i < max(maxRanked/len(rankings), 1) && number < score.MaxListedValues
+			if isShown && !math.IsNaN(t.Value) {
+				p.Ranking = append(p.Ranking, t)
+			}
 		}
 	}
+	slices.SortStableFunc(p.Trials, func(a, b *sweepTrial) int { return cmp.Or(a.tier()-b.tier(), a.Rank-b.Rank) }) // charts color them in this order
 	if len(p.Params) > maxFieldColumns && len(p.Trials) > 0 {
 		p.Params = slices.DeleteFunc(p.Params, p.isConstant)
 		p.Params = p.Params[:min(len(p.Params), maxFieldColumns)]
@@ -292,17 +302,23 @@ func (p *sweepPage) drawCharts() error {
 		return err
 	}
 	sweep := plot.Sweep{Metric: p.Metric, Params: p.Params}
+	positions := map[*sweepTrial]int{}
 	stride := 1 + len(p.Trials)*(len(p.Params)+1)/maxSweepMarks
 	for i, t := range p.Trials {
-		if i >= maxRanked && i%stride != 0 && curves[t.Index] == nil {
+		isRanked := i < maxRanked || slices.Contains(p.Ranking, t)
+		if !isRanked && i%stride != 0 && curves[t.Index] == nil {
 			continue
+		}
+		positions[t] = len(sweep.Trials)
+		if i > 0 && t.Rank == 1 && t.tier() == 0 {
+			sweep.OtherWinners++
 		}
 		trial := plot.Trial{Params: p.Params.Cells(t.Params), Value: t.Value, Unfinished: t.tier() > 0, Curve: curves[t.Index], Link: taskAddress(p.Job, t.Index)}
 		sweep.Trials = append(sweep.Trials, trial)
 	}
 	p.Drawn = len(sweep.Trials)
-	for i, t := range p.Ranking {
-		t.Class = plot.RankClass(i, p.Drawn)
+	for _, t := range p.Ranking {
+		t.Class = plot.RankClass(max(positions[t]-sweep.OtherWinners, 0), p.Drawn)
 	}
 	byStep, parallel, scatters := plot.InlineSweep(sweep)
 	p.Curves, p.Parallel = drawFigure(byStep, ""), drawFigure(parallel, "")

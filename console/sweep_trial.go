@@ -5,6 +5,7 @@ package console
 import (
 	"math"
 	"slices"
+	"strconv"
 
 	"github.com/volley-batch/volley/internal/job/query"
 	"github.com/volley-batch/volley/internal/job/score"
@@ -44,6 +45,14 @@ func newSweepTrial(c *volleyv1.Child, metric *volleyv1.Metric) *sweepTrial {
 	return t
 }
 
+// valueOf is equal for trials that agree in these parameters.
+func (t *sweepTrial) valueOf(params []string) (value string) {
+	for _, name := range params {
+		value += strconv.Quote(findField(t.Params, name).Exact)
+	}
+	return value
+}
+
 // tier sorts tasks that ran to their end before those with an interim value, and those before the rest.
 func (t *sweepTrial) tier() int {
 	switch {
@@ -62,8 +71,15 @@ type trialSelection struct {
 	ranked, unscored int
 }
 
+// hasRoomFor keeps the first values of metric.per from crowding out the others. rank is that within a trial's value.
+func (s *trialSelection) hasRoomFor(rank uint64) bool {
+	const most = maxSweepTasks + score.MaxListedValues*maxRanked
+	return len(s.trials) < maxSweepTasks || (rank <= maxRanked && len(s.trials) < most)
+}
+
 // selectTasks takes a table that is sorted by its metric.
 func selectTasks(tasks *query.Table, jobMetric *volleyv1.Metric) (s trialSelection, _ error) {
+	ranks := score.NewRankCounter(jobMetric)
 	err := tasks.VisitRows(func(_ int, row query.Row) {
 		_, hasValue := row.Cell(tasks.Metric()).Number()
 		switch {
@@ -74,16 +90,17 @@ func selectTasks(tasks *query.Table, jobMetric *volleyv1.Metric) (s trialSelecti
 		case row.GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED:
 			s.unscored++
 		}
-		if len(s.trials) < maxSweepTasks && (hasValue || row.GetState() == volleyv1.JobState_JOB_STATE_RUNNING) {
+		if rank := ranks.Next(row.Child); s.hasRoomFor(rank) && (hasValue || row.GetState() == volleyv1.JobState_JOB_STATE_RUNNING) {
 			s.trials = append(s.trials, newSweepTrial(row.Child, jobMetric))
 		}
 	})
 	return s, err
 }
 
-// selectMeans is selectTasks for means over some parameters. names are those of the values to show.
-func selectMeans(r *request, tasks *query.Table, over, names []string) (s trialSelection, _ error) {
-	means, by, err := averageOver(r, tasks, over)
+// selectMeans is selectTasks for the means of a metric with `over`. names are those of the values to show.
+func selectMeans(r *request, tasks *query.Table, metric *volleyv1.Metric, names []string) (s trialSelection, _ error) {
+	ranks := score.NewRankCounter(metric)
+	means, by, err := averageOver(r, tasks, metric.GetOver())
 	if err != nil {
 		return s, err
 	}
@@ -97,7 +114,7 @@ func selectMeans(r *request, tasks *query.Table, over, names []string) (s trialS
 			return
 		}
 		s.ranked++
-		if len(s.trials) < maxSweepTasks {
+		if rank := ranks.Next(row.Child); s.hasRoomFor(rank) {
 			t := newMeanTrial(means, row, names)
 			s.trials, byKey[row.KeyOf(means.Params())] = append(s.trials, t), t
 		}

@@ -22,6 +22,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/results"
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/job/query"
+	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
@@ -196,8 +197,10 @@ func buildReport(ctx context.Context, a *app, s *session, job *volleyv1.Job, spe
 	if r.RanksRecords = job.GetMetric().GetName() != "" && job.GetBest() == nil && hasRows(ctx, s, job); r.RanksRecords {
 		r.Top, r.Ranked, _ = s.BestRecords(ctx, job.Id, most)
 	}
-	if job.GetMetric().GetName() != "" && (job.GetBest() != nil || job.GetCounts().GetStopped() > 0 || len(job.GetMetric().GetOver()) > 0) {
+	mayRankWithoutBest := job.GetCounts().GetStopped() > 0 || len(job.GetMetric().GetOver()) > 0 || score.IsPerValue(job.GetMetric())
+	if job.GetMetric().GetName() != "" && (job.GetBest() != nil || mayRankWithoutBest) {
 		r.Top, r.Ranked, _ = s.Best(ctx, job.Id, most) // a partial ranking is still shown
+		r.Top = score.Shorten(job.GetMetric(), r.Top, most)
 		spec = withScoreGroups(ctx, s, job, spec)
 		r.TopSteps = query.ReadRankingSteps(r.Top, spec, func(index uint64) (*volleyv1.Child, error) { return s.TaskResult(ctx, job.Id, index) })
 		r.ScoreNote = progress.ReadScoreNote(ctx, s.Client, job, spec)

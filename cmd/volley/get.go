@@ -66,7 +66,7 @@ For a job that names outputs, the exit status is then 4, unless you pass --left.
 	}
 	a.outputFlag(c, "table", "table, wide, json, yaml or name")
 	f := c.Flags()
-	f.Uint64Var(&o.best, "best", 0, "only the `N` best results by the job's metric")
+	f.Uint64Var(&o.best, "best", 0, "only the `N` best results by the job's metric, for each value of its per")
 	f.StringVar(&o.to, "to", "", "write into this `DIR`, or under an s3:// URL")
 	f.StringVar(&o.where, "where", "", "only the results for which this `expression` is true, as in volley results")
 	f.BoolVar(&o.list, "list", false, "list the files instead of fetching them")
@@ -139,7 +139,10 @@ func runGet(ctx context.Context, a *app, s *session, args []string, o getOptions
 	if o.list || format != render.FormatTable {
 		return printList(a, format, "outputs", outputListing(!o.list), render.Slice(rows))
 	}
-	for _, result := range results[:min(o.best, uint64(len(results)))] {
+	for _, result := range results {
+		if o.best == 0 {
+			break
+		}
 		value := render.Number(score.RankedValue(result))
 		if result.GetScoreGroup() != nil {
 			value += ", this task " + render.Number(result.GetMetric())

@@ -21,6 +21,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/taskshell"
 	"github.com/volley-batch/volley/internal/data/destination"
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -111,15 +112,22 @@ func selectTasksWithFiles(ctx context.Context, a *app, s *session, selection dow
 		req.Order, req.States, req.OnePerScoreGroup = volleyv1.ResultOrder_RESULT_ORDER_METRIC, req.States[:1], o.where == ""
 	}
 	req.WithScoreStep = o.where != ""
+	if o.where == "" {
+		req.Limit = o.best
+		req.LimitPerValue = true
+	}
 	rows := s.Results(ctx, req)
+	ranks := score.NewRankCounter(job.GetMetric())
 	if o.where != "" {
 		rows = resultsWhere(a, &volleyv1.JobDetail{Job: job}, rows, o.where)
 	}
 	for row, err := range rows {
-		if err != nil || o.best > 0 && uint64(len(ids)) == o.best {
+		if err != nil {
 			return ids, err
 		}
-		ids = append(ids, client.ChildRef(job, row.GetIndex()).String())
+		if rank := ranks.Next(row); o.best == 0 || rank <= o.best {
+			ids = append(ids, client.ChildRef(job, row.GetIndex()).String())
+		}
 	}
 	return ids, nil
 }

@@ -136,6 +136,8 @@ func outputsHint(job *volleyv1.Job, spec *volleyv1.JobSpec) string {
 		return ""
 	case spec.GetOutputs().GetTo() != "":
 		return spec.GetOutputs().GetTo()
+	case len(job.GetMetric().GetPer()) > 0:
+		return fmt.Sprintf("`volley get %s --best 1` fetches those of the best of each value", job.GetId())
 	case job.GetBest() != nil && job.GetArray():
 		return fmt.Sprintf("`volley get %s --best 1` fetches those of the best", job.GetId())
 	}

@@ -98,7 +98,7 @@ before it, unless --raw is given. For the table of another job, write --data-onl
 	f.StringVar(&o.plot, "plot", "", "draw the metric, or the column of --sort, into this SVG `file` instead of writing rows")
 	f.StringVar(&o.chart, "chart", "", "with --plot, draw only this `kind` of chart: metric, scatter or parallel")
 	completeWords(c, "chart", "metric, scatter or parallel")
-	f.Uint64VarP(&o.limit, "limit", "n", 0, "write at most this many rows; 0: all")
+	f.Uint64VarP(&o.limit, "limit", "n", 0, "write at most this many rows, in a ranking for each value of metric.per; 0: all")
 	f.BoolVar(&o.failed, "failed", false, "write only failed tasks, or failed and skipped records")
 	f.BoolVar(&o.records, "records", false, "write a row for each record of a map")
 	f.BoolVar(&o.tasks, "tasks", false, "write a row for each task, also for a map with rows")

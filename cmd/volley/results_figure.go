@@ -81,7 +81,7 @@ func plotErrorBars(a *app, t *query.Table, o resultsOptions) error {
 		return err
 	}
 	groups := t.Len()
-	t.Limit(min(cmp.Or(o.limit, maxBarRows), maxBarRows))
+	t.Limit(min(cmp.Or(o.limit, maxBarRows), uint64(max(maxBarRows/t.RankingCount(), 1))))
 	summary, err := query.Summarize(t)
 	if err != nil {
 		return err

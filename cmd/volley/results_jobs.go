@@ -83,6 +83,7 @@ func openJobResults(ctx context.Context, a *app, s *session, d *volleyv1.JobDeta
 	j.req = &volleyv1.ListResultsRequest{JobId: d.Job.Id, Records: kind != export.Tasks, Order: volleyv1.ResultOrder_RESULT_ORDER_INDEX, WithScoreStep: true}
 	if isRanked && coordinatorRanks {
 		j.req.Order = volleyv1.ResultOrder_RESULT_ORDER_METRIC
+		j.req.LimitPerValue = true
 	}
 	if o.failed {
 		j.req.States = []volleyv1.JobState{volleyv1.JobState_JOB_STATE_FAILED}

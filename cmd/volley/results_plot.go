@@ -66,6 +66,7 @@ func plotSweep(ctx context.Context, a *app, s *session, jobs []*jobResults, t *q
 		return err
 	}
 	t.Limit(o.limit)
+	t.InterleaveRankings()
 	sweep, tasks, err := sweepOfTable(t, column)
 	if err != nil {
 		return err
@@ -119,7 +120,11 @@ func sweepOfTable(t *query.Table, column *query.Column) (sweep plot.Sweep, tasks
 		}
 		value, isNumber := row.Cell(column).Number()
 		if !isNumber {
-			break // they are sorted
+			continue
+		}
+		isOtherWinner := i < t.RankingCount() && len(sweep.Trials) > 0
+		if isOtherWinner {
+			sweep.OtherWinners++
 		}
 		trial := plot.Trial{Value: value, Unfinished: !row.IsComplete()}
 		trial.Spread, _ = row.Cell(t.SpreadOf(column)).Number()

@@ -677,6 +677,11 @@ func nextCommands(r progress.Report) []string {
 
 // outcome is the object that -o json prints.
 func (r *runner) outcome(ctx context.Context, j *volleyv1.Job) render.Object {
+	if len(j.GetMetric().GetPer()) > 0 { // a watch does not tell the best of each value
+		if d, err := r.session.Job(ctx, client.Ref{ID: j.GetId()}); err == nil {
+			j.BestPerValue = d.GetJob().GetBestPerValue()
+		}
+	}
 	c := j.GetRecords()
 	if c == nil {
 		return outcomeObject(j)
@@ -717,6 +722,10 @@ func outcomeObject(j *volleyv1.Job) render.Object {
 	o = append(o, costFields(j.Cost)...)
 	if j.Best != nil {
 		o = append(o, render.Field{Name: "best", Value: render.Message(j.Best)})
+	}
+	if len(j.BestPerValue) > 0 {
+		all, _ := render.Message(j).Get("bestPerValue")
+		o = append(o, render.Field{Name: "bestPerValue", Value: all})
 	}
 	return o
 }

@@ -27,6 +27,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/rows"
 	"github.com/volley-batch/volley/internal/job/inputtree"
+	"github.com/volley-batch/volley/internal/job/score"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -42,6 +43,7 @@ type jobDescriber struct {
 	outputs *jobresults.OutputStore
 	logs    *logFetcher
 	brief   *briefDescriber
+	results *resultLister
 	secrets *secret.Keeper // may be nil
 
 	ageLimit engine.AgeLimit
@@ -149,6 +151,10 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 			continue
 		}
 		d.Spec = inputtree.ForResponse(d.Spec)
+		isOneWholeJob := len(out.Jobs) == 1 && d.Child == nil
+		if isOneWholeJob && score.IsPerValue(specs[n].GetMetric()) {
+			d.Job.BestPerValue, _ = readBestPerValue(ctx, jd.results, jobs[n]) // it fails if the job was deleted meanwhile
+		}
 		mask := maskOfSpec(jd.secrets, specs[n])
 		mask.maskJob(d.Job)
 		mask.maskTasks(d.Child)

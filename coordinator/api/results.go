@@ -144,6 +144,10 @@ func (l *resultLister) ListResults(req *volleyv1.ListResultsRequest, stream grpc
 	next := r.read
 	if req.GetOrder() == volleyv1.ResultOrder_RESULT_ORDER_METRIC {
 		r.onePerGroup = req.GetOnePerScoreGroup()
+		if req.GetLimitPerValue() && score.IsPerValue(r.points.Spec.GetMetric()) {
+			r.limitPerValue = req.GetLimit()
+			left = math.MaxUint64
+		}
 		if next, err = r.ranked(ctx, left); err != nil {
 			return err
 		}
@@ -226,6 +230,8 @@ type rowReader struct {
 	// groups stays empty without metric.over. onePerGroup is ListResultsRequest.one_per_score_group.
 	groups      scoreGroups
 	onePerGroup bool
+	// limitPerValue bounds the ranked tasks of each value of metric.per; 0: no limit.
+	limitPerValue uint64
 }
 
 // read returns up to limit matching tasks. It may return none although more
@@ -352,10 +358,14 @@ func (r *rowReader) rankByMetric(ctx context.Context, limit uint64) ([]state.Bes
 		if len(r.groups) > 0 {
 			best = r.groups.sortByGroup(best, score.Of(r.points.Spec.GetMetric()), r.onePerGroup)
 		}
+		if score.IsPerValue(r.points.Spec.GetMetric()) {
+			best = rankWithinValues(r.points, best, cmp.Or(r.limitPerValue, limit))
+		}
 		best = best[:min(uint64(len(best)), limit)]
 	}
 	for part := range slices.Chunk(blocks, jobresults.BlocksPerView) {
 		if err := request.ViewJobByNumber(ctx, r.engine, r.job, func(_ *state.State, j *state.Job) {
+			r.points.SetAdded(j.AddedRecords())
 			before := len(best)
 			for _, b := range part {
 				best = j.AppendRanked(best, b)

@@ -231,14 +231,15 @@ func New(c Config) *Server {
 	plans.Tasks = &taskReader{engine: c.Engine, fetcher: fetcher, blobs: blobs, local: c.LocalNode}
 	c.Images.OnChange(hub.imagesChanged)
 	waits.OnChange(hub.waitsChanged)
+	results := &resultLister{secrets: c.Secrets, engine: c.Engine, workers: c.Workers, live: c.Histories, points: cache, outputs: outputs}
 	s := &Server{
 		Blobs: blobs, Outputs: &OutputStore{outputs, blobs}, Watches: watches, Aws: awsCache, hub: hub, points: cache,
 		jobs: jobService{
 			submitter:     &submitter{engine: c.Engine, workers: c.Workers, planner: plans, blobs: blobs, outputs: outputs, secrets: c.Secrets, aws: awsJobs},
 			jobController: &jobController{engine: c.Engine, blobs: blobs, workerFiles: c.WorkerFiles},
-			jobDescriber:  &jobDescriber{secrets: c.Secrets, engine: c.Engine, workers: c.Workers, live: c.Histories, waits: waits, images: c.Images, points: cache, outputs: outputs, logs: fetcher, brief: brief, ageLimit: c.AgeLimit},
+			jobDescriber:  &jobDescriber{secrets: c.Secrets, engine: c.Engine, workers: c.Workers, live: c.Histories, waits: waits, images: c.Images, points: cache, outputs: outputs, logs: fetcher, brief: brief, results: results, ageLimit: c.AgeLimit},
 			jobLister:     &jobLister{secrets: c.Secrets, engine: c.Engine, waits: waits, images: c.Images, ageLimit: c.AgeLimit},
-			resultLister:  &resultLister{secrets: c.Secrets, engine: c.Engine, workers: c.Workers, live: c.Histories, points: cache, outputs: outputs},
+			resultLister:  results,
 			explainer:     explains,
 			logService:    &logService{secrets: c.Secrets, engine: c.Engine, hub: hub, followers: followers, fetcher: fetcher},
 			WatchService:  watches,

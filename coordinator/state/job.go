@@ -902,6 +902,9 @@ func (j *Job) Best() Best { return j.best }
 // updateBest keeps the best value of the job's metric. On a tie the lower index
 // wins, so that the result does not depend on the order of finishing.
 func (j *Job) updateBest(i uint64, v float64) {
+	if len(j.Spec.GetMetric().GetPer()) > 0 { // each value has its own best task, and only the API knows the values
+		return
+	}
 	if len(j.Spec.GetNextInScoreGroup()) > 0 {
 		i, v = bestOfCompleteGroup(j, i)
 	}

@@ -99,6 +99,11 @@ def test_sweep_ranks_by_its_score():
     assert (best["net"], best["loss"], best["loss_score"], best["loss_group_score"]) == ("b", 20, 4, 4)
 
 
+def test_sweep_ranks_each_value():
+    job = volley.sweep(lambda data, x: data + x, {"data": [90, 10], "x": [2, 1]}, metric="min loss", per="data")
+    assert [row["loss"] for row in job.results().best()] == [91, 11]
+
+
 def test_misspelt_metric_is_explained():
     with pytest.warns(UserWarning, match="have values: .*loss"):
         assert volley.sweep(lambda x: {"loss": x}, {"x": [1]}, metric="min los").results().best() == []

@@ -227,7 +227,7 @@ var layers = []layer{
 		folder: "coordinator/internal/earlystop",
 		allow: []string{
 			"proto", "sharding", "internal", "coordinator/state", "coordinator/engine",
-			"coordinator/internal/request", "coordinator/internal/jobresults", "coordinator/internal/livehistory",
+			"coordinator/internal/request", "coordinator/internal/jobresults", "coordinator/internal/livehistory", "coordinator/internal/points",
 		},
 		reason: "it proposes entries as a client's call would, and knows no session",
 	},

@@ -14,6 +14,7 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/data/destination"
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/job/score"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -26,7 +27,7 @@ type Selection struct {
 	Job *volleyv1.JobDetail
 	// Index is that of one task, rank or record; nil: all.
 	Index *uint64
-	// Best limits it to the best results by the job's metric; 0: no limit.
+	// Best limits it to the best results by the job's metric, for each value of its `per`; 0: no limit.
 	Best uint64
 	// Where narrows the results before Best does; nil: all count.
 	Where func(Results) Results
@@ -41,7 +42,8 @@ type Selection struct {
 // IsOneResult reports whether the selection can have only one result, whatever the job's size. The ranks of a job
 // count as one.
 func (s Selection) IsOneResult() bool {
-	return s.Index != nil || s.Best == 1 || !s.Job.GetJob().GetArray()
+	isTheBest := s.Best == 1 && !score.IsPerValue(s.Job.GetJob().GetMetric())
+	return s.Index != nil || isTheBest || !s.Job.GetJob().GetArray()
 }
 
 // List returns the results that have selected files. They have only those, each with its Destination.
@@ -52,13 +54,15 @@ func (s Selection) List(ctx context.Context, c *client.Client) (results []*volle
 	if s.Best > 0 {
 		req.Order = volleyv1.ResultOrder_RESULT_ORDER_METRIC
 		req.OnePerScoreGroup = s.Where == nil
+		req.LimitPerValue = true
 	}
 	if s.Where == nil {
 		req.Limit = s.Best
 	}
 	req.WithScoreStep = s.Where != nil
 	matched, taken := make([]bool, len(s.Names)), map[string]uint64{} // by destination, the index
-	rows, seen := c.Results(ctx, req), uint64(0)
+	rows := c.Results(ctx, req)
+	ranks := score.NewRankCounter(s.Job.GetJob().GetMetric())
 	if s.Where != nil {
 		rows = s.Where(rows)
 	}
@@ -74,9 +78,11 @@ func (s Selection) List(ctx context.Context, c *client.Client) (results []*volle
 			continue // a group has one place in the ranking
 		}
 		lastGroup = row.GetScoreGroup()
-		seen++
-		if s.Index != nil && row.GetIndex() > *s.Index || s.Best > 0 && seen > s.Best {
+		if s.Index != nil && row.GetIndex() > *s.Index {
 			break
+		}
+		if rank := ranks.Next(row); s.Best > 0 && rank > s.Best {
+			continue
 		}
 		result := &volleyv1.Child{Index: row.GetIndex(), Params: row.GetParams(), Metric: row.Metric, ScoreGroup: row.ScoreGroup}
 		for _, f := range row.GetFiles() {

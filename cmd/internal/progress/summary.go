@@ -409,7 +409,7 @@ func Ranking(w io.Writer, r Report) error {
 		t.Header[0], t.Header[1] = "PLACE", "RANK"
 	}
 	points := make([]render.Object, len(r.Top))
-	var names []string
+	names := slices.Clone(m.GetPer())
 	for i, c := range r.Top {
 		v, err := render.ParseJSON([]byte(c.Params))
 		if err != nil {
@@ -440,12 +440,14 @@ func Ranking(w io.Writer, r Report) error {
 	if slices.ContainsFunc(r.Top, func(c *volleyv1.Child) bool { return c.GetStopped() != nil }) {
 		t.Header, t.Right = append(t.Header, "STOPPED"), append(t.Right, false)
 	}
+	ranks := score.NewRankCounter(m)
 	for i, c := range r.Top {
+		rank := ranks.Next(c)
 		value := ""
 		if c.Metric != nil {
 			value = render.Number(score.RankedValue(c))
 		}
-		row := []string{strconv.Itoa(i + 1), strconv.FormatUint(c.Index, 10), value}
+		row := []string{strconv.FormatUint(rank, 10), strconv.FormatUint(c.Index, 10), value}
 		if isGrouped {
 			row = append(row, groupCells(c.GetScoreGroup())...)
 		}
@@ -463,7 +465,7 @@ func Ranking(w io.Writer, r Report) error {
 			row = append(row, fmt.Sprintf("at step %d", c.GetStopped().GetStep()))
 		}
 		t.Add(row...)
-		if i == 0 {
+		if rank == 1 {
 			t.Paint(2, r.Style.Green)
 		}
 	}

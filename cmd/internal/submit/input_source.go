@@ -14,6 +14,7 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/data/rows"
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/job/score"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -31,6 +32,8 @@ type inputSource struct {
 	results []*volleyv1.Child
 	// hasMatched says for `of: all` which entries of `files` some result has.
 	hasMatched map[string]bool
+	// per is the metric.per of the job, if results are the best of each of its values.
+	per []string
 }
 
 // readInputSource lists the results of the job or task with that id.
@@ -52,6 +55,8 @@ func readInputSource(ctx context.Context, c *client.Client, in *volleyv1.JobInpu
 		return nil, s.errorf("has no `metric` that tells the best")
 	case isBest && s.job.GetArray():
 		req.Order, req.Limit, req.States = volleyv1.ResultOrder_RESULT_ORDER_METRIC, 1, []volleyv1.JobState{volleyv1.JobState_JOB_STATE_SUCCEEDED}
+		req.LimitPerValue = true
+		s.per = s.job.GetMetric().GetPer()
 	}
 	for result, err := range c.Results(ctx, req) {
 		switch {
@@ -146,6 +151,8 @@ func (s *inputSource) commonFiles() (all []*volleyv1.OutputFile, _ error) {
 func (s *inputSource) pairTasks(spec *volleyv1.JobSpec) ([]*volleyv1.Child, error) {
 	space := spec.GetSpace()
 	switch m := space.GetMap(); {
+	case len(s.per) > 0 && !s.namesFilesApart():
+		return s.pairValues(spec)
 	case s.GetOf() != volleyv1.InputChoice_INPUT_CHOICE_UNSPECIFIED:
 		return nil, nil
 	case pairsRows(spec, s.JobInput):
@@ -162,6 +169,21 @@ func (s *inputSource) pairTasks(spec *volleyv1.JobSpec) ([]*volleyv1.Child, erro
 		return s.results, nil
 	}
 	return nil, s.errorf("has %d results: write `of: best` or `of: all`, or `map: {over: {job: %s}}` to run once for each", len(s.results), s.job.GetName())
+}
+
+// namesFilesApart reports whether the files of several results get different names.
+func (s *inputSource) namesFilesApart() bool {
+	isPlain := func(name string) bool { return !strings.Contains(name, "{") }
+	return !isPlain(s.GetTo()) || !slices.ContainsFunc(s.GetFiles(), isPlain)
+}
+
+// pairValues gives each point of a sweep the best result of its own value of per.
+func (s *inputSource) pairValues(spec *volleyv1.JobSpec) ([]*volleyv1.Child, error) {
+	asIfOwn := &volleyv1.JobSpec{Space: spec.GetSpace(), Metric: &volleyv1.Metric{Per: s.per}}
+	if score.CheckPer(asIfOwn) != nil || sharding.IsAdaptive(spec) {
+		return nil, s.errorf("has a best result for each %s: sweep over that too, or give each a folder with `to: \"best/{%s}\"`", strings.Join(s.per, " and "), strings.Join(s.per, "}-{"))
+	}
+	return s.pairPoints(spec.GetSpace().GetSweep())
 }
 
 // pairsRows reports whether the tasks of a map get the files of the row that they run for.
@@ -188,7 +210,7 @@ func (s *inputSource) pairPoints(sweep *volleyv1.Sweep) (paired []*volleyv1.Chil
 	}
 	for _, result := range s.results {
 		for name := range paramsOf(result.GetParams()) {
-			isShared[name] = isOwn[name]
+			isShared[name] = isOwn[name] && (len(s.per) == 0 || slices.Contains(s.per, name))
 		}
 	}
 	alike := map[string][]*volleyv1.Child{}

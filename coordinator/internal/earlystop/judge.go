@@ -13,8 +13,10 @@ import (
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/internal/livehistory"
+	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/job/stoprule"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -40,7 +42,11 @@ type Judge struct {
 }
 
 type judgedJob struct {
-	table *stoprule.Table
+	spec *volleyv1.JobSpec
+	// tables has one for each value of metric.per. Only then does it need points, and drawn for those of a search.
+	tables map[string]*stoprule.Table
+	points *points.Points
+	drawn  []string
 	// ended has the ended tasks that are in the table.
 	ended sharding.Set
 	// leases has, by index, those of the running tasks that are in the table.
@@ -48,6 +54,31 @@ type judgedJob struct {
 	// repeated is the number of ended attempts less that of ended tasks, in the last round. A rerun of the whole job
 	// raises it by the size of the job.
 	repeated int64
+}
+
+// tableOf returns the table in which a task is compared.
+func (j *judgedJob) tableOf(index uint64) (_ *stoprule.Table, err error) {
+	value := ""
+	if score.IsPerValue(j.spec.GetMetric()) {
+		if j.points == nil {
+			j.points, err = points.New(j.spec) // those of a sweep have no file to close
+		}
+		if err != nil {
+			return nil, err
+		}
+		j.points.SetAdded(j.drawn)
+		value = j.points.RankingValue(index)
+	}
+	if j.tables[value] == nil {
+		j.tables[value] = stoprule.NewTable(j.spec)
+	}
+	return j.tables[value], nil
+}
+
+// taskAtRung is a running task that is to be compared.
+type taskAtRung struct {
+	table        *stoprule.Table
+	index, lease uint64
 }
 
 // task is one whose values go into the table of its job.
@@ -89,26 +120,30 @@ func (g *Judge) judgeAll(ctx context.Context, keys []livehistory.Key) error {
 	}
 	files := g.Outputs.NewReader()
 	defer files.Close()
-	var atRung []task
+	var atRung []taskAtRung
 	for _, t := range tasks {
 		h, err := t.history.Read(ctx, files, g.Live)
 		if err != nil {
 			g.Log.Warn("a stop rule leaves a task out", "index", t.index, "error", err)
 			continue
 		}
-		for _, index := range t.job.table.Record(t.index, h.MainSeries()) {
-			if t.job.leases[index] != 0 {
-				atRung = append(atRung, task{job: t.job, index: index})
+		table, err := t.job.tableOf(t.index)
+		if err != nil {
+			return err
+		}
+		for _, index := range table.Record(t.index, h.MainSeries()) {
+			if lease := t.job.leases[index]; lease != 0 {
+				atRung = append(atRung, taskAtRung{table, index, lease})
 			}
 		}
 		if t.finished {
-			t.job.table.NoteFinished(t.index)
+			table.NoteFinished(t.index)
 		}
 	}
 	var stops []engine.Command
 	for _, t := range atRung {
-		if comparison := t.job.table.Judge(t.index); comparison != nil {
-			op := &journalv1.StopEarly{LeaseId: t.job.leases[t.index], Index: t.index, Comparison: comparison}
+		if comparison := t.table.Judge(t.index); comparison != nil {
+			op := &journalv1.StopEarly{LeaseId: t.lease, Index: t.index, Comparison: comparison}
 			stops = append(stops, engine.Command{Entry: &journalv1.Entry{Op: &journalv1.Entry_StopEarly{StopEarly: op}}})
 		}
 	}
@@ -147,10 +182,11 @@ func (g *Judge) appendEnded(tasks []task, st *state.State, j *state.Job) []task 
 	endedTasks := counts.GetSucceeded() + counts.GetFailed()
 	repeated := int64(j.Proto().GetFinishedAttempts()) - int64(endedTasks)
 	if job == nil || job.ended.Len() > endedTasks || repeated-job.repeated >= int64(j.Size) { // or it was rerun
-		job = &judgedJob{table: stoprule.NewTable(j.Spec), leases: map[uint64]uint64{}}
+		job = &judgedJob{spec: j.Spec, tables: map[string]*stoprule.Table{}, leases: map[uint64]uint64{}}
 		g.jobs[j.ID] = job
 	}
 	job.repeated = repeated
+	job.drawn = j.AddedRecords()
 	var ended sharding.Set
 	for _, block := range j.Blocks() {
 		if !job.ended.ContainsRange(block*jobresults.BlockSize, jobresults.BlockSize) {

@@ -6,8 +6,10 @@ import (
 	"context"
 
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
+	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/job/tpe"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -25,6 +27,8 @@ type adaptiveSweep struct {
 	wantsPoints chan struct{}
 	// search has the points of the job; nil: they have to be read.
 	search *tpe.Search
+	// values has, by task, that of metric.per. It is read again with search.
+	values []string
 }
 
 // run draws points until ctx ends.
@@ -56,9 +60,13 @@ func (s *adaptiveSweep) drawWantedPoints(ctx context.Context) error {
 		return err
 	}
 	if s.search == nil || s.search.Tasks() != len(drawn) {
+		s.values = nil
 		if s.search, err = tpe.NewSearch(s.spec.GetSpace().GetSweep(), drawn); err != nil {
 			return err
 		}
+	}
+	if err := s.setValues(results, drawn); err != nil {
+		return err
 	}
 	op := &journalv1.DrawPoints{Job: s.id, First: uint64(len(drawn))}
 	for uint64(len(op.Points)) < min(wanted, pointsPerEntry) {
@@ -66,6 +74,26 @@ func (s *adaptiveSweep) drawWantedPoints(ctx context.Context) error {
 	}
 	_, err = s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_DrawPoints{DrawPoints: op}})
 	return err
+}
+
+// setValues completes the results of a job with metric.per.
+func (s *adaptiveSweep) setValues(results []tpe.Result, drawn []string) error {
+	if !score.IsPerValue(s.spec.GetMetric()) {
+		return nil
+	}
+	p, err := points.New(s.spec)
+	if err != nil {
+		return err
+	}
+	defer p.Close()
+	p.SetAdded(drawn)
+	for i := range results {
+		if i == len(s.values) {
+			s.values = append(s.values, p.RankingValue(uint64(i)))
+		}
+		results[i].Value = s.values[i]
+	}
+	return nil
 }
 
 // resultsOfTasks returns one for each task that has a point.

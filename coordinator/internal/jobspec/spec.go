@@ -96,6 +96,10 @@ func Check(spec *volleyv1.JobSpec) (*points.Points, error) {
 		p.Close()
 		return nil, request.Invalid("the job has %d tasks: 1 to 2^63-1 are possible", n)
 	}
+	if score.IsPerValue(spec.GetMetric()) && p.Size() > score.MaxGroupedTasks {
+		p.Close()
+		return nil, request.Invalid("metric.per is for sweeps of up to %d points, and this one has %d: run a job for each value", score.MaxGroupedTasks, p.Size())
+	}
 	if err := tpe.CheckJob(spec, p.Size()); err != nil {
 		p.Close()
 		return nil, request.Invalid("sweep.sampler: %v", err)
@@ -224,7 +228,7 @@ func checkBounds(spec *volleyv1.JobSpec) error {
 	case g != volleyv1.Goal_GOAL_MIN && g != volleyv1.Goal_GOAL_MAX:
 		return request.Invalid("metric.goal %s must be GOAL_MIN or GOAL_MAX", g)
 	}
-	if err := cmp.Or(metrichistory.CheckPattern(spec), score.CheckScore(spec), score.CheckOver(spec), stoprule.Check(spec), configfile.CheckJob(spec)); err != nil {
+	if err := cmp.Or(metrichistory.CheckPattern(spec), score.CheckScore(spec), score.CheckOver(spec), score.CheckPer(spec), stoprule.Check(spec), configfile.CheckJob(spec)); err != nil {
 		return request.Invalid("%v", err)
 	}
 	return nil

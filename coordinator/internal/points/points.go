@@ -17,6 +17,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/job/outputpaths"
+	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/text"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -244,6 +245,14 @@ func (p *Points) Params(i uint64) string {
 		return shardParams(run)
 	}
 	return ""
+}
+
+// RankingValue returns the value of Metric.per among which a task ranks; empty: the job has one ranking.
+func (p *Points) RankingValue(i uint64) string {
+	if !score.IsPerValue(p.Spec.GetMetric()) {
+		return ""
+	}
+	return score.ValueOf(p.Spec.GetMetric(), p.Params(i))
 }
 
 // SetDestinations says where the outputs of a task or record belong under Outputs.to, as far as that can be computed.

@@ -33,7 +33,7 @@ var jobInputFields = []field[*volleyv1.JobInput]{
 		},
 	},
 	{
-		key: "of", typ: "same | best | all", def: "same", doc: "Whose files a task gets: those of the same point, of the best by that job's metric, or of all.", example: "of: best",
+		key: "of", typ: "same | best | all", def: "same", doc: "Whose files a task gets: those of the same point, of the best by that job's metric (of each value of its `metric.per`), or of all.", example: "of: best",
 		read: func(d *decoder, n *node, at string, in *volleyv1.JobInput) {
 			in.Of, _ = oneOf(d, n, at, true, []string{"same", "best", "all"}, []volleyv1.InputChoice{
 				volleyv1.InputChoice_INPUT_CHOICE_UNSPECIFIED, volleyv1.InputChoice_INPUT_CHOICE_BEST, volleyv1.InputChoice_INPUT_CHOICE_ALL,

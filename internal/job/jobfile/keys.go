@@ -298,6 +298,10 @@ var metricFields = []field[*volleyv1.Metric]{
 		key: "over", typ: "parameter | list", example: "over: seed", read: readMetricOver,
 		doc: "Points that differ only in these parameters rank together, by their mean score.",
 	},
+	{
+		key: "per", typ: "parameter | list", example: "per: dataset", read: readMetricPer,
+		doc: "Tasks rank, and `stop` compares them, only among those with the same values of these parameters.",
+	},
 }
 
 var (

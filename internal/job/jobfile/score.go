@@ -36,12 +36,23 @@ func readMetricOver(d *decoder, n *node, path string, m *volleyv1.Metric) {
 	}
 }
 
-// checkScore checks metric.score and metric.over against the tasks of the job.
+func readMetricPer(d *decoder, n *node, path string, m *volleyv1.Metric) {
+	for _, item := range oneOrMany(n) {
+		if name, ok := d.text(item, path); ok {
+			m.Per = append(m.Per, name)
+		}
+	}
+}
+
+// checkScore checks metric.score, metric.over and metric.per against the tasks of the job.
 func checkScore(r *report, spec *volleyv1.JobSpec, root *node) {
 	if err := score.CheckScore(spec); err != nil {
 		r.errorf(root.get("metric").get("score"), "metric.score", "", "%v", err)
 	}
 	if err := score.CheckOver(spec); err != nil && !r.failed() { // a sweep with errors may lack parameters
 		r.errorf(root.get("metric").get("over"), "metric.over", "", "%v", err)
+	}
+	if err := score.CheckPer(spec); err != nil && !r.failed() {
+		r.errorf(root.get("metric").get("per"), "metric.per", "", "%v", err)
 	}
 }

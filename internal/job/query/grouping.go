@@ -28,6 +28,7 @@ func (g Grouping) columnsOf(t *Table) (by []*Column, _ error) {
 		}
 		by = append(by, c)
 	}
+	by = withPerColumns(t, by)
 	if job := t.jobColumn(); job != nil && !g.MergesJobs && !slices.Contains(by, job) {
 		by = slices.Insert(by, 0, job)
 	}

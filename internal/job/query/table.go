@@ -37,6 +37,8 @@ type Table struct {
 	file    *os.File
 	// places has the rows that are left, in their order.
 	places []place
+	// rankings are the parts of places, one for each value of metric.per; nil: it is not sorted by the metric.
+	rankings [][]place
 }
 
 // place is where a row is in the file, in bytes.
@@ -399,7 +401,7 @@ func (t *Table) SortColumn(key string) (c *Column, descending bool, err error) {
 }
 
 // Sort orders the rows by columns: ascending, or with "-" before the name descending; by MetricName the best
-// complete row first. In both directions numbers come before text, and that before empty cells.
+// complete row first, within each value of metric.per. In both directions numbers come before text, and that before empty cells.
 func (t *Table) Sort(keys ...string) error {
 	for _, key := range slices.Backward(keys) {
 		column, descending, err := t.SortColumn(key)
@@ -422,6 +424,14 @@ func (t *Table) Sort(keys ...string) error {
 		slices.SortFunc(list, func(a, b sortedRow) int { return compareSortedRows(a, b, descending) })
 		for i, row := range list {
 			t.places[i] = row.place
+		}
+		t.rankings = nil
+		if strings.TrimPrefix(key, "-") == MetricName && len(t.metric.GetPer()) > 0 {
+			t.rankings, err = splitRanking(t)
+			if err != nil {
+				return err
+			}
+			t.places = slices.Concat(t.rankings...)
 		}
 	}
 	return nil
@@ -455,9 +465,31 @@ func (t *Table) LeadScoreGroups() error {
 	return nil
 }
 
-// Limit keeps the first n rows; 0: all.
-func (t *Table) Limit(n uint64) {
-	if n > 0 {
-		t.places = t.places[:min(n, uint64(t.Len()))]
+// RankingCount is how many values of metric.per a Sort by MetricName has found, and otherwise 1.
+func (t *Table) RankingCount() int { return max(len(t.rankings), 1) }
+
+// InterleaveRankings puts the best row of each value of metric.per first, then the second best of each, and so on.
+func (t *Table) InterleaveRankings() {
+	ranks := map[place]int{}
+	for _, ranking := range t.rankings {
+		for rank, p := range ranking {
+			ranks[p] = rank
+		}
 	}
+	slices.SortStableFunc(t.places, func(a, b place) int { return ranks[a] - ranks[b] })
+}
+
+// Limit keeps the first n rows; 0: all. After a Sort by MetricName it keeps n of each value of metric.per.
+func (t *Table) Limit(n uint64) {
+	if n == 0 {
+		return
+	}
+	rankings := t.rankings
+	if rankings == nil {
+		rankings = [][]place{t.places}
+	}
+	for i, ranking := range rankings {
+		rankings[i] = ranking[:min(n, uint64(len(ranking)))]
+	}
+	t.places = slices.Concat(rankings...)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/metrichistory"
 	"github.com/volley-batch/volley/internal/text"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // CheckScore says why the metric.score of a job cannot work.
@@ -53,4 +54,38 @@ func CheckOver(spec *volleyv1.JobSpec) error {
 		}
 	}
 	return nil
+}
+
+// CheckPer says why the metric.per of a job cannot work. It accepts any name for a table that is not read yet.
+func CheckPer(spec *volleyv1.JobSpec) error {
+	m := spec.GetMetric()
+	sweep := spec.GetSpace().GetSweep()
+	if IsPerValue(m) && sweep == nil {
+		return errors.New("metric.per names parameters of a sweep, and this job has no `sweep`")
+	}
+	names := slices.Clone(sweep.GetTable().GetColumns())
+	copy(names, sweep.GetTable().GetHeaders())
+	for _, p := range sweep.GetParams() {
+		names = append(names, sharding.WrittenName(p))
+	}
+	isOfRows := sweep.GetSampler() == volleyv1.Sampler_SAMPLER_LIST || sweep.GetSampler() == volleyv1.Sampler_SAMPLER_FILE
+	areNamesKnown := !isOfRows || sweep.GetTable() != nil
+	for i, name := range m.GetPer() {
+		switch {
+		case slices.Contains(m.GetOver(), name):
+			return fmt.Errorf("metric.per: %q is also in metric.over, which takes the mean over its values", text.Clip(name, 60))
+		case slices.Contains(m.GetPer()[:i], name):
+			return fmt.Errorf("metric.per names %q twice", text.Clip(name, 60))
+		case areNamesKnown && !slices.Contains(names, name):
+			return unknownPerError(name, names)
+		}
+	}
+	return nil
+}
+
+func unknownPerError(name string, names []string) error {
+	if near := sharding.NearestWord(name, names); near != "" {
+		return fmt.Errorf("metric.per: the sweep has no parameter %q; did you mean %s?", text.Clip(name, 60), near)
+	}
+	return fmt.Errorf("metric.per: the sweep has no parameter %q, only %s", text.Clip(name, 60), text.Clip(strings.Join(names, ", "), 300))
 }

@@ -10,5 +10,6 @@
 //
 // `score: best` also chooses a step (StepOf in step.go). That is not stored: a listing finds it in the task's history.
 //
-// With metric.over, tasks rank in Groups, by their mean score.
+// With metric.over, tasks rank in Groups, by their mean score. With metric.per, there is one ranking for each value
+// (ValueOf in per_value.go), and no best task of the whole job. The state knows no parameters, so whoever ranks divides the tasks.
 package score

@@ -8,7 +8,8 @@ import (
 )
 
 const (
-	// MaxGroupedTasks bounds the sweeps with metric.over, whose specs have a number for each task.
+	// MaxGroupedTasks bounds the sweeps with metric.over, whose specs have a number for each task, and those with
+	// metric.per, whose rankings read each point.
 	MaxGroupedTasks = 100_000
 	// MaxGroupSize bounds the tasks of one group.
 	MaxGroupSize = 1000

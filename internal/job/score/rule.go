@@ -137,6 +137,9 @@ func Describe(m *volleyv1.Metric) string {
 	if len(m.GetOver()) > 0 {
 		parts = append(parts, "mean over "+strings.Join(m.GetOver(), " and "))
 	}
+	if IsPerValue(m) {
+		parts = append(parts, "per "+strings.Join(m.GetPer(), " and "))
+	}
 	if parts == nil {
 		return m.GetName()
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/volley-batch/volley/internal/data/metrichistory"
 	"github.com/volley-batch/volley/internal/job/score"
@@ -27,6 +28,7 @@ const (
 type Rule struct {
 	method           volleyv1.StopMethod
 	metric           string
+	per              string  // the sorted names of metric.per
 	sign             float64 // makes a cost of a value: less is better
 	minStep, maxStep uint64
 	factor, minTasks int
@@ -42,6 +44,7 @@ func Of(spec *volleyv1.JobSpec) Rule {
 		method: s.GetMethod(), metric: spec.GetMetric().GetName(), sign: 1, minStep: max(s.GetMinStep(), 1), maxStep: cmp.Or(s.GetMaxStep(), metrichistory.MaxStep),
 		factor: int(cmp.Or(s.GetFactor(), 3)), minTasks: int(cmp.Or(s.GetMinTasks(), 3)),
 	}
+	r.per = strings.Join(slices.Sorted(slices.Values(spec.GetMetric().GetPer())), "\n")
 	if r.method == median {
 		r.minTasks = int(cmp.Or(s.GetMinTasks(), 5))
 	}
@@ -104,7 +107,7 @@ func (r Rule) value(cost float64) float64 {
 }
 
 // Table has the scores of one job's tasks at its rungs. With metric.over it compares groups of tasks; otherwise each
-// task is a group. It is not safe for concurrent use.
+// task is a group. With metric.per, each value needs its own Table. It is not safe for concurrent use.
 type Table struct {
 	rule   Rule
 	score  score.Rule

@@ -31,6 +31,8 @@ type Result struct {
 	Loss float64
 	// StoppedAt is the step at which a stop rule has ended it; 0: it has run to its end.
 	StoppedAt uint64
+	// Value is that of metric.per. Only losses of one value are compared.
+	Value string
 }
 
 // Search draws the points of one sweep. A trial is a point with all its repeats.
@@ -136,12 +138,16 @@ func (s *Search) newPointAt(position []float64) (sharding.Point, bool) {
 }
 
 // divideTrials returns the best tenth of the trials, but at most half of those with a result, and the others. Both keep their order.
+// With several values, trials count by their rank within their own, and the best of each is good.
 func (s *Search) divideTrials(results []Result) (good, rest [][]sharding.Interval) {
 	type rankedTrial struct {
 		number int
 		// reached is the step to which it has come. Losses at different steps cannot be compared.
 		reached uint64
 		loss    float64
+		value   string
+		// share is the part of the trials of its value that are better.
+		share float64
 	}
 	var ranked []rankedTrial
 	for number, repeats := range slices.Collect(slices.Chunk(results, int(s.space.Repeats()))) {
@@ -149,6 +155,7 @@ func (s *Search) divideTrials(results []Result) (good, rest [][]sharding.Interva
 		for _, r := range repeats {
 			if r.HasLoss {
 				count++
+				trial.value = r.Value
 				trial.loss += (r.Loss - trial.loss) / count
 				trial.reached = min(trial.reached, cmp.Or(r.StoppedAt, math.MaxUint64))
 			}
@@ -160,8 +167,20 @@ func (s *Search) divideTrials(results []Result) (good, rest [][]sharding.Interva
 	slices.SortFunc(ranked, func(a, b rankedTrial) int {
 		return cmp.Or(cmp.Compare(b.reached, a.reached), cmp.Compare(a.loss, b.loss), cmp.Compare(a.number, b.number))
 	})
+	sizes := map[string]float64{}
+	better := map[string]float64{}
+	for _, trial := range ranked {
+		sizes[trial.value]++
+	}
+	for i, trial := range ranked {
+		ranked[i].share = better[trial.value] / sizes[trial.value]
+		better[trial.value]++
+	}
+	slices.SortFunc(ranked, func(a, b rankedTrial) int {
+		return cmp.Or(cmp.Compare(a.share, b.share), cmp.Compare(a.number, b.number))
+	})
 	isGood := make([]bool, len(s.trials))
-	for _, trial := range ranked[:min((len(s.trials)+9)/10, (len(ranked)+1)/2, maxGood)] {
+	for _, trial := range ranked[:min(max((len(s.trials)+9)/10, len(sizes)), (len(ranked)+1)/2, maxGood)] {
 		isGood[trial.number] = true
 	}
 	for number, at := range s.trials {

@@ -133,3 +133,26 @@ func TestAdoptTrial(t *testing.T) {
 		}
 	}
 }
+
+func TestTrialsCountWithinTheirValues(t *testing.T) {
+	t.Parallel()
+	offsets := map[string]float64{"a": 0, "b": 100, "c": 200}
+	bestDepths := map[string]float64{"a": 3, "b": 10, "c": 18}
+	s := newTestSearch(t, optParam+depthParam+rateParam, 1, nil)
+	_, points, results := runTrials(t, s, 90, func(p testPoint) Result {
+		return Result{HasLoss: true, Loss: offsets[p.Opt] + math.Abs(p.Depth-bestDepths[p.Opt]), Value: p.Opt}
+	})
+	for value, offset := range offsets {
+		drawn := 0
+		best := math.Inf(1)
+		for i, p := range points {
+			if p.Opt == value {
+				drawn++
+				best = min(best, results[i].Loss-offset)
+			}
+		}
+		if drawn < 15 || best > 1 {
+			t.Errorf("%s has %d of 90 trials, and its best is %v from the optimum", value, drawn, best)
+		}
+	}
+}

@@ -98,7 +98,7 @@ func (c *inlineCanvas) drawLine(points []Point) {
 // drawTrials draws the best last, in the classes rank0 for the best to rank6.
 func (c *inlineCanvas) drawTrials(s Sweep, pointsOf func(trial int) []Point) {
 	for i, t := range slices.Backward(s.Trials) {
-		class := RankClass(i, len(s.Trials))
+		class := RankClass(max(i-s.OtherWinners, 0), len(s.Trials))
 		if t.Unfinished {
 			class += " unfinished"
 		}

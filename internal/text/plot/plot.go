@@ -17,6 +17,8 @@ type Sweep struct {
 	Params        []string
 	// Trials has at least one, the best first.
 	Trials []Trial
+	// OtherWinners is how many trials after the first are the best of other rankings, and are drawn like it.
+	OtherWinners int
 	// Chart is the only kind that is drawn: "metric", "scatter" or "parallel". Empty: all.
 	Chart string
 }
@@ -137,7 +139,15 @@ func (s Sweep) describeTrial(t Trial) string {
 func (p *picture) drawHeading() {
 	const left, steps, stepWidth = pageWidth - rightGap - 135, 20, 5
 	p.drawText(leftGap, 36, "start", `font-size="18" font-weight="bold"`, render.Truncate(p.sweep.Title, 70))
-	p.drawText(leftGap, 58, "start", "", "best: "+p.sweep.describeTrial(p.sweep.Trials[0]))
+	var winners []string
+	for _, t := range p.sweep.Trials[:1+p.sweep.OtherWinners] {
+		winners = append(winners, p.sweep.describeTrial(t))
+	}
+	best := "best: " + winners[0]
+	if len(winners) > 1 {
+		best = render.Truncate("best of each: "+strings.Join(winners, "; "), 110)
+	}
+	p.drawText(leftGap, 58, "start", "", best)
 	p.drawText(left-6, 36, "end", "", "best")
 	for i := range steps {
 		x := float64(left + i*stepWidth)
@@ -154,11 +164,11 @@ func (p *picture) drawHeading() {
 func (p *picture) drawTrials(draw func(i int, t Trial, color string, width float64)) {
 	for i, t := range slices.Backward(p.sweep.Trials) {
 		width := 1.2
-		if i == 0 {
+		if i <= p.sweep.OtherWinners {
 			width = 3
 		}
 		fmt.Fprintf(p, `<g stroke-opacity="0.8" fill-opacity="0.8"><title>%s</title>`, escapeXML(p.sweep.describeTrial(t)))
-		draw(i, t, rankColor(float64(i)/float64(max(len(p.sweep.Trials)-1, 1))), width)
+		draw(i, t, rankColor(float64(max(i-p.sweep.OtherWinners, 0))/float64(max(len(p.sweep.Trials)-1-p.sweep.OtherWinners, 1))), width)
 		p.WriteString("</g>\n")
 	}
 }

@@ -26,6 +26,7 @@ def sweep(
     metric: str | None = None,
     score: str | None = None,
     over: str | Sequence[str] | None = None,
+    per: str | Sequence[str] | None = None,
     stop: str | Mapping[str, Any] | None = None,
     sampler: str = "grid",
     points: int | None = None,
@@ -39,6 +40,7 @@ def sweep(
     `params` is as in a job file, or a list of points. `metric` is "min NAME" or "max NAME". A dict that `fn` returns
     becomes columns of the results; any other value is the metric, or the column `value`.
     `score` is "last", "best" or "mean of last N" of the reported values. `over` names parameters to average, such as "seed".
+    `per` names parameters, such as "dataset", each of whose values has its own ranking and its own comparisons for `stop`.
     With `fork`, trials are forked from a process that has imported their installed packages, where that is safe.
     `needs` are cpu, memory, gpu, retries, on, fresh, version and python, and keys of a job file such as name and inputs.
     """
@@ -53,9 +55,9 @@ def sweep(
         goal, _, column = metric.partition(" ")
         if goal not in ("min", "max") or not column:
             raise ValueError(f'metric is {metric!r}: want "min NAME" or "max NAME"')
-        keys["metric"] = {"name": column, "goal": goal, "score": score or "last", "over": over or []}
-    elif score or over:
-        raise ValueError('score and over need a metric, such as metric="min loss"')
+        keys["metric"] = {"name": column, "goal": goal, "score": score or "last", "over": over or [], "per": per or []}
+    elif score or over or per:
+        raise ValueError('score, over and per need a metric, such as metric="min loss"')
     needs["env"] = {**(needs.get("env") or {}), "RESULT_COLUMN": column}  # so that it counts for reuse
     texts: list[str] = []
     originals = _find_originals(_list_values(space), texts)
