@@ -143,10 +143,25 @@ func (h *History) mergeSeries(from *volleyv1.MetricSeries, offset uint64) {
 			return
 		}
 		s = h.addSeries(from.Name, from.Counted)
+		if isInOrder(from.Steps) { // the usual case, which a listing meets for each task
+			s.Steps = slices.Clone(from.Steps)
+			s.Values = slices.Clone(from.Values)
+			return
+		}
 	}
 	for i, step := range from.Steps {
 		h.addValue(s, step+offset, from.Values[i])
 	}
+}
+
+// isInOrder reports whether adding values at these steps to an empty series would keep them all.
+func isInOrder(steps []uint64) bool {
+	for i := 1; i < len(steps); i++ {
+		if steps[i] <= steps[i-1] {
+			return false
+		}
+	}
+	return len(steps) <= MaxValues && steps[len(steps)-1] <= MaxStep
 }
 
 // MainSeries returns the job's metric; nil: it has no value. It is valid until the History changes.
