@@ -197,6 +197,7 @@ func (c *chunk) snapshot(base uint64) *journalv1.SnapshotChunk {
 	}
 	m.GpuPositions, m.GpuRecords = c.snapshotUse()
 	m.Saved, m.TaskMetrics = c.snapshotCheckpoints(), snapshotTaskMetrics(c)
+	m.UnsavedAttempts = c.snapshotUnsavedAttempts()
 	m.Stored, m.StoredIn = c.snapshotStored()
 	return m
 }
@@ -264,7 +265,7 @@ func readChunk(j *Job, m *journalv1.SnapshotChunk) error {
 		}
 		c.addUncharged(uint16(m.GetUncharged()[i]), uint16(m.GetUncharged()[i+1]))
 	}
-	if err := cmp.Or(c.readUse(m.GetGpuPositions(), m.GetGpuRecords()), c.readCheckpoints(m.GetSaved()), c.readStored(m.GetStored(), m.GetStoredIn()), readTaskMetrics(j, c, m.GetTaskMetrics())); err != nil {
+	if err := cmp.Or(c.readUse(m.GetGpuPositions(), m.GetGpuRecords()), c.readCheckpoints(m.GetSaved()), c.readUnsavedAttempts(m.GetUnsavedAttempts()), c.readStored(m.GetStored(), m.GetStoredIn()), readTaskMetrics(j, c, m.GetTaskMetrics())); err != nil {
 		return fmt.Errorf("job %d: chunk %d: %w", j.ID, m.GetBase(), err)
 	}
 	j.chunks[m.GetBase()] = c
@@ -362,6 +363,29 @@ func (c *chunk) readCheckpoints(list []uint64) error {
 			c.checkpoints = map[uint16]checkpoint{}
 		}
 		c.checkpoints[k] = checkpoint{attempt: uint16(v[1]), number: v[2], at: int64(v[3]), optional: v[4] == 1}
+	}
+	return nil
+}
+
+func (c *chunk) snapshotUnsavedAttempts() (pairs []uint32) {
+	for _, k := range slices.Sorted(maps.Keys(c.checkpoints)) {
+		if n := c.checkpoints[k].unsavedAttempts; n > 0 {
+			pairs = append(pairs, uint32(k), uint32(n))
+		}
+	}
+	return pairs
+}
+
+// readUnsavedAttempts is called after readCheckpoints.
+func (c *chunk) readUnsavedAttempts(pairs []uint32) error {
+	for pair := range slices.Chunk(pairs, 2) {
+		k := uint16(min(pair[0], math.MaxUint16))
+		v := c.checkpoints[k]
+		if len(pair) != 2 || pair[1] >= uint32(v.attempt) {
+			return fmt.Errorf("bad count of unsaved attempts %v", pair)
+		}
+		v.unsavedAttempts = uint16(pair[1])
+		c.checkpoints[k] = v
 	}
 	return nil
 }

@@ -415,7 +415,7 @@ func recordCheckpoints(j *Job, l *Lease, lr *volleyv1.LeaseReport, now int64) {
 				continue
 			}
 			c, k, _ := j.writableRecord(j.checkpointIndex(i))
-			c.setCheckpoint(k, v)
+			c.setCheckpoint(k, v.after(j.checkpointOf(i)))
 			if took > 0 {
 				j.timedSaves++
 				j.savingMS += took

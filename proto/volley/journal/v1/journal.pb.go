@@ -6632,6 +6632,10 @@ type SnapshotChunk struct {
 	GpuRecords   []byte   `protobuf:"bytes,8,opt,name=gpu_records,json=gpuRecords,proto3" json:"gpu_records,omitempty"`
 	// For tasks with checkpoints, ascending by position, see coordinator/state.
 	Saved []uint64 `protobuf:"varint,9,rep,packed,name=saved,proto3" json:"saved,omitempty"`
+	// Pairs (position, attempts that have ended before the task's first checkpoint),
+	// ascending, where there are such attempts. Without it, their logs count for a
+	// later metric.pattern, so an older program may ignore it.
+	UnsavedAttempts []uint32 `protobuf:"varint,1020,rep,packed,name=unsaved_attempts,json=unsavedAttempts,proto3" json:"unsaved_attempts,omitempty"`
 	// Outputs that are in blobs, ascending by position, four numbers each:
 	// position, index into stored_in, offset, and length in bytes.
 	Stored   []uint64 `protobuf:"varint,10,rep,packed,name=stored,proto3" json:"stored,omitempty"`
@@ -6731,6 +6735,13 @@ func (x *SnapshotChunk) GetGpuRecords() []byte {
 func (x *SnapshotChunk) GetSaved() []uint64 {
 	if x != nil {
 		return x.Saved
+	}
+	return nil
+}
+
+func (x *SnapshotChunk) GetUnsavedAttempts() []uint32 {
+	if x != nil {
+		return x.UnsavedAttempts
 	}
 	return nil
 }
@@ -7750,7 +7761,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x03oom\x18\a \x01(\rR\x03oom\x12\x1e\n" +
 	"\n" +
 	"unmeasured\x18\b \x01(\x04R\n" +
-	"unmeasured\"\xb8\x03\n" +
+	"unmeasured\"\xe4\x03\n" +
 	"\rSnapshotChunk\x12\x12\n" +
 	"\x04base\x18\x01 \x01(\x04R\x04base\x12\x18\n" +
 	"\arecords\x18\x02 \x01(\fR\arecords\x12<\n" +
@@ -7761,7 +7772,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\rgpu_positions\x18\a \x03(\rR\fgpuPositions\x12\x1f\n" +
 	"\vgpu_records\x18\b \x01(\fR\n" +
 	"gpuRecords\x12\x14\n" +
-	"\x05saved\x18\t \x03(\x04R\x05saved\x12\x1c\n" +
+	"\x05saved\x18\t \x03(\x04R\x05saved\x12*\n" +
+	"\x10unsaved_attempts\x18\xfc\a \x03(\rR\x0funsavedAttempts\x12\x1c\n" +
 	"\x06stored\x18\n" +
 	" \x03(\x04B\x04\x80\xd3\x18\aR\x06stored\x12!\n" +
 	"\tstored_in\x18\v \x03(\fB\x04\x80\xd3\x18\aR\bstoredIn\x12P\n" +
