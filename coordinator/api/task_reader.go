@@ -45,9 +45,9 @@ func (r *taskReader) ReadLog(ctx context.Context, task state.TaskRef, attempt ui
 }
 
 // ReadFiles keeps the stored outputs for the caller's submit.
-func (r *taskReader) ReadFiles(ctx context.Context, task state.TaskRef, req *volleyv1.RereadRequest) (*volleyv1.RereadResponse, error) {
+func (r *taskReader) ReadFiles(ctx context.Context, task state.TaskRef, attempt uint32, req *volleyv1.RereadRequest) (*volleyv1.RereadResponse, error) {
 	var data []byte
-	err := r.askNode(ctx, task, &volleyv1.LogRequest{Reread: req}, func(b []byte) error {
+	err := r.askNode(ctx, task, &volleyv1.LogRequest{Attempt: attempt, Reread: req}, func(b []byte) error {
 		if len(data)+len(b) > maxRereadAnswer {
 			return errors.New("the node's answer is too large")
 		}

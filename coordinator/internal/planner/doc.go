@@ -27,4 +27,7 @@
 // A map with Map.data is planned by the identity of each record (planRecords in map_planner.go). It refers to the rows
 // that it reuses, so that these outlive the earlier jobs. Comparing many records takes seconds, so the plan of a
 // preview is kept for the submit that follows, unless something that it depends on has changed.
+//
+// A metric that is applied afterwards is read from all attempts behind a result, also those of earlier jobs
+// (findAttemptChain in attempt_chain.go).
 package planner

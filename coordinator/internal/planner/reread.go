@@ -35,8 +35,7 @@ const (
 // TaskReader reads what the tasks of earlier jobs have left on their nodes. Its errors are for users, and name no task.
 type TaskReader interface {
 	ReadLog(ctx context.Context, task state.TaskRef, attempt uint32, stream volleyv1.LogStream, to io.Writer) error
-	// ReadFiles reads those of the last attempt.
-	ReadFiles(ctx context.Context, task state.TaskRef, req *volleyv1.RereadRequest) (*volleyv1.RereadResponse, error)
+	ReadFiles(ctx context.Context, task state.TaskRef, attempt uint32, req *volleyv1.RereadRequest) (*volleyv1.RereadResponse, error)
 }
 
 var errTooMuchToReread = fmt.Errorf("at most %d results, with %d MiB of values, are read again", maxRereadTasks, maxRereadBytes>>20)
@@ -72,6 +71,7 @@ func rereadResults(ctx context.Context, pl *Planner, p *plan, now *comparison, f
 		}
 		group.Go(func() error {
 			task := &taskRereader{planner: pl, now: now, before: now.earlier[run.GetFromJob()].Spec, reuse: run.Reuse, checkOnly: !forSubmit}
+			task.lacksEarlierValues = run.lacksEarlierValues
 			if err := task.load(ctx); err != nil {
 				return err
 			}
@@ -94,18 +94,32 @@ func rereadResults(ctx context.Context, pl *Planner, p *plan, now *comparison, f
 type rereadRun struct {
 	*journalv1.Reuse
 	isToRead bool
-	failure  error
-	origin   state.TaskRef // the task that has run
+	// lacksEarlierValues is that of taskRereader.
+	lacksEarlierValues bool
+	failure            error
+	origin             state.TaskRef // the task that has run
 }
 
 func splitForReread(reused []*journalv1.Reuse, now *comparison) (runs []*rereadRun) {
 	left := uint64(maxRereadTasks)
+	resumed := map[uint64]*sharding.Set{} // by job
 	for _, r := range reused {
+		if resumed[r.GetFromJob()] == nil {
+			resumed[r.GetFromJob()] = tasksLackingEarlierValues(now, now.earlier[r.GetFromJob()].Spec)
+		}
+		lacking := sharding.NewSet(sharding.Run{First: r.GetFromFirst(), Count: r.GetCount()})
+		lacking.Intersect(resumed[r.GetFromJob()])
 		switch before := now.earlier[r.GetFromJob()].Spec; {
 		case r.GetCount() <= left && (needsReread(now.Spec, before) || hasOtherMetricName(now.Spec, before)):
 			left -= r.GetCount()
 			for n := range r.GetCount() {
-				runs = append(runs, &rereadRun{Reuse: &journalv1.Reuse{First: r.First + n, Count: 1, FromJob: r.FromJob, FromFirst: r.FromFirst + n}, isToRead: true})
+				runs = append(runs, &rereadRun{Reuse: nthOf(r, n), isToRead: true, lacksEarlierValues: lacking.Contains(r.FromFirst + n)})
+			}
+		case r.GetCount() <= left && !lacking.Empty():
+			left -= r.GetCount()
+			for n := range r.GetCount() {
+				lacks := lacking.Contains(r.FromFirst + n)
+				runs = append(runs, &rereadRun{Reuse: nthOf(r, n), isToRead: lacks, lacksEarlierValues: lacks})
 			}
 		case needsReread(now.Spec, before):
 			runs = append(runs, &rereadRun{Reuse: r, failure: errTooMuchToReread})
@@ -114,6 +128,27 @@ func splitForReread(reused []*journalv1.Reuse, now *comparison) (runs []*rereadR
 		}
 	}
 	return runs
+}
+
+func nthOf(r *journalv1.Reuse, n uint64) *journalv1.Reuse {
+	return &journalv1.Reuse{First: r.First + n, Count: 1, FromJob: r.FromJob, FromFirst: r.FromFirst + n}
+}
+
+// tasksLackingEarlierValues returns the tasks of an earlier job that may have resumed from one that did not find the metric.
+func tasksLackingEarlierValues(now *comparison, earlier *volleyv1.JobSpec) *sharding.Set {
+	tasks := new(sharding.Set)
+	for _, s := range earlier.GetCheckpoint().GetSources() {
+		if j := jobOfSource(now, s); j != nil && !s.GetRequired() && missesMetricOf(now.Spec, j.Spec) {
+			tasks.AddRange(s.GetFirst(), s.GetCount())
+		}
+	}
+	return tasks
+}
+
+// missesMetricOf reports whether an earlier job has not looked where a new one finds its metric. The worker of a task that
+// resumes from it reads only its own attempt's log and files.
+func missesMetricOf(now, before *volleyv1.JobSpec) bool {
+	return now.GetMetric() != nil && (before.GetMetric() == nil || reuse.HasOtherPattern(now, before))
 }
 
 // settleRereads enters the runs in the plan, and says what has become of them.
@@ -152,7 +187,7 @@ func settleRereads(p *plan, now *comparison, runs []*rereadRun) {
 		j := jobOfSource(now, s)
 		return j != nil && !keepsAll && addsOutputsBesideCheckpoint(now.Spec, j.Spec)
 	})
-	warnOfEarlierPattern(p, now)
+	warnOfEarlierMetric(p, now)
 }
 
 func jobOfSource(now *comparison, s *volleyv1.CheckpointSource) *earlierJob {
@@ -182,11 +217,12 @@ func sourcesWithout(sources []*volleyv1.CheckpointSource, tasks *sharding.Set) (
 	return kept[:min(len(kept), maxSourceRuns)]
 }
 
-// warnOfEarlierPattern is for unfinished tasks, whose histories go on from their checkpoints.
-func warnOfEarlierPattern(p *plan, now *comparison) {
+// warnOfEarlierMetric is for unfinished tasks, whose histories go on from their checkpoints.
+func warnOfEarlierMetric(p *plan, now *comparison) {
 	for _, s := range p.sources {
-		if j := jobOfSource(now, s); j != nil && p.response.GetFailed() > 0 && reuse.HasOtherPattern(now.Spec, j.Spec) {
-			p.response.Hints = append(p.response.Hints, fmt.Sprintf("tasks that resume from job %d keep the curves of its metric.pattern up to their checkpoints", j.ID))
+		if j := jobOfSource(now, s); j != nil && p.response.GetFailed() > 0 && missesMetricOf(now.Spec, j.Spec) {
+			p.response.Hints = append(p.response.Hints, fmt.Sprintf("tasks that resume from job %d keep its curves up to their checkpoints: "+
+				"when they have ended, run the job once more, which only applies the new metric to their earlier logs and files", j.ID))
 			return
 		}
 	}

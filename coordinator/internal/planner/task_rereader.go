@@ -39,10 +39,13 @@ type taskRereader struct {
 	before    *volleyv1.JobSpec
 	reuse     *journalv1.Reuse
 	checkOnly bool
+	// lacksEarlierValues: the task has resumed from a job that did not find its metric.
+	lacksEarlierValues bool
 
 	// task has the result, and origin has run for it.
 	task, origin state.TaskRef
 	attempts     []*volleyv1.Attempt
+	chain        attemptChain
 	wasStopped   bool
 
 	files   []*volleyv1.OutputFile
@@ -62,6 +65,9 @@ func (t *taskRereader) load(ctx context.Context) error {
 		if j := st.Job(t.task.Job); j != nil {
 			child := st.Task(j, t.task.Index)
 			t.attempts, t.wasStopped = child.GetAttempts(), child.GetStopped() != nil
+			if len(t.attempts) > 0 {
+				t.chain = findAttemptChain(st, j, t.task.Index)
+			}
 			t.origin, _ = producerOf(st, j, t.task.Index)
 			reported, _ = j.AppendReported(nil, sharding.Run{First: t.task.Index, Count: 1}, "")
 			history = jobresults.HistorySourceOf(st, j, t.task.Index, nil)
@@ -101,8 +107,13 @@ func (t *taskRereader) lastAttempt() *volleyv1.Attempt { return t.attempts[len(t
 func (t *taskRereader) reread(ctx context.Context) error {
 	spec := t.now.Spec
 	var metricErr, outputsErr error
-	if reuse.HasOtherPattern(spec, t.before) || hasOtherMetricName(spec, t.before) {
+	switch {
+	case reuse.HasOtherPattern(spec, t.before) || hasOtherMetricName(spec, t.before):
 		metricErr = t.applyMetric(ctx)
+	case t.lacksEarlierValues && spec.GetMetric().GetPattern() != "":
+		t.addEarlierLogs(ctx)
+	case t.lacksEarlierValues:
+		t.addEarlierFiles(ctx)
 	}
 	if metricErr != nil {
 		t.addRemark(metrichistory.PatternNotApplied + metricErr.Error())
@@ -167,22 +178,33 @@ func (t *taskRereader) applyMetric(ctx context.Context) error {
 	return nil
 }
 
+// addEarlierLogs only remarks on a failure, since the result has all that its own job has found.
+func (t *taskRereader) addEarlierLogs(ctx context.Context) {
+	if err := t.applyPattern(ctx, false); err != nil {
+		t.addRemark(metrichistory.PatternRemark + "the values from before its resume are missing: " + err.Error())
+	}
+}
+
 // applyPattern replaces what the earlier pattern has found with what the new one finds. Values of results.json stay: they
 // are those that are not the end of a curve. isStale says that the values are of a still earlier pattern.
 func (t *taskRereader) applyPattern(ctx context.Context, isStale bool) error {
 	was, is := newLogScan(t.before.GetMetric()), newLogScan(t.now.Spec.GetMetric())
-	for _, attempt := range t.attempts {
-		isLast := attempt == t.lastAttempt()
-		if !isLast && t.before.GetCheckpoint() == nil {
-			continue // the next attempt began anew
+	warn := func(format string, job uint64) {
+		if is.pattern != nil { // else the logs only tell which values to remove
+			t.addRemark(metrichistory.PatternRemark + fmt.Sprintf(format, job))
 		}
+	}
+	for _, job := range t.chain.removedJobs {
+		warn("job %d is removed, so its values are missing if this result resumed from it", job)
+	}
+	for n, attempt := range t.chain.attempts {
 		for _, stream := range []volleyv1.LogStream{volleyv1.LogStream_LOG_STREAM_STDERR, volleyv1.LogStream_LOG_STREAM_STDOUT} { // as on a worker
-			err := t.planner.Tasks.ReadLog(ctx, t.task, attempt.GetAttempt(), stream, io.MultiWriter(was.nextStream(), is.nextStream()))
-			if err != nil && isLast {
+			err := t.planner.Tasks.ReadLog(ctx, attempt.task, attempt.number, stream, io.MultiWriter(was.nextStream(), is.nextStream()))
+			if err != nil && n == len(t.chain.attempts)-1 {
 				return fmt.Errorf("the log cannot be read: %w", err)
 			}
 			if err != nil {
-				t.addRemark(metrichistory.PatternRemark + "the log of an earlier attempt cannot be read, and its values are missing")
+				warn("the log of an earlier attempt, in job %d, cannot be read, and its values are missing", attempt.task.Job)
 			}
 		}
 		was.endAttempt()
@@ -217,15 +239,14 @@ func (t *taskRereader) addLastValues(series []*volleyv1.MetricSeries) {
 
 // readMetricFiles only remarks on a failure: a mistyped name must not run a sweep again.
 func (t *taskRereader) readMetricFiles(ctx context.Context) {
-	req := t.newRequest()
-	req.Metric = t.now.Spec.GetMetric()
-	found := metrichistory.History{Main: req.Metric.GetName()}
-	answer, err := t.planner.Tasks.ReadFiles(ctx, t.task, req)
-	if err := cmp.Or(err, found.Merge(answer.GetHistory())); err != nil {
+	found, remarks, err := t.joinMetricFiles(ctx)
+	if err != nil {
 		t.addRemark(metrichistory.FilesRemark + "they are not read again: " + err.Error())
 		return
 	}
-	t.addRemark(answer.GetRemark())
+	for _, remark := range remarks {
+		t.addRemark(remark)
+	}
 	if found.MainSeries() == nil {
 		if t.before.GetWorkdir() != "" || t.before.GetCheckpoint() != nil || len(t.files) > 0 {
 			t.addRemark(metrichistory.FilesRemark + "those in a workdir, a checkpoint or the outputs are read only in a new run, with --fresh")
@@ -235,6 +256,69 @@ func (t *taskRereader) readMetricFiles(ctx context.Context) {
 	added := slices.DeleteFunc(found.Series(), func(s *volleyv1.MetricSeries) bool { return t.values.Has(s.Name) })
 	t.series, t.hasNewSeries = append(t.series, added...), true
 	t.addLastValues(added)
+}
+
+// addEarlierFiles replaces the curves of the last attempts with those of all, if the metric is one of files that are still there.
+func (t *taskRereader) addEarlierFiles(ctx context.Context) {
+	recorded := metrichistory.History{Main: t.now.Spec.GetMetric().GetName()}
+	recorded.Continue(t.series)
+	if socket := t.values.Member("metrics"); socket != nil && socket.Has(strings.TrimPrefix(recorded.Main, "metrics.")) {
+		return // the socket has a history in any job
+	}
+	found, remarks, err := t.joinMetricFiles(ctx)
+	if err != nil || found.MainSeries() == nil || metrichistory.LastStep(found.MainSeries()) < metrichistory.LastStep(recorded.MainSeries()) {
+		return
+	}
+	for _, remark := range remarks {
+		t.addRemark(remark)
+	}
+	isFound := func(s *volleyv1.MetricSeries) bool {
+		return slices.ContainsFunc(found.Series(), func(other *volleyv1.MetricSeries) bool { return other.Name == s.Name })
+	}
+	t.series = append(found.Series(), slices.DeleteFunc(t.series, isFound)...)
+	t.hasNewSeries = true
+}
+
+// joinMetricFiles reads the files of all attempts behind the result. The error is about those of the last.
+func (t *taskRereader) joinMetricFiles(ctx context.Context) (found *metrichistory.History, remarks []string, _ error) {
+	req := t.newRequest()
+	req.Metric = t.now.Spec.GetMetric()
+	found = &metrichistory.History{Main: req.Metric.GetName()}
+	lackingJobs := slices.Clone(t.chain.removedJobs)
+	for n, attempt := range t.chain.attempts {
+		own := metrichistory.History{Main: found.Main}
+		answer, err := t.planner.Tasks.ReadFiles(ctx, attempt.task, attempt.number, req)
+		err = cmp.Or(err, own.Merge(answer.GetHistory()))
+		switch isLast := n == len(t.chain.attempts)-1; {
+		case isLast && err != nil:
+			return nil, nil, err
+		case !isLast && own.MainSeries() == nil:
+			lackingJobs = append(lackingJobs, attempt.task.Job)
+		case own.MainSeries() != nil || found.MainSeries() == nil: // a resumed attempt may have had nothing left to do
+			remarks = []string{answer.GetRemark()}
+		}
+		if repeatsStart(own.MainSeries(), found.MainSeries()) {
+			found = &metrichistory.History{Main: found.Main}
+			lackingJobs = nil
+		}
+		found.Continue(own.Series())
+	}
+	if found.MainSeries() == nil {
+		return found, remarks, nil
+	}
+	for _, job := range lackingJobs {
+		remarks = append(remarks, fmt.Sprintf("%sthose of an earlier attempt, in job %d, are not found, so values may be missing", metrichistory.FilesRemark, job))
+	}
+	return found, remarks, nil
+}
+
+// repeatsStart reports whether an attempt's metric, which may be nil, has the earlier values too, as it does in a file
+// that was restored with the checkpoint.
+func repeatsStart(own, earlier *volleyv1.MetricSeries) bool {
+	if own == nil || earlier == nil || len(own.GetValues()) < len(earlier.GetValues()) {
+		return false
+	}
+	return own.Steps[0] == earlier.Steps[0] && cmp.Compare(own.Values[0], earlier.Values[0]) == 0
 }
 
 func (t *taskRereader) newRequest() *volleyv1.RereadRequest {
@@ -266,7 +350,7 @@ func (t *taskRereader) addOutputs(ctx context.Context) error {
 		isKept := slices.ContainsFunc(t.files, func(f *volleyv1.OutputFile) bool { return mayOverlap(name.Path, f.GetName()) })
 		req.Outputs = append(req.Outputs, &volleyv1.RereadOutput{Path: name.Path, Glob: name.Glob, MayBeMissing: isKept || t.wasStopped})
 	}
-	answer, err := t.planner.Tasks.ReadFiles(ctx, t.task, req)
+	answer, err := t.planner.Tasks.ReadFiles(ctx, t.task, t.lastAttempt().GetAttempt(), req)
 	for _, name := range inCheckpoint { // the node keeps only some of those files, so a folder or a glob may be incomplete
 		if !slices.ContainsFunc(answer.GetFiles(), func(f *volleyv1.OutputFile) bool { return f.GetName() == name }) {
 			if addsOutputsBesideCheckpoint(t.now.Spec, t.before) {
