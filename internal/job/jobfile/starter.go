@@ -16,8 +16,8 @@ import (
 
 const starterOptions = `
 # Remove the # before the keys that you need.
-# metric: {name: loss, goal: min}    # ranks tasks by a number in results.json, or in metric files: TensorBoard, CSV, JSON lines
-#                                    # for a printed number, add to it: pattern: 'loss=(\S+)'
+# metric: {name: loss, goal: min}    # ranks tasks by a number in results.json or in metric files (TensorBoard,
+#                                    # CSV, JSON lines); for a printed number add pattern: 'loss=(\S+)'
 # outputs: [model.pt]                # files to keep, for "volley get"
 # resources: {cpu: 2, memory: 4GiB}  # what one task needs; add gpu: 1 for a GPU
 # retry: {attempts: 3}               # a task that fails runs again
