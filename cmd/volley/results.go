@@ -69,6 +69,8 @@ A column's type is inferred from all its values. Parameters and outputs keep the
 names, with the prefix "param." or "output." if the name is taken.
 In JSON lines and Parquet, lists and objects stay what they are. The other formats
 have a column for each member of an object, such as eval.loss.
+With "score: best", best_step is the step of the score, and NAME_at_best has each other
+metric at that step.
 
 Without -o, the name of the --file gives the format; with .gz or .zst it is compressed.
 In CSV and TSV, a cell that a spreadsheet would run as a formula gets an apostrophe

@@ -90,12 +90,12 @@ func TestValuesAtTheBestStepSurviveThinning(t *testing.T) {
 	all := &metrichistory.History{Main: "loss"}
 	all.Continue(before.Series())
 	all.Continue(resumed.Series())
-	if got, want := describeStep(volleyv1.Goal_GOAL_MIN, all, 0), `4321 {"x":4321,"acc":-8024}`; got != want {
-		t.Errorf("by loss: got %s, want %s", got, want)
+	if got := describeStep(volleyv1.Goal_GOAL_MIN, all, 0); got != `4321 {"x":4321,"acc":-8024}` {
+		t.Errorf("by loss: got %s", got)
 	}
 	all = &metrichistory.History{Main: "acc"}
 	all.Continue(resumed.Series())
-	if got, want := describeStep(volleyv1.Goal_GOAL_MAX, all, 0), `12345 {"loss":8024,"x":12345}`; got != want {
-		t.Errorf("by acc: got %s, want %s", got, want)
+	if got := describeStep(volleyv1.Goal_GOAL_MAX, all, 0); got != `12345 {"loss":8024,"x":12345}` {
+		t.Errorf("by acc: got %s", got)
 	}
 }
