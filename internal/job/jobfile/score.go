@@ -3,12 +3,14 @@
 package jobfile
 
 import (
+	"errors"
 	"strconv"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/data/metrichistory"
 	"github.com/volley-batch/volley/internal/job/score"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 func readScore(d *decoder, n *node, path string, m *volleyv1.Metric) {
@@ -53,6 +55,15 @@ func checkScore(r *report, spec *volleyv1.JobSpec, root *node) {
 		r.errorf(root.get("metric").get("over"), "metric.over", "", "%v", err)
 	}
 	if err := score.CheckPer(spec); err != nil && !r.failed() {
-		r.errorf(root.get("metric").get("per"), "metric.per", "", "%v", err)
+		r.errorf(root.get("metric").get("per"), "metric.per", hintForPer(err), "%v", err)
 	}
+}
+
+func hintForPer(err error) string {
+	if unknown, ok := errors.AsType[*score.UnknownPerError](err); ok {
+		if near := sharding.NearestWord(unknown.Name, unknown.Params); near != "" {
+			return "did you mean " + near + "?"
+		}
+	}
+	return ""
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/volley-batch/volley/internal/data/metrichistory"
 	"github.com/volley-batch/volley/internal/text"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/sharding"
 )
 
 // CheckScore says why the metric.score of a job cannot work.
@@ -66,7 +65,7 @@ func CheckPer(spec *volleyv1.JobSpec) error {
 	names := slices.Clone(sweep.GetTable().GetColumns())
 	copy(names, sweep.GetTable().GetHeaders())
 	for _, p := range sweep.GetParams() {
-		names = append(names, sharding.WrittenName(p))
+		names = append(names, cmp.Or(p.GetWrittenName(), p.GetName()))
 	}
 	isOfRows := sweep.GetSampler() == volleyv1.Sampler_SAMPLER_LIST || sweep.GetSampler() == volleyv1.Sampler_SAMPLER_FILE
 	areNamesKnown := !isOfRows || sweep.GetTable() != nil
@@ -77,15 +76,18 @@ func CheckPer(spec *volleyv1.JobSpec) error {
 		case slices.Contains(m.GetPer()[:i], name):
 			return fmt.Errorf("metric.per names %q twice", text.Clip(name, 60))
 		case areNamesKnown && !slices.Contains(names, name):
-			return unknownPerError(name, names)
+			return &UnknownPerError{name, names}
 		}
 	}
 	return nil
 }
 
-func unknownPerError(name string, names []string) error {
-	if near := sharding.NearestWord(name, names); near != "" {
-		return fmt.Errorf("metric.per: the sweep has no parameter %q; did you mean %s?", text.Clip(name, 60), near)
-	}
-	return fmt.Errorf("metric.per: the sweep has no parameter %q, only %s", text.Clip(name, 60), text.Clip(strings.Join(names, ", "), 300))
+// UnknownPerError says that metric.per has a Name that is none of the sweep's Params.
+type UnknownPerError struct {
+	Name   string
+	Params []string
+}
+
+func (e *UnknownPerError) Error() string {
+	return fmt.Sprintf("metric.per: the sweep has no parameter %q, only %s", text.Clip(e.Name, 60), text.Clip(strings.Join(e.Params, ", "), 300))
 }
