@@ -23,13 +23,12 @@ func Distinct(sw *volleyv1.Sweep, s *Space) (rows *volleyv1.Table, all bool) {
 	}
 	for p, a := range s.axes {
 		if a.shape == shapeFloat && a.n == 0 && a.multiple == 0 && s.whens[p] == nil {
-			return nil, false // continuous
+			if len(s.starts) == 0 { // one of an earlier search may be drawn again
+				return nil, false // continuous
+			}
 		}
 	}
-	d := distinctPoints{seen: make(map[ID]bool, want), rows: &volleyv1.Table{Columns: s.Names()}}
-	for _, h := range s.names.headers {
-		d.rows.Headers = append(d.rows.Headers, h.name)
-	}
+	d := distinctPoints{seen: make(map[ID]bool, want), rows: newEmptyTable(s)}
 	if d.add(s, want); d.count() == want {
 		return nil, false
 	}
@@ -39,10 +38,11 @@ func Distinct(sw *volleyv1.Sweep, s *Space) (rows *volleyv1.Table, all bool) {
 		sw.Sampler = volleyv1.Sampler_SAMPLER_RANDOM
 	}
 	grid := proto.CloneOf(sw)
+	grid.StartPoints = nil
 	grid.Sampler, grid.Points, grid.Seed = volleyv1.Sampler_SAMPLER_GRID, 0, 0
 	every, err := NewSpace(grid)
 	if err == nil { // else some parameter has no steps
-		want = min(want, every.Len())
+		want = min(want, min(want, every.Len())+uint64(len(s.starts))*s.reps)
 	}
 	more := proto.CloneOf(sw)
 	if more.Sampler == volleyv1.Sampler_SAMPLER_LHS { // a larger hypercube has entirely different points

@@ -26,12 +26,15 @@
 //     together by an expression form one group, which takes the place of its
 //     first declared member; inside a group the last declared member changes
 //     fastest, and an absent value comes before the values.
-//   - ZIP, LIST, FILE: rows in order, without the excluded ones.
+//   - ZIP, LIST, FILE: rows in order, without the excluded ones. The rows
+//     of LIST and FILE are crossed with the parameters, the last one fastest.
 //   - RANDOM, SOBOL: draw by draw; with `exclude`, the first `points` draws
 //     that pass. A `repeat` parameter is not sampled: every draw occurs once
 //     per repetition, repetitions fastest, so Len is points × repetitions.
 //   - LHS: as RANDOM, but `exclude` removes points from the hypercube, since
 //     a replacement would break its strata: Len may be below `points`.
+//   - Start points come before the draws, and take the place of the last ones.
+//     What a start point lacks is drawn from the seed and its own values.
 //
 // # Extending a sweep
 //

@@ -4,6 +4,7 @@ package sharding
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 )
 
@@ -33,6 +34,7 @@ func IdleConditions(s *Space) (warnings []*Error) {
 			}
 		}
 	}
+	warnings = append(warnings, warnOfExcludedStarts(s)...)
 	if len(warnings) > 0 || len(s.conditional) == 0 || s.Len() > maxSearchedPoints {
 		return warnings
 	}
@@ -52,8 +54,12 @@ func IdleConditions(s *Space) (warnings []*Error) {
 // checkEqualityTest returns nil if the parameter can have the value that test asks for.
 func checkEqualityTest(s *Space, test equalityTest) *Error {
 	values, step := s.axes[test.param].values, 1
-	if s.table != nil {
-		values, step = s.table[test.param:], len(s.axes)
+	if test.param < s.columns {
+		values = s.table[test.param:]
+		step = s.columns
+	}
+	if s.startValues != nil {
+		values = slices.AppendSeq(slices.Clip(values), maps.Values(s.startValues[test.param]))
 	}
 	const maxSuggestions = 1000
 	var texts []string

@@ -73,6 +73,16 @@ func (s SearchSpace) isExcluded(values []Value) bool {
 	return slices.ContainsFunc(s.excludes, func(e *expression) bool { return e.isTrue(values) })
 }
 
+// StartPoints returns the points that a search begins with, each as its first repetition.
+func (s SearchSpace) StartPoints() (points []Point) {
+	for _, start := range s.starts {
+		if point := startPointOf(s.Space, start); !s.isExcluded(point.values) {
+			points = append(points, point)
+		}
+	}
+	return points
+}
+
 // FormatRepeats returns the points of all tasks that repeat a point, as ParsePoint reads them.
 func (s SearchSpace) FormatRepeats(point Point) []string {
 	point.values = slices.Clone(point.values)
@@ -95,6 +105,9 @@ func (s SearchSpace) ParsePoint(text string) (Point, error) {
 	for p := range s.axes {
 		if written, ok := members[s.names.written(p)]; ok {
 			point.values[p] = parseDrawnValue(&s.axes[p], written)
+			if s.startValues != nil && s.startValues[p][string(written)].Present() {
+				point.values[p] = s.startValues[p][string(written)]
+			}
 		}
 	}
 	if point.Len() != len(members) {
@@ -130,6 +143,7 @@ func parseDrawnValue(a *axis, written []byte) Value {
 }
 
 // Locate returns where each parameter of a point of ParsePoint lies. ok is false if this space could not have drawn it.
+// A number beyond a range then lies at its end, and any other value that is off its axis is as if absent.
 func (s SearchSpace) Locate(point Point) (sides []Interval, ok bool) {
 	sides, ok = make([]Interval, len(s.axes)), !s.isExcluded(point.values)
 	for p, v := range point.values {
@@ -147,14 +161,20 @@ func (s SearchSpace) Locate(point Point) (sides []Interval, ok bool) {
 // locateValue inverts axis.draw.
 func locateValue(a *axis, v Value) (_ Interval, found bool) {
 	if a.shape == shapeList {
-		i := slices.Index(a.values, v)
-		switch {
-		case a.weightSums == nil || i < 0:
-			return Interval{float64(i) / float64(a.n), float64(i+1) / float64(a.n)}, i >= 0
+		switch i := slices.Index(a.values, v); {
+		case i < 0 && a.log: // its numbers ascend
+		case i < 0:
+			return Interval{}, false
+		case a.weightSums == nil:
+			return Interval{float64(i) / float64(a.n), float64(i+1) / float64(a.n)}, true
 		case i == 0:
 			return Interval{0, a.weightSums[0]}, true
+		default:
+			return Interval{a.weightSums[i-1], a.weightSums[i]}, true
 		}
-		return Interval{a.weightSums[i-1], a.weightSums[i]}, true
+	}
+	if !v.isNumber() {
+		return Interval{}, false
 	}
 	// The first position whose number compares with v as order says, or higher. Numbers ascend along the side.
 	firstAt := func(order int) float64 {
@@ -171,5 +191,8 @@ func locateValue(a *axis, v Value) (_ Interval, found bool) {
 	}
 	at := Interval{firstAt(0), firstAt(1)}
 	isContinuous := a.shape == shapeFloat && a.n == 0 && a.multiple == 0
-	return at, at.Low < at.High || isContinuous && a.min <= v.Float() && v.Float() <= a.max
+	isInRange := a.min <= v.Float() && v.Float() <= a.max
+	found = at.Low < at.High || (isContinuous && isInRange)
+	at.High = max(at.High, math.SmallestNonzeroFloat64) // the zero Interval is that of an absent value
+	return at, found
 }

@@ -24,10 +24,15 @@ type Space struct {
 
 	factors []gridFactor // GRID
 	table   []Value      // LIST, FILE: row-major
+	columns int          // of the table; the axes after them are crossed with its rows
 
 	// RANDOM, SOBOL, LHS.
 	streams     []randomStream
 	draws, reps uint64
+	// starts are the first draws, with all their values and before `when` is applied.
+	starts [][]Value
+	// startValues has by parameter the given values of starts, by how a point writes them. They may be off the axis.
+	startValues []map[string]Value
 
 	// When filtered, point i is row or candidate kept[i].
 	// Invariant: ascending, below MaxCombinations.
@@ -104,7 +109,12 @@ func (s *Space) applyWhen(values []Value) {
 // writeRow writes the values of row i, before `when` is applied.
 func (s *Space) writeRow(i uint64, values []Value) {
 	if s.table != nil {
-		copy(values, s.table[int(i)*len(values):])
+		for p := len(s.axes) - 1; p >= s.columns; p-- {
+			a := &s.axes[p]
+			values[p] = a.value(i % a.n)
+			i /= a.n
+		}
+		copy(values[:s.columns], s.table[int(i)*s.columns:])
 		return
 	}
 	for p := range s.axes {
@@ -138,6 +148,10 @@ func (s *Space) writeRepetition(rep uint64, values []Value) {
 
 // drawnValue is the value of a sampled parameter in one draw.
 func (s *Space) drawnValue(p int, draw uint64) Value {
+	if draw < uint64(len(s.starts)) {
+		return s.starts[draw][p]
+	}
+	draw -= uint64(len(s.starts)) // so the drawn points are those of a sweep without start points
 	st := &s.streams[p]
 	var x uint64
 	switch s.sampler {

@@ -51,12 +51,15 @@ func newSpace(sw *volleyv1.Sweep, budget int) (*Space, error) {
 	}
 	s := &Space{sampler: sw.GetSampler()}
 	b := &spaceBuilder{exclude: sw.GetExclude(), budget: budget}
-	var err error
 	if isTable(s.sampler) {
-		err = b.readTable(s, sw)
-	} else {
-		err = b.readParams(sw)
+		if err := b.readTable(s, sw); err != nil {
+			return nil, err
+		}
 	}
+	if err := b.readParams(sw); err != nil {
+		return nil, err
+	}
+	given, err := readStartPoints(sw.GetStartPoints(), b.names, b.axes)
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +75,7 @@ func newSpace(sw *volleyv1.Sweep, budget int) (*Space, error) {
 	case s.sampler == volleyv1.Sampler_SAMPLER_GRID:
 		err = b.buildGrid(s)
 	case isSampled(s.sampler):
-		err = b.buildSample(s, sw)
+		err = b.buildSample(s, sw, given)
 	default:
 		err = b.buildRows(s)
 	}
@@ -91,14 +94,14 @@ func checkSampler(sw *volleyv1.Sweep) error {
 		return errAt("sweep.points", "", "%s needs points: how many to draw, at least 1", name)
 	case !isSampled(s) && sw.GetPoints() != 0:
 		return errAt("sweep.points", utoa(sw.GetPoints()), "%s takes no points: their number follows from the parameters", name)
-	case isTable(s) && len(sw.GetParams()) > 0:
-		return errAt("sweep.params", "", "%s takes its parameters from its rows, not from params", name)
+	case !isSampled(s) && sw.GetStartPoints() != nil:
+		return errAt("sweep.startWith", "", "%s draws no points, so it has none to start with", name)
 	case !isTable(s) && sw.GetTable() != nil:
 		return errAt("sweep", "", "%s takes params, not rows", name)
 	case !isTable(s) && len(sw.GetParams()) == 0:
 		return errAt("sweep.params", "", "there are no parameters; for plain indexes use array")
-	case len(sw.GetParams()) > MaxParams:
-		return errAt("sweep.params", "", "%d parameters; at most %d", len(sw.GetParams()), MaxParams)
+	case len(sw.GetParams()) > 0 && len(sw.GetParams())+len(sw.GetTable().GetColumns()) > MaxParams:
+		return errAt("sweep.params", "", "%d parameters; at most %d", len(sw.GetParams())+len(sw.GetTable().GetColumns()), MaxParams)
 	case (s == volleyv1.Sampler_SAMPLER_TPE) != (sw.GetStartupPoints() > 0):
 		return errAt("sweep.startupPoints", utoa(sw.GetStartupPoints()), "tpe needs at least 1, and other samplers take none")
 	case s != volleyv1.Sampler_SAMPLER_RANDOM && sw.GetPoints() > MaxSequence:
@@ -118,13 +121,20 @@ func samplerName(s volleyv1.Sampler) string {
 	return strings.ToLower(strings.TrimPrefix(s.String(), "SAMPLER_"))
 }
 
+// readParams adds the parameters after the columns of the table, if there is one.
 func (b *spaceBuilder) readParams(sw *volleyv1.Sweep) error {
+	if len(sw.GetParams()) == 0 {
+		return nil
+	}
 	rules := axisRules{
 		sampled:    isSampled(sw.GetSampler()),
 		duplicates: sw.GetSampler() == volleyv1.Sampler_SAMPLER_ZIP,
 	}
 	seen := make(nameSet, len(sw.GetParams()))
-	var written []string
+	for _, column := range b.names {
+		seen.add(column)
+	}
+	written := WrittenColumns(sw.GetTable())
 	for _, p := range sw.GetParams() {
 		path := "sweep.params." + clipText(WrittenName(p))
 		if err := checkName(path, p.GetName()); err != nil {
@@ -174,10 +184,11 @@ func (b *spaceBuilder) readExpressions(params []*volleyv1.Param) error {
 	sc := b.scope()
 	b.whens = make([]*expression, len(b.names))
 	b.whenSources = make([]string, len(b.names))
-	for i, p := range params {
+	for n, p := range params {
 		if p.GetWhen() == "" {
 			continue
 		}
+		i := len(b.names) - len(params) + n
 		list, err := compileExpression("sweep.params."+WrittenName(p)+".when", p.GetWhen(), sc, false)
 		if err != nil {
 			return err
@@ -399,12 +410,14 @@ func (b *spaceBuilder) readTable(s *Space, sw *volleyv1.Sweep) error {
 		}
 	}
 	if b.headers = sw.GetTable().GetHeaders(); len(b.headers) > 0 {
-		if aliases, err := ColumnAliases(b.headers); err != nil || !slices.Equal(aliases, columns) {
+		aliases, err := ColumnAliases(WrittenNames(sw))
+		if err != nil || len(b.headers) != len(columns) || !slices.Equal(aliases[:len(columns)], columns) {
 			return errAt(root, "", "the columns of the table are not the aliases of its headers")
 		}
 	}
 	b.names = append(b.names, columns...)
 	b.axes = make([]axis, len(columns))
+	s.columns = len(columns)
 	s.table = make([]Value, len(cells))
 	for i, cell := range cells {
 		v := ValueOf(cell)
@@ -423,19 +436,50 @@ func (b *spaceBuilder) readTable(s *Space, sw *volleyv1.Sweep) error {
 	return nil
 }
 
+// countRows returns the rows of ZIP, or those of a table times the grid of the parameters.
+func (b *spaceBuilder) countRows(s *Space) (uint64, error) {
+	n := b.axes[0].n
+	for p := max(s.columns, 1); p < len(b.axes); p++ {
+		switch high, low := bits.Mul64(n, b.axes[p].n); {
+		case s.table == nil && b.axes[p].n != n:
+			return 0, errAt("sweep.params."+b.names[p], "", "zip needs the same number of values for all parameters, but %s has %d values and %s has %d",
+				b.names[0], n, b.names[p], b.axes[p].n)
+		case s.table == nil:
+		case high != 0 || low > MaxPoints:
+			return 0, errAt("sweep.params", "", "the sweep has more than 2^63-1 points")
+		default:
+			n = low
+		}
+	}
+	return n, nil
+}
+
+// isDuplicateRow reports whether row i of a table differs from an earlier one only in a crossed parameter that
+// the point does not have.
+func (b *spaceBuilder) isDuplicateRow(s *Space, i uint64, values []Value) bool {
+	for p := len(b.axes) - 1; s.table != nil && p >= s.columns; p-- {
+		if i%b.axes[p].n != 0 && !values[p].Present() {
+			return true
+		}
+		i /= b.axes[p].n
+	}
+	return false
+}
+
 // buildRows finishes ZIP, LIST and FILE: one point per row, without the excluded
 // ones.
 func (b *spaceBuilder) buildRows(s *Space) error {
-	n := b.axes[0].n
-	for p, a := range b.axes {
-		if a.n != n {
-			return errAt("sweep.params."+b.names[p], "", "zip needs the same number of values for all parameters, but %s has %d values and %s has %d",
-				b.names[0], n, b.names[p], a.n)
-		}
+	n, err := b.countRows(s)
+	if err != nil {
+		return err
 	}
 	s.size = n
-	if len(b.excludes) == 0 {
+	mayRepeatRows := s.table != nil && len(s.conditional) > 0
+	if len(b.excludes) == 0 && !mayRepeatRows {
 		return nil
+	}
+	if n > MaxCombinations && len(b.excludes) == 0 {
+		return errAt("sweep.params", "", "the points and params have %d combinations; `when` examines at most %d", n, MaxCombinations)
 	}
 	if n > MaxCombinations {
 		return errAt("sweep.exclude", b.exclude, "there are %d rows; exclude examines at most %d", n, MaxCombinations)
@@ -448,7 +492,7 @@ func (b *spaceBuilder) buildRows(s *Space) error {
 		}
 		s.writeRow(i, values)
 		s.applyWhen(values)
-		if !b.isExcluded(values) {
+		if !b.isExcluded(values) && !b.isDuplicateRow(s, i, values) {
 			s.kept = append(s.kept, uint32(i))
 		}
 	}
@@ -461,7 +505,7 @@ func (b *spaceBuilder) buildRows(s *Space) error {
 
 // buildSample prepares RANDOM, SOBOL, LHS and TPE. Candidate c is repetition
 // c % reps of draw c / reps.
-func (b *spaceBuilder) buildSample(s *Space, sw *volleyv1.Sweep) error {
+func (b *spaceBuilder) buildSample(s *Space, sw *volleyv1.Sweep, given [][]Value) error {
 	s.draws, s.reps = sw.GetPoints(), 1
 	for p, a := range b.axes {
 		if a.shape != shapeRepeat {
@@ -482,6 +526,9 @@ func (b *spaceBuilder) buildSample(s *Space, sw *volleyv1.Sweep) error {
 		return err
 	}
 	b.seedStreams(s, sw.GetSeed())
+	if err := addStartPoints(s, given, sw.GetSeed()); err != nil {
+		return err
+	}
 	return b.filterCandidates(s)
 }
 

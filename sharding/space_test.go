@@ -221,7 +221,7 @@ func TestSpaceErrors(t *testing.T) {
 		{"random 2^64", drawn(randomSampler, math.MaxUint64, floats("a", 0, 1, 0)), "sweep.points", "2^63-1"},
 		{"random times repeat", drawn(randomSampler, 1<<62, floats("a", 0, 1, 0), repeats("r", 4)), "sweep.points", "2^63-1"},
 		{"zip lengths", sweep(zipSampler, choices("a", 1, 2), choices("b", 1, 2, 3)), "sweep.params.b", "a has 2 values and b has 3"},
-		{"list with params", &volleyv1.Sweep{Sampler: listSampler, Params: many[:1]}, "sweep.params", "from its rows"},
+		{"list with only params", &volleyv1.Sweep{Sampler: listSampler, Params: many[:1]}, "sweep.points", "no columns"},
 		{"grid with table", &volleyv1.Sweep{Sampler: gridSampler, Params: many[:1], Table: &volleyv1.Table{}}, "sweep", "not rows"},
 		{"list without table", &volleyv1.Sweep{Sampler: listSampler}, "sweep.points", "no columns"},
 		{"list without rows", table(listSampler, []string{"a"}), "sweep.points", "no rows"},

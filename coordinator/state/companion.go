@@ -39,6 +39,7 @@ func companionSpec(j *Job, kind volleyv1.CompanionKind) *volleyv1.JobSpec {
 		},
 	}
 	spec.Companion.ProbesNode = kind == recordsCompanion && of.GetDeferred().GetProbe() != nil
+	spec.Companion.ChoosesPoints = kind == recordsCompanion && of.GetDeferred().GetBestPoints() > 0
 	if len(of.GetBaseEnv()) > 0 && of.GetPlacement().GetPool() != "" && !spec.Companion.GetProbesNode() { // its paths are on the machine of .volley
 		spec.Queue, spec.Placement = builtin.Queue, nil
 	}

@@ -14,11 +14,14 @@ import (
 
 // checkDeferredDependency refuses to pair or name tasks that are not known yet. d is a dependency of op on dep.
 func checkDeferredDependency(op *journalv1.Submit, d *journalv1.Depend, dep *Job) error {
+	isTaskwise := d.GetType() == nToN || d.Index != nil
 	switch hasNoRecordsYet := dep.Spec.GetDeferred().GetRecords() != nil && dep.records == nil; {
 	case d.GetType() == nToN && op.GetSpec().GetDeferred() != nil:
 		return fmt.Errorf("%w: N_TO_N starts tasks one by one, and this job is only complete when its dependencies have ended", ErrInvalid)
-	case hasNoRecordsYet && (d.GetType() == nToN || d.Index != nil):
+	case hasNoRecordsYet && isTaskwise:
 		return fmt.Errorf("%w: job %d has not read its records yet, so its tasks are not known: depend on the whole job", ErrInvalid, dep.ID)
+	case dep.Spec.GetDeferred().GetBestPoints() > 0 && isTaskwise:
+		return fmt.Errorf("%w: job %d has not chosen its points yet, so its tasks are not known: depend on the whole job", ErrInvalid, dep.ID)
 	}
 	return nil
 }

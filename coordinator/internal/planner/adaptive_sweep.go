@@ -12,8 +12,8 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// adoptDrawnPoints begins an adaptive sweep with the points that earlier searches with its program and seed have drawn,
-// as far as they lie in its space. These points are then compared like those of any sweep.
+// adoptDrawnPoints begins an adaptive sweep with its start points and those that earlier searches with its program and
+// seed have drawn, as far as they lie in its space. These points are then compared like those of any sweep.
 func adoptDrawnPoints(ctx context.Context, out *plan, now *comparison, before []*earlierWork) error {
 	if !sharding.IsAdaptive(now.Spec) {
 		return nil
@@ -22,6 +22,9 @@ func adoptDrawnPoints(ctx context.Context, out *plan, now *comparison, before []
 	search, err := tpe.NewSearch(sweep, nil)
 	if err != nil {
 		return err
+	}
+	for search.HasStartPointLeft() {
+		out.drawnPoints = append(out.drawnPoints, search.DrawTrial(nil)...)
 	}
 	tried := map[string]bool{}
 	for _, e := range before {

@@ -67,6 +67,7 @@ func fieldsOf(spec *volleyv1.JobSpec, steps []string) (fields []field) {
 	if sweep.GetSampler() == volleyv1.Sampler_SAMPLER_LIST { // the cells of a file are data
 		addParams("sweep.points", sweep.GetTable().GetCells())
 	}
+	addParams("sweep.startWith", sweep.GetStartPoints().GetCells())
 	return slices.DeleteFunc(fields, func(f field) bool { return len(f.placeholders) == 0 })
 }
 

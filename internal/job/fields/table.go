@@ -246,6 +246,7 @@ var table = []message{
 		{"keep_done", 8, nobody, 0, ""},
 		{"records", 8, nobody, 0, ""},
 		{"probe", 9, coordinator, 0, "data that only the nodes have"},
+		{"best_points", 10, coordinator, 0, "the best points of another job"},
 	}},
 	{"DeferredRecords", []row{
 		{"format", 8, nobody, 0, ""},
@@ -296,6 +297,7 @@ var table = []message{
 		{"paths", 6, nobody, 0, ""},
 		{"for_parts", 9, worker, 0, ""},
 		{"probes_node", 9, worker, 0, ""},
+		{"chooses_points", 10, both, 0, ""},
 	}},
 	{"Sbatch", []row{
 		{"own_allocation", 9, nobody, 0, ""},

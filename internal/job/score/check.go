@@ -47,6 +47,10 @@ func CheckOver(spec *volleyv1.JobSpec) error {
 			return fmt.Errorf("metric.over: this sampler draws one %s for each point; to run each point with several, write `%[1]s: {repeat: 3}`", name)
 		}
 	}
+	isOfRows := sweep.GetSampler() == volleyv1.Sampler_SAMPLER_LIST || sweep.GetSampler() == volleyv1.Sampler_SAMPLER_FILE
+	if isOfRows && sweep.GetTable() == nil {
+		return nil
+	}
 	for _, name := range over {
 		if len(names) > 0 && !slices.Contains(names, name) {
 			return fmt.Errorf("metric.over: the sweep has no parameter %q, only %s", text.Clip(name, 60), text.Clip(strings.Join(names, ", "), 300))

@@ -25,9 +25,10 @@ func CheckJob(spec *volleyv1.JobSpec, tasks uint64) error {
 	}
 	const numberBytes, syntaxBytes = 24, 4
 	size := 0
-	for _, p := range spec.GetSpace().GetSweep().GetParams() {
+	sweep := spec.GetSpace().GetSweep()
+	for _, p := range sweep.GetParams() {
 		longest := numberBytes
-		for _, v := range p.GetChoices().GetValues() {
+		for _, v := range sharding.SpelledValues(sweep, p) {
 			longest = max(longest, len(sharding.ValueOf(v).AppendJSON(nil)))
 		}
 		size += len(sharding.WrittenName(p)) + longest + syntaxBytes

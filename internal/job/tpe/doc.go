@@ -6,6 +6,7 @@
 // It divides the trials into the best tenth and the rest, and estimates the density of each over all parameters
 // together. Of some candidates from the first density, it takes the one that is least likely under the second.
 // Trials that have failed or still run are among the rest, so new points keep away from them.
+// The start points of a sweep are its first trials.
 //
 // A draw depends only on the seed, the points before it and their results, so a Search can be made again at any
 // time. The last bits may differ between machines: callers store the points. Nothing here is safe for concurrent use.

@@ -37,8 +37,10 @@ type Result struct {
 
 // Search draws the points of one sweep. A trial is a point with all its repeats.
 type Search struct {
-	sweep  *volleyv1.Sweep
-	space  sharding.SearchSpace
+	sweep *volleyv1.Sweep
+	space sharding.SearchSpace
+	// starts are the points of the first trials.
+	starts []sharding.Point
 	trials [][]sharding.Interval
 	drawn  map[sharding.ID]bool
 }
@@ -50,6 +52,7 @@ func NewSearch(sweep *volleyv1.Sweep, points []string) (*Search, error) {
 		return nil, err
 	}
 	s := &Search{sweep: sweep, space: sharding.SearchSpace{Space: space}, drawn: map[sharding.ID]bool{}}
+	s.starts = s.space.StartPoints()
 	for repeats := range slices.Chunk(points, int(s.space.Repeats())) {
 		point, err := s.space.ParsePoint(repeats[0])
 		if err != nil {
@@ -63,8 +66,16 @@ func NewSearch(sweep *volleyv1.Sweep, points []string) (*Search, error) {
 // Tasks is the number of tasks that have a point.
 func (s *Search) Tasks() int { return len(s.trials) * int(s.space.Repeats()) }
 
+// HasStartPointLeft reports whether the next trial is a given one. Those have to be drawn before any is adopted.
+func (s *Search) HasStartPointLeft() bool { return len(s.trials) < len(s.starts) }
+
 // DrawTrial returns the points of the tasks of the next trial, as JSON objects. results are by task, and may end early.
 func (s *Search) DrawTrial(results []Result) []string {
+	if s.HasStartPointLeft() {
+		start := s.starts[len(s.trials)]
+		s.addTrial(start)
+		return s.space.FormatRepeats(start)
+	}
 	random := rand.New(rand.NewPCG(s.sweep.GetSeed(), uint64(len(s.trials))))
 	point, found := s.bestCandidate(random, results)
 	if !found {

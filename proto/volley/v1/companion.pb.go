@@ -85,7 +85,9 @@ type Companion struct {
 	// The job that it serves has ResultTable.written_by_tasks.
 	ForParts bool `protobuf:"varint,560,opt,name=for_parts,json=forParts,proto3" json:"for_parts,omitempty"`
 	// The job that it serves has Deferred.probe.
-	ProbesNode    bool `protobuf:"varint,740,opt,name=probes_node,json=probesNode,proto3" json:"probes_node,omitempty"`
+	ProbesNode bool `protobuf:"varint,740,opt,name=probes_node,json=probesNode,proto3" json:"probes_node,omitempty"`
+	// The job that it serves has Deferred.best_points.
+	ChoosesPoints bool `protobuf:"varint,1020,opt,name=chooses_points,json=choosesPoints,proto3" json:"chooses_points,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -151,6 +153,13 @@ func (x *Companion) GetForParts() bool {
 func (x *Companion) GetProbesNode() bool {
 	if x != nil {
 		return x.ProbesNode
+	}
+	return false
+}
+
+func (x *Companion) GetChoosesPoints() bool {
+	if x != nil {
+		return x.ChoosesPoints
 	}
 	return false
 }
@@ -244,14 +253,16 @@ var File_volley_v1_companion_proto protoreflect.FileDescriptor
 
 const file_volley_v1_companion_proto_rawDesc = "" +
 	"\n" +
-	"\x19volley/v1/companion.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\xad\x01\n" +
+	"\x19volley/v1/companion.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\xdb\x01\n" +
 	"\tCompanion\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12,\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x18.volley.v1.CompanionKindR\x04kind\x12\x14\n" +
 	"\x05paths\x18\x03 \x03(\tR\x05paths\x12\"\n" +
 	"\tfor_parts\x18\xb0\x04 \x01(\bB\x04\x80\xd3\x18\tR\bforParts\x12&\n" +
 	"\vprobes_node\x18\xe4\x05 \x01(\bB\x04\x80\xd3\x18\tR\n" +
-	"probesNode\"\xac\x01\n" +
+	"probesNode\x12,\n" +
+	"\x0echooses_points\x18\xfc\a \x01(\bB\x04\x80\xd3\x18\n" +
+	"R\rchoosesPoints\"\xac\x01\n" +
 	"\vResultTable\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\tR\x02to\x12\x16\n" +
 	"\x06format\x18\x02 \x01(\tR\x06format\x12.\n" +

@@ -2971,14 +2971,17 @@ type Sweep struct {
 	// Expression over the parameters; a point for which it is true is not
 	// part of the space. Empty: none.
 	Exclude string `protobuf:"bytes,5,opt,name=exclude,proto3" json:"exclude,omitempty"`
-	// LIST and FILE only.
+	// LIST and FILE only. With `params`, which then needs a Hello.job_format of 10,
+	// each row is crossed with their grid, and the names of both are the aliases of
+	// the headers followed by the written names.
 	Table *Table `protobuf:"bytes,6,opt,name=table,proto3" json:"table,omitempty"`
 	// TPE only, where it is at least 1: so many points are drawn at random first.
 	StartupPoints uint64 `protobuf:"varint,7,opt,name=startup_points,json=startupPoints,proto3" json:"startup_points,omitempty"`
 	// Set if it comes from a sweep file of Weights & Biases.
 	Wandb *WandbAgent `protobuf:"bytes,8,opt,name=wandb,proto3" json:"wandb,omitempty"`
-	// With RANDOM, SOBOL, LHS and TPE: given points that come before the drawn ones.
-	// Needs a Hello.job_format of 10.
+	// With RANDOM, SOBOL, LHS and TPE: given points that come before the drawn ones,
+	// and count towards `points`. Columns are names of `params`, but of no repeat. An
+	// absent cell is drawn. Needs a Hello.job_format of 10.
 	StartPoints *Table `protobuf:"bytes,9,opt,name=start_points,json=startPoints,proto3" json:"start_points,omitempty"`
 	// Needs a Hello.job_format of 10.
 	ConfigFiles   []*ConfigFile `protobuf:"bytes,10,rep,name=config_files,json=configFiles,proto3" json:"config_files,omitempty"`
@@ -4825,7 +4828,8 @@ type Dependency struct {
 	// JobService). In responses always an id.
 	JobId string         `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Type  DependencyType `protobuf:"varint,2,opt,name=type,proto3,enum=volley.v1.DependencyType" json:"type,omitempty"`
-	// The rows of that job are the records of this map.
+	// The rows of that job are the records of this map, or its best points are given
+	// to this sweep.
 	GivesRecords  bool `protobuf:"varint,110,opt,name=gives_records,json=givesRecords,proto3" json:"gives_records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4894,7 +4898,11 @@ type Deferred struct {
 	// submitter has found; if it is unset, the job counts as one task.
 	Records *DeferredRecords `protobuf:"bytes,3,opt,name=records,proto3" json:"records,omitempty"`
 	// The job is completed on one of its own nodes, also with a .volley directory.
-	Probe         *NodeProbe `protobuf:"bytes,740,opt,name=probe,proto3" json:"probe,omitempty"`
+	Probe *NodeProbe `protobuf:"bytes,740,opt,name=probe,proto3" json:"probe,omitempty"`
+	// The sweep takes the best points of the dependency with `gives_records`, so many
+	// for each value of its Metric.per. They replace the examples that are in
+	// Sweep.start_points, or else in Sweep.table. 0: it takes none.
+	BestPoints    uint64 `protobuf:"varint,1020,opt,name=best_points,json=bestPoints,proto3" json:"best_points,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4955,6 +4963,13 @@ func (x *Deferred) GetProbe() *NodeProbe {
 		return x.Probe
 	}
 	return nil
+}
+
+func (x *Deferred) GetBestPoints() uint64 {
+	if x != nil {
+		return x.BestPoints
+	}
+	return 0
 }
 
 // DeferredRecords is what reading the records of a map needs beside the Map.
@@ -7992,12 +8007,15 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"Dependency\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12-\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x19.volley.v1.DependencyTypeR\x04type\x12)\n" +
-	"\rgives_records\x18n \x01(\bB\x04\x80\xd3\x18\bR\fgivesRecords\"\xb8\x01\n" +
+	"\rgives_records\x18n \x01(\bB\x04\x80\xd3\x18\bR\fgivesRecords\"\xe0\x01\n" +
 	"\bDeferred\x12\x1a\n" +
 	"\x05reuse\x18\x01 \x01(\bB\x04\x80\xd3\x18\bR\x05reuse\x12!\n" +
 	"\tkeep_done\x18\x02 \x01(\bB\x04\x80\xd3\x18\bR\bkeepDone\x12:\n" +
 	"\arecords\x18\x03 \x01(\v2\x1a.volley.v1.DeferredRecordsB\x04\x80\xd3\x18\bR\arecords\x121\n" +
-	"\x05probe\x18\xe4\x05 \x01(\v2\x14.volley.v1.NodeProbeB\x04\x80\xd3\x18\tR\x05probe\"\xcd\x04\n" +
+	"\x05probe\x18\xe4\x05 \x01(\v2\x14.volley.v1.NodeProbeB\x04\x80\xd3\x18\tR\x05probe\x12&\n" +
+	"\vbest_points\x18\xfc\a \x01(\x04B\x04\x80\xd3\x18\n" +
+	"R\n" +
+	"bestPoints\"\xcd\x04\n" +
 	"\x0fDeferredRecords\x122\n" +
 	"\x06format\x18\x01 \x01(\x0e2\x14.volley.v1.MapFormatB\x04\x80\xd3\x18\bR\x06format\x12!\n" +
 	"\tno_header\x18\x02 \x01(\bB\x04\x80\xd3\x18\bR\bnoHeader\x12'\n" +
