@@ -525,6 +525,10 @@ func sizeText(spec *volleyv1.JobSpec, tasks uint64) string {
 	if spec.GetDeferred().GetRecords() != nil {
 		return "its records are read when its dependencies have ended"
 	}
+	if spec.GetDeferred().GetBestPoints() > 0 {
+		source := spec.GetDependsOn()[max(0, slices.IndexFunc(spec.GetDependsOn(), (*volleyv1.Dependency).GetGivesRecords))]
+		return "it takes the best points of job " + render.Clean(source.GetJobId()) + " when that has ended"
+	}
 	if sharding.TracksRecords(spec) {
 		return render.Plural(spec.GetSpace().GetMap().GetData().GetRecords(), "record")
 	}

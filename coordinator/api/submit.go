@@ -496,7 +496,7 @@ func (s *submitter) resolveDependencies(ctx context.Context, spec *volleyv1.JobS
 			}
 			job, index, task, ok := request.LookupJobInProject(st, request.RightsOf(ctx), d.GetJobId(), spec)
 			if !ok && d.GetGivesRecords() {
-				refused = request.MissingJob(st, request.RightsOf(ctx), "map.over", d.GetJobId(), spec)
+				refused = request.MissingJob(st, request.RightsOf(ctx), jobspec.KeyOfGivingJob(spec), d.GetJobId(), spec)
 				return
 			}
 			if !ok && jobspec.GivesOnlyFiles(spec, n) {

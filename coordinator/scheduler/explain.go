@@ -317,6 +317,9 @@ func explainDependencies(s *state.State, j *state.Job, task *uint64, what string
 	if j.Spec.GetDeferred().GetRecords() != nil {
 		r.Reason += "; then it reads its records"
 	}
+	if j.Spec.GetDeferred().GetBestPoints() > 0 {
+		r.Reason += "; then it takes the best points"
+	}
 }
 
 func explainRunnable(s *state.State, j *state.Job, what, waits string, h Hints, r *volleyv1.ExplainJobResponse) {

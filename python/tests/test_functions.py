@@ -104,6 +104,22 @@ def test_sweep_ranks_each_value():
     assert [row["loss"] for row in job.results().best()] == [91, 11]
 
 
+def test_sweep_composes_given_points() -> None:
+    def train(x: int, seed: int = 0) -> int:
+        return x + seed
+
+    def rows_of(job: volley.Job) -> list[tuple[int, int]]:
+        return [(row["x"], row["seed"]) for row in job.results()]
+
+    seeds = {"seed": {"repeat": 2}}
+    search = volley.sweep(train, {"x": {"int": [5, 99]}}, sampler="tpe", points=3, start_with=[{"x": 1}], metric="min loss")
+    assert search.results()[0]["x"] == 1
+    assert rows_of(volley.sweep(train, seeds, points={"job": search, "best": 1})) == [(1, 0), (1, 1)]
+    assert rows_of(volley.sweep(train, seeds, points=[{"x": 2}])) == [(2, 0), (2, 1)]
+    Path("points.csv").write_text("x\n3\n")
+    assert rows_of(volley.sweep(train, seeds, points=Path("points.csv"))) == [(3, 0), (3, 1)]
+
+
 def test_misspelt_metric_is_explained():
     with pytest.warns(UserWarning, match="have values: .*loss"):
         assert volley.sweep(lambda x: {"loss": x}, {"x": [1]}, metric="min los").results().best() == []

@@ -26,7 +26,7 @@ func TestDocuments(t *testing.T) {
 	}{
 		{"README.md", 6, 2},
 		{"docs/tutorial.md", 11, 31},
-		{"docs/search.md", 1, 2},
+		{"docs/search.md", 3, 5},
 		{"docs/steering.md", 2, 4},
 		{"docs/metric-files.md", 1, 2},
 		{"docs/jobfile.md", 4, 6},

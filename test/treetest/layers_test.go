@@ -43,6 +43,7 @@ var layers = []layer{
 	{folder: "internal/data/export", allow: []string{"proto", "internal", "internal/data/parquetpart"}, reason: "rows in, a file out; it makes no call"},
 	{folder: "internal/data/inventory", allow: []string{"proto", "sharding"}, reason: "the coordinator plans with it, and must not bring what opens a table"},
 	{folder: "internal/job/tpe", allow: []string{"proto", "sharding"}, reason: "pure: results in, points out"},
+	{folder: "internal/job/bestpoints", allow: []string{"proto", "sharding", "internal", "internal/job/tpe"}, reason: "pure: ranked results in, the points of a sweep out"},
 	{folder: "internal/job/wandb", allow: []string{"proto", "sharding"}, reason: "pure: a point in, what W&B's agent makes of it out"},
 	{folder: "internal/job/configfile", allow: []string{"proto", "sharding", "internal"}, reason: "pure: a file and a point in, a file out"},
 	{folder: "internal/job/definition", allow: []string{"proto", "sharding"}, reason: "pure: a definition and values in, a JobSpec out"},
@@ -66,7 +67,7 @@ var layers = []layer{
 		reason: "the paths of outputs are the same for client, coordinator and worker",
 	},
 	{
-		folder: "internal/job/jobfile", allow: []string{"internal/data/export", "internal/job/configfile", "internal/job/wandb", "internal/job/tpe", "proto", "internal/data/inventory", "sharding", "internal", "internal/job/resumeargs", "internal/job/flow", "internal/job/binding", "internal/job/outputpaths", "internal/job/definition", "internal/job/project", "internal/job/pyenv", "internal/data/destination", "internal/data/tablefolder", "internal/data/dataset", "internal/data/dataset/remote"},
+		folder: "internal/job/jobfile", allow: []string{"internal/job/bestpoints", "internal/data/export", "internal/job/configfile", "internal/job/wandb", "internal/job/tpe", "proto", "internal/data/inventory", "sharding", "internal", "internal/job/resumeargs", "internal/job/flow", "internal/job/binding", "internal/job/outputpaths", "internal/job/definition", "internal/job/project", "internal/job/pyenv", "internal/data/destination", "internal/data/tablefolder", "internal/data/dataset", "internal/data/dataset/remote"},
 		reason: "the job file becomes a JobSpec; what happens to it then is the coordinator's business",
 	},
 	{folder: "internal/job/query", allow: []string{"internal/data/export", "proto", "sharding", "internal"}, reason: "results in, results out; it makes no call"},
@@ -464,7 +465,7 @@ var layers = []layer{
 	},
 	{
 		folder: "cmd/internal/submit",
-		allow:  []string{"proto", "internal/data/tablefolder", "cmd/internal/companion", "sharding", "internal", "internal/data/dataset", "internal/data/partrows", "internal/job/binding", "internal/job/flow", "internal/job/outputpaths", "internal/job/jobfile", "internal/job/project", "embedded", "client", "coordinator/blob", "worker/executor", "worker/sandbox", "coordinator/state"},
+		allow:  []string{"internal/job/bestpoints", "proto", "internal/data/tablefolder", "cmd/internal/companion", "sharding", "internal", "internal/data/dataset", "internal/data/partrows", "internal/job/binding", "internal/job/flow", "internal/job/outputpaths", "internal/job/jobfile", "internal/job/project", "embedded", "client", "coordinator/blob", "worker/executor", "worker/sandbox", "coordinator/state"},
 		reason: "the way from a job file to a job is the same for every caller, and knows no command or terminal",
 	},
 	{

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/internal/job/jobfile"
@@ -53,6 +54,9 @@ func (l Launcher) LoadJob(ctx context.Context, from *Source) (_ *submit.Job, err
 	}
 	from.IsClusterOld = func(ctx context.Context) bool { return isClusterOld(ctx, l.Opener, from.StateDir) }
 	from.LoadedImages = func(ctx context.Context) ([]*volleyv1.Image, error) { return listLoadedImages(ctx, l.Opener) }
+	from.AskCoordinator = func(ctx context.Context, ifNone error, ask func(*client.Client) error) error {
+		return l.Opener.AskExisting(ctx, ifNone, func(s *folder.Session) error { return ask(s.Client) })
+	}
 	cluster, clusterErr := l.Opener.FindCluster()
 	from.Remote = cluster.Addr != "" || from.Pool != ""
 	if cluster.Addr == "" {
@@ -99,6 +103,9 @@ func (l Launcher) PrepareJob(ctx context.Context, submitter *submit.Submitter, j
 	warnings, err := submitter.Prepare(ctx, j)
 	for _, warning := range warnings {
 		l.Observer.OnNote(warning)
+	}
+	for _, line := range j.ChosenPoints {
+		l.Observer.OnNote(line)
 	}
 	return err
 }

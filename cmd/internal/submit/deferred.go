@@ -28,6 +28,11 @@ func finishSpec(ctx context.Context, c *client.Client, j *Job, dependencies []*v
 	if j.Spec.GetDeferred().GetRecords().GetWhyEmpty() != "" {
 		return warnings, nil
 	}
+	if j.Spec.GetDeferred().GetBestPoints() > 0 {
+		if warnings, err = chooseBestPoints(ctx, c, j, dependencies); err != nil {
+			return nil, err
+		}
+	}
 	if err := chooseInputs(ctx, c, j.Spec, dependencies); err != nil {
 		return nil, err
 	}
@@ -115,6 +120,11 @@ func Complete(ctx context.Context, c *client.Client, id string) error {
 	ofTable, err := reopenTable(ctx, c, d.GetJob().GetUser(), spec)
 	if err != nil {
 		return err
+	}
+	if len(j.ChosenPoints) > 0 {
+		for _, w := range warnings {
+			spec.Warnings = append(spec.Warnings, strings.TrimPrefix(w, warningPrefix))
+		}
 	}
 	if m != nil {
 		for _, w := range append(warnings, ofTable...) {

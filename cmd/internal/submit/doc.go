@@ -6,7 +6,7 @@
 // A spec that depends on what other jobs make is deferred. Prepare finishes it if they have ended. Otherwise it is
 // submitted as it is, and a companion task calls [Complete] when they have. Both run the steps of finishSpec. The job
 // keeps its id (completeDeferred in coordinator/state/job_lifecycle.go). This is how a map gets the records that a
-// dependency makes.
+// dependency makes, and a sweep the best points of one.
 //
 // The steps of a flow are loaded and uploaded with it, and never finished here: the coordinator submits them.
 //

@@ -188,7 +188,7 @@ func (s *inputSource) pairValues(spec *volleyv1.JobSpec) ([]*volleyv1.Child, err
 
 // pairsRows reports whether the tasks of a map get the files of the row that they run for.
 func pairsRows(spec *volleyv1.JobSpec, in *volleyv1.JobInput) bool {
-	return in.GetOf() == volleyv1.InputChoice_INPUT_CHOICE_UNSPECIFIED && spec.GetDependsOn()[in.GetDependency()].GetGivesRecords()
+	return in.GetOf() == volleyv1.InputChoice_INPUT_CHOICE_UNSPECIFIED && spec.GetSpace().GetMap() != nil && spec.GetDependsOn()[in.GetDependency()].GetGivesRecords()
 }
 
 // pairPoints finds for each point the one result that agrees with it in the parameters that both jobs have.

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"path/filepath"
 	"slices"
@@ -41,6 +42,8 @@ type Options struct {
 	Steps client.StepChoice
 	// Run is the run of a schedule that File is meant for, or nil.
 	Run *ContinuedRun
+	// AskCoordinator calls ask with a client, or returns ifNone if there is no coordinator yet. Default: there is none.
+	AskCoordinator func(ctx context.Context, ifNone error, ask func(*client.Client) error) error
 	// Key is the idempotency key. Default: a new one for each submit.
 	Key string
 }
@@ -49,9 +52,11 @@ type Options struct {
 type Job struct {
 	*jobfile.Loaded
 	// Response is nil until the job is submitted.
-	Response   *volleyv1.SubmitJobResponse
-	options    Options
-	submission client.Submission
+	Response *volleyv1.SubmitJobResponse
+	// ChosenPoints are lines that name the job whose best points Prepare has taken, and those points.
+	ChosenPoints []string
+	options      Options
+	submission   client.Submission
 	// loadedAt is when Load began.
 	loadedAt time.Time
 	// runOnceNote says that the job's schedule is not created; empty for other jobs.
@@ -137,6 +142,8 @@ type Loader struct {
 	// cache has what was read for the job files in cachedFolder.
 	cache        project.Cache
 	cachedFolder string
+	// sweeps has with SharesReads the last sweep of each name that was loaded, and that will be submitted first.
+	sweeps map[string]*volleyv1.JobSpec
 }
 
 // cacheFor returns the cache for a job file, or nil if it shares none.
@@ -151,6 +158,9 @@ func (l *Loader) cacheFor(file string) project.Cache {
 func (l *Loader) Load(ctx context.Context, o Options) (_ *Job, err error) {
 	o = inheritOptions(o, o.Run)
 	j := &Job{options: o, loadedAt: time.Now()}
+	o.FindJob = func(ctx context.Context, reference, dir string) (*volleyv1.JobSpec, error) {
+		return l.findJob(ctx, o, reference, dir)
+	}
 	switch {
 	case o.Definition != nil:
 		j.Loaded, err = jobfile.LoadDefinition(ctx, o.Definition, o.Command, o.Options)
@@ -200,5 +210,30 @@ func (l *Loader) Load(ctx context.Context, o Options) (_ *Job, err error) {
 	}
 	j.listFiles()
 	j.listBlobs()
+	if l.SharesReads && j.Spec.GetSpace().GetSweep() != nil {
+		if l.sweeps == nil {
+			l.sweeps = map[string]*volleyv1.JobSpec{}
+		}
+		l.sweeps[j.Spec.GetName()] = j.Spec
+	}
 	return j, nil
+}
+
+// findJob is jobfile.Options.FindJob.
+func (l *Loader) findJob(ctx context.Context, o Options, reference, dir string) (found *volleyv1.JobSpec, _ error) {
+	if loaded := l.sweeps[reference]; loaded != nil {
+		return loaded, nil
+	}
+	notFound := fmt.Errorf("there is no job %q", reference)
+	if o.AskCoordinator == nil {
+		return nil, notFound
+	}
+	asker := &volleyv1.JobSpec{SubmitDir: dir}
+	l.projects.StateDir = o.StateDir
+	l.projects.Describe(ctx, asker)
+	err := o.AskCoordinator(ctx, notFound, func(c *client.Client) (err error) {
+		found, err = findDependency(ctx, c, asker, reference)
+		return err
+	})
+	return found, err
 }

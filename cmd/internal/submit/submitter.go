@@ -75,7 +75,7 @@ func (s *Submitter) Prepare(ctx context.Context, j *Job) (warnings []string, err
 			return warnings, err
 		}
 		warnings = append(warnings, ofEnvironments...)
-		for _, step := range []func(context.Context, *Job) ([]string, error){s.trackReads, s.finishUnlessWaiting, s.fitToCluster} {
+		for _, step := range []func(context.Context, *Job) ([]string, error){s.trackReads, s.finishUnlessWaiting, s.expandForOlderCluster, s.fitToCluster} {
 			more, err := step(ctx, j)
 			if warnings = append(warnings, more...); err != nil {
 				return warnings, err
@@ -221,6 +221,9 @@ func (s *Submitter) finishUnlessWaiting(ctx context.Context, j *Job) (warnings [
 	if isOwner := s.Embedded != nil && s.Embedded.IsOwner(); !isOwner && !info.GetKnowsFormat8() {
 		return finishForOlderCluster(ctx, s.Client, j)
 	}
+	if j.Spec.GetDeferred().GetBestPoints() > 0 && info.GetJobFormat() < formatOfGivenPoints {
+		return chooseForOlderCluster(ctx, s.Client, j)
+	}
 	if slices.ContainsFunc(j.Spec.GetDependsOn(), func(d *volleyv1.Dependency) bool { return s.prepared[jobOf(d)] != nil }) {
 		return nil, nil
 	}
@@ -259,6 +262,28 @@ func (s *Submitter) warnOfMistakes(ctx context.Context, j *Job) []string {
 	}
 	s.prepared[j.Spec.GetName()], s.checkedQueues[queue] = j.Spec, true
 	return warnings
+}
+
+// expandForOlderCluster lists the points of a sweep whose rows are crossed with parameters, if the cluster cannot
+// compute them. They keep their order and their identities.
+func (s *Submitter) expandForOlderCluster(ctx context.Context, j *Job) (warnings []string, _ error) {
+	const maxCells = 1 << 20
+	sweep := j.Spec.GetSpace().GetSweep()
+	isCrossed := sweep.GetTable() != nil && len(sweep.GetParams()) > 0
+	isFinal := j.Spec.GetDeferred() == nil && !j.options.Stored
+	if !isCrossed || !isFinal || j.Size > maxCells/uint64(len(sharding.WrittenNames(sweep))) {
+		return nil, nil
+	}
+	info, err := s.Client.ServerInfo(ctx)
+	if err != nil || info.GetJobFormat() >= formatOfGivenPoints {
+		return nil, err
+	}
+	space, err := sharding.NewSpace(sweep)
+	if err != nil {
+		return nil, err
+	}
+	j.Spec.Space.Kind = &volleyv1.Space_Sweep{Sweep: sharding.ListOf(sweep, sharding.TableOf(space))}
+	return nil, nil
 }
 
 // fitToCluster gives a job a form that older coordinators or workers run, and warns of what it loses. Where

@@ -27,6 +27,17 @@ func GivesOnlyFiles(spec *volleyv1.JobSpec, n int) bool {
 		slices.ContainsFunc(spec.GetJobInputs().GetSources(), func(in *volleyv1.JobInput) bool { return in.GetOnlyFiles() && int(in.GetDependency()) == n })
 }
 
+// KeyOfGivingJob returns the key that names the dependency with gives_records.
+func KeyOfGivingJob(spec *volleyv1.JobSpec) string {
+	switch sweep := spec.GetSpace().GetSweep(); {
+	case sweep == nil:
+		return "map.over"
+	case sweep.GetStartPoints() != nil:
+		return "sweep.startWith"
+	}
+	return "sweep.points"
+}
+
 // CheckJobInputs checks JobSpec.job_inputs, which is set, of a job with this many tasks.
 func CheckJobInputs(spec *volleyv1.JobSpec, size uint64) error {
 	inputs := spec.GetJobInputs()

@@ -97,6 +97,7 @@ func newJobFacts(st *state.State, who request.Caller, spec *volleyv1.JobSpec) *r
 			recorded.Digest = nil
 		}
 		dependency.GivesOnlyFiles = jobspec.GivesOnlyFiles(spec, n)
+		dependency.GivesPoints = d.GetGivesRecords() && spec.GetSpace().GetSweep() != nil
 		dependency.MadeRecords = !recorded.GetPending() && (d.GetGivesRecords() || hasWrittenRecords(st, st.Job(job), spec))
 		facts.Dependencies, upstream = append(facts.Dependencies, dependency), append(upstream, recorded)
 	}

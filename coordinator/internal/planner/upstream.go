@@ -150,7 +150,11 @@ func dependencyWarnings(st *state.State, who request.Caller, now *reuse.Job) (wa
 		for _, d := range newJobFacts(st, who, &volleyv1.JobSpec{
 			DependsOn: j.Spec.GetDependsOn(), SubmitDir: j.Spec.GetSubmitDir(), Provenance: &volleyv1.Provenance{Project: j.Spec.GetProvenance().GetProject()},
 		}).Dependencies {
-			if open = append(open, d.ID); had.KnowsDependencies() && !had.HadResultsOf(d) {
+			if d.Spec.GetName() == j.Name() && j.Spec.GetSpace().GetSweep() != nil { // a search that starts with its own best points
+				continue
+			}
+			open = append(open, d.ID)
+			if had.KnowsDependencies() && !had.HadResultsOf(d) {
 				warnings = append(warnings, fmt.Sprintf("warning: %s (job %d) is older than the results of %s (job %d), on which it depends: run %[1]s first",
 					j.Name(), j.ID, d.Spec.GetName(), d.ID))
 			}

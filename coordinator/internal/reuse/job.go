@@ -85,6 +85,8 @@ type Dependency struct {
 	MadeRecords bool
 	// GivesOnlyFiles says that the new job takes outputs of it, which count by their content, and nothing else.
 	GivesOnlyFiles bool
+	// GivesPoints says that the new job, a sweep, takes its best points. They count by their values.
+	GivesPoints bool
 	// Digest identifies the results; nil: not known any more.
 	Digest []byte
 	// Started and Stopped are those of that job. CompleteAt is when the last of the results was produced.
@@ -362,11 +364,22 @@ func (j *Job) changedDependency(now *Job) (Dependency, bool) {
 	recordsAreFinal := j.Spec.GetProvenance().GetRecordsAreFinal() && now.Spec.GetProvenance().GetRecordsAreFinal()
 	for _, d := range now.Dependencies {
 		countsByRecord := d.MadeRecords && recordsAreFinal
-		if !d.PairsTasks && !countsByRecord && !d.GivesOnlyFiles && !j.HadResultsOf(d) {
+		countsByPoint := d.GivesPoints && j.dependedOnSeriesOf(d)
+		countsByContent := countsByRecord || countsByPoint || d.GivesOnlyFiles
+		if !d.PairsTasks && !countsByContent && !j.HadResultsOf(d) {
 			return d, true
 		}
 	}
 	return Dependency{}, false
+}
+
+// dependedOnSeriesOf is false if both jobs are steps, and d has begun anew since because a step before it has run again.
+func (j *Job) dependedOnSeriesOf(d Dependency) bool {
+	if d.Spec.GetStepOf() == nil || j.Spec.GetStepOf() == nil {
+		return true
+	}
+	seriesOf := func(d Dependency) uint64 { return cmp.Or(d.Spec.GetStepOf().GetSeries(), d.ID) }
+	return slices.ContainsFunc(j.Dependencies, func(had Dependency) bool { return seriesOf(had) == seriesOf(d) })
 }
 
 // HadResultsOf reports whether the job has worked with all results that d stands for, and no others. If its

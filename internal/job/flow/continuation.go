@@ -205,7 +205,8 @@ func (c *continuation) beginsSeries(i int, old *journalv1.StepRun) bool {
 	case c.repaired != nil && !c.followsFrom[i]:
 		return old != nil && c.answersAnew(i)
 	default:
-		return s.NoReuse && c.Compare != nil || s.followsAny(c.runs) && !s.isMap()
+		isOutdated := s.followsAny(c.runs) && !s.keepsSeries()
+		return isOutdated || (s.NoReuse && c.Compare != nil)
 	}
 }
 
@@ -223,7 +224,7 @@ func (c *continuation) earlierOutcome(i int) *journalv1.StepRun {
 	old := proto.CloneOf(was)
 	old.Kept, old.MadeUpBy = true, c.graph.steps[i].madeUpBy
 	old.Earlier, old.EarlierResults, old.Forced = nil, nil, false
-	if (isStale || c.IsNewDay) && !c.graph.steps[i].isMap() {
+	if (isStale || c.IsNewDay) && !c.graph.steps[i].keepsSeries() {
 		old.Series = 0
 	}
 	return old

@@ -241,7 +241,7 @@ func (d *decider) startAt(i int, at int64) {
 		return
 	}
 	start := Start{Step: i}
-	if !d.renewed[i] || d.Graph.steps[i].isMap() || d.Graph.KeepsFacts {
+	if !d.renewed[i] || d.Graph.steps[i].keepsSeries() || d.Graph.KeepsFacts {
 		start.Series = d.steps[i].GetSeries()
 	}
 	d.out.Starts = append(d.out.Starts, start)

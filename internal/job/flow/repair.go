@@ -92,7 +92,7 @@ func (p *repairer) repairStep(i int, s *journalv1.StepRun) (*journalv1.StepRun, 
 func (p *repairer) seriesOf(i int, s *journalv1.StepRun) uint64 {
 	written := p.run.Graph.steps[i]
 	isStale := p.followsFrom[i] || written.namesFlow && p.restarts[i] || p.renewed[i] && !hasOwnJob(s) && !s.GetKept() && !p.run.Graph.KeepsFacts
-	if isForced(p.Choice, written.Name) || isStale && !written.isMap() {
+	if isForced(p.Choice, written.Name) || (isStale && !written.keepsSeries()) {
 		return 0
 	}
 	return s.GetSeries()

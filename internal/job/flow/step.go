@@ -110,5 +110,18 @@ func (s *step) firstMarked(marks []bool) int {
 
 func (s *step) followsAny(marks []bool) bool { return s.firstMarked(marks) >= 0 }
 
-// isMap reports whether the step keeps its series when what it follows runs again: its records say what has changed.
-func (s *step) isMap() bool { return s.Spec.GetSpace().GetMap() != nil }
+// keepsSeries reports whether the step keeps its series when what it follows runs again. The records of a map say what
+// has changed, and so do the points of a sweep that follows only the step whose best it takes.
+func (s *step) keepsSeries() bool {
+	return s.Spec.GetSpace().GetMap() != nil || s.followsOnlySourceOfPoints()
+}
+
+func (s *step) followsOnlySourceOfPoints() bool {
+	dependencies := s.Spec.GetDependsOn()
+	source := slices.IndexFunc(dependencies, (*volleyv1.Dependency).GetGivesRecords)
+	if source < 0 || len(s.operands) == 0 {
+		return false
+	}
+	isOther := func(o operand) bool { return !strings.HasSuffix(dependencies[source].GetJobId(), "."+o.owner) }
+	return !slices.ContainsFunc(s.operands, isOther)
+}

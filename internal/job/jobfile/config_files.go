@@ -253,7 +253,7 @@ type sweepParam struct {
 // sweepParamsOf returns the parameters of a sweep, sorted by their written names.
 func sweepParamsOf(sweep *volleyv1.Sweep) (params []sweepParam) {
 	for _, p := range sweep.GetParams() {
-		params = append(params, sweepParam{p.GetName(), sharding.WrittenName(p), p.GetChoices().GetValues(), p.GetRepeat() > 0})
+		params = append(params, sweepParam{p.GetName(), sharding.WrittenName(p), sharding.SpelledValues(sweep, p), p.GetRepeat() > 0})
 	}
 	table := sweep.GetTable()
 	headers := slices.Clone(table.GetColumns())

@@ -32,7 +32,7 @@ func newDefinition(l *Loaded, written *volleyv1.JobSpec) *volleyv1.Definition {
 	if !runsImageCommand(root) {
 		spec.Command = written.GetCommand()
 	}
-	if space := spec.GetSpace(); space.GetMap() != nil || space.GetSweep().GetSampler() == volleyv1.Sampler_SAMPLER_FILE {
+	if space := spec.GetSpace(); space.GetMap() != nil || readsPointsAtLoad(root) {
 		for template := range sharding.Templates(spec) { // written is from before the columns were known
 			*template, _ = specScope(spec).translate(*template)
 		}

@@ -49,7 +49,7 @@ func paramsWithFalse(sweep *volleyv1.Sweep) map[string]string {
 	}
 	found := map[string]string{}
 	for _, p := range sweep.GetParams() {
-		if slices.ContainsFunc(p.GetChoices().GetValues(), isFalse) {
+		if slices.ContainsFunc(sharding.SpelledValues(sweep, p), isFalse) {
 			found[p.GetName()] = sharding.WrittenName(p)
 		}
 	}

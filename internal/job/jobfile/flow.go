@@ -178,8 +178,10 @@ func loadSteps(ctx context.Context, f *File, abs string, o Options, out *Loaded)
 	if o.Cache == nil {
 		o.Cache = project.Cache{}
 	}
+	findJob := o.FindJob
 	for i, file := range f.steps {
 		step := f.Spec.Flow.Steps[i]
+		o.FindJob = findStepOrJob(f.Spec, i, findJob)
 		file.Spec.Name = f.Spec.Name + "." + step.Name
 		o.Params = slices.DeleteFunc(slices.Clone(params), func(param string) bool { return !hasParameter(file, param) })
 		loaded, err := file.load(ctx, abs, o)

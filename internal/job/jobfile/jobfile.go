@@ -50,6 +50,9 @@ type Options struct {
 	// LoadedImages returns the images that the cluster keeps under a name. They win over a registry.
 	// Default: none.
 	LoadedImages func(context.Context) ([]*volleyv1.Image, error)
+	// FindJob returns the spec of the job that an id or name means to a job file in dir, for the best points of
+	// that job. Default: there is none.
+	FindJob func(ctx context.Context, reference, dir string) (*volleyv1.JobSpec, error)
 	// DryRun says that the job will not run, so its image is not remembered as the folder's last.
 	DryRun bool
 	// Stdin is a file to connect to the command's standard input. Only

@@ -23,6 +23,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/table"
 	"github.com/volley-batch/volley/internal/image"
+	"github.com/volley-batch/volley/internal/job/bestpoints"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -149,6 +150,13 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	}
 	withLitter := inputs
 	inputs = slices.DeleteFunc(slices.Clone(inputs), func(it *inputItem) bool { return it.isLitter }) // its content says nothing about the job
+	if best := spec.GetDeferred().GetBestPoints(); best > 0 && !l.report.failed() {                   // the others were for finding files
+		size, err := bestpoints.TrimExamples(spec.GetSpace().GetSweep(), best)
+		if err != nil {
+			return nil, err
+		}
+		l.size = size
+	}
 	l.loadCredentials(ctx, root)
 	schedule := loadSchedule(l.report, root, spec.Name, l.dir)
 	checkDayKeys(l.report, spec, root)
@@ -239,15 +247,9 @@ func (l *loader) resolveWorkdir(root *node) (base string, ok bool) {
 func (l *loader) loadSpace(ctx context.Context, root *node) error {
 	switch k := l.Spec.GetSpace().GetKind().(type) {
 	case *volleyv1.Space_Sweep:
-		if k.Sweep.GetSampler() != volleyv1.Sampler_SAMPLER_FILE {
-			return nil
+		if readsPointsAtLoad(root) {
+			return l.loadPoints(ctx, root, k.Sweep)
 		}
-		points, err := l.readTable(ctx, root)
-		if err != nil || points == nil {
-			return err
-		}
-		k.Sweep.Table = points
-		l.size = checkSweep(l.report, l.Spec, root, k.Sweep)
 	case *volleyv1.Space_Map:
 		waits := !l.o.Register && mayDeferRecords(l.Spec, l.report.late)
 		isOnNodes := leaveRecordsToNodes(l.o, l.Spec, waits)
@@ -260,6 +262,27 @@ func (l *loader) loadSpace(ctx context.Context, root *node) error {
 		}
 		return l.loadMap(ctx, root, k.Map)
 	}
+	return nil
+}
+
+// loadPoints gives a sweep the points of its file, or examples of those of its job, and checks it.
+func (l *loader) loadPoints(ctx context.Context, root *node, sw *volleyv1.Sweep) (err error) {
+	key := keyOfGivenPoints(root)
+	var points *volleyv1.Table
+	if isBestOfJob(root.get("sweep").get(key)) {
+		points, err = loadExamples(ctx, l, key, sw)
+	} else {
+		points, err = l.readTable(ctx, root, key)
+	}
+	if err != nil || points == nil {
+		return err
+	}
+	if key == "startWith" {
+		sw.StartPoints = points
+	} else {
+		sw.Table = points
+	}
+	l.size = checkSweep(l.report, l.Spec, root, sw)
 	return nil
 }
 
@@ -455,11 +478,11 @@ func (l *loader) lookupVariable(n *node, path, or string) (string, bool) {
 	return "", false
 }
 
-// readTable reads the table of a `sampler: file`. It returns nil after
+// readTable reads the table that a key of the sweep names. It returns nil after
 // reporting a diagnostic.
-func (l *loader) readTable(ctx context.Context, root *node) (*volleyv1.Table, error) {
-	const path = "sweep.file"
-	n := root.get("sweep").get("file")
+func (l *loader) readTable(ctx context.Context, root *node, key string) (*volleyv1.Table, error) {
+	path := keyPath("sweep", key)
+	n := root.get("sweep").get(key)
 	file := filepath.FromSlash(n.text)
 	abs, name := file, file
 	if !filepath.IsAbs(file) {

@@ -123,7 +123,7 @@ func (pn *pathNamer) addJobTexts(size uint64) {
 	sweep := pn.spec.GetSpace().GetSweep()
 	values := slices.Clone(sweep.GetTable().GetCells())
 	for _, p := range sweep.GetParams() {
-		values = append(values, p.GetChoices().GetValues()...)
+		values = append(values, sharding.SpelledValues(sweep, p)...)
 	}
 	for _, v := range values {
 		if text := v.GetStringValue(); text != "" {

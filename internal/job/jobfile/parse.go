@@ -86,6 +86,7 @@ func decodeStored(name string, root *node, late *lateNames) (*File, error) {
 		c := specChecker{report: &d.report, root: root, spec: spec, hasUnknownKeys: d.unknownKeys > 0}
 		c.check()
 		addRecordsDependency(&d.report, spec, root)
+		addPointsDependency(&d.report, spec, root)
 		readJobInputs(d, spec, root)
 	}
 	if d.failed() {
@@ -112,7 +113,7 @@ func checkSpace(r *report, spec *volleyv1.JobSpec, root *node) (size uint64) {
 		size = k.Array
 		newTemplateChecker(r, spec, scope{}).checkAll(root)
 	case *volleyv1.Space_Sweep:
-		if k.Sweep.GetSampler() != volleyv1.Sampler_SAMPLER_FILE {
+		if !readsPointsAtLoad(root) {
 			return checkSweep(r, spec, root, k.Sweep)
 		}
 		checkTemplateSyntax(r, spec, root)

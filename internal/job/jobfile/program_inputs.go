@@ -236,13 +236,17 @@ func (pi *programInputs) scanVariants(ctx context.Context, f *project.Finder, co
 	text := program.String()
 	// All combinations of the parameters' string values, up to maxVariants.
 	variants := []map[string]string{{}}
-	for _, p := range pi.spec.GetSpace().GetSweep().GetParams() {
+	sweep := pi.spec.GetSpace().GetSweep()
+	if table := sweep.GetTable(); len(table.GetColumns()) > 0 && !pi.inPlace && strings.Contains(text, "{") {
+		variants = tableVariants(table)
+	}
+	for _, p := range sweep.GetParams() {
 		hasFormat := strings.Contains(text, "{"+p.GetName()+"!:")
 		if !hasFormat && !strings.Contains(text, "{"+p.GetName()+"}") {
 			continue
 		}
 		var next []map[string]string
-		for _, v := range p.GetChoices().GetValues() {
+		for _, v := range sharding.SpelledValues(sweep, p) {
 			word := v.GetStringValue()
 			if hasFormat {
 				word = sharding.ValueOf(v).String()
@@ -265,10 +269,7 @@ func (pi *programInputs) scanVariants(ctx context.Context, f *project.Finder, co
 	if pi.data != nil {
 		variants = pi.recordVariants(ctx, text)
 	}
-	if table := pi.spec.GetSpace().GetSweep().GetTable(); len(table.GetColumns()) > 0 && !pi.inPlace && strings.Contains(text, "{") {
-		variants = tableVariants(table)
-	}
-	variants = append(wordVariants(pi.spec.GetSpace().GetSweep(), text, variants), variants...)
+	variants = append(wordVariants(sweep, text, variants), variants...)
 	for _, with := range variants {
 		if len(with) == 0 {
 			return
@@ -332,7 +333,7 @@ func wordsOfValues(sweep *volleyv1.Sweep, p sharding.Placeholder) []string {
 		}
 	}
 	for _, param := range sweep.GetParams() {
-		for _, v := range param.GetChoices().GetValues() {
+		for _, v := range sharding.SpelledValues(sweep, param) {
 			add(param.GetName(), v)
 		}
 	}

@@ -50,6 +50,7 @@ func sections() []section {
 		{"stop", "`stop: asha` is short for `stop: {rule: asha}`.", rowsOf(stopFields)},
 		{"checkpoint", "", rowsOf(checkpointFields)},
 		{"sweep", "", rowsOf(sweepFields)},
+		{"sweep.points", "As a mapping, it names the best points of a job.", rowsOf(bestOfJobFields)},
 		{"sweep.params.NAME", "A list of values, one value, or a mapping with one of the forms log, float, int, range, repeat, values.", rowsOf(axisFields)},
 		{"map", "", rowsOf(mapFields)},
 		{"map.shard", "", rowsOf(shardFields)},

@@ -106,10 +106,12 @@ func TestReferenceExamples(t *testing.T) {
 					"header": ", sampler: file, file: p", "skip": ", sampler: file, file: p", "sheet": ", sampler: file, file: p",
 					"config": ", params: {lr: [1]}",
 				}[r.key]
-				if r.key == "startupPoints" {
+				if r.key == "startupPoints" || r.key == "startWith" {
 					more = ", sampler: tpe, points: 3, params: {lr: {float: [0, 1]}}"
 				}
 				src = fmt.Sprintf("%smetric: {name: x, goal: min}\nsweep: {%s%s}\n", prog, r.example, more)
+			case "sweep.points":
+				src = fmt.Sprintf("%ssweep: {points: {%s, %s}}\n", prog, r.example, map[string]string{"job": "best: 1", "best": "job: a"}[r.key])
 			case "sweep.params.NAME":
 				more := map[string]string{
 					"log": ", steps: 2", "float": ", steps: 2", "steps": ", log: [1, 2]", "step": ", int: [2, 12]", "scale": ", steps: 2, float: [1, 2]", "when": ", values: [1]",

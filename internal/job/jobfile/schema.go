@@ -46,6 +46,7 @@ func Schema() ([]byte, error) {
 		b[s.path] = s.rows
 	}
 	b["multiNode.groups[].resources"], b["multiNode.groups[].resources.gpu"] = b["resources"], b["resources.gpu"]
+	b["sweep.startWith"] = b["sweep.points"]
 	b["notify[]"] = b["notify"]
 	b["retry"] = slices.Concat(b["retry"], b["steps.NAME.retry"])
 

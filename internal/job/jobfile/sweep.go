@@ -26,19 +26,25 @@ var (
 var sweepFields = []field[*volleyv1.Sweep]{
 	{
 		key: "sampler", typ: "grid | zip | random | sobol | lhs | tpe | list | file", def: "grid",
-		doc:     "grid: every combination, the last parameter changing fastest. zip: the first values together, then the second, and so on. random, sobol, lhs (Latin hypercube): `points` samples. tpe: each of `points` is drawn from the results so far. list: the points listed in `points`. file: the rows of `file`.",
+		doc:     "grid: every combination, the last parameter changing fastest. zip: the first values together, then the second, and so on. random, sobol, lhs (Latin hypercube): `points` samples. tpe: each of `points` is drawn from the results so far. list: the points that `points` gives; it is the default if that names a job. file: the rows of `file`.",
 		example: "sampler: grid",
 		read: func(d *decoder, n *node, path string, s *volleyv1.Sweep) {
 			s.Sampler, _ = oneOf(d, n, path, false, samplerWords, samplerValues)
 		},
 	},
 	{
-		key: "params", typ: "mapping of name to values", doc: "The parameters, in order; their forms are below. A name may have dots: `model.depth`.", example: "params: {lr: [0.1, 0.2]}",
+		key: "params", typ: "mapping of name to values", doc: "The parameters, in order; their forms are below. A name may have dots: `model.depth`. With list and file, each given point runs with every combination of them.", example: "params: {lr: [0.1, 0.2]}",
 		read: readParams,
 	},
 	{
-		key: "points", typ: "integer, or list of mappings", doc: "For random, sobol, lhs and tpe, the number of points. For list, the points themselves.", example: "points: 64",
+		key: "points", typ: "integer, or mapping, or list of mappings", example: "points: 64",
+		doc:  "For random, sobol, lhs and tpe, the number of points. For list, the points themselves, or the best of a job: `{job: search, best: 3}`.",
 		read: readPoints,
+	},
+	{
+		key: "startWith", typ: "path, or mapping, or list of mappings", example: "startWith: [{lr: 0.01}]",
+		doc:  "For random, sobol, lhs and tpe: points that run first, and count towards `points`. They are a list, a table as for `file`, or the best of a job: `{job: search, best: 3}`. What one lacks is drawn.",
+		read: readStartWith,
 	},
 	{
 		key: "seed", typ: "integer", def: "0", doc: "Seed of random, sobol, lhs and tpe, 0 to 2^64-1.", example: "seed: 7",
@@ -133,6 +139,9 @@ func readSweep(d *decoder, n *node, path string, s jobSpec) {
 			return
 		}
 		sw.Sampler = volleyv1.Sampler_SAMPLER_GRID
+		if isBestOfJob(n.get("points")) {
+			sw.Sampler = volleyv1.Sampler_SAMPLER_LIST
+		}
 	}
 	word := samplerWords[sw.Sampler-volleyv1.Sampler_SAMPLER_GRID]
 	refuse := func(key, hint string) {
@@ -145,7 +154,7 @@ func readSweep(d *decoder, n *node, path string, s jobSpec) {
 			d.errorf(n, path, hint, "%s has no %s, which `sampler: %s` needs", path, key, word)
 		}
 	}
-	if sw.Sampler != volleyv1.Sampler_SAMPLER_FILE && n.get("file") == nil {
+	if sw.Sampler != volleyv1.Sampler_SAMPLER_FILE && n.get("file") == nil && !isPathOfPoints(n.get("startWith")) {
 		for _, key := range []string{"format", "delimiter", "encoding", "header", "skip", "sheet"} {
 			refuse(key, "it describes the table of `sampler: file`; a parameter belongs under `params`")
 		}
@@ -156,44 +165,50 @@ func readSweep(d *decoder, n *node, path string, s jobSpec) {
 		refuse("startupPoints", "remove it, or write `sampler: tpe`")
 	}
 	points := n.get("points")
+	givesPoints := points != nil && (points.kind == kindList || isBestOfJob(points))
+	if !slices.Contains([]string{"random", "sobol", "lhs", "tpe"}, word) {
+		refuse("startWith", "remove it, or choose a sampler that draws points: random, sobol, lhs or tpe")
+		refuseDistributions(d, n.get("params"), keyPath(path, "params"))
+	}
 	switch sw.Sampler {
 	case volleyv1.Sampler_SAMPLER_GRID, volleyv1.Sampler_SAMPLER_ZIP:
 		need("params", "add `params: {lr: [0.1, 0.01]}`")
-		if points != nil && points.kind == kindList {
+		if givesPoints {
 			refuse("points", "write `sampler: list` for an explicit list of points")
 		} else {
 			refuse("points", "remove it, or write `sampler: sobol`, `random` or `lhs`")
 		}
-		refuseDistributions(d, n.get("params"), keyPath(path, "params"))
 		refuse("seed", "remove it")
 		refuse("file", "write `sampler: file`")
 	case volleyv1.Sampler_SAMPLER_RANDOM, volleyv1.Sampler_SAMPLER_SOBOL, volleyv1.Sampler_SAMPLER_LHS, volleyv1.Sampler_SAMPLER_TPE:
 		need("params", "add `params: {lr: {log: [1e-4, 1e-1]}}`")
 		need("points", "add `points: 64`")
 		refuse("file", "write `sampler: file`")
-		if points != nil && points.kind == kindList {
-			d.errorf(points, keyPath(path, "points"), "write `sampler: list` for an explicit list of points", "%s.points must be an integer with `sampler: %s`, not a list", path, word)
+		if givesPoints {
+			d.errorf(points, keyPath(path, "points"), "write `sampler: list` to run only these points, or `startWith` to begin with them", "%s.points must be an integer with `sampler: %s`, not %s", path, word, points.describe())
 		}
 	case volleyv1.Sampler_SAMPLER_LIST:
 		need("points", "add `points: [{lr: 0.1}, {lr: 0.2}]`")
-		refuse("params", "remove it: the points name their parameters")
 		refuse("seed", "remove it")
 		refuse("file", "write `sampler: file`")
-		if points != nil && points.kind != kindList {
+		if points != nil && !givesPoints {
 			d.errorf(points, keyPath(path, "points"), "such as [{lr: 0.1}, {lr: 0.2}]", "%s.points must be a list of mappings with `sampler: list`, not %s", path, points.describe())
 		}
 	case volleyv1.Sampler_SAMPLER_FILE:
 		need("file", "add `file: points.csv`")
-		refuse("params", "remove it: the columns of the table are the parameters")
 		refuse("points", "remove it: every row is a point")
 		refuse("seed", "remove it")
 	default:
 	}
 }
 
-// readPoints reads a number or a list. readSweep checks afterwards which of
+// readPoints reads a number, a list or a job. readSweep checks afterwards which of
 // them the sampler takes.
 func readPoints(d *decoder, n *node, path string, s *volleyv1.Sweep) {
+	if isBestOfJob(n) {
+		readBestOfJob(d, n, path)
+		return
+	}
 	if n.kind != kindList {
 		v, ok := d.integer(n, path, 1, math.MaxInt64)
 		if ok {
@@ -205,11 +220,12 @@ func readPoints(d *decoder, n *node, path string, s *volleyv1.Sweep) {
 		d.errorf(n, path, "", "%s is empty: an empty sweep does nothing", path)
 		return
 	}
-	readListedPoints(d, n, path, s, false)
+	s.Table = readListedPoints(d, n, path, false)
 }
 
 // readListedPoints reads a list of points into a table. Without keepNulls, null is an absent cell.
-func readListedPoints(d *decoder, n *node, path string, s *volleyv1.Sweep, keepNulls bool) {
+// It returns nil if there are too many cells.
+func readListedPoints(d *decoder, n *node, path string, keepNulls bool) *volleyv1.Table {
 	t := &tableBuilder{}
 	for i, it := range n.items {
 		at := indexPath(path, i)
@@ -227,18 +243,20 @@ func readListedPoints(d *decoder, n *node, path string, s *volleyv1.Sweep, keepN
 			}
 			if v, ok := readParamValue(d, e.val, keyPath(at, e.key.text)); ok && !t.set(row, e.key.text, v) {
 				d.errorf(e.key, at, "", "the points have more than %d parameters in total", sharding.MaxParams)
-				return
+				return nil
 			}
 		}
 	}
 	if msg, bad := tooManyCells(len(t.rows), len(t.columns)); bad {
 		d.errorf(n, path, "", "%s: %s", path, msg)
-		return
+		return nil
 	}
-	s.Table = t.table()
+	points := t.table()
 	if aliases := paramAliases(t.columns); aliases != nil {
-		s.Table.Headers, s.Table.Columns = t.columns, aliases
+		points.Headers = t.columns
+		points.Columns = aliases
 	}
+	return points
 }
 
 func readParams(d *decoder, n *node, path string, s *volleyv1.Sweep) {

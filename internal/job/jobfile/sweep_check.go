@@ -19,20 +19,30 @@ import (
 // returns its size. If a sampler repeats points, it replaces sw with a list of
 // distinct ones.
 func checkSweep(r *report, spec *volleyv1.JobSpec, root *node, sw *volleyv1.Sweep) uint64 {
+	if !joinGivenPoints(r, root, sw) {
+		return 0
+	}
 	sc := sweepScope(sw)
 	templates := newTemplateChecker(r, spec, sc)
 	templates.checkAll(root)
 	templates.warnOfUnused(root, sw)
 	warnOfCaseClashes(r, root, sc.params)
 	makesWords := func(use formatUse) bool { return use.format.MakesWords() }
-	if sw.GetSampler() == volleyv1.Sampler_SAMPLER_LIST && (slices.ContainsFunc(templates.formats, makesWords) || configPaths(root) != nil) {
+	points := root.get("sweep").get("points")
+	if len(listItems(points)) > 0 && (slices.ContainsFunc(templates.formats, makesWords) || configPaths(root) != nil) {
 		// Hydra and configuration files must be told of nulls. In other jobs they stay absent cells, so that points keep their identities.
-		readListedPoints(&decoder{}, root.get("sweep").get("points"), "sweep.points", sw, true)
+		sw.Table = readListedPoints(&decoder{}, points, "sweep.points", true)
+		if !joinGivenPoints(r, root, sw) {
+			return 0
+		}
 	}
 	space, err := sharding.NewSpace(sw)
 	if err != nil {
 		addShardingError(r, root, err, "sweep", sc.params)
 		return 0
+	}
+	if spec.GetDeferred().GetBestPoints() > 0 {
+		return checkExamples(r, spec, root, templates.formats, space)
 	}
 	if spec.GetMultiNode() != nil && space.Len() > sharding.MaxMultiNodePoints {
 		r.errorf(root.entry("sweep").key, "sweep", "divide it into several jobs", "the sweep has %d points; with multiNode the maximum is %d", space.Len(), sharding.MaxMultiNodePoints)

@@ -490,14 +490,11 @@ func hasPlaceholder(s string) bool {
 // sweepScope is the scope of a sweep whose parameters are known.
 func sweepScope(sw *volleyv1.Sweep) scope {
 	sc := scope{noun: "parameters of the sweep"}
-	headers := slices.Clone(sw.GetTable().GetHeaders())
+	sc.params = slices.Clone(sw.GetTable().GetColumns())
 	for _, p := range sw.GetParams() {
-		sc.params, headers = append(sc.params, p.GetName()), append(headers, sharding.WrittenName(p))
+		sc.params = append(sc.params, p.GetName())
 	}
-	sc.params = append(sc.params, sw.GetTable().GetColumns()...)
-	if len(headers) == 0 {
-		headers = sc.params
-	}
+	headers := sharding.WrittenNames(sw)
 	if sw.GetSampler() == volleyv1.Sampler_SAMPLER_FILE || !slices.Equal(headers, sc.params) {
 		sc.columns = newColumnNames(headers, sc.params, false)
 	}

@@ -18,6 +18,9 @@ from ._progress import print_message
 from ._sending import Shipment, name_function
 from ._worker import is_callable_class, run_point
 
+# A list of points, the path of a table, or {"job": a name, id or Job, "best": N}.
+GivenPoints = Sequence[Mapping[str, Any]] | str | os.PathLike[str] | Mapping[str, Any]
+
 
 def sweep(
     fn: Callable[..., Any],
@@ -29,7 +32,8 @@ def sweep(
     per: str | Sequence[str] | None = None,
     stop: str | Mapping[str, Any] | None = None,
     sampler: str = "grid",
-    points: int | None = None,
+    points: int | GivenPoints | None = None,
+    start_with: GivenPoints | None = None,
     seed: int | None = None,
     exclude: str | None = None,
     fork: bool = True,
@@ -39,6 +43,8 @@ def sweep(
 
     `params` is as in a job file, or a list of points. `metric` is "min NAME" or "max NAME". A dict that `fn` returns
     becomes columns of the results; any other value is the metric, or the column `value`.
+    `points` is how many to draw, or points that each run with every combination of `params`. A search runs `start_with`
+    first. Both take a list of points, the path of a table, or {"job": job, "best": 3}.
     `score` is "last", "best" or "mean of last N" of the reported values. `over` names parameters to average, such as "seed".
     `per` names parameters, such as "dataset", each of whose values has its own ranking and its own comparisons for `stop`.
     With `fork`, trials are forked from a process that has imported their installed packages, where that is safe.
@@ -46,9 +52,15 @@ def sweep(
     """
     shipment = Shipment(fn, may_fork=fork)
     space: dict[str, Any] = {"sampler": sampler, "params": params, "points": points, "seed": seed, "exclude": exclude}
+    space["startWith"] = _write_given_points(start_with)
     if not isinstance(params, Mapping):
         space |= {"sampler": "list", "params": None, "points": list(params)}
-    check_parameters(fn, space["params"] or {name: None for point in space["points"] or () for name in point})
+    elif isinstance(points, str | os.PathLike | Mapping | Sequence):
+        key, own_sampler = ("file", "file") if isinstance(points, str | os.PathLike) else ("points", "list")
+        space |= {"sampler": own_sampler if sampler == "grid" else sampler, "params": params or None, "points": None}
+        space[key] = _write_given_points(points)
+    names = [*(space["params"] or ()), *(name for point in _listed_points(space, "points") for name in point)]
+    check_parameters(fn, dict.fromkeys(names), may_lack="file" in space or isinstance(space["points"], Mapping))
     keys: dict[str, Any] = {"sweep": {key: value for key, value in space.items() if value is not None}}
     column = "value"
     if metric is not None:
@@ -77,12 +89,25 @@ def _report_unfinished(job: Job) -> None:
         print_message(f"job {job.id} ({job.name}) ends unfinished with the script: call wait() or results() on a sweep\n")
 
 
+def _write_given_points(given: GivenPoints | None) -> object:
+    """Return them as a job file has them."""
+    if isinstance(given, Mapping):
+        return {key: value.id if isinstance(value, Job) else value for key, value in given.items()}
+    if isinstance(given, str | os.PathLike):
+        return os.path.abspath(given)
+    return None if given is None else list(given)
+
+
+def _listed_points(space: dict[str, Any], key: str) -> list[Mapping[str, Any]]:
+    points = space[key]
+    return points if isinstance(points, list) else []
+
+
 def _list_values(space: dict[str, Any]) -> Iterator[tuple[str, Any]]:
     """Yield each value that a sweep spells out, after the name of its parameter."""
-    if space["params"] is None:
-        yield from (pair for point in space["points"] for pair in point.items())
-        return
-    for name, given in space["params"].items():
+    for point in _listed_points(space, "points") + _listed_points(space, "startWith"):
+        yield from point.items()
+    for name, given in (space["params"] or {}).items():
         for values in given.values() if isinstance(given, Mapping) else [given]:
             is_list = getattr(values, "ndim", 0) or (isinstance(values, Sequence) and not isinstance(values, str))
             if not isinstance(values, range):
@@ -112,11 +137,12 @@ def _find_originals(values: Iterable[tuple[str, Any]], texts: list[str]) -> dict
     return {key: value for key, value in found.items() if _find_lost_types(value)}
 
 
-def check_parameters(function: Callable[..., Any], params: Mapping[str, Any]) -> None:
-    """Raise here what each task would."""
+def check_parameters(function: Callable[..., Any], params: Mapping[str, Any], *, may_lack: bool = False) -> None:
+    """Raise here what each task would. With `may_lack`, tasks get further parameters that are not known here."""
     try:
         with contextlib.suppress(ValueError):  # it has no signature
             if not is_callable_class(function):
-                inspect.signature(function, follow_wrapped=False).bind(**params)
+                signature = inspect.signature(function, follow_wrapped=False)
+                (signature.bind_partial if may_lack else signature.bind)(**params)
     except TypeError as error:
         raise TypeError(f"{name_function(function)} cannot be called with the parameters {list(params)}: {error}") from None

@@ -3,3 +3,4 @@ sweep:
   sampler: file
   file: points.csv
   params: {lr: [1]}
+  points: 3
