@@ -23,6 +23,12 @@ func EnvironmentFiles(e *volleyv1.Environment) []*volleyv1.EnvironmentFile {
 	return slices.Concat(e.GetRecipe().GetFiles(), e.GetSources(), e.GetTools())
 }
 
+// FilesBesideInputs returns the blobs of a job's environment and of its source record.
+func FilesBesideInputs(spec *volleyv1.JobSpec) []*volleyv1.EnvironmentFile {
+	record := spec.GetSourceRecord()
+	return slices.Concat(EnvironmentFiles(spec.GetEnvironment()), EnvironmentFiles(record.GetEnvironment()), record.GetFiles())
+}
+
 // EnvironmentIdentity covers what the files of an environment ask for, but not where packages are fetched from.
 func EnvironmentIdentity(e *volleyv1.Environment) ID {
 	recipe, lists := e.GetRecipe(), e.GetRecipe().GetPackages()

@@ -38,7 +38,8 @@ func IdleConditions(s *Space) (warnings []*Error) {
 	if len(warnings) > 0 || len(s.conditional) == 0 || s.Len() > maxSearchedPoints {
 		return warnings
 	}
-	missing := slices.Clone(s.conditional)
+	// `when: "false"` is no slip.
+	missing := slices.DeleteFunc(slices.Clone(s.conditional), func(p int) bool { return s.whens[p] != nil && len(s.whens[p].vars) == 0 })
 	for _, point := range s.Points(0) {
 		if missing = slices.DeleteFunc(missing, func(p int) bool { return point.values[p].Present() }); len(missing) == 0 {
 			break

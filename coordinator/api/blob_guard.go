@@ -127,7 +127,7 @@ func blobsOfJob(spec *volleyv1.JobSpec) [][]byte {
 func blobsOutsideBundles(spec *volleyv1.JobSpec) [][]byte {
 	_, digests := dataset.BlobsOf(points.DataOf(spec))
 	digests = append(digests, blobsOfInputs(spec)...)
-	for _, file := range sharding.EnvironmentFiles(spec.GetEnvironment()) {
+	for _, file := range sharding.FilesBesideInputs(spec) {
 		digests = append(digests, file.GetDigest())
 	}
 	for _, step := range spec.GetFlow().GetSteps() {

@@ -263,7 +263,7 @@ func (s *BlobService) checkInputsStored(ctx context.Context, spec *volleyv1.JobS
 		return err
 	}
 	digests = append(ofInputs, digests...)
-	for _, file := range sharding.EnvironmentFiles(spec.GetEnvironment()) {
+	for _, file := range sharding.FilesBesideInputs(spec) {
 		if err := s.checkStored(ctx, hidden, file.GetDigest(), "environment: "+request.Clip(file.GetPath())); err != nil {
 			return err
 		}
@@ -566,7 +566,7 @@ func (s *BlobService) findReferenced(ctx context.Context, withBundles bool) (map
 				if j := st.Job(id); j != nil {
 					shared.addDigests(named, j.Spec.GetInputs())
 					others := layerBlobs(j.Spec.GetContainer().GetImage())
-					if j.Spec.GetFlow() != nil || j.Spec.GetEnvironment() != nil {
+					if j.Spec.GetFlow() != nil || j.Spec.GetEnvironment() != nil || j.Spec.GetSourceRecord() != nil {
 						others = blobsOutsideBundles(j.Spec)
 					}
 					for _, digest := range others {

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
+	"github.com/volley-batch/volley/coordinator/internal/jobspec"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/chunkstream"
@@ -112,10 +113,14 @@ func (s *outputService) ReadOutput(req *volleyv1.ReadOutputRequest, stream grpc.
 		return request.Invalid("offset %d is negative", req.GetOffset())
 	}
 	ctx, job := stream.Context(), uint64(0)
-	if err := request.ViewWholeJobFor(ctx, s.engine, request.ReadJob, req.GetJobId(), func(_ *state.State, j *state.Job) { job = j.ID }); err != nil {
+	var spec *volleyv1.JobSpec
+	if err := request.ViewWholeJobFor(ctx, s.engine, request.ReadJob, req.GetJobId(), func(_ *state.State, j *state.Job) {
+		job = j.ID
+		spec = j.Spec
+	}); err != nil {
 		return err
 	}
-	if err := s.checkIsOutput(ctx, job, req.GetDigest()); err != nil {
+	if err := s.checkIsOutput(ctx, job, spec, req.GetDigest()); err != nil {
 		return err
 	}
 	err := s.blobs.sendBlob(ctx, req.GetDigest(), req.GetOffset(), func(data []byte) error { return stream.Send(&volleyv1.ReadOutputResponse{Data: data}) })
@@ -125,8 +130,9 @@ func (s *outputService) ReadOutput(req *volleyv1.ReadOutputRequest, stream grpc.
 	return err
 }
 
-// checkIsOutput refuses the digest of any other blob: to know a digest is no right to the content.
-func (s *outputService) checkIsOutput(ctx context.Context, job uint64, digest []byte) error {
+// checkIsOutput refuses the digest of any other blob: to know a digest is no right to the content. The outputs that
+// the job has taken from other jobs count as its own, since they stay when those jobs are gone.
+func (s *outputService) checkIsOutput(ctx context.Context, job uint64, spec *volleyv1.JobSpec, digest []byte) error {
 	s.mu.Lock()
 	known := s.digests[job]
 	s.mu.Unlock()
@@ -134,6 +140,9 @@ func (s *outputService) checkIsOutput(ctx context.Context, job uint64, digest []
 		return nil
 	}
 	known = map[string]bool{}
+	for _, f := range jobspec.JobInputFiles(spec) {
+		known[string(f.GetDigest())] = true
+	}
 	if err := jobresults.AddFilesOfJob(ctx, s.engine, s.blobs, job, known); err != nil {
 		return request.ToStatus(fmt.Errorf("list the outputs of job %d: %w", job, err))
 	}

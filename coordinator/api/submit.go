@@ -121,7 +121,7 @@ func (s *submitter) submitAll(ctx context.Context, requests ...*volleyv1.SubmitJ
 // others a goroutine would cost more than the checks.
 func checksMayWait(req *volleyv1.SubmitJobRequest) bool {
 	spec := req.GetSpec()
-	if inputtree.IsFolded(spec) {
+	if inputtree.IsFolded(spec) || spec.GetSourceRecord() != nil {
 		return true
 	}
 	return req.GetReuse() || len(spec.GetDependsOn()) > 0 || len(spec.GetInputs()) > 0 || len(spec.GetProvenance().GetWatched()) > 0 || len(requestLimits(spec)) > 0 ||

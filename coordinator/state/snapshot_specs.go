@@ -60,6 +60,10 @@ var repeatedParts = []repeatedPart{
 		},
 		func(to, from *volleyv1.JobSpec) { trackingOf(to).Inherited = trackingOf(from).GetInherited() },
 	},
+	{
+		func(a, b *volleyv1.JobSpec) bool { return isSetAndEqual(a.GetSourceRecord(), b.GetSourceRecord()) },
+		func(to, from *volleyv1.JobSpec) { to.SourceRecord = from.GetSourceRecord() },
+	},
 }
 
 func trackingOf(spec *volleyv1.JobSpec) *volleyv1.ReadTracking {

@@ -36,6 +36,7 @@ func shareSpecParts(spec, earlier *volleyv1.JobSpec) {
 	shareList(&spec.DependsOn, earlier.GetDependsOn(), shareMessage)
 	shareMessage(&spec.Resources, earlier.GetResources())
 	shareMessage(&spec.Environment, earlier.GetEnvironment())
+	shareMessage(&spec.SourceRecord, earlier.GetSourceRecord())
 	shareMessage(&spec.Retry, earlier.GetRetry())
 	shareMessage(&spec.Metric, earlier.GetMetric())
 	shareMessage(&spec.Placement, earlier.GetPlacement())

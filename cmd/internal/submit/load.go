@@ -65,6 +65,8 @@ type Job struct {
 	hasJoined bool
 	// mayNeedProbe says that it runs on other machines, and so did an earlier job that it is compared with.
 	mayNeedProbe bool
+	// isAllReused says that PlanSubmit has found no task to run.
+	isAllReused bool
 }
 
 // Reuses reports whether results of earlier jobs count for this one.

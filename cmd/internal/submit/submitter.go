@@ -369,6 +369,7 @@ func (s *Submitter) Register(ctx context.Context, j *Job) (*volleyv1.Definition,
 
 // Schedule uploads a job that was loaded with Options.Stored, and creates or replaces its schedule.
 func (s *Submitter) Schedule(ctx context.Context, j *Job) (*volleyv1.PutScheduleResponse, error) {
+	s.recordSource(ctx, j)
 	j.Schedule.Spec = j.Spec
 	r, err := s.Client.PutSchedule(ctx, j.Schedule, j.submission.Files, j.submission.Blobs)
 	return r, j.withSourcePosition(err)
@@ -404,12 +405,15 @@ func (s *Submitter) PlanSubmit(ctx context.Context, j *Job) (*volleyv1.PlanJobRe
 	if !j.Reuses() {
 		return nil, nil //nolint:nilnil // see above
 	}
-	return s.planOrDefer(ctx, j)
+	plan, err := s.planOrDefer(ctx, j)
+	j.isAllReused = isAllReused(plan)
+	return plan, err
 }
 
 // SubmitPlanned uploads and submits a job after PlanSubmit, and sets its Response. After the upload the end of ctx is
 // ignored: the caller must know whether the job exists.
 func (s *Submitter) SubmitPlanned(ctx context.Context, j *Job) error {
+	s.recordSource(ctx, j)
 	if err := s.Upload(ctx, j); err != nil {
 		return err
 	}
@@ -418,6 +422,9 @@ func (s *Submitter) SubmitPlanned(ctx context.Context, j *Job) error {
 
 // Submit uploads and submits jobs, sets their Response, and begins no more once one is refused.
 func (s *Submitter) Submit(ctx context.Context, jobs ...*Job) error {
+	for _, j := range jobs {
+		s.recordSource(ctx, j)
+	}
 	var calls errgroup.Group
 	calls.SetLimit(submitsAtOnce)
 	if len(jobs) <= submitsAtOnce || slices.ContainsFunc(jobs, refersToEarlierJobs) {

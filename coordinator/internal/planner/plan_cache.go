@@ -29,6 +29,7 @@ func planKeyOf(now *comparison, jobs []*earlierJob) (planKey, bool) {
 	// These may be set for the submit only, and do not matter.
 	spec := reuse.WithoutInputs(now.Spec)
 	spec.Queue, spec.Secrets, spec.BaseEnv = "", nil, nil
+	spec.SourceRecord = nil
 	parts := []proto.Message{&volleyv1.PlanJobRequest{Spec: spec, KeepDone: now.keepDone}}
 	for _, j := range jobs {
 		if j.summary == nil {

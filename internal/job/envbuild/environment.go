@@ -3,6 +3,7 @@
 package envbuild
 
 import (
+	"crypto/sha256"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -105,6 +106,13 @@ func (e *Environment) RewriteInputs(inputs []*volleyv1.Input) []*volleyv1.Input 
 		} else if e.spec.GetInstalled().GetNamed() && e.Dir != "" {
 			out = append(out, &volleyv1.Input{Path: in.GetPath(), Digest: in.GetDigest(), Directory: true, External: e.Dir})
 		}
+	}
+	// A recipe from `volley get --source` names a folder that the project no longer has.
+	installed := e.spec.GetInstalled()
+	isInput := slices.ContainsFunc(inputs, func(in *volleyv1.Input) bool { return in.GetPath() == installed.GetInput() })
+	if installed.GetNamed() && !isInput && e.Dir != "" {
+		digest := sha256.Sum256([]byte(e.Dir))
+		out = append(out, &volleyv1.Input{Path: installed.GetInput(), Digest: digest[:], Directory: true, External: e.Dir})
 	}
 	return out
 }

@@ -58,6 +58,7 @@ var table = []message{
 		{"base_env", 7, nobody, incidental, ""}, // only the worker of .volley uses it
 		{"container", 7, both, public | identity, "image"},
 		{"environment", 9, nobody, identity | planned, "environment"}, // filled by default; a node may have the packages
+		{"source_record", 6, nobody, incidental, ""},
 		{"group", 7, coordinator, public, "group"},
 		{"origin", 7, nobody, incidental, "job definitions"},
 		{"tags", 7, coordinator, 0, "tags"},
@@ -518,6 +519,10 @@ var table = []message{
 		{"digest", 9, nobody, identity, ""},
 		{"size", 9, nobody, 0, ""},
 		{"executable", 9, nobody, 0, ""},
+	}},
+	{"SourceRecord", []row{
+		{"environment", 6, nobody, 0, ""},
+		{"files", 6, nobody, 0, ""},
 	}},
 	{"InstalledEnvironment", []row{
 		{"dir", 9, nobody, 0, ""},

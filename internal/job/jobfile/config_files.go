@@ -161,7 +161,7 @@ func (c *configLoader) completeSpec() {
 		}
 	}
 	for _, p := range params {
-		if !isSet[p.written] && !isPassedToProgram(c.spec, p.alias) {
+		if !isSet[p.written] && !IsPassedToProgram(c.spec, p.alias) {
 			c.reportMissingKey(p)
 		}
 	}
@@ -269,8 +269,8 @@ func sweepParamsOf(sweep *volleyv1.Sweep) (params []sweepParam) {
 	return params
 }
 
-// isPassedToProgram reports whether command, run or env name a parameter, by a placeholder or by its variable.
-func isPassedToProgram(spec *volleyv1.JobSpec, alias string) bool {
+// IsPassedToProgram reports whether command, run or env name a parameter, by a placeholder or by its variable.
+func IsPassedToProgram(spec *volleyv1.JobSpec, alias string) bool {
 	namesVariable := func(text string) bool {
 		return strings.Contains(text, "VOLLEY_PARAMS") || strings.Contains(text, "VOLLEY_PARAM_"+strings.ToUpper(alias))
 	}

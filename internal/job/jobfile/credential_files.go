@@ -54,3 +54,9 @@ func hasSecretName(name string) bool {
 func holdsSecret(spec *volleyv1.JobSpec, abs string, info fs.FileInfo) bool {
 	return len(spec.GetSecrets()) > 0 && info.Mode().IsRegular() && info.Size() <= maxSecretFileBytes && secretIn(spec.GetSecrets(), abs) != ""
 }
+
+// IsCredentialFile reports whether a relative path is named like a file with credentials, and not like a program.
+func IsCredentialFile(name string) bool {
+	isProgram := filepath.Ext(name) != "" && project.IsProgram(name, 0)
+	return !isProgram && hasSecretName(name)
+}

@@ -64,6 +64,19 @@ type environmentFinder struct {
 	python pyenv.Interpreter
 	// installedDir is the environment of python, if it has one.
 	installedDir string
+	// isRecord says that the description is only kept, for `volley get --source`. It then has no settings.
+	isRecord bool
+}
+
+// newEnvironmentFinder returns a finder that knows which environment is installed for the job, if any.
+func newEnvironmentFinder(pi *programInputs, texts []programText) *environmentFinder {
+	f := &environmentFinder{programInputs: pi, texts: texts, variables: map[string]string{}}
+	for name := range pyenv.Variables(append(os.Environ(), pi.o.environ...)) {
+		f.variables[name], _ = pi.o.Getenv(name)
+	}
+	f.describer = pyenv.NewDescriber(f.variables)
+	f.findInstalled()
+	return f
 }
 
 // chosenEnvironment returns the path that `environment` names; empty: none.
@@ -103,12 +116,7 @@ func addEnvironment(ctx context.Context, pi *programInputs, root *node, texts []
 	if pi.container != nil || chosen == "" && (key != nil || pi.o.Register || !pi.o.Remote && pi.spec.GetPlacement().GetPool() == "") {
 		return nil
 	}
-	f := &environmentFinder{programInputs: pi, texts: texts, variables: map[string]string{}}
-	for name := range pyenv.Variables(append(os.Environ(), pi.o.environ...)) {
-		f.variables[name], _ = pi.o.Getenv(name)
-	}
-	f.describer = pyenv.NewDescriber(f.variables)
-	f.findInstalled()
+	f := newEnvironmentFinder(pi, texts)
 	source := chosen
 	if chosen != "" && environment.Is(chosen) {
 		f.installedDir = chosen
@@ -299,7 +307,7 @@ func (f *environmentFinder) describe(ctx context.Context, source string) (files 
 		}
 		err = d.ReadInstalled(f.installedDir, f.python, f.use.Modules)
 	}
-	if env.SamePython && len(f.use.Programs) > 0 {
+	if env.SamePython && len(f.use.Programs) > 0 && !pyenv.IsRecipeFile(source) {
 		env.Recipe.Python, env.Recipe.AnyPython, env.Programs = f.python.Version, false, []string{f.use.Programs[0].Word}
 	}
 	wereScanned := env.Chosen || env.Recipe.ProvidesUv || source == f.installedDir // else tasks get no modules from there
@@ -311,7 +319,9 @@ func (f *environmentFinder) describe(ctx context.Context, source string) (files 
 		}
 	}
 	settings := pyenv.Settings{}
-	if lists := env.Recipe.Packages; !f.o.Register && (len(lists.Requirements)+len(lists.Conda) > 0 || env.Recipe.UvProject != "" || env.Recipe.ProvidesUv) {
+	hasSettings := !f.o.Register && !f.isRecord // others submit a definition
+	usesIndex := len(env.Recipe.Packages.Requirements)+len(env.Recipe.Packages.Conda) > 0 || env.Recipe.UvProject != "" || env.Recipe.ProvidesUv
+	if hasSettings && usesIndex {
 		settings = pyenv.ReadSettings(f.variables, f.dir, cmp.Or(f.installedDir, f.jobDir()))
 	}
 	d.Finish(settings, f.dir)
@@ -328,7 +338,7 @@ func (f *environmentFinder) describe(ctx context.Context, source string) (files 
 	if proto.Size(env) > maxEnvironmentBytes || len(secret) > maxVariable {
 		return nil, errors.New("its list of packages has more than 1 MiB, or its settings more than 96 KiB")
 	}
-	if len(settings) > 0 && !f.o.Register { // others submit a definition
+	if len(settings) > 0 && hasSettings {
 		f.spec.Secrets = append(f.spec.Secrets, &volleyv1.Secret{Name: sharding.PackageSettingsSecret, Value: string(secret)})
 	}
 	return files, nil

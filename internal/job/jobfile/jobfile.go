@@ -154,6 +154,8 @@ type Loaded struct {
 	// largeInputs are for UnsentData.
 	largeInputs    []*LargeData
 	environmentUse environmentUse
+	// recorder is nil for a flow and for the job of a definition.
+	recorder *sourceRecorder
 }
 
 // InputFile is the location of one of Spec.Inputs on this machine.
@@ -276,6 +278,15 @@ func (l *Loaded) TrackReads(ctx context.Context, o TrackingOptions) error {
 	l.programs = nil
 	tracker.completeSpec(ctx)
 	return ctx.Err()
+}
+
+// RecordSource returns a value for JobSpec.source_record, and the paths of its sharding.FilesBesideInputs; nil: there is
+// nothing to record. It is for a job whose tasks run on this machine, and may run its Python.
+func (l *Loaded) RecordSource(ctx context.Context) (*volleyv1.SourceRecord, []string) {
+	if l.recorder == nil {
+		return nil, nil
+	}
+	return l.recorder.recordSource(ctx)
 }
 
 // UseEnvironmentsInPlace gives tasks links to the project's environments in place of copies, as far as that is safe. It

@@ -241,6 +241,11 @@ var jobFields = []field[jobSpec]{
 		example: "inputs: [conf.yaml, lib, \"data/*.csv\"]", read: readInputs,
 	},
 	{
+		key: "checksums", typ: "mapping of path to SHA-256",
+		doc:     "Files and folders that must have this content, or the job is refused. `volley get --source` [lists large data](records.md#data) so. With `unknown`, a path only has to exist.",
+		example: "checksums: {data/train.bin: unknown}", read: readChecksums,
+	},
+	{
 		key: "outputs", typ: "list of paths | mapping", doc: "Files that are kept with the result of each task or record, for `volley get`: see docs/outputs.md.",
 		example: `outputs: [model.pt, "plots/*.png"]`, read: readOutputs,
 	},

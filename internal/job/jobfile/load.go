@@ -131,6 +131,12 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	onSlurm := newSbatchLoader(ctx, l)
 	l.size = l.doc.size
 	base, ok := l.resolveWorkdir(root)
+	if err := verifyChecksums(ctx, l.report, l.o, root, l.dir); err != nil {
+		return nil, err
+	}
+	if l.report.failed() && root.get("checksums") != nil { // missing data would be reported again as an input
+		return nil, l.report.error()
+	}
 	if err := l.loadSpace(ctx, root); err != nil {
 		return nil, err
 	}
@@ -193,6 +199,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	out.largeInputs = findLargeInputs(l.programs, withLitter, sendPolicyOf(root))
 	out.EnvironmentFiles = environmentFiles
 	out.environmentUse = findEnvironmentUse(l.programs, inputs, texts)
+	out.recorder = &sourceRecorder{programInputs: l.programs, root: root, texts: texts}
 	out.SbatchOptions = sbatchOptions
 	spec.FindsOpened = true
 	for _, it := range withLitter {

@@ -30,6 +30,11 @@ func checkParamName(d *decoder, key *node, path string) bool {
 	return false
 }
 
+// IsParameterName reports whether a job file can have a parameter with this name. A table may have other columns.
+func IsParameterName(name string) bool {
+	return checkParamName(&decoder{}, &node{kind: kindString, text: name}, "")
+}
+
 // paramAliases returns the names by which templates and variables know parameters, or nil if those
 // are the written ones.
 func paramAliases(written []string) []string {

@@ -51,11 +51,16 @@ func shellVariables(o Options) (names []string) {
 	return slices.Compact(names)
 }
 
+// LooksLikeSecret reports whether a variable has the name of a key or a password, or a URL with a login.
+func LooksLikeSecret(name, value string) bool {
+	return secretNameRE.MatchString(name) || secretValueRE.MatchString(value)
+}
+
 // splitSecrets divides variables of the submitter into ordinary ones, and those that nobody else should see.
 func splitSecrets(o Options, names []string) (plain, secrets []string) {
 	for _, name := range names {
 		value, _ := o.Getenv(name)
-		if secretNameRE.MatchString(name) || secretValueRE.MatchString(value) {
+		if LooksLikeSecret(name, value) {
 			secrets = append(secrets, name)
 		} else {
 			plain = append(plain, name)

@@ -71,6 +71,9 @@ func (d *Describer) ReadFile(path, python string) error {
 	if err != nil {
 		return err
 	}
+	if IsRecipeFile(path) {
+		return d.readRecipeFile(filepath.Dir(path), text)
+	}
 	dir, name := filepath.Dir(path), strings.ToLower(filepath.Base(path))
 	pinned := minorRE.FindString(readOptional(filepath.Join(dir, ".python-version")))
 	d.recipe.Python, d.recipe.AnyPython = cmp.Or(pinned, python), pinned == ""

@@ -71,6 +71,17 @@ func listDistributions(site string) (list []*distribution) {
 	return list
 }
 
+// ListVersions returns the versions of an interpreter's packages from an index, by their names as a recipe spells them.
+func ListVersions(python Interpreter) map[string]string {
+	versions := map[string]string{}
+	for _, site := range slices.Backward(python.Sites) { // the first one wins
+		for _, d := range listDistributions(site) {
+			_, versions[d.name], _ = strings.Cut(d.requirement, "==")
+		}
+	}
+	return versions
+}
+
 // requirementOf returns distribution.requirement. The origin of a package of conda is the machine that built it.
 func requirementOf(name, version, directURL string, isFromConda bool) string {
 	var origin struct {

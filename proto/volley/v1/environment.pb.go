@@ -168,6 +168,62 @@ func (x *Environment) GetTools() []*EnvironmentFile {
 	return nil
 }
 
+// SourceRecord has what tasks use in place on the submitter's machine, as it was at
+// the submit, so that a result can be repeated later. No worker reads it.
+type SourceRecord struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Unset: the job runs no Python, or JobSpec.environment describes it.
+	Environment *Environment `protobuf:"bytes,1,opt,name=environment,proto3" json:"environment,omitempty"`
+	// The content of those small JobSpec.inputs that are `external`.
+	Files         []*EnvironmentFile `protobuf:"bytes,2,rep,name=files,proto3" json:"files,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SourceRecord) Reset() {
+	*x = SourceRecord{}
+	mi := &file_volley_v1_environment_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SourceRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SourceRecord) ProtoMessage() {}
+
+func (x *SourceRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_environment_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SourceRecord.ProtoReflect.Descriptor instead.
+func (*SourceRecord) Descriptor() ([]byte, []int) {
+	return file_volley_v1_environment_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *SourceRecord) GetEnvironment() *Environment {
+	if x != nil {
+		return x.Environment
+	}
+	return nil
+}
+
+func (x *SourceRecord) GetFiles() []*EnvironmentFile {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
 // InstalledEnvironment is the submitter's virtual or conda environment.
 type InstalledEnvironment struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -189,7 +245,7 @@ type InstalledEnvironment struct {
 
 func (x *InstalledEnvironment) Reset() {
 	*x = InstalledEnvironment{}
-	mi := &file_volley_v1_environment_proto_msgTypes[1]
+	mi := &file_volley_v1_environment_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -201,7 +257,7 @@ func (x *InstalledEnvironment) String() string {
 func (*InstalledEnvironment) ProtoMessage() {}
 
 func (x *InstalledEnvironment) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_environment_proto_msgTypes[1]
+	mi := &file_volley_v1_environment_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -214,7 +270,7 @@ func (x *InstalledEnvironment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstalledEnvironment.ProtoReflect.Descriptor instead.
 func (*InstalledEnvironment) Descriptor() ([]byte, []int) {
-	return file_volley_v1_environment_proto_rawDescGZIP(), []int{1}
+	return file_volley_v1_environment_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *InstalledEnvironment) GetDir() string {
@@ -286,7 +342,7 @@ type EnvironmentRecipe struct {
 
 func (x *EnvironmentRecipe) Reset() {
 	*x = EnvironmentRecipe{}
-	mi := &file_volley_v1_environment_proto_msgTypes[2]
+	mi := &file_volley_v1_environment_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -298,7 +354,7 @@ func (x *EnvironmentRecipe) String() string {
 func (*EnvironmentRecipe) ProtoMessage() {}
 
 func (x *EnvironmentRecipe) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_environment_proto_msgTypes[2]
+	mi := &file_volley_v1_environment_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -311,7 +367,7 @@ func (x *EnvironmentRecipe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnvironmentRecipe.ProtoReflect.Descriptor instead.
 func (*EnvironmentRecipe) Descriptor() ([]byte, []int) {
-	return file_volley_v1_environment_proto_rawDescGZIP(), []int{2}
+	return file_volley_v1_environment_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *EnvironmentRecipe) GetPython() string {
@@ -402,7 +458,7 @@ type PackageLists struct {
 
 func (x *PackageLists) Reset() {
 	*x = PackageLists{}
-	mi := &file_volley_v1_environment_proto_msgTypes[3]
+	mi := &file_volley_v1_environment_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -414,7 +470,7 @@ func (x *PackageLists) String() string {
 func (*PackageLists) ProtoMessage() {}
 
 func (x *PackageLists) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_environment_proto_msgTypes[3]
+	mi := &file_volley_v1_environment_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -427,7 +483,7 @@ func (x *PackageLists) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PackageLists.ProtoReflect.Descriptor instead.
 func (*PackageLists) Descriptor() ([]byte, []int) {
-	return file_volley_v1_environment_proto_rawDescGZIP(), []int{3}
+	return file_volley_v1_environment_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PackageLists) GetRequirements() []string {
@@ -480,7 +536,7 @@ type EnvironmentFile struct {
 
 func (x *EnvironmentFile) Reset() {
 	*x = EnvironmentFile{}
-	mi := &file_volley_v1_environment_proto_msgTypes[4]
+	mi := &file_volley_v1_environment_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -492,7 +548,7 @@ func (x *EnvironmentFile) String() string {
 func (*EnvironmentFile) ProtoMessage() {}
 
 func (x *EnvironmentFile) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_environment_proto_msgTypes[4]
+	mi := &file_volley_v1_environment_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -505,7 +561,7 @@ func (x *EnvironmentFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnvironmentFile.ProtoReflect.Descriptor instead.
 func (*EnvironmentFile) Descriptor() ([]byte, []int) {
-	return file_volley_v1_environment_proto_rawDescGZIP(), []int{4}
+	return file_volley_v1_environment_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *EnvironmentFile) GetPath() string {
@@ -555,7 +611,10 @@ const file_volley_v1_environment_proto_rawDesc = "" +
 	"\reditable_dirs\x18\n" +
 	" \x03(\tB\x04\x80\xd3\x18\tR\feditableDirs\x12:\n" +
 	"\asources\x18\v \x03(\v2\x1a.volley.v1.EnvironmentFileB\x04\x80\xd3\x18\tR\asources\x126\n" +
-	"\x05tools\x18\f \x03(\v2\x1a.volley.v1.EnvironmentFileB\x04\x80\xd3\x18\tR\x05tools\"\xd9\x01\n" +
+	"\x05tools\x18\f \x03(\v2\x1a.volley.v1.EnvironmentFileB\x04\x80\xd3\x18\tR\x05tools\"z\n" +
+	"\fSourceRecord\x128\n" +
+	"\venvironment\x18\x01 \x01(\v2\x16.volley.v1.EnvironmentR\venvironment\x120\n" +
+	"\x05files\x18\x02 \x03(\v2\x1a.volley.v1.EnvironmentFileR\x05files\"\xd9\x01\n" +
 	"\x14InstalledEnvironment\x12\x16\n" +
 	"\x03dir\x18\x01 \x01(\tB\x04\x80\xd3\x18\tR\x03dir\x12\x1a\n" +
 	"\x05input\x18\x02 \x01(\tB\x04\x80\xd3\x18\tR\x05input\x12\x1a\n" +
@@ -605,27 +664,30 @@ func file_volley_v1_environment_proto_rawDescGZIP() []byte {
 	return file_volley_v1_environment_proto_rawDescData
 }
 
-var file_volley_v1_environment_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_volley_v1_environment_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_volley_v1_environment_proto_goTypes = []any{
 	(*Environment)(nil),          // 0: volley.v1.Environment
-	(*InstalledEnvironment)(nil), // 1: volley.v1.InstalledEnvironment
-	(*EnvironmentRecipe)(nil),    // 2: volley.v1.EnvironmentRecipe
-	(*PackageLists)(nil),         // 3: volley.v1.PackageLists
-	(*EnvironmentFile)(nil),      // 4: volley.v1.EnvironmentFile
+	(*SourceRecord)(nil),         // 1: volley.v1.SourceRecord
+	(*InstalledEnvironment)(nil), // 2: volley.v1.InstalledEnvironment
+	(*EnvironmentRecipe)(nil),    // 3: volley.v1.EnvironmentRecipe
+	(*PackageLists)(nil),         // 4: volley.v1.PackageLists
+	(*EnvironmentFile)(nil),      // 5: volley.v1.EnvironmentFile
 }
 var file_volley_v1_environment_proto_depIdxs = []int32{
-	2, // 0: volley.v1.Environment.recipe:type_name -> volley.v1.EnvironmentRecipe
-	1, // 1: volley.v1.Environment.installed:type_name -> volley.v1.InstalledEnvironment
-	4, // 2: volley.v1.Environment.sources:type_name -> volley.v1.EnvironmentFile
-	4, // 3: volley.v1.Environment.tools:type_name -> volley.v1.EnvironmentFile
-	3, // 4: volley.v1.EnvironmentRecipe.packages:type_name -> volley.v1.PackageLists
-	3, // 5: volley.v1.EnvironmentRecipe.portable_packages:type_name -> volley.v1.PackageLists
-	4, // 6: volley.v1.EnvironmentRecipe.files:type_name -> volley.v1.EnvironmentFile
-	7, // [7:7] is the sub-list for method output_type
-	7, // [7:7] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	3, // 0: volley.v1.Environment.recipe:type_name -> volley.v1.EnvironmentRecipe
+	2, // 1: volley.v1.Environment.installed:type_name -> volley.v1.InstalledEnvironment
+	5, // 2: volley.v1.Environment.sources:type_name -> volley.v1.EnvironmentFile
+	5, // 3: volley.v1.Environment.tools:type_name -> volley.v1.EnvironmentFile
+	0, // 4: volley.v1.SourceRecord.environment:type_name -> volley.v1.Environment
+	5, // 5: volley.v1.SourceRecord.files:type_name -> volley.v1.EnvironmentFile
+	4, // 6: volley.v1.EnvironmentRecipe.packages:type_name -> volley.v1.PackageLists
+	4, // 7: volley.v1.EnvironmentRecipe.portable_packages:type_name -> volley.v1.PackageLists
+	5, // 8: volley.v1.EnvironmentRecipe.files:type_name -> volley.v1.EnvironmentFile
+	9, // [9:9] is the sub-list for method output_type
+	9, // [9:9] is the sub-list for method input_type
+	9, // [9:9] is the sub-list for extension type_name
+	9, // [9:9] is the sub-list for extension extendee
+	0, // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_environment_proto_init() }
@@ -640,7 +702,7 @@ func file_volley_v1_environment_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_environment_proto_rawDesc), len(file_volley_v1_environment_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

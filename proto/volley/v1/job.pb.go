@@ -832,6 +832,8 @@ type JobSpec struct {
 	Container *Container `protobuf:"bytes,34,opt,name=container,proto3" json:"container,omitempty"`
 	// Not with `container`. Unset: no node builds a Python environment.
 	Environment *Environment `protobuf:"bytes,730,opt,name=environment,proto3" json:"environment,omitempty"`
+	// Not part of the identity of a point. An older program may skip it.
+	SourceRecord *SourceRecord `protobuf:"bytes,1020,opt,name=source_record,json=sourceRecord,proto3" json:"source_record,omitempty"`
 	// The group whose share and quota the job uses, and whose members may read
 	// it. Empty in a submit: the submitter's first group, if there is one. Not
 	// part of the identity of a point.
@@ -1245,6 +1247,13 @@ func (x *JobSpec) GetContainer() *Container {
 func (x *JobSpec) GetEnvironment() *Environment {
 	if x != nil {
 		return x.Environment
+	}
+	return nil
+}
+
+func (x *JobSpec) GetSourceRecord() *SourceRecord {
+	if x != nil {
+		return x.SourceRecord
 	}
 	return nil
 }
@@ -5872,7 +5881,8 @@ type Job struct {
 	// The best task so far when the job has a metric. With Metric.over: the best
 	// task of the best complete ScoreGroup, with the mean of that group.
 	Best *Best `protobuf:"bytes,16,opt,name=best,proto3" json:"best,omitempty"`
-	// With Metric.per: as `best`, for each combination of values, at most 100.
+	// With Metric.per, in place of `best`: one for each combination of values, at most
+	// 100. Only in DescribeJobs of one job, without `brief`.
 	BestPerValue []*Best `protobuf:"bytes,1020,rep,name=best_per_value,json=bestPerValue,proto3" json:"best_per_value,omitempty"`
 	Metric       *Metric `protobuf:"bytes,17,opt,name=metric,proto3" json:"metric,omitempty"`
 	// Sum of the durations of recorded attempts, in milliseconds.
@@ -5931,7 +5941,8 @@ type Job struct {
 	// It stays until it is unpinned, see SpaceService.PinJob.
 	Pinned bool `protobuf:"varint,340,opt,name=pinned,proto3" json:"pinned,omitempty"`
 	// When the coordinator deletes it for its age, in Unix milliseconds. 0: it has
-	// not ended, or does not age by time.
+	// not ended, or does not age by time. It stays longer while an unfinished job
+	// depends on it. Not set with `brief`, in GetFlow, or in the runs of a schedule.
 	AgesAt int64 `protobuf:"varint,1021,opt,name=ages_at,json=agesAt,proto3" json:"ages_at,omitempty"`
 	// Its tasks have written parts, and PartService.ReleaseParts has not been
 	// called since: the table is not complete.
@@ -6970,7 +6981,7 @@ type Child struct {
 	Metric *float64 `protobuf:"fixed64,6,opt,name=metric,proto3,oneof" json:"metric,omitempty"`
 	// With Metric.over, in listings of tasks.
 	ScoreGroup *ScoreGroup `protobuf:"bytes,520,opt,name=score_group,json=scoreGroup,proto3" json:"score_group,omitempty"`
-	// With ListResultsRequest.with_score_step. Unset: the task has no history.
+	// With ListResultsRequest.with_score_step. Unset: no step has its score.
 	ScoreStep *ScoreStep `protobuf:"bytes,1020,opt,name=score_step,json=scoreStep,proto3" json:"score_step,omitempty"`
 	// Succeeded without running (see Counts.skipped); the id of the job that ran it.
 	ReusedFrom string `protobuf:"bytes,7,opt,name=reused_from,json=reusedFrom,proto3" json:"reused_from,omitempty"`
@@ -7623,7 +7634,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xd2\x16\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\x91\x17\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\vdescription\x18\xa2\a \x01(\tB\x04\x80\xd3\x18\tR\vdescription\x123\n" +
@@ -7688,7 +7699,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x10max_output_bytes\x18\x1c \x01(\x03B\x04\x80\xd3\x18\aR\x0emaxOutputBytes\x12\x1f\n" +
 	"\bbase_env\x18! \x03(\tB\x04\x80\xd3\x18\aR\abaseEnv\x128\n" +
 	"\tcontainer\x18\" \x01(\v2\x14.volley.v1.ContainerB\x04\x80\xd3\x18\aR\tcontainer\x12?\n" +
-	"\venvironment\x18\xda\x05 \x01(\v2\x16.volley.v1.EnvironmentB\x04\x80\xd3\x18\tR\venvironment\x12\x1a\n" +
+	"\venvironment\x18\xda\x05 \x01(\v2\x16.volley.v1.EnvironmentB\x04\x80\xd3\x18\tR\venvironment\x12=\n" +
+	"\rsource_record\x18\xfc\a \x01(\v2\x17.volley.v1.SourceRecordR\fsourceRecord\x12\x1a\n" +
 	"\x05group\x18# \x01(\tB\x04\x80\xd3\x18\aR\x05group\x12/\n" +
 	"\x06origin\x18% \x01(\v2\x11.volley.v1.OriginB\x04\x80\xd3\x18\aR\x06origin\x12(\n" +
 	"\x04tags\x18' \x03(\v2\x0e.volley.v1.TagB\x04\x80\xd3\x18\aR\x04tags\x12)\n" +
@@ -8463,27 +8475,28 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*LimitUse)(nil),          // 79: volley.v1.LimitUse
 	(*Container)(nil),         // 80: volley.v1.Container
 	(*Environment)(nil),       // 81: volley.v1.Environment
-	(*Tag)(nil),               // 82: volley.v1.Tag
-	(*Provenance)(nil),        // 83: volley.v1.Provenance
-	(*StopRule)(nil),          // 84: volley.v1.StopRule
-	(*Firing)(nil),            // 85: volley.v1.Firing
-	(*Notify)(nil),            // 86: volley.v1.Notify
-	(*NamedJob)(nil),          // 87: volley.v1.NamedJob
-	(*BusinessCalendar)(nil),  // 88: volley.v1.BusinessCalendar
-	(*Submitter)(nil),         // 89: volley.v1.Submitter
-	(*Grow)(nil),              // 90: volley.v1.Grow
-	(*NodeProbe)(nil),         // 91: volley.v1.NodeProbe
-	(Score)(0),                // 92: volley.v1.Score
-	(InputRole)(0),            // 93: volley.v1.InputRole
-	(*WorkSummary)(nil),       // 94: volley.v1.WorkSummary
-	(*StageTimes)(nil),        // 95: volley.v1.StageTimes
-	(*ImageWait)(nil),         // 96: volley.v1.ImageWait
-	(*Wait)(nil),              // 97: volley.v1.Wait
-	(*OutputFile)(nil),        // 98: volley.v1.OutputFile
-	(*ScoreGroup)(nil),        // 99: volley.v1.ScoreGroup
-	(*ScoreStep)(nil),         // 100: volley.v1.ScoreStep
-	(*EarlyStop)(nil),         // 101: volley.v1.EarlyStop
-	(*PartRows)(nil),          // 102: volley.v1.PartRows
+	(*SourceRecord)(nil),      // 82: volley.v1.SourceRecord
+	(*Tag)(nil),               // 83: volley.v1.Tag
+	(*Provenance)(nil),        // 84: volley.v1.Provenance
+	(*StopRule)(nil),          // 85: volley.v1.StopRule
+	(*Firing)(nil),            // 86: volley.v1.Firing
+	(*Notify)(nil),            // 87: volley.v1.Notify
+	(*NamedJob)(nil),          // 88: volley.v1.NamedJob
+	(*BusinessCalendar)(nil),  // 89: volley.v1.BusinessCalendar
+	(*Submitter)(nil),         // 90: volley.v1.Submitter
+	(*Grow)(nil),              // 91: volley.v1.Grow
+	(*NodeProbe)(nil),         // 92: volley.v1.NodeProbe
+	(Score)(0),                // 93: volley.v1.Score
+	(InputRole)(0),            // 94: volley.v1.InputRole
+	(*WorkSummary)(nil),       // 95: volley.v1.WorkSummary
+	(*StageTimes)(nil),        // 96: volley.v1.StageTimes
+	(*ImageWait)(nil),         // 97: volley.v1.ImageWait
+	(*Wait)(nil),              // 98: volley.v1.Wait
+	(*OutputFile)(nil),        // 99: volley.v1.OutputFile
+	(*ScoreGroup)(nil),        // 100: volley.v1.ScoreGroup
+	(*ScoreStep)(nil),         // 101: volley.v1.ScoreStep
+	(*EarlyStop)(nil),         // 102: volley.v1.EarlyStop
+	(*PartRows)(nil),          // 103: volley.v1.PartRows
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	26,  // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
@@ -8512,104 +8525,105 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	19,  // 23: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
 	80,  // 24: volley.v1.JobSpec.container:type_name -> volley.v1.Container
 	81,  // 25: volley.v1.JobSpec.environment:type_name -> volley.v1.Environment
-	15,  // 26: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
-	82,  // 27: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
-	16,  // 28: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
-	83,  // 29: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
-	84,  // 30: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
-	56,  // 31: volley.v1.JobSpec.bundles:type_name -> volley.v1.Bundle
-	12,  // 32: volley.v1.JobSpec.flow:type_name -> volley.v1.Flow
-	14,  // 33: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
-	70,  // 34: volley.v1.JobSpec.overrides:type_name -> volley.v1.Overrides
-	71,  // 35: volley.v1.JobSpec.run_link:type_name -> volley.v1.RunLink
-	85,  // 36: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
-	86,  // 37: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
-	87,  // 38: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
-	13,  // 39: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
-	88,  // 40: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
-	89,  // 41: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
-	11,  // 42: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
-	27,  // 43: volley.v1.Origin.parameters:type_name -> volley.v1.Label
-	27,  // 44: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
-	17,  // 45: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
-	21,  // 46: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
-	27,  // 47: volley.v1.Placement.labels:type_name -> volley.v1.Label
-	1,   // 48: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
-	2,   // 49: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
-	25,  // 50: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
-	29,  // 51: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
-	26,  // 52: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	43,  // 53: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
-	29,  // 54: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
-	38,  // 55: volley.v1.Space.map:type_name -> volley.v1.Map
-	3,   // 56: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
-	34,  // 57: volley.v1.Sweep.params:type_name -> volley.v1.Param
-	32,  // 58: volley.v1.Sweep.table:type_name -> volley.v1.Table
-	31,  // 59: volley.v1.Sweep.wandb:type_name -> volley.v1.WandbAgent
-	32,  // 60: volley.v1.Sweep.start_points:type_name -> volley.v1.Table
-	30,  // 61: volley.v1.Sweep.config_files:type_name -> volley.v1.ConfigFile
-	33,  // 62: volley.v1.Table.cells:type_name -> volley.v1.Value
-	35,  // 63: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	36,  // 64: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	37,  // 65: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	33,  // 66: volley.v1.Choices.values:type_name -> volley.v1.Value
-	4,   // 67: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
-	4,   // 68: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
-	5,   // 69: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	42,  // 70: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	39,  // 71: volley.v1.Map.data:type_name -> volley.v1.DataSet
-	6,   // 72: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	90,  // 73: volley.v1.Map.grow:type_name -> volley.v1.Grow
-	40,  // 74: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	40,  // 75: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	41,  // 76: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	56,  // 77: volley.v1.DataSet.bundle:type_name -> volley.v1.Bundle
-	44,  // 78: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	48,  // 79: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,   // 80: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,   // 81: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	51,  // 82: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
-	91,  // 83: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
-	5,   // 84: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
-	52,  // 85: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
-	27,  // 86: volley.v1.LateValues.values:type_name -> volley.v1.Label
-	9,   // 87: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	92,  // 88: volley.v1.Metric.score:type_name -> volley.v1.Score
-	93,  // 89: volley.v1.Input.role:type_name -> volley.v1.InputRole
-	54,  // 90: volley.v1.InputNode.inputs:type_name -> volley.v1.Input
-	72,  // 91: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
-	73,  // 92: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
-	0,   // 93: volley.v1.Job.state:type_name -> volley.v1.JobState
-	59,  // 94: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	94,  // 95: volley.v1.Job.summary:type_name -> volley.v1.WorkSummary
-	27,  // 96: volley.v1.Job.labels:type_name -> volley.v1.Label
-	64,  // 97: volley.v1.Job.best:type_name -> volley.v1.Best
-	64,  // 98: volley.v1.Job.best_per_value:type_name -> volley.v1.Best
-	53,  // 99: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	95,  // 100: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
-	63,  // 101: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	62,  // 102: volley.v1.Job.cost:type_name -> volley.v1.Money
-	61,  // 103: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	96,  // 104: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	82,  // 105: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	97,  // 106: volley.v1.Job.waits:type_name -> volley.v1.Wait
-	66,  // 107: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,   // 108: volley.v1.Child.state:type_name -> volley.v1.JobState
-	65,  // 109: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	98,  // 110: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	99,  // 111: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
-	100, // 112: volley.v1.Child.score_step:type_name -> volley.v1.ScoreStep
-	69,  // 113: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	68,  // 114: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	101, // 115: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	102, // 116: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
-	10,  // 117: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	85,  // 118: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
-	119, // [119:119] is the sub-list for method output_type
-	119, // [119:119] is the sub-list for method input_type
-	119, // [119:119] is the sub-list for extension type_name
-	119, // [119:119] is the sub-list for extension extendee
-	0,   // [0:119] is the sub-list for field type_name
+	82,  // 26: volley.v1.JobSpec.source_record:type_name -> volley.v1.SourceRecord
+	15,  // 27: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
+	83,  // 28: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
+	16,  // 29: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
+	84,  // 30: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
+	85,  // 31: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
+	56,  // 32: volley.v1.JobSpec.bundles:type_name -> volley.v1.Bundle
+	12,  // 33: volley.v1.JobSpec.flow:type_name -> volley.v1.Flow
+	14,  // 34: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
+	70,  // 35: volley.v1.JobSpec.overrides:type_name -> volley.v1.Overrides
+	71,  // 36: volley.v1.JobSpec.run_link:type_name -> volley.v1.RunLink
+	86,  // 37: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
+	87,  // 38: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
+	88,  // 39: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
+	13,  // 40: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
+	89,  // 41: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
+	90,  // 42: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
+	11,  // 43: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
+	27,  // 44: volley.v1.Origin.parameters:type_name -> volley.v1.Label
+	27,  // 45: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
+	17,  // 46: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
+	21,  // 47: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
+	27,  // 48: volley.v1.Placement.labels:type_name -> volley.v1.Label
+	1,   // 49: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
+	2,   // 50: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
+	25,  // 51: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
+	29,  // 52: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
+	26,  // 53: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
+	43,  // 54: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	29,  // 55: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
+	38,  // 56: volley.v1.Space.map:type_name -> volley.v1.Map
+	3,   // 57: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
+	34,  // 58: volley.v1.Sweep.params:type_name -> volley.v1.Param
+	32,  // 59: volley.v1.Sweep.table:type_name -> volley.v1.Table
+	31,  // 60: volley.v1.Sweep.wandb:type_name -> volley.v1.WandbAgent
+	32,  // 61: volley.v1.Sweep.start_points:type_name -> volley.v1.Table
+	30,  // 62: volley.v1.Sweep.config_files:type_name -> volley.v1.ConfigFile
+	33,  // 63: volley.v1.Table.cells:type_name -> volley.v1.Value
+	35,  // 64: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	36,  // 65: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	37,  // 66: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	33,  // 67: volley.v1.Choices.values:type_name -> volley.v1.Value
+	4,   // 68: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
+	4,   // 69: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
+	5,   // 70: volley.v1.Map.format:type_name -> volley.v1.MapFormat
+	42,  // 71: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	39,  // 72: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,   // 73: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	91,  // 74: volley.v1.Map.grow:type_name -> volley.v1.Grow
+	40,  // 75: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	40,  // 76: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	41,  // 77: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	56,  // 78: volley.v1.DataSet.bundle:type_name -> volley.v1.Bundle
+	44,  // 79: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	48,  // 80: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,   // 81: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,   // 82: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	51,  // 83: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
+	92,  // 84: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
+	5,   // 85: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
+	52,  // 86: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
+	27,  // 87: volley.v1.LateValues.values:type_name -> volley.v1.Label
+	9,   // 88: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	93,  // 89: volley.v1.Metric.score:type_name -> volley.v1.Score
+	94,  // 90: volley.v1.Input.role:type_name -> volley.v1.InputRole
+	54,  // 91: volley.v1.InputNode.inputs:type_name -> volley.v1.Input
+	72,  // 92: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
+	73,  // 93: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
+	0,   // 94: volley.v1.Job.state:type_name -> volley.v1.JobState
+	59,  // 95: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	95,  // 96: volley.v1.Job.summary:type_name -> volley.v1.WorkSummary
+	27,  // 97: volley.v1.Job.labels:type_name -> volley.v1.Label
+	64,  // 98: volley.v1.Job.best:type_name -> volley.v1.Best
+	64,  // 99: volley.v1.Job.best_per_value:type_name -> volley.v1.Best
+	53,  // 100: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	96,  // 101: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
+	63,  // 102: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	62,  // 103: volley.v1.Job.cost:type_name -> volley.v1.Money
+	61,  // 104: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	97,  // 105: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	83,  // 106: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	98,  // 107: volley.v1.Job.waits:type_name -> volley.v1.Wait
+	66,  // 108: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,   // 109: volley.v1.Child.state:type_name -> volley.v1.JobState
+	65,  // 110: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	99,  // 111: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	100, // 112: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
+	101, // 113: volley.v1.Child.score_step:type_name -> volley.v1.ScoreStep
+	69,  // 114: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	68,  // 115: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	102, // 116: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	103, // 117: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
+	10,  // 118: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	86,  // 119: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
+	120, // [120:120] is the sub-list for method output_type
+	120, // [120:120] is the sub-list for method input_type
+	120, // [120:120] is the sub-list for extension type_name
+	120, // [120:120] is the sub-list for extension extendee
+	0,   // [0:120] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }

@@ -371,7 +371,7 @@ func (*PutOutputsResponse) Descriptor() ([]byte, []int) {
 type ReadOutputRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	// Of one of the job's outputs.
+	// Of one of the job's outputs, or of those that it has taken from other jobs.
 	Digest []byte `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
 	// The first byte to send.
 	Offset        int64 `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`

@@ -5576,6 +5576,7 @@ type SnapshotJob struct {
 	// Bit flags for the parts that `spec` lacks, since they equal those of the
 	// earlier job `like_job`. 1: base_env. 2: environment. 4: Provenance.watched.
 	// 8: ReadTracking.packages. 16: ReadTracking.states. 32: ReadTracking.inherited.
+	// 64: source_record.
 	RepeatedParts  uint32 `protobuf:"varint,1012,opt,name=repeated_parts,json=repeatedParts,proto3" json:"repeated_parts,omitempty"`
 	LikeJob        uint64 `protobuf:"varint,1013,opt,name=like_job,json=likeJob,proto3" json:"like_job,omitempty"`
 	Size           uint64 `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`
