@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/cmd/internal/progress"
+	"github.com/volley-batch/volley/cmd/internal/source"
 	"github.com/volley-batch/volley/internal/data/export"
 	"github.com/volley-batch/volley/internal/data/partrows"
 	"github.com/volley-batch/volley/internal/job/query"
@@ -26,8 +27,9 @@ func newCompareCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "compare JOB JOB",
 		Short: "Show how two jobs and their results differ",
-		Long: `Show how two jobs differ in command, environment, image and files, and then the rows
-whose results differ: each value in both jobs, and for a number the second minus the first.
+		Long: `Show how two jobs differ in command, variables, image, packages and files, then the diff of
+their code, and then the rows whose results differ: each value in both jobs, and for a number
+the second minus the first.
 
 Rows are paired by the parameters that both jobs have, and without any by index;
 records by the first fields that tell them apart.
@@ -68,9 +70,14 @@ func runCompare(ctx context.Context, a *app, s *session, names []string, format 
 	if format == export.Table {
 		notes = a.out
 	}
-	if err := printJobDifferences(a, notes, first, second); err != nil {
+	differences, err := source.Compare(ctx, s.Client, [2]*volleyv1.JobSpec{first.GetSpec(), second.GetSpec()}, ids, maxDifferences)
+	if err != nil {
 		return err
 	}
+	if err := printJobDifferences(a, notes, first, second, differences); err != nil {
+		return err
+	}
+	printDiffs(notes, differences)
 	c, err := query.Compare(firstRows, secondRows, first.Job.GetRecords() != nil && second.Job.GetRecords() != nil && len(o.by) == 0)
 	if err != nil {
 		return err
@@ -109,24 +116,55 @@ func loadForComparison(ctx context.Context, a *app, s *session, name string, o q
 	return d, t, nil
 }
 
-// printJobDifferences prints how far each job is, and the first of their settings that differ.
-func printJobDifferences(a *app, w io.Writer, first, second *volleyv1.JobDetail) error {
-	const maxLines = 30
+// maxDifferences bounds the settings, the packages and the files that are listed, each by themselves.
+const maxDifferences = 30
+
+// printJobDifferences prints how far each job is, and the first of their settings, packages and files that differ.
+func printJobDifferences(a *app, w io.Writer, first, second *volleyv1.JobDetail, ofSource []source.Difference) error {
 	t := render.Table{Header: []string{"JOB", first.Job.Id, second.Job.Id}, Style: a.style(w)}
 	t.Add("name", first.Job.Name, second.Job.Name)
 	t.Add("progress", progress.Succeeded(first.Job), progress.Succeeded(second.Job))
-	before, after := comparedSettings(first), comparedSettings(second)
-	differing := maps.Clone(before)
-	maps.Copy(differing, after)
-	maps.DeleteFunc(differing, func(name, _ string) bool { return before[name] == after[name] })
-	for i, name := range slices.Sorted(maps.Keys(differing)) {
-		if i == maxLines {
-			t.Add(fmt.Sprintf("and %d more", len(differing)-i))
-			break
+	addFirst := func(differences []source.Difference) {
+		for _, d := range differences[:min(len(differences), maxDifferences)] {
+			t.Add(render.Clean(d.Name), excerptOfDifference(d.Values[0], d.Values[1]), excerptOfDifference(d.Values[1], d.Values[0]))
 		}
-		t.Add(name, excerptOfDifference(before[name], after[name]), excerptOfDifference(after[name], before[name]))
+		if len(differences) > maxDifferences {
+			t.Add(fmt.Sprintf("and %d more", len(differences)-maxDifferences))
+		}
 	}
+	addFirst(compareSettings(comparedSettings(first), comparedSettings(second)))
+	addFirst(slices.DeleteFunc(slices.Clone(ofSource), func(d source.Difference) bool { return d.IsFile }))
+	addFirst(slices.DeleteFunc(slices.Clone(ofSource), func(d source.Difference) bool { return !d.IsFile }))
 	return t.Write(w)
+}
+
+func compareSettings(before, after map[string]string) (differences []source.Difference) {
+	all := maps.Clone(before)
+	maps.Copy(all, after)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if before[name] != after[name] {
+			differences = append(differences, source.Difference{Name: name, Values: [2]string{before[name], after[name]}})
+		}
+	}
+	return differences
+}
+
+// printDiffs prints the beginning of each diff, so that a changed table of data does not bury the code.
+func printDiffs(w io.Writer, differences []source.Difference) {
+	const maxLines, maxWidth = 200, 300
+	for _, d := range differences {
+		if d.Diff == "" {
+			continue
+		}
+		fmt.Fprintln(w)
+		lines := strings.Split(strings.TrimSuffix(d.Diff, "\n"), "\n")
+		for _, line := range lines[:min(len(lines), maxLines)] {
+			fmt.Fprintln(w, render.Truncate(render.Clean(strings.ReplaceAll(line, "\t", "    ")), maxWidth))
+		}
+		if len(lines) > maxLines {
+			fmt.Fprintf(w, "… and %s; `volley get JOB:INDEX --source` writes the whole files\n", render.Plural(len(lines)-maxLines, "more line"))
+		}
+	}
 }
 
 // excerptOfDifference shortens a long text around the first character in which it differs from the other.
@@ -142,7 +180,7 @@ func excerptOfDifference(text, other string) string {
 	return render.Truncate(render.Clean(cmp.Or(text, "-")), width)
 }
 
-// comparedSettings returns what a job's results are computed from, by name, and its best value.
+// comparedSettings returns what a job's results are computed from beside files and packages, by name, and its best value.
 func comparedSettings(d *volleyv1.JobDetail) map[string]string {
 	spec := d.GetSpec()
 	settings := map[string]string{
@@ -158,14 +196,6 @@ func comparedSettings(d *volleyv1.JobDetail) map[string]string {
 	}
 	for _, v := range spec.GetEnv() {
 		settings["env "+v.GetName()] = v.GetValue()
-	}
-	for _, watched := range spec.GetProvenance().GetWatched() {
-		if !watched.GetMayWrite() && !slices.Contains(spec.GetProvenance().GetOutputs(), watched.GetPath()) {
-			settings["file "+watched.GetPath()] = fmt.Sprintf("%.4x", watched.GetDigest())
-		}
-	}
-	for _, input := range spec.GetInputs() {
-		settings["file "+input.GetPath()] = fmt.Sprintf("%.4x", cmp.Or(string(input.GetIdentity()), string(input.GetDigest())))
 	}
 	return settings
 }

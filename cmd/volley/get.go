@@ -28,6 +28,7 @@ type getOptions struct {
 	best                uint64
 	to, where           string
 	list, restore, left bool
+	source              bool
 }
 
 func (o getOptions) restoresTable(spec *volleyv1.JobSpec) bool {
@@ -50,8 +51,13 @@ A file with other content is replaced only with --to or --restore.
 
 If no output matches, as after a failure, it fetches the files that the tasks have
 left in their directories. Those come from their nodes, if need be with your ssh.
-For a job that names outputs, the exit status is then 4, unless you pass --left.`,
-		Example:           "  volley get train --best 1 model.pt\n  volley get train:3 'plots/*' --to figures\n  volley get masks --restore",
+For a job that names outputs, the exit status is then 4, unless you pass --left.
+
+--source writes what one result was computed from, into a new folder: the files
+that the task had, its packages, and a job file for its point. "volley run" in that
+folder repeats it, on any machine. Large data is listed with its checksum, and
+secrets are only named.`,
+		Example:           "  volley get train --best 1 model.pt\n  volley get train:3 'plots/*' --to figures\n  volley get masks --restore\n  volley get train:3 --source --to winner",
 		Args:              cobra.MinimumNArgs(1),
 		ValidArgsFunction: completeTask(a, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -61,7 +67,11 @@ For a job that names outputs, the exit status is then 4, unless you pass --left.
 			if err := destination.Check(o.to); err != nil {
 				return usagef("--to: %w", err)
 			}
-			return a.withSession(cmd.Context(), func(s *session) error { return runGet(cmd.Context(), a, s, args, o) })
+			get := runGet
+			if o.source {
+				get = runGetSource
+			}
+			return a.withSession(cmd.Context(), func(s *session) error { return get(cmd.Context(), a, s, args, o) })
 		},
 	}
 	a.outputFlag(c, "table", "table, wide, json, yaml or name")
@@ -72,6 +82,10 @@ For a job that names outputs, the exit status is then 4, unless you pass --left.
 	f.BoolVar(&o.list, "list", false, "list the files instead of fetching them")
 	f.BoolVar(&o.restore, "restore", false, "write what is missing or differs at the job's own outputs.to, and the table that its tasks wrote")
 	f.BoolVar(&o.left, "left", false, "fetch the files that tasks have left in their directories, instead of outputs")
+	f.BoolVar(&o.source, "source", false, "write the files, packages and job file that repeat a result, instead of outputs")
+	for _, other := range []string{"where", "list", "restore", "left", "output"} {
+		c.MarkFlagsMutuallyExclusive("source", other)
+	}
 	c.MarkFlagsMutuallyExclusive("to", "restore")
 	c.MarkFlagsMutuallyExclusive("left", "restore")
 	return c

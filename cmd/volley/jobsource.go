@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/cmd/internal/launch"
+	"github.com/volley-batch/volley/cmd/internal/source"
 )
 
 // sourceHelp describes the arguments that jobSource takes.
@@ -17,7 +18,8 @@ const sourceHelp = `FILE is a job file, or - to read one from standard input. CO
 typed, without a job file: in this directory or, with a coordinator elsewhere, in a
 directory of its own with the files that it names. Placeholders such as {index} are
 replaced only if --set makes it an array, a sweep or a map. The job is named after the
-program; --set name=NAME changes that.
+program; --set name=NAME changes that. In a folder that "volley get --source" has written,
+no argument is needed.
 
 --definition takes the job and its files from "volley definition register" instead; a
 COMMAND replaces its command.`
@@ -75,12 +77,20 @@ func (j *jobSource) parseArgs(cmd *cobra.Command, args []string) error {
 		return usagef("%s: give either a job file or a command after `--`, not both", args[0])
 	case len(args) > 1:
 		return usagef("%d arguments, want one job file; to run a command, write `%s -- %s …`", len(args), path, args[0])
+	case len(args) == 0 && dash < 0 && findExportedJobFile() != "":
+		j.File = findExportedJobFile()
 	case len(args) == 0:
 		return errors.New("no arguments") // replaced by the usage message
 	default:
 		j.File = args[0]
 	}
 	return nil
+}
+
+// findExportedJobFile returns the job file that `volley get --source` has written for this folder; empty: none.
+func findExportedJobFile() string {
+	path, _ := filepath.EvalSymlinks(source.JobFile) // it is a link if tasks start in a subfolder
+	return path
 }
 
 // isJobFile reports whether a path names a job file rather than a program.

@@ -32,6 +32,7 @@ func TestDocuments(t *testing.T) {
 		{"docs/jobfile.md", 4, 6},
 		{"docs/maps.md", 4, 8},
 		{"docs/results.md", 1, 4},
+		{"docs/records.md", 2, 4},
 		{"docs/outputs.md", 2, 7},
 		{"docs/pipelines.md", 2, 3},
 		{"docs/notifications.md", 2, 4},

@@ -4,6 +4,7 @@ package dataset
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -201,6 +202,12 @@ func (s *Set) RecordsName() string {
 		return "records.csv" // also with tabs: scripts know this name
 	}
 	return "records.jsonl"
+}
+
+// RecordsDialect is that of a file which Reader.WriteRecords writes, if RecordsName is that of a CSV file.
+func (s *Set) RecordsDialect() (delimiter rune, hasHeader bool) {
+	first := &s.index.dialects[0]
+	return rune(cmp.Or(first.Delimiter(), ',')), first.Header() != nil
 }
 
 // File is a record of a map over files.

@@ -18,10 +18,15 @@ def is_path_in(folder: str, value: object) -> bool:
     return type(value) in (str, PosixPath) and f"{value}/".startswith(folder + "/")
 
 
+def is_exported() -> bool:
+    """Tell whether the job comes from `volley get --source`. The script's folder may then have other files than the job had."""
+    return "FUNCTION_IS_EXPORTED" in os.environ
+
+
 def find_project(folder: str) -> str:
     """Return where a task has the files of the script's folder."""
     # The worker observes os.path.exists.
-    return folder if posix.access(folder, os.F_OK) else os.environ.get("VOLLEY_WORKDIR", folder)
+    return folder if posix.access(folder, os.F_OK) and not is_exported() else os.environ.get("VOLLEY_WORKDIR", folder)
 
 
 def to_path_id(folder: str, value: Any) -> PathId | None:

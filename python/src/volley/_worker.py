@@ -31,6 +31,7 @@ from ._pickling import (
     to_pickled_row,
     to_plain_json,
 )
+from ._project_paths import is_exported
 from ._task import Channel, Stopped, to_json
 
 # EX_CONFIG. The command that follows the job then terminates it, with the task's last line as the reason.
@@ -58,7 +59,7 @@ def main(path: str) -> None:
         is_forked = preload_and_fork(preload_list)
     with _exit_unless_loaded():
         entry, function, classes, workdir = TaskUnpickler(Path(path).read_bytes()).load()
-        os.chdir(workdir or ".")
+        os.chdir(workdir if workdir and not is_exported() else ".")
         if is_callable_class(function):
             function = function()
     try:

@@ -1,0 +1,367 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package source
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/job/configfile"
+	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/job/pyenv"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+const (
+	// JobFile is the job file of an export, which `volley run` takes without an argument.
+	JobFile = "volley-job.yaml"
+	// OwnDir, beside it, has the packages and what else is no file of the project.
+	OwnDir = "volley-source"
+)
+
+// packageNameRE matches the name of a package in a pyproject.toml, setup.cfg or setup.py.
+var packageNameRE = lazyregexp.New(`\bname *= *["']?([\w.-]+)`)
+
+// Exported says what Export has written.
+type Exported struct {
+	// Files counts those of the project, and Packages the requirements.
+	Files, Packages int
+	// StartDir is where tasks start, relative to the folder.
+	StartDir string
+	Data     []Data
+	Secrets  []string
+	Warnings []string
+}
+
+// exporter plans the export of one task.
+type exporter struct {
+	Exported
+	task    *Task
+	store   Store
+	files   *jobFiles
+	entries []entry
+	// inputNames are those of the entries that tasks get a copy of.
+	inputNames []string
+}
+
+// Export writes what a task ran with into dir, which must be empty or not exist. The job file comes last, and after an
+// error dir is empty again.
+func Export(ctx context.Context, store Store, t *Task, dir string) (*Exported, error) {
+	if found, err := os.ReadDir(dir); len(found) > 0 {
+		return nil, refusef("%s is not empty, and its files could change the result: name a new folder with --to", render.Clean(dir))
+	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	e := &exporter{task: t, store: store, files: newJobFiles(t.Spec)}
+	e.Warnings = slices.Clone(t.Warnings)
+	if err := e.planEntries(ctx); err != nil {
+		return nil, err
+	}
+	if err := writeFolder(ctx, store, dir, e.StartDir, e.entries); err != nil {
+		return nil, err
+	}
+	return &e.Exported, nil
+}
+
+func (e *exporter) warnf(format string, args ...any) {
+	e.Warnings = append(e.Warnings, fmt.Sprintf(format, args...))
+}
+
+func (e *exporter) planEntries(ctx context.Context) error {
+	spec := e.task.Spec
+	if spec.GetAws() != nil || spec.GetDeferred() != nil {
+		return refusef("job %s has no source to take out: it has not started, or it came through the AWS Batch endpoint", e.task.Job.GetId())
+	}
+	w, err := newJobFileWriter(e.task)
+	if err != nil {
+		return err
+	}
+	e.Data = listData(e.files, e.task.Index)
+	e.addInputs(ctx)
+	e.addOutputsOfOtherJobs()
+	if err := e.setConfigValues(ctx, w.point); err != nil {
+		return err
+	}
+	env, warnings := chooseEnvironment(e.task, e.listOwnPackages(ctx))
+	e.Warnings = append(e.Warnings, warnings...)
+	w.hasEnvironment = env != nil
+	w.replacePaths(env, e.findTopDir(), e.files.startDir)
+
+	w.root.setText("name", exportName(e.task))
+	w.addProgram()
+	w.addImage()
+	if env != nil {
+		w.root.setText("environment", path.Join(OwnDir, pyenv.RecipeFile))
+		if err := e.addEnvironment(ctx, env); err != nil {
+			return err
+		}
+	}
+	w.addMultiNode()
+	w.addVariables()
+	if err := w.addPoint(); err != nil {
+		return err
+	}
+	record, err := addRecord(ctx, w, e.store)
+	if err != nil {
+		return err
+	}
+	if err := e.addFileOfRecord(ctx, record); err != nil {
+		return err
+	}
+	if err := e.findChecksums(ctx); err != nil {
+		return err
+	}
+	w.addMetric()
+	w.addCheckpoint()
+	w.root.set("resources", resourcesNode(spec.GetResources()))
+	w.addFiles(e.inputNames, e.Data)
+	e.Secrets = w.secrets
+	e.Warnings = append(e.Warnings, w.warnings...)
+	e.warnOfResult()
+	return e.addJobFile(w)
+}
+
+// exportName differs from the job's, so that a run inside the project neither reuses the result nor hides the job.
+func exportName(t *Task) string {
+	const maxRunes = 40
+	name := []rune(t.Job.GetName())
+	return string(name[:min(len(name), maxRunes)]) + "-" + strings.ReplaceAll(t.Name, ":", "-")
+}
+
+func (e *exporter) addInputs(ctx context.Context) {
+	var credentials, lost []string
+	for _, in := range e.files.inputs {
+		switch e.files.kindOf(in) {
+		case copiedInput:
+			file := entry{name: in.name, mode: fs.FileMode(in.GetMode()), link: in.GetLink(), isFolder: in.GetDirectory(), modifiedMs: in.GetModifiedMs(), content: e.files.contentOf(in)}
+			if file.isLost(ctx, e.store) {
+				lost = append(lost, in.name)
+				e.Data = append(e.Data, Data{Name: in.name, Original: in.GetExternal(), Checksum: hex.EncodeToString(in.GetDigest())})
+			} else if in.name != JobFile && !isBelow(OwnDir, in.name) { // those of an earlier export
+				e.addProjectEntry(file)
+			}
+		case credentialInput:
+			credentials = append(credentials, in.name)
+		case repositoryInput:
+			e.warnf("the task had the project's .git, which is not written")
+		case packageInput:
+			if path.Base(in.name) == "node_modules" {
+				e.warnf("%s is not written: install it from the project's lock file", in.name)
+			}
+		case dataInput:
+		}
+	}
+	if len(credentials) > 0 {
+		e.warnf("not written, since they are named like credentials: %s", render.FirstNames(credentials))
+	}
+	if len(lost) > 0 {
+		e.warnf("not written, since the job has used them in place and they have changed or are gone: %s", render.FirstNames(lost))
+	}
+	if e.task.Spec.GetWorkdir() != "" {
+		e.warnf("the job ran in %s itself, so it may have read files that nothing names, and that are not written", e.task.Spec.GetWorkdir())
+	}
+}
+
+func (e *exporter) addProjectEntry(file entry) {
+	e.entries = append(e.entries, file)
+	e.inputNames = append(e.inputNames, file.name)
+	if !file.isFolder {
+		e.Files++
+	}
+}
+
+// addOutputsOfOtherJobs comes after addInputs: such a file replaces one of the project.
+func (e *exporter) addOutputsOfOtherJobs() {
+	inputs := e.task.Spec.GetJobInputs()
+	files := inputs.GetCommon()
+	if e.task.Index < uint64(len(inputs.GetTasks())) {
+		files = slices.Concat(files, inputs.GetTasks()[e.task.Index].GetFiles())
+	}
+	names := map[string]bool{}
+	for _, f := range files {
+		names[f.GetName()] = true
+	}
+	e.entries = slices.DeleteFunc(e.entries, func(other entry) bool { return names[other.name] })
+	for _, f := range files {
+		e.addProjectEntry(entry{name: f.GetName(), mode: fs.FileMode(f.GetMode()), content: content{digest: f.GetDigest(), outputOf: e.task.Job.GetId()}})
+	}
+}
+
+// setConfigValues gives the files of sweep.config the content that the task saw, so that the program also runs by hand.
+func (e *exporter) setConfigValues(ctx context.Context, point sharding.Point) error {
+	for _, config := range e.task.Spec.GetSpace().GetSweep().GetConfigFiles() {
+		i := slices.IndexFunc(e.entries, func(file entry) bool { return file.name == config.GetPath() })
+		if i < 0 {
+			continue // addInputs has warned
+		}
+		original, err := e.entries[i].content.readAll(ctx, e.store)
+		if err != nil {
+			return fmt.Errorf("read %s: %w", config.GetPath(), err)
+		}
+		file, err := configfile.Parse(config.GetPath(), original)
+		if err == nil {
+			e.entries[i].text, err = file.Set(configfile.SettingsOf(config, point))
+		}
+		if err != nil {
+			return fmt.Errorf("set the values in %s: %w", config.GetPath(), err)
+		}
+	}
+	return nil
+}
+
+// findTopDir sets StartDir, and returns the submitter's folder that the export stands for.
+func (e *exporter) findTopDir() string {
+	names := slices.Clone(e.inputNames)
+	for _, d := range e.Data {
+		names = append(names, d.Name)
+	}
+	levels := 0
+	for _, name := range names {
+		levels = max(levels, (len(name)-len(trimParents(name)))/len("../"))
+	}
+	top := filepath.Join(e.files.startDir, strings.Repeat("../", levels))
+	e.StartDir = cmp.Or(relativePath(top, e.files.startDir), ".")
+	return top
+}
+
+func trimParents(name string) string {
+	for strings.HasPrefix(name, "../") {
+		name = name[len("../"):]
+	}
+	return name
+}
+
+// listOwnPackages returns the names of the packages that the project's top files declare.
+func (e *exporter) listOwnPackages(ctx context.Context) (names []string) {
+	for _, file := range e.entries {
+		if !slices.Contains([]string{"pyproject.toml", "setup.cfg", "setup.py"}, file.name) {
+			continue
+		}
+		text, _ := file.content.readAll(ctx, e.store) // writing it reports the error
+		if m := packageNameRE.FindStringSubmatch(string(text)); m != nil {
+			names = append(names, normalizeName(m[1]))
+		}
+	}
+	return names
+}
+
+func (e *exporter) addEnvironment(ctx context.Context, env *volleyv1.Environment) error {
+	if !filepath.IsLocal(path.Join(e.StartDir, env.GetInstalled().GetInput())) { // tasks have no place for a link to it
+		env.Installed = nil
+	}
+	recipe, requirements, err := pyenv.EncodeRecipe(env)
+	if err != nil {
+		return err
+	}
+	e.Packages = len(env.GetRecipe().GetPackages().GetRequirements()) + len(env.GetRecipe().GetPackages().GetConda())
+	e.addText(path.Join(OwnDir, pyenv.RecipeFile), recipe)
+	e.addText(path.Join(OwnDir, pyenv.RequirementsFile), requirements)
+	if len(requirements) > 0 {
+		e.addPip(ctx)
+	}
+	for dir, files := range map[string][]*volleyv1.EnvironmentFile{pyenv.RecipeFilesDir: env.GetRecipe().GetFiles(), pyenv.SourcesDir: env.GetSources()} {
+		for _, f := range files {
+			file := entry{name: path.Join(OwnDir, dir, f.GetPath()), content: content{digest: f.GetDigest(), isStored: true}}
+			if f.GetExecutable() {
+				file.mode = 0o755
+			}
+			e.entries = append(e.entries, file)
+		}
+	}
+	return nil
+}
+
+// addPip adds the wheel of this machine's pip, if there is one. Debian's Python comes without.
+func (e *exporter) addPip(ctx context.Context) {
+	python, _ := pyenv.Probe(ctx, pyenv.FindProgram(os.Getenv("PATH"), "python3"), "/", nil, "") // most machines have their own pip
+	if !strings.HasSuffix(python.Pip, ".whl") {
+		return
+	}
+	if wheel, err := os.ReadFile(python.Pip); err == nil {
+		e.addText(path.Join(OwnDir, pyenv.PipFile), wheel)
+	}
+}
+
+func (e *exporter) addText(name string, text []byte) {
+	e.entries = append(e.entries, entry{name: name, text: append([]byte{}, text...)})
+}
+
+// addFileOfRecord copies or lists the file that is the record of a map. The reader has found it unchanged.
+func (e *exporter) addFileOfRecord(ctx context.Context, file dataset.File) error {
+	name := relativePath(e.files.startDir, file.Path)
+	if file.Path == "" || slices.Contains(e.inputNames, name) {
+		return nil
+	}
+	sum, err := jobfile.Checksum(ctx, file.Path)
+	switch {
+	case err != nil:
+		return fmt.Errorf("read the record: %w", err)
+	case !filepath.IsLocal(name):
+		e.Data = append(e.Data, Data{Name: file.Path, Original: file.Path, Checksum: sum})
+	case file.Size > maxCopiedBytes:
+		e.Data = append(e.Data, Data{Name: name, Original: file.Path, Checksum: sum})
+	default:
+		digest, _ := hex.DecodeString(sum) // Checksum has encoded it
+		e.entries = append(e.entries, entry{name: name, content: content{digest: digest, original: file.Path}})
+		e.Files++
+	}
+	return nil
+}
+
+func (e *exporter) findChecksums(ctx context.Context) error {
+	// Tasks may keep caches beside their data, and the job has warned of other changes while it ran.
+	usedUntil := cmp.Or(e.task.Job.GetStoppedAt(), time.Now().UnixMilli())
+	for i := range e.Data {
+		why, err := e.Data[i].findChecksum(ctx, usedUntil)
+		if err != nil {
+			return err
+		}
+		if why != "" {
+			e.warnf("%s %s, so it has no checksum, and the result may differ", e.Data[i].Original, why)
+		}
+		if name := e.Data[i].Name; !path.IsAbs(name) {
+			e.entries = append(e.entries, entry{name: path.Dir(name), isFolder: true})
+		}
+	}
+	return nil
+}
+
+// warnOfResult names what else may make a run of the export end differently.
+func (e *exporter) warnOfResult() {
+	spec := e.task.Spec
+	if stop := e.task.Child.GetStopped(); stop != nil {
+		e.warnf("the task was stopped early, at step %d, and will now run to its end", stop.GetStep())
+	}
+	if len(spec.GetLimits()) > 0 {
+		e.warnf("the job file has no `limits`, since they belong to a coordinator")
+	}
+	if spec.GetSpace().GetMap() != nil && e.task.Job.GetKeptDone() {
+		e.warnf("the job has kept records that an earlier program may have done")
+	}
+}
+
+func (e *exporter) addJobFile(w *jobFileWriter) error {
+	for name, text := range w.ownFiles {
+		e.addText(path.Join(OwnDir, name), text)
+	}
+	text, err := w.encodeFile()
+	if e.StartDir != "." { // so that `volley run` works at the top too
+		e.entries = append(e.entries, entry{name: path.Join(strings.Repeat("../", strings.Count(e.StartDir, "/")+1), JobFile), link: path.Join(e.StartDir, JobFile)})
+	}
+	e.addText(JobFile, text)
+	return err
+}

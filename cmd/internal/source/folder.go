@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package source
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// filesAtOnce hides the round trips of small files.
+const filesAtOnce = 16
+
+// entry is a file, a link or a folder of an export.
+type entry struct {
+	// name is relative to where tasks start.
+	name string
+	// mode has the permissions; 0: the usual ones.
+	mode     fs.FileMode
+	link     string
+	isFolder bool
+	// modifiedMs is in Unix milliseconds; 0: now.
+	modifiedMs int64
+	// text is the content, unless it is nil.
+	text    []byte
+	content content
+}
+
+// isLost reports whether it is a file that was never stored, and that its original path no longer has.
+func (e entry) isLost(ctx context.Context, store Store) bool {
+	isFile := e.link == "" && !e.isFolder
+	return isFile && !e.content.isStored && e.content.copyTo(ctx, store, io.Discard) != nil
+}
+
+// writeFolder writes the entries into an empty or new dir, the last one after all others. No name or link of another user's
+// job can lead a write out of dir. After an error dir is empty.
+func writeFolder(ctx context.Context, store Store, dir, startDir string, entries []entry) error {
+	if err := os.MkdirAll(dir, 0o777); err != nil {
+		return err
+	}
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close() // it only reads the folder
+	writeOne := func(ctx context.Context, e entry) error {
+		if err := writeEntry(ctx, store, root, path.Join(startDir, e.name), e); err != nil {
+			return fmt.Errorf("write %s: %w", e.name, err)
+		}
+		return nil
+	}
+	group, groupCtx := errgroup.WithContext(ctx)
+	group.SetLimit(filesAtOnce)
+	for _, e := range entries[:len(entries)-1] {
+		group.Go(func() error { return writeOne(groupCtx, e) })
+	}
+	if err = group.Wait(); err == nil {
+		err = writeOne(ctx, entries[len(entries)-1])
+	}
+	if err != nil {
+		written, _ := os.ReadDir(dir) // the first error is the one to report
+		for _, e := range written {
+			_ = root.RemoveAll(e.Name())
+		}
+	}
+	return err
+}
+
+func writeEntry(ctx context.Context, store Store, root *os.Root, name string, e entry) error {
+	if err := cmp.Or(ctx.Err(), root.MkdirAll(path.Dir(name), 0o777)); err != nil {
+		return err
+	}
+	switch {
+	case e.link != "":
+		return root.Symlink(e.link, name)
+	case e.isFolder && e.mode != 0:
+		return cmp.Or(root.MkdirAll(name, 0o777), root.Chmod(name, e.mode.Perm()|0o700))
+	case e.isFolder:
+		return root.MkdirAll(name, 0o777)
+	}
+	f, err := root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, cmp.Or(e.mode.Perm(), 0o666))
+	if err != nil {
+		return err
+	}
+	if e.text != nil {
+		_, err = f.Write(e.text)
+	} else {
+		err = e.content.copyTo(ctx, store, f)
+	}
+	if err = errors.Join(err, f.Close()); err != nil || e.modifiedMs == 0 {
+		return err
+	}
+	return root.Chtimes(name, time.Time{}, time.UnixMilli(e.modifiedMs)) // tools like make compare the times
+}

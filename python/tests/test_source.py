@@ -1,0 +1,59 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The result of a function is repeated from its source."""
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+SCRIPT = """
+from pathlib import Path
+import volley
+import model
+
+def train(rate, shape=(1,)):
+    offset = float((Path(__file__).parent / "offset.txt").read_text())
+    return {"loss": model.loss(rate) + offset + FACTOR, "kind": type(shape).__name__}
+
+FACTOR = 100
+"""
+
+CALLS = {
+    "sweep": "volley.sweep(train, {'rate': [1, 2], 'shape': [(3, 4)]}, metric='min loss').wait()",
+    "map": "list(volley.map(train, [1, 2]))",
+}
+
+
+def volley(*args, cwd="."):
+    done = subprocess.run([sys.executable, "-m", "volley", *args], cwd=cwd, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr + done.stdout
+    return done.stdout
+
+
+def read_rows(job, cwd="."):
+    return [json.loads(line) for line in volley("results", job, "--data-only", "-o", "jsonl", cwd=cwd).splitlines()]
+
+
+@pytest.mark.parametrize("kind", CALLS)
+def test_function_is_repeated_after_edits(kind, tmp_path_factory):
+    Path("script.py").write_text(SCRIPT + CALLS[kind])
+    Path("model.py").write_text("def loss(rate):\n    return rate * 10\n")
+    Path("offset.txt").write_text("0.5")
+    subprocess.run([sys.executable, "script.py"], check=True)
+    original = read_rows("1")[1]
+    assert "120.5" in json.dumps(original)
+
+    Path("script.py").write_text(SCRIPT.replace("+ FACTOR", "- FACTOR") + CALLS[kind])
+    Path("model.py").write_text("def loss(rate):\n    return 0\n")
+    Path("offset.txt").write_text("7")
+    subprocess.run([sys.executable, "script.py"], check=True)
+    differences = volley("compare", "1", "2")
+    assert "+++ 2/function" in differences
+    assert "+    return 0" in differences
+
+    folder = tmp_path_factory.mktemp("source")
+    volley("get", "1:1", "--source", "--to", str(folder))
+    volley("run", cwd=folder)
+    assert read_rows("1", cwd=folder) == [original]
