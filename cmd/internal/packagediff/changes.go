@@ -5,14 +5,18 @@ package packagediff
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/volley-batch/volley/internal/data/environment"
 	"github.com/volley-batch/volley/internal/data/litter"
 	"github.com/volley-batch/volley/internal/job/ownfiles"
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/job/pyenv"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -30,6 +34,10 @@ type Environment struct {
 func Find(ctx context.Context, specs ...*volleyv1.JobSpec) (found []Environment) {
 	seen := map[string]bool{}
 	for _, spec := range specs {
+		if own := spec.GetSourceRecord().GetEnvironment(); own.GetInstalled() == nil && filepath.IsAbs(own.GetSource()) && !seen[own.GetSource()] {
+			seen[own.GetSource()] = true
+			found = append(found, compareOwnPython(ctx, own)...)
+		}
 		recorded := ownfiles.ListPackages(spec)
 		for _, in := range spec.GetInputs() {
 			name := sharding.InputName(in)
@@ -49,6 +57,25 @@ func Find(ctx context.Context, specs ...*volleyv1.JobSpec) (found []Environment)
 		}
 	}
 	return found
+}
+
+// compareOwnPython compares the packages that a job has imported from the machine's own Python, outside any environment.
+func compareOwnPython(ctx context.Context, recorded *volleyv1.Environment) []Environment {
+	python, err := pyenv.Probe(ctx, recorded.GetSource(), "/", nil, "")
+	if err != nil {
+		return []Environment{{Dir: recorded.GetSource(), IsGone: true}}
+	}
+	now := pyenv.ListVersions(python)
+	var changes []string
+	for _, line := range recorded.GetRecipe().GetPackages().GetRequirements() {
+		if name, was, isPinned := strings.Cut(line, "=="); isPinned && now[name] != was {
+			changes = append(changes, fmt.Sprintf("%s %s is now %s", name, was, cmp.Or(now[name], "missing")))
+		}
+	}
+	if changes == nil {
+		return nil
+	}
+	return []Environment{{Dir: recorded.GetSource(), Changes: changes}}
 }
 
 // readPackages reads as a submit does: only in the project do all files of an environment count.
