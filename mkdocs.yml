@@ -43,6 +43,8 @@ nav:
   - Guides:
       - Training:
           - Sweep existing training code: training.md
+          - From a sweep to a paper: paper.md
+          - Repeat a result: records.md
           - Search adaptively: search.md
           - Train on several nodes: multi-node.md
           - Keep your tracker: trackers.md
