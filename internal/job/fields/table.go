@@ -58,7 +58,7 @@ var table = []message{
 		{"base_env", 7, nobody, incidental, ""}, // only the worker of .volley uses it
 		{"container", 7, both, public | identity, "image"},
 		{"environment", 9, nobody, identity | planned, "environment"}, // filled by default; a node may have the packages
-		{"source_record", 6, nobody, incidental, ""},
+		{"source_record", 10, nobody, incidental, "the record of the source"},
 		{"group", 7, coordinator, public, "group"},
 		{"origin", 7, nobody, incidental, "job definitions"},
 		{"tags", 7, coordinator, 0, "tags"},
@@ -521,8 +521,8 @@ var table = []message{
 		{"executable", 9, nobody, 0, ""},
 	}},
 	{"SourceRecord", []row{
-		{"environment", 6, nobody, 0, ""},
-		{"files", 6, nobody, 0, ""},
+		{"environment", 10, nobody, 0, ""},
+		{"files", 10, nobody, 0, ""},
 	}},
 	{"InstalledEnvironment", []row{
 		{"dir", 9, nobody, 0, ""},

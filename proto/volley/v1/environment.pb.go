@@ -611,10 +611,12 @@ const file_volley_v1_environment_proto_rawDesc = "" +
 	"\reditable_dirs\x18\n" +
 	" \x03(\tB\x04\x80\xd3\x18\tR\feditableDirs\x12:\n" +
 	"\asources\x18\v \x03(\v2\x1a.volley.v1.EnvironmentFileB\x04\x80\xd3\x18\tR\asources\x126\n" +
-	"\x05tools\x18\f \x03(\v2\x1a.volley.v1.EnvironmentFileB\x04\x80\xd3\x18\tR\x05tools\"z\n" +
-	"\fSourceRecord\x128\n" +
-	"\venvironment\x18\x01 \x01(\v2\x16.volley.v1.EnvironmentR\venvironment\x120\n" +
-	"\x05files\x18\x02 \x03(\v2\x1a.volley.v1.EnvironmentFileR\x05files\"\xd9\x01\n" +
+	"\x05tools\x18\f \x03(\v2\x1a.volley.v1.EnvironmentFileB\x04\x80\xd3\x18\tR\x05tools\"\x86\x01\n" +
+	"\fSourceRecord\x12>\n" +
+	"\venvironment\x18\x01 \x01(\v2\x16.volley.v1.EnvironmentB\x04\x80\xd3\x18\n" +
+	"R\venvironment\x126\n" +
+	"\x05files\x18\x02 \x03(\v2\x1a.volley.v1.EnvironmentFileB\x04\x80\xd3\x18\n" +
+	"R\x05files\"\xd9\x01\n" +
 	"\x14InstalledEnvironment\x12\x16\n" +
 	"\x03dir\x18\x01 \x01(\tB\x04\x80\xd3\x18\tR\x03dir\x12\x1a\n" +
 	"\x05input\x18\x02 \x01(\tB\x04\x80\xd3\x18\tR\x05input\x12\x1a\n" +

@@ -832,7 +832,7 @@ type JobSpec struct {
 	Container *Container `protobuf:"bytes,34,opt,name=container,proto3" json:"container,omitempty"`
 	// Not with `container`. Unset: no node builds a Python environment.
 	Environment *Environment `protobuf:"bytes,730,opt,name=environment,proto3" json:"environment,omitempty"`
-	// Not part of the identity of a point. An older program may skip it.
+	// Not part of the identity of a point.
 	SourceRecord *SourceRecord `protobuf:"bytes,1020,opt,name=source_record,json=sourceRecord,proto3" json:"source_record,omitempty"`
 	// The group whose share and quota the job uses, and whose members may read
 	// it. Empty in a submit: the submitter's first group, if there is one. Not
@@ -6610,7 +6610,7 @@ type Best struct {
 	Index uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
 	Value float64                `protobuf:"fixed64,2,opt,name=value,proto3" json:"value,omitempty"`
 	// In Job.best_per_value: the values of Metric.per, as a JSON object.
-	Params        string `protobuf:"bytes,3,opt,name=params,proto3" json:"params,omitempty"`
+	Params        *string `protobuf:"bytes,3,opt,name=params,proto3,oneof" json:"params,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6660,8 +6660,8 @@ func (x *Best) GetValue() float64 {
 }
 
 func (x *Best) GetParams() string {
-	if x != nil {
-		return x.Params
+	if x != nil && x.Params != nil {
+		return *x.Params
 	}
 	return ""
 }
@@ -7634,7 +7634,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\x91\x17\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\x97\x17\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\vdescription\x18\xa2\a \x01(\tB\x04\x80\xd3\x18\tR\vdescription\x123\n" +
@@ -7699,8 +7699,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x10max_output_bytes\x18\x1c \x01(\x03B\x04\x80\xd3\x18\aR\x0emaxOutputBytes\x12\x1f\n" +
 	"\bbase_env\x18! \x03(\tB\x04\x80\xd3\x18\aR\abaseEnv\x128\n" +
 	"\tcontainer\x18\" \x01(\v2\x14.volley.v1.ContainerB\x04\x80\xd3\x18\aR\tcontainer\x12?\n" +
-	"\venvironment\x18\xda\x05 \x01(\v2\x16.volley.v1.EnvironmentB\x04\x80\xd3\x18\tR\venvironment\x12=\n" +
-	"\rsource_record\x18\xfc\a \x01(\v2\x17.volley.v1.SourceRecordR\fsourceRecord\x12\x1a\n" +
+	"\venvironment\x18\xda\x05 \x01(\v2\x16.volley.v1.EnvironmentB\x04\x80\xd3\x18\tR\venvironment\x12C\n" +
+	"\rsource_record\x18\xfc\a \x01(\v2\x17.volley.v1.SourceRecordB\x04\x80\xd3\x18\n" +
+	"R\fsourceRecord\x12\x1a\n" +
 	"\x05group\x18# \x01(\tB\x04\x80\xd3\x18\aR\x05group\x12/\n" +
 	"\x06origin\x18% \x01(\v2\x11.volley.v1.OriginB\x04\x80\xd3\x18\aR\x06origin\x12(\n" +
 	"\x04tags\x18' \x03(\v2\x0e.volley.v1.TagB\x04\x80\xd3\x18\aR\x04tags\x12)\n" +
@@ -8205,11 +8206,12 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\vrepeated_ms\x18\x02 \x01(\x04R\n" +
 	"repeatedMs\x12\x1c\n" +
 	"\tpreempted\x18\x03 \x01(\x04R\tpreempted\x12#\n" +
-	"\rpreempted_for\x18\x04 \x01(\tR\fpreemptedFor\"J\n" +
+	"\rpreempted_for\x18\x04 \x01(\tR\fpreemptedFor\"Z\n" +
 	"\x04Best\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x01R\x05value\x12\x16\n" +
-	"\x06params\x18\x03 \x01(\tR\x06params\"\xa2\x03\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value\x12\x1b\n" +
+	"\x06params\x18\x03 \x01(\tH\x00R\x06params\x88\x01\x01B\t\n" +
+	"\a_params\"\xa2\x03\n" +
 	"\aAttempt\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\rR\aattempt\x12\x1d\n" +
 	"\n" +
@@ -8676,6 +8678,7 @@ func file_volley_v1_job_proto_init() {
 		(*Shard_TargetMs)(nil),
 	}
 	file_volley_v1_job_proto_msgTypes[40].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[53].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[54].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[55].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[56].OneofWrappers = []any{}
