@@ -48,6 +48,8 @@ func readStartPoints(t *volleyv1.Table, names []string, axes []axis) (rows [][]V
 			}
 			if choice, isChoice := choices[p][v.Canonical()]; isChoice { // else 1.0 and the choice 1 would be two points
 				v = choice
+			} else if whole := v.Canonical(); axes[p].shape == shapeInt && whole.Kind() == KindInt { // pandas writes 3.0
+				v = whole
 			}
 			row[p] = v
 			axes[p].kinds |= kindSetOf(v)

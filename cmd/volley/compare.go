@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/query"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 func newCompareCommand(a *app) *cobra.Command {
@@ -27,7 +28,7 @@ func newCompareCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "compare JOB JOB",
 		Short: "Show how two jobs and their results differ",
-		Long: `Show how two jobs differ in command, variables, image, packages and files, then the diff of
+		Long: `Show how two jobs differ in command, parameters, variables, image, packages and files, then the diff of
 their code, and then the rows whose results differ: each value in both jobs, and for a number
 the second minus the first.
 
@@ -41,12 +42,12 @@ With -o, only the rows go to stdout.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			format, err := export.ParseFormat(a.output)
 			if err != nil || format.IsBinary() {
-				return usagef("-o %q: want table, json, yaml, csv, tsv or jsonl", a.output)
+				return usagef("-o %q: want table, json, yaml, csv, tsv, jsonl, markdown or latex", a.output)
 			}
 			return a.withSession(cmd.Context(), func(s *session) error { return runCompare(cmd.Context(), a, s, args, format, o) })
 		},
 	}
-	a.outputFlag(c, "table", "table, json, yaml, csv, tsv or jsonl")
+	a.outputFlag(c, "table", "table, json, yaml, csv, tsv, jsonl, markdown or latex")
 	o.addFlags(c.Flags())
 	return c
 }
@@ -194,8 +195,47 @@ func comparedSettings(d *volleyv1.JobDetail) map[string]string {
 	if image := spec.GetContainer().GetImage(); image != nil {
 		settings["container image"] = fmt.Sprintf("%s %.19s", image.GetName(), image.GetDigest())
 	}
+	maps.Copy(settings, describeParameters(spec.GetSpace().GetSweep()))
 	for _, v := range spec.GetEnv() {
 		settings["env "+v.GetName()] = v.GetValue()
 	}
 	return settings
+}
+
+// describeParameters returns the first values or the range of each parameter, by a name such as "param lr". sweep may be nil.
+func describeParameters(sweep *volleyv1.Sweep) map[string]string {
+	const maxValues = 100
+	values := map[string][]string{}
+	addValue := func(name string, v *volleyv1.Value) {
+		text := cmp.Or(sharding.ValueOf(v).Canonical().String(), "-")
+		if len(values[name]) < maxValues && !slices.Contains(values[name], text) {
+			values[name] = append(values[name], text)
+		}
+	}
+	table := sweep.GetTable()
+	headers := slices.Clone(table.GetColumns())
+	copy(headers, table.GetHeaders())
+	for i, cell := range table.GetCells() {
+		addValue(headers[i%len(headers)], cell)
+	}
+	described := map[string]string{}
+	for _, p := range sweep.GetParams() {
+		name := sharding.WrittenName(p)
+		switch axis := p.GetAxis().(type) {
+		case *volleyv1.Param_Choices:
+			for _, v := range axis.Choices.GetValues() {
+				addValue(name, v)
+			}
+		case *volleyv1.Param_FloatRange:
+			described["param "+name] = fmt.Sprint(axis.FloatRange.GetMin(), " to ", axis.FloatRange.GetMax())
+		case *volleyv1.Param_IntRange:
+			described["param "+name] = fmt.Sprint(axis.IntRange.GetMin(), " to ", axis.IntRange.GetMax())
+		case *volleyv1.Param_Repeat:
+			described["param "+name] = fmt.Sprint("0 to ", axis.Repeat-1)
+		}
+	}
+	for name, list := range values {
+		described["param "+name] = strings.Join(list, ", ")
+	}
+	return described
 }

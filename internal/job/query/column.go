@@ -17,6 +17,8 @@ type Column struct {
 	key string
 	// isShadowed is set for a column of the score's step whose name means another column.
 	isShadowed bool
+	// hasPlainCells is false for a parameter whose values are all mappings.
+	hasPlainCells bool
 	// examples has one value of each kind.
 	examples []sharding.Value
 	// kindsSeen has the kinds of examples.
@@ -44,6 +46,7 @@ func (c *Column) Name() string {
 func (c *Column) isOfScoreStep() bool { return strings.HasPrefix(c.key, export.ScoreStepPrefix) }
 
 func (c *Column) noteKind(cell Cell) {
+	c.hasPlainCells = c.hasPlainCells || !cell.isMapping()
 	kind := cellKind{cell.toValue().Kind(), cell.isString()}
 	if cell != "" && !slices.Contains(c.kindsSeen, kind) {
 		c.kindsSeen = append(c.kindsSeen, kind)

@@ -60,10 +60,15 @@ func (c Cell) Text() string {
 
 func (c Cell) isString() bool { return strings.HasPrefix(string(c), `"`) }
 
-// canonicalJSON spells a string in one way. A number stays as written, since 3.1 and 3.10 may be versions.
+func (c Cell) isMapping() bool { return strings.HasPrefix(string(c), "{") }
+
+// canonicalJSON spells a value in one way: 1e-5 is 0.00001, and 1.0 is 1. But 3.1 and 3.10 may be versions.
 func (c Cell) canonicalJSON() string {
 	if c.isString() {
 		return string(sharding.StringValue(c.Text()).AppendJSON(nil))
+	}
+	if f, isFraction := c.fraction(); isFraction && !sharding.IsVersion(string(c)) {
+		return sharding.FloatValue(f).Canonical().String()
 	}
 	return string(c)
 }
@@ -117,6 +122,19 @@ func visitMembers(prefix, object string, depth int, visit func(key string, cell 
 			visit(key, "")
 		default:
 			visit(key, Cell(m.Value))
+		}
+	}
+}
+
+// visitMappings visits the parameters whose values are mappings, as a whole. visitMembers visits what is in them.
+func visitMappings(params string, visit func(key string, cell Cell)) {
+	if strings.Count(params, "{") < 2 {
+		return
+	}
+	members, _ := rows.AppendMembers(nil, params) // what is no object has no columns
+	for _, m := range members {
+		if cell := Cell(m.Value); cell.isMapping() {
+			visit(paramPrefix+rows.Unquote(m.Key), cell)
 		}
 	}
 }

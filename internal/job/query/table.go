@@ -109,7 +109,9 @@ func (t *Table) visitCells(c *volleyv1.Child, visit func(key string, cell Cell))
 	visitMembers(paramPrefix, c.GetParams(), 0, visit)
 	visitMembers(outputPrefix, c.GetOutput(), 0, visit)
 	visitMembers(export.ScoreStepPrefix, export.ScoreStepColumns(c), 0, visit)
-	if t.kind != export.Tasks {
+	if t.kind == export.Tasks {
+		visitMappings(c.GetParams(), visit)
+	} else {
 		visitMembers(paramPrefix, export.Unpickled(c.GetParams(), export.ItemKey), 0, visit)
 		visitMembers(outputPrefix, export.Unpickled(c.GetOutput(), export.ValueKey), 0, visit)
 	}
@@ -237,8 +239,10 @@ func (t *Table) Results() iter.Seq2[*volleyv1.Child, error] {
 	}
 }
 
-// Params returns the columns of parameters, or of the fields of records.
-func (t *Table) Params() []*Column { return t.columnsWithPrefix(paramPrefix) }
+// Params returns the columns of parameters, or of the fields of records. The members of a mapping stand for it.
+func (t *Table) Params() []*Column {
+	return slices.DeleteFunc(t.columnsWithPrefix(paramPrefix), func(c *Column) bool { return !c.hasPlainCells })
+}
 
 func (t *Table) columnsWithPrefix(prefix string) []*Column {
 	return slices.DeleteFunc(slices.Clone(t.columns), func(c *Column) bool { return !strings.HasPrefix(c.key, prefix) })
