@@ -215,7 +215,7 @@ func (f *File) replacingEdit(old *node, v sharding.Value) (edit, error) {
 	if old.to == 0 {
 		return edit{}, errors.New("a TOML table with a header or dotted keys cannot be replaced as a whole; set its keys")
 	}
-	text, is, err := formatValue(valueAsJSON(v, old.resolved(), f.format), f.format)
+	text, is, err := formatReplacement(v, old.resolved(), f.text, f.format)
 	if f.format == formatYAML {
 		text = withProperties(old, text, is)
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"unicode"
 
@@ -31,6 +32,17 @@ func valueAsJSON(v sharding.Value, old *node, in format) string {
 		return text + ".0"
 	}
 	return text
+}
+
+// formatReplacement returns the value of a parameter as it is written in place of old, which is a node of source.
+func formatReplacement(v sharding.Value, old *node, source string, in format) (string, kind, error) {
+	value := valueAsJSON(v, old, in)
+	if value[0] == '"' {
+		if text, ok := readAsOldType(v.String(), old, strings.TrimSpace(source[old.from:old.to]), in); ok {
+			return text, old.kind, nil
+		}
+	}
+	return formatValue(value, in)
 }
 
 // formatValue returns a value that is given as JSON, written for a format.
@@ -68,11 +80,19 @@ func formatNode(n *node, source string, in format) (string, error) {
 			return "", err
 		}
 		if n.kind == kindMapping {
-			part = quote(e.key) + separator + part
+			part = formatKey(e.key, in) + separator + part
 		}
 		parts[i] = part
 	}
 	return text[:1] + strings.Join(parts, ", ") + text[len(text)-1:], nil
+}
+
+// formatKey keeps a whole number one where the format can, as in the class weights {0: 1.0, 1: 5.0}.
+func formatKey(key string, in format) string {
+	if n, err := strconv.Atoi(key); err == nil && strconv.Itoa(n) == key && in == formatYAML {
+		return key
+	}
+	return quote(key)
 }
 
 // spellFloat adds what YAML 1.1 needs to a float with an exponent: PyYAML takes 1e-05 and 1.0e5 for text.
