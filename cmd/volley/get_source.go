@@ -108,6 +108,9 @@ func printExport(a *app, task *source.Task, e *source.Exported, dir string) {
 		}
 		a.printf("not copied: %s\n", render.Clean(data.Original+": "+place))
 	}
+	if e.NeedsConda {
+		a.printf("the machine needs conda, mamba or micromamba\n")
+	}
 	if len(e.Secrets) > 0 {
 		a.printf("secrets to set: %s\n", render.Clean(strings.Join(e.Secrets, ", ")))
 	}

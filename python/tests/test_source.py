@@ -57,3 +57,13 @@ def test_function_is_repeated_after_edits(kind, tmp_path_factory):
     volley("get", "1:1", "--source", "--to", str(folder))
     volley("run", cwd=folder)
     assert read_rows("1", cwd=folder) == [original]
+
+
+def test_data_and_keys_of_a_function_are_named(tmp_path_factory):
+    item = tmp_path_factory.mktemp("data") / "a.txt"
+    item.write_text("1")
+    Path("script.py").write_text(f"import volley\nAPI_KEY = 'made-up-0123'\nlist(volley.map(lambda path: API_KEY and open(path).read(), [{str(item)!r}]))")
+    subprocess.run([sys.executable, "script.py"], check=True)
+    done = subprocess.run([sys.executable, "-m", "volley", "get", "1:0", "--source"], capture_output=True, text=True, check=True)
+    assert f"not copied: {item}" in done.stdout
+    assert "the value of API_KEY is in" in done.stderr

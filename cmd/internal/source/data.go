@@ -14,8 +14,8 @@ import (
 	"slices"
 
 	"github.com/volley-batch/volley/internal/job/jobfile"
-	"github.com/volley-batch/volley/internal/job/project"
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/job/reads"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -29,42 +29,101 @@ type Data struct {
 	// largeDigest is the sharding.LargeDigest of a file, under the name largeName.
 	largeDigest []byte
 	largeName   string
+	// stamp is the PathUse.stamp of a file; 0: not known.
+	stamp uint64
 }
 
-// listData returns what one task has used in place. It reads no file, so large data has no Checksum yet.
-func listData(f *jobFiles, index uint64) (list []Data) {
-	p := f.spec.GetProvenance()
-	covered := map[string]bool{} // by absolute path
+// dataLister finds what one task has used in place: what its job names, and what tasks were seen to read. It reads no
+// file, so large data has no Checksum yet.
+type dataLister struct {
+	*jobFiles
+	task *Task
+	// named are the absolute paths into the project that the job or its programs spell out.
+	named []string
+	// record is that of a task of a map, as text.
+	record string
+	// decided are the absolute paths that are listed or left out, with all below them.
+	decided map[string]bool
+	list    []Data
+}
+
+func (l *dataLister) listData() []Data {
+	p := l.spec.GetProvenance()
+	l.decided = map[string]bool{}
 	for _, w := range p.GetWatched() {
-		covered[provenance.AbsolutePath(f.spec, w.GetPath())] = !isReadByTask(p, w, index)
+		l.decided[provenance.AbsolutePath(l.spec, w.GetPath())] = !isReadByTask(p, w, l.task.Index)
 	}
-	for _, in := range f.inputs {
-		original := cmp.Or(in.GetExternal(), filepath.Join(f.startDir, in.name))
-		if f.kindOf(in) == dataInput && !(filepath.IsAbs(in.name) && covered[original]) {
-			list = append(list, dataOfInput(in))
-		}
-		covered[original] = true
-		covered[provenance.AbsolutePath(f.spec, sharding.InputName(in.Input))] = true
+	for _, in := range l.inputs {
+		l.addInput(in)
 	}
 	for _, w := range p.GetWatched() {
-		original := provenance.AbsolutePath(f.spec, w.GetPath())
-		if covered[original] || !isData(original) {
-			continue
-		}
-		if isBelow(f.startDir, original) {
-			continue // a name in the project that is no input was not in the task's copy
-		}
-		data := Data{Name: original, Original: original}
+		data := Data{Original: provenance.AbsolutePath(l.spec, w.GetPath())}
 		if w.FileSize != nil {
 			data.Checksum = hex.EncodeToString(w.GetDigest())
 		}
-		list = append(list, data)
+		// A name in the project that is no input was not in the task's copy.
+		if l.spec.GetWorkdir() != "" || !isBelow(l.startDir, data.Original) || isBelowAny(l.named, data.Original) {
+			l.addPath(data)
+		}
 	}
-	return list
+	if l.spec.GetSpace().GetMap() != nil { // Reads are those of all records
+		l.addFilesOfRecord()
+		return l.list
+	}
+	for _, use := range l.task.Reads.GetPaths() {
+		if original := provenance.AbsolutePath(l.spec, use.GetPath()); l.isReadInPlace(use, original) {
+			l.addPath(Data{Original: original, stamp: use.GetStamp()})
+		}
+	}
+	return l.list
 }
 
-func isData(abs string) bool {
-	return !project.IsSystemPath(abs) && !provenance.IsGlob(abs) && !jobfile.IsCredentialFile(abs)
+func (l *dataLister) addInput(in input) {
+	original := cmp.Or(in.GetExternal(), filepath.Join(l.startDir, in.name))
+	kind := l.kindOf(in)
+	isOfOtherTask := filepath.IsAbs(in.name) && l.decided[original]
+	if kind == dataInput && !isOfOtherTask {
+		l.list = append(l.list, dataOfInput(in))
+	}
+	if kind != copiedInput || !in.GetDirectory() {
+		l.decided[original] = true
+		l.decided[provenance.AbsolutePath(l.spec, sharding.InputName(in.Input))] = true
+	}
+}
+
+func (l *dataLister) addPath(data Data) {
+	for dir := data.Original; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if l.decided[dir] && !isBelow(dir, l.startDir) {
+			return
+		}
+	}
+	if l.isSoftware(data.Original) || provenance.IsGlob(data.Original) || jobfile.IsCredentialFile(data.Original) {
+		return
+	}
+	data.Name = data.Original
+	if l.spec.GetWorkdir() != "" && isBelow(l.startDir, data.Original) {
+		data.Name = relativePath(l.startDir, data.Original)
+	}
+	l.decided[data.Original] = true
+	l.list = append(l.list, data)
+}
+
+func (l *dataLister) addFilesOfRecord() {
+	for _, path := range findAbsolutePaths("", l.record) {
+		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
+			l.addPath(Data{Original: path})
+		}
+	}
+}
+
+// isReadInPlace leaves out folders, which may hold much else.
+func (l *dataLister) isReadInPlace(use *volleyv1.PathUse, original string) bool {
+	isFileThatWasRead := use.GetUses()&^reads.Doubtful == reads.Read && use.GetStamp() > reads.NoFile
+	if !isFileThatWasRead || provenance.Ignores(l.spec.GetProvenance().GetIgnore(), use.GetPath()) {
+		return false
+	}
+	info, err := os.Stat(original)
+	return err != nil || !info.IsDir()
 }
 
 // isReadByTask tells the data of a task from places that tasks write to, and from what only other tasks name.
@@ -118,9 +177,19 @@ func (d *Data) findChecksum(ctx context.Context, usedUntil int64) (whyUnknown st
 }
 
 func (d *Data) isUnchanged(ctx context.Context, path string, info fs.FileInfo, usedUntil int64) bool {
-	if d.largeDigest != nil {
+	switch {
+	case d.largeDigest != nil:
 		return bytes.Equal(sharding.LargeDigest(d.largeName, info), d.largeDigest)
+	case d.stamp != 0:
+		return reads.StampOf(info.Size(), info.ModTime().UnixNano()) == d.stamp
 	}
 	state := provenance.Observe(ctx, path, []string{path}, math.MaxInt, func(string, fs.FileInfo) bool { return false })
 	return state.ChangedAt <= usedUntil
+}
+
+// isSmallFileOfProject reports whether an export can have a copy of it, in place of its checksum.
+func (d *Data) isSmallFileOfProject() bool {
+	info, err := os.Stat(d.Original)
+	isSmallFile := err == nil && info.Mode().IsRegular() && info.Size() <= maxCopiedBytes
+	return isSmallFile && !filepath.IsAbs(d.Name)
 }

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -16,10 +17,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/job/configfile"
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/job/pyenv"
+	"github.com/volley-batch/volley/internal/job/reads"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -40,6 +41,8 @@ var packageNameRE = lazyregexp.New(`\bname *= *["']?([\w.-]+)`)
 type Exported struct {
 	// Files counts those of the project, and Packages the requirements.
 	Files, Packages int
+	// NeedsConda says that some packages are conda's.
+	NeedsConda bool
 	// StartDir is where tasks start, relative to the folder.
 	StartDir string
 	Data     []Data
@@ -56,6 +59,8 @@ type exporter struct {
 	entries []entry
 	// inputNames are those of the entries that tasks get a copy of.
 	inputNames []string
+	// secretValues are those that the job file leaves out.
+	secretValues map[string]string
 }
 
 // Export writes what a task ran with into dir, which must be empty or not exist. The job file comes last, and after an
@@ -74,6 +79,10 @@ func Export(ctx context.Context, store Store, t *Task, dir string) (*Exported, e
 	if err := writeFolder(ctx, store, dir, e.StartDir, e.entries); err != nil {
 		return nil, err
 	}
+	found := findSecrets(dir, e.StartDir, e.secretValues)
+	for _, name := range slices.Sorted(maps.Keys(found)) {
+		e.warnf("the value of %s is in %s: remove it before you share the folder", name, render.FirstNames(found[name]))
+	}
 	return &e.Exported, nil
 }
 
@@ -90,10 +99,16 @@ func (e *exporter) planEntries(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	e.Data = listData(e.files, e.task.Index)
+	record, err := readRecord(ctx, e.task, e.store)
+	if err != nil {
+		return err
+	}
 	e.addInputs(ctx)
 	e.addOutputsOfOtherJobs()
 	if err := e.setConfigValues(ctx, w.point); err != nil {
+		return err
+	}
+	if err := e.addData(ctx, w, record); err != nil {
 		return err
 	}
 	env, warnings := chooseEnvironment(e.task, e.listOwnPackages(ctx))
@@ -115,21 +130,15 @@ func (e *exporter) planEntries(ctx context.Context) error {
 	if err := w.addPoint(); err != nil {
 		return err
 	}
-	record, err := addRecord(ctx, w, e.store)
-	if err != nil {
-		return err
-	}
-	if err := e.addFileOfRecord(ctx, record); err != nil {
-		return err
-	}
-	if err := e.findChecksums(ctx); err != nil {
-		return err
+	if record != nil {
+		addMap(w, record)
 	}
 	w.addMetric()
 	w.addCheckpoint()
 	w.root.set("resources", resourcesNode(spec.GetResources()))
 	w.addFiles(e.inputNames, e.Data)
 	e.Secrets = w.secrets
+	e.secretValues = w.secretValues
 	e.Warnings = append(e.Warnings, w.warnings...)
 	e.warnOfResult()
 	return e.addJobFile(w)
@@ -172,7 +181,7 @@ func (e *exporter) addInputs(ctx context.Context) {
 		e.warnf("not written, since the job has used them in place and they have changed or are gone: %s", render.FirstNames(lost))
 	}
 	if e.task.Spec.GetWorkdir() != "" {
-		e.warnf("the job ran in %s itself, so it may have read files that nothing names, and that are not written", e.task.Spec.GetWorkdir())
+		e.warnf("the job ran in %s itself, so it may have read files that Volley has not seen, and that are not written", e.task.Spec.GetWorkdir())
 	}
 }
 
@@ -268,6 +277,7 @@ func (e *exporter) addEnvironment(ctx context.Context, env *volleyv1.Environment
 		return err
 	}
 	e.Packages = len(env.GetRecipe().GetPackages().GetRequirements()) + len(env.GetRecipe().GetPackages().GetConda())
+	e.NeedsConda = len(env.GetRecipe().GetPackages().GetConda()) > 0
 	e.addText(path.Join(OwnDir, pyenv.RecipeFile), recipe)
 	e.addText(path.Join(OwnDir, pyenv.RequirementsFile), requirements)
 	if len(requirements) > 0 {
@@ -300,44 +310,111 @@ func (e *exporter) addText(name string, text []byte) {
 	e.entries = append(e.entries, entry{name: name, text: append([]byte{}, text...)})
 }
 
-// addFileOfRecord copies or lists the file that is the record of a map. The reader has found it unchanged.
-func (e *exporter) addFileOfRecord(ctx context.Context, file dataset.File) error {
-	name := relativePath(e.files.startDir, file.Path)
-	if file.Path == "" || slices.Contains(e.inputNames, name) {
-		return nil
+// addData lists what the task has used in place, with checksums, and copies the small files of the project among that.
+func (e *exporter) addData(ctx context.Context, w *jobFileWriter, record *mapRecord) error {
+	lister := &dataLister{jobFiles: e.files, task: e.task}
+	lister.named = findAbsolutePaths(e.files.startDir, w.joinTexts())
+	inFiles := e.findNamedOriginals(ctx)
+	lister.named = append(lister.named, inFiles...)
+	var candidates []Data
+	if record != nil {
+		lister.record = record.text
+		candidates = slices.DeleteFunc(record.listFiles(e.files.startDir), func(d Data) bool { return slices.Contains(e.inputNames, d.Name) })
 	}
-	sum, err := jobfile.Checksum(ctx, file.Path)
-	switch {
-	case err != nil:
-		return fmt.Errorf("read the record: %w", err)
-	case !filepath.IsLocal(name):
-		e.Data = append(e.Data, Data{Name: file.Path, Original: file.Path, Checksum: sum})
-	case file.Size > maxCopiedBytes:
-		e.Data = append(e.Data, Data{Name: name, Original: file.Path, Checksum: sum})
-	default:
-		digest, _ := hex.DecodeString(sum) // Checksum has encoded it
-		e.entries = append(e.entries, entry{name: name, content: content{digest: digest, original: file.Path}})
-		e.Files++
-	}
-	return nil
-}
-
-func (e *exporter) findChecksums(ctx context.Context) error {
 	// Tasks may keep caches beside their data, and the job has warned of other changes while it ran.
 	usedUntil := cmp.Or(e.task.Job.GetStoppedAt(), time.Now().UnixMilli())
-	for i := range e.Data {
-		why, err := e.Data[i].findChecksum(ctx, usedUntil)
+	isListed := map[string]bool{}
+	for _, d := range slices.Concat(candidates, lister.listData()) {
+		if isListed[d.Name] {
+			continue
+		}
+		isListed[d.Name] = true
+		whyUnknown, err := d.findChecksum(ctx, usedUntil)
+		if err == nil {
+			err = e.copyOrList(ctx, d, whyUnknown)
+		}
 		if err != nil {
 			return err
 		}
-		if why != "" {
-			e.warnf("%s %s, so it has no checksum, and the result may differ", e.Data[i].Original, why)
-		}
-		if name := e.Data[i].Name; !path.IsAbs(name) {
-			e.entries = append(e.entries, entry{name: path.Dir(name), isFolder: true})
+	}
+	for _, d := range e.Data {
+		if path.IsAbs(d.Name) {
+			w.keptPaths = append(w.keptPaths, d.Name)
+		} else {
+			e.entries = append(e.entries, entry{name: path.Dir(d.Name), isFolder: true})
 		}
 	}
+	e.listNamedOriginals(inFiles)
 	return nil
+}
+
+func (e *exporter) copyOrList(ctx context.Context, d Data, whyUnknown string) error {
+	if !d.isSmallFileOfProject() {
+		if whyUnknown != "" {
+			e.warnf("%s %s, so it has no checksum, and the result may differ", d.Original, whyUnknown)
+		}
+		e.Data = append(e.Data, d)
+		return nil
+	}
+	sum, err := jobfile.Checksum(ctx, d.Original)
+	if err != nil {
+		return err
+	}
+	if sum != d.Checksum {
+		e.warnf("%s may have changed since the job, and is written as it is now", d.Name)
+	}
+	digest, _ := hex.DecodeString(sum) // Checksum has encoded it
+	e.addProjectEntry(entry{name: d.Name, content: content{digest: digest, original: d.Original}})
+	return nil
+}
+
+// findNamedOriginals returns the paths into the project or its environment that the task's programs and settings have as
+// absolute ones. Such a file is written as it was, so it still leads there.
+func (e *exporter) findNamedOriginals(ctx context.Context) (paths []string) {
+	dirs := []string{e.findTopDir()}
+	if dir := environmentOf(e.task.Spec).GetInstalled().GetDir(); dir != "" {
+		dirs = append(dirs, dir)
+	}
+	for _, in := range e.files.inputs {
+		if !e.mayNamePaths(in) {
+			continue
+		}
+		text, _ := e.files.contentOf(in).readAll(ctx, e.store) // writing it reports the error
+		var named []string
+		for _, dir := range dirs {
+			named = append(named, findAbsolutePaths(dir, string(text))...)
+		}
+		if len(named) > 0 {
+			e.warnf("%s names %s, so the task would use what is there now, and not this folder: make the path relative", in.name, named[0])
+		}
+		paths = append(paths, named...)
+	}
+	return paths
+}
+
+// mayNamePaths reports whether an input is a small file that the task has used, or may have.
+func (e *exporter) mayNamePaths(in input) bool {
+	isSmallFile := !in.GetDirectory() && in.GetLink() == "" && in.GetSize() <= maxDiffBytes
+	isOfFunction := isBelow(path.Dir(functionMain), in.name) // it finds its paths in the export by itself
+	if !isSmallFile || isOfFunction || e.files.kindOf(in) != copiedInput {
+		return false
+	}
+	return in.GetRole() != volleyv1.InputRole_INPUT_ROLE_EXTRA || reads.FindUse(e.task.Reads, sharding.InputName(in.Input)) != nil
+}
+
+// listNamedOriginals gives a checksum to the originals of the files that findNamedOriginals has found, or that lie in its folders.
+// If a path is that of the whole project, only the files count that tasks were seen to read there.
+func (e *exporter) listNamedOriginals(named []string) {
+	for _, in := range e.files.inputs {
+		original := filepath.Join(e.files.startDir, in.name)
+		isFile := e.files.kindOf(in) == copiedInput && !in.GetDirectory() && in.GetLink() == ""
+		isInNamedFolder := isBelowAny(named, original) && !slices.Contains(named, e.files.startDir)
+		wasReadInPlace := len(named) > 0 && reads.FindUse(e.task.Reads, sharding.InputName(in.Input)).GetStamp() > reads.NoFile
+		isNamed := isInNamedFolder || wasReadInPlace || slices.Contains(named, original)
+		if isFile && isNamed {
+			e.Data = append(e.Data, Data{Name: original, Original: original, Checksum: hex.EncodeToString(in.GetDigest())})
+		}
+	}
 }
 
 // warnOfResult names what else may make a run of the export end differently.
@@ -345,6 +422,9 @@ func (e *exporter) warnOfResult() {
 	spec := e.task.Spec
 	if stop := e.task.Child.GetStopped(); stop != nil {
 		e.warnf("the task was stopped early, at step %d, and will now run to its end", stop.GetStep())
+	}
+	if e.task.wasRerun() && spec.GetEnvironment() == nil && spec.GetProvenance().GetTracking().GetPython() {
+		e.warnf("the task was run again, with the packages of that day; these are the packages of the submit")
 	}
 	if len(spec.GetLimits()) > 0 {
 		e.warnf("the job file has no `limits`, since they belong to a coordinator")

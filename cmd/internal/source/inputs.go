@@ -10,13 +10,17 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/job/jobfile"
-	"github.com/volley-batch/volley/internal/job/project"
+	"github.com/volley-batch/volley/internal/job/pyenv"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
 // maxCopiedBytes is the size above which an input that tasks use in place has no digest of its content.
 const maxCopiedBytes = 64 << 20
+
+// softwareRE matches a shared library, and the programs of a tool in a hidden folder, such as pyenv.
+var softwareRE = lazyregexp.New(`/lib[^/]*\.(so[.\d]*|dylib)$|/\.[^/]+/(.*/)?(bin|shims|libexec)/[^/]+$`)
 
 // inputKind says what becomes of an input.
 type inputKind int
@@ -49,13 +53,11 @@ var inputRules = []struct {
 }{
 	{"environment", (*jobFiles).isEnvironment, packageInput},
 	{"repository", func(_ *jobFiles, in input) bool { return in.GetDirectory() && filepath.Base(in.name) == ".git" }, repositoryInput},
-	{"software-of-the-machine", func(_ *jobFiles, in input) bool { return filepath.IsAbs(in.name) && project.IsSystemPath(in.name) }, packageInput},
+	{"software-of-the-machine", func(f *jobFiles, in input) bool { return f.isSoftware(in.name) }, packageInput},
 	{"editable-package-outside", (*jobFiles).isPackageSource, packageInput},
 	{"credentials", func(_ *jobFiles, in input) bool { return !in.GetDirectory() && jobfile.IsCredentialFile(in.name) }, credentialInput},
 	{"outside-the-project", func(_ *jobFiles, in input) bool { return filepath.IsAbs(in.name) }, dataInput},
-	{"shared-folder", func(_ *jobFiles, in input) bool {
-		return in.GetDirectory() && in.GetExternal() != "" && in.GetSize() > 0
-	}, dataInput},
+	{"shared-folder", (*jobFiles).isSharedFolder, dataInput},
 	{"large-file", func(_ *jobFiles, in input) bool { return in.GetExternal() != "" && in.GetSize() > maxCopiedBytes }, dataInput},
 }
 
@@ -126,12 +128,30 @@ func (f *jobFiles) isEnvironment(in input) bool {
 	return slices.ContainsFunc(f.environments, func(dir string) bool { return isBelow(dir, name) })
 }
 
+// isSoftware reports whether a path outside the project is that of a program or a library, which each machine has in its
+// own place, or of a cache.
+func (f *jobFiles) isSoftware(path string) bool {
+	if !filepath.IsAbs(path) || isBelow(f.startDir, path) {
+		return false
+	}
+	searchPath := filepath.SplitList(pyenv.Variables(f.spec.GetBaseEnv())["PATH"])
+	return jobfile.IsMachinePath(path) || softwareRE.MatchString(path) || slices.Contains(searchPath, filepath.Dir(path))
+}
+
+// isSharedFolder is false for a link through which tasks only write, which has no size and is not watched.
+func (f *jobFiles) isSharedFolder(in input) bool {
+	if !in.GetDirectory() || in.GetExternal() == "" {
+		return false
+	}
+	return in.GetSize() > 0 || slices.ContainsFunc(f.spec.GetProvenance().GetWatched(), func(w *volleyv1.WatchedPath) bool { return w.GetPath() == in.GetPath() })
+}
+
 func (f *jobFiles) isPackageSource(in input) bool {
 	return filepath.IsAbs(in.name) && f.ofPackages[string(in.GetDigest())]
 }
 
 func (f *jobFiles) contentOf(in input) content {
-	isStored := in.GetExternal() == "" || f.recorded[string(in.GetDigest())]
+	isStored := in.GetExternal() == "" || f.recorded[string(in.GetDigest())] || f.ofPackages[string(in.GetDigest())]
 	return content{digest: in.GetDigest(), isStored: isStored, original: in.GetExternal()}
 }
 

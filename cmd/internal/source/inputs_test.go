@@ -25,6 +25,8 @@ func TestInputRules(t *testing.T) {
 		{"environment", &in{Path: "node_modules", Archive: true}, packageInput},
 		{"repository", &in{Path: ".git", Directory: true, External: "/p/.git"}, repositoryInput},
 		{"software-of-the-machine", &in{Path: "usr/bin/awk", External: "/usr/bin/awk"}, packageInput},
+		{"software-of-the-machine", &in{Path: "home/.pyenv/shims/python", External: "/home/.pyenv/shims/python"}, packageInput},
+		{"software-of-the-machine", &in{Path: "opt/libpython3.11.so.1.0", External: "/opt/libpython3.11.so.1.0"}, packageInput},
 		{"editable-package-outside", &in{Path: "home/lib/tools.py", External: "/home/lib/tools.py", Digest: []byte("tools")}, packageInput},
 		{"credentials", &in{Path: ".env", External: "/p/.env"}, credentialInput},
 		{"credentials", &in{Path: "conf/service-account.json"}, credentialInput},

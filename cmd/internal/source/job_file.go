@@ -42,14 +42,20 @@ type jobFileWriter struct {
 	// ownFiles are further files that the job file needs, by their names in OwnDir.
 	ownFiles map[string][]byte
 	secrets  []string
+	// secretValues are those of the variables that have become secrets.
+	secretValues map[string]string
 	warnings []string
 }
 
 func newJobFileWriter(t *Task) (*jobFileWriter, error) {
 	point, err := t.findPoint()
 	w := &jobFileWriter{task: t, spec: t.Spec, point: point, root: newMapping(), ownFiles: map[string][]byte{}}
+	w.secretValues = map[string]string{}
 	w.written = map[string]string{}
 	w.fixed = map[string]string{"job": t.Job.GetId()}
+	if t.Spec.GetSpace().GetMap() != nil {
+		w.fixed["first"] = strconv.FormatUint(t.Index, 10)
+	}
 	if w.hasOtherPlace() {
 		w.fixed["index"] = strconv.FormatUint(t.Index, 10)
 		w.fixed["size"] = strconv.FormatUint(t.Job.GetSize(), 10)
@@ -66,7 +72,13 @@ func newJobFileWriter(t *Task) (*jobFileWriter, error) {
 
 // hasOtherPlace reports whether the task had another index or size than that of a job with one task. Ranks keep theirs.
 func (w *jobFileWriter) hasOtherPlace() bool {
-	return w.task.Job.GetSize() > 1 && w.spec.GetMultiNode() == nil && w.spec.GetSpace().GetMap() == nil
+	return w.task.Job.GetSize() > 1 && w.spec.GetMultiNode() == nil && !w.hasShards()
+}
+
+// hasShards reports whether the task had other records too, so that its index is not that of the record.
+func (w *jobFileWriter) hasShards() bool {
+	m := w.spec.GetSpace().GetMap()
+	return m.GetShard() != nil || m.GetServe()
 }
 
 func (w *jobFileWriter) warnf(format string, args ...any) {
@@ -113,6 +125,15 @@ func (w *jobFileWriter) addProgram() {
 		w.ownFiles["script"] = []byte(text)
 		w.root.set("command", textsNode(slices.Concat([]string{"env"}, place, script.Interpreter, []string{OwnDir + "/script"}), unchanged))
 	}
+}
+
+// joinTexts returns the command, the variables and the point.
+func (w *jobFileWriter) joinTexts() string {
+	texts := append([]string{w.spec.GetRun(), w.point.String()}, w.spec.GetCommand()...)
+	for _, v := range w.spec.GetEnv() {
+		texts = append(texts, v.GetValue())
+	}
+	return strings.Join(texts, "\n")
 }
 
 func (w *jobFileWriter) isFunction() bool { return strings.Contains(w.spec.GetRun(), functionMain) }
@@ -174,8 +195,9 @@ func (w *jobFileWriter) variablesNode(variables []*volleyv1.EnvVar) mapping {
 			if w.mayRead(name) {
 				w.warnf("the task had %s=%s, which a job file cannot set", name, v.GetValue())
 			}
-		case isSecretVariable(v):
+		case isSecret(name, v.GetValue()) && len(sharding.Placeholders(v.GetValue())) == 0:
 			w.secrets = append(w.secrets, name)
+			w.secretValues[name] = v.GetValue()
 		default:
 			env.set(name, textNode(w.rewriteTemplate(v.GetValue())))
 		}
@@ -186,12 +208,6 @@ func (w *jobFileWriter) variablesNode(variables []*volleyv1.EnvVar) mapping {
 // mayRead is false for the day of a flow that has no work by days.
 func (w *jobFileWriter) mayRead(variable string) bool {
 	return variable != sharding.DayVariable || w.spec.GetProvenance().GetDayCounts()
-}
-
-// isSecretVariable spares values that no secret has, as in HF_HUB_DISABLE_IMPLICIT_TOKEN=1 or SORT_KEY={column}.
-func isSecretVariable(v *volleyv1.EnvVar) bool {
-	isSwitch := slices.Contains([]string{"", "0", "1", "true", "false"}, strings.ToLower(v.GetValue()))
-	return !isSwitch && len(sharding.Placeholders(v.GetValue())) == 0 && jobfile.LooksLikeSecret(v.GetName(), v.GetValue())
 }
 
 // parameter is one of a sweep, by its name in templates and in the job file.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/litter"
 	"github.com/volley-batch/volley/internal/job/nodefacts"
+	"github.com/volley-batch/volley/internal/job/ownfiles"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -92,7 +93,7 @@ func listTrackedPackages(spec *volleyv1.JobSpec, ownPackages []string) (_ *volle
 		case p.GetVersion() == "", p.GetEnvironment() != env.Source, name == "pip":
 		case slices.Contains(ownPackages, name):
 			env.EditableDirs = []string{".", "src"}
-		case name == "volley", name == "setuptools", name == "wheel":
+		case name == normalizeName(ownfiles.PackageName), name == "setuptools", name == "wheel":
 			lists.Optional = append(lists.Optional, name+"=="+p.GetVersion())
 		default:
 			lists.Requirements = append(lists.Requirements, name+"=="+p.GetVersion())
@@ -138,7 +139,11 @@ func applyNodeFacts(recipe *volleyv1.EnvironmentRecipe, facts []*volleyv1.NodeFa
 		recipe.Packages = &volleyv1.PackageLists{Requirements: pins}
 		recipe.PortablePackages = nil
 	case !recipe.Packages.Complete:
-		recipe.Packages.Constraints = append(recipe.Packages.Constraints, pins...)
+		for _, pin := range pins {
+			if !slices.Contains(recipe.Packages.Requirements, pin) {
+				recipe.Packages.Requirements = append(recipe.Packages.Requirements, pin)
+			}
+		}
 	}
 }
 
@@ -156,7 +161,7 @@ func packagesOfFact(fact *volleyv1.NodeFact) map[string]string {
 		return versions
 	}
 	for _, m := range packageFactRE.FindAllStringSubmatch(fact.GetText(), -1) {
-		if name := normalizeName(m[1]); name != "volley" {
+		if name := normalizeName(m[1]); name != normalizeName(ownfiles.PackageName) {
 			versions[name] = m[2]
 		}
 	}

@@ -3,7 +3,6 @@
 package source
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +10,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"strings"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/data/dataset"
@@ -37,48 +37,91 @@ func (b fetchedBlobs) Open(ctx context.Context, digest []byte) (*os.File, error)
 	return f, nil
 }
 
-// addRecord writes `map` for the one record of a task. In a map over files, it returns that file.
-func addRecord(ctx context.Context, w *jobFileWriter, store Store) (file dataset.File, _ error) {
-	m := w.spec.GetSpace().GetMap()
+// mapRecord is the record of a task of a map.
+type mapRecord struct {
+	set *dataset.Set
+	// text is as in {records}.
+	text string
+	// file is set in a map over files.
+	file *dataset.File
+}
+
+// readRecord returns nil unless the task is of a map.
+func readRecord(ctx context.Context, t *Task, store Store) (*mapRecord, error) {
+	m := t.Spec.GetSpace().GetMap()
 	if m == nil {
-		return file, nil
+		return nil, nil //nolint:nilnil // documented
 	}
-	if m.GetData() == nil || m.GetTyped() || w.spec.GetResults().GetWrittenByTasks() {
-		return file, refusef("the program of job %s reads its data by itself, so one record cannot be taken out", w.task.Job.GetId())
+	if m.GetData() == nil || m.GetTyped() || t.Spec.GetResults().GetWrittenByTasks() {
+		return nil, refusef("the program of job %s reads its data by itself, so one record cannot be taken out", t.Job.GetId())
 	}
-	set, err := dataset.Open(ctx, w.spec, fetchedBlobs{store})
+	set, err := dataset.Open(ctx, t.Spec, fetchedBlobs{store})
 	if err != nil {
-		return file, err
+		return nil, err
 	}
-	if w.task.Index >= set.Records() {
-		return file, &client.Error{Kind: client.NotFound, Msg: fmt.Sprintf("job %s has no record %d in its data", w.task.Job.GetId(), w.task.Index)}
+	if t.Index >= set.Records() {
+		return nil, &client.Error{Kind: client.NotFound, Msg: fmt.Sprintf("job %s has no record %d in its data", t.Job.GetId(), t.Index)}
+	}
+	if file, isFile := set.File(t.Index); isFile {
+		return &mapRecord{set: set, file: &file}, nil
 	}
 	reader := set.NewReader(ctx)
 	defer reader.Close() // opened for reading
-	var record bytes.Buffer
-	if err := reader.WriteRecords(&record, []sharding.Run{{First: w.task.Index, Count: 1}}); err != nil {
-		return file, fmt.Errorf("read the record: %w", err)
+	var text strings.Builder
+	if err := reader.WriteRecords(&text, []sharding.Run{{First: t.Index, Count: 1}}); err != nil {
+		return nil, fmt.Errorf("read the record: %w", err)
 	}
+	return &mapRecord{set: set, text: text.String()}, nil
+}
+
+// listFiles returns the file that the record is, and those beside it with the same stem, such as its labels. Volley stores none of them.
+func (r *mapRecord) listFiles(startDir string) (list []Data) {
+	if r.file == nil || r.file.Path == "" {
+		return nil
+	}
+	dir, base := filepath.Split(r.file.Path)
+	stem, _, _ := strings.Cut(base, ".")
+	paths := []string{r.file.Path}
+	entries, _ := os.ReadDir(dir) // the checksum tells that it is gone
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), stem+".") && stem != "" && !r.set.HasFile(dir+e.Name()) {
+			paths = append(paths, dir+e.Name())
+		}
+	}
+	for _, path := range paths {
+		data := Data{Name: path, Original: path}
+		if isBelow(startDir, path) {
+			data.Name = relativePath(startDir, path)
+		}
+		list = append(list, data)
+	}
+	return list
+}
+
+// addMap writes `map` for one record.
+func addMap(w *jobFileWriter, r *mapRecord) {
+	m := w.spec.GetSpace().GetMap()
 	node := newMapping()
-	file, isFile := set.File(w.task.Index)
 	switch {
-	case isFile && filepath.IsLocal(file.Name) && file.Path != "" && filepath.IsLocal(m.GetOver()) && m.GetOverList() == "":
+	case r.file == nil:
+		w.ownFiles[r.set.RecordsName()] = []byte(r.text)
+		node.setText("over", path.Join(OwnDir, r.set.RecordsName()))
+		addDialect(node, r.set, m)
+	case r.file.Path == "":
+		node.setText("over", r.file.URL)
+	case filepath.IsLocal(m.GetOver()) && m.GetOverList() == "" && w.spec.GetSubmitDir() == sharding.StartDir(w.spec):
 		node.setText("over", m.GetOver()) // it matches only this file now, and parameters such as {relpath} stay the same
-		node.setText("format", "files")
-	case isFile && file.Path == "":
-		node.setText("over", file.URL)
-		node.setText("format", "files")
-	case isFile:
-		node.setText("over", w.rewritePaths(file.Path))
-		node.setText("format", "files")
 	default:
-		w.ownFiles[set.RecordsName()] = record.Bytes()
-		node.setText("over", path.Join(OwnDir, set.RecordsName()))
-		addDialect(node, set, m)
+		node.setText("over", w.rewritePaths(r.file.Path))
+	}
+	if r.file != nil {
+		node.setText("format", "files")
 	}
 	addMapSettings(node, m)
 	w.root.set("map", node.Node)
-	return file, nil
+	if use := w.spec.GetPlaceUse(); w.hasShards() && (use.GetIndex() || use.GetSize()) {
+		w.warnf("the program reads the index of its task, which is now 0")
+	}
 }
 
 // addDialect says how to read what WriteRecords has written, since one row is too little to tell.

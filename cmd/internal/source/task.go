@@ -26,6 +26,8 @@ type Task struct {
 	Index uint64
 	// NodeFacts are what its node had, if that was another machine.
 	NodeFacts []*volleyv1.NodeFact
+	// Reads are those of all tasks of Job.
+	Reads *volleyv1.Reads
 	Warnings  []string
 }
 
@@ -40,7 +42,7 @@ func FindTask(ctx context.Context, c *client.Client, named *volleyv1.JobDetail, 
 		ref.Child = true
 	}
 	if t.Spec.GetSpace().GetMap() != nil {
-		return t, nil
+		return t, t.readObservations(ctx, c, client.Ref{ID: ref.ID})
 	}
 	if ref.Child {
 		d, err := c.Job(ctx, ref)
@@ -54,14 +56,31 @@ func FindTask(ctx context.Context, c *client.Client, named *volleyv1.JobDetail, 
 			return nil, err
 		}
 	}
-	if t.Spec.GetProvenance().GetNodeCheck().GetRemote() {
-		e, err := c.Explain(ctx, client.Ref{ID: t.Job.GetId(), Index: t.Index, Child: t.Job.GetArray()})
-		if err != nil {
-			return nil, err
-		}
-		t.NodeFacts = e.GetNodeFacts()
+	return t, t.readObservations(ctx, c, client.Ref{ID: t.Job.GetId(), Index: t.Index, Child: t.Job.GetArray()})
+}
+
+// readObservations sets Reads, and NodeFacts as those of a task or a whole job.
+func (t *Task) readObservations(ctx context.Context, c *client.Client, ref client.Ref) error {
+	e, err := c.Explain(ctx, client.Ref{ID: ref.ID})
+	t.Reads = e.GetReads()
+	if err != nil || !t.Spec.GetProvenance().GetNodeCheck().GetRemote() {
+		return err
 	}
-	return t, nil
+	e, err = c.Explain(ctx, ref)
+	t.NodeFacts = e.GetNodeFacts()
+	return err
+}
+
+// wasRerun reports whether `volley rerun` has started the task again, perhaps long after the submit.
+func (t *Task) wasRerun() bool {
+	attempts := t.Child.GetAttempts()
+	for i, a := range attempts[:max(len(attempts)-1, 0)] {
+		hasEndedByItself := a.ExitCode != nil && a.GetExitCode() < 128
+		if hasEndedByItself && (a.GetExitCode() == 0 || i+1 >= int(t.Spec.GetRetry().GetAttempts())) {
+			return true
+		}
+	}
+	return false
 }
 
 func (t *Task) takeJobThatRan(ctx context.Context, c *client.Client) error {

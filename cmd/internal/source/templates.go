@@ -24,6 +24,8 @@ type templateWriter struct {
 	written map[string]string
 	// replacements turn the submitter's paths into those of the export.
 	replacements []replacement
+	// keptPaths are the absolute paths of data, which stay as they are.
+	keptPaths []string
 }
 
 type replacement struct {
@@ -65,10 +67,18 @@ func (w *templateWriter) replacePaths(env *volleyv1.Environment, topDir, startDi
 }
 
 func (w *templateWriter) rewritePaths(text string) string {
+	// No command has a NUL, and no replacement matches behind one.
+	const guard = "\x00"
+	for _, path := range findAbsolutePaths("", text) {
+		holdsData := slices.ContainsFunc(w.keptPaths, func(kept string) bool { return isBelow(path, kept) })
+		if holdsData || isBelowAny(w.keptPaths, path) {
+			text = regexp.MustCompile(regexp.QuoteMeta(path)+`/?($|[^\w./-])`).ReplaceAllString(text, guard+"${0}")
+		}
+	}
 	for _, r := range w.replacements {
 		text = r.from.ReplaceAllString(text, r.to)
 	}
-	return text
+	return strings.ReplaceAll(text, guard, "")
 }
 
 // rewriteTemplate is for a text in which braces are placeholders.

@@ -73,14 +73,9 @@ func newBuilder(ctx context.Context, r *Request, recipe *volleyv1.EnvironmentRec
 	if recipe.GetPlatform() != pyenv.Platform {
 		b.lists = cmp.Or(recipe.GetPortablePackages(), b.lists)
 	}
-	dirs := []string{b.variables["PATH"], "/opt/conda/condabin"}
-	if home := b.variables["HOME"]; home != "" { // a worker starts without the user's profile
-		for name := range strings.FieldsSeq(".local/bin .cargo/bin bin miniforge3/condabin mambaforge/condabin miniconda3/condabin anaconda3/condabin") {
-			dirs = append(dirs, filepath.Join(home, name))
-		}
-	}
-	path := strings.Join(dirs, ":")
-	b.uv, b.conda = pyenv.FindProgram(path, "uv"), pyenv.FindProgram(path, b.variables["MAMBA_EXE"], "micromamba", "mamba", b.variables["CONDA_EXE"], "conda")
+	path := pyenv.InstallerPath(b.variables)
+	b.uv = pyenv.FindProgram(path, "uv")
+	b.conda = pyenv.FindConda(b.variables)
 	for _, name := range []string{"python" + cmp.Or(recipe.GetPython(), "3"), "python3"} {
 		if b.python.Path == "" && !strings.Contains(name, "/") {
 			b.python, _ = pyenv.Probe(ctx, pyenv.FindProgram(path, name), "/", r.Env, "") // uv and conda need none

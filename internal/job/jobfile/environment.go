@@ -137,6 +137,10 @@ func addEnvironment(ctx context.Context, pi *programInputs, root *node, texts []
 		env.Problem, env.Sources, env.Tools = strings.ToValidUTF8(err.Error(), "?"), nil, nil
 		env.Recipe = &volleyv1.EnvironmentRecipe{Python: env.Recipe.Python, Platform: env.Recipe.Platform, ProvidesUv: env.Recipe.ProvidesUv}
 	}
+	needsConda := pyenv.IsRecipeFile(chosen) && len(env.GetRecipe().GetPackages().GetConda()) > 0
+	if needsConda && !f.o.Remote && pyenv.FindConda(f.variables) == "" {
+		pi.report.warn(key.diag("environment", "this machine has no conda, so only Python packages are installed, from pip's index, and the result may differ", "install micromamba"))
+	}
 	for _, name := range slices.Sorted(maps.Keys(f.describer.TaskVariables)) {
 		if env.Chosen && !slices.ContainsFunc(pi.spec.Env, func(v *volleyv1.EnvVar) bool { return v.GetName() == name }) {
 			pi.spec.Env = append(pi.spec.Env, &volleyv1.EnvVar{Name: name, Value: sharding.EscapeTemplate(f.describer.TaskVariables[name])})

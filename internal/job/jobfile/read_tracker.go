@@ -164,11 +164,11 @@ func hasParentIn(set map[string]bool, name string) bool {
 // neverCounts reports whether a path that tasks have used is covered in another way, or changes for other reasons.
 func (t *readTracker) neverCounts(abs string) bool {
 	return dirContains(abs, t.dir) || dirContains(abs, t.base) || t.watcher.isCovered(abs, false) || t.isVolleyState(abs) || t.inputs.inWatchedDirectory(abs) ||
-		!t.contains(abs) && isMachinePath(abs) || environment.Containing("/", abs) != ""
+		!t.contains(abs) && IsMachinePath(abs) || environment.Containing("/", abs) != ""
 }
 
-// isMachinePath reports whether a path outside the project belongs to the system, to a cache or to credentials that are renewed.
-func isMachinePath(abs string) bool {
+// IsMachinePath reports whether a path outside the project belongs to the system, to a cache or to credentials that are renewed.
+func IsMachinePath(abs string) bool {
 	return project.IsSystemPath(abs) || strings.Contains(abs, "/lib/python") || slices.ContainsFunc(strings.Split(abs, "/"), func(element string) bool {
 		return slices.Contains(credentialFolders, element) || slices.Contains([]string{".cache", "Caches", ".triton"}, element) || strings.HasPrefix(element, "torchinductor_")
 	})

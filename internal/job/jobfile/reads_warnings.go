@@ -51,7 +51,7 @@ func ReadsWarnings(spec *volleyv1.JobSpec, record *volleyv1.Reads) (warnings []s
 	for _, use := range record.GetPaths() {
 		name := use.GetPath()
 		isUnwatched := use.GetUses()&reads.Crowded != 0 && use.GetStamp() != 0 && spec.GetSpace().GetMap() == nil && spec.GetProvenance().GetWatchedAt() != 0
-		if isUnwatched && !isMachinePath(name) && !isWatchedOrIgnored(spec, name) {
+		if isUnwatched && !IsMachinePath(name) && !isWatchedOrIgnored(spec, name) {
 			return append(warnings, fmt.Sprintf("tasks read too many files in %s to watch each one: add `reuse: {watch: [%s]}`", name, flowWord(name)))
 		}
 	}

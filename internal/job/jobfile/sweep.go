@@ -205,6 +205,10 @@ func readSweep(d *decoder, n *node, path string, s jobSpec) {
 // readPoints reads a number, a list or a job. readSweep checks afterwards which of
 // them the sampler takes.
 func readPoints(d *decoder, n *node, path string, s *volleyv1.Sweep) {
+	if table.DetectFormat(n.text) != table.Auto || n.get("file") != nil {
+		d.errorf(n, path, "write `sampler: file` and `file: points.csv`", "%s cannot name a table", path)
+		return
+	}
 	if isBestOfJob(n) {
 		readBestOfJob(d, n, path)
 		return

@@ -73,6 +73,22 @@ func FindProgram(searchPath string, programs ...string) string {
 	return ""
 }
 
+// InstallerPath returns the search path for Python, uv and conda on a machine with these variables.
+func InstallerPath(variables map[string]string) string {
+	dirs := []string{variables["PATH"], "/opt/conda/condabin"}
+	if home := variables["HOME"]; home != "" { // a worker starts without the user's profile
+		for name := range strings.FieldsSeq(".local/bin .cargo/bin bin miniforge3/condabin mambaforge/condabin miniconda3/condabin anaconda3/condabin") {
+			dirs = append(dirs, filepath.Join(home, name))
+		}
+	}
+	return strings.Join(dirs, ":")
+}
+
+// FindConda returns micromamba, mamba or conda; empty: the machine has none.
+func FindConda(variables map[string]string) string {
+	return FindProgram(InstallerPath(variables), variables["MAMBA_EXE"], "micromamba", "mamba", variables["CONDA_EXE"], "conda")
+}
+
 // Fingerprint returns InstalledEnvironment.fingerprint.
 func Fingerprint(dir string) []byte {
 	names, _ := fs.Glob(os.DirFS(dir), "lib/python*/site-packages/[^_]*") // the pattern is valid
