@@ -20,6 +20,8 @@ const (
 	yearLaterFlag = "-ldflags=-X github.com/volley-batch/volley/coordinator/engine.linkedAgeingLead=8760h"
 )
 
+var studyFiles = []string{"study/search.yaml", "study/final.yaml", "study/ablation.yaml"}
+
 // TestPaper follows docs/paper.md. The host has no internet, so pip's settings name a folder of wheels.
 func TestPaper(t *testing.T) {
 	w := newWorkspace(t, "study")
@@ -75,8 +77,8 @@ func requireLines(w *workspace, text string, patterns ...string) {
 }
 
 func runStudy(w *workspace) {
-	for _, file := range []string{"search.yaml", "final.yaml", "ablation.yaml"} {
-		w.t.Log(w.run("volley run " + file))
+	for _, file := range studyFiles {
+		w.t.Log(w.run("volley run " + filepath.Base(file)))
 	}
 	if first := w.readRows("volley results search")[0]; first["model.width"] != "32" || first["train.rate"] != "0.001" {
 		w.t.Errorf("the search does not begin with the baseline: %v", first)
@@ -111,8 +113,8 @@ func checkTablesAndFigure(w *workspace) {
 
 //test:quick
 func TestPaperPageShowsTheJobFiles(t *testing.T) {
-	for _, file := range []string{"search.yaml", "final.yaml", "ablation.yaml"} {
-		if !strings.Contains(readFromTree(t, "docs/paper.md"), "```yaml\n"+readFromTree(t, "examples/study/"+file)+"```") {
+	for _, file := range studyFiles {
+		if !strings.Contains(readFromTree(t, "docs/paper.md"), "```yaml\n"+readFromTree(t, "examples/"+file)+"```") {
 			t.Errorf("the page does not show %s", file)
 		}
 	}

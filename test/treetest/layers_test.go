@@ -144,7 +144,7 @@ var layers = []layer{
 		reason: "it reads output through the client, as any other program would",
 	},
 	{
-		folder: "cmd/internal/progress", allow: []string{"proto", "internal", "client"},
+		folder: "cmd/internal/progress", allow: []string{"proto", "internal", "client", "internal/job/query"},
 		reason: "the live view watches a job through the client, as any other program would",
 	},
 	{
@@ -296,7 +296,7 @@ var layers = []layer{
 	{folder: "worker/checkpoint", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/spot", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/limit", allow: []string{"proto", "internal", "worker/internal/robots"}, apart: true, reason: "one concern each: the agent wires them"},
-	{folder: "cmd/internal/packagediff", allow: []string{"proto", "sharding", "internal"}, reason: "a spec and the disk in, changes out; it makes no call"},
+	{folder: "cmd/internal/packagediff", allow: []string{"proto", "sharding", "internal", "internal/job/pyenv"}, reason: "a spec and the disk in, changes out; it makes no call"},
 	{
 		folder: "cmd/internal/taskclient", allow: []string{"internal", "client", "worker/limit"},
 		reason: "it runs inside a task, and knows only the worker's line protocol",

@@ -3,6 +3,8 @@
 package score
 
 import (
+	"encoding/json"
+	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -10,7 +12,6 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/metrichistory"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/sharding"
 )
 
 // A logged value is taken to have between so many significant digits: 0.25 may have been printed as 0.2500, and a
@@ -50,12 +51,12 @@ func (r Rule) StepOf(h *metrichistory.History, taskScore float64) *volleyv1.Scor
 		if s == main || !hasStep || !countsStepsAlike(main, s, step) {
 			continue
 		}
-		members = append(sharding.StringValue(s.GetName()).AppendJSON(append(members, ',')), ':')
+		name, _ := json.Marshal(s.GetName()) // a string never fails
+		value := []byte("null")
 		if isFinite(s.Values[at]) {
-			members = sharding.FloatValue(s.Values[at]).AppendJSON(members)
-		} else {
-			members = append(members, "null"...)
+			value, _ = json.Marshal(s.Values[at]) // nor does a finite number
 		}
+		members = fmt.Appendf(members, ",%s:%s", name, value)
 	}
 	return &volleyv1.ScoreStep{Step: step, Values: "{" + strings.TrimPrefix(string(members), ",") + "}"}
 }
