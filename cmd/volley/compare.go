@@ -152,7 +152,8 @@ func compareSettings(before, after map[string]string) (differences []source.Diff
 
 // printDiffs prints the beginning of each diff, so that a changed table of data does not bury the code.
 func printDiffs(w io.Writer, differences []source.Difference) {
-	const maxLines, maxWidth = 200, 300
+	const maxLines = 200
+	const maxWidth = 300 // in characters
 	for _, d := range differences {
 		if d.Diff == "" {
 			continue

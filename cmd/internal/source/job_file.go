@@ -44,7 +44,7 @@ type jobFileWriter struct {
 	secrets  []string
 	// secretValues are those of the variables that have become secrets.
 	secretValues map[string]string
-	warnings []string
+	warnings     []string
 }
 
 func newJobFileWriter(t *Task) (*jobFileWriter, error) {
@@ -89,7 +89,8 @@ func (w *jobFileWriter) warnf(format string, args ...any) {
 func (w *jobFileWriter) placeVariables() []string {
 	use := w.spec.GetPlaceUse()
 	text := fmt.Sprint(w.spec.GetRun(), w.spec.GetCommand())
-	readsPlace := use.GetIndex() || use.GetSize() || strings.Contains(text, "_INDEX") || strings.Contains(text, "_SIZE")
+	namesVariable := strings.Contains(text, "_INDEX") || strings.Contains(text, "_SIZE")
+	readsPlace := use.GetIndex() || use.GetSize() || namesVariable
 	if isArray := w.spec.GetSpace().GetArray() > 0; !w.hasOtherPlace() || (!isArray && !readsPlace) {
 		return nil
 	}

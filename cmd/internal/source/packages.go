@@ -129,7 +129,9 @@ func applyNodeFacts(recipe *volleyv1.EnvironmentRecipe, facts []*volleyv1.NodeFa
 		}
 		for name, version := range packagesOfFact(fact) {
 			pins = append(pins, name+"=="+version)
-			isOwnPython = isOwnPython || (strings.HasPrefix(asked[name], "==") && isExact(asked[name]) && !isSameVersion(asked[name][2:], version))
+			if pinned, ok := strings.CutPrefix(asked[name], "=="); ok && isExact(asked[name]) && !isSameVersion(pinned, version) {
+				isOwnPython = true
+			}
 		}
 	}
 	slices.Sort(pins)

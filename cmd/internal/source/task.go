@@ -27,8 +27,8 @@ type Task struct {
 	// NodeFacts are what its node had, if that was another machine.
 	NodeFacts []*volleyv1.NodeFact
 	// Reads are those of all tasks of Job.
-	Reads *volleyv1.Reads
-	Warnings  []string
+	Reads    *volleyv1.Reads
+	Warnings []string
 }
 
 // FindTask returns a task of a job that has its spec. For a map, index is the number of a record.

@@ -163,8 +163,12 @@ func hasParentIn(set map[string]bool, name string) bool {
 
 // neverCounts reports whether a path that tasks have used is covered in another way, or changes for other reasons.
 func (t *readTracker) neverCounts(abs string) bool {
-	return dirContains(abs, t.dir) || dirContains(abs, t.base) || t.watcher.isCovered(abs, false) || t.isVolleyState(abs) || t.inputs.inWatchedDirectory(abs) ||
-		!t.contains(abs) && IsMachinePath(abs) || environment.Containing("/", abs) != ""
+	holdsProject := dirContains(abs, t.dir) || dirContains(abs, t.base)
+	if holdsProject || t.watcher.isCovered(abs, false) || t.isVolleyState(abs) {
+		return true
+	}
+	isOfMachine := !t.contains(abs) && IsMachinePath(abs)
+	return t.inputs.inWatchedDirectory(abs) || isOfMachine || environment.Containing("/", abs) != ""
 }
 
 // IsMachinePath reports whether a path outside the project belongs to the system, to a cache or to credentials that are renewed.

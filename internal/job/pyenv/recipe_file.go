@@ -70,7 +70,7 @@ func (d *Describer) readRecipeFile(dir, text string) error {
 	proto.Merge(d.recipe, cmp.Or(kept.GetRecipe(), &volleyv1.EnvironmentRecipe{}))
 	d.recipe.Files = nil
 	for line := range strings.Lines(commentRE.ReplaceAllString(requirements, "")) {
-		if line = strings.TrimSpace(line); line != "" {
+		if line := strings.TrimSpace(line); line != "" {
 			d.recipe.Packages.Requirements = append(d.recipe.Packages.Requirements, line)
 		}
 	}
