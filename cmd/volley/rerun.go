@@ -20,7 +20,7 @@ import (
 )
 
 func newRerunCommand(a *app) *cobra.Command {
-	var all, failed, yes bool
+	var all, failed bool
 	var steps client.StepChoice
 	req := &volleyv1.RerunJobRequest{}
 	c := &cobra.Command{
@@ -33,8 +33,8 @@ JOB:INDEX runs one failed task again, unless tasks of the job were cancelled.
 
 New results replace the old ones, and tasks use the packages that are installed now.
 rerun names the packages that have changed since the submit. Before it replaces results
-of a pinned job it warns, and asks if it runs on a terminal. To repeat a result and
-keep it, use volley get JOB:INDEX --source --to DIR.
+of a pinned job it warns, and on a terminal it waits 5 seconds for Ctrl-C. To repeat a
+result and keep it, use volley get JOB:INDEX --source --to DIR.
 
 A flow continues with the steps that fail it and those that follow them, unless
 --from, --only or --skip choose otherwise. Its other steps may still be running.
@@ -53,26 +53,25 @@ waits for the schedule's other runs, unless the schedule has overlap: all.`,
 				return usagef("--failed=false leaves nothing to run again; --all means all tasks")
 			}
 			req.FailedOnly, req.From, req.Only, req.Skip = !all, steps.From, steps.Only, steps.Skip
-			return runRerun(cmd.Context(), a, args[0], req, yes)
+			return runRerun(cmd.Context(), a, args[0], req)
 		},
 	}
 	c.Flags().BoolVar(&all, "all", false, "run all tasks again")
 	c.Flags().BoolVar(&failed, "failed", true, "run the failed and cancelled tasks again")
 	c.Flags().BoolVar(&req.Newest, "newest", false, "continue the run of a schedule with the code and secrets that the schedule has now")
 	c.Flags().BoolVar(&req.IgnoreOverlap, "ignore-overlap", false, "do not wait for other runs of the schedule")
-	c.Flags().BoolVarP(&yes, "yes", "y", false, "replace the results of a pinned job without asking")
 	registerStepFlags(c, &steps)
 	return c
 }
 
-func runRerun(ctx context.Context, a *app, name string, req *volleyv1.RerunJobRequest, yes bool) error {
+func runRerun(ctx context.Context, a *app, name string, req *volleyv1.RerunJobRequest) error {
 	return a.withSession(ctx, func(s *session) error {
 		ref, err := resolveJob(ctx, s, a.err, name)
 		if err != nil {
 			return err
 		}
 		req.JobId = ref.String()
-		if err := confirmRerun(ctx, a, s, ref.ID, req, yes); err != nil {
+		if err := warnBeforeRerun(ctx, a, s, ref.ID, req); err != nil {
 			return err
 		}
 		if err := s.PlaceForJob(ctx, ref.ID, true); err != nil {
