@@ -62,7 +62,8 @@ def test_function_is_repeated_after_edits(kind, tmp_path_factory):
 def test_data_and_keys_of_a_function_are_named(tmp_path_factory):
     item = tmp_path_factory.mktemp("data") / "a.txt"
     item.write_text("1")
-    Path("script.py").write_text(f"import volley\nAPI_KEY = 'made-up-0123'\nlist(volley.map(lambda path: API_KEY and open(path).read(), [{str(item)!r}]))")
+    call = f"list(volley.map(lambda path: API_KEY and open(path).read(), [{str(item)!r}]))"
+    Path("script.py").write_text("import volley\nAPI_KEY = 'made-up-0123'\n" + call)
     subprocess.run([sys.executable, "script.py"], check=True)
     done = subprocess.run([sys.executable, "-m", "volley", "get", "1:0", "--source"], capture_output=True, text=True, check=True)
     assert f"not copied: {item}" in done.stdout

@@ -50,7 +50,7 @@ func writeFolder(ctx context.Context, store Store, dir, startDir string, entries
 	if err != nil {
 		return err
 	}
-	defer root.Close() // it only reads the folder
+	defer func() { _ = root.Close() }() // it only reads the folder
 	writeOne := func(ctx context.Context, e entry) error {
 		if err := writeEntry(ctx, store, root, path.Join(startDir, e.name), e); err != nil {
 			return fmt.Errorf("write %s: %w", e.name, err)

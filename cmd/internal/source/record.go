@@ -66,7 +66,7 @@ func readRecord(ctx context.Context, t *Task, store Store) (*mapRecord, error) {
 		return &mapRecord{set: set, file: &file}, nil
 	}
 	reader := set.NewReader(ctx)
-	defer reader.Close() // opened for reading
+	defer func() { _ = reader.Close() }() // opened for reading
 	var text strings.Builder
 	if err := reader.WriteRecords(&text, []sharding.Run{{First: t.Index, Count: 1}}); err != nil {
 		return nil, fmt.Errorf("read the record: %w", err)
