@@ -55,7 +55,7 @@ func TestPaper(t *testing.T) {
 	if want := winner["val_loss_score"] + "," + winner["best_step"] + "," + winner["test_accuracy_at_best"]; strings.TrimSpace(got) != want {
 		t.Errorf("score, step and accuracy on the host are %s, want %s", got, want)
 	}
-	if got := host.Run("cd winner; volley get 1 > /dev/null; sha256sum model.pkl"); strings.TrimSpace(got) != model {
+	if got := host.Run("cd winner; volley get 1 --best 1 > /dev/null; sha256sum model.pkl"); strings.TrimSpace(got) != model {
 		t.Errorf("the model on the host is %s, want %s", got, model)
 	}
 }
@@ -104,7 +104,7 @@ func checkTablesAndFigure(w *workspace) {
 			w.run(line)
 		}
 	}
-	requireLines(w, w.run("cat table.tex"), `\\begin\{tabular\}.*`, `.*& +5 &.*\\pm.*\\pm.*`)
+	requireLines(w, w.run("cat table.tex"), `\\begin\{tabular\}.*`, `.*& +\$5\$ &.*\\pm.*\\pm.*`)
 	requireLines(w, w.run("cat ablation.md"), `\|.*test.+accuracy.+at.+best.*`, `\| +0\.0 \| +false +\| +5 \|.* ± .* ± .*`)
 	if figure := w.run("cat curves.svg"); strings.Count(figure, "train.scale") < 4 {
 		w.t.Errorf("the figure does not name four variants:\n%s", figure)
