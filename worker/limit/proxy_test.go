@@ -96,7 +96,8 @@ func TestProxyNeverExceeds(t *testing.T) {
 			f := &fakeTaker{late: 20}
 			var seen, excess atomic.Int64
 			up := serve(t, http2, func(w http.ResponseWriter, req *http.Request) {
-				if _, used, _ := f.counts(); seen.Add(1) > int64(used) {
+				requests := seen.Add(1) // before the permits are counted, or others could overtake between the two
+				if _, used, _ := f.counts(); requests > int64(used) {
 					excess.Add(1)
 					w.WriteHeader(http.StatusTooManyRequests)
 				}
