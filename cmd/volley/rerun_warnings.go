@@ -96,7 +96,11 @@ func warnOfChangedPackages(ctx context.Context, a *app, s *session, d *volleyv1.
 	if me, err := s.CertifiedUser(ctx); err != nil || !isOwnJob(me, d.GetJob()) {
 		return false
 	}
-	for _, env := range packagediff.Find(ctx, state.SpecAndSteps(d.GetSpec())...) {
+	stateDir := ""
+	if s.IsLocal() {
+		stateDir = s.Dir()
+	}
+	for _, env := range packagediff.Find(ctx, stateDir, state.SpecAndSteps(d.GetSpec())...) {
 		if env.IsGone && !s.IsLocal() { // it may have been submitted on another machine
 			continue
 		}

@@ -30,8 +30,9 @@ type Environment struct {
 	Changes []string
 }
 
-// Find reads the environments of some jobs, each once, and returns those that have changed.
-func Find(ctx context.Context, specs ...*volleyv1.JobSpec) (found []Environment) {
+// Find reads the environments of some jobs, each once, and returns those that have changed. stateDir is the .volley that
+// has the jobs, with which their project may have moved; empty: they are in a cluster.
+func Find(ctx context.Context, stateDir string, specs ...*volleyv1.JobSpec) (found []Environment) {
 	seen := map[string]bool{}
 	for _, spec := range specs {
 		if own := spec.GetSourceRecord().GetEnvironment(); own.GetInstalled() == nil && filepath.IsAbs(own.GetSource()) && !seen[own.GetSource()] {
@@ -44,7 +45,7 @@ func Find(ctx context.Context, specs ...*volleyv1.JobSpec) (found []Environment)
 			if recorded[name] == nil {
 				continue
 			}
-			dir := cmp.Or(in.GetExternal(), provenance.AbsolutePath(spec, name))
+			dir := locateEnvironment(spec, in, stateDir)
 			if seen[dir] {
 				continue
 			}
@@ -57,6 +58,20 @@ func Find(ctx context.Context, specs ...*volleyv1.JobSpec) (found []Environment)
 		}
 	}
 	return found
+}
+
+// locateEnvironment returns the folder that tasks would use now.
+func locateEnvironment(spec *volleyv1.JobSpec, in *volleyv1.Input, stateDir string) string {
+	dir := cmp.Or(in.GetExternal(), provenance.AbsolutePath(spec, sharding.InputName(in)))
+	if _, err := os.Stat(dir); err == nil || stateDir == "" || sharding.IsOutside(in) {
+		return dir
+	}
+	moved := provenance.SubmitDirBeside(spec, stateDir)
+	rel, err := filepath.Rel(spec.GetSubmitDir(), dir)
+	if moved == "" || err != nil {
+		return dir
+	}
+	return filepath.Join(moved, rel)
 }
 
 // compareOwnPython compares the packages that a job has imported from the machine's own Python, outside any environment.
