@@ -67,7 +67,7 @@ type exporter struct {
 // error dir is empty again.
 func Export(ctx context.Context, store Store, t *Task, dir string) (*Exported, error) {
 	if found, err := os.ReadDir(dir); len(found) > 0 {
-		return nil, refusef("%s is not empty, and its files could change the result: name a new folder with --to", render.Clean(dir))
+		return nil, newRefusal("%s is not empty, and its files could change the result: name a new folder with --to", render.Clean(dir))
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -81,19 +81,19 @@ func Export(ctx context.Context, store Store, t *Task, dir string) (*Exported, e
 	}
 	found := findSecrets(dir, e.StartDir, e.secretValues)
 	for _, name := range slices.Sorted(maps.Keys(found)) {
-		e.warnf("the value of %s is in %s: remove it before you share the folder", name, render.FirstNames(found[name]))
+		e.addWarning("the value of %s is in %s: remove it before you share the folder", name, render.FirstNames(found[name]))
 	}
 	return &e.Exported, nil
 }
 
-func (e *exporter) warnf(format string, args ...any) {
+func (e *exporter) addWarning(format string, args ...any) {
 	e.Warnings = append(e.Warnings, fmt.Sprintf(format, args...))
 }
 
 func (e *exporter) planEntries(ctx context.Context) error {
 	spec := e.task.Spec
 	if spec.GetAws() != nil || spec.GetDeferred() != nil {
-		return refusef("job %s has no source to take out: it has not started, or it came through the AWS Batch endpoint", e.task.Job.GetId())
+		return newRefusal("job %s has no source to take out: it has not started, or it came through the AWS Batch endpoint", e.task.Job.GetId())
 	}
 	w, err := newJobFileWriter(e.task)
 	if err != nil {
@@ -166,22 +166,22 @@ func (e *exporter) addInputs(ctx context.Context) {
 		case credentialInput:
 			credentials = append(credentials, in.name)
 		case repositoryInput:
-			e.warnf("the task had the project's .git, which is not written")
+			e.addWarning("the task had the project's .git, which is not written")
 		case packageInput:
 			if path.Base(in.name) == "node_modules" {
-				e.warnf("%s is not written: install it from the project's lock file", in.name)
+				e.addWarning("%s is not written: install it from the project's lock file", in.name)
 			}
 		case dataInput:
 		}
 	}
 	if len(credentials) > 0 {
-		e.warnf("not written, since they are named like credentials: %s", render.FirstNames(credentials))
+		e.addWarning("not written, since they are named like credentials: %s", render.FirstNames(credentials))
 	}
 	if len(lost) > 0 {
-		e.warnf("not written, since the job has used them in place and they have changed or are gone: %s", render.FirstNames(lost))
+		e.addWarning("not written, since the job has used them in place and they have changed or are gone: %s", render.FirstNames(lost))
 	}
 	if e.task.Spec.GetWorkdir() != "" {
-		e.warnf("the job ran in %s itself, so it may have read files that Volley has not seen, and that are not written", e.task.Spec.GetWorkdir())
+		e.addWarning("the job ran in %s itself, so it may have read files that Volley has not seen, and that are not written", e.task.Spec.GetWorkdir())
 	}
 }
 
@@ -351,7 +351,7 @@ func (e *exporter) addData(ctx context.Context, w *jobFileWriter, record *mapRec
 func (e *exporter) copyOrList(ctx context.Context, d Data, whyUnknown string) error {
 	if !d.isSmallFileOfProject() {
 		if whyUnknown != "" {
-			e.warnf("%s %s, so it has no checksum, and the result may differ", d.Original, whyUnknown)
+			e.addWarning("%s %s, so it has no checksum, and the result may differ", d.Original, whyUnknown)
 		}
 		e.Data = append(e.Data, d)
 		return nil
@@ -361,7 +361,7 @@ func (e *exporter) copyOrList(ctx context.Context, d Data, whyUnknown string) er
 		return err
 	}
 	if sum != d.Checksum {
-		e.warnf("%s may have changed since the job, and is written as it is now", d.Name)
+		e.addWarning("%s may have changed since the job, and is written as it is now", d.Name)
 	}
 	digest, _ := hex.DecodeString(sum) // Checksum has encoded it
 	e.addProjectEntry(entry{name: d.Name, content: content{digest: digest, original: d.Original}})
@@ -385,7 +385,7 @@ func (e *exporter) findNamedOriginals(ctx context.Context) (paths []string) {
 			named = append(named, findAbsolutePaths(dir, string(text))...)
 		}
 		if len(named) > 0 {
-			e.warnf("%s names %s, so the task would use what is there now, and not this folder: make the path relative", in.name, named[0])
+			e.addWarning("%s names %s, so the task would use what is there now, and not this folder: make the path relative", in.name, named[0])
 		}
 		paths = append(paths, named...)
 	}
@@ -421,16 +421,16 @@ func (e *exporter) listNamedOriginals(named []string) {
 func (e *exporter) warnOfResult() {
 	spec := e.task.Spec
 	if stop := e.task.Child.GetStopped(); stop != nil {
-		e.warnf("the task was stopped early, at step %d, and will now run to its end", stop.GetStep())
+		e.addWarning("the task was stopped early, at step %d, and will now run to its end", stop.GetStep())
 	}
 	if e.task.wasRerun() && spec.GetEnvironment() == nil && spec.GetProvenance().GetTracking().GetPython() {
-		e.warnf("the task was run again, with the packages of that day; these are the packages of the submit")
+		e.addWarning("the task was run again, with the packages of that day; these are the packages of the submit")
 	}
 	if len(spec.GetLimits()) > 0 {
-		e.warnf("the job file has no `limits`, since they belong to a coordinator")
+		e.addWarning("the job file has no `limits`, since they belong to a coordinator")
 	}
 	if spec.GetSpace().GetMap() != nil && e.task.Job.GetKeptDone() {
-		e.warnf("the job has kept records that an earlier program may have done")
+		e.addWarning("the job has kept records that an earlier program may have done")
 	}
 }
 

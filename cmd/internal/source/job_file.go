@@ -81,7 +81,7 @@ func (w *jobFileWriter) hasShards() bool {
 	return m.GetShard() != nil || m.GetServe()
 }
 
-func (w *jobFileWriter) warnf(format string, args ...any) {
+func (w *jobFileWriter) addWarning(format string, args ...any) {
 	w.warnings = append(w.warnings, fmt.Sprintf(format, args...))
 }
 
@@ -124,7 +124,7 @@ func (w *jobFileWriter) addProgram() {
 		text := w.rewriteScript(run)
 		script, _ = sharding.ScriptOf(text)
 		w.ownFiles["script"] = []byte(text)
-		w.root.set("command", textsNode(slices.Concat([]string{"env"}, place, script.Interpreter, []string{OwnDir + "/script"}), unchanged))
+		w.root.set("command", textsNode(slices.Concat([]string{"env"}, place, script.Interpreter, []string{OwnDir + "/script"}), keepText))
 	}
 }
 
@@ -184,7 +184,7 @@ func (w *jobFileWriter) addVariables() {
 	}
 	slices.Sort(w.secrets)
 	w.secrets = slices.Compact(w.secrets)
-	w.root.set("secrets", textsNode(w.secrets, unchanged))
+	w.root.set("secrets", textsNode(w.secrets, keepText))
 }
 
 // variablesNode leaves out the variables that look like secrets, and names them in w.secrets.
@@ -194,7 +194,7 @@ func (w *jobFileWriter) variablesNode(variables []*volleyv1.EnvVar) mapping {
 		switch name := v.GetName(); {
 		case strings.HasPrefix(name, "VOLLEY_"), strings.HasPrefix(name, "AWS_BATCH_"):
 			if w.mayRead(name) {
-				w.warnf("the task had %s=%s, which a job file cannot set", name, v.GetValue())
+				w.addWarning("the task had %s=%s, which a job file cannot set", name, v.GetValue())
 			}
 		case isSecret(name, v.GetValue()) && len(sharding.Placeholders(v.GetValue())) == 0:
 			w.secrets = append(w.secrets, name)
@@ -272,7 +272,7 @@ func (w *jobFileWriter) addPoint() error {
 		configs = append(configs, file.GetPath())
 	}
 	node := newMapping()
-	node.set("config", textsNode(configs, unchanged))
+	node.set("config", textsNode(configs, keepText))
 	node.set("params", params.Node)
 	w.root.set("sweep", node.Node)
 	return nil
@@ -338,7 +338,7 @@ func (w *jobFileWriter) addCheckpoint() {
 	}
 	w.root.setEvenIfEmpty("checkpoint", node.Node)
 	if c.GetFrom() != "" {
-		w.warnf("the task began with a checkpoint of job %s, which is not written: `volley checkpoint --help` says how to fetch it", c.GetFrom())
+		w.addWarning("the task began with a checkpoint of job %s, which is not written: `volley checkpoint --help` says how to fetch it", c.GetFrom())
 	}
 }
 
@@ -365,9 +365,9 @@ func (w *jobFileWriter) addImage() {
 		node.setText("name", image.GetRepository()+"@"+image.GetDigest())
 	} else {
 		node.setText("name", image.GetName())
-		w.warnf("the image %s comes from no registry, and is not written: its digest was %s", image.GetName(), image.GetDigest())
+		w.addWarning("the image %s comes from no registry, and is not written: its digest was %s", image.GetName(), image.GetDigest())
 	}
-	node.set("entrypoint", textsNode(c.GetEntrypoint(), unchanged))
+	node.set("entrypoint", textsNode(c.GetEntrypoint(), keepText))
 	node.setText("user", c.GetUser())
 	node.setText("directory", c.GetDirectory())
 	mounts := listNode()
@@ -427,7 +427,7 @@ func (w *jobFileWriter) addFiles(names []string, data []Data) {
 	for name := range w.ownFiles {
 		names = append(names, OwnDir+"/"+name)
 	}
-	w.root.set("inputs", textsNode(topEntries(names), unchanged))
+	w.root.set("inputs", textsNode(topEntries(names), keepText))
 	w.root.set("checksums", checksums.Node)
 	w.root.set("outputs", textsNode(w.spec.GetOutputs().GetFiles(), w.rewriteTemplate))
 }

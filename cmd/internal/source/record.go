@@ -53,7 +53,7 @@ func readRecord(ctx context.Context, t *Task, store Store) (*mapRecord, error) {
 		return nil, nil //nolint:nilnil // documented
 	}
 	if m.GetData() == nil || m.GetTyped() || t.Spec.GetResults().GetWrittenByTasks() {
-		return nil, refusef("the program of job %s reads its data by itself, so one record cannot be taken out", t.Job.GetId())
+		return nil, newRefusal("the program of job %s reads its data by itself, so one record cannot be taken out", t.Job.GetId())
 	}
 	set, err := dataset.Open(ctx, t.Spec, fetchedBlobs{store})
 	if err != nil {
@@ -120,7 +120,7 @@ func addMap(w *jobFileWriter, r *mapRecord) {
 	addMapSettings(node, m)
 	w.root.set("map", node.Node)
 	if use := w.spec.GetPlaceUse(); w.hasShards() && (use.GetIndex() || use.GetSize()) {
-		w.warnf("the program reads the index of its task, which is now 0")
+		w.addWarning("the program reads the index of its task, which is now 0")
 	}
 }
 
@@ -133,7 +133,7 @@ func addDialect(node mapping, set *dataset.Set, m *volleyv1.Map) {
 		delimiter, hasHeader := set.RecordsDialect()
 		node.setText("delimiter", string(delimiter))
 		if !hasHeader {
-			node.set("header", textsNode(m.GetData().GetColumns(), unchanged))
+			node.set("header", textsNode(m.GetData().GetColumns(), keepText))
 		}
 	}
 }

@@ -114,11 +114,11 @@ func (t *Task) findPoint() (sharding.Point, error) {
 	case !sharding.IsAdaptive(t.Spec):
 		return space.At(t.Index)
 	case t.Child.GetParams() == "":
-		return sharding.Point{}, refusef("the point of task %s is not drawn yet", t.Name)
+		return sharding.Point{}, newRefusal("the point of task %s is not drawn yet", t.Name)
 	}
 	return sharding.SearchSpace{Space: space}.ParsePoint(t.Child.GetParams())
 }
 
-func refusef(format string, args ...any) error {
+func newRefusal(format string, args ...any) error {
 	return &client.Error{Kind: client.Refused, Msg: fmt.Sprintf(format, args...)}
 }

@@ -101,7 +101,8 @@ func (w *templateWriter) rewritePlaceholder(p sharding.Placeholder, text string)
 	if p.Kind == sharding.PlaceholderValue {
 		name = cmp.Or(w.written[name], name)
 	}
-	if isPlainArgs := name == "args" && p.Format == "argparse" && w.written[name] == ""; p.Format != "" && !isPlainArgs {
+	isPlainArgs := name == sharding.AllParams && p.Format == "argparse" && w.written[name] == ""
+	if p.Format != "" && !isPlainArgs {
 		name += ":" + p.Format
 	}
 	return inBraces(pairs, name)

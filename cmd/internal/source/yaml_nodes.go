@@ -88,4 +88,4 @@ func textsNode(texts []string, rewrite func(string) string) *yaml.Node {
 	return list
 }
 
-func unchanged(text string) string { return text }
+func keepText(text string) string { return text }
