@@ -33,8 +33,8 @@ JOB:INDEX runs one failed task again, unless tasks of the job were cancelled.
 
 New results replace the old ones, and tasks use the packages that are installed now.
 rerun names the packages that have changed since the submit. Before it replaces results
-of a pinned job it warns, and on a terminal it waits 5 seconds for Ctrl-C. To repeat a
-result and keep it, use volley get JOB:INDEX --source --to DIR.
+of a pinned job it warns. To repeat a result and
+keep it, use volley get JOB:INDEX --source --to DIR.
 
 A flow continues with the steps that fail it and those that follow them, unless
 --from, --only or --skip choose otherwise. Its other steps may still be running.

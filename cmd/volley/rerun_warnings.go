@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/packagediff"
@@ -18,11 +17,8 @@ import (
 // maxNamedPackages bounds the changes in the warning of one environment.
 const maxNamedPackages = 20
 
-// pauseBeforeReplacing is how long a user has to stop a rerun. A question would hold up a script that runs on a terminal.
-const pauseBeforeReplacing = 5 * time.Second
-
-// warnBeforeRerun warns of what a rerun would replace, and of what has changed since the submit. On a terminal it pauses
-// before a pinned job loses results. A job that cannot run again is left to RerunJob, which says why.
+// warnBeforeRerun warns of what a rerun would replace, and of what has changed since the submit. It neither asks nor
+// waits, which would hold up scripts. A job that cannot run again is left to RerunJob, which says why.
 func warnBeforeRerun(ctx context.Context, a *app, s *session, id string, req *volleyv1.RerunJobRequest) error {
 	d, err := s.Job(ctx, client.Ref{ID: id})
 	if err != nil {
@@ -42,16 +38,7 @@ func warnBeforeRerun(ctx context.Context, a *app, s *session, id string, req *vo
 	if job.GetPinned() || isEnvironmentChanged {
 		a.note(fmt.Sprintf("to repeat a result without replacing it, run the folder that `volley get %s --source --to DIR` writes", sourceExample(job)))
 	}
-	if !job.GetPinned() || !a.terminal(a.err) {
-		return nil
-	}
-	a.note(fmt.Sprintf("press Ctrl-C within %v to keep them", pauseBeforeReplacing))
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(pauseBeforeReplacing):
-		return nil
-	}
+	return nil
 }
 
 // wouldRunAgain reports whether tasks of the job would run with the job's own spec.
