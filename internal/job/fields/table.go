@@ -169,6 +169,9 @@ var table = []message{
 		{"each_day", 9, nobody, 0, "map.eachDay"},
 		{"over_has_day", 9, nobody, 0, ""},
 		{"keep_removed", 9, coordinator, 0, "map.keepRemoved"},
+		{"file_columns", 10, both, 0, "map.files"},
+		{"key_columns", 10, coordinator, 0, "map.key"},
+		{"index_column", 10, both, 0, "map.indexColumn"},
 	}},
 	{"Shard", []row{
 		{"rows", 6, nobody, 0, ""},
@@ -190,6 +193,8 @@ var table = []message{
 		{"written_numbers", 8, worker, 0, "numbers of records such as 1.0"},
 		{"schema", 9, nobody, 0, ""},
 		{"bundle", 9, worker, 0, "sendData"},
+		{"keys", 6, nobody, 0, ""},
+		{"cell_files", 10, both, 0, "map.files"},
 	}},
 	{"IdentityPiece", []row{
 		{"digest", 7, nobody, 0, ""},
@@ -291,6 +296,13 @@ var table = []message{
 		{"written_by_tasks", 9, both, 0, "results.writer"},
 		{"folder_id", 9, nobody, incidental, ""},
 		{"inventory", 9, nobody, incidental, ""},
+		{"adds", 10, both, 0, "results.add"},
+		{"history", 6, nobody, incidental, ""},
+	}},
+	{"TableHistory", []row{
+		{"runs", 6, nobody, 0, ""},
+		{"set_aside", 6, nobody, 0, ""},
+		{"staying_rows", 6, nobody, 0, ""},
 	}},
 	{"Companion", []row{
 		{"job", 6, nobody, 0, ""},
@@ -575,6 +587,11 @@ var table = []message{
 		{"accepted_at", 9, coordinator, 0, "--accept for a schedule"},
 		{"tracking", 9, nobody, 0, ""},
 		{"node_check", 9, nobody, 0, ""},
+		{"version_parts", 6, nobody, 0, ""},
+	}},
+	{"VersionPart", []row{
+		{"name", 6, nobody, 0, ""},
+		{"digest", 6, nobody, 0, ""},
 	}},
 	{"WatchedPath", []row{
 		{"path", 8, nobody, 0, ""},

@@ -179,7 +179,13 @@ type ResultTable struct {
 	FolderId string `protobuf:"bytes,4,opt,name=folder_id,json=folderId,proto3" json:"folder_id,omitempty"`
 	// Which rows the folder had then, as package inventory encodes them. Only
 	// their records can be reused. It is dropped when the job has been planned.
-	Inventory     []byte `protobuf:"bytes,5,opt,name=inventory,proto3" json:"inventory,omitempty"`
+	Inventory []byte `protobuf:"bytes,5,opt,name=inventory,proto3" json:"inventory,omitempty"`
+	// With written_by_tasks: the job replaces only the rows of records with the keys
+	// of its own, and leaves all others.
+	Adds bool `protobuf:"varint,6,opt,name=adds,proto3" json:"adds,omitempty"`
+	// What the folder knew of its rows. It is set and dropped with `inventory`, and
+	// an older program may skip it.
+	History       *TableHistory `protobuf:"bytes,7,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -249,6 +255,86 @@ func (x *ResultTable) GetInventory() []byte {
 	return nil
 }
 
+func (x *ResultTable) GetAdds() bool {
+	if x != nil {
+		return x.Adds
+	}
+	return false
+}
+
+func (x *ResultTable) GetHistory() *TableHistory {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
+// TableHistory says which records of a new job have rows in its table's folder.
+type TableHistory struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The blobs of the runs that have done some of them, the newest first. Each is a
+	// TableRun whose receipts have the record numbers of the new job.
+	Runs [][]byte `protobuf:"bytes,1,rep,name=runs,proto3" json:"runs,omitempty"`
+	// The rows that were set aside and can be taken back, as package inventory
+	// encodes them.
+	SetAside []byte `protobuf:"bytes,2,opt,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
+	// With ResultTable.adds: how many rows are of other records, and stay.
+	StayingRows   uint64 `protobuf:"varint,3,opt,name=staying_rows,json=stayingRows,proto3" json:"staying_rows,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TableHistory) Reset() {
+	*x = TableHistory{}
+	mi := &file_volley_v1_companion_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TableHistory) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TableHistory) ProtoMessage() {}
+
+func (x *TableHistory) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_companion_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TableHistory.ProtoReflect.Descriptor instead.
+func (*TableHistory) Descriptor() ([]byte, []int) {
+	return file_volley_v1_companion_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *TableHistory) GetRuns() [][]byte {
+	if x != nil {
+		return x.Runs
+	}
+	return nil
+}
+
+func (x *TableHistory) GetSetAside() []byte {
+	if x != nil {
+		return x.SetAside
+	}
+	return nil
+}
+
+func (x *TableHistory) GetStayingRows() uint64 {
+	if x != nil {
+		return x.StayingRows
+	}
+	return 0
+}
+
 var File_volley_v1_companion_proto protoreflect.FileDescriptor
 
 const file_volley_v1_companion_proto_rawDesc = "" +
@@ -262,13 +348,20 @@ const file_volley_v1_companion_proto_rawDesc = "" +
 	"\vprobes_node\x18\xe4\x05 \x01(\bB\x04\x80\xd3\x18\tR\n" +
 	"probesNode\x12,\n" +
 	"\x0echooses_points\x18\xfc\a \x01(\bB\x04\x80\xd3\x18\n" +
-	"R\rchoosesPoints\"\xac\x01\n" +
+	"R\rchoosesPoints\"\xf9\x01\n" +
 	"\vResultTable\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\tR\x02to\x12\x16\n" +
 	"\x06format\x18\x02 \x01(\tR\x06format\x12.\n" +
 	"\x10written_by_tasks\x18\x03 \x01(\bB\x04\x80\xd3\x18\tR\x0ewrittenByTasks\x12!\n" +
 	"\tfolder_id\x18\x04 \x01(\tB\x04\x80\xd3\x18\tR\bfolderId\x12\"\n" +
-	"\tinventory\x18\x05 \x01(\fB\x04\x80\xd3\x18\tR\tinventory*e\n" +
+	"\tinventory\x18\x05 \x01(\fB\x04\x80\xd3\x18\tR\tinventory\x12\x18\n" +
+	"\x04adds\x18\x06 \x01(\bB\x04\x80\xd3\x18\n" +
+	"R\x04adds\x121\n" +
+	"\ahistory\x18\a \x01(\v2\x17.volley.v1.TableHistoryR\ahistory\"b\n" +
+	"\fTableHistory\x12\x12\n" +
+	"\x04runs\x18\x01 \x03(\fR\x04runs\x12\x1b\n" +
+	"\tset_aside\x18\x02 \x01(\fR\bsetAside\x12!\n" +
+	"\fstaying_rows\x18\x03 \x01(\x04R\vstayingRows*e\n" +
 	"\rCompanionKind\x12\x1e\n" +
 	"\x1aCOMPANION_KIND_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16COMPANION_KIND_RECORDS\x10\x01\x12\x18\n" +
@@ -287,19 +380,21 @@ func file_volley_v1_companion_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_companion_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_volley_v1_companion_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_volley_v1_companion_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
 var file_volley_v1_companion_proto_goTypes = []any{
-	(CompanionKind)(0),  // 0: volley.v1.CompanionKind
-	(*Companion)(nil),   // 1: volley.v1.Companion
-	(*ResultTable)(nil), // 2: volley.v1.ResultTable
+	(CompanionKind)(0),   // 0: volley.v1.CompanionKind
+	(*Companion)(nil),    // 1: volley.v1.Companion
+	(*ResultTable)(nil),  // 2: volley.v1.ResultTable
+	(*TableHistory)(nil), // 3: volley.v1.TableHistory
 }
 var file_volley_v1_companion_proto_depIdxs = []int32{
 	0, // 0: volley.v1.Companion.kind:type_name -> volley.v1.CompanionKind
-	1, // [1:1] is the sub-list for method output_type
-	1, // [1:1] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	3, // 1: volley.v1.ResultTable.history:type_name -> volley.v1.TableHistory
+	2, // [2:2] is the sub-list for method output_type
+	2, // [2:2] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_companion_proto_init() }
@@ -314,7 +409,7 @@ func file_volley_v1_companion_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_companion_proto_rawDesc), len(file_volley_v1_companion_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   2,
+			NumMessages:   3,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -3843,7 +3843,16 @@ type Map struct {
 	OverHasDay bool `protobuf:"varint,851,opt,name=over_has_day,json=overHasDay,proto3" json:"over_has_day,omitempty"`
 	// Files that its last job has done stay records, with their results, when they
 	// are gone. Needs Hello.knows_format9.
-	KeepRemoved   bool `protobuf:"varint,852,opt,name=keep_removed,json=keepRemoved,proto3" json:"keep_removed,omitempty"`
+	KeepRemoved bool `protobuf:"varint,852,opt,name=keep_removed,json=keepRemoved,proto3" json:"keep_removed,omitempty"`
+	// The columns whose cells name a file, an object in S3 or an HTTP URL. That is
+	// data of the cell's record.
+	FileColumns []string `protobuf:"bytes,1100,rep,name=file_columns,json=fileColumns,proto3" json:"file_columns,omitempty"`
+	// The columns that tell which record of an earlier run a record replaces, see
+	// DataSet.keys. Empty: the name of a file or sample, or all cells of a row.
+	KeyColumns []string `protobuf:"bytes,1101,rep,name=key_columns,json=keyColumns,proto3" json:"key_columns,omitempty"`
+	// Each record gets a column of this name with its position in the data, from 0.
+	// Empty: none.
+	IndexColumn   string `protobuf:"bytes,1102,opt,name=index_column,json=indexColumn,proto3" json:"index_column,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4025,6 +4034,27 @@ func (x *Map) GetKeepRemoved() bool {
 	return false
 }
 
+func (x *Map) GetFileColumns() []string {
+	if x != nil {
+		return x.FileColumns
+	}
+	return nil
+}
+
+func (x *Map) GetKeyColumns() []string {
+	if x != nil {
+		return x.KeyColumns
+	}
+	return nil
+}
+
+func (x *Map) GetIndexColumn() string {
+	if x != nil {
+		return x.IndexColumn
+	}
+	return ""
+}
+
 // DataSet describes the records of a map. What grows with them is in blobs,
 // named by their SHA-256, so that it is stored once for all jobs that have it.
 // Records are numbered from 0, in the order of the files and within each file.
@@ -4064,7 +4094,14 @@ type DataSet struct {
 	Schema string `protobuf:"bytes,12,opt,name=schema,proto3" json:"schema,omitempty"`
 	// The files that are read in place, for nodes that do not have them. If tasks
 	// read files beside their records, it has those too.
-	Bundle        *Bundle `protobuf:"bytes,740,opt,name=bundle,proto3" json:"bundle,omitempty"`
+	Bundle *Bundle `protobuf:"bytes,740,opt,name=bundle,proto3" json:"bundle,omitempty"`
+	// With ResultTable.written_by_tasks: like `identities`, but of what names each
+	// record, whatever its content. Empty: the identities name the records. An
+	// older program may skip it.
+	Keys []*IdentityPiece `protobuf:"bytes,1100,rep,name=keys,proto3" json:"keys,omitempty"`
+	// The blob that lists the files which the cells of Map.file_columns name, as
+	// the submit has found them.
+	CellFiles     []byte `protobuf:"bytes,1101,opt,name=cell_files,json=cellFiles,proto3" json:"cell_files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4193,6 +4230,20 @@ func (x *DataSet) GetSchema() string {
 func (x *DataSet) GetBundle() *Bundle {
 	if x != nil {
 		return x.Bundle
+	}
+	return nil
+}
+
+func (x *DataSet) GetKeys() []*IdentityPiece {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *DataSet) GetCellFiles() []byte {
+	if x != nil {
+		return x.CellFiles
 	}
 	return nil
 }
@@ -7926,7 +7977,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x03max\x18\x02 \x01(\x03R\x03max\x12\x12\n" +
 	"\x04step\x18\x03 \x01(\x03R\x04step\x12&\n" +
 	"\x05scale\x18\x04 \x01(\x0e2\x10.volley.v1.ScaleR\x05scale\x12\x14\n" +
-	"\x05steps\x18\x05 \x01(\x04R\x05steps\"\x86\x06\n" +
+	"\x05steps\x18\x05 \x01(\x04R\x05steps\"\x82\a\n" +
 	"\x03Map\x12\x12\n" +
 	"\x04over\x18\x01 \x01(\tR\x04over\x12 \n" +
 	"\bwarnings\x18n \x03(\tB\x04\x80\xd3\x18\bR\bwarnings\x12,\n" +
@@ -7951,8 +8002,15 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\beach_day\x18\xd2\x06 \x01(\bB\x04\x80\xd3\x18\tH\x00R\aeachDay\x88\x01\x01\x12'\n" +
 	"\fover_has_day\x18\xd3\x06 \x01(\bB\x04\x80\xd3\x18\tR\n" +
 	"overHasDay\x12(\n" +
-	"\fkeep_removed\x18\xd4\x06 \x01(\bB\x04\x80\xd3\x18\tR\vkeepRemovedB\v\n" +
-	"\t_each_day\"\xd6\x04\n" +
+	"\fkeep_removed\x18\xd4\x06 \x01(\bB\x04\x80\xd3\x18\tR\vkeepRemoved\x12(\n" +
+	"\ffile_columns\x18\xcc\b \x03(\tB\x04\x80\xd3\x18\n" +
+	"R\vfileColumns\x12&\n" +
+	"\vkey_columns\x18\xcd\b \x03(\tB\x04\x80\xd3\x18\n" +
+	"R\n" +
+	"keyColumns\x12(\n" +
+	"\findex_column\x18\xce\b \x01(\tB\x04\x80\xd3\x18\n" +
+	"R\vindexColumnB\v\n" +
+	"\t_each_day\"\xab\x05\n" +
 	"\aDataSet\x12\x1e\n" +
 	"\arecords\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\arecords\x12\x1a\n" +
 	"\x05index\x18\x02 \x01(\fB\x04\x80\xd3\x18\aR\x05index\x12>\n" +
@@ -7971,7 +8029,11 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"sharedPath\x12-\n" +
 	"\x0fwritten_numbers\x18\x14 \x01(\bB\x04\x80\xd3\x18\bR\x0ewrittenNumbers\x12\x1c\n" +
 	"\x06schema\x18\f \x01(\tB\x04\x80\xd3\x18\tR\x06schema\x120\n" +
-	"\x06bundle\x18\xe4\x05 \x01(\v2\x11.volley.v1.BundleB\x04\x80\xd3\x18\tR\x06bundle\"M\n" +
+	"\x06bundle\x18\xe4\x05 \x01(\v2\x11.volley.v1.BundleB\x04\x80\xd3\x18\tR\x06bundle\x12-\n" +
+	"\x04keys\x18\xcc\b \x03(\v2\x18.volley.v1.IdentityPieceR\x04keys\x12$\n" +
+	"\n" +
+	"cell_files\x18\xcd\b \x01(\fB\x04\x80\xd3\x18\n" +
+	"R\tcellFiles\"M\n" +
 	"\rIdentityPiece\x12\x1c\n" +
 	"\x06digest\x18\x01 \x01(\fB\x04\x80\xd3\x18\aR\x06digest\x12\x1e\n" +
 	"\arecords\x18\x02 \x01(\rB\x04\x80\xd3\x18\aR\arecords\"i\n" +
@@ -8580,52 +8642,53 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	40,  // 76: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
 	41,  // 77: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
 	56,  // 78: volley.v1.DataSet.bundle:type_name -> volley.v1.Bundle
-	44,  // 79: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	48,  // 80: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,   // 81: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,   // 82: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	51,  // 83: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
-	92,  // 84: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
-	5,   // 85: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
-	52,  // 86: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
-	27,  // 87: volley.v1.LateValues.values:type_name -> volley.v1.Label
-	9,   // 88: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	93,  // 89: volley.v1.Metric.score:type_name -> volley.v1.Score
-	94,  // 90: volley.v1.Input.role:type_name -> volley.v1.InputRole
-	54,  // 91: volley.v1.InputNode.inputs:type_name -> volley.v1.Input
-	72,  // 92: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
-	73,  // 93: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
-	0,   // 94: volley.v1.Job.state:type_name -> volley.v1.JobState
-	59,  // 95: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	95,  // 96: volley.v1.Job.summary:type_name -> volley.v1.WorkSummary
-	27,  // 97: volley.v1.Job.labels:type_name -> volley.v1.Label
-	64,  // 98: volley.v1.Job.best:type_name -> volley.v1.Best
-	64,  // 99: volley.v1.Job.best_per_value:type_name -> volley.v1.Best
-	53,  // 100: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	96,  // 101: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
-	63,  // 102: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	62,  // 103: volley.v1.Job.cost:type_name -> volley.v1.Money
-	61,  // 104: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	97,  // 105: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	83,  // 106: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	98,  // 107: volley.v1.Job.waits:type_name -> volley.v1.Wait
-	66,  // 108: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,   // 109: volley.v1.Child.state:type_name -> volley.v1.JobState
-	65,  // 110: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	99,  // 111: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	100, // 112: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
-	101, // 113: volley.v1.Child.score_step:type_name -> volley.v1.ScoreStep
-	69,  // 114: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	68,  // 115: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	102, // 116: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	103, // 117: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
-	10,  // 118: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	86,  // 119: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
-	120, // [120:120] is the sub-list for method output_type
-	120, // [120:120] is the sub-list for method input_type
-	120, // [120:120] is the sub-list for extension type_name
-	120, // [120:120] is the sub-list for extension extendee
-	0,   // [0:120] is the sub-list for field type_name
+	40,  // 79: volley.v1.DataSet.keys:type_name -> volley.v1.IdentityPiece
+	44,  // 80: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	48,  // 81: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,   // 82: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,   // 83: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	51,  // 84: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
+	92,  // 85: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
+	5,   // 86: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
+	52,  // 87: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
+	27,  // 88: volley.v1.LateValues.values:type_name -> volley.v1.Label
+	9,   // 89: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	93,  // 90: volley.v1.Metric.score:type_name -> volley.v1.Score
+	94,  // 91: volley.v1.Input.role:type_name -> volley.v1.InputRole
+	54,  // 92: volley.v1.InputNode.inputs:type_name -> volley.v1.Input
+	72,  // 93: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
+	73,  // 94: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
+	0,   // 95: volley.v1.Job.state:type_name -> volley.v1.JobState
+	59,  // 96: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	95,  // 97: volley.v1.Job.summary:type_name -> volley.v1.WorkSummary
+	27,  // 98: volley.v1.Job.labels:type_name -> volley.v1.Label
+	64,  // 99: volley.v1.Job.best:type_name -> volley.v1.Best
+	64,  // 100: volley.v1.Job.best_per_value:type_name -> volley.v1.Best
+	53,  // 101: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	96,  // 102: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
+	63,  // 103: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	62,  // 104: volley.v1.Job.cost:type_name -> volley.v1.Money
+	61,  // 105: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	97,  // 106: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	83,  // 107: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	98,  // 108: volley.v1.Job.waits:type_name -> volley.v1.Wait
+	66,  // 109: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,   // 110: volley.v1.Child.state:type_name -> volley.v1.JobState
+	65,  // 111: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	99,  // 112: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	100, // 113: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
+	101, // 114: volley.v1.Child.score_step:type_name -> volley.v1.ScoreStep
+	69,  // 115: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	68,  // 116: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	102, // 117: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	103, // 118: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
+	10,  // 119: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	86,  // 120: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
+	121, // [121:121] is the sub-list for method output_type
+	121, // [121:121] is the sub-list for method input_type
+	121, // [121:121] is the sub-list for extension type_name
+	121, // [121:121] is the sub-list for extension extendee
+	0,   // [0:121] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }

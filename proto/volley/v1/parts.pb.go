@@ -72,7 +72,10 @@ type FollowPartsResponse struct {
 	// The earlier messages are void, because a record has got other rows.
 	StartsOver bool `protobuf:"varint,2,opt,name=starts_over,json=startsOver,proto3" json:"starts_over,omitempty"`
 	// The messages so far have the rows of all records that were done at one time.
-	CaughtUp      bool `protobuf:"varint,3,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
+	CaughtUp bool `protobuf:"varint,3,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
+	// What is new of the job's run, which the folder has to have before these rows.
+	// Older coordinators leave it unset.
+	Run           *TableRun `protobuf:"bytes,4,opt,name=run,proto3" json:"run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -128,6 +131,186 @@ func (x *FollowPartsResponse) GetCaughtUp() bool {
 	return false
 }
 
+func (x *FollowPartsResponse) GetRun() *TableRun {
+	if x != nil {
+		return x.Run
+	}
+	return nil
+}
+
+// TableRun is what a table's folder keeps of a job that has written it, so that
+// another coordinator can reuse its rows. A later message about the same run adds
+// its receipts, and replaces the other fields that it has.
+type TableRun struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The encoded JobSpec, with digests in place of texts that may be secret.
+	Spec  []byte    `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	Facts *RunFacts `protobuf:"bytes,2,opt,name=facts,proto3" json:"facts,omitempty"`
+	// In the format of package rows: the receipts of the records that were done with
+	// the program and the inputs of `spec`.
+	Receipts [][]byte `protobuf:"bytes,3,rep,name=receipts,proto3" json:"receipts,omitempty"`
+	// The receipts of its other done records, such as those that it took with
+	// SubmitJobRequest.keep_done.
+	KeptReceipts [][]byte `protobuf:"bytes,4,rep,name=kept_receipts,json=keptReceipts,proto3" json:"kept_receipts,omitempty"`
+	// The receipts of earlier messages are void.
+	StartsOver    bool `protobuf:"varint,5,opt,name=starts_over,json=startsOver,proto3" json:"starts_over,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TableRun) Reset() {
+	*x = TableRun{}
+	mi := &file_volley_v1_parts_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TableRun) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TableRun) ProtoMessage() {}
+
+func (x *TableRun) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_parts_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TableRun.ProtoReflect.Descriptor instead.
+func (*TableRun) Descriptor() ([]byte, []int) {
+	return file_volley_v1_parts_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *TableRun) GetSpec() []byte {
+	if x != nil {
+		return x.Spec
+	}
+	return nil
+}
+
+func (x *TableRun) GetFacts() *RunFacts {
+	if x != nil {
+		return x.Facts
+	}
+	return nil
+}
+
+func (x *TableRun) GetReceipts() [][]byte {
+	if x != nil {
+		return x.Receipts
+	}
+	return nil
+}
+
+func (x *TableRun) GetKeptReceipts() [][]byte {
+	if x != nil {
+		return x.KeptReceipts
+	}
+	return nil
+}
+
+func (x *TableRun) GetStartsOver() bool {
+	if x != nil {
+		return x.StartsOver
+	}
+	return false
+}
+
+// RunFacts are what the coordinator has seen of a job so far.
+type RunFacts struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In Unix milliseconds. `seen_at` is when the job ended, or else when these
+	// facts were taken.
+	CreatedAt int64 `protobuf:"varint,1,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	StartedAt int64 `protobuf:"varint,2,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	SeenAt    int64 `protobuf:"varint,3,opt,name=seen_at,json=seenAt,proto3" json:"seen_at,omitempty"`
+	// Some of its rows are those of earlier jobs.
+	Reuses        bool        `protobuf:"varint,4,opt,name=reuses,proto3" json:"reuses,omitempty"`
+	Reads         []*Reads    `protobuf:"bytes,5,rep,name=reads,proto3" json:"reads,omitempty"`
+	NodeFacts     []*NodeFact `protobuf:"bytes,6,rep,name=node_facts,json=nodeFacts,proto3" json:"node_facts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunFacts) Reset() {
+	*x = RunFacts{}
+	mi := &file_volley_v1_parts_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunFacts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunFacts) ProtoMessage() {}
+
+func (x *RunFacts) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_parts_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunFacts.ProtoReflect.Descriptor instead.
+func (*RunFacts) Descriptor() ([]byte, []int) {
+	return file_volley_v1_parts_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *RunFacts) GetCreatedAt() int64 {
+	if x != nil {
+		return x.CreatedAt
+	}
+	return 0
+}
+
+func (x *RunFacts) GetStartedAt() int64 {
+	if x != nil {
+		return x.StartedAt
+	}
+	return 0
+}
+
+func (x *RunFacts) GetSeenAt() int64 {
+	if x != nil {
+		return x.SeenAt
+	}
+	return 0
+}
+
+func (x *RunFacts) GetReuses() bool {
+	if x != nil {
+		return x.Reuses
+	}
+	return false
+}
+
+func (x *RunFacts) GetReads() []*Reads {
+	if x != nil {
+		return x.Reads
+	}
+	return nil
+}
+
+func (x *RunFacts) GetNodeFacts() []*NodeFact {
+	if x != nil {
+		return x.NodeFacts
+	}
+	return nil
+}
+
 // PartSelection names rows of one part. Part and digest are as in PartRows.
 type PartSelection struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -143,7 +326,7 @@ type PartSelection struct {
 
 func (x *PartSelection) Reset() {
 	*x = PartSelection{}
-	mi := &file_volley_v1_parts_proto_msgTypes[2]
+	mi := &file_volley_v1_parts_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -155,7 +338,7 @@ func (x *PartSelection) String() string {
 func (*PartSelection) ProtoMessage() {}
 
 func (x *PartSelection) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_parts_proto_msgTypes[2]
+	mi := &file_volley_v1_parts_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -168,7 +351,7 @@ func (x *PartSelection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartSelection.ProtoReflect.Descriptor instead.
 func (*PartSelection) Descriptor() ([]byte, []int) {
-	return file_volley_v1_parts_proto_rawDescGZIP(), []int{2}
+	return file_volley_v1_parts_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PartSelection) GetPart() uint64 {
@@ -208,7 +391,7 @@ type ReleasePartsRequest struct {
 
 func (x *ReleasePartsRequest) Reset() {
 	*x = ReleasePartsRequest{}
-	mi := &file_volley_v1_parts_proto_msgTypes[3]
+	mi := &file_volley_v1_parts_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -220,7 +403,7 @@ func (x *ReleasePartsRequest) String() string {
 func (*ReleasePartsRequest) ProtoMessage() {}
 
 func (x *ReleasePartsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_parts_proto_msgTypes[3]
+	mi := &file_volley_v1_parts_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -233,7 +416,7 @@ func (x *ReleasePartsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleasePartsRequest.ProtoReflect.Descriptor instead.
 func (*ReleasePartsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_parts_proto_rawDescGZIP(), []int{3}
+	return file_volley_v1_parts_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ReleasePartsRequest) GetJobId() string {
@@ -251,7 +434,7 @@ type ReleasePartsResponse struct {
 
 func (x *ReleasePartsResponse) Reset() {
 	*x = ReleasePartsResponse{}
-	mi := &file_volley_v1_parts_proto_msgTypes[4]
+	mi := &file_volley_v1_parts_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -263,7 +446,7 @@ func (x *ReleasePartsResponse) String() string {
 func (*ReleasePartsResponse) ProtoMessage() {}
 
 func (x *ReleasePartsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_parts_proto_msgTypes[4]
+	mi := &file_volley_v1_parts_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -276,7 +459,7 @@ func (x *ReleasePartsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleasePartsResponse.ProtoReflect.Descriptor instead.
 func (*ReleasePartsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_parts_proto_rawDescGZIP(), []int{4}
+	return file_volley_v1_parts_proto_rawDescGZIP(), []int{6}
 }
 
 // PartRows are successive rows of a Parquet file that a task has written for
@@ -296,7 +479,7 @@ type PartRows struct {
 
 func (x *PartRows) Reset() {
 	*x = PartRows{}
-	mi := &file_volley_v1_parts_proto_msgTypes[5]
+	mi := &file_volley_v1_parts_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -308,7 +491,7 @@ func (x *PartRows) String() string {
 func (*PartRows) ProtoMessage() {}
 
 func (x *PartRows) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_parts_proto_msgTypes[5]
+	mi := &file_volley_v1_parts_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -321,7 +504,7 @@ func (x *PartRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartRows.ProtoReflect.Descriptor instead.
 func (*PartRows) Descriptor() ([]byte, []int) {
-	return file_volley_v1_parts_proto_rawDescGZIP(), []int{5}
+	return file_volley_v1_parts_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *PartRows) GetPart() uint64 {
@@ -356,14 +539,32 @@ var File_volley_v1_parts_proto protoreflect.FileDescriptor
 
 const file_volley_v1_parts_proto_rawDesc = "" +
 	"\n" +
-	"\x15volley/v1/parts.proto\x12\tvolley.v1\"+\n" +
+	"\x15volley/v1/parts.proto\x12\tvolley.v1\x1a\x19volley/v1/node_fact.proto\x1a\x15volley/v1/reads.proto\"+\n" +
 	"\x12FollowPartsRequest\x12\x15\n" +
-	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"\x83\x01\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"\xaa\x01\n" +
 	"\x13FollowPartsResponse\x12.\n" +
 	"\x05parts\x18\x01 \x03(\v2\x18.volley.v1.PartSelectionR\x05parts\x12\x1f\n" +
 	"\vstarts_over\x18\x02 \x01(\bR\n" +
 	"startsOver\x12\x1b\n" +
-	"\tcaught_up\x18\x03 \x01(\bR\bcaughtUp\"r\n" +
+	"\tcaught_up\x18\x03 \x01(\bR\bcaughtUp\x12%\n" +
+	"\x03run\x18\x04 \x01(\v2\x13.volley.v1.TableRunR\x03run\"\xab\x01\n" +
+	"\bTableRun\x12\x12\n" +
+	"\x04spec\x18\x01 \x01(\fR\x04spec\x12)\n" +
+	"\x05facts\x18\x02 \x01(\v2\x13.volley.v1.RunFactsR\x05facts\x12\x1a\n" +
+	"\breceipts\x18\x03 \x03(\fR\breceipts\x12#\n" +
+	"\rkept_receipts\x18\x04 \x03(\fR\fkeptReceipts\x12\x1f\n" +
+	"\vstarts_over\x18\x05 \x01(\bR\n" +
+	"startsOver\"\xd5\x01\n" +
+	"\bRunFacts\x12\x1d\n" +
+	"\n" +
+	"created_at\x18\x01 \x01(\x03R\tcreatedAt\x12\x1d\n" +
+	"\n" +
+	"started_at\x18\x02 \x01(\x03R\tstartedAt\x12\x17\n" +
+	"\aseen_at\x18\x03 \x01(\x03R\x06seenAt\x12\x16\n" +
+	"\x06reuses\x18\x04 \x01(\bR\x06reuses\x12&\n" +
+	"\x05reads\x18\x05 \x03(\v2\x10.volley.v1.ReadsR\x05reads\x122\n" +
+	"\n" +
+	"node_facts\x18\x06 \x03(\v2\x13.volley.v1.NodeFactR\tnodeFacts\"r\n" +
 	"\rPartSelection\x12\x12\n" +
 	"\x04part\x18\x01 \x01(\x06R\x04part\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\fR\x06digest\x12\x12\n" +
@@ -393,26 +594,34 @@ func file_volley_v1_parts_proto_rawDescGZIP() []byte {
 	return file_volley_v1_parts_proto_rawDescData
 }
 
-var file_volley_v1_parts_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_volley_v1_parts_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_volley_v1_parts_proto_goTypes = []any{
 	(*FollowPartsRequest)(nil),   // 0: volley.v1.FollowPartsRequest
 	(*FollowPartsResponse)(nil),  // 1: volley.v1.FollowPartsResponse
-	(*PartSelection)(nil),        // 2: volley.v1.PartSelection
-	(*ReleasePartsRequest)(nil),  // 3: volley.v1.ReleasePartsRequest
-	(*ReleasePartsResponse)(nil), // 4: volley.v1.ReleasePartsResponse
-	(*PartRows)(nil),             // 5: volley.v1.PartRows
+	(*TableRun)(nil),             // 2: volley.v1.TableRun
+	(*RunFacts)(nil),             // 3: volley.v1.RunFacts
+	(*PartSelection)(nil),        // 4: volley.v1.PartSelection
+	(*ReleasePartsRequest)(nil),  // 5: volley.v1.ReleasePartsRequest
+	(*ReleasePartsResponse)(nil), // 6: volley.v1.ReleasePartsResponse
+	(*PartRows)(nil),             // 7: volley.v1.PartRows
+	(*Reads)(nil),                // 8: volley.v1.Reads
+	(*NodeFact)(nil),             // 9: volley.v1.NodeFact
 }
 var file_volley_v1_parts_proto_depIdxs = []int32{
-	2, // 0: volley.v1.FollowPartsResponse.parts:type_name -> volley.v1.PartSelection
-	0, // 1: volley.v1.PartService.FollowParts:input_type -> volley.v1.FollowPartsRequest
-	3, // 2: volley.v1.PartService.ReleaseParts:input_type -> volley.v1.ReleasePartsRequest
-	1, // 3: volley.v1.PartService.FollowParts:output_type -> volley.v1.FollowPartsResponse
-	4, // 4: volley.v1.PartService.ReleaseParts:output_type -> volley.v1.ReleasePartsResponse
-	3, // [3:5] is the sub-list for method output_type
-	1, // [1:3] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	4, // 0: volley.v1.FollowPartsResponse.parts:type_name -> volley.v1.PartSelection
+	2, // 1: volley.v1.FollowPartsResponse.run:type_name -> volley.v1.TableRun
+	3, // 2: volley.v1.TableRun.facts:type_name -> volley.v1.RunFacts
+	8, // 3: volley.v1.RunFacts.reads:type_name -> volley.v1.Reads
+	9, // 4: volley.v1.RunFacts.node_facts:type_name -> volley.v1.NodeFact
+	0, // 5: volley.v1.PartService.FollowParts:input_type -> volley.v1.FollowPartsRequest
+	5, // 6: volley.v1.PartService.ReleaseParts:input_type -> volley.v1.ReleasePartsRequest
+	1, // 7: volley.v1.PartService.FollowParts:output_type -> volley.v1.FollowPartsResponse
+	6, // 8: volley.v1.PartService.ReleaseParts:output_type -> volley.v1.ReleasePartsResponse
+	7, // [7:9] is the sub-list for method output_type
+	5, // [5:7] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_parts_proto_init() }
@@ -420,13 +629,15 @@ func file_volley_v1_parts_proto_init() {
 	if File_volley_v1_parts_proto != nil {
 		return
 	}
+	file_volley_v1_node_fact_proto_init()
+	file_volley_v1_reads_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_parts_proto_rawDesc), len(file_volley_v1_parts_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -74,7 +74,9 @@ type Provenance struct {
 	// Unset: nobody records what tasks read.
 	Tracking *ReadTracking `protobuf:"bytes,610,opt,name=tracking,proto3" json:"tracking,omitempty"`
 	// Unset: what nodes have is neither recorded nor compared.
-	NodeCheck     *NodeCheck `protobuf:"bytes,740,opt,name=node_check,json=nodeCheck,proto3" json:"node_check,omitempty"`
+	NodeCheck *NodeCheck `protobuf:"bytes,740,opt,name=node_check,json=nodeCheck,proto3" json:"node_check,omitempty"`
+	// What `version` was computed from. Only shown, so an older program may skip it.
+	VersionParts  []*VersionPart `protobuf:"bytes,1100,rep,name=version_parts,json=versionParts,proto3" json:"version_parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -242,6 +244,68 @@ func (x *Provenance) GetNodeCheck() *NodeCheck {
 	return nil
 }
 
+func (x *Provenance) GetVersionParts() []*VersionPart {
+	if x != nil {
+		return x.VersionParts
+	}
+	return nil
+}
+
+// VersionPart is something that a Python function uses.
+type VersionPart struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// For users, such as "the function decode" or "the global THRESHOLD".
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Differs if that has changed.
+	Digest        string `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VersionPart) Reset() {
+	*x = VersionPart{}
+	mi := &file_volley_v1_provenance_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VersionPart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VersionPart) ProtoMessage() {}
+
+func (x *VersionPart) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_provenance_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VersionPart.ProtoReflect.Descriptor instead.
+func (*VersionPart) Descriptor() ([]byte, []int) {
+	return file_volley_v1_provenance_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *VersionPart) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *VersionPart) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
 // WatchedPath is the state of a file, of a folder with all in it, or of the
 // matches of a glob.
 type WatchedPath struct {
@@ -275,7 +339,7 @@ type WatchedPath struct {
 
 func (x *WatchedPath) Reset() {
 	*x = WatchedPath{}
-	mi := &file_volley_v1_provenance_proto_msgTypes[1]
+	mi := &file_volley_v1_provenance_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -287,7 +351,7 @@ func (x *WatchedPath) String() string {
 func (*WatchedPath) ProtoMessage() {}
 
 func (x *WatchedPath) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_provenance_proto_msgTypes[1]
+	mi := &file_volley_v1_provenance_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -300,7 +364,7 @@ func (x *WatchedPath) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchedPath.ProtoReflect.Descriptor instead.
 func (*WatchedPath) Descriptor() ([]byte, []int) {
-	return file_volley_v1_provenance_proto_rawDescGZIP(), []int{1}
+	return file_volley_v1_provenance_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *WatchedPath) GetPath() string {
@@ -394,7 +458,7 @@ type Upstream struct {
 
 func (x *Upstream) Reset() {
 	*x = Upstream{}
-	mi := &file_volley_v1_provenance_proto_msgTypes[2]
+	mi := &file_volley_v1_provenance_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -406,7 +470,7 @@ func (x *Upstream) String() string {
 func (*Upstream) ProtoMessage() {}
 
 func (x *Upstream) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_provenance_proto_msgTypes[2]
+	mi := &file_volley_v1_provenance_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -419,7 +483,7 @@ func (x *Upstream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upstream.ProtoReflect.Descriptor instead.
 func (*Upstream) Descriptor() ([]byte, []int) {
-	return file_volley_v1_provenance_proto_rawDescGZIP(), []int{2}
+	return file_volley_v1_provenance_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Upstream) GetDigest() []byte {
@@ -453,7 +517,7 @@ type NamedJob struct {
 
 func (x *NamedJob) Reset() {
 	*x = NamedJob{}
-	mi := &file_volley_v1_provenance_proto_msgTypes[3]
+	mi := &file_volley_v1_provenance_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -465,7 +529,7 @@ func (x *NamedJob) String() string {
 func (*NamedJob) ProtoMessage() {}
 
 func (x *NamedJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_provenance_proto_msgTypes[3]
+	mi := &file_volley_v1_provenance_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -478,7 +542,7 @@ func (x *NamedJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamedJob.ProtoReflect.Descriptor instead.
 func (*NamedJob) Descriptor() ([]byte, []int) {
-	return file_volley_v1_provenance_proto_rawDescGZIP(), []int{3}
+	return file_volley_v1_provenance_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *NamedJob) GetName() string {
@@ -520,7 +584,7 @@ var File_volley_v1_provenance_proto protoreflect.FileDescriptor
 
 const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\n" +
-	"\x1avolley/v1/provenance.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x19volley/v1/node_fact.proto\x1a\x15volley/v1/reads.proto\"\xa5\x06\n" +
+	"\x1avolley/v1/provenance.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x19volley/v1/node_fact.proto\x1a\x15volley/v1/reads.proto\"\xe3\x06\n" +
 	"\n" +
 	"Provenance\x12\x1e\n" +
 	"\aproject\x18\x01 \x03(\tB\x04\x80\xd3\x18\bR\aproject\x12\x1c\n" +
@@ -547,7 +611,11 @@ const file_volley_v1_provenance_proto_rawDesc = "" +
 	"acceptedAt\x12:\n" +
 	"\btracking\x18\xe2\x04 \x01(\v2\x17.volley.v1.ReadTrackingB\x04\x80\xd3\x18\tR\btracking\x12:\n" +
 	"\n" +
-	"node_check\x18\xe4\x05 \x01(\v2\x14.volley.v1.NodeCheckB\x04\x80\xd3\x18\tR\tnodeCheck\"\xa4\x03\n" +
+	"node_check\x18\xe4\x05 \x01(\v2\x14.volley.v1.NodeCheckB\x04\x80\xd3\x18\tR\tnodeCheck\x12<\n" +
+	"\rversion_parts\x18\xcc\b \x03(\v2\x16.volley.v1.VersionPartR\fversionParts\"9\n" +
+	"\vVersionPart\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06digest\x18\x02 \x01(\tR\x06digest\"\xa4\x03\n" +
 	"\vWatchedPath\x12\x18\n" +
 	"\x04path\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x04path\x12\x1c\n" +
 	"\x06digest\x18\x02 \x01(\fB\x04\x80\xd3\x18\bR\x06digest\x12#\n" +
@@ -588,25 +656,27 @@ func file_volley_v1_provenance_proto_rawDescGZIP() []byte {
 	return file_volley_v1_provenance_proto_rawDescData
 }
 
-var file_volley_v1_provenance_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_volley_v1_provenance_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_volley_v1_provenance_proto_goTypes = []any{
 	(*Provenance)(nil),   // 0: volley.v1.Provenance
-	(*WatchedPath)(nil),  // 1: volley.v1.WatchedPath
-	(*Upstream)(nil),     // 2: volley.v1.Upstream
-	(*NamedJob)(nil),     // 3: volley.v1.NamedJob
-	(*ReadTracking)(nil), // 4: volley.v1.ReadTracking
-	(*NodeCheck)(nil),    // 5: volley.v1.NodeCheck
+	(*VersionPart)(nil),  // 1: volley.v1.VersionPart
+	(*WatchedPath)(nil),  // 2: volley.v1.WatchedPath
+	(*Upstream)(nil),     // 3: volley.v1.Upstream
+	(*NamedJob)(nil),     // 4: volley.v1.NamedJob
+	(*ReadTracking)(nil), // 5: volley.v1.ReadTracking
+	(*NodeCheck)(nil),    // 6: volley.v1.NodeCheck
 }
 var file_volley_v1_provenance_proto_depIdxs = []int32{
-	1, // 0: volley.v1.Provenance.watched:type_name -> volley.v1.WatchedPath
-	2, // 1: volley.v1.Provenance.upstream:type_name -> volley.v1.Upstream
-	4, // 2: volley.v1.Provenance.tracking:type_name -> volley.v1.ReadTracking
-	5, // 3: volley.v1.Provenance.node_check:type_name -> volley.v1.NodeCheck
-	4, // [4:4] is the sub-list for method output_type
-	4, // [4:4] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	2, // 0: volley.v1.Provenance.watched:type_name -> volley.v1.WatchedPath
+	3, // 1: volley.v1.Provenance.upstream:type_name -> volley.v1.Upstream
+	5, // 2: volley.v1.Provenance.tracking:type_name -> volley.v1.ReadTracking
+	6, // 3: volley.v1.Provenance.node_check:type_name -> volley.v1.NodeCheck
+	1, // 4: volley.v1.Provenance.version_parts:type_name -> volley.v1.VersionPart
+	5, // [5:5] is the sub-list for method output_type
+	5, // [5:5] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_provenance_proto_init() }
@@ -617,14 +687,14 @@ func file_volley_v1_provenance_proto_init() {
 	file_volley_v1_format_proto_init()
 	file_volley_v1_node_fact_proto_init()
 	file_volley_v1_reads_proto_init()
-	file_volley_v1_provenance_proto_msgTypes[1].OneofWrappers = []any{}
+	file_volley_v1_provenance_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_provenance_proto_rawDesc), len(file_volley_v1_provenance_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
