@@ -13,9 +13,9 @@ import pyarrow as pa
 import pytest
 from fake_worker import FakeWorker
 
-from volley import _part_file, _part_writer, _prefetcher
-from volley._batch_function import BatchOptions
-from volley._batch_pipeline import BatchPipeline
+from volley._batches import part_file, part_writer, prefetcher
+from volley._batches.function import BatchOptions
+from volley._batches.pipeline import BatchPipeline
 from volley._exit import UnusableResult
 
 pytestmark = pytest.mark.quick
@@ -25,8 +25,8 @@ pytestmark = pytest.mark.quick
 def worker(monkeypatch):
     monkeypatch.setenv("VOLLEY_SOCKET", "socket")
     monkeypatch.setenv("VOLLEY_PARTS_DIR", os.getcwd())
-    monkeypatch.setattr(_part_writer, "_MIN_OPEN_SECONDS", 3600)
-    monkeypatch.setattr(_part_writer, "_MAX_OPEN_SECONDS", 3600)
+    monkeypatch.setattr(part_writer, "_MIN_OPEN_SECONDS", 3600)
+    monkeypatch.setattr(part_writer, "_MAX_OPEN_SECONDS", 3600)
     fake = FakeWorker("socket", 32)
     with fake.listener:
         yield fake
@@ -93,7 +93,7 @@ def test_batch_that_is_slow_to_prepare_keeps_its_turn(worker):
 
 
 def test_large_batches_are_not_prepared_far_ahead(worker, monkeypatch):
-    monkeypatch.setattr(_prefetcher, "_DEFAULT_BYTES", 10_000)
+    monkeypatch.setattr(prefetcher, "_DEFAULT_BYTES", 10_000)
     ahead = []
     run(lambda _: ahead.append(worker.handed_out - len(ahead) - 1) or {}, lambda _: {"images": [np.ones(1000)]}, batch=1)
     assert len(ahead) == 32 and max(ahead[4:]) <= 2
@@ -142,14 +142,14 @@ def test_part_counts_the_rows_of_each_record(worker):
 
 
 def test_part_closes_by_size(worker, monkeypatch):
-    monkeypatch.setattr(_part_file, "_MAX_GROUP_BYTES", 1)
-    monkeypatch.setattr(_part_file, "_PART_BYTES", 12_000)
+    monkeypatch.setattr(part_file, "_MAX_GROUP_BYTES", 1)
+    monkeypatch.setattr(part_file, "_PART_BYTES", 12_000)
     run(lambda batch: {"out": [os.urandom(1000) for _ in range(8)]})
     assert len(worker.read_rows()) == 32 and len(worker.parts) == 2
 
 
 def test_part_closes_by_time_while_the_model_works(worker, monkeypatch):
-    monkeypatch.setattr(_part_writer, "_MAX_OPEN_SECONDS", 0.001)
+    monkeypatch.setattr(part_writer, "_MAX_OPEN_SECONDS", 0.001)
     run(lambda batch: worker.wait_for(lambda: len(worker.counts) == batch["n"][0]) or {})
     assert len(worker.read_rows()) == 32 and len(worker.parts) == 4
 
@@ -170,6 +170,6 @@ def fetch():
     for batch in volley.items(8):
         ready.put(batch)
 """
-    env = {**os.environ, "VOLLEY_PARTS_DIR": "", "PYTHONPATH": str(Path(_prefetcher.__file__).parents[1])}
+    env = {**os.environ, "VOLLEY_PARTS_DIR": "", "PYTHONPATH": str(Path(prefetcher.__file__).parents[2])}
     ended = subprocess.run([sys.executable, "-c", program + loop], env=env, capture_output=True, text=True, timeout=60)
     assert ended.returncode == 1 and message in ended.stderr

@@ -12,10 +12,10 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 
-from volley._batch_rows import Records, is_same_value, to_batch, to_rows
-from volley._columns import to_arrow, widen_table
+from volley._batches.columns import to_arrow, widen_table
+from volley._batches.part_file import PartFile
+from volley._batches.rows import Records, is_same_value, to_batch, to_rows
 from volley._exit import UnusableResult
-from volley._part_file import PartFile
 
 pytestmark = pytest.mark.quick
 

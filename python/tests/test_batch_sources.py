@@ -19,11 +19,11 @@ import pyarrow.dataset
 import pyarrow.parquet as pq
 import pytest
 
-from volley import _source_file
-from volley._batch_reader import BatchReader
-from volley._batch_source import to_map_keys
+from volley._batches import source_file
+from volley._batches.parquet_cursor import ParquetCursor
+from volley._batches.reader import BatchReader
+from volley._batches.source import to_map_keys
 from volley._job import start
-from volley._parquet_cursor import ParquetCursor
 from volley._task import Channel
 
 PNG = b"\x89PNG" + bytes(100)
@@ -191,13 +191,13 @@ def test_remote_file_is_read_once_in_few_requests(group_rows):
     pq.write_table(pa.table({"a": ids, "b": -ids}), "a.parquet", row_group_size=group_rows, use_dictionary=False, compression=None)
     content = Path("a.parquet").read_bytes()
 
-    class Client(_source_file.DataClient):
+    class Client(source_file.DataClient):
         def read(self, file, offset, size):
             sizes.append(size)
             return content[offset:][:size]
 
     client = Client()
-    cursor = ParquetCursor(_source_file.SourceFile(client, 0, len(content), client.read_tail(0, 1)), ["a", "b"], reads_ahead=True)
+    cursor = ParquetCursor(source_file.SourceFile(client, 0, len(content), client.read_tail(0, 1)), ["a", "b"], reads_ahead=True)
     for row in [*range(0, 390_000, 9001), 5]:
         assert np.array_equal(np.concatenate([part["b"] for _, part in cursor.read_rows(row, 3000)]), -ids[row : row + 3000])
     assert len(sizes) <= 6

@@ -62,7 +62,7 @@ def install_volley(site: Path, version: str, checkout: Path | None) -> None:
     shutil.copytree(Path(volley.__file__).parent, package, ignore=shutil.ignore_patterns("__pycache__"))
     with (package / "_task.py").open("a") as module:
         module.write(f"# {version}\n")
-    files = sorted(package.iterdir())
+    files = sorted(package.rglob("*.*"))
     if checkout:
         files = [site / "_volley_batch.pth"]
         files[0].write_text(f"{checkout}\n")

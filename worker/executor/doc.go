@@ -11,7 +11,7 @@
 // warmRun drives the process, and warmTasks divides its log and its use among them. A stop of one task stops the
 // process, and the others go on in the next. These tasks share one slot (see worker/overlap.go), so a model does not
 // wait at the end of a shard. In Python, reading, preparing and writing run beside the model: see
-// python/src/volley/_batch_pipeline.py.
+// python/src/volley/_batches/pipeline.py.
 //
 // A job's container [Image] is loaded apart from its [Prepared], because it is held only while the job has
 // tasks here.

@@ -30,7 +30,7 @@ const (
 )
 
 var (
-	// missingCells are what R, databases and spreadsheets write for no value. Python's _json_columns has them too.
+	// missingCells are what R, databases and spreadsheets write for no value. Python's json_columns.py has them too.
 	missingCells = []string{"", "NA", "N/A", "n/a", "#N/A", "NULL", "null", "None", `\N`}
 	boolCells    = []string{"true", "True", "TRUE", "false", "False", "FALSE"}
 )

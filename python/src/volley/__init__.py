@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING
 
 # A module is imported when one of its names is used: a task that only reports metrics should start quickly.
 _MODULES = {
+    "_batches.map_batches": "map_batches",
     "_errors": "JobFailed VolleyError",
     "_executor": "Executor",
     "_items": "Batch items",
     "_job": "Job job run submit",
     "_limit": "Permit limit",
     "_map": "ItemError map",
-    "_map_batches": "map_batches",
     "_optimize": "optimize",
     "_pickling": "RemoteError RemoteTraceback",
     "_progress": "Progress",
@@ -26,6 +26,7 @@ if not os.environ.get("VOLLEY_SOCKET"):  # from now on, so that the script's cha
     importlib.import_module("._snapshots", __name__).watch_modules()
 
 if TYPE_CHECKING:
+    from ._batches.map_batches import map_batches as map_batches
     from ._errors import JobFailed as JobFailed
     from ._errors import VolleyError as VolleyError
     from ._executor import Executor as Executor
@@ -39,7 +40,6 @@ if TYPE_CHECKING:
     from ._limit import limit as limit
     from ._map import ItemError as ItemError
     from ._map import map as map
-    from ._map_batches import map_batches as map_batches
     from ._optimize import optimize as optimize
     from ._pickling import RemoteError as RemoteError
     from ._pickling import RemoteTraceback as RemoteTraceback

@@ -21,7 +21,7 @@ from ._packed_floats import to_packed_json
 from ._task import Channel, in_task, to_json
 
 if TYPE_CHECKING:
-    from ._item_parts import ItemParts
+    from ._batches.item_parts import ItemParts
 
 
 class Batch(list[dict[str, Any]]):
@@ -192,10 +192,10 @@ class _Source:
 
 
 def _open_parts() -> ItemParts:
-    from ._libraries import require_libraries
+    from ._batches.libraries import require_libraries
 
     require_libraries("a job with `writer: tasks`")
-    from ._item_parts import ItemParts
+    from ._batches.item_parts import ItemParts
 
     return ItemParts()
 

@@ -25,6 +25,7 @@ from typing import Any, ClassVar, NamedTuple
 import cloudpickle
 
 from ._errors import VolleyError
+from ._moved_modules import CURRENT_NAMES
 from ._project_paths import PathId, from_path_id, to_path_id
 from ._stable_pickles import reduce_stably
 
@@ -149,7 +150,7 @@ class _ValueUnpickler(pickle.Unpickler):
         return self.classes[name]
 
     def find_class(self, module: str, name: str) -> Any:
-        found = super().find_class(module, name)
+        found = super().find_class(CURRENT_NAMES.get(module, module), name)
         if (module, name) == ("cloudpickle.cloudpickle", "_class_setstate"):  # would give the script's class the task's globals
             return lambda kind, state: kind if kind in _sent_classes else found(kind, state)
         return found
@@ -319,6 +320,6 @@ class Failure(NamedTuple):
 def format_trace(error: BaseException) -> str:
     """Return a traceback that begins in the user's code."""
     frames = error.__traceback__
-    while frames and frames.tb_frame.f_globals.get("__package__") == __package__:
+    while frames and str(frames.tb_frame.f_globals.get("__package__")).partition(".")[0] == __package__:
         frames = frames.tb_next
     return "".join(traceback.format_exception(type(error), error, frames)).rstrip()

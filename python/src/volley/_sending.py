@@ -190,9 +190,9 @@ def _pack_runtime() -> bytes:
     file = io.BytesIO()
     with zipfile.ZipFile(file, "w") as archive:
         for package in (Path(__file__).parent, Path(cloudpickle.__file__).parent):
-            for source in sorted(package.glob("*.py")):
+            for source in sorted(package.rglob("*.py")):
                 code = importlib.machinery.SourceFileLoader(source.stem, str(source)).get_code(source.stem)
-                archive.writestr(zipfile.ZipInfo(f"{package.name}/{source.name}c"), header + marshal.dumps(code))
+                archive.writestr(zipfile.ZipInfo(f"{source.relative_to(package.parent)}c"), header + marshal.dumps(code))
     return file.getvalue()
 
 

@@ -21,6 +21,7 @@ from pathlib import PurePath
 from types import CodeType, FunctionType, ModuleType, SimpleNamespace
 from typing import Any, TypeVar
 
+from ._moved_modules import FIRST_NAMES
 from ._pickling import Classes, Pickler, read_source
 
 _CODE_FIELDS = "name argcount posonlyargcount kwonlyargcount code exceptiontable names varnames freevars cellvars flags"
@@ -130,6 +131,7 @@ class _IdentityPickler(Pickler):
         if kind is str:  # by content: a pickle tells whether equal texts are one object
             if "." in value or "/" in value:
                 self.survey.texts.add(value)
+                value = FIRST_NAMES.get(value, value)
             return b"text " + bytes(value, "utf-8", "surrogatepass")
         if kind in (dict, list, tuple, set, frozenset):  # a bare word may be a folder, unless it is the name of a member
             self.survey.texts.update(member for member in (value.values() if kind is dict else value) if type(member) is str)

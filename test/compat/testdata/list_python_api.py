@@ -67,7 +67,7 @@ def describe_package(src: Path) -> Iterator[str]:
         if isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == "_MODULES":
             for module, names in ast.literal_eval(node.value).items():
                 yield from (f"volley.{name}: is exported" for name in names.split())
-                yield from describe_names("volley", src / f"volley/{module}.py", names.split())
+                yield from describe_names("volley", src.joinpath("volley", *module.split(".")).with_suffix(".py"), names.split())
     for plugin in src.glob("hydra_plugins/*/__init__.py"):
         yield from describe_names(f"hydra_plugins.{plugin.parent.name}", plugin, ["VolleyLauncher", "VolleyLauncherConf"])
 

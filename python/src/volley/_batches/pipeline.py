@@ -12,17 +12,17 @@ from typing import Any
 
 import pyarrow as pa
 
-from ._batch_function import BatchOptions
-from ._batch_reader import BatchReader
-from ._batch_rows import Records, to_batch, to_rows
-from ._errors import VolleyError
-from ._exit import UnusableResult
-from ._part_writer import PartWriter
-from ._pickling import Classes, Failure
-from ._prefetcher import Prefetcher, Prepared
-from ._stage_clock import StageClock
-from ._task import Channel, to_json
-from ._worker import _await_result, _log_failure, is_async
+from .._errors import VolleyError
+from .._exit import UnusableResult
+from .._pickling import Classes, Failure
+from .._task import Channel, to_json
+from .._worker import _await_result, _log_failure, is_async
+from .function import BatchOptions
+from .part_writer import PartWriter
+from .prefetcher import Prefetcher, Prepared
+from .reader import BatchReader
+from .rows import Records, to_batch, to_rows
+from .stage_clock import StageClock
 
 # By default an async function has at least so many batches and records in flight.
 _BATCHES_IN_FLIGHT, _RECORDS_IN_FLIGHT = 4, 16

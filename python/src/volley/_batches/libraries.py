@@ -3,7 +3,7 @@
 
 import importlib.util
 
-from ._errors import VolleyError
+from .._errors import VolleyError
 
 LIBRARIES = ("numpy", "pyarrow")
 

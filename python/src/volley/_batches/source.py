@@ -10,8 +10,8 @@ import os
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from ._connection import call
-from ._job import Job
+from .._connection import call
+from .._job import Job
 
 _ARROW_ENDINGS = (".arrow", ".feather", ".ipc")
 
@@ -46,10 +46,10 @@ def _locate_records(source: Any, keys: dict[str, Any], scratch_dir: str) -> dict
         arrow_files = [] if "format" in keys else _find_arrow_files(names)
         if not arrow_files:
             return {"over": names[0] if first is source else {"list": _write_list(names, scratch_dir)}}
-        from ._source_tables import read_arrow_files
+        from .source_tables import read_arrow_files
 
         source = read_arrow_files(arrow_files)
-    from ._source_tables import write_source
+    from .source_tables import write_source
 
     folder = os.path.join(os.path.abspath(scratch_dir), "source")
     write_source(source, keys.get("columns"), folder)

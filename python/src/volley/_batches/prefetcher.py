@@ -11,8 +11,8 @@ from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple
 
-from ._batch_rows import Records
-from ._stage_clock import StageClock
+from .rows import Records
+from .stage_clock import StageClock
 
 _DEFAULT_THREADS, _DEFAULT_BYTES = 16, 1 << 30
 _MIN_AHEAD, _FIRST_AHEAD = 2, 4

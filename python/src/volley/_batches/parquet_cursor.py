@@ -11,7 +11,7 @@ from typing import Any
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from ._source_file import SourceFile
+from .source_file import SourceFile
 
 # What is decoded at a time. Sizes are those of the last chunk, since a dictionary hides them in the footer.
 _CHUNK_BYTES, _FIRST_CHUNK_ROWS, _MAX_CHUNK_ROWS = 4 << 20, 16, 8192

@@ -12,10 +12,10 @@ from typing import Any
 
 import pyarrow as pa
 
-from ._errors import VolleyError
-from ._json_columns import ValueType, cells_to_column, to_arrow_type, to_column
-from ._parquet_cursor import ParquetCursor
-from ._source_file import DataClient, SourceError, SourceFile
+from .._errors import VolleyError
+from .json_columns import ValueType, cells_to_column, to_arrow_type, to_column
+from .parquet_cursor import ParquetCursor
+from .source_file import DataClient, SourceError, SourceFile
 
 Piece = dict[str, Any]  # successive records of one file or, with "rows", those of its rows
 

@@ -14,17 +14,17 @@ import warnings
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Literal
 
-from ._batch_function import BatchLoader, BatchOptions, serve_batches, unwrap_partial
-from ._batch_source import to_map_keys
-from ._connection import StrPath, call
-from ._errors import JobFailed
-from ._job import Job
-from ._libraries import LIBRARIES, require_libraries
-from ._map import _to_limits
-from ._pickling import Classes, Failure
-from ._progress import Display
-from ._sending import Shipment, name_function, scratch_folder
-from ._worker import is_callable_class
+from .._connection import StrPath, call
+from .._errors import JobFailed
+from .._job import Job
+from .._map import _to_limits
+from .._pickling import Classes, Failure
+from .._progress import Display
+from .._sending import Shipment, name_function, scratch_folder
+from .._worker import is_callable_class
+from .function import BatchLoader, BatchOptions, serve_batches, unwrap_partial
+from .libraries import LIBRARIES, require_libraries
+from .source import to_map_keys
 
 # How much of the failed records an error shows.
 _NAMED_RECORDS, _NAMED_FIELDS, _MAX_FIELD_LENGTH = 5, 3, 120

@@ -14,11 +14,11 @@ from typing import Any
 
 import pyarrow as pa
 
-from ._batch_rows import Rows
-from ._columns import widen_table
-from ._exit import UnusableResult, exit_process
-from ._part_file import PartFile, append_runs, measure_memory
-from ._task import Channel, to_json
+from .._exit import UnusableResult, exit_process
+from .._task import Channel, to_json
+from .columns import widen_table
+from .part_file import PartFile, append_runs, measure_memory
+from .rows import Rows
 
 _QUEUE_BYTES = 4 << 20
 # A part stays open for this share of the time since the first row, within the bounds. A kill loses at most that much work.

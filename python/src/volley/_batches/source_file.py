@@ -12,8 +12,8 @@ from collections.abc import Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
 
-from ._errors import VolleyError
-from ._task import Channel
+from .._errors import VolleyError
+from .._task import Channel
 
 _MAX_READ_BYTES = 16 << 20  # the worker's limit
 # Of files in S3: a request has up to _BLOCK_BYTES, and includes gaps of up to _GAP_BYTES that nobody needs.

@@ -10,8 +10,8 @@ from typing import Any
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from ._batch_rows import Rows
-from ._columns import is_list
+from .columns import is_list
+from .rows import Rows
 
 _PART_BYTES = 128 << 20
 # A small row group is still in the CPU's cache when it is written. One with few rows grows on, since each lengthens the footer.

@@ -10,8 +10,8 @@ from typing import Any, NamedTuple
 import numpy as np
 import pyarrow as pa
 
-from ._columns import copy_column, is_list, to_arrow, to_numpy, to_pandas
-from ._exit import UnusableResult
+from .._exit import UnusableResult
+from .columns import copy_column, is_list, to_arrow, to_numpy, to_pandas
 
 _ADVICE_ON_ORDER = "return a row for each record, in the order of the batch"
 # Columns that no model predicts, and how many different values of any other do not change places by chance.

@@ -14,8 +14,8 @@ from typing import Any
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from ._batch_reader import is_encoded_media
-from ._columns import copy_column, to_arrow, widen_table
+from .columns import copy_column, to_arrow, widen_table
+from .reader import is_encoded_media
 
 # A task decodes a row group from its start, so they are small.
 _GROUP_BYTES, _GROUP_ROWS = 8 << 20, 16384

@@ -7,12 +7,12 @@ import atexit
 import copy
 from typing import Any
 
-from ._batch_reader import BatchReader
-from ._batch_rows import Records, is_same_value, to_rows
-from ._exit import UnusableResult
-from ._part_writer import PartWriter
-from ._stage_clock import StageClock
-from ._task import to_json
+from .._exit import UnusableResult
+from .._task import to_json
+from .part_writer import PartWriter
+from .reader import BatchReader
+from .rows import Records, is_same_value, to_rows
+from .stage_clock import StageClock
 
 
 class ItemParts:

@@ -6,10 +6,10 @@ from __future__ import annotations
 import functools
 from typing import Any, NamedTuple
 
-from ._exit import UnusableResult, exit_process
-from ._libraries import require_libraries
-from ._pickling import Classes, format_trace
-from ._worker import _exit_unless_loaded, is_callable_class
+from .._exit import UnusableResult, exit_process
+from .._pickling import Classes, format_trace
+from .._worker import _exit_unless_loaded, is_callable_class
+from .libraries import require_libraries
 
 
 class BatchOptions(NamedTuple):
@@ -43,7 +43,7 @@ def serve_batches(load: BatchLoader, classes: Classes, *, options: BatchOptions)
     """Run the batches of a map."""
     with _exit_unless_loaded():
         require_libraries("map_batches")
-        from ._batch_pipeline import BatchPipeline, load_lazy_imports
+        from .pipeline import BatchPipeline, load_lazy_imports
 
         load_lazy_imports(options.format)
         function, prepare = load()
