@@ -18,6 +18,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/parquet-go/parquet-go"
 
+	"github.com/volley-batch/volley/internal/data/parquetpart"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -271,6 +272,18 @@ func TestParquet(t *testing.T) {
 
 // Column names come from users: they need not be Go identifiers, nor differ
 // by more than case.
+func TestParquetHasCommonEncodings(t *testing.T) {
+	t.Parallel()
+	b := write(t, Parquet, tasks(), Options{})
+	part, err := parquetpart.Open(bytes.NewReader(b), int64(len(b)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if part.HasRareEncodings() {
+		t.Error("the file has an encoding that some common reader refuses")
+	}
+}
+
 func TestParquetNames(t *testing.T) {
 	t.Parallel()
 	doc := `{"a b":1,"A b":2,"学":3,"a,b":4,"":5,"x.y":6,"x":{"y":7},"0":8}`

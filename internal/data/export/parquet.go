@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"slices"
 	"strconv"
 
 	"github.com/parquet-go/parquet-go"
@@ -67,9 +66,8 @@ func newParquet(w io.Writer, cols []*column) (*parquetEncoder, error) {
 			options = append(options, parquet.SkipPageBounds(path...), parquet.SkipPageStatistics(path...))
 		}
 	}
-	if slices.ContainsFunc(cols, func(c *column) bool { return c.arrowType != "" }) { // pyarrow reads no categories from the default
-		options = append(options, parquet.DefaultEncodingFor(parquet.ByteArray, &parquet.Plain))
-	}
+	// Not all readers take the default, DELTA_LENGTH_BYTE_ARRAY, and pyarrow reads no categories from it.
+	options = append(options, parquet.DefaultEncodingFor(parquet.ByteArray, &parquet.Plain))
 	e.w = parquet.NewGenericWriter[any](w, options...)
 	return e, addArrowSchema(e.w, cols)
 }

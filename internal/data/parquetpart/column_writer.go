@@ -22,8 +22,6 @@ const pageBytes = 1 << 20
 type columnWriter struct {
 	leaf  leafColumn
 	codec format.CompressionCodec
-	// valueEncoding is that of pages that do not use the dictionary.
-	valueEncoding format.Encoding
 
 	pending    cells
 	dictionary dictionary
@@ -35,14 +33,6 @@ type columnWriter struct {
 	// These are buffers.
 	body, encoded []byte
 	indexes       []int32
-}
-
-// compressLike applies from the next chunk on.
-func (c *columnWriter) compressLike(chunk *format.ColumnMetaData) {
-	c.codec, c.valueEncoding = chunk.Codec, format.Plain
-	if slices.Contains(chunk.Encoding, format.ByteStreamSplit) && chunk.Type == c.leaf.element.Type.V {
-		c.valueEncoding = format.ByteStreamSplit
-	}
 }
 
 // keepCategories begins the dictionary of a chunk with that of its source, from which pandas takes the categories
@@ -102,19 +92,14 @@ func (c *columnWriter) encodeValues(values []byte) (kind format.Encoding, err er
 		return format.Plain, nil
 	}
 	c.indexes = c.dictionary.appendIndexes(c.indexes[:0], values, width)
-	kind = c.valueEncoding
-	switch {
-	case !c.dictionary.isFull:
-		indexBits := max(1, bits.Len(uint(len(c.dictionary.indexes)-1)))
-		c.encoded, err = (&rle.Encoding{BitWidth: indexBits}).EncodeInt32(c.encoded, c.indexes)
-		c.body, kind, values = append(c.body, byte(indexBits)), format.RLEDictionary, c.encoded
-	case kind == format.ByteStreamSplit:
-		t := libraryTypeOf(physical, width)
-		c.encoded, err = t.Encode(c.encoded, t.NewValues(values, nil), &parquet.ByteStreamSplit)
-		values = c.encoded
+	if c.dictionary.isFull {
+		c.body = append(c.body, values...)
+		return format.Plain, nil
 	}
-	c.body = append(c.body, values...)
-	return kind, err
+	indexBits := max(1, bits.Len(uint(len(c.dictionary.indexes)-1)))
+	c.encoded, err = (&rle.Encoding{BitWidth: indexBits}).EncodeInt32(c.encoded, c.indexes)
+	c.body = append(append(c.body, byte(indexBits)), c.encoded...)
+	return format.RLEDictionary, err
 }
 
 func (c *columnWriter) appendPage(dst, body []byte, header *format.PageHeader) (_ []byte, err error) {

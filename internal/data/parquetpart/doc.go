@@ -3,7 +3,8 @@
 // Package parquetpart copies rows between Parquet files, and keeps their types as pyarrow, pandas and DuckDB see them.
 //
 // [Part.Rewrite] writes a file again with fewer rows, or with the wider types of a [CommonSchema]. Row groups that do not
-// change are copied as bytes. A [RowReader] and a [Writer] move single rows, in any order.
+// change are copied as bytes, unless they have encodings that some common reader refuses. A [RowReader] and a [Writer] move
+// single rows, in any order.
 //
 // Footers, encodings and codecs are those of parquet-go. Its readers and writers are not used: they drop types such
 // as float16, take 24 bytes for each element of an array, and decode a page at once, which may have 10⁸ elements of masks.

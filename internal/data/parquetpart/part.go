@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"slices"
 
 	"github.com/parquet-go/parquet-go/encoding/thrift"
 	"github.com/parquet-go/parquet-go/format"
@@ -102,6 +103,11 @@ func (p *Part) Content() *io.SectionReader { return p.file }
 // Schema returns the types of the columns.
 func (p *Part) Schema() *Schema { return p.schema }
 
+// HasRareEncodings reports whether some common reader cannot read the file. A Rewrite mends that.
+func (p *Part) HasRareEncodings() bool {
+	return slices.ContainsFunc(p.footer.RowGroups, groupHasRareEncodings)
+}
+
 // chunkBytes returns the pages of a column chunk.
 func (p *Part) chunkBytes(chunk *format.ColumnMetaData) *io.SectionReader {
 	return io.NewSectionReader(p.file, chunkOffset(chunk), chunk.TotalCompressedSize)
@@ -135,7 +141,8 @@ func (p *Part) Rewrite(ctx context.Context, out io.Writer, keep *sharding.Set, t
 	w := NewWriter(out, to.withMetadataOf(p.schema))
 	w.footer.Metadata = append(w.footer.Metadata, note)
 	for g, rows := range p.groups {
-		if rows.Count > 0 && keep.ContainsRange(rows.First, rows.Count) && r.changesNoPage() {
+		keepsAllRows := rows.Count > 0 && keep.ContainsRange(rows.First, rows.Count)
+		if keepsAllRows && r.changesNoPage() && !groupHasRareEncodings(p.footer.RowGroups[g]) {
 			err = w.copyRowGroup(r, g)
 		} else {
 			err = rewriteRowGroup(ctx, w, r, g, keep.RangesIn(rows))
@@ -150,7 +157,7 @@ func (p *Part) Rewrite(ctx context.Context, out io.Writer, keep *sharding.Set, t
 func rewriteRowGroup(ctx context.Context, w *Writer, r *RowReader, group int, keep iter.Seq[sharding.Run]) error {
 	for i, plan := range r.plans {
 		if plan.source != nil {
-			w.columns[i].compressLike(r.chunkOf(group, i))
+			w.columns[i].codec = r.chunkOf(group, i).Codec
 		}
 	}
 	for run := range keep {

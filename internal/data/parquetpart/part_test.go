@@ -94,6 +94,28 @@ func TestRewriteKeepsRowsAndTypes(t *testing.T) {
 	}
 }
 
+func TestRewriteReplacesRareEncodings(t *testing.T) {
+	t.Parallel()
+	floats := make([]struct {
+		Score float32 `parquet:"score,split"`
+	}, 2*maxDictionaryEntries)
+	for i := range floats {
+		floats[i].Score = float32(i)
+	}
+	for name, p := range map[string]*Part{"all types": openFixture("pyarrow_v2"), "more floats than a dictionary holds": partOf(t, floats...)} {
+		plain := rewrite(t, p, nil, nil)
+		if !p.HasRareEncodings() || plain.HasRareEncodings() {
+			t.Errorf("%s: rare encodings before %v and after %v, want them only before", name, p.HasRareEncodings(), plain.HasRareEncodings())
+		}
+		checkRows(t, plain, rowsAsJSON(p))
+	}
+	for _, writer := range []string{"pyarrow", "polars", "duckdb"} {
+		if openFixture(writer).HasRareEncodings() {
+			t.Errorf("the default encodings of %s count as rare", writer)
+		}
+	}
+}
+
 func TestOriginalRowsThatAnotherProgramCarriesAlongAreIgnored(t *testing.T) {
 	t.Parallel()
 	footer := rewrite(t, openFixture("duckdb"), runs(5, 2), nil).footer
