@@ -19,8 +19,8 @@ from processes import running, wait_until
 
 import volley
 from volley._connection import call, find_program
+from volley._failure import Failure
 from volley._map_mistakes import list_mistakes
-from volley._pickling import Failure
 
 
 def test_table_that_is_not_written_raises():

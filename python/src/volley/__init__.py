@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING
 # A module is imported when one of its names is used: a task that only reports metrics should start quickly.
 _MODULES = {
     "_batches.map_batches": "map_batches",
-    "_errors": "JobFailed VolleyError",
+    "_errors": "VolleyError",
     "_executor": "Executor",
     "_items": "Batch items",
-    "_job": "Job job run submit",
+    "_job": "Job JobFailed job run submit",
     "_limit": "Permit limit",
     "_map": "ItemError map",
     "_optimize": "optimize",
@@ -27,12 +27,12 @@ if not os.environ.get("VOLLEY_SOCKET"):  # from now on, so that the script's cha
 
 if TYPE_CHECKING:
     from ._batches.map_batches import map_batches as map_batches
-    from ._errors import JobFailed as JobFailed
     from ._errors import VolleyError as VolleyError
     from ._executor import Executor as Executor
     from ._items import Batch as Batch
     from ._items import items as items
     from ._job import Job as Job
+    from ._job import JobFailed as JobFailed
     from ._job import job as job
     from ._job import run as run
     from ._job import submit as submit

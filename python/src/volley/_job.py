@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from ._connection import Connection, StrPath, call
-from ._errors import JobFailed, VolleyError
+from ._errors import VolleyError
 from ._follower import EventHandler, Follower
 from ._progress import Display, Progress, parse_progress, print_message
 from ._results import Results
@@ -23,6 +23,13 @@ JobSource = StrPath | Mapping[str, Any]
 
 # A larger table that tasks have written is turned into JSON only if its results are used as a list.
 _MAX_EAGER_RECORDS = 100
+
+
+class JobFailed(VolleyError):
+    """A job has ended without success. `job` has its results and logs."""
+
+    status = 1
+    job: Job
 
 
 class Job:

@@ -11,10 +11,11 @@ from collections.abc import Callable, Generator, Iterable, Iterator
 from typing import Any, Literal
 
 from ._errors import VolleyError
+from ._failure import Failure
 from ._item_table import ItemTable
 from ._job import Job
 from ._map_mistakes import list_mistakes, refuse_table
-from ._pickling import Classes, Failure, decode_value
+from ._pickling import Classes, decode_value
 from ._progress import Display, print_message
 from ._sending import Shipment, scratch_folder
 from ._worker import is_async, serve_items, serve_items_concurrently, serve_under_limits

@@ -18,7 +18,8 @@ from multiprocessing.connection import Connection as Pipe
 from typing import Any
 
 from ._executor import Executor
-from ._pickling import Failure, dumps, loads
+from ._failure import Failure
+from ._pickling import dumps, loads
 from ._sending import name_function, scratch_folder
 from ._worker import _await_result, unpack_outcome
 

@@ -21,7 +21,7 @@ from pathlib import PurePath
 from types import CodeType, FunctionType, ModuleType, SimpleNamespace
 from typing import Any, TypeVar
 
-from ._moved_modules import FIRST_NAMES
+from ._moved_names import FIRST_MODULES
 from ._pickling import Classes, Pickler, read_source
 
 _CODE_FIELDS = "name argcount posonlyargcount kwonlyargcount code exceptiontable names varnames freevars cellvars flags"
@@ -125,13 +125,17 @@ class _IdentityPickler(Pickler):
     """Its output is only hashed, so `tuple` stands for any constructor."""
 
     survey: Survey
+    _first_module: str | None = None
+    """Replaces the next text, which is the module of a class or function that has moved."""
 
     def persistent_id(self, value: Any) -> bytes | None:
         kind = type(value)
         if kind is str:  # by content: a pickle tells whether equal texts are one object
+            if self._first_module:
+                value = self._first_module
+                self._first_module = None
             if "." in value or "/" in value:
                 self.survey.texts.add(value)
-                value = FIRST_NAMES.get(value, value)
             return b"text " + bytes(value, "utf-8", "surrogatepass")
         if kind in (dict, list, tuple, set, frozenset):  # a bare word may be a folder, unless it is the name of a member
             self.survey.texts.update(member for member in (value.values() if kind is dict else value) if type(member) is str)
@@ -160,6 +164,8 @@ class _IdentityPickler(Pickler):
         elif reduced is NotImplemented:
             if callable(value):
                 self.survey.modules.add(getattr(value, "__module__", None) or "")
+            if isinstance(value, type | FunctionType):
+                self._first_module = FIRST_MODULES.get((value.__module__, value.__qualname__))
         elif isinstance(value, FunctionType):
             return self._reduce_function(value, reduced[2][1])
         elif isinstance(value, type) and len(reduced) > 2:

@@ -18,19 +18,9 @@ from typing import Any, NoReturn
 
 from . import _task
 from ._errors import VolleyError
+from ._failure import Failure, format_trace
 from ._left_files import LeftFiles
-from ._pickling import (
-    CallUnpickler,
-    Classes,
-    Failure,
-    TaskUnpickler,
-    decode_value,
-    dumps,
-    format_trace,
-    loads,
-    to_pickled_row,
-    to_plain_json,
-)
+from ._pickling import CallUnpickler, Classes, TaskUnpickler, decode_value, dumps, loads, to_pickled_row, to_plain_json
 from ._project_paths import is_exported
 from ._task import Channel, Stopped, to_json
 

@@ -17,7 +17,8 @@ from hydra.core.singleton import Singleton
 from hydra.core.utils import JobReturn, JobStatus, configure_log, filter_overrides, setup_globals
 
 import volley
-from volley._pickling import Failure, dumps, loads
+from volley._failure import Failure
+from volley._pickling import dumps, loads
 from volley._sending import name_function
 from volley._settings import attach_settings, find_settings
 from volley._sources import parse_source, warn_of_environment

@@ -20,7 +20,8 @@ from hydra.core.utils import JobRuntime, JobStatus, run_job, setup_globals
 from omegaconf import open_dict
 
 import volley
-from volley._pickling import Classes, Failure, TaskUnpickler, dumps, loads
+from volley._failure import Failure
+from volley._pickling import Classes, TaskUnpickler, dumps, loads
 from volley._sending import name_function
 
 from ._script import list_script_classes

@@ -6,10 +6,7 @@ from __future__ import annotations
 import functools
 from typing import Any, NamedTuple
 
-from .._exit import UnusableResult, exit_process
-from .._pickling import Classes, format_trace
-from .._worker import _exit_unless_loaded, is_callable_class
-from .libraries import require_libraries
+from .._worker import is_callable_class
 
 
 class BatchOptions(NamedTuple):
@@ -37,19 +34,3 @@ class BatchLoader:
 
     def __call__(self) -> list[Any]:
         return [function() if is_callable_class(unwrap_partial(function)) else function for function in self._functions]
-
-
-def serve_batches(load: BatchLoader, classes: Classes, *, options: BatchOptions) -> None:
-    """Run the batches of a map."""
-    with _exit_unless_loaded():
-        require_libraries("map_batches")
-        from .pipeline import BatchPipeline, load_lazy_imports
-
-        load_lazy_imports(options.format)
-        function, prepare = load()
-    try:
-        BatchPipeline(function, prepare, options, classes).run()
-    except UnusableResult as error:
-        error.end_task()
-    except BaseException as error:  # the interpreter would wait for threads that wait for the worker
-        exit_process(format_trace(error))

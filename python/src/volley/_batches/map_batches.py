@@ -15,15 +15,16 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Literal
 
 from .._connection import StrPath, call
-from .._errors import JobFailed
-from .._job import Job
+from .._failure import Failure
+from .._job import Job, JobFailed
 from .._map import _to_limits
-from .._pickling import Classes, Failure
+from .._pickling import Classes
 from .._progress import Display
 from .._sending import Shipment, name_function, scratch_folder
 from .._worker import is_callable_class
-from .function import BatchLoader, BatchOptions, serve_batches, unwrap_partial
+from .function import BatchLoader, BatchOptions, unwrap_partial
 from .libraries import LIBRARIES, require_libraries
+from .serve import serve_batches
 from .source import to_map_keys
 
 # How much of the failed records an error shows.

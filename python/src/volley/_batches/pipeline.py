@@ -14,7 +14,8 @@ import pyarrow as pa
 
 from .._errors import VolleyError
 from .._exit import UnusableResult
-from .._pickling import Classes, Failure
+from .._failure import Failure
+from .._pickling import Classes
 from .._task import Channel, to_json
 from .._worker import _await_result, _log_failure, is_async
 from .function import BatchOptions

@@ -1,0 +1,27 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The entry of a task of `map_batches`. The script can import this without pyarrow."""
+
+from __future__ import annotations
+
+from .._exit import UnusableResult, exit_process
+from .._failure import format_trace
+from .._pickling import Classes
+from .._worker import _exit_unless_loaded
+from .function import BatchLoader, BatchOptions
+from .libraries import require_libraries
+
+
+def serve_batches(load: BatchLoader, classes: Classes, *, options: BatchOptions) -> None:
+    """Run the batches of a map."""
+    with _exit_unless_loaded():
+        require_libraries("map_batches")
+        from .pipeline import BatchPipeline, load_lazy_imports
+
+        load_lazy_imports(options.format)
+        function, prepare = load()
+    try:
+        BatchPipeline(function, prepare, options, classes).run()
+    except UnusableResult as error:
+        error.end_task()
+    except BaseException as error:  # the interpreter would wait for threads that wait for the worker
+        exit_process(format_trace(error))
