@@ -172,6 +172,7 @@ var table = []message{
 		{"file_columns", 10, both, 0, "map.files"},
 		{"key_columns", 10, coordinator, 0, "map.key"},
 		{"index_column", 10, both, 0, "map.indexColumn"},
+		{"file_folders", 10, both, 0, "map.files"},
 	}},
 	{"Shard", []row{
 		{"rows", 6, nobody, 0, ""},
@@ -195,6 +196,7 @@ var table = []message{
 		{"bundle", 9, worker, 0, "sendData"},
 		{"keys", 6, nobody, 0, ""},
 		{"cell_files", 10, both, 0, "map.files"},
+		{"has_web_cells", 10, both, 0, "map.files"},
 	}},
 	{"IdentityPiece", []row{
 		{"digest", 7, nobody, 0, ""},

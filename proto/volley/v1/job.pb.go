@@ -3852,7 +3852,10 @@ type Map struct {
 	KeyColumns []string `protobuf:"bytes,1101,rep,name=key_columns,json=keyColumns,proto3" json:"key_columns,omitempty"`
 	// Each record gets a column of this name with its position in the data, from 0.
 	// Empty: none.
-	IndexColumn   string `protobuf:"bytes,1102,opt,name=index_column,json=indexColumn,proto3" json:"index_column,omitempty"`
+	IndexColumn string `protobuf:"bytes,1102,opt,name=index_column,json=indexColumn,proto3" json:"index_column,omitempty"`
+	// For each of `file_columns`, the folder or S3 prefix of its relative paths.
+	// None, or an empty one: that of the job or of the table, whichever has them.
+	FileFolders   []string `protobuf:"bytes,1103,rep,name=file_folders,json=fileFolders,proto3" json:"file_folders,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4055,6 +4058,13 @@ func (x *Map) GetIndexColumn() string {
 	return ""
 }
 
+func (x *Map) GetFileFolders() []string {
+	if x != nil {
+		return x.FileFolders
+	}
+	return nil
+}
+
 // DataSet describes the records of a map. What grows with them is in blobs,
 // named by their SHA-256, so that it is stored once for all jobs that have it.
 // Records are numbered from 0, in the order of the files and within each file.
@@ -4101,7 +4111,9 @@ type DataSet struct {
 	Keys []*IdentityPiece `protobuf:"bytes,1100,rep,name=keys,proto3" json:"keys,omitempty"`
 	// The blob that lists the files which the cells of Map.file_columns name, as
 	// the submit has found them.
-	CellFiles     []byte `protobuf:"bytes,1101,opt,name=cell_files,json=cellFiles,proto3" json:"cell_files,omitempty"`
+	CellFiles []byte `protobuf:"bytes,1101,opt,name=cell_files,json=cellFiles,proto3" json:"cell_files,omitempty"`
+	// Some of those cells are HTTP URLs, which workers fetch under a limit.
+	HasWebCells   bool `protobuf:"varint,1102,opt,name=has_web_cells,json=hasWebCells,proto3" json:"has_web_cells,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4246,6 +4258,13 @@ func (x *DataSet) GetCellFiles() []byte {
 		return x.CellFiles
 	}
 	return nil
+}
+
+func (x *DataSet) GetHasWebCells() bool {
+	if x != nil {
+		return x.HasWebCells
+	}
+	return false
 }
 
 // IdentityPiece is a blob with 12 bytes for each of some successive records: 8
@@ -7977,7 +7996,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x03max\x18\x02 \x01(\x03R\x03max\x12\x12\n" +
 	"\x04step\x18\x03 \x01(\x03R\x04step\x12&\n" +
 	"\x05scale\x18\x04 \x01(\x0e2\x10.volley.v1.ScaleR\x05scale\x12\x14\n" +
-	"\x05steps\x18\x05 \x01(\x04R\x05steps\"\x82\a\n" +
+	"\x05steps\x18\x05 \x01(\x04R\x05steps\"\xac\a\n" +
 	"\x03Map\x12\x12\n" +
 	"\x04over\x18\x01 \x01(\tR\x04over\x12 \n" +
 	"\bwarnings\x18n \x03(\tB\x04\x80\xd3\x18\bR\bwarnings\x12,\n" +
@@ -8009,8 +8028,10 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"R\n" +
 	"keyColumns\x12(\n" +
 	"\findex_column\x18\xce\b \x01(\tB\x04\x80\xd3\x18\n" +
-	"R\vindexColumnB\v\n" +
-	"\t_each_day\"\xab\x05\n" +
+	"R\vindexColumn\x12(\n" +
+	"\ffile_folders\x18\xcf\b \x03(\tB\x04\x80\xd3\x18\n" +
+	"R\vfileFoldersB\v\n" +
+	"\t_each_day\"\xd6\x05\n" +
 	"\aDataSet\x12\x1e\n" +
 	"\arecords\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\arecords\x12\x1a\n" +
 	"\x05index\x18\x02 \x01(\fB\x04\x80\xd3\x18\aR\x05index\x12>\n" +
@@ -8033,7 +8054,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x04keys\x18\xcc\b \x03(\v2\x18.volley.v1.IdentityPieceR\x04keys\x12$\n" +
 	"\n" +
 	"cell_files\x18\xcd\b \x01(\fB\x04\x80\xd3\x18\n" +
-	"R\tcellFiles\"M\n" +
+	"R\tcellFiles\x12)\n" +
+	"\rhas_web_cells\x18\xce\b \x01(\bB\x04\x80\xd3\x18\n" +
+	"R\vhasWebCells\"M\n" +
 	"\rIdentityPiece\x12\x1c\n" +
 	"\x06digest\x18\x01 \x01(\fB\x04\x80\xd3\x18\aR\x06digest\x12\x1e\n" +
 	"\arecords\x18\x02 \x01(\rB\x04\x80\xd3\x18\aR\arecords\"i\n" +
