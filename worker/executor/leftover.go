@@ -74,6 +74,7 @@ func readLeftovers(ctx context.Context, path string, blobs dataset.Blobs, fetche
 func encodeDataSet(spec *volleyv1.JobSpec) ([]byte, error) {
 	m := proto.CloneOf(spec.GetSpace().GetMap())
 	m.Data.Identities, m.Data.StatIdentities, m.Data.EarlierRows = nil, nil, nil
+	m.Data.Keys = nil
 	if b := m.Data.Bundle; b != nil {
 		b.Chunks = nil // the index has them too
 	}

@@ -42,6 +42,9 @@ func checkMap(spec *volleyv1.JobSpec) error {
 	if err := sharding.CheckShard(m.GetShard()); err != nil {
 		return request.Invalid("%v", err)
 	}
+	if why := dataset.WhyNoIndexColumn(m); why != "" {
+		return request.Invalid("map.indexColumn %s", why)
+	}
 	_, knownFormat := volleyv1.MapFormat_name[int32(m.GetFormat())]
 	_, knownOnError := volleyv1.OnError_name[int32(m.GetOnError())]
 	switch {
@@ -101,6 +104,7 @@ func checkDataDigests(d *volleyv1.DataSet) error {
 	}
 	checkPieces("identities", d.GetIdentities())
 	checkPieces("stat_identities", d.GetStatIdentities())
+	checkPieces("keys", d.GetKeys())
 	return err
 }
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -37,10 +38,7 @@ func BlobsOf(d *volleyv1.DataSet) (forWorkers, all [][]byte) {
 	add(d.GetIndex(), d.GetLayout())
 	add(d.GetCopies()...)
 	n := len(all)
-	for _, p := range d.GetIdentities() {
-		add(p.GetDigest())
-	}
-	for _, p := range d.GetStatIdentities() {
+	for _, p := range slices.Concat(d.GetIdentities(), d.GetStatIdentities(), d.GetKeys()) {
 		add(p.GetDigest())
 	}
 	return all[:n:n], all

@@ -42,6 +42,8 @@ type BuildOptions struct {
 	// HashValues identifies rows of Parquet by their values and types, and not by their JSON. That is much
 	// faster, and gives other identities. Map.typed implies it.
 	HashValues bool
+	// Keys: the data set gets DataSet.keys, where they differ from its identities.
+	Keys bool
 	// CacheDir keeps such identities, and those of samples, for objects in S3. Empty: they are always read.
 	CacheDir string
 	// Temporary: the table is about to be removed, so it is copied to blobs whatever its size.
@@ -105,7 +107,7 @@ func Build(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions) (_ 
 	if isTable {
 		m.Format = mapFormats[b.index.dialects[0].Format]
 	}
-	return &Built{firstPath: b.firstPath(), data: b.data, blobs: b.blobs, warnings: b.warnings, ModifiedAt: b.newest / 1e6, Bytes: b.bytes}, nil
+	return b.newBuilt(), nil
 }
 
 // tableOptions says how the files are read. isTable is false if they are the records.
@@ -151,6 +153,8 @@ type builder struct {
 	isFolder  bool
 
 	selected selection
+	// allPartitions are those of the index before Map.columns has removed some.
+	allPartitions partitionList
 	// schema is stored if its Records are set.
 	schema schema
 
@@ -160,8 +164,55 @@ type builder struct {
 	layout sharding.LayoutBuilder
 	// bySize cuts shards while records are read. nil: shards do not depend on sizes.
 	bySize *ShardCutter
+	// recordKeys is nil unless the values of some columns are the keys.
+	recordKeys *keyWriter
 
 	warnings []table.Warning
+}
+
+// newBuilt returns what has been built so far.
+func (b *builder) newBuilt() *Built {
+	return &Built{firstPath: b.firstPath(), data: b.data, blobs: b.blobs, warnings: b.warnings, hasKeys: b.o.Keys, ModifiedAt: b.newest / 1e6, Bytes: b.bytes}
+}
+
+// newFieldReader returns a reader for some columns of the records that were added. The caller closes it.
+func (b *builder) newFieldReader(view table.View) *fieldReader {
+	x := b.index
+	x.partitions = b.allPartitions
+	return &fieldReader{cursor: tableCursor{ctx: b.ctx, set: &Set{data: b.data, blobs: b.newBuilt(), at: b.at, index: &x}, view: view}}
+}
+
+// beginKeys sets recordKeys.
+func (b *builder) beginKeys(byDefault []string) {
+	if b.o.Keys {
+		b.recordKeys = newKeyWriter(b.m, byDefault, b.blobs)
+	}
+}
+
+// addKeyWarnings warns of the values of Map.key_columns.
+func (b *builder) addKeyWarnings() {
+	if b.recordKeys != nil {
+		values := b.newFieldReader(table.View{Columns: b.recordKeys.hasher.columns})
+		defer values.close()
+		b.warnings = append(b.warnings, warnOfKeys(b.recordKeys, b.m.GetOver(), values)...)
+	}
+}
+
+// addIndexColumn gives the records Map.index_column.
+func (b *builder) addIndexColumn() error {
+	name := b.m.GetIndexColumn()
+	if name == "" {
+		return nil
+	}
+	if b.data.GetOpenColumns() {
+		return overError(b.m.GetOver(), "the records have too many different keys to add an index column to them")
+	}
+	b.data.Columns = append(slices.Clip(b.data.Columns), name)
+	if _, err := sharding.ColumnAliases(b.data.GetColumns()); err != nil {
+		return &sharding.Error{Path: "map.indexColumn", Msg: err.Error(), Offset: -1}
+	}
+	b.schema.IndexColumn = name
+	return b.newBuilt().changeIdentities(b.ctx, addIndexToIdentities(name))
 }
 
 // list finds the files. pattern is false if `over` is the name of one.
@@ -196,6 +247,10 @@ func (b *builder) build(options table.Options, isTable bool) (err error) {
 		err = b.addFiles()
 	}
 	if err != nil {
+		return err
+	}
+	b.addKeyWarnings()
+	if err := b.addIndexColumn(); err != nil {
 		return err
 	}
 	if err := b.addSchema(); err != nil {
@@ -241,7 +296,7 @@ func (b *builder) addSchema() (err error) {
 	if shared == 0 {
 		return nil
 	}
-	return (&Built{data: b.data, blobs: b.blobs}).changeIdentities(b.ctx, func(_, id uint64) uint64 { return id ^ shared })
+	return b.newBuilt().changeIdentities(b.ctx, func(_, id uint64) uint64 { return id ^ shared })
 }
 
 // describeFiles sets the schema of a map over files with Map.typed.
@@ -315,6 +370,17 @@ func (b *builder) copyRecordFiles() error {
 	return nil
 }
 
+func (b *builder) addFileKeys() (err error) {
+	if err := checkKeyColumns(b.m, fileNameColumns, "the name of a file"); err != nil {
+		return err
+	}
+	b.beginKeys(defaultFileKey)
+	if b.recordKeys != nil {
+		b.data.Keys, err = writeFileKeys(b.recordKeys, &b.index)
+	}
+	return err
+}
+
 // addFiles makes each file a record.
 func (b *builder) addFiles() error {
 	b.index.files, b.data.Columns = b.found, slices.Clone(fileColumns)
@@ -323,6 +389,12 @@ func (b *builder) addFiles() error {
 		if err := b.describeFiles(); err != nil {
 			return err
 		}
+	}
+	if err := checkIndexColumn(b.m.GetIndexColumn(), slices.Concat(fileColumns, relativeColumns, []string{bytesColumn})); err != nil {
+		return err
+	}
+	if err := b.addFileKeys(); err != nil {
+		return err
 	}
 	var contents []uint64
 	if b.at.bucketURL == "" && b.bytes <= limitOr(b.o.HashBytes, maxHashedBytes) && int64(b.found.n) <= limitOr(b.o.HashFiles, maxHashedFiles) {

@@ -29,6 +29,8 @@ type Built struct {
 	data      *volleyv1.DataSet
 	blobs     *blobFile
 	warnings  []table.Warning
+	// hasKeys is BuildOptions.Keys.
+	hasKeys bool
 }
 
 // Warnings returns some of those about the files of a table, no two with the same message.
@@ -94,7 +96,11 @@ func (b *Built) AddToIdentities(ctx context.Context, extra map[uint64][]byte) er
 	})
 }
 
+// changeIdentities leaves the keys as they are: rows without a key stay named by their cells alone.
 func (b *Built) changeIdentities(ctx context.Context, change func(record, id uint64) uint64) error {
+	if b.hasKeys {
+		b.data.Keys = KeysOf(b.data)
+	}
 	var reader PieceReader
 	for _, pieces := range []*[]*volleyv1.IdentityPiece{&b.data.Identities, &b.data.StatIdentities} {
 		w, record := pieceWriter{blobs: b.blobs}, uint64(0)

@@ -27,6 +27,17 @@ func (d *decoder) uint() uint64 {
 	return v
 }
 
+// fixed64 reads 8 bytes, little endian.
+func (d *decoder) fixed64() uint64 {
+	if len(d.rest) < 8 {
+		d.fail()
+		return 0
+	}
+	v := binary.LittleEndian.Uint64(d.rest)
+	d.rest = d.rest[8:]
+	return v
+}
+
 func (d *decoder) int() int64 {
 	v := d.uint()
 	return int64(v>>1) ^ -int64(v&1)

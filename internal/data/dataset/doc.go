@@ -11,6 +11,10 @@
 // A program may read Parquet and samples itself: Reader.AppendPieces says where its records are, and a ReadServer
 // gives it their bytes. With Map.typed the types of the columns, which all records decide, are part of each identity.
 //
+// If tasks write the table, each record also has a key, which says whose rows it replaces (KeysOf): the values of
+// Map.key_columns as text, or else the name of a file or sample, or the cells of a row. Whatever is added to an identity
+// (types, Map.index_column, other files) leaves the key as it is.
+//
 // Files and large tables are read in place. One whose size or modification time is not as listed is an
 // error: its identities, and the positions of its records, would be wrong. Errors about the data or the
 // job file are *sharding.Error or *table.Error.

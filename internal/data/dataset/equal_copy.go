@@ -24,7 +24,7 @@ func AdoptEqualCopy(ctx context.Context, spec *volleyv1.JobSpec, s *Set) {
 	if isAsListed {
 		return
 	}
-	m := &volleyv1.Map{Over: spec.GetSpace().GetMap().GetOver(), Format: volleyv1.MapFormat_MAP_FORMAT_FILES}
+	m := &volleyv1.Map{Over: spec.GetSpace().GetMap().GetOver(), Format: volleyv1.MapFormat_MAP_FORMAT_FILES, IndexColumn: s.indexColumn}
 	built, err := Build(ctx, spec.GetSubmitDir(), m, BuildOptions{})
 	if err != nil {
 		return // each task says what is wrong with its file

@@ -16,12 +16,13 @@ import (
 )
 
 // fileScan has the hashes of the records of one file of Parquet or WebDataset, in a temporary file or in the scanCache.
-// That has for each record 8 bytes of hash, and its size and the step of its mark as varints; then the exported fields as
-// JSON; then the length of that and the CRC-32 of all before, in 4 bytes each.
+// That has for each record 8 bytes of hash, and its size and the step of its mark as varints, and with HasKeys the 8 bytes and
+// the varint of a keyHash; then the exported fields as JSON; then the length of that and the CRC-32 of all before, in 4 bytes each.
 type fileScan struct {
 	Records  uint64
 	Dialect  []byte
 	CanSeek  bool
+	HasKeys  bool
 	Columns  []table.HashedColumn
 	Warnings []table.Warning
 
@@ -29,32 +30,77 @@ type fileScan struct {
 	size int64
 }
 
-const maxScanEntry = 8 + 2*binary.MaxVarintLen64
+const maxScanEntry = 2*8 + 3*binary.MaxVarintLen64
 
-// newFileScan reads a file. The caller closes the result.
-func newFileScan(ctx context.Context, src table.Source, o table.Options, columns []string) (*fileScan, error) {
+// newFileScan reads a file, and its keys unless keys is nil. The caller closes the result.
+func newFileScan(ctx context.Context, src table.Source, o table.Options, columns []string, keys *keyHasher) (*fileScan, error) {
 	r, err := table.Open(src, o)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = r.Close() }() // opened for reading
 	r.SetView(table.View{Columns: columns})
-	s := &fileScan{Dialect: r.Dialect().Append(nil), CanSeek: r.CanSeek()}
+	s := &fileScan{Dialect: r.Dialect().Append(nil), CanSeek: r.CanSeek(), HasKeys: keys != nil}
+	var keyOf keyFunc
+	switch {
+	case keys == nil:
+	case r.Dialect().Format == table.WebDataset:
+		keyOf = newSampleKeyFunc(src.Name, keys)
+	default:
+		rows, err := table.Reopen(src, r.Dialect())
+		if err != nil {
+			return nil, err
+		}
+		defer func() { _ = rows.Close() }() // opened for reading
+		keyOf = newRowKeyFunc(rows, keys)
+	}
 	if s.f, err = createUnlinked(); err != nil {
 		return nil, err
 	}
-	if err := s.write(ctx, r); err != nil {
+	if err := s.write(ctx, r, keyOf); err != nil {
 		s.close()
 		return nil, err
 	}
 	return s, nil
 }
 
-func (s *fileScan) write(ctx context.Context, r *table.Reader) (err error) {
+// keyFunc returns the key of a file's next record.
+type keyFunc func(table.HashedRecord) (keyHash, error)
+
+func newSampleKeyFunc(url string, keys *keyHasher) keyFunc {
+	fields := []table.Field{{Name: table.KeyColumn}, {Name: table.URLColumn, Value: []byte(url)}}
+	return func(h table.HashedRecord) (keyHash, error) {
+		fields[0].Value = append(fields[0].Value[:0], h.SampleKey...)
+		return keys.hashFields(fields), nil
+	}
+}
+
+// newRowKeyFunc reads the columns of the key with a reader of their own: they count as text, and may be outside the scan's view.
+func newRowKeyFunc(rows *table.Reader, keys *keyHasher) keyFunc {
+	rows.SetView(table.View{Columns: keys.columns})
+	dialect := rows.Dialect()
+	return func(table.HashedRecord) (keyHash, error) {
+		record, err := rows.Next()
+		if err != nil {
+			return keyHash{}, err
+		}
+		return keys.hashRecord(&dialect, record)
+	}
+}
+
+func (s *fileScan) write(ctx context.Context, r *table.Reader, keyOf keyFunc) (err error) {
 	sum, mark, entry := crc32.NewIEEE(), uint64(0), make([]byte, 0, maxScanEntry)
 	out := bufio.NewWriterSize(io.MultiWriter(s.f, sum), 64<<10)
 	s.Columns, err = r.HashRecords(func(h table.HashedRecord) error {
-		_, err := out.Write(binary.AppendUvarint(binary.AppendUvarint(binary.LittleEndian.AppendUint64(entry, h.Hash), uint64(h.Size)), h.Mark-mark))
+		entry = binary.AppendUvarint(binary.AppendUvarint(binary.LittleEndian.AppendUint64(entry[:0], h.Hash), uint64(h.Size)), h.Mark-mark)
+		if s.HasKeys {
+			key, err := keyOf(h)
+			if err != nil {
+				return err
+			}
+			entry = binary.AppendUvarint(binary.LittleEndian.AppendUint64(entry, key.sum), uint64(key.values))
+		}
+		_, err := out.Write(entry)
 		s.Records, mark = s.Records+1, h.Mark
 		if err == nil && s.Records%64 == 0 {
 			return ctx.Err()
@@ -97,7 +143,7 @@ func openFileScan(path string) *fileScan {
 
 func (s *fileScan) content() io.Reader { return io.NewSectionReader(s.f, 0, s.size) }
 
-func (s *fileScan) eachRecord(yield func(table.HashedRecord) error) error {
+func (s *fileScan) eachRecord(yield func(table.HashedRecord, keyHash) error) error {
 	in, h := bufio.NewReaderSize(s.content(), 64<<10), table.HashedRecord{}
 	for range s.Records {
 		entry, err := in.Peek(maxScanEntry) // the JSON after the last is longer
@@ -106,8 +152,12 @@ func (s *fileScan) eachRecord(yield func(table.HashedRecord) error) error {
 		}
 		d := decoder{rest: entry[8:]}
 		h = table.HashedRecord{Hash: binary.LittleEndian.Uint64(entry), Size: int64(d.uint()), Mark: h.Mark + d.uint()}
+		var key keyHash
+		if s.HasKeys {
+			key = keyHash{sum: d.fixed64(), values: int(d.uint())}
+		}
 		_, _ = in.Discard(len(entry) - len(d.rest)) // they are buffered
-		if err := yield(h); err != nil {
+		if err := yield(h, key); err != nil {
 			return err
 		}
 	}

@@ -68,14 +68,15 @@ func (s *hashScanner) hashFile(ctx context.Context, i int) (result scannedFile) 
 		if f.size == 0 && s.options.Format == table.Parquet {
 			return nil
 		}
-		path := s.cache.pathOf(s.schema.Records+" "+src.Name, f, s.m.GetColumns())
+		keys := s.newKeyHasher(f)
+		path := s.cache.pathOf(s.schema.Records+" "+src.Name, f, s.m.GetColumns(), keys)
 		if s.cache != "" {
 			result.scan = s.cache.load(path)
 		}
 		if result.scan != nil {
 			return nil
 		}
-		result.scan, err = newFileScan(ctx, src, s.options, s.m.GetColumns())
+		result.scan, err = newFileScan(ctx, src, s.options, s.m.GetColumns(), keys)
 		if err == nil && s.cache != "" {
 			s.cache.store(path, result.scan)
 		}
@@ -109,7 +110,7 @@ func (s *hashScanner) addScan(f scannedFile) error {
 	}
 	t, ofPlace := tableFile{first: s.data.GetRecords(), records: f.scan.Records, copy: f.copied.copy, offset: f.copied.offset}, identityOf(place)
 	s.marks.restart()
-	err = f.scan.eachRecord(func(h table.HashedRecord) error {
+	err = f.scan.eachRecord(func(h table.HashedRecord, key keyHash) error {
 		if h.Size > table.MaxRecord && !s.m.GetTyped() {
 			return &table.Error{Name: name, Msg: fmt.Sprintf("record %d has more than %d MiB", s.data.GetRecords()-t.first+1, table.MaxRecord>>20), Hint: "leave some of it out with `columns`"}
 		}
@@ -120,7 +121,11 @@ func (s *hashScanner) addScan(f scannedFile) error {
 		if err := s.countRecord(packSize(h.Size + 1)); err != nil {
 			return err
 		}
-		return s.identities.pieces.add(h.Hash^ofPlace, packSize(h.Size+1))
+		err := s.identities.pieces.add(h.Hash^ofPlace, packSize(h.Size+1))
+		if err == nil && s.recordKeys != nil {
+			err = s.recordKeys.add(key, h.Hash^ofPlace, packSize(h.Size+1))
+		}
+		return err
 	})
 	if err != nil {
 		return err

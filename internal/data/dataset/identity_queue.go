@@ -21,6 +21,8 @@ const (
 // identities to pieces in order. The zero value with pieces set is ready for beginFile, and can be dropped at any time.
 type identityQueue struct {
 	pieces pieceWriter
+	// keys is nil unless the records have Map.key_columns.
+	keys *keyWriter
 	// hasWrittenNumbers: see DataSet.written_numbers.
 	hasWrittenNumbers bool
 
@@ -28,6 +30,8 @@ type identityQueue struct {
 	name   string
 	reader *table.Reader
 	hasher recordHasher // is only copied
+	// keyHasher is nil without keys, and is only copied.
+	keyHasher *keyHasher
 
 	chunks  [queuedChunks]recordChunk
 	filling int // the others are empty or being hashed; the next is the oldest
@@ -38,14 +42,17 @@ type recordChunk struct {
 	text    []byte
 	records []chunkRecord
 	hasher  recordHasher
-	err     error // of the last of records
-	hashed  sync.WaitGroup
+	// keyHasher has no columns without keys.
+	keyHasher keyHasher
+	err       error // of the last of records
+	hashed    sync.WaitGroup
 	// The processors that fill and hash two chunks must not share a cache line.
 	_ [128]byte
 }
 
 type chunkRecord struct {
 	id           uint64
+	key          keyHash
 	line         int64
 	end          uint32 // in the chunk's text
 	hasOtherKeys bool   // than the record before it
@@ -55,8 +62,9 @@ type chunkRecord struct {
 func sizeOf(record []byte) uint32 { return uint32(len(record) + 1) }
 
 // beginFile takes the checks of JSON lines over from r. The queue must be empty.
-func (q *identityQueue) beginFile(name string, r *table.Reader, partitions []table.Field) {
+func (q *identityQueue) beginFile(name string, r *table.Reader, partitions []table.Field, keys *keyHasher) {
 	q.name, q.reader = name, r
+	q.keyHasher = keys
 	q.hasher.reset(r.Dialect(), r.Columns(), partitions)
 	r.DeferChecks()
 }
@@ -78,15 +86,24 @@ func (q *identityQueue) add(record []byte) error {
 	if len(c.text) < chunkBytes && len(c.records) < chunkRecords {
 		return nil
 	}
-	c.hasher.resetLike(&q.hasher)
+	q.resetHashers(c)
 	c.hashed.Go(c.hash)
 	return q.emptyOldest()
+}
+
+// resetHashers prepares a chunk for the records of the current file.
+func (q *identityQueue) resetHashers(c *recordChunk) {
+	c.hasher.resetLike(&q.hasher)
+	if q.keyHasher != nil {
+		c.keyHasher.columns = q.keyHasher.columns
+		c.keyHasher.partitions = q.keyHasher.partitions
+	}
 }
 
 // drain waits for all records, and returns the error of the first bad one.
 func (q *identityQueue) drain() error {
 	if c := &q.chunks[q.filling]; len(c.records) > 0 {
-		c.hasher.resetLike(&q.hasher)
+		q.resetHashers(c)
 		c.hash() // a small file needs no goroutine
 	}
 	for range queuedChunks {
@@ -114,7 +131,11 @@ func (q *identityQueue) emptyOldest() error {
 		if failed {
 			return &table.Error{Name: q.name, Line: r.line, Msg: c.err.Error()}
 		}
-		if err := q.pieces.add(r.id, sizeOf(record)); err != nil {
+		err := q.pieces.add(r.id, sizeOf(record))
+		if err == nil && q.keys != nil {
+			err = q.keys.add(r.key, r.id, sizeOf(record))
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -129,7 +150,11 @@ func (c *recordChunk) hash() {
 	start := uint32(0)
 	for i := range c.records {
 		r := &c.records[i]
-		text, hasOtherKeys, err := c.hasher.hashedText(c.text[start:r.end:r.end])
+		record := c.text[start:r.end:r.end]
+		text, hasOtherKeys, err := c.hasher.hashedText(record)
+		if err == nil && len(c.keyHasher.columns) > 0 {
+			r.key, err = c.keyHasher.hashRecord(&c.hasher.dialect, record)
+		}
 		if err != nil {
 			c.records, c.err = c.records[:i+1], err
 			return

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/table"
@@ -65,6 +66,10 @@ func (s *ReadServer) prepareAnswer(line []byte) error {
 	switch r, set := request.Read, s.cursor.set; {
 	case r.Schema && set.data.GetSchema() == "":
 		untyped := schema{Records: recordsAreUntyped, Columns: set.data.GetColumns()}
+		if set.indexColumn != "" {
+			untyped.IndexColumn = set.indexColumn
+			untyped.Columns = slices.DeleteFunc(slices.Clone(untyped.Columns), func(name string) bool { return name == set.indexColumn })
+		}
 		if set.isFiles() {
 			untyped.Records = recordsAreFiles
 		}

@@ -139,12 +139,12 @@ func (r *Reader) file(record uint64) (values [3]string, err error) {
 	if where == "" {
 		where = at.label(f)
 	}
-	base := path.Base(f.name)
-	stem := strings.TrimSuffix(base, path.Ext(base))
-	if stem == "" {
-		stem = base // ".profile"
-	}
-	return [3]string{where, f.name, stem}, err
+	return [3]string{where, f.name, stemOf(f.name)}, err
+}
+
+func stemOf(name string) string {
+	base := path.Base(name)
+	return cmp.Or(strings.TrimSuffix(base, path.Ext(base)), base) // ".profile"
 }
 
 // Point returns the parameters of a record. A key that a JSON record lacks, or whose value is null, is absent.
@@ -163,6 +163,9 @@ func (r *Reader) Point(record uint64) (sharding.Point, error) {
 		if s.globRoot != "" {
 			relpath, reldir := relativeValues(s.at, s.globRoot, v[1])
 			values = append(values, sharding.StringValue(relpath), sharding.StringValue(reldir))
+		}
+		if s.indexColumn != "" {
+			values = append(values, FieldValue(indexField(s.indexColumn, record)))
 		}
 		return s.names.Point(values), nil
 	}
@@ -210,7 +213,18 @@ func (r *Reader) readFields(record uint64) (err error) {
 		return fmt.Errorf("%s: %w", r.Describe(record), err)
 	}
 	r.fields = r.set.selected.keepFields(appendMissing(r.fields, r.cursor.partitions))
+	if name := r.set.indexColumn; name != "" {
+		r.fields = append(r.fields, indexField(name, record))
+	}
 	return nil
+}
+
+// addIndexMember adds Map.index_column, if there is one, to the JSON object that is text[start:].
+func (r *Reader) addIndexMember(text []byte, start int, record uint64) []byte {
+	if r.set.indexColumn == "" {
+		return text
+	}
+	return addMembers(text, start, appendMembers(nil, []table.Field{indexField(r.set.indexColumn, record)}))
 }
 
 // AppendJSON appends a record as a JSON object on one line, with the names of the header as keys.
@@ -226,6 +240,7 @@ func (r *Reader) AppendJSON(dst []byte, record uint64) ([]byte, error) {
 		if err != nil {
 			return dst, err
 		}
+		start := len(dst)
 		for i, key := range [...]string{`{"path":`, `,"file":`, `,"stem":`} {
 			dst = sharding.StringValue(v[i]).AppendJSON(append(dst, key...))
 		}
@@ -234,7 +249,7 @@ func (r *Reader) AppendJSON(dst []byte, record uint64) ([]byte, error) {
 			dst = sharding.StringValue(relpath).AppendJSON(append(dst, `,"relpath":`...))
 			dst = sharding.StringValue(reldir).AppendJSON(append(dst, `,"reldir":`...))
 		}
-		return append(dst, '}'), nil
+		return r.addIndexMember(append(dst, '}'), start, record), nil
 	}
 	raw, err := r.cursor.read(record)
 	if err != nil {
@@ -247,6 +262,7 @@ func (r *Reader) AppendJSON(dst []byte, record uint64) ([]byte, error) {
 	if len(r.cursor.partitions) > 0 {
 		out = addMembers(out, len(dst), r.membersFor(raw))
 	}
+	out = r.addIndexMember(out, len(dst), record)
 	if r.set.HasSamples() {
 		return r.addAbsentMembers(out, len(dst)), nil
 	}
@@ -327,7 +343,7 @@ func (r *Reader) WriteRecords(w io.Writer, records []sharding.Run) error {
 // headerLine returns the header as WriteRecords writes it.
 func (r *Reader) headerLine() []byte {
 	first := &r.set.index.dialects[0]
-	if len(r.set.index.partitions) == 0 && r.set.selected == nil {
+	if len(r.set.index.partitions) == 0 && !r.set.changesColumns() {
 		return first.AppendStandard(nil, first.Header())
 	}
 	var names []table.Field
@@ -354,7 +370,8 @@ func (r *Reader) lineOf(record uint64) ([]byte, error) {
 	}
 	raw, err := r.cursor.read(record)
 	first := &r.set.index.dialects[0]
-	if err == nil && (r.set.HasSamples() || r.set.selected != nil && hasObjects(first.Format)) {
+	isRewrittenObject := r.set.changesColumns() && hasObjects(first.Format)
+	if err == nil && (r.set.HasSamples() || isRewrittenObject) {
 		r.line, err = r.AppendJSON(r.line[:0], record)
 		return r.line, err
 	}
@@ -366,7 +383,7 @@ func (r *Reader) lineOf(record uint64) ([]byte, error) {
 	if err != nil || !isDelimited(first.Format) {
 		return raw, err
 	}
-	if d := &r.set.index.dialects[r.cursor.file.dialect]; d.Delimiter() == first.Delimiter() && partitions == 0 && r.set.selected == nil {
+	if d := &r.set.index.dialects[r.cursor.file.dialect]; d.Delimiter() == first.Delimiter() && partitions == 0 && !r.set.changesColumns() {
 		r.line = d.AppendStandard(r.line[:0], raw)
 		return r.line, nil
 	}
@@ -374,8 +391,12 @@ func (r *Reader) lineOf(record uint64) ([]byte, error) {
 	if err := r.readFields(record); err != nil {
 		return nil, err
 	}
-	for partitions > 0 && len(r.fields) < len(r.set.data.GetColumns()) { // another file has values in a column without a name
-		r.fields = slices.Insert(r.fields, len(r.fields)-partitions, table.Field{})
+	added := partitions
+	if r.set.indexColumn != "" {
+		added++
+	}
+	for added > 0 && len(r.fields) < len(r.set.data.GetColumns()) { // another file has values in a column without a name
+		r.fields = slices.Insert(r.fields, len(r.fields)-added, table.Field{})
 	}
 	r.line = appendRow(r.line[:0], r.fields, cmp.Or(first.Delimiter(), ','))
 	return r.line, nil

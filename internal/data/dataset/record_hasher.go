@@ -23,6 +23,7 @@ const (
 	hashedValues  = 'v'
 	hashedSchema  = 't'
 	hashedColumns = 'c'
+	hashedIndex   = 'i'
 )
 
 // These mark a table without a header, and each field that a partition gives.

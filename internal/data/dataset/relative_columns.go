@@ -25,10 +25,22 @@ func AddRelativeColumns(spec *volleyv1.JobSpec) {
 	for template := range sharding.Templates(spec) {
 		for _, p := range sharding.Placeholders(*template) {
 			if p.Kind == sharding.PlaceholderValue && slices.Contains(relativeColumns, p.Name) {
-				m.Data.Columns = slices.Concat(fileColumns, relativeColumns)
+				m.Data.Columns = listFileColumns(m, true)
 			}
 		}
 	}
+}
+
+// listFileColumns returns the columns of a map over files.
+func listFileColumns(m *volleyv1.Map, hasRelative bool) []string {
+	columns := slices.Clone(fileColumns)
+	if hasRelative {
+		columns = append(columns, relativeColumns...)
+	}
+	if m.GetIndexColumn() != "" {
+		columns = append(columns, m.GetIndexColumn())
+	}
+	return columns
 }
 
 // relativeValues returns the values of relativeColumns for a File.Name. root is from sharding.GlobRoot.

@@ -48,6 +48,9 @@ func AddRemovedFiles(ctx context.Context, blobs Blobs, spec, earlier *volleyv1.J
 	if err == nil && len(data.GetStatIdentities()) > 0 {
 		data.StatIdentities, err = mergeIdentities(ctx, blobs, file, origins, now.data.GetStatIdentities(), old.data.GetStatIdentities())
 	}
+	if err == nil && spec.GetResults().GetWrittenByTasks() {
+		data.Keys, err = writeFileKeys(newKeyWriter(m, defaultFileKey, file), merged)
+	}
 	if err != nil {
 		return nil, nil, errors.Join(err, file.f.Close())
 	}

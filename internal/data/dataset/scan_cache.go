@@ -24,8 +24,12 @@ const scanVersion = 1
 // submit. Any number of processes may use it. Its errors are ignored: they only cost a download.
 type scanCache string
 
-func (c scanCache) pathOf(url string, f listedFile, columns []string) string {
+// pathOf returns where the scan of a file is kept. keys is nil for a scan without keys.
+func (c scanCache) pathOf(url string, f listedFile, columns []string, keys *keyHasher) string {
 	key := fmt.Appendf(nil, "%d %q %q %d %q", scanVersion, url, f.etag, f.size, slices.Sorted(slices.Values(columns)))
+	if keys != nil {
+		key = fmt.Appendf(key, " %q %s", slices.Sorted(slices.Values(keys.columns)), appendMembers(nil, keys.partitions))
+	}
 	return filepath.Join(string(c), fmt.Sprintf("%x", sha256.Sum256(key)))
 }
 

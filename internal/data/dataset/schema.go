@@ -41,6 +41,8 @@ type schema struct {
 	RemoteFiles int `json:"remoteFiles,omitempty"`
 	// NamePrefix goes before the column `file`, to name a file as Map.over does.
 	NamePrefix string `json:"namePrefix,omitempty"`
+	// IndexColumn is Map.index_column, which follows Columns. For pieces, the program makes it.
+	IndexColumn string `json:"indexColumn,omitempty"`
 
 	storedTypes map[table.HashedColumn]bool
 }

@@ -62,6 +62,11 @@ func (s selection) keepMembers(text []byte, start int) []byte {
 
 // checkSelected returns an error if one of the names in Map.columns is no column.
 func checkSelected(names, columns []string) error {
+	return checkColumnNames("map.columns", "the data", names, columns)
+}
+
+// checkColumnNames returns an error about the key at path if one of its names is none of the columns of whose.
+func checkColumnNames(path, whose string, names, columns []string) error {
 	const maxShown = 100
 	for _, name := range names {
 		if slices.Contains(columns, name) {
@@ -71,7 +76,7 @@ func checkSelected(names, columns []string) error {
 		if len(columns) > maxShown {
 			list += " …"
 		}
-		return &sharding.Error{Path: "map.columns", Msg: fmt.Sprintf("the data has no column %.200q; its columns are %.4000s", name, list), Offset: -1}
+		return &sharding.Error{Path: path, Msg: fmt.Sprintf("%s has no column %.200q; its columns are %.4000s", whose, name, list), Offset: -1}
 	}
 	return nil
 }

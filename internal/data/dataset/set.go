@@ -38,6 +38,8 @@ type Set struct {
 	hasPieces bool
 	// globRoot is empty unless the records have relativeColumns.
 	globRoot string
+	// indexColumn is Map.index_column, the last of data.Columns.
+	indexColumn string
 	// grows: the map has Map.grow.
 	grows bool
 	// copied says where each file is in data.Copies; nil unless OnThisNode has chosen those.
@@ -64,6 +66,7 @@ func Open(ctx context.Context, spec *volleyv1.JobSpec, blobs Blobs) (*Set, error
 	if s.index.records() != data.GetRecords() {
 		return nil, fmt.Errorf("the data set has %d records, and its index %d", data.GetRecords(), s.index.records())
 	}
+	s.indexColumn = spec.GetSpace().GetMap().GetIndexColumn()
 	s.at = location{dir: spec.GetSubmitDir(), bucketURL: s.index.bucketURL}
 	if s.layout, err = ReadLayout(ctx, data, blobs); err != nil {
 		return nil, err
@@ -86,10 +89,11 @@ func Open(ctx context.Context, spec *volleyv1.JobSpec, blobs Blobs) (*Set, error
 	}
 	columns := data.GetColumns()
 	if s.isFiles() {
-		columns = fileColumns
-		if root, ok := sharding.GlobRoot(spec.GetSpace().GetMap()); ok {
-			s.globRoot, columns = root, slices.Concat(fileColumns, relativeColumns)
+		root, hasRoot := sharding.GlobRoot(spec.GetSpace().GetMap())
+		if hasRoot {
+			s.globRoot = root
 		}
+		columns = listFileColumns(spec.GetSpace().GetMap(), hasRoot)
 	}
 	for i, name := range columns {
 		s.columnOf[name] = i
@@ -122,6 +126,9 @@ func ReadLayout(ctx context.Context, data *volleyv1.DataSet, blobs Blobs) (*shar
 func (s *Set) isFiles() bool { return len(s.index.tables) == 0 }
 
 func (s *Set) hasFormat(f table.Format) bool { return !s.isFiles() && s.index.dialects[0].Format == f }
+
+// changesColumns reports whether Map.columns or Map.index_column make the records differ from those of the files.
+func (s *Set) changesColumns() bool { return s.selected != nil || s.indexColumn != "" }
 
 // HasSamples reports whether the records are those of WebDataset.
 func (s *Set) HasSamples() bool { return s.hasFormat(table.WebDataset) }

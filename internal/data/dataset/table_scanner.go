@@ -58,6 +58,10 @@ func (s *tableScanner) scanAll() error {
 	if err := s.choosePartitions(); err != nil {
 		return err
 	}
+	s.allPartitions = slices.Clone(s.index.partitions)
+	if err := s.chooseKeys(); err != nil {
+		return err
+	}
 	copies, err := s.copyFiles()
 	if err != nil {
 		return err
@@ -89,6 +93,12 @@ func (s *tableScanner) scanAll() error {
 	if err := s.addPartitionColumns(); err != nil {
 		return err
 	}
+	if err := checkIndexColumn(s.m.GetIndexColumn(), s.data.GetColumns()); err != nil {
+		return err
+	}
+	if err := s.endKeys(); err != nil {
+		return err
+	}
 	if err := s.selectColumns(); err != nil {
 		return err
 	}
@@ -102,6 +112,42 @@ func (s *tableScanner) scanAll() error {
 	}
 	err = s.identities.pieces.endPiece()
 	s.data.Identities, s.index.marks = s.identities.pieces.pieces, s.marks.marks
+	return err
+}
+
+// chooseKeys prepares for the keys of samples, and for those of Map.key_columns.
+func (s *tableScanner) chooseKeys() error {
+	if s.options.Format != table.WebDataset {
+		s.beginKeys(nil)
+		s.identities.keys = s.recordKeys
+		return nil
+	}
+	s.beginKeys(defaultSampleKey)
+	names := slices.Clone(defaultSampleKey)
+	for _, p := range s.allPartitions {
+		names = append(names, p.key)
+	}
+	return checkKeyColumns(s.m, names, "the name of a sample")
+}
+
+// newKeyHasher returns one for the records of a file; nil if no columns are the keys.
+func (s *tableScanner) newKeyHasher(f listedFile) *keyHasher {
+	if s.recordKeys == nil {
+		return nil
+	}
+	return &keyHasher{columns: s.recordKeys.hasher.columns, partitions: s.allPartitions.fieldsOf(f.name, table.CSV)}
+}
+
+// endKeys sets DataSet.keys, once all columns are known.
+func (s *tableScanner) endKeys() error {
+	if s.recordKeys == nil {
+		return nil
+	}
+	if err := checkKeyColumns(s.m, s.data.GetColumns(), "the data"); err != nil && !s.data.GetOpenColumns() {
+		return err
+	}
+	err := s.recordKeys.pieces.endPiece()
+	s.data.Keys = s.recordKeys.pieces.pieces
 	return err
 }
 
@@ -346,7 +392,7 @@ func (s *tableScanner) scanFile(src table.Source, f listedFile, copied copiedFil
 	defer func() { _ = r.Close() }() // opened for reading
 	t := tableFile{first: s.data.GetRecords(), copy: copied.copy, offset: copied.offset}
 	r.SetView(table.View{Columns: s.m.GetColumns()})
-	s.identities.beginFile(src.Name, r, s.partitionFields(f, r.Dialect().Format))
+	s.identities.beginFile(src.Name, r, s.partitionFields(f, r.Dialect().Format), s.newKeyHasher(f))
 	if err := s.scanRecords(r); err != nil {
 		return err
 	}

@@ -15,6 +15,8 @@ type HashedRecord struct {
 	Hash uint64
 	Size int64 // bytes of the values
 	Mark uint64
+	// SampleKey is the KeyColumn of a sample.
+	SampleKey string
 }
 
 // HashedColumn is what [Reader.HashRecords] says of a column of the file, also of one outside the view.

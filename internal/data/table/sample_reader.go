@@ -286,7 +286,7 @@ func (s *sampleReader) hashRecords(yield func(HashedRecord) error) ([]HashedColu
 		if len(columns) > MaxColumns {
 			return nil, s.tooManyEndings()
 		}
-		if err := yield(HashedRecord{Hash: mixHashes(key, sum), Size: int64(len(s.key) + s.content.Len()), Mark: mark}); err != nil {
+		if err := yield(HashedRecord{Hash: mixHashes(key, sum), Size: int64(len(s.key) + s.content.Len()), Mark: mark, SampleKey: s.key}); err != nil {
 			return nil, err
 		}
 	}

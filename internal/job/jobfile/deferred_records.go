@@ -56,7 +56,8 @@ func buildOptions(spec *volleyv1.JobSpec, r *volleyv1.DeferredRecords) dataset.B
 	o := dataset.BuildOptions{
 		Head: table.Head{NoHeader: r.GetNoHeader(), Names: r.GetColumnNames(), Skip: r.GetSkipLines()}, Sheet: r.GetSheet(),
 		Partitions: r.GetPartitions(), NoPartitions: r != nil && r.Partitions != nil && !r.GetPartitions(),
-		HashValues: spec.GetResults().GetWrittenByTasks(), Temporary: spec.GetSpace().GetMap().GetCopy(),
+		HashValues: spec.GetResults().GetWrittenByTasks(), Keys: spec.GetResults().GetWrittenByTasks(),
+		Temporary: spec.GetSpace().GetMap().GetCopy(),
 	}
 	if dir := environment.DefaultCacheDir(); dir != "" {
 		o.CacheDir = filepath.Join(filepath.Dir(dir), "records")

@@ -128,6 +128,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	}
 	checkGPUVariables(l.report, spec, root)
 	resolveResultTable(l.report, spec, root)
+	checkRecordKeys(l.report, spec, root)
 	onSlurm := newSbatchLoader(ctx, l)
 	l.size = l.doc.size
 	base, ok := l.resolveWorkdir(root)

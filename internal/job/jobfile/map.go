@@ -77,8 +77,19 @@ var mapFields = []field[*volleyv1.Map]{
 		},
 	},
 	{
-		key: "columns", typ: "list of names", def: "all", example: "columns: [id, text]", read: readMapColumns,
-		doc: "The only columns of a table that tasks get. A change in another column runs nothing again.",
+		key: "columns", typ: "list of names", def: "all", example: "columns: [id, text]",
+		doc:  "The only columns of a table that tasks get. A change in another column runs nothing again.",
+		read: func(d *decoder, n *node, path string, m *volleyv1.Map) { m.Columns = readColumnNames(d, n, path) },
+	},
+	{
+		key: "key", typ: "name or list of names", def: "a file's or sample's name, or all cells", example: "key: [id]",
+		doc:  "With `results.writer: tasks`: the columns that [name a record](maps.md#keys). A run that adds to a table replaces the rows of records with the same key. Changing it runs nothing again.",
+		read: readKeyColumns,
+	},
+	{
+		key: "indexColumn", typ: "name", example: "indexColumn: row",
+		doc:  "Each record gets a column of this name with its [position in the data](maps.md#positions), from 0. A record whose position changes runs again.",
+		read: readIndexColumn,
 	},
 	{
 		key: "typed", typ: "true | false", def: "false", example: "typed: true",
@@ -183,18 +194,19 @@ var overListFields = []field[*volleyv1.Map]{{
 	},
 }}
 
-func readMapColumns(d *decoder, n *node, path string, m *volleyv1.Map) {
+func readColumnNames(d *decoder, n *node, path string) (names []string) {
 	items := listItems(n)
 	if len(items) == 0 || len(items) > table.MaxColumns {
 		d.errorf(n, path, "such as [id, text]", "%s must be a list of 1 to %d names", path, table.MaxColumns)
-		return
+		return nil
 	}
 	for _, item := range items {
 		name, _ := d.text(item, path)
-		if !slices.Contains(m.Columns, name) {
-			m.Columns = append(m.Columns, name)
+		if !slices.Contains(names, name) {
+			names = append(names, name)
 		}
 	}
+	return names
 }
 
 var growFields = []field[*volleyv1.Grow]{
@@ -243,6 +255,9 @@ func readMap(d *decoder, n *node, path string, s jobSpec) {
 	s.Space = &volleyv1.Space{Kind: &volleyv1.Space_Map{Map: m}}
 	if readFields(d, n, path, mapFields, m) {
 		requireKeys(d, n, path, mapFields, "over")
+	}
+	if name := m.GetIndexColumn(); name != "" { // tasks get it anyway
+		m.Columns = slices.DeleteFunc(m.Columns, func(column string) bool { return column == name })
 	}
 	if m.GetBatch() > 0 && !m.GetServe() {
 		d.errorf(n.get("batch"), keyPath(path, "batch"), "add `serve: true`, or write `shard: {rows: N}`", "map.batch is for warm programs")
