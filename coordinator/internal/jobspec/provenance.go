@@ -14,6 +14,7 @@ const (
 	maxIgnored      = 1000
 	maxProjectMarks = 64
 	maxNodeFacts    = 20_000
+	maxVersionParts = 10_000
 )
 
 func checkProvenance(spec *volleyv1.JobSpec) error {
@@ -27,6 +28,8 @@ func checkProvenance(spec *volleyv1.JobSpec) error {
 		return request.Invalid("provenance.ignore has %d paths, at most %d are allowed", len(p.GetIgnore()), maxIgnored)
 	case max(len(p.GetProject()), len(p.GetFolder())) > maxProjectMarks:
 		return request.Invalid("provenance has more than %d marks of its project", maxProjectMarks)
+	case len(p.GetVersionParts()) > maxVersionParts:
+		return request.Invalid("provenance.version_parts has %d parts, at most %d are allowed", len(p.GetVersionParts()), maxVersionParts)
 	}
 	for n, w := range p.GetWatched() {
 		if _, err := sharding.ParsePacked(w.GetTasks()); err != nil {

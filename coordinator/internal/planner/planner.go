@@ -165,7 +165,7 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, removed *rem
 	}
 	out.response.Reasons = append(out.response.Reasons, differences(p.Spec, jobs[0], now.byRecord)...)
 	out.response.NewInputs = jobs[0].verdict.NewInputs
-	if jobs[0].keptDone && !keepDone {
+	if jobs[0].keptDone && !keepDone && len(p.Spec.GetProvenance().GetAcceptedJobs()) == 0 {
 		out.response.Reasons = append(out.response.Reasons, fmt.Sprintf("results that job %d took over with --keep-done came from an earlier program, and are not reused", jobs[0].ID))
 	}
 	if points.DataOf(p.Spec) == nil {
@@ -190,6 +190,7 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, removed *rem
 	if err := countDroppedRows(ctx, pl.maps.blobs, out, now.outputs.table); err != nil {
 		return nil, err
 	}
+	noteOlderChanges(out.response, now, jobs)
 	noteChangedResources(out.response, p.Spec, jobs[0])
 	if cacheable && !forSubmit {
 		pl.last.put(key, out)

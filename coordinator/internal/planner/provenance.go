@@ -22,7 +22,7 @@ import (
 func factsOf(st *state.State, j *state.Job) *reuse.Job {
 	counts := j.Counts()
 	facts := &reuse.Job{
-		ID: j.ID, Spec: j.Spec, Size: j.Size, Created: j.Created, Succeeded: j.State() == succeeded,
+		ID: j.ID, Spec: j.Spec, Size: j.Size, Created: j.Created, Succeeded: j.State() == succeeded, KeptDone: j.KeptDone,
 		HasResults: counts.GetSucceeded() > 0 || j.RecordCounts().GetDone() > 0, Reuses: counts.GetSkipped() > 0 || j.RecordCounts().GetReused() > 0,
 	}
 	facts.Started, facts.Stopped = timesOf(j)

@@ -164,6 +164,18 @@ func TestAcceptHoldsForLaterJobs(t *testing.T) {
 	}
 }
 
+func TestAcceptCoversWhatWasKept(t *testing.T) {
+	t.Parallel()
+	for version, want := range map[string][]uint64{"c": {2}, "d": {3, 2}} {
+		keeping := with(withVersion(ran(3, 300), "c", ""), func(j *Job) { j.KeptDone = true })
+		earlier := jobs(keeping, withVersion(ran(2, 200), "b", ""), withVersion(ran(1, 100), "a", ""))
+		verdicts := Compare(withVersion(ran(0, 400), version, ""), earlier)
+		if ids := JobsToAccept(earlier, verdicts, func(*Job) bool { return false }); !slices.Equal(ids, want) {
+			t.Errorf("version %s: accepted %v, want %v", version, ids, want)
+		}
+	}
+}
+
 func TestMovedEnvironment(t *testing.T) {
 	t.Parallel()
 	with := func(j *Job, identity string) *Job {

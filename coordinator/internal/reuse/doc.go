@@ -23,6 +23,7 @@
 //	extraFileRules        Does a changed file count that nothing names?
 //	inPlaceRules          Has a path changed that tasks have used in place, and that nothing names?
 //	settingRules          Does the job differ in more than files?
+//	versionRules          Which parts of a Python function does the reason name?
 //	factRules             Would tasks get what the nodes of the earlier job had?
 //	overrideRules         Do the results count in spite of all that?
 //	unnoticedChangeRules  May a client without provenance have reused stale results?

@@ -33,7 +33,9 @@ type Job struct {
 	Succeeded                 bool
 	// HasResults: a task has succeeded. Reuses: some results are those of earlier jobs.
 	HasResults, Reuses bool
-	Dependencies       []Dependency
+	// KeptDone says that it was submitted with --keep-done.
+	KeptDone     bool
+	Dependencies []Dependency
 	// Dependents are the jobs that depend on it, directly or not. What they write came after its results,
 	// and is no more its input than what it writes itself.
 	Dependents []*Job

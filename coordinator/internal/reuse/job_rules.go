@@ -17,8 +17,8 @@ import (
 // settingRules compare all but the files of two jobs. Each rule that applies makes the results of the earlier job
 // stale, and words its reason for users.
 var settingRules = Rules[*pair, func(*pair) string]{
-	// With reuse.version the user tells of a change that Volley cannot see.
-	{"other-version", hasOtherVersion, func(p *pair) string { return p.describe("reuse.version", "changed") }},
+	// With reuse.version the user tells of a change that Volley cannot see, and the Python package of one to a function.
+	{"other-version", hasOtherVersion, describeVersionChange},
 	// Nodes build other packages from another file.
 	{"other-environment-file", hasOtherEnvironmentFile, func(p *pair) string { return p.describe(p.now.Spec.GetEnvironment().GetSource(), "changed") }},
 	// Tasks may read whatever a dependency has left.
