@@ -163,7 +163,7 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 		if err != nil {
 			return err
 		}
-		if err := r.printPlan(ctx, plan); err != nil || o.from.DryRun {
+		if err := showPlan(ctx, r, plan); err != nil || o.from.DryRun {
 			return err
 		}
 		started, err := r.start(ctx, plan)
@@ -211,6 +211,7 @@ func newRunner(a *app, o runOptions, interrupt func()) (*runner, error) {
 	from.Reuse = !o.fresh && from.IsFile()
 	if a.script != nil {
 		from.RecordFiles = a.script.recordFiles
+		a.script.words.HasArguments = true
 	}
 	launcher := newLauncher(a)
 	launcher.Observer.OnSupersede = func(old launch.Superseded) { printSuperseded(r.messages, old) }
@@ -227,6 +228,9 @@ func (r *runner) load(ctx context.Context) error {
 		return err
 	}
 	r.job = r.launch.Jobs[0]
+	if r.script != nil && r.script.versionParts != nil {
+		r.job.Spec.Provenance.VersionParts = r.script.versionParts
+	}
 	r.signals.startsOver.Store(!r.job.Reuses())
 	forPeople := r.format == render.FormatTable || r.format == render.FormatWide
 	if !r.options.logsGiven {
@@ -276,7 +280,7 @@ func (r *runner) showPoolTrial(pool *volleyv1.Pool) (end func(*volleyv1.TryPoolR
 	note := noteSlowTrial(r.app, pool)
 	return func(tried *volleyv1.TryPoolResponse) {
 		note.Stop()
-		if !r.options.from.DryRun || r.messages == io.Discard {
+		if !r.listsDetails() || r.messages == io.Discard {
 			pools.PrintPlan(r.err, tried)
 			return
 		}
@@ -443,7 +447,7 @@ func (r *runner) printPlan(ctx context.Context, plan *launch.Plan) error {
 		if r.output == nil || l.Size > 1 {
 			fmt.Fprintln(r.messages, sizeText(l.Spec, l.Size))
 		}
-		if r.options.from.DryRun {
+		if r.listsDetails() {
 			printContainer(r.messages, r.style(r.messages), l.Spec)
 			printEnvironment(r.messages, l.Spec.GetEnvironment())
 		}
@@ -480,7 +484,7 @@ func (r *runner) printPlan(ctx context.Context, plan *launch.Plan) error {
 			fmt.Fprintln(r.messages, "what changed "+text)
 		}
 	}
-	if r.options.from.DryRun {
+	if r.listsDetails() {
 		printContainer(r.messages, r.style(r.messages), l.Spec)
 		printEnvironment(r.messages, l.Spec.GetEnvironment())
 		printColumns(r.messages, l.Spec)
@@ -489,6 +493,9 @@ func (r *runner) printPlan(ctx context.Context, plan *launch.Plan) error {
 	}
 	return nil
 }
+
+// listsDetails reports whether the plan is followed by the job's files and the like, most of which a script has not named.
+func (r *runner) listsDetails() bool { return r.options.from.DryRun && r.script == nil }
 
 // printEnvironment says what nodes would build. env may be nil.
 func printEnvironment(w io.Writer, env *volleyv1.Environment) {
@@ -506,7 +513,7 @@ func printEnvironment(w io.Writer, env *volleyv1.Environment) {
 func (r *runner) printFlowPlan(p *volleyv1.PlanJobResponse) error {
 	fmt.Fprintln(r.messages, flowPlanText(p))
 	printPlanHints(r.messages, r.job.Loaded, p)
-	if !r.options.from.DryRun {
+	if !r.listsDetails() {
 		printFlowReasons(r.messages, p)
 		return nil
 	}
@@ -652,6 +659,7 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 	report.Remarks = slices.DeleteFunc(report.Remarks, isCopyLeftToClient) // restoreOutputs has made it, or says why not
 	report.Remarks = append(report.Remarks, unusableHostRemarks(ctx, r.session, r.job.Spec.GetPlacement().GetPool())...)
 	if r.script != nil {
+		r.script.translateRemarks(report.Remarks)
 		r.script.sendFinished(&report)
 	}
 	report.Style, report.Width = r.style(r.messages), r.width(r.messages)

@@ -40,8 +40,9 @@ type scriptLink struct {
 	*script.Link
 	// onFollow, unless nil, is called when the command begins to follow a job, and finish before that ends.
 	onFollow func(ctx context.Context, s *session, id string) (finish func(ended bool))
-	// runsFunction says that the Python package has written the job file.
-	runsFunction bool
+	words    script.Wording
+	// versionParts are those of a function, or nil.
+	versionParts []*volleyv1.VersionPart
 	// mapsFunction says that the job is the map of a function. recordFiles is its jobfile.Options.RecordFiles.
 	mapsFunction bool
 	recordFiles  []string
@@ -55,9 +56,25 @@ func (l *scriptLink) forLaunch() *launch.Script {
 	return &launch.Script{MapsFunction: l.mapsFunction}
 }
 
+// translate puts a message into the script's terms. l may be nil.
+func (l *scriptLink) translate(message string) string {
+	if l == nil {
+		return message
+	}
+	return l.words.Translate(message)
+}
+
+// translateRemarks is for the warnings of a summary.
+func (l *scriptLink) translateRemarks(remarks []*volleyv1.FailureGroup) {
+	for _, remark := range remarks {
+		remark.Reason = l.translate(remark.GetReason())
+	}
+}
+
 // formatDiagnostic leaves out positions in the job of a function, which its user has never seen. l may be nil.
 func (l *scriptLink) formatDiagnostic(d jobfile.Diagnostic, colour bool) string {
-	if l == nil || !l.runsFunction {
+	d.Hint = l.translate(d.Hint)
+	if l == nil || !l.words.RunsFunction {
 		return d.Format(colour)
 	}
 	return strings.TrimSuffix(d.Message+"; "+d.Hint, "; ")
@@ -66,7 +83,10 @@ func (l *scriptLink) formatDiagnostic(d jobfile.Diagnostic, colour bool) string 
 // formatError is formatDiagnostic for any error.
 func (l *scriptLink) formatError(err error) string {
 	e, ok := errors.AsType[*jobfile.Error](err)
-	if !ok || !l.runsFunction {
+	if !ok {
+		return l.translate(err.Error())
+	}
+	if !l.words.RunsFunction {
 		return err.Error()
 	}
 	var lines []string
@@ -76,7 +96,7 @@ func (l *scriptLink) formatError(err error) string {
 	return strings.Join(lines, "\n")
 }
 
-// warnOfDoubleWork takes the place of the plan, which a script does not show.
+// warnOfDoubleWork tells of work that runs twice, which alone does not make a script print the plan.
 func (l *scriptLink) warnOfDoubleWork(p *volleyv1.PlanJobResponse) {
 	if n := p.GetRecords().GetInProgress(); n > 0 && !p.GetSameWork() {
 		l.Send("stderr", fmt.Sprintf("warning: job %s also runs %s of this map; if its script is gone, end it with `volley cancel --terminate %[1]s`\n",
@@ -95,7 +115,7 @@ func (l *scriptLink) sendOwnFailure(job *volleyv1.Job, restoreErr error) {
 		reason = cmp.Or(reason, job.GetStatusReason(), "records are left undone")
 	}
 	if reason != "" {
-		l.Send("ownFailure", render.Clean(reason))
+		l.Send("ownFailure", l.translate(render.Clean(reason)))
 	}
 }
 

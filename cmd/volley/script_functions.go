@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"os"
@@ -51,8 +52,18 @@ type functionRun struct {
 // recordFilesFlag names a file with jobfile.Options.RecordFiles, which NULs separate.
 const recordFilesFlag = "--record-files="
 
+// versionPartsFlag says that the script's first request is the list for Provenance.version_parts.
+const versionPartsFlag = "--version-parts"
+
 func (r functionRun) run(ctx context.Context, a *app, args []string) error {
-	a.script.runsFunction, a.script.mapsFunction = true, r.isMap
+	a.script.words.RunsFunction = true
+	a.script.mapsFunction = r.isMap
+	if i := slices.Index(args, versionPartsFlag); i >= 0 {
+		if err := json.Unmarshal(<-a.script.Requests, &a.script.versionParts); err != nil {
+			return fmt.Errorf("read the parts of the function's version: %w", err)
+		}
+		args = slices.Delete(args, i, i+1)
+	}
 	if i := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg, recordFilesFlag) }); i >= 0 {
 		list, err := os.ReadFile(strings.TrimPrefix(args[i], recordFilesFlag))
 		if err != nil {

@@ -6,6 +6,7 @@
 // lines interrupts the command, so that it also ends with a script that is killed.
 //
 // Each line to the script is an object with one member: "stdout" or "stderr" with text that the command prints,
-// "progress" with the state of the job that it follows, or one of an operation's own. Sending blocks while the script
-// does not read. The package and the program are released together, so the lines are no stable interface.
+// "plan" with what `volley run` is about to do, "progress" with the state of the job that it follows, or one of an
+// operation's own. Sending blocks while the script does not read. The package and the program are released together,
+// so the lines are no stable interface.
 package script

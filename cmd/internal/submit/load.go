@@ -55,8 +55,10 @@ type Job struct {
 	Response *volleyv1.SubmitJobResponse
 	// ChosenPoints are lines that name the job whose best points Prepare has taken, and those points.
 	ChosenPoints []string
-	options      Options
-	submission   client.Submission
+	// AssumedPlan is set if PlanSubmit has deferred the job for a probe: it holds if the nodes are as they were.
+	AssumedPlan *volleyv1.PlanJobResponse
+	options     Options
+	submission  client.Submission
 	// loadedAt is when Load began.
 	loadedAt time.Time
 	// runOnceNote says that the job's schedule is not created; empty for other jobs.

@@ -383,10 +383,12 @@ func (s *Submitter) Plan(ctx context.Context, j *Job) (*volleyv1.PlanJobResponse
 
 // planOrDefer is Plan, but defers a job whose earlier results a node has to confirm.
 func (s *Submitter) planOrDefer(ctx context.Context, j *Job) (*volleyv1.PlanJobResponse, error) {
+	j.AssumedPlan = nil
 	assumed, err := s.Plan(ctx, j)
 	if assumed.GetProbe() == nil || assumed.GetSameWork() || j.options.DryRun {
 		return assumed, err
 	}
+	j.AssumedPlan = assumed
 	j.Spec.Deferred = &volleyv1.Deferred{Probe: assumed.GetProbe()}
 	plan, err := s.Plan(ctx, j)
 	if err == nil {
