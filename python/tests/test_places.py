@@ -27,6 +27,9 @@ def run_and_get_node(on=None):
     job = volley.run({"run": "sh greet.sh {index}", "array": 2, "outputs": ["greeting"]}, on=on)
     assert job.logs(1) == job.outputs()[1].read_text() == "hello 1\n"
     assert list(volley.map(lambda n: -n, [1, 2], on=on)) == [-1, -2]
+    assert volley.map(lambda n: n, [1, 2], on=on, dry_run=True).changed == 2
+    assert list(volley.map(lambda n: n, [1, 2, 3], on=on, keep_done=True)) == [-1, -2, 3]
+    assert list(volley.map(lambda n: n, [1, 2, 3], on=on, accept=True)) == [-1, -2, 3]
     # Forked trials have the hash seed of the first.
     trials = volley.sweep(lambda n: str(hash("seed")), {"n": [1, 2, 3]}, concurrency=1, memory="128MiB", on=on).wait(check=True)
     assert len({row["value"] for row in trials.results()}) == (1 if sys.platform == "linux" else 3)

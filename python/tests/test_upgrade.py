@@ -76,7 +76,9 @@ def run_script(environment: Path) -> set[bytes]:
 
 
 @pytest.mark.parametrize("is_editable", [False, True])
-def test_only_other_packages_count(is_editable: bool, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_other_packages_count(
+    is_editable: bool, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
+) -> None:
     monkeypatch.delenv("PYTHONPATH")
     environment = tmp_path_factory.mktemp("venv") if is_editable else Path(".venv").absolute()
     checkout = tmp_path_factory.mktemp("checkout") if is_editable else None
@@ -90,6 +92,7 @@ def test_only_other_packages_count(is_editable: bool, tmp_path_factory: pytest.T
 
     install_answers(site, "2")
     assert run_script(environment).isdisjoint(answers)
+    assert "(answers 1 is now 2)" in capfd.readouterr().err
 
 
 @pytest.mark.long

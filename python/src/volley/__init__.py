@@ -16,6 +16,7 @@ _MODULES = {
     "_map": "ItemError map",
     "_optimize": "optimize",
     "_pickling": "RemoteError RemoteTraceback",
+    "_plan": "Plan",
     "_progress": "Progress",
     "_results": "Plot Results",
     "_sweep": "sweep",
@@ -43,6 +44,7 @@ if TYPE_CHECKING:
     from ._optimize import optimize as optimize
     from ._pickling import RemoteError as RemoteError
     from ._pickling import RemoteTraceback as RemoteTraceback
+    from ._plan import Plan as Plan
     from ._progress import Progress as Progress
     from ._results import Plot as Plot
     from ._results import Results as Results

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from ._connection import Connection
+from ._plan import Plan
 from ._progress import Progress, parse_progress, print_message
 
 EventHandler = Callable[[dict[str, Any]], None]
@@ -22,18 +23,23 @@ _SHOWN_LINES = re.compile(r"(?m)^ {0,2}((?:warning: |time: reading |the model (?
 class Follower:
     """Reads the events of a command in a thread, so that the job goes on while the script does something else.
 
-    With `on_event`, the caller turns the failures of tasks into exceptions, so they are not printed.
+    With `on_event`, the caller turns the failures of tasks into exceptions, so they are not printed. A plan that
+    repeats and drops nothing is printed only with `shows_any_plan`.
     """
 
-    def __init__(self, connection: Connection, *, quiet: bool = False, on_event: EventHandler | None = None) -> None:
+    def __init__(
+        self, connection: Connection, *, quiet: bool = False, on_event: EventHandler | None = None, shows_any_plan: bool = False
+    ) -> None:
         self.connection = connection
         self.pid = os.getpid()
         self.latest: Progress | None = None
+        self.plan: Plan | None = None
         self.output = ""
         self.has_exited = False
         self.own_failure = ""
         """What has gone wrong with the ended job, apart from its tasks and records."""
         self._quiet, self._on_event = quiet, on_event
+        self._shows_any_plan = shows_any_plan
         self._error: Exception | None = None
         self._changed = threading.Condition()
         threading.Thread(target=self._read_events, name="volley", daemon=True).start()
@@ -53,6 +59,8 @@ class Follower:
             with self._changed:
                 self.latest = parse_progress(event["progress"])
                 self._changed.notify_all()
+        elif "plan" in event:
+            self._show_plan(Plan(**event["plan"]["fields"]), event["plan"]["isRoutine"])
         elif "stdout" in event:
             self.output += event["stdout"]
             for line in () if self._quiet else _SHOWN_LINES.findall(event["stdout"]):
@@ -63,6 +71,12 @@ class Follower:
             print_message(event["stderr"])
         if self._on_event:
             self._on_event(event)
+
+    def _show_plan(self, plan: Plan, is_routine: bool) -> None:
+        self.plan = plan
+        self.output += plan.text
+        if not self._quiet and (self._shows_any_plan or not is_routine):
+            print_message(f"{plan}\n")
 
     def watch(self, timeout: float | None = None) -> Iterator[Progress]:
         """Yield the progress when it has changed, until the command has exited."""

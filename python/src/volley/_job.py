@@ -16,6 +16,7 @@ from typing import Any
 from ._connection import Connection, StrPath, call
 from ._errors import VolleyError
 from ._follower import EventHandler, Follower
+from ._plan import Plan, returns_plan_for_dry_run, to_reuse_flags
 from ._progress import Display, Progress, parse_progress, print_message
 from ._results import Results
 
@@ -178,13 +179,28 @@ class Job:
             raise
 
 
-def run(job: JobSource, *, set: Mapping[str, Any] | None = None, fresh: bool = False, check: bool = True, on: str | None = None) -> Job:
+@returns_plan_for_dry_run
+def run(
+    job: JobSource,
+    *,
+    set: Mapping[str, Any] | None = None,
+    fresh: bool = False,
+    check: bool = True,
+    on: str | None = None,
+    dry_run: bool = False,
+    keep_done: bool = False,
+    accept: bool = False,
+) -> Job | Plan:
     """Run a job file, or a dict with its keys, and wait for it, as `volley run` does.
 
     `set` overrides keys, as in {"sweep.points": 64}. `fresh` reuses no earlier results. `on` is a pool, or machines
     such as "ssh:gpu1,gpu2". With `check`, a failure raises JobFailed. The job ends with the script.
+    `dry_run`, `keep_done` and `accept` are as for `sweep`.
     """
-    return start(job, set=set, fresh=fresh, on=on).wait(check=check)
+    flags = to_reuse_flags(keep_done, accept, {"fresh": fresh})
+    if dry_run:
+        return preview(job, set=set, fresh=fresh, on=on, flags=flags)
+    return start(job, set=set, fresh=fresh, on=on, flags=flags).wait(check=check)
 
 
 def submit(job: JobSource, *, set: Mapping[str, Any] | None = None, reuse: bool = False, on: str | None = None) -> Job:
@@ -209,30 +225,53 @@ def job(name: str | int) -> Job:
     return Job(_describe_job(str(name), os.getcwd()), os.getcwd())
 
 
-def start(
+def start(job: JobSource, *, cwd: StrPath | None = None, quiet: bool = False, on_event: EventHandler | None = None, **options: Any) -> Job:
+    """Start a run with the `options` of `_connect_run`, and return once the job is submitted."""
+    folder = os.path.abspath(cwd or os.getcwd())
+    follower = Follower(_connect_run(job, folder, **options), quiet=quiet, on_event=on_event)
+    with _close_on_ctrl_c(follower):
+        for first in follower.watch():
+            return Job(first, folder, follower)
+    raise VolleyError("the volley process was interrupted")
+
+
+def preview(job: JobSource, *, flags: Sequence[str], **options: Any) -> Plan:
+    """Print and return what `start` would do."""
+    follower = Follower(_connect_run(job, os.getcwd(), flags=[*flags, "--dry-run"], **options), shows_any_plan=True)
+    with _close_on_ctrl_c(follower):
+        list(follower.watch())
+    if follower.plan is None:
+        raise VolleyError("the volley process was interrupted")
+    return follower.plan
+
+
+@contextlib.contextmanager
+def _close_on_ctrl_c(follower: Follower) -> Iterator[None]:
+    try:
+        yield
+    except KeyboardInterrupt:
+        follower.close()
+        raise
+
+
+def _connect_run(
     job: JobSource,
+    folder: str,
     *,
     set: Mapping[str, Any] | None = None,
     fresh: bool = False,
     on: str | None = None,
     flags: Sequence[str] = (),
-    cwd: StrPath | None = None,
-    quiet: bool = False,
     operation: str = "run",
-    on_event: EventHandler | None = None,
-) -> Job:
-    """Start `volley run`, or an operation that takes its arguments, and return once the job is submitted."""
+    version_parts: list[dict[str, str]] | None = None,
+) -> Connection:
+    """Start `volley run`, or an operation that takes its arguments."""
     args, text = _to_arguments(job, set)
-    folder = os.path.abspath(cwd or os.getcwd())
-    connection = Connection([operation, *_to_flags(fresh=fresh, on=on), *flags, *args], text, folder)
-    follower = Follower(connection, quiet=quiet, on_event=on_event)
-    try:
-        for first in follower.watch():
-            return Job(first, folder, follower)
-    except KeyboardInterrupt:
-        follower.close()
-        raise
-    raise VolleyError("the volley process was interrupted")
+    announcement = ["--version-parts"] if version_parts else []
+    connection = Connection([operation, *announcement, *_to_flags(fresh=fresh, on=on), *flags, *args], text, folder)
+    if version_parts:
+        connection.send(version_parts)
+    return connection
 
 
 def _describe_job(name: str, cwd: str) -> Progress:

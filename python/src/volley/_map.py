@@ -16,8 +16,9 @@ from ._item_table import ItemTable
 from ._job import Job
 from ._map_mistakes import list_mistakes, refuse_table
 from ._pickling import Classes, decode_value
+from ._plan import Plan, returns_plan_for_dry_run, to_reuse_flags
 from ._progress import Display, print_message
-from ._sending import Shipment, scratch_folder
+from ._sending import Shipment, name_function, scratch_folder
 from ._worker import is_async, serve_items, serve_items_concurrently, serve_under_limits
 
 _DEFAULT_BATCH, _DEFAULT_IN_FLIGHT = 256, 16
@@ -34,6 +35,7 @@ class ItemError(VolleyError):
     error: BaseException
 
 
+@returns_plan_for_dry_run
 def map(
     fn: Callable[..., Any],
     items: Iterable[Any],
@@ -42,13 +44,16 @@ def map(
     ordered: bool = True,
     errors: Literal["raise", "return"] = "raise",
     timeout: float | str | None = None,
+    dry_run: bool = False,
+    keep_done: bool = False,
+    accept: bool = False,
     **needs: Any,
-) -> Generator[Any, None, None]:
+) -> Generator[Any, None, None] | Plan:
     """Start fn(item) for each item that is not done yet, and yield all results. Closing the iterator ends the job.
 
     A class with __call__ is made once in each process. `batch` is how many items a process takes at once, which an
     async function has in flight. With errors="return" a failed item yields an ItemError. `timeout` is for one item.
-    `needs` are those of `sweep`.
+    `dry_run`, `keep_done`, `accept` and `needs` are those of `sweep`.
     """
     if errors not in ("raise", "return"):
         raise ValueError(f'errors is {errors!r}: want "raise" or "return"')
@@ -57,16 +62,45 @@ def map(
     refuse_table(items)
     for mistake in list_mistakes(fn, items, batch):
         warnings.warn(mistake, stacklevel=2)
-    results = _run_map(fn, items, batch, ordered, errors == "raise", {**needs, "timeout": timeout})
+    shipment = Shipment(fn)
+    shipment.flags += to_reuse_flags(keep_done, accept, needs)
+    needs["timeout"] = timeout
+    if dry_run:
+        return _preview_map(shipment, items, batch, needs)
+    results = _run_map(shipment, items, batch, ordered, errors == "raise", needs)
     next(results)
     return results
 
 
+def _preview_map(shipment: Shipment, items: Iterable[Any], batch: int | None, needs: dict[str, Any]) -> Plan:
+    with scratch_folder() as folder:
+        table = ItemTable(folder, items, shipment.survey)
+        if table.count:
+            space, entry = _prepare_map(shipment, table, batch, needs)
+            return shipment.preview("run-map", {"map": space}, needs, entry)
+    plan = Plan(needs.get("name") or name_function(shipment.function), text="no records\n")
+    print_message(f"{plan}\n")
+    return plan
+
+
+def _prepare_map(shipment: Shipment, table: ItemTable, batch: int | None, needs: dict[str, Any]) -> tuple[dict[str, Any], object]:
+    """Return the job's key `map`, and the entry of its tasks. That takes over the limits of `needs`."""
+    shipment.flags += table.declare_files(in_place=bool(needs.get("workdir")) and not needs.get("image"), on=needs.get("on"))
+    space: dict[str, Any] = {"over": table.path, "serve": True}
+    entry = functools.partial(serve_items, batch=batch or _DEFAULT_BATCH)
+    if is_async(shipment.function):
+        entry = functools.partial(serve_items_concurrently, batch=batch or _DEFAULT_IN_FLIGHT)
+        space["shard"] = {"rows": entry.keywords["batch"] * _ROUNDS_PER_TASK}
+    limits = needs.pop("limits", None)
+    if limits:
+        entry = functools.partial(serve_under_limits, serve=entry, limits=_to_limits(limits))
+    return space, entry
+
+
 def _run_map(
-    function: Any, items: Iterable[Any], batch: int | None, ordered: bool, raises: bool, needs: dict[str, Any]
+    shipment: Shipment, items: Iterable[Any], batch: int | None, ordered: bool, raises: bool, needs: dict[str, Any]
 ) -> Generator[Any, None, None]:
     """Yield None once the job is submitted, and then the results."""
-    shipment = Shipment(function)
     events: queue.SimpleQueue[dict[str, Any]] = queue.SimpleQueue()
     with scratch_folder() as folder:  # a large table is read in place
         table = ItemTable(folder, items, shipment.survey)
@@ -75,15 +109,7 @@ def _run_map(
                 warnings.warn("there are no items, so no table is written: results.to keeps what an earlier run has left", stacklevel=3)
             yield None
             return
-        shipment.flags += table.declare_files(in_place=bool(needs.get("workdir")) and not needs.get("image"), on=needs.get("on"))
-        space: dict[str, Any] = {"over": table.path, "serve": True}
-        entry = functools.partial(serve_items, batch=batch or _DEFAULT_BATCH)
-        if is_async(function):
-            entry = functools.partial(serve_items_concurrently, batch=batch or _DEFAULT_IN_FLIGHT)
-            space["shard"] = {"rows": entry.keywords["batch"] * _ROUNDS_PER_TASK}
-        limits = needs.pop("limits", None)
-        if limits:
-            entry = functools.partial(serve_under_limits, serve=entry, limits=_to_limits(limits))
+        space, entry = _prepare_map(shipment, table, batch, needs)
         job = shipment.start("run-map", {"map": space}, needs, entry, events.put)
         is_read = False
         try:

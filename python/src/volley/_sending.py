@@ -27,8 +27,9 @@ import cloudpickle
 
 from ._errors import VolleyError
 from ._follower import EventHandler
-from ._job import Job, start
+from ._job import Job, preview, start
 from ._pickling import dumps, dumps_for_node
+from ._plan import Plan
 from ._preload_list import list_preloads
 from ._project_paths import serve_with_moved_paths
 from ._scratch import scratch_folder as scratch_folder
@@ -37,6 +38,7 @@ from ._snapshots import Place, watch_modules
 from ._sources import warn_of_environment
 from ._survey import Survey
 from ._task import in_task
+from ._version_parts import VersionParts
 from ._worker import EXIT_CANNOT_LOAD
 
 # Holds a function during its submit. Inputs must be in the project, and outside .volley.
@@ -94,8 +96,14 @@ class Shipment:
     def __init__(self, function: object, *, may_fork: bool = False) -> None:
         if not callable(function):
             raise TypeError(f"want a function or a class, not a {type(function).__name__}")
-        self.survey, self._function, self._may_fork = Survey(), function, may_fork
+        self.survey = Survey()
+        self.function = function
+        self._may_fork = may_fork
         self.flags: list[str] = []
+        self.code_arguments: dict[str, object] = {"fn": function}
+        """The arguments of the user's call that make up the function. A plan names them, and `options` too."""
+        self.options: dict[str, object] = {}
+        """The arguments that the caller has put into reuse.version."""
         try:
             self._digest = self.survey.digest(function)
         except (TypeError, pickle.PicklingError) as error:
@@ -104,7 +112,18 @@ class Shipment:
 
     def start(self, operation: str, own: dict[str, Any], needs: dict[str, Any], entry: object, on_event: EventHandler | None = None) -> Job:
         """Submit a job with the keys of `needs` and `own`, whose tasks call entry(function, classes)."""
-        keys = to_job_keys(name_function(self._function), needs) | own
+        with self._stage_job(operation, own, needs, entry) as arguments:
+            return start(**arguments, on_event=on_event)
+
+    def preview(self, operation: str, own: dict[str, Any], needs: dict[str, Any], entry: object) -> Plan:
+        """Print and return what `start` would do."""
+        with self._stage_job(operation, own, needs, entry) as arguments:
+            return preview(**arguments)
+
+    @contextlib.contextmanager
+    def _stage_job(self, operation: str, own: dict[str, Any], needs: dict[str, Any], entry: object) -> Iterator[dict[str, Any]]:
+        """Put the job's files in place, and yield the arguments for its run."""
+        keys = to_job_keys(name_function(self.function), needs) | own
         on, fresh, version, workdir = (keys.pop(key, None) for key in ("on", "fresh", "version", "workdir"))
         keys["run"] = _to_launch_script(keys.pop("python", None))
         env = keys["env"] = dict(keys.get("env", {}))
@@ -117,10 +136,17 @@ class Shipment:
         env["PYTHONPATH"] = os.pathsep.join(filter(None, [*roots, env.get("PYTHONPATH")]))
         if workdir is not None:
             workdir = os.path.abspath(workdir)
+        parts = VersionParts()
         if keys.get("reuse") is not False:
             reuse = keys["reuse"] = dict(keys["reuse"]) if isinstance(keys.get("reuse"), dict) else {}
             of_items = list(self.survey.classes.values())[self._class_count :]
             code = [self._digest + settings_digest, of_items] if version is None else repr(version).encode()
+            if version is None:
+                parts.add_arguments(self.code_arguments)
+                parts.add_settings(settings)
+                parts.add_value("the classes of the items", of_items)
+            parts.add_value("the version of Python", _VERSION)
+            parts.add_arguments({"version": repr(version), "workdir": workdir, 'reuse["version"]': reuse.get("version")} | self.options)
             reuse["version"] = self.survey.digest([code, repr([_VERSION, workdir, reuse.get("version")]).encode()]).hex()[:32]
             reuse["ignore"] = [*reuse.get("ignore", ()), _FOLDER]
         if operation in ("run-map", "run-sweep"):
@@ -134,17 +160,18 @@ class Shipment:
         if self._may_fork:
             files["preload"] = "\n".join(list_preloads(program, self.survey.modules)).encode()
         keys["inputs"] = [*keys.get("inputs", ()), *(f"{_FOLDER}/{name}" for name in files)]
+        listed = parts.list_parts()
         with _staged(files):
-            return start(keys, fresh=bool(fresh), on=on, flags=self.flags, operation=operation, on_event=on_event)
+            yield {"job": keys, "fresh": bool(fresh), "on": on, "flags": self.flags, "operation": operation, "version_parts": listed}
 
     def _pickle_with(self, entry: object, workdir: str | None, settings: dict[Place, Any]) -> bytes:
-        parts = entry, self._function, self.survey.classes, workdir and os.fsencode(workdir)  # as bytes it is never moved
+        parts = entry, self.function, self.survey.classes, workdir and os.fsencode(workdir)  # as bytes it is never moved
         data = dumps_for_node(attach_settings(parts, settings) if settings else parts)
         if len(data) >= _WARN_BYTES:
-            message = f"{name_function(self._function)} brings {len(data) / 1e6:.0f} MB along{self._advise_on_variables()}"
+            message = f"{name_function(self.function)} brings {len(data) / 1e6:.0f} MB along{self._advise_on_variables()}"
             if len(data) > _MAX_BYTES:
                 raise VolleyError(f"{message}. The most is 64 MiB")
-            warnings.warn(message, stacklevel=4)
+            warnings.warn(message, stacklevel=6)
         return data
 
     def _advise_on_variables(self) -> str:

@@ -45,7 +45,7 @@ class Survey:
 
     def digest(self, value: object) -> bytes:
         hasher = hashlib.sha256()
-        pickler = _IdentityPickler(SimpleNamespace(write=hasher.update))
+        pickler = IdentityPickler(SimpleNamespace(write=hasher.update))
         pickler.survey = self
         pickler.dump(value)
         return hasher.digest()
@@ -94,6 +94,14 @@ class Survey:
                 self._statements[f"from {module} import {instruction.argval}"] = None
 
 
+def list_closure(function: FunctionType) -> dict[str, object]:
+    variables = {}
+    for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
+        with contextlib.suppress(ValueError):  # not assigned yet
+            variables[name] = cell.cell_contents
+    return variables
+
+
 def _is_path(text: str) -> bool:
     fixed = re.sub(r"/[^/]*[*?{%].*", "", text)  # of a glob or template, its folder
     return bool(fixed.strip("./~")) and os.path.exists(os.path.expanduser(fixed))
@@ -121,7 +129,7 @@ def _to_binding(name: str, value: object) -> str:
     return ""
 
 
-class _IdentityPickler(Pickler):
+class IdentityPickler(Pickler):
     """Its output is only hashed, so `tuple` stands for any constructor."""
 
     survey: Survey
@@ -176,10 +184,7 @@ class _IdentityPickler(Pickler):
         return reduced
 
     def _reduce_function(self, function: FunctionType, slots: dict[str, Any]) -> Any:
-        variables = dict(sorted(slots["__globals__"].items()))
-        for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
-            with contextlib.suppress(ValueError):  # not assigned yet
-                variables[name] = cell.cell_contents
+        variables = dict(sorted(slots["__globals__"].items())) | list_closure(function)
         self.survey.add_function(function, variables)
         self.survey.modules.update(module.__name__ for module in slots["_cloudpickle_submodules"])
         signature = function.__defaults__, function.__kwdefaults__, slots.get("__annotations__"), function.__doc__

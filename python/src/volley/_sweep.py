@@ -14,6 +14,7 @@ from typing import Any
 
 from ._job import Job, _to_yaml
 from ._pickling import is_plain
+from ._plan import Plan, returns_plan_for_dry_run, to_reuse_flags
 from ._progress import print_message
 from ._sending import Shipment, name_function
 from ._worker import is_callable_class, run_point
@@ -22,6 +23,7 @@ from ._worker import is_callable_class, run_point
 GivenPoints = Sequence[Mapping[str, Any]] | str | os.PathLike[str] | Mapping[str, Any]
 
 
+@returns_plan_for_dry_run
 def sweep(
     fn: Callable[..., Any],
     params: Mapping[str, Any] | Sequence[Mapping[str, Any]],
@@ -37,8 +39,11 @@ def sweep(
     seed: int | None = None,
     exclude: str | None = None,
     fork: bool = True,
+    dry_run: bool = False,
+    keep_done: bool = False,
+    accept: bool = False,
     **needs: Any,
-) -> Job:
+) -> Job | Plan:
     """Call fn(**point) for each point that is not done yet, and return at once. The job ends with the script, so wait for it.
 
     `params` is as in a job file, or a list of points. `metric` is "min NAME" or "max NAME". A dict that `fn` returns
@@ -48,9 +53,11 @@ def sweep(
     `score` is "last", "best" or "mean of last N" of the reported values. `over` names parameters to average, such as "seed".
     `per` names parameters, such as "dataset", each of whose values has its own ranking and its own comparisons for `stop`.
     With `fork`, trials are forked from a process that has imported their installed packages, where that is safe.
+    `dry_run` only prints and returns the Plan. After an edit, `keep_done` keeps the finished results for this run, and `accept` for good.
     `needs` are cpu, memory, gpu, retries, on, fresh, version and python, and keys of a job file such as name and inputs.
     """
     shipment = Shipment(fn, may_fork=fork)
+    shipment.flags += to_reuse_flags(keep_done, accept, needs)
     space: dict[str, Any] = {"sampler": sampler, "params": params, "points": points, "seed": seed, "exclude": exclude}
     space["startWith"] = _write_given_points(start_with)
     if not isinstance(params, Mapping):
@@ -79,7 +86,10 @@ def sweep(
         types = {(name, kind) for (name, _), value in originals.items() for kind in _find_lost_types(value)}
         needs["env"]["PARAMETER_TYPES"] = shipment.survey.digest(sorted(types, key=repr)).hex()[:32]
     entry = functools.partial(run_point, may_stop=stop is not None, originals=originals)
-    job = shipment.start("run-sweep", keys, {**needs, "stop": stop}, entry)
+    needs["stop"] = stop
+    if dry_run:
+        return shipment.preview("run-sweep", keys, needs, entry)
+    job = shipment.start("run-sweep", keys, needs, entry)
     atexit.register(_report_unfinished, job)
     return job
 

@@ -19,6 +19,7 @@ from .._failure import Failure
 from .._job import Job, JobFailed
 from .._map import _to_limits
 from .._pickling import Classes
+from .._plan import Plan, returns_plan_for_dry_run, to_reuse_flags
 from .._progress import Display
 from .._sending import Shipment, name_function, scratch_folder
 from .._worker import is_callable_class
@@ -33,6 +34,7 @@ _NAMED_RECORDS, _NAMED_FIELDS, _MAX_FIELD_LENGTH = 5, 3, 120
 _BROKEN_SECONDS, _BROKEN_RECORDS = 15, 1000
 
 
+@returns_plan_for_dry_run
 def map_batches(
     fn: Callable[..., Any],
     source: Any,
@@ -49,15 +51,18 @@ def map_batches(
     in_flight: int | None = None,
     errors: Literal["raise", "skip"] = "raise",
     timeout: float | str | None = None,
+    dry_run: bool = False,
+    keep_done: bool = False,
+    accept: bool = False,
     **needs: Any,
-) -> Job:
+) -> Job | Plan:
     """Call fn(batch) for the records of `source` that are not done yet, and return when the Parquet table at `to` is complete.
 
     `fn` gets the `columns` of up to `batch` records, and returns new columns, which are written beside those of `keep`.
     A class is made once in each process, with the arguments `init`. `prepare` turns a batch into what `fn` gets, ahead of
     it, in up to `threads` threads. An async function has `in_flight` batches at once. `explode` names returned columns
     that have a list for each record, whose entries become rows. If records have failed, JobFailed is raised once the others
-    are done; errors="skip" only warns. `timeout` is for one batch. `needs` are those of `sweep`.
+    are done; errors="skip" only warns. `timeout` is for one batch. `dry_run`, `keep_done`, `accept` and `needs` are those of `sweep`.
     """
     limits = tuple(_to_limits(needs.pop("limits", None) or []))
     exploded = explode if isinstance(explode, bool) else _to_names("explode", explode) or False
@@ -68,14 +73,21 @@ def map_batches(
     if not needs.get("image") and not needs.get("python"):
         require_libraries("map_batches")
     table = _locate_table(to)
-    shipment = Shipment(_to_loader(fn, prepare, init))
+    loader = _to_loader(fn, prepare, init)
+    shipment = Shipment(loader)
+    shipment.flags += to_reuse_flags(keep_done, accept, needs)
+    shipment.code_arguments = dict(zip(("fn", "prepare"), loader._functions, strict=False))
+    shipment.options = _list_row_options(needs.get("reuse"), options)
     shipment.survey.modules.update(LIBRARIES, ["pandas"] if format == "pandas" else [])
     with scratch_folder() as folder:
         read = None if options.columns is None else list(dict.fromkeys(options.columns + (options.keep or [])))
         space = to_map_keys(source, read, folder) | {"serve": True, "batch": batch} | ({"onError": "skip"} if errors == "skip" else {})
-        needs = {"name": _name_job(table), **needs, "timeout": timeout, "reuse": _to_reuse(needs.get("reuse"), options)}
+        needs = {"name": _name_job(table), **needs, "timeout": timeout, "reuse": _to_reuse(needs.get("reuse"), shipment.options)}
         own = {"map": space, "results": {"to": table, "writer": "tasks"}}
-        job = shipment.start("run-batches", own, needs, functools.partial(serve_batches, options=options), on_event=lambda _: None)
+        entry = functools.partial(serve_batches, options=options)
+        if dry_run:
+            return shipment.preview("run-batches", own, needs, entry)
+        job = shipment.start("run-batches", own, needs, entry, on_event=lambda _: None)
         try:
             _follow_job(job, ends_if_broken=errors == "raise")
             job._raise_own_failure()
@@ -141,12 +153,18 @@ def _name_job(table: str) -> str:
     return f"batches-{words}" if words == table else f"batches-{words}-{hashlib.sha256(os.fsencode(table)).hexdigest()[:6]}"
 
 
-def _to_reuse(given: Any, options: BatchOptions) -> Any:
+def _list_row_options(reuse: Any, options: BatchOptions) -> dict[str, object]:
+    """Return the arguments that change the rows, by their names. Their order counts for reuse."""
+    version = reuse.get("version") if isinstance(reuse, Mapping) else None
+    return {'reuse["version"]': version} | {name: getattr(options, name) for name in ("format", "columns", "keep", "explode")}
+
+
+def _to_reuse(given: Any, row_options: dict[str, object]) -> Any:
     """Add the options that change the rows. With the function, the name of a column could be taken for a path to watch."""
     if given is False:
         return False
     reuse = dict(given) if isinstance(given, Mapping) else {}
-    return reuse | {"version": repr([reuse.get("version"), options.format, options.columns, options.keep, options.explode])}
+    return reuse | {"version": repr(list(row_options.values()))}
 
 
 def _follow_job(job: Job, ends_if_broken: bool) -> None:
