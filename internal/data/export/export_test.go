@@ -270,8 +270,6 @@ func TestParquet(t *testing.T) {
 	}
 }
 
-// Column names come from users: they need not be Go identifiers, nor differ
-// by more than case.
 func TestParquetHasCommonEncodings(t *testing.T) {
 	t.Parallel()
 	b := write(t, Parquet, tasks(), Options{})
@@ -284,6 +282,8 @@ func TestParquetHasCommonEncodings(t *testing.T) {
 	}
 }
 
+// Column names come from users: they need not be Go identifiers, nor differ
+// by more than case.
 func TestParquetNames(t *testing.T) {
 	t.Parallel()
 	doc := `{"a b":1,"A b":2,"学":3,"a,b":4,"":5,"x.y":6,"x":{"y":7},"0":8}`
