@@ -79,9 +79,9 @@ bench-warm: build ## Compare warm programs with multiprocessing.Pool and Dask, i
 	$(BENCH_PYTHON) -B bench/warm/compare.py $(WARM)
 
 .PHONY: bench-batches
-bench-batches: build ## Time volley.map_batches beside a process pool and Daft (BATCHES='rows --kind masks', gpu, plan)
-	@$(call bench-packages,cloudpickle==3.1.3 daft==0.7.26 numpy==2.4.6 psutil==7.2.2 pyarrow==25.0.1)
-	PYTHONPATH='$(CURDIR)/python/src' $(BENCH_PYTHON) bench/batches/batch_times.py $(BATCHES)
+bench-batches: build ## Time volley.map_batches beside a process pool, Daft and Ray Data (Linux; BATCHES='rows --kind masks', gpu, plan)
+	@$(call bench-packages,cloudpickle==3.1.3 daft==0.7.26 numpy==2.4.6 pandas==3.1.2 psutil==7.2.2 pyarrow==25.0.1 'ray[data]==2.61.0')
+	PYTHONPATH='$(CURDIR)/python/src' $(ONLY_LOOPBACK) $(BENCH_PYTHON) bench/batches/batch_times.py $(BATCHES)
 
 .PHONY: bench-functions
 bench-functions: build ## Time volley.map with a slow model beside Pool, joblib, Dask and Ray (FUNCTIONS='--items 1000 --rounds 1')

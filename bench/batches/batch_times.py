@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """What volley.map_batches costs beside its model: `make bench-batches`. Every table is read back and checked.
 
-rows  wall time, CPU, memory and disk of whole scripts, beside a process pool and Daft
+rows  wall time, CPU, memory and disk of whole scripts, beside a process pool, Daft and Ray Data
 gpu   how much of its time a simulated GPU is busy, if decoding takes twice as long as the model
 plan  a first run, a second one and one with a changed record, and what they cost a separate coordinator
+
+Ray and Daft try to reach the internet, so this runs only in a network namespace that has nothing but loopback.
 """
 
 import argparse
@@ -28,15 +30,34 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "project"))
 
 import user_project
 
-FILE_ROWS = {"embeddings": 10_000, "masks": 500, "labels": 100_000}
+RUNNERS = ("volley", "pool", "daft", "ray")
+# The rows in a file of the input. For files, those in a folder.
+FILE_ROWS = {"embeddings": 10_000, "masks": 500, "labels": 100_000, "files": 1000}
+USUAL_ROWS = {"embeddings": [200_000, 1_000_000], "masks": [30_000], "labels": [1_000_000], "files": [200_000]}
+GPU_ROWS = 30_000
 
 
-def write_input(kind: str, rows: int) -> None:
-    os.mkdir("input")
+def write_small_files(rows: int) -> None:
+    for number in range(rows):
+        path = Path(f"input/{number // FILE_ROWS['files']:04}/{number:09}.txt")
+        path.parent.mkdir(exist_ok=True)
+        path.write_text(f"{number:09}" + " a line of a short document\n" * 36)
+
+
+def write_tables(kind: str, rows: int) -> None:
     for first in range(0, rows, FILE_ROWS[kind]):
         ids = range(first, min(first + FILE_ROWS[kind], rows))
         captions = [f"photo number {n}, with a caption of the length that is usual in a crawl of the web" for n in ids]
         pq.write_table(pa.table({"id": ids, "caption": captions}), f"input/{first:09}.parquet")
+
+
+def write_input(kind: str, rows: int) -> None:
+    shutil.rmtree("input", ignore_errors=True)
+    os.mkdir("input")
+    if kind == "files":
+        write_small_files(rows)
+    else:
+        write_tables(kind, rows)
 
 
 def check_output(kind: str, rows: int) -> None:
@@ -52,31 +73,45 @@ def check_output(kind: str, rows: int) -> None:
 
 
 def time_script(name: str, kind: str) -> tuple[float, float, float]:
-    """Return the seconds, the CPU seconds, and the most MiB that all its processes had at once."""
-    began, peak = os.times(), 0
+    """Return the seconds, the CPU seconds, and the most MiB that all its processes had at once.
+
+    Ray does not wait for all its processes, and then the kernel's sum lacks them. So each is also asked while it lives.
+    """
+    began = os.times()
+    peak = 0
+    last_seen: dict[psutil.Process, float] = {}
     script = psutil.Popen(["python", "contestants.py", name, kind])
     while script.poll() is None:
+        memory = 0
         with contextlib.suppress(psutil.Error):
-            peak = max(peak, sum(process.memory_info().rss for process in [script, *script.children(recursive=True)]))
+            for process in [script, *script.children(recursive=True)]:
+                with contextlib.suppress(psutil.Error):
+                    last_seen[process] = sum(process.cpu_times()[:2])
+                    memory += process.memory_info().rss
             script.wait(0.2)
+        peak = max(peak, memory)
+    ended = os.times()
     if script.returncode:
         sys.exit(f"{name} has failed")
-    ended = os.times()
-    return ended.elapsed - began.elapsed, sum(ended[2:4]) - sum(began[2:4]), peak / 2**20
+    psutil.wait_procs(last_seen, timeout=30)  # or they would slow down the next script
+    return ended.elapsed - began.elapsed, max(sum(ended[2:4]) - sum(began[2:4]), sum(last_seen.values())), peak / 2**20
 
 
-def compare_runners(project: user_project.Project, kind: str, rows: int, rounds: int) -> None:
-    figures: dict[str, list[tuple[float, ...]]] = {"pool": [], "daft": [], "volley": []}
-    for name in [*figures] * rounds:
+def compare_runners(project: user_project.Project, kind: str, rows: int, rounds: int, runners: list[str]) -> None:
+    figures: dict[str, list[tuple[float, ...]]] = {name: [] for name in runners}
+    turns = [name for number in range(rounds) for name in runners if name != "ray" or number == 0]  # Ray takes minutes
+    for name in turns:
+        os.sync()  # so that no script waits for what the one before has left unwritten
         times = time_script(name, kind)
         check_output(kind, rows)
         disk = sum(path.lstat().st_size for folder in ("output", ".volley") for path in Path(folder).rglob("*"))
         shutil.rmtree("output")
         project.forget_runs()
         figures[name].append((*times, disk / 2**20))
-    print(f"{rows:,} {kind}, median of {rounds}\n{'seconds':>18}{'CPU s':>10}{'MiB':>10}{'disk MiB':>10}")
+    print(f"\n| {rows:,} {kind} | runs | seconds | CPU seconds | memory, MiB | disk, MiB |\n|---|--:|--:|--:|--:|--:|")
     for name, runs in figures.items():
-        print(f"{name:8}" + "".join(f"{statistics.median(column):10.1f}" for column in zip(*runs)))
+        seconds, cpu, memory, stored = map(statistics.median, zip(*runs))
+        print(f"| {name} | {len(runs)} | {seconds:.1f} | {cpu:.1f} | {memory:,.0f} | {stored:,.0f} |", flush=True)
 
 
 def measure_gpu(kind: str, rows: int) -> None:
@@ -126,11 +161,17 @@ def measure_planning(kind: str, rows: int, coordinator: psutil.Process) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("what", nargs="?", choices=["rows", "gpu", "plan"], default="rows")
-    parser.add_argument("--kind", choices=FILE_ROWS, default="embeddings")
-    parser.add_argument("--rows", type=int, help="default: a million; 30,000 for masks and for the GPU")
-    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--kind", choices=FILE_ROWS, help="default: embeddings, and for `rows` files too")
+    parser.add_argument("--rows", type=int, help=f"default: {USUAL_ROWS}; {GPU_ROWS} for the GPU")
+    parser.add_argument("--rounds", type=int, default=3, help="Ray runs only once")
+    parser.add_argument("--only", nargs="+", choices=RUNNERS, default=RUNNERS)
     args = parser.parse_args()
-    rows = args.rows or (30_000 if args.what == "gpu" or args.kind == "masks" else 1_000_000)
+    if [name for name, card in psutil.net_if_stats().items() if card.isup] != ["lo"]:
+        parser.error("this is no network namespace with only loopback: use `make bench-batches`")
+    usual_kinds = ["embeddings", "files"] if args.what == "rows" else ["embeddings"]
+    kinds = [args.kind] if args.kind else usual_kinds
+    if args.what != "rows" and kinds == ["files"]:
+        parser.error(f"`{args.what}` needs a table, not files")
     sources = {".gitignore": ".venv/\n__pycache__/\ninput/\noutput/\n", **user_project.read_sources(contestants.__file__)}
     # A separate coordinator would get a copy of the project's .venv, and that would count as its work on the rows.
     environment = None if args.what == "plan" else Path(sys.prefix)
@@ -139,14 +180,19 @@ def main() -> None:
         os.environ.update(project.env, DO_NOT_TRACK="1", DAFT_PROGRESS_BAR="0")
         if not environment:
             os.environ["PATH"] = os.pathsep.join([os.path.dirname(sys.executable), project.env["PATH"]])
-        write_input(args.kind, rows)
-        if args.what == "rows":
-            compare_runners(project, args.kind, rows, args.rounds)
-        elif args.what == "gpu":
-            measure_gpu(args.kind, rows)
-        else:
-            with separate_coordinator(project.folder.parent) as coordinator:
-                measure_planning(args.kind, rows, coordinator)
+        for kind in kinds:
+            sizes = [args.rows] if args.rows else USUAL_ROWS[kind]
+            if args.what == "rows":
+                for rows in sizes:
+                    write_input(kind, rows)
+                    compare_runners(project, kind, rows, args.rounds, args.only)
+            elif args.what == "gpu":
+                write_input(kind, args.rows or GPU_ROWS)
+                measure_gpu(kind, args.rows or GPU_ROWS)
+            else:
+                write_input(kind, sizes[-1])
+                with separate_coordinator(project.folder.parent) as coordinator:
+                    measure_planning(kind, sizes[-1], coordinator)
 
 
 if __name__ == "__main__":

@@ -56,6 +56,9 @@ install-conda = command -v micromamba >/dev/null || { echo 'micromamba is missin
 install-debian = dpkg -s $(1) >/dev/null 2>&1 || { apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-remove --no-install-recommends $(1); } || \
 	{ echo 'this needs Debian or Ubuntu with: $(1)'; exit 1; }
 
+# ONLY_LOOPBACK runs the command that follows it in a network namespace of its own.
+ONLY_LOOPBACK = unshare --map-root-user --net sh -c 'PATH=$$PATH:/usr/sbin ip link set lo up && exec "$$@"' sh
+
 .PHONY: tidy-check
 tidy-check: ## Fail when a go.mod is not tidy
 	@set -e; for mod in go.mod internal/tools/go.mod internal/tools/lint/go.mod internal/tools/metadatamock/go.mod internal/tools/s3/go.mod internal/tools/s5cmd/go.mod bench/limits/go.mod bench/limits/gubernator/go.mod; do \
