@@ -177,6 +177,19 @@ func TestReadsInPlaceHaveStamps(t *testing.T) {
 	}
 }
 
+func TestReadsOfRecordsAreLeftOut(t *testing.T) {
+	t.Parallel()
+	reader, err := os.ReadFile("../../../python/src/volley/_batches/record_file.py")
+	if err != nil {
+		t.Fatal(err)
+	}
+	data := newTask(t, map[string]string{"record": "1", "model": "2"}).dir
+	program := "import sys; from volley._batches.record_file import *; read_record_file(sys.argv[1]), open(sys.argv[2])"
+	record, model := filepath.Join(data, "record"), filepath.Join(data, "model")
+	files := map[string]string{"volley/__init__.py": "", "volley/_batches/record_file.py": string(reader)}
+	newTask(t, files, "python3", "-c", program, record, model).wantRecord(0, map[string]uint32{record: 0, model: reads.Read})
+}
+
 func TestDataOutsideTheProject(t *testing.T) {
 	t.Parallel()
 	data := newTask(t, map[string]string{"set/a.csv": "", "set/a.txt": "", "v1/a": "", "linked/a": "", "lines": "", "a b.db": ""}).dir

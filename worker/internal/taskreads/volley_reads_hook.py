@@ -13,6 +13,8 @@ import volley_project_copy
 HERE = os.path.dirname(__file__)
 MAX_RECORDS = 50000
 IMPORT_SYSTEM = ("importlib._bootstrap", "_frozen_importlib", "zipimport", "importlib.metadata", "importlib_metadata", "pkg_resources")
+# The files that this module reads are in the identities of their records.
+RECORD_READER = "volley._batches.record_file"
 # Programs and their tests may replace these later.
 real_stat, real_open, real_write, real_close, real_getcwd = os.stat, os.open, os.write, os.close, os.getcwd
 
@@ -108,6 +110,8 @@ def on_event(event: str, args: tuple) -> None:
         return
     try:
         if event == "open":
+            if is_called_by((RECORD_READER,), 0):
+                return
             if args[2] & (os.O_WRONLY | os.O_RDWR | os.O_TRUNC):
                 volley_project_copy.project.replace_link(args[0], keeps_content=not args[2] & os.O_TRUNC)
             if args[2] & (os.O_WRONLY | os.O_TRUNC | os.O_EXCL):

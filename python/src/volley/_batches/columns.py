@@ -18,6 +18,8 @@ from typing import Any
 import numpy as np
 import pyarrow as pa
 
+from .buffers import array_to_vector, list_to_array, vector_to_array
+
 _PLAIN_KINDS = {type(None), bool, int, float, str, bytes}
 _NUMBER_KINDS = (int, float, np.number)
 
@@ -54,8 +56,8 @@ def to_numpy(column: pa.Array | pa.ChunkedArray) -> Any:
     if is_list(kind) and _is_number(_to_leaf_type(kind)):
         return _to_objects([_cell_to_numpy(cell.values) if cell.is_valid else None for cell in column])
     has_own_null = pa.types.is_floating(kind) or pa.types.is_timestamp(kind) or pa.types.is_duration(kind) or pa.types.is_date(kind)
-    if has_own_null or kind in (pa.string(), pa.large_string(), pa.binary()) or (_is_number(kind) and not column.null_count):
-        return column.to_numpy(zero_copy_only=False, writable=True)
+    if has_own_null or (_is_number(kind) and not column.null_count):
+        return array_to_vector(column)
     return _to_objects(column.to_pylist())
 
 
@@ -70,7 +72,7 @@ def _to_objects(values: list[Any]) -> Any:
 def _cell_to_numpy(cell: pa.Array) -> Any:
     """Return the content of one list, with an axis for each level whose lists have one length."""
     if is_list(cell.type) and not pa.types.is_fixed_size_list(cell.type) and not cell.null_count:
-        lengths = np.diff(cell.offsets.to_numpy())
+        lengths = np.diff(array_to_vector(cell.offsets))
         length = lengths.max(initial=0)
         if (lengths == length).all():
             values = _cell_to_numpy(cell.flatten())
@@ -141,7 +143,7 @@ def _array_to_arrow(array: Any) -> pa.Array:
     elif array.dtype.kind in "OSUT":  # pyarrow would cut a text at a zero byte
         column = _cells_to_arrow(array.ravel().tolist())
     else:
-        column = pa.array(array.astype(array.dtype.newbyteorder("="), order="C").ravel())
+        column = vector_to_array(array.astype(array.dtype.newbyteorder("="), order="C").ravel())
     for axis in range(array.ndim - 1, 0, -1):
         if array.shape[axis]:
             column = pa.FixedSizeListArray.from_arrays(column, array.shape[axis])
@@ -223,7 +225,7 @@ def _objects_to_arrow(values: list[Any]) -> pa.Array:
 
 def _scalars_to_arrow(values: list[Any]) -> pa.Array:
     try:
-        return pa.array(values)
+        return list_to_array(values)
     except OverflowError:  # such as hashes of 64 bits
         return pa.array(values, pa.uint64())
     except (TypeError, ValueError):  # pandas marks missing values with NA or NaT

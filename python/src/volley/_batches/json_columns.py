@@ -9,6 +9,8 @@ from typing import Any
 
 import pyarrow as pa
 
+from .buffers import list_to_array
+
 # {"kind": …}, with "element" for a list and "fields" for a struct. Without a kind, all values are null.
 ValueType = dict[str, Any]
 
@@ -30,7 +32,7 @@ def to_arrow_type(described: ValueType) -> pa.DataType:
 def to_column(values: list[Any], described: ValueType | None) -> pa.Array:
     """Without a description, the values decide."""
     with contextlib.suppress(*_MISFITS):
-        return pa.array(values, None if described is None else to_arrow_type(described))
+        return list_to_array(values, None if described is None else to_arrow_type(described))
     described = described or {"kind": "text"}
     return pa.array([_convert_value(value, described) for value in values], to_arrow_type(described))
 

@@ -83,12 +83,15 @@ class PartFile:
 
 
 def _choose_encodings(schema: pa.Schema) -> dict[str, Any]:
-    """Floats rarely repeat, but their exponents do. Nobody filters by the least value in a list."""
+    """Return only encodings that all common readers take.
+
+    Floats rarely repeat. Snappy gives up on them quickly, while zstd would double the time of writing to save a twelfth.
+    Nobody filters by the least value in a list.
+    """
     leaves = dict(leaf for field in schema for leaf in _list_leaves(field.name, field.type))
     return {
-        "compression": "zstd",
+        "compression": {path: "snappy" if pa.types.is_floating(kind) else "zstd" for path, kind in leaves.items()},
         "write_batch_size": 1 << 16,
-        "use_byte_stream_split": [path for path, kind in leaves.items() if kind in (pa.float32(), pa.float64())],
         "use_dictionary": [path for path, kind in leaves.items() if not pa.types.is_floating(kind) and kind != pa.binary()],
         "write_statistics": [path for path, kind in leaves.items() if ".list.element" not in path and kind != pa.binary()],
     }
@@ -96,7 +99,12 @@ def _choose_encodings(schema: pa.Schema) -> dict[str, Any]:
 
 def _list_leaves(path: str, kind: pa.DataType) -> Iterator[tuple[str, pa.DataType]]:
     """Yield the paths and types of the columns that Parquet makes of a field."""
-    if is_list(kind):
+    if isinstance(kind, pa.BaseExtensionType):
+        yield from _list_leaves(path, kind.storage_type)
+    elif pa.types.is_map(kind):
+        yield from _list_leaves(f"{path}.key_value.key", kind.key_type)
+        yield from _list_leaves(f"{path}.key_value.value", kind.item_type)
+    elif is_list(kind) or isinstance(kind, pa.ListViewType | pa.LargeListViewType):
         yield from _list_leaves(f"{path}.list.element", kind.value_type)
     elif pa.types.is_struct(kind):
         for member in kind:

@@ -4,13 +4,10 @@
 from __future__ import annotations
 
 import contextlib
-import importlib
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
-
-import pyarrow as pa
 
 from .._errors import VolleyError
 from .._exit import UnusableResult
@@ -27,13 +24,6 @@ from .stage_clock import StageClock
 
 # By default an async function has at least so many batches and records in flight.
 _BATCHES_IN_FLIGHT, _RECORDS_IN_FLIGHT = 4, 16
-
-
-def load_lazy_imports(format: str) -> None:
-    """pyarrow imports pandas at its first conversion. A loaded model should not wait for that."""
-    pa.array([0])
-    if format == "pandas":
-        importlib.import_module("pandas")
 
 
 class BatchPipeline:

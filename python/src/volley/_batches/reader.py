@@ -13,8 +13,10 @@ from typing import Any
 import pyarrow as pa
 
 from .._errors import VolleyError
+from .buffers import list_to_array
 from .json_columns import ValueType, cells_to_column, to_arrow_type, to_column
 from .parquet_cursor import ParquetCursor
+from .record_file import read_record_file
 from .source_file import DataClient, SourceError, SourceFile
 
 Piece = dict[str, Any]  # successive records of one file or, with "rows", those of its rows
@@ -78,16 +80,14 @@ class BatchReader:
         contents = []
         for position, record in enumerate(records if "bytes" in names else ()):
             try:
-                with open(record["path"], "rb", buffering=0) as file:
-                    contents.append(file.read())
+                contents.append(read_record_file(record["path"]))
             except OSError as error:
                 errors[position] = f"cannot be read: {error.strerror}"
-        prefix = self._source.get("namePrefix", "")
-        good = [
-            record | {"file": os.path.join(prefix, record["file"])} for position, record in enumerate(records) if position not in errors
-        ]
+        good = [record for position, record in enumerate(records) if position not in errors]
+        if prefix := self._source.get("namePrefix"):
+            good = [record | {"file": os.path.join(prefix, record["file"])} for record in good]
         columns = {name: to_column([record[name] for record in good], {"kind": "text"}) for name in names if name != "bytes"}
-        return pa.table(columns | ({"bytes": pa.array(contents, pa.binary())} if "bytes" in names else {})), errors
+        return pa.table(columns | ({"bytes": list_to_array(contents, pa.binary())} if "bytes" in names else {})), errors
 
     def _read_pieces(self, pieces: list[Piece]) -> tuple[pa.Table, dict[int, str]]:
         read_piece = self._read_samples if self._source["records"] == "samples" else self._read_rows

@@ -3,6 +3,8 @@
 
 from __future__ import annotations
 
+import importlib
+
 from .._exit import UnusableResult, exit_process
 from .._failure import format_trace
 from .._pickling import Classes
@@ -15,9 +17,10 @@ def serve_batches(load: BatchLoader, classes: Classes, *, options: BatchOptions)
     """Run the batches of a map."""
     with _exit_unless_loaded():
         require_libraries("map_batches")
-        from .pipeline import BatchPipeline, load_lazy_imports
+        from .pipeline import BatchPipeline
 
-        load_lazy_imports(options.format)
+        if options.format == "pandas":  # a loaded model should not wait for that
+            importlib.import_module("pandas")
         function, prepare = load()
     try:
         BatchPipeline(function, prepare, options, classes).run()
