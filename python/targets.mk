@@ -18,6 +18,14 @@ pytest = cd python && CGO_ENABLED=0 PYTHONDONTWRITEBYTECODE= PYTHONPATH= PYTEST_
 	@mkdir -p .bin && cat python/tests/requirements.txt python/tests/requirements-long.txt >$@.txt
 	@$(call install-python,$@,$@.txt)
 
+# Each Spark has an environment of its own. Both run on Java 17.
+SPARKS := .bin/spark-3.5 .bin/spark-4.1
+
+.PHONY: $(SPARKS)
+$(SPARKS):
+	@command -v java >/dev/null || { $(call install-debian,openjdk-17-jre-headless); }
+	@$(call install-python,$@,python/tests/requirements-$(@F).txt,$(WITHOUT_PIP))
+
 .PHONY: test-python
 test-python: .bin/host/volley .bin/python-tests ## Run the quick and the system tests of the Python package (PYTEST='-k hydra')
 	$(call pytest,.bin/python-tests,quick or system)
@@ -31,7 +39,7 @@ test-python-guides: .bin/host/volley .bin/python-tests-long
 	$(call pytest,.bin/python-tests-long,guides)
 
 .PHONY: test-python-long
-test-python-long: .bin/host/volley .bin/python-tests-long ## Run its slow tests and its guides: installs, clusters, a notebook, DataFrames
+test-python-long: .bin/host/volley .bin/python-tests-long $(SPARKS) ## Run its slow tests and its guides: installs, clusters, a notebook, Spark
 	$(call pytest,.bin/python-tests-long,long or guides)
 
 # An interpreter that was installed with test.test_concurrent_futures.
