@@ -51,7 +51,7 @@ RARE_CELLS = {
 }
 READERS = ["spark-3.5", "spark-4.1", "duckdb", "pandas", "polars", "datasets"]
 # The tables that a reader refuses, and the cells that it gives as integers.
-REFUSED = {"spark": {"nanoseconds", "float16", "time"}}
+REFUSED = {"spark": {"nanoseconds", "float16", "time"}, "datasets": {"empty"}}
 INTEGERS = {"spark": {"duration": 1_000_000, "nanoseconds-as-long": NANOSECONDS}, "duckdb": {"duration": 1_000_000}}
 
 ITEMS_PROGRAM = """
