@@ -65,7 +65,8 @@ def convert_files(paths: list[str], part: int) -> None:
     import pyarrow as pa
     import pyarrow.parquet as pq
 
-    batches, size = [], BATCH_ROWS["files"]
+    batches = []
+    size = BATCH_ROWS["files"]
     for first in range(0, len(paths), size):
         ids = decode_ids(map(read_file, paths[first : first + size]))
         batches.append(pa.record_batch({"file": paths[first : first + size], "id": ids, "value": predict_lists("files", ids)}))

@@ -185,7 +185,8 @@ func TestReadsOfRecordsAreLeftOut(t *testing.T) {
 	}
 	data := newTask(t, map[string]string{"record": "1", "model": "2"}).dir
 	program := "import sys; from volley._batches.record_file import *; read_record_file(sys.argv[1]), open(sys.argv[2])"
-	record, model := filepath.Join(data, "record"), filepath.Join(data, "model")
+	record := filepath.Join(data, "record")
+	model := filepath.Join(data, "model")
 	files := map[string]string{"volley/__init__.py": "", "volley/_batches/record_file.py": string(reader)}
 	newTask(t, files, "python3", "-c", program, record, model).wantRecord(0, map[string]uint32{record: 0, model: reads.Read})
 }
