@@ -19,7 +19,7 @@ def test_rows_keep_their_types_and_missing_ones_are_explained(capfd, monkeypatch
     source = pa.table({"id": [0, 1, 2, 3], "page": ["x" * 2000] * 4})
     with pytest.warns(UserWarning, match="1 of 4 records"):
         job = volley.map_batches(split, source, to="out", keep=["id"], explode=["word"], errors="skip", concurrency=1)
-    assert "time: reading" in capfd.readouterr().err
+    assert "time: reading" not in capfd.readouterr().err
     monkeypatch.setattr("volley._job._MAX_EAGER_RECORDS", 0)
     results = job.results()
     table = results.arrow()

@@ -42,9 +42,15 @@ func Alarm(r Report) string {
 	if line == "" {
 		return ""
 	}
-	c, _ := WorkCounts(r.Job)
+	line = render.Truncate(render.Clean(line), 300)
+	c, total := WorkCounts(r.Job)
+	// The same program has done most of the work, so the rest may well be the bad records of the last run.
+	if isMostlyReused := c.GetSkipped() >= total-c.GetSkipped(); isMostlyReused {
+		return fmt.Sprintf("%s %s were done before, and the first %s of the others have failed: %s\n",
+			r.Style.Yellow("warning:"), render.Plural(c.GetSkipped(), noun), render.Count(c.GetFailed()), line)
+	}
 	return fmt.Sprintf("%s the first %s have all failed: %s\n  `volley cancel --terminate %s` stops the job; `maxFailures: 20` in the job file would do so by itself\n",
-		r.Style.Yellow("warning:"), render.Plural(c.GetFailed(), noun), render.Truncate(render.Clean(line), 300), r.Job.GetId())
+		r.Style.Yellow("warning:"), render.Plural(c.GetFailed(), noun), line, r.Job.GetId())
 }
 
 func commonTaskFailure(r Report) string {

@@ -13,13 +13,22 @@ import (
 const (
 	// minWaitShare is the share of the time from which waiting for a stage is worth a remedy.
 	minWaitShare = 0.15
-	// minTotal is the least time that gets advice. Before, the first batch decides the shares.
+	// minTotal is the least time that is shown. Before, the first batch decides the shares.
 	minTotal = time.Second
+	// A job that has done fewer than fewRecords needs minTotalOfFew, since a model's first call is slow.
+	fewRecords    = 100
+	minTotalOfFew = 30 * time.Second
 )
 
+// isTiny reports whether a job has done too little for its times to say anything about a larger one.
+func isTiny(records uint64, total time.Duration) bool {
+	return total < minTotal || (records < fewRecords && total < minTotalOfFew)
+}
+
 // StageTimeLines say where the time of a job's warm programs went, and what would make it faster.
-func StageTimeLines(t *volleyv1.StageTimes) []string {
+func StageTimeLines(j *volleyv1.Job) []string {
 	const model = 2
+	t := j.GetStageTimes()
 	stages := [...]struct {
 		name, remedy string
 		us           uint64
@@ -36,7 +45,7 @@ func StageTimeLines(t *volleyv1.StageTimes) []string {
 			longestWait = s
 		}
 	}
-	if total == 0 {
+	if isTiny(j.GetRecords().GetDone(), time.Duration(total)*time.Microsecond) {
 		return nil
 	}
 	var shares []string
@@ -44,10 +53,7 @@ func StageTimeLines(t *volleyv1.StageTimes) []string {
 		shares = append(shares, fmt.Sprintf("%s %.0f%%", s.name, 100*float64(s.us)/total))
 	}
 	lines := []string{"time: " + strings.Join(shares, ", ")}
-	switch {
-	case total < float64(minTotal.Microseconds()):
-		return lines
-	case float64(longestWait.us) >= minWaitShare*total:
+	if float64(longestWait.us) >= minWaitShare*total {
 		return append(lines, "the model waits for "+longestWait.name+": "+longestWait.remedy)
 	}
 	return append(lines, "the model sets the pace: try a larger `batch`, or raise `concurrency` if there are more GPUs or cores")

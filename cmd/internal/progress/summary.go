@@ -126,7 +126,7 @@ func Summary(w io.Writer, r Report) error {
 		}
 		b.WriteByte('\n')
 	}
-	for _, line := range StageTimeLines(j.GetStageTimes()) {
+	for _, line := range StageTimeLines(j) {
 		fmt.Fprintf(&b, "  %s\n", line)
 	}
 	if text := Cost(j); text != "" {
