@@ -61,6 +61,19 @@ type Found struct {
 
 // SearchFiles is FindFiles, and also says what it has left out.
 func SearchFiles(ctx context.Context, dir, over string) (Found, error) {
+	return searchFiles(ctx, dir, over, false)
+}
+
+// DeadLinkTime is the ModTime of a FoundFile that is a link which cannot be followed. Data sets store it.
+const DeadLinkTime = -1
+
+// SearchFilesAndDeadLinks is SearchFiles, but a link that matches and cannot be followed is no error: it is an empty file
+// with DeadLinkTime.
+func SearchFilesAndDeadLinks(ctx context.Context, dir, over string) (Found, error) {
+	return searchFiles(ctx, dir, over, true)
+}
+
+func searchFiles(ctx context.Context, dir, over string, keepsDeadLinks bool) (Found, error) {
 	bad := func(format string, args ...any) (Found, error) {
 		return Found{}, errAt("map.over", over, format, args...)
 	}
@@ -85,6 +98,8 @@ func SearchFiles(ctx context.Context, dir, over string) (Found, error) {
 		return bad("not a regular file (%s)", info.Mode().Type())
 	case err == nil:
 		return Found{Files: []FoundFile{{name, info.Size(), info.ModTime().UnixNano()}}}, nil
+	case keepsDeadLinks && describeDeadLink(name) != "":
+		return Found{Files: []FoundFile{{name, 0, DeadLinkTime}}}, nil
 	}
 	patterns, braceErr := ExpandBraces(over)
 	switch {
@@ -97,12 +112,12 @@ func SearchFiles(ctx context.Context, dir, over string) (Found, error) {
 		return Found{}, &Error{Path: "map.over", Value: over, Msg: "cannot be read", Err: err, Offset: -1}
 	}
 	if len(patterns) > 1 {
-		w := globWalk{ctx: ctx}
+		w := globWalk{ctx: ctx, keepsDeadLinks: keepsDeadLinks}
 		if err := w.find(dir, over, []string{over}); err == nil && len(w.files) > 0 {
 			return Found{w.files, true, w.deadLinks}, nil
 		}
 	}
-	w := globWalk{ctx: ctx}
+	w := globWalk{ctx: ctx, keepsDeadLinks: keepsDeadLinks}
 	if err := w.find(dir, over, patterns); err != nil {
 		return Found{IsPattern: true}, err
 	}
@@ -151,6 +166,8 @@ type globWalk struct {
 	// behindLink is set while those are followed.
 	behindLink bool
 	deadLinks  []string // see Found
+	// keepsDeadLinks makes files of the dead links that match.
+	keepsDeadLinks bool
 }
 
 // globDir is a directory to visit, with the positions of the patterns that its entries are matched against.
@@ -323,10 +340,13 @@ func (w *globWalk) visitEntry(parent globDir, e fs.DirEntry) error {
 		w.deadLinks = append(w.deadLinks, full)
 		return nil
 	}
+	if isDeadFile := err != nil && isLink && accept; isDeadFile && w.keepsDeadLinks {
+		return w.addFile(FoundFile{full, 0, DeadLinkTime})
+	}
 	if err != nil {
 		// Leaving a dangling link out would lose data silently.
 		if text := describeDeadLink(full); text != "" {
-			return errors.New(text + "; remove it, or restore its target")
+			return errors.New(text + "; remove it, or restore its target. A record that is such a link fails alone with `onError: skip`, in Python errors=\"skip\"")
 		}
 		return err
 	}
@@ -342,9 +362,14 @@ func (w *globWalk) visitEntry(parent globDir, e fs.DirEntry) error {
 		return w.visitDir(globDir{full, realPath, below})
 	case !accept || !info.Mode().IsRegular():
 		return nil
-	case len(w.files) == maxFiles:
+	}
+	return w.addFile(FoundFile{full, info.Size(), info.ModTime().UnixNano()})
+}
+
+func (w *globWalk) addFile(f FoundFile) error {
+	if len(w.files) == maxFiles {
 		return fmt.Errorf("more than %d files", maxFiles)
 	}
-	w.files = append(w.files, FoundFile{full, info.Size(), info.ModTime().UnixNano()})
+	w.files = append(w.files, f)
 	return nil
 }

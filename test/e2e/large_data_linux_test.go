@@ -52,6 +52,22 @@ func TestModelIsSentOnce(t *testing.T) {
 	}
 }
 
+func TestDeadLinkFailsAloneOnAHost(t *testing.T) {
+	t.Parallel()
+	lab := hoststest.New(t)
+	lab.AddHost("gpu1")
+	u := newHostsUser(t, "ssh", lab.Env)
+	u.addr = ""
+	u.write("a.jpg", "cat\n")
+	u.write("c.jpg", "dog\n")
+	if err := os.Symlink("gone", filepath.Join(u.dir, "b.jpg")); err != nil {
+		t.Fatal(err)
+	}
+	job := u.write("job.yaml", "name: pets\nmap: {over: '*.jpg', onError: skip}\nrun: cat {path}")
+	u.wantOutput("dog", "run", job, "--logs", "--on", "ssh:gpu1"+u.workerFlags)
+	u.wantOutput("could not be read when the job was submitted", "results", "pets", "--failed")
+}
+
 func TestClusterSendsDataThroughItsStore(t *testing.T) {
 	t.Parallel()
 	lab := hoststest.New(t)

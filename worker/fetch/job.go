@@ -289,7 +289,7 @@ func (j *Job) finishRemoval(f *file) {
 // ObjectError returns the cause of err if that concerns one object only, so that other records can be done,
 // and else nil.
 func ObjectError(err error) error {
-	for _, cause := range [...]error{remote.ErrVanished, remote.ErrChanged, remote.ErrArchived, remote.ErrSize, remote.ErrRefused, remote.ErrServerFault, remote.ErrChecksum} {
+	for _, cause := range [...]error{remote.ErrVanished, remote.ErrChanged, remote.ErrArchived, remote.ErrSize, remote.ErrRefused, remote.ErrServerFault, remote.ErrChecksum, remote.ErrNotSent} {
 		if errors.Is(err, cause) {
 			return cause
 		}

@@ -194,6 +194,12 @@ func (x *Index) findFile(name string) (int, bool) {
 	return slices.BinarySearchFunc(x.files, []byte(name), func(f *file, name []byte) int { return bytes.Compare(f.Path, name) })
 }
 
+// HasFile reports whether the bundle has the file at an absolute path.
+func (x *Index) HasFile(path string) bool {
+	_, ok := x.findFile(x.PathIn(".", path))
+	return ok
+}
+
 // HasVersion reports whether the bundle has the file at an absolute path with that size and modification time.
 func (x *Index) HasVersion(path string, size, modifiedMS int64) bool {
 	n, ok := x.findFile(x.PathIn(".", path))

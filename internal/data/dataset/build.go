@@ -94,6 +94,9 @@ func Build(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions) (_ 
 	if err != nil {
 		return nil, err
 	}
+	if isTable && b.deadLink != "" {
+		return nil, overError(b.deadLink, "this link leads nowhere, so its rows are not known; remove it, or restore its target")
+	}
 	if b.blobs, err = newBlobFile(); err != nil {
 		return nil, err
 	}
@@ -148,6 +151,8 @@ type builder struct {
 	bytes int64 // of all files
 	// newest is their last modification time, in Unix nanoseconds.
 	newest int64
+	// deadLink is the name of a file that isDeadLink; empty: there is none.
+	deadLink string
 	// mapFormat and isFolder are as in listing.
 	mapFormat volleyv1.MapFormat
 	isFolder  bool
@@ -222,6 +227,9 @@ func (b *builder) list() (pattern bool, err error) {
 	for _, f := range found.files {
 		b.found.add(f)
 		b.bytes, b.newest = b.bytes+f.size, max(b.newest, f.modTime)
+		if f.isDeadLink() {
+			b.deadLink = f.name
+		}
 	}
 	for _, link := range found.deadLinks[:min(len(found.deadLinks), maxWarnings)] {
 		b.warnings = append(b.warnings, table.Warning{Error: table.Error{

@@ -25,6 +25,7 @@ func AdoptEqualCopy(ctx context.Context, spec *volleyv1.JobSpec, s *Set) {
 		return
 	}
 	m := &volleyv1.Map{Over: spec.GetSpace().GetMap().GetOver(), Format: volleyv1.MapFormat_MAP_FORMAT_FILES, IndexColumn: s.indexColumn}
+	m.OnError = spec.GetSpace().GetMap().GetOnError()
 	built, err := Build(ctx, spec.GetSubmitDir(), m, BuildOptions{})
 	if err != nil {
 		return // each task says what is wrong with its file

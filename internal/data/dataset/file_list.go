@@ -2,7 +2,11 @@
 
 package dataset
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/volley-batch/volley/sharding"
+)
 
 // listRestart is the number of entries after which one is encoded whole again.
 const listRestart = 16
@@ -15,6 +19,9 @@ type listedFile struct {
 	modTime int64 // Unix nanoseconds
 	etag    string
 }
+
+// isDeadLink reports whether this is a link that could not be followed. It is a record, which fails when it is read.
+func (f listedFile) isDeadLink() bool { return f.size == 0 && f.modTime == sharding.DeadLinkTime }
 
 // fileList holds files in their encoded form, about 20 bytes each, since there may be millions. An entry
 // is: the length of the prefix that its name shares with the one before, the rest of the name, the size,

@@ -41,11 +41,11 @@ type listing struct {
 // FindFiles returns the paths of the local files that a map names now. For S3 it only says whether the objects can be listed.
 // format is as in the job file.
 func FindFiles(ctx context.Context, dir string, m *volleyv1.Map, format volleyv1.MapFormat) (paths []string, err error) {
-	found, err := listFiles(ctx, dir, &volleyv1.Map{Over: m.GetOver(), OverList: m.GetOverList(), Typed: m.GetTyped(), Format: format})
+	found, err := listFiles(ctx, dir, &volleyv1.Map{Over: m.GetOver(), OverList: m.GetOverList(), Typed: m.GetTyped(), OnError: m.GetOnError(), Format: format})
 	if err != nil || found.bucketURL != "" {
 		return nil, err
 	}
-	for _, f := range found.files {
+	for _, f := range slices.DeleteFunc(found.files, listedFile.isDeadLink) {
 		paths = append(paths, location{dir: dir}.path(f))
 	}
 	return paths, nil
@@ -117,7 +117,7 @@ func listNames(ctx context.Context, dir string, m *volleyv1.Map, names []string)
 
 // listName finds the files of one path, glob, folder or URL. Braces are a range only if nothing has them in its name.
 func listName(ctx context.Context, dir string, m *volleyv1.Map, over string, isOneOfMany bool) (listing, error) {
-	found, err := search(ctx, dir, dir, over)
+	found, err := search(ctx, dir, m, dir, over)
 	switch {
 	case found.isFolder:
 		return listFolder(ctx, dir, m, over, err)
@@ -150,7 +150,7 @@ func listFolder(ctx context.Context, dir string, m *volleyv1.Map, over string, r
 	if remote.IsURL(over) {
 		pattern = escapeGlob.Replace(strings.TrimSuffix(over, "/")) + "/**"
 	}
-	found, err := search(ctx, dir, filepath.Clean(root), pattern)
+	found, err := search(ctx, dir, m, filepath.Clean(root), pattern)
 	if e, ok := errors.AsType[*sharding.Error](err); ok && e.NoRecords {
 		return found, noRecordsError(over, "no records: the folder has no files")
 	}
@@ -213,8 +213,8 @@ func withoutMarkers(files []listedFile, format volleyv1.MapFormat, dir, over str
 }
 
 // search is matchAll without litter, unless the pattern asks for that.
-func search(ctx context.Context, dir, root, over string) (listing, error) {
-	found, err := matchAll(ctx, dir, root, over)
+func search(ctx context.Context, dir string, m *volleyv1.Map, root, over string) (listing, error) {
+	found, err := matchAll(ctx, dir, m, root, over)
 	patterns, _ := sharding.ExpandBraces(over) // braces that it refuses are text
 	if err != nil || slices.ContainsFunc(append(patterns, over, root), litter.IsIn) {
 		return found, err
@@ -231,9 +231,13 @@ func search(ctx context.Context, dir, root, over string) (listing, error) {
 }
 
 // matchAll returns all that a name or pattern matches below root, with names relative to dir. A folder is an error, and sets isFolder.
-func matchAll(ctx context.Context, dir, root, over string) (listing, error) {
+func matchAll(ctx context.Context, dir string, m *volleyv1.Map, root, over string) (listing, error) {
 	if !remote.IsURL(over) {
-		found, err := sharding.SearchFiles(ctx, root, over)
+		searchFiles := sharding.SearchFiles
+		if m.GetOnError() == volleyv1.OnError_ON_ERROR_SKIP {
+			searchFiles = sharding.SearchFilesAndDeadLinks
+		}
+		found, err := searchFiles(ctx, root, over)
 		if err != nil {
 			info, statErr := os.Stat(location{dir: root}.path(listedFile{name: over}))
 			return listing{isFolder: over != "" && statErr == nil && info.IsDir()}, err

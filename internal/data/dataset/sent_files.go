@@ -8,11 +8,15 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/volley-batch/volley/internal/data/bundle"
+	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -58,23 +62,43 @@ func (s *Set) IsSnapshot() bool {
 	return !s.isFiles() && bytes <= maxSnapshotBytes
 }
 
-// CutBundle returns the bundle of a set that is read in place, with Built.Sidecars.
+// CutBundle returns the bundle of a set that is read in place, with Built.Sidecars. It lacks the records that are dead
+// links or may not be read, unless it is a whole folder or all records are such.
 func (s *Set) CutBundle(ctx context.Context, sidecars []string, o bundle.Options) (*bundle.Index, error) {
-	paths := slices.Clone(sidecars)
-	for i := range s.index.files.n {
-		paths = append(paths, filepath.Clean(s.at.path(s.index.files.at(i))))
-	}
 	o.WholeFolder = len(sidecars) > 0
 	if s.IsSnapshot() {
 		o.PieceBytes = tablePieceBytes
 	}
+	files := make([]listedFile, s.index.files.n)
+	for i := range files {
+		files[i] = s.index.files.at(i)
+	}
+	x, err := s.cutFiles(ctx, files, sidecars, o)
+	if mayLackSome := s.isFiles() && !o.WholeFolder; !mayLackSome || !errors.Is(err, fs.ErrPermission) {
+		return x, err
+	}
+	files = slices.DeleteFunc(files, func(f listedFile) bool { return unix.Access(s.at.path(f), unix.R_OK) != nil })
+	if len(files) == 0 {
+		return nil, err
+	}
+	return s.cutFiles(ctx, files, sidecars, o)
+}
+
+func (s *Set) cutFiles(ctx context.Context, files []listedFile, sidecars []string, o bundle.Options) (*bundle.Index, error) {
+	paths := slices.Clone(sidecars)
+	for _, f := range files {
+		paths = append(paths, filepath.Clean(s.at.path(f)))
+	}
 	x, err := bundle.Cut(ctx, bundle.CommonFolder(paths), paths, o)
-	for i := 0; err == nil && i < s.index.files.n; i++ {
-		if f := s.index.files.at(i); !x.HasVersion(s.at.path(f), f.size, time.Unix(0, f.modTime).UnixMilli()) {
-			err = fmt.Errorf("%s changed while it was read", f.name)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range files {
+		if !f.isDeadLink() && !x.HasVersion(s.at.path(f), f.size, time.Unix(0, f.modTime).UnixMilli()) {
+			return nil, fmt.Errorf("%s changed while it was read", f.name)
 		}
 	}
-	return x, err
+	return x, nil
 }
 
 // OnThisNode returns the set as a worker reads it: in place if this machine has the files, else from what was sent.
@@ -133,7 +157,11 @@ func (s *Set) UsesCopies() bool { return s.copied != nil || s.sent != nil && s.i
 // WriteCopy writes the content of a record of a set that UsesCopies.
 func (s *Set) WriteCopy(ctx context.Context, record uint64, w io.Writer) error {
 	if s.sent != nil {
-		content, err := s.sent.Open(ctx, s.at.path(s.index.files.at(int(record))))
+		path := s.at.path(s.index.files.at(int(record)))
+		if !s.sent.HasFile(path) {
+			return remote.ErrNotSent
+		}
+		content, err := s.sent.Open(ctx, path)
 		if err == nil {
 			_, err = io.Copy(w, content)
 		}

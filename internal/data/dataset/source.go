@@ -56,6 +56,9 @@ func (l location) object(f listedFile) remote.Object {
 
 // check returns an error if a local file is gone or has changed.
 func (l location) check(f listedFile) error {
+	if f.isDeadLink() {
+		return nil
+	}
 	info, err := os.Stat(l.path(f))
 	if err == nil {
 		return sharding.CheckUnchanged(info, f.name, f.size, f.modTime)

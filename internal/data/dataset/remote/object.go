@@ -21,6 +21,8 @@ var (
 	ErrSize     = errors.New("the object has not the size that the server has listed; the server may be decompressing it")
 	ErrRefused  = errors.New("the server refuses this object and gives others: check its permissions and its encryption key")
 
+	ErrNotSent = errors.New("the file could not be read when the job was submitted")
+
 	ErrServerFault = errors.New("the server fails with an internal error for this object, and gives others")
 	ErrChecksum    = errors.New("the content of the object has not the checksum that the server has sent")
 )
