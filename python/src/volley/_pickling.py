@@ -24,6 +24,7 @@ import cloudpickle
 
 from ._errors import VolleyError
 from ._moved_names import CURRENT_MODULES
+from ._nested_submodules import add_nested_submodules
 from ._project_paths import PathId, from_path_id, to_path_id
 from ._stable_pickles import reduce_stably
 
@@ -100,7 +101,10 @@ class Pickler(cloudpickle.Pickler):  # type: ignore[misc]
         if isinstance(value, type):
             _sent_classes.add(value)
         stable = reduce_stably(value)
-        return super().reducer_override(value) if stable is NotImplemented else stable
+        reduced = super().reducer_override(value) if stable is NotImplemented else stable
+        if isinstance(value, FunctionType) and reduced is not NotImplemented:
+            add_nested_submodules(value, reduced[2][1])
+        return reduced
 
 
 class Uses(Pickler):
