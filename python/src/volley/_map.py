@@ -12,6 +12,7 @@ from typing import Any, Literal
 
 from ._errors import VolleyError
 from ._failure import Failure
+from ._foreign_arguments import refuse_foreign_arguments
 from ._item_table import ItemTable
 from ._job import Job
 from ._map_mistakes import list_mistakes, refuse_table
@@ -60,6 +61,7 @@ def map(
     if batch is not None and (not isinstance(batch, int) or batch < 1):
         raise ValueError(f"batch is {batch!r}: want a whole number from 1")
     refuse_table(items)
+    refuse_foreign_arguments(needs, "map")
     for mistake in list_mistakes(fn, items, batch):
         warnings.warn(mistake, stacklevel=2)
     shipment = Shipment(fn)

@@ -27,6 +27,7 @@ import cloudpickle
 
 from ._errors import VolleyError
 from ._follower import EventHandler
+from ._foreign_arguments import refuse_foreign_arguments
 from ._job import Job, preview, start
 from ._pickling import dumps, dumps_for_node
 from ._plan import Plan
@@ -72,6 +73,7 @@ def to_job_keys(name: str, needs: dict[str, Any]) -> dict[str, Any]:
         raise TypeError(f"{key}= is not for a function: use volley.run")
     for key in keys.keys() & {"max_workers", "workers", "n_jobs", "processes"}:
         raise TypeError(f"{key}= is not an option here: concurrency= limits the processes of a map or sweep")
+    refuse_foreign_arguments(keys)
     resources = {key: keys.pop(key) for key in ("cpu", "memory", "gpu") if key in keys}
     if resources:
         keys["resources"] = {**keys.get("resources", {}), **resources}
