@@ -6,9 +6,9 @@ import volley
 from PIL import Image, ImageOps
 
 
-def decode(batch: dict) -> np.ndarray:
-    photos = [ImageOps.fit(Image.open(io.BytesIO(jpg)).convert("RGB"), (224, 224)) for jpg in batch["jpg"]]
-    return (np.array(photos, "f4") / 255 - np.array([0.485, 0.456, 0.406], "f4")) / np.array([0.229, 0.224, 0.225], "f4")
+def decode(record: dict) -> np.ndarray:
+    photo = ImageOps.fit(Image.open(io.BytesIO(record["jpg"])).convert("RGB"), (224, 224))
+    return (np.array(photo, "f4") / 255 - np.array([0.485, 0.456, 0.406], "f4")) / np.array([0.229, 0.224, 0.225], "f4")
 
 
 class Labeller:
@@ -23,4 +23,4 @@ class Labeller:
 
 
 if __name__ == "__main__":
-    volley.map_batches(Labeller, "s3://photos/*.tar", batch=16, prepare=decode, to="s3://labels/v1", errors="skip", passEnv=["HF_*"])
+    volley.map_batches(Labeller, "s3://photos/*.tar", batch=16, prepare_each=decode, to="s3://labels/v1", errors="skip", passEnv=["HF_*"])

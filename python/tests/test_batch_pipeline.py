@@ -2,18 +2,21 @@
 """A process of map_batches or items, with a fake worker."""
 
 import asyncio
+import itertools
 import os
+import random
 import subprocess
 import sys
 import threading
 from pathlib import Path
+from types import SimpleNamespace
 
 import numpy as np
 import pyarrow as pa
 import pytest
 from fake_worker import FakeWorker
 
-from volley._batches import part_file, part_writer, prefetcher
+from volley._batches import part_file, part_writer, prefetcher, stage_clock
 from volley._batches.function import BatchOptions
 from volley._batches.pipeline import BatchPipeline
 from volley._exit import UnusableResult
@@ -32,8 +35,8 @@ def worker(monkeypatch):
         yield fake
 
 
-def run(function, prepare=None, batch=8, **options):
-    BatchPipeline(function, prepare, BatchOptions(batch, **options), {}).run()
+def run(function, prepare=None, batch=8, prepare_each=None, **options):
+    BatchPipeline(function, prepare, BatchOptions(batch, **options), {}, prepare_each).run()
 
 
 @pytest.mark.parametrize("is_async", [False, True])
@@ -55,6 +58,94 @@ def test_bad_records_fail_alone(worker, is_async):
     run(ask if is_async else model, prepare)
     assert worker.read_rows() == [{"n": n, "out": n + 100} for n in range(32) if n not in (3, 5, 20)]
     assert {n: error.partition(":")[0] for n, error in worker.errors.items()} == {3: "OSError", 5: "ValueError", 20: "KeyError"}
+
+
+class CountingModel:
+    """Notes the size of each batch, and how many records are decoded. `bad` are those that cannot be."""
+
+    def __init__(self, bad=()):
+        self.bad = set(bad)
+        self.sizes = []
+        self.decoded = []
+
+    def decode_one(self, record):
+        self.decoded.append(record["n"])
+        if record["n"] in self.bad:
+            raise OSError("cut off")
+        return record["n"] * 2
+
+    async def download_one(self, record):
+        return self.decode_one(record)
+
+    def decode_batch(self, batch):
+        return np.array([self.decode_one({"n": n}) for n in batch["n"]])
+
+    def label(self, numbers):
+        self.sizes.append(len(numbers))
+        return {"out": numbers + 1}
+
+    async def ask(self, numbers):
+        return self.label(numbers)
+
+
+@pytest.mark.parametrize("share", [0.001, 0.01, 0.1])
+@pytest.mark.parametrize(
+    ("function", "argument", "decode", "threads", "most_decodes"),
+    [
+        ("label", "prepare", "decode_batch", None, 3),
+        ("ask", "prepare", "decode_batch", 1, 3),
+        ("label", "prepare_each", "decode_one", 4, 1),
+        ("ask", "prepare_each", "download_one", None, 1),
+    ],
+)
+def test_survivors_reach_the_model_as_one_batch(worker, share, function, argument, decode, threads, most_decodes):
+    worker.total = 1024
+    model = CountingModel(random.Random(1).sample(range(1024), round(1024 * share)))
+    run(getattr(model, function), batch=256, threads=threads, **{argument: getattr(model, decode)})
+    assert worker.read_rows() == [{"n": n, "out": 2 * n + 1} for n in range(1024) if n not in model.bad]
+    assert worker.errors.keys() == model.bad and all("cut off" in error for error in worker.errors.values())
+    assert len(model.sizes) == 4 and len(model.decoded) <= most_decodes * 1024
+
+
+@pytest.mark.parametrize(("argument", "decode"), [("prepare", "decode_batch"), ("prepare_each", "decode_one")])
+def test_batch_without_survivors_is_not_given_to_the_model(worker, argument, decode):
+    model = CountingModel(range(8, 16))
+    run(model.label, **{argument: getattr(model, decode)})
+    assert len(worker.read_rows()) == 24 and model.sizes == [8, 8, 8]
+
+
+@pytest.mark.parametrize(("bad", "sizes"), [((), [16, 16]), ([3], [15, 16])])
+def test_batch_that_is_too_large_to_prepare_is_halved(worker, bad, sizes):
+    model = CountingModel(bad)
+
+    def decode(batch):
+        if len(batch["n"]) > 20:
+            raise MemoryError
+        return model.decode_batch(batch)
+
+    run(model.label, decode, batch=32)
+    assert len(worker.read_rows()) == 32 - len(bad) and model.sizes == sizes
+
+
+def test_record_that_fits_no_other_leaves_most_of_its_batch_together(worker):
+    worker.total = 256
+    model = CountingModel()
+    run(model.label, lambda batch: np.stack([np.ones(2 if n == 70 else 3) for n in batch["n"]])[:, 0], batch=256)
+    assert len(worker.read_rows()) == 256 and sorted(model.sizes) == [1, 1, 2, 4, 8, 240]
+
+
+def test_record_on_which_the_model_raises_fails_alone_after_prepare_each(worker):
+    run(lambda numbers: {"out": [10 // (int(n) - 10) for n in numbers]}, prepare_each=CountingModel([4]).decode_one)
+    assert len(worker.read_rows()) == 30
+    assert {n: error.partition(":")[0] for n, error in worker.errors.items()} == {4: "OSError", 5: "ZeroDivisionError"}
+
+
+def test_repeated_preparing_is_in_no_stage(monkeypatch):
+    monkeypatch.setattr(stage_clock, "time", SimpleNamespace(monotonic=itertools.count().__next__))
+    clock = stage_clock.StageClock("reading")
+    with clock.measure("preparing"), clock.measure("failures"):
+        pass
+    assert clock.take_times() == {"reading": 2, "preparing": 2, "model": 0, "writing": 0}
 
 
 def test_wrong_length_is_not_halved(worker):

@@ -9,6 +9,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import numpy as np
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
@@ -54,6 +55,59 @@ def test_wrong_length_ends_the_job():
 def test_wrong_argument(wrong):
     with pytest.raises((TypeError, ValueError), match=next(iter(wrong))):
         volley.map_batches(len, "in.csv", to="out", **wrong)
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("wrong", [{"prepare_each": "x"}, {"prepare": len}, {"format": "pandas"}])
+def test_wrong_argument_beside_prepare_each(wrong):
+    with pytest.raises(TypeError, match="prepare_each"):
+        volley.map_batches(len, "in.csv", to="out", **{"prepare_each": len, **wrong})
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize(
+    ("call", "given", "advice"),
+    [
+        (functools.partial(volley.map_batches, len, "in.csv", to="out"), {"batch_size": 8, "num_gpus": 1}, "use batch=\n.*use gpu="),
+        (functools.partial(volley.map_batches, len, "in.csv", to="out"), {"fn_constructor_kwargs": {"a": 1}}, "use init="),
+        (functools.partial(volley.map, abs, [1]), {"batch_size": 8}, "use volley.map_batches"),
+        (functools.partial(volley.sweep, lambda x: x, {"x": [1]}), {"num_cpus": 2}, "use cpu="),
+    ],
+)
+def test_argument_of_another_library_is_answered_with_ours(call, given, advice):
+    with pytest.raises(volley.VolleyError, match=advice):
+        call(**given)
+
+
+def test_bad_photos_and_a_dead_link_leave_one_batch():
+    class Decoder:
+        def __call__(self, record):
+            return {"pixels": np.full(2, int(record["bytes"])), "name": record["stem"]}
+
+    def label(photos):
+        return {"sum": photos["pixels"].sum(1), "name": photos["name"], "together": [len(photos["name"])] * len(photos["name"])}
+
+    os.mkdir("photos")
+    for name, content in {"a": "1", "b": "cut off", "d": "4"}.items():
+        Path(f"photos/{name}.jpg").write_text(content)
+    os.symlink("gone", "photos/c.jpg")
+    with pytest.warns(UserWarning, match=r"(?s)2 of 4 records.*b.jpg.*ValueError.*c.jpg.*No such file"):
+        volley.map_batches(label, "photos/*.jpg", prepare_each=Decoder, keep=[], to="out", errors="skip", concurrency=1)
+    assert pq.read_table("out").to_pydict() == {"sum": [2, 8], "name": ["a", "d"], "together": [2, 2]}
+
+
+def test_one_bad_record_in_a_hundred_leaves_full_batches():
+    def decode(batch):
+        assert not any(batch["id"] % 100 == 37)
+        return batch["id"]
+
+    def label(numbers):
+        return {"share": [1 / len(numbers)] * len(numbers)}
+
+    with pytest.warns(UserWarning, match="prepare_each= takes one record"):
+        volley.map_batches(label, pa.table({"id": range(2048)}), prepare=decode, to="out", errors="skip", concurrency=1)
+    shares = pq.read_table("out")["share"].to_pylist()
+    assert len(shares) == 2027 and round(sum(shares)) == 8
 
 
 def run_items(program, **keys):

@@ -40,7 +40,7 @@ def loop_over_photos():
     model, keys, pixels, frames = Labeller(), [], [], []
 
     def label_batch():
-        frames.append(pd.DataFrame({"__key__": keys} | {name: column.numpy() for name, column in model(np.concatenate(pixels)).items()}))
+        frames.append(pd.DataFrame({"__key__": keys} | {name: column.numpy() for name, column in model(np.stack(pixels)).items()}))
         del keys[:], pixels[:]
 
     for shard in s3.get_file_info(pyarrow.fs.FileSelector("photos")):
@@ -49,7 +49,7 @@ def loop_over_photos():
                 if len(keys) == 16:
                     label_batch()
                 try:
-                    pixels.append(decode({"jpg": [tar.extractfile(member).read()]}))
+                    pixels.append(decode({"jpg": tar.extractfile(member).read()}))
                 except OSError:
                     continue
                 keys.append(member.name.removesuffix(".jpg"))

@@ -27,7 +27,7 @@ def unwrap_partial(function: Any) -> Any:
 
 
 class BatchLoader:
-    """Returns the function and `prepare`. Of a class, or a partial of a class, it makes an instance."""
+    """Returns the function, `prepare`, and any `prepare_each`. Of a class, or a partial of a class, it makes an instance."""
 
     def __init__(self, name: str, *functions: Any) -> None:
         self.__name__, self._functions = name, functions

@@ -16,6 +16,7 @@ from typing import Any, Literal
 
 from .._connection import StrPath, call
 from .._failure import Failure
+from .._foreign_arguments import refuse_foreign_arguments
 from .._job import Job, JobFailed
 from .._map import _to_limits
 from .._pickling import Classes
@@ -32,6 +33,8 @@ from .source import to_map_keys
 _NAMED_RECORDS, _NAMED_FIELDS, _MAX_FIELD_LENGTH = 5, 3, 120
 # A function counts as broken if no record is done this long after so many have failed. The first parts close much sooner.
 _BROKEN_SECONDS, _BROKEN_RECORDS = 15, 1000
+# The share of batches with a bad record from which their repeated preparing is worth advice.
+_REPEATED_SHARE = 0.25
 
 
 @returns_plan_for_dry_run
@@ -42,6 +45,7 @@ def map_batches(
     to: StrPath,
     batch: int = 256,
     prepare: Callable[..., Any] | None = None,
+    prepare_each: Callable[[dict[str, Any]], Any] | None = None,
     format: Literal["numpy", "arrow", "pandas"] = "numpy",
     columns: Sequence[str] | None = None,
     keep: Sequence[str] | None = None,
@@ -63,20 +67,24 @@ def map_batches(
     it, in up to `threads` threads. An async function has `in_flight` batches at once. `explode` names returned columns
     that have a list for each record, whose entries become rows. If records have failed, JobFailed is raised once the others
     are done; errors="skip" only warns. `timeout` is for one batch. `dry_run`, `keep_done`, `accept` and `needs` are those of `sweep`.
+
+    `prepare_each` is a `prepare` for one record, which it gets as a dict. `fn` gets its results stacked.
     """
     limits = tuple(_to_limits(needs.pop("limits", None) or []))
     exploded = explode if isinstance(explode, bool) else _to_names("explode", explode) or False
     options = BatchOptions(batch, format, _to_names("columns", columns), _to_names("keep", keep), exploded, threads, in_flight, limits)
     _check_options(options, errors)
+    _check_prepare_each(prepare_each, prepare, format)
+    refuse_foreign_arguments(needs, "map_batches")
     if "results" in needs:
         raise TypeError("results= is not an option here: to= names the table")
     if not needs.get("image") and not needs.get("python"):
         require_libraries("map_batches")
     table = _locate_table(to)
-    loader = _to_loader(fn, prepare, init)
+    loader = _to_loader(fn, prepare, init, prepare_each)
     shipment = Shipment(loader)
     shipment.flags += to_reuse_flags(keep_done, accept, needs)
-    shipment.code_arguments = dict(zip(("fn", "prepare"), loader._functions, strict=False))
+    shipment.code_arguments = dict(zip(("fn", "prepare", "prepare_each"), loader._functions, strict=False))
     shipment.options = _list_row_options(needs.get("reuse"), options)
     shipment.survey.modules.update(LIBRARIES, ["pandas"] if format == "pandas" else [])
     with scratch_folder() as folder:
@@ -93,7 +101,7 @@ def map_batches(
             job._raise_own_failure()
         finally:
             job.interrupt()
-        _report_failures(job, shipment.survey.classes)  # the source may be in the folder
+        _report_failures(job, shipment.survey.classes, 0 if prepare is None else batch)  # the source may be in the folder
     return job
 
 
@@ -119,7 +127,18 @@ def _check_options(options: BatchOptions, errors: str) -> None:
             raise ValueError(f"{name} is {value!r}: want a whole number from 1")
 
 
-def _to_loader(function: Any, prepare: Any, init: object) -> BatchLoader:
+def _check_prepare_each(prepare_each: object, prepare: object, format: str) -> None:
+    if prepare_each is None:
+        return
+    if not callable(prepare_each):
+        raise TypeError(f"prepare_each is a {type(prepare_each).__name__}: want a function or a class")
+    if prepare is not None:
+        raise TypeError("give prepare= for a batch or prepare_each= for a record, but not both")
+    if format != "numpy":
+        raise TypeError(f"format is {format!r}, but prepare_each gets each record as a dict: leave format out")
+
+
+def _to_loader(function: Any, prepare: Any, init: object, prepare_each: Any = None) -> BatchLoader:
     """Return one callable with all the user's code, so that all of it is sent and counts for reuse."""
     for name, given in {"fn": function, "prepare": function if prepare is None else prepare}.items():
         if not callable(given):
@@ -133,7 +152,9 @@ def _to_loader(function: Any, prepare: Any, init: object) -> BatchLoader:
         if not isinstance(init, tuple | list | Mapping):
             raise TypeError(f"init is a {type(init).__name__}: want a tuple of arguments, or a dict of keyword arguments")
         function = functools.partial(function, **init) if isinstance(init, Mapping) else functools.partial(function, *init)
-    return BatchLoader(name, function, prepare)
+    if prepare_each is None:  # a further None would change the identity of existing maps
+        return BatchLoader(name, function, prepare)
+    return BatchLoader(name, function, prepare, prepare_each)
 
 
 def _locate_table(to: StrPath) -> str:
@@ -179,7 +200,7 @@ def _follow_job(job: Job, ends_if_broken: bool) -> None:
                 return
 
 
-def _report_failures(job: Job, classes: Classes) -> None:
+def _report_failures(job: Job, classes: Classes, prepared_at_once: int) -> None:
     """Raise if the job has failed, and warn of records that were skipped."""
     progress = job.progress
     listed = call("results", job.id, "--failed", f"--limit={_NAMED_RECORDS}", "--output=jsonl", cwd=job._cwd) if progress.failed else b""
@@ -190,6 +211,8 @@ def _report_failures(job: Job, classes: Classes) -> None:
     lines = [f"{progress.failed:,} of {progress.total:,} records of job {job.id} ({job.name}) have failed, and {progress.done:,} are done"]
     lines += [f"  {_name_record(record)}: {Failure.parse(record['error']).summary}" for record in records]
     lines.append(f"`volley results {job.id} --failed` lists them, and the next run tries them again")
+    if progress.done and progress.failed * prepared_at_once > progress.total * _REPEATED_SHARE:
+        lines.append("a bad record makes prepare= repeat its work for the whole batch; prepare_each= takes one record, and saves that")
     if progress.state == "SUCCEEDED":
         warnings.warn("\n".join(lines), stacklevel=3)
         return

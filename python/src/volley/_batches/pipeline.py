@@ -17,9 +17,10 @@ from .._task import Channel, to_json
 from .._worker import _await_result, _log_failure, is_async
 from .function import BatchOptions
 from .part_writer import PartWriter
-from .prefetcher import Prefetcher, Prepared
+from .prefetcher import Prefetcher
+from .preparer import Prepared, Preparer
 from .reader import BatchReader
-from .rows import Records, to_batch, to_rows
+from .rows import Records, to_rows
 from .stage_clock import StageClock
 
 # By default an async function has at least so many batches and records in flight.
@@ -27,13 +28,17 @@ _BATCHES_IN_FLIGHT, _RECORDS_IN_FLIGHT = 4, 16
 
 
 class BatchPipeline:
-    """A batch on which `prepare` or the function raises is halved, until the record that causes it is alone."""
+    """A batch on which the function raises is halved, until the record that causes it is alone."""
 
-    def __init__(self, function: Any, prepare: Any, options: BatchOptions, classes: Classes) -> None:
-        self._function, self._prepare, self._options, self._classes = function, prepare, options, classes
+    def __init__(self, function: Any, prepare: Any, options: BatchOptions, classes: Classes, prepare_each: Any = None) -> None:
+        self._function = function
+        self._options = options
+        self._classes = classes
         self._channel, self._reader, self._clock = Channel(), BatchReader(), StageClock("reading")
         self._writer = PartWriter(self._clock.take_times)
-        self._prefetcher = Prefetcher(self._fetch_records, self._prepare_records, 0 if prepare is None else options.threads, self._clock)
+        preparer = Preparer(prepare, prepare_each, options, self._clock, self._note_failure)
+        threads = 0 if prepare is None and prepare_each is None else options.threads
+        self._prefetcher = Prefetcher(self._fetch_records, preparer.prepare_batch, threads, self._clock)
 
     def run(self) -> None:
         if is_async(self._function):
@@ -64,15 +69,6 @@ class BatchPipeline:
         for name in [*(self._options.columns or ()), *(self._options.keep or ())]:
             if name not in present:
                 raise UnusableResult(f"the source has no column {name!r}, only {present}")
-
-    def _prepare_records(self, records: Records) -> list[Prepared]:
-        columns = self._options.columns
-        try:
-            batch = to_batch(records.table if columns is None else records.table.select(columns), self._options.format)
-            return [Prepared(records, batch if self._prepare is None else _await_result(self._prepare(batch)))]
-        except Exception as error:
-            self._note_failure(records, error)
-        return [piece for half in records.halve() for piece in self._prepare_records(half)] if len(records.ids) > 1 else []
 
     def _compute_pieces(self, pieces: list[Prepared]) -> None:
         while pieces:
@@ -141,4 +137,4 @@ class BatchPipeline:
         if len(records.ids) == 1:
             self._writer.fail({records.ids[0]: _log_failure(error, self._classes)})
         else:
-            print(f"a batch of {len(records.ids)} records is halved after {Failure.capture(error).summary}", file=sys.stderr)
+            print(f"a batch of {len(records.ids)} records is split after {Failure.capture(error).summary}", file=sys.stderr)

@@ -9,8 +9,9 @@ import threading
 import time
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, NamedTuple
+from typing import Any
 
+from .preparer import Prepared
 from .rows import Records
 from .stage_clock import StageClock
 
@@ -20,13 +21,6 @@ _MIN_AHEAD, _FIRST_AHEAD = 2, 4
 _RESERVE_SECONDS = 0.1
 # With each batch, the longest time and the largest size so far count this much less.
 _DECAY = 0.98
-
-
-class Prepared(NamedTuple):
-    """Records, and what the function gets for them."""
-
-    records: Records
-    argument: Any
 
 
 class Prefetcher:
@@ -56,7 +50,7 @@ class Prefetcher:
         threading.Thread(target=self._forward_error, args=(self._fetch_batches,), name="volley", daemon=True).start()
 
     def take_batch(self) -> list[Prepared] | None:
-        """Return the next batch, in pieces if some of its records have failed, or None at the end.
+        """Return the next batch, in pieces if it cannot be prepared as one, or None at the end.
 
         No batch overtakes another, since the worker's timeout runs for the oldest.
         """
@@ -77,7 +71,7 @@ class Prefetcher:
 
     def prepare_halves(self, records: Records) -> list[Prepared]:
         """Prepare a batch again, in halves. The pool does it, so that one thread stays one thread."""
-        with self._clock.measure("preparing"):
+        with self._clock.measure("failures"):
             halves = self._pool.map(self._prepare, records.halve()) if self._pool else map(self._prepare, records.halve())
             return [piece for pieces in halves for piece in pieces]
 

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import collections
+import itertools
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
@@ -25,8 +26,12 @@ class Records(NamedTuple):
     table: pa.Table
 
     def halve(self) -> list[Records]:
-        middle = len(self.ids) // 2
-        return [Records(self.ids[:middle], self.table[:middle]), Records(self.ids[middle:], self.table[middle:])]
+        return self.split(2)
+
+    def split(self, count: int) -> list[Records]:
+        """Return so many groups, whose sizes differ by at most one."""
+        bounds = [len(self.ids) * n // count for n in range(count + 1)]
+        return [Records(self.ids[start:end], self.table[start:end]) for start, end in itertools.pairwise(bounds)]
 
     def take(self, positions: list[int]) -> Records:
         if len(positions) == len(self.ids):

@@ -21,9 +21,9 @@ def serve_batches(load: BatchLoader, classes: Classes, *, options: BatchOptions)
 
         if options.format == "pandas":  # a loaded model should not wait for that
             importlib.import_module("pandas")
-        function, prepare = load()
+        function, prepare, *prepare_each = load()
     try:
-        BatchPipeline(function, prepare, options, classes).run()
+        BatchPipeline(function, prepare, options, classes, *prepare_each).run()
     except UnusableResult as error:
         error.end_task()
     except BaseException as error:  # the interpreter would wait for threads that wait for the worker

@@ -8,7 +8,8 @@ import threading
 import time
 from collections.abc import Iterator
 
-_STAGES = ("model", "writing", "preparing", "reading")
+# "failures" is the work that bad records cause, such as preparing again. It is not reported: more threads are no remedy for it.
+_STAGES = ("model", "writing", "failures", "preparing", "reading")
 
 
 class StageClock:
@@ -38,6 +39,7 @@ class StageClock:
         with self._lock:
             self._count_elapsed()
             seconds, self._seconds = self._seconds, dict.fromkeys(_STAGES, 0.0)
+        del seconds["failures"]
         return seconds
 
     def _count_elapsed(self) -> None:
