@@ -55,7 +55,8 @@ func TestDeadLinkIsARecordOnlyIfErrorsAreSkipped(t *testing.T) {
 
 func TestDeadLinkIsNotSentAndTheOthersAre(t *testing.T) {
 	t.Parallel()
-	dir, m := writeWithDeadLinks(t), &volleyv1.Map{Over: "img/*.jpg", OnError: skipErrors}
+	dir := writeWithDeadLinks(t)
+	m := &volleyv1.Map{Over: "img/*.jpg", OnError: skipErrors}
 	built, err := Build(t.Context(), dir, m, BuildOptions{Send: true})
 	must(t, err)
 	t.Cleanup(func() { must(t, built.Close()) })
