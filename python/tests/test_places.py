@@ -67,11 +67,27 @@ def test_ssh(monkeypatch, capfd):
         lab.add_host("gpu1")
         monkeypatch.setenv("PATH", lab.env["PATH"])
         assert run_and_get_node("ssh:gpu1 --worker-arg=--notices=none").startswith("gpu1")
+        check_plan_before_probe(lab.hosts["gpu1"], capfd)
         Path("requirements.txt").write_text("# no packages")
         on = "ssh:gpu1 --worker-arg=--notices=none"
         (prefix,) = volley.map(lambda _: sys.prefix, [1], environment="requirements.txt", on=on)
         assert "/host-cache/envs/" in prefix
         check_paths_into_project(on, capfd)
+
+
+def check_plan_before_probe(host, capfd):
+    """The job waits for a node to look at its file, and the plan comes all the same."""
+    Path(host.path("/home/lab/words.txt")).write_text("word")
+
+    def read_letter(n):
+        return Path("/home/lab/words.txt").read_text()[n]
+
+    for _ in range(2):
+        letters = list(volley.map(read_letter, [0, 9], errors="return", on="ssh:gpu1 --worker-arg=--notices=none"))
+        assert letters[0] == "w"
+    printed = capfd.readouterr().err
+    assert "2 records: 1 done before, 1 failed" in printed
+    assert "a node checks for changes" in printed
 
 
 def check_paths_into_project(on, capfd):
