@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/refusal"
+	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/job/tags"
 	"github.com/volley-batch/volley/internal/text/render"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -370,7 +371,35 @@ func requestLimits(spec *volleyv1.JobSpec) []requestLimit {
 	for n, g := range spec.GetMultiNode().GetGroups() {
 		list = limitsOfEnv(list, sharding.GroupField(n), g.GetEnv())
 	}
+	if name := dataset.WebLimitOf(spec); name == dataset.DefaultWebLimit {
+		list = append(list, requestLimit{"map.files", name, true})
+	}
 	return list
+}
+
+// defaultWebRate is how many requests each site gets in a second under dataset.DefaultWebLimit, from all workers together.
+const defaultWebRate = 10
+
+// createDefaultWebLimit creates that limit if a job needs it. An operator may have done so, with another rate.
+func createDefaultWebLimit(ctx context.Context, eng Engine, spec *volleyv1.JobSpec) error {
+	if dataset.WebLimitOf(spec) != dataset.DefaultWebLimit {
+		return nil
+	}
+	exists := false
+	noteExistence := func(st *state.State) { exists = st.Limits().Get(dataset.DefaultWebLimit) != nil }
+	if err := eng.View(ctx, noteExistence); err != nil || exists {
+		return err
+	}
+	l, err := checkLimit(&volleyv1.Limit{Name: dataset.DefaultWebLimit, Keyed: true, Rates: []*volleyv1.Rate{{Amount: defaultWebRate, WindowMs: 1000}}})
+	if err != nil {
+		return err
+	}
+	ctx = engine.WithCallKey(ctx, "") // the receipt of the call is for its job
+	_, putErr := eng.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_LimitPut{LimitPut: &journalv1.LimitPut{Limit: l, Create: true}}})
+	if err := eng.View(ctx, noteExistence); err != nil || exists { // another submit may have been faster
+		return err
+	}
+	return putErr
 }
 
 func limitsOfEnv(list []requestLimit, field string, env []*volleyv1.EnvVar) []requestLimit {

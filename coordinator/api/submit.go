@@ -610,6 +610,9 @@ func (s *submitter) checkRequestLimits(ctx context.Context, spec *volleyv1.JobSp
 	if len(list) == 0 {
 		return nil
 	}
+	if err := createDefaultWebLimit(ctx, s.engine, spec); err != nil {
+		return request.ToStatus(err)
+	}
 	var refused error
 	err := s.engine.View(ctx, func(st *state.State) {
 		refused = nil

@@ -664,10 +664,11 @@ func (r *round) backlogTime() time.Duration {
 
 func (r *round) reportEvery() time.Duration { return ReportEvery(r.s.ReadyWorkers(), r.p.lag) }
 
-// fetchesObjects reports whether the job's records are objects in S3, which a task needs before it starts.
+// fetchesObjects reports whether the job's records are objects in S3 or name files, which a task may have to
+// fetch before it starts.
 func fetchesObjects(j *state.Job) bool {
 	m := j.Spec.GetSpace().GetMap()
-	return m.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_FILES && strings.HasPrefix(m.GetOver(), "s3://")
+	return len(m.GetFileColumns()) > 0 || (m.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_FILES && strings.HasPrefix(m.GetOver(), "s3://"))
 }
 
 // emitGrant emits a grant of the job's next tasks, at most give of them, to a lease that

@@ -68,6 +68,25 @@ func TestDeadLinkFailsAloneOnAHost(t *testing.T) {
 	u.wantOutput("could not be read when the job was submitted", "results", "pets", "--failed")
 }
 
+func TestHostGetsTheFilesOfItsRecords(t *testing.T) {
+	t.Parallel()
+	lab := hoststest.New(t)
+	host := lab.AddHost("gpu1")
+	u := newHostsUser(t, "ssh", lab.Env)
+	u.addr = ""
+	u.write("large.jpg", randomText(4<<20)+"cat")
+	u.write("small.jpg", "dog")
+	job := u.write("job.yaml", "map: {over: index.csv, files: image}\nrun: tail -c 3 {image}")
+	u.write("index.csv", "image\nlarge.jpg\n")
+	u.wantOutput("cat", "run", job, "--logs", "--on", "ssh:gpu1"+u.workerFlags)
+	u.write("index.csv", "image\nlarge.jpg\nsmall.jpg\n")
+	before := host.BytesReceived()
+	u.wantOutput("dog", "run", job, "--logs", "--on", "ssh:gpu1"+u.workerFlags)
+	if sent := host.BytesReceived() - before; sent > 1e6 {
+		t.Errorf("%d bytes were sent for one small photo", sent)
+	}
+}
+
 func TestClusterSendsDataThroughItsStore(t *testing.T) {
 	t.Parallel()
 	lab := hoststest.New(t)

@@ -71,7 +71,7 @@ type Job struct {
 func NewJob(m *volleyv1.WorkerJob) *Job {
 	j := &Job{
 		Number: m.GetJob(), ID: m.GetJobId(), Spec: m.GetSpec(), Size: m.GetSize(), user: m.User,
-		isArray: m.GetSpec().GetSpace() != nil, secretsKnown: make(chan struct{}), crawlLimit: crawlLimitOf(m.GetSpec()),
+		isArray: m.GetSpec().GetSpace() != nil, secretsKnown: make(chan struct{}), crawlLimit: variableOf(m.GetSpec(), crawlVariable),
 	}
 	if j.hasSecret(remote.CredentialsSecret) {
 		j.s3 = remote.NewClient(j.s3Credentials)

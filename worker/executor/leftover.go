@@ -48,12 +48,13 @@ func readLeftovers(ctx context.Context, path string, blobs dataset.Blobs, fetche
 			defer reader.Close() //nolint:errcheck // only read
 			reader.SkipFileChecks()
 			reader.SetAdded(task.Index, task.AddedRecord)
-			if set.IsRemote() {
+			if set.NeedsFetching() {
 				pathOf := fetched.EarlierPaths(task.Job)
-				reader.SetLocalPath(func(record uint64) string {
-					f, _ := set.File(record)
-					return pathOf(record, f.URL)
-				})
+				reader.SetLocalPath(func(number uint64) string { return pathOf(number, objectToFetch(set, number).URL) })
+			}
+			if set.HasCellFiles() {
+				reader.GiveCellPaths()
+				found.Tracker.SetCellPaths(reader.CellPaths)
 			}
 			source = reader
 		}

@@ -133,10 +133,10 @@ func crawlUserAgent(version, contact string) string {
 	return agent
 }
 
-// crawlLimitOf returns the limit under which a job fetches pages; empty: it fetches none.
-func crawlLimitOf(spec *volleyv1.JobSpec) string {
+// variableOf returns the value of a variable in a job's env; empty: it has none.
+func variableOf(spec *volleyv1.JobSpec, name string) string {
 	for _, v := range spec.GetEnv() {
-		if v.GetName() == crawlVariable {
+		if v.GetName() == name {
 			return v.GetValue()
 		}
 	}

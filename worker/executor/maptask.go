@@ -132,6 +132,10 @@ func (m *mapTask) run(r *Result) {
 		return
 	}
 	m.task.noteWorkSaved()
+	if err := m.failRecordsWithoutFiles(); err != nil {
+		r.SetNotStarted(err)
+		return
+	}
 	if err := m.awaitObjects(m.tracker.Pending(), !m.tracker.Task().Whole); err != nil {
 		r.SetNotStarted(err)
 		return
@@ -169,6 +173,25 @@ func (m *mapTask) resume(x *Adopted, proc process, r *Result) {
 		return
 	}
 	m.runProcesses(m.collector.Process().Offsets, r)
+}
+
+// failRecordsWithoutFiles fails those whose cells name a file that is missing or has changed. In a shard that runs
+// as a whole, that is an error.
+func (m *mapTask) failRecordsWithoutFiles() error {
+	data := m.slot.prep.data
+	if !data.HasCellFiles() {
+		return nil
+	}
+	for offset := range records.All(slices.Clone(m.tracker.Pending())) {
+		err := data.CheckCellFiles(m.tracker.Record(offset))
+		if err != nil && m.tracker.Task().Whole {
+			return err
+		}
+		if err != nil {
+			m.tracker.Fail(offset, err.Error())
+		}
+	}
+	return nil
 }
 
 // awaitObjects blocks until the records at some offsets are local files, if they are objects in S3. With
@@ -226,6 +249,9 @@ func (m *mapTask) setTracker(tracker *records.Tracker) {
 		m.reader.SetAdded(task.Index, task.AddedRecord)
 		m.slot.matchingReader().SetAdded(task.Index, task.AddedRecord)
 		m.slot.namingReader().SetAdded(task.Index, task.AddedRecord)
+	}
+	if m.slot.prep.data.HasCellFiles() {
+		tracker.SetCellPaths(m.reader.CellPaths)
 	}
 	m.outputs.followRecords(tracker)
 }

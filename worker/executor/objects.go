@@ -7,14 +7,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
+	"net/url"
+	"os"
+	"strings"
 	"syscall"
 
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/objstore"
 	"github.com/volley-batch/volley/worker/fetch"
+	"github.com/volley-batch/volley/worker/limit"
 )
 
 const (
@@ -32,22 +35,52 @@ func openFetched(cfg *Config, adopted []*Adopted) (*fetch.Store, error) {
 	return fetch.Open(cfg.path(fetchDir), running, fetch.Limits{}, cfg.Logger)
 }
 
-// objectSource returns the source of a job whose records are objects in S3, or files that were sent.
-func objectSource(j *Job, set *dataset.Set, node string, log *slog.Logger) fetch.Source {
-	client := cmp.Or(j.s3, remote.OwnClient())
-	source := fetch.Source{
-		Object: func(record uint64) remote.Object {
-			f, _ := set.File(record)
-			return remote.Object{URL: f.URL, ETag: f.ETag, Size: f.Size}
-		},
-		Download: func(ctx context.Context, o remote.Object, w io.Writer) error {
-			return addFetchRemedy(remote.Download(remote.WithOutageLog(remote.WithClient(ctx, client), log), o, w), node, j.s3 != nil)
-		},
+// objectFetcher gets the files of a job that NeedsFetching.
+type objectFetcher struct {
+	job  *Job
+	set  *dataset.Set
+	web  *limit.Downloader // nil: no cell has an HTTP URL
+	node string
+	log  *slog.Logger
+}
+
+func (f objectFetcher) source() fetch.Source {
+	return fetch.Source{
+		FilesPerRecord: f.set.FilesPerRecord(), WriteFile: f.writeFile, MayWaitLong: f.web != nil,
+		Object: func(number uint64) remote.Object { return objectToFetch(f.set, number) },
 	}
-	if set.UsesCopies() {
-		source.WriteCopy = set.WriteCopy
+}
+
+func (f objectFetcher) writeFile(ctx context.Context, number uint64, out *os.File) error {
+	o, kind := f.set.FileToFetch(number)
+	switch {
+	case kind == dataset.SentFile:
+		return f.set.WriteCopy(ctx, number, out)
+	case kind == dataset.WebFile && f.web != nil:
+		err := f.web.Download(ctx, o.URL, out)
+		if _, isOfURL := errors.AsType[*limit.DownloadError](err); isOfURL {
+			return &fetch.OwnError{Err: err}
+		}
+		return addFetchRemedy(err, f.node, false)
 	}
-	return source
+	ctx = remote.WithOutageLog(remote.WithClient(ctx, cmp.Or(f.job.s3, remote.OwnClient())), f.log)
+	return addFetchRemedy(remote.Download(ctx, o, out), f.node, f.job.s3 != nil)
+}
+
+// guessedWebBytes stands for the size of a file on the web until it is fetched.
+const guessedWebBytes = 1 << 20
+
+// objectToFetch returns a file as package fetch names and counts it. The copy of a URL is named after its path.
+func objectToFetch(set *dataset.Set, number uint64) remote.Object {
+	o, kind := set.FileToFetch(number)
+	if kind != dataset.WebFile {
+		return o
+	}
+	name := "/"
+	if u, err := url.Parse(o.URL); err == nil {
+		name += strings.TrimPrefix(u.Path, "/")
+	}
+	return remote.Object{URL: name, Size: guessedWebBytes}
 }
 
 // addFetchRemedy says whose credentials or disk an error of a download is about. err may be nil.

@@ -177,7 +177,7 @@ func (p *Prepared) WasStopped() bool { return errors.Is(p.err, errBuildStopped) 
 // IsFusable reports whether one process may run several indexes.
 func (p *Prepared) IsFusable() bool { return p.fusable }
 
-// FetchesObjects reports whether the job's records are objects in S3. p may be nil.
+// FetchesObjects reports whether tasks get copies of the job's records, or of files that those name. p may be nil.
 func (p *Prepared) FetchesObjects() bool { return p != nil && p.data.objects != nil }
 
 // ExpectTasks has the objects of the job's next tasks fetched ahead, in place of those of the last call. It
@@ -219,6 +219,7 @@ func (p *Prepared) removeObjects() error {
 		for _, entry := range p.bundles {
 			entry.Release()
 		}
+		defer p.data.web.Close()
 	}
 	if !p.FetchesObjects() {
 		return nil

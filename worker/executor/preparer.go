@@ -33,6 +33,7 @@ import (
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/fetch"
 	"github.com/volley-batch/volley/worker/inputcheck"
+	"github.com/volley-batch/volley/worker/limit"
 	"github.com/volley-batch/volley/worker/multinode"
 	"github.com/volley-batch/volley/worker/runner"
 	"github.com/volley-batch/volley/worker/sandbox"
@@ -60,8 +61,11 @@ type preparer struct {
 	log     *slog.Logger
 	stage   *stage.Store
 	fetched *fetch.Store
-	wg      *sync.WaitGroup // counts its background goroutines
-	lookup  runner.Lookup
+	// openDownloader returns nil for a job without HTTP URLs in its cells.
+	openDownloader func(*Job) (*limit.Downloader, error)
+
+	wg     *sync.WaitGroup // counts its background goroutines
+	lookup runner.Lookup
 	// streaming has an element while small files arrive together, so that jobs with the same files fetch them once.
 	streaming chan struct{}
 
@@ -148,7 +152,7 @@ func (p *preparer) prepareData(ctx context.Context, j *Job, prep *Prepared) (err
 	if data == nil {
 		return nil
 	}
-	digests, _ := dataset.BlobsOf(&volleyv1.DataSet{Index: data.GetIndex(), Layout: data.GetLayout()})
+	digests, _ := dataset.BlobsOf(&volleyv1.DataSet{Index: data.GetIndex(), Layout: data.GetLayout(), CellFiles: data.GetCellFiles()})
 	if b := data.GetBundle(); b != nil {
 		digests = append(digests, b.GetIndex()) // held for readLeftovers
 	}
@@ -173,8 +177,15 @@ func (p *preparer) prepareData(ctx context.Context, j *Job, prep *Prepared) (err
 		prep.data.Set = prep.data.GrownTo(grow.GetMaxRecords())
 	}
 	_, prep.data.files = prep.data.File(0)
-	if prep.data.job = j; prep.data.IsRemote() {
-		if prep.data.objects, err = p.fetched.NewJob(j.Number, objectSource(j, prep.data.Set, p.cfg.Name, p.cfg.Logger)); err != nil {
+	prep.data.job = j
+	prep.data.web, err = p.openDownloader(j)
+	if err != nil {
+		return err
+	}
+	if prep.data.NeedsFetching() {
+		objects := objectFetcher{job: j, set: prep.data.Set, web: prep.data.web, node: p.cfg.Name, log: p.cfg.Logger}
+		prep.data.objects, err = p.fetched.NewJob(j.Number, objects.source())
+		if err != nil {
 			return err
 		}
 	}

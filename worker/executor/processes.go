@@ -22,6 +22,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/cluster/apirelay"
 	"github.com/volley-batch/volley/internal/cluster/rsh"
+	"github.com/volley-batch/volley/internal/data/dataset"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/core"
 	"github.com/volley-batch/volley/worker/devices"
@@ -170,7 +171,7 @@ func Open(cfg Config) (p *Processes, err error) {
 	if err == nil {
 		p.images, err = openImageLoader(p.cfg)
 	}
-	p.preparer = preparer{cfg: p.cfg, log: p.log, stage: p.stage, fetched: p.fetched, wg: &p.wg, streaming: make(chan struct{}, 1)}
+	p.preparer = preparer{cfg: p.cfg, log: p.log, stage: p.stage, fetched: p.fetched, openDownloader: p.openDownloader, wg: &p.wg, streaming: make(chan struct{}, 1)}
 	if err == nil {
 		p.recordLogs, err = openRecordLogs(p.cfg.path(recordsDir), cfg.Epoch, p.adopted)
 	}
@@ -604,6 +605,16 @@ func (p *Processes) resolveOutputRef(ref output.Ref) output.Ref {
 // workdirOf returns the working directory of an attempt; empty: it does not exist.
 func (p *Processes) workdirOf(ref output.Ref) string {
 	return workdir.Find(p.work, p.cfg.Agent.JobID(ref.Job), ref.Index, ref.Attempt)
+}
+
+// openDownloader returns one for the HTTP URLs in the cells of a job; nil: it has none.
+func (p *Processes) openDownloader(j *Job) (*limit.Downloader, error) {
+	name := dataset.WebLimitOf(j.Spec)
+	if name == "" {
+		return nil, nil
+	}
+	requester := limit.Requester{Taker: p.Permits, Job: j.Number, Priority: j.Spec.GetPriority()}
+	return limit.NewDownloader(p.proxy, requester, name, crawlUserAgent(p.cfg.Version, variableOf(j.Spec, contactVariable)))
 }
 
 // asker identifies the task in its requests for permits.

@@ -6,12 +6,15 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"iter"
 	"os"
 
 	"github.com/volley-batch/volley/internal/data/dataset"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/fetch"
+	"github.com/volley-batch/volley/worker/limit"
+	"github.com/volley-batch/volley/worker/records"
 	"github.com/volley-batch/volley/worker/stage"
 	"github.com/volley-batch/volley/worker/tasksocket"
 )
@@ -29,8 +32,8 @@ type recordSet interface {
 type recordReader interface {
 	Point(record uint64) (sharding.Point, error)
 	WriteRecords(w io.Writer, records []sharding.Run) error
-	// file returns the path of a record that tasks read in place; empty: the records are no such files.
-	file(record uint64) string
+	// pathsInPlace yields the files of some records that tasks read where they are.
+	pathsInPlace(runs []sharding.Run) iter.Seq[string]
 	Close() error
 }
 
@@ -39,8 +42,9 @@ type dataSet struct {
 	*dataset.Set
 	files bool // the records are files
 	job   *Job
-	// objects has the local files of records that are objects in S3; nil: they are not.
+	// objects has the copies of a set that NeedsFetching; else it is nil.
 	objects *fetch.Job
+	web     *limit.Downloader // nil: no cell has an HTTP URL
 }
 
 // openReader returns a reader that has the job's credentials, and knows where objects are fetched to.
@@ -49,6 +53,7 @@ func (d dataSet) openReader(ctx context.Context) *dataset.Reader {
 	if d.objects != nil {
 		r.SetLocalPath(d.objects.Path)
 	}
+	r.GiveCellPaths()
 	return r
 }
 
@@ -77,9 +82,19 @@ type dataReader struct {
 	set *dataset.Set
 }
 
-func (r *dataReader) file(record uint64) string {
-	f, _ := r.set.File(record)
-	return f.Path
+func (r *dataReader) pathsInPlace(runs []sharding.Run) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		if f, _ := r.set.File(0); f.Path == "" && !r.set.HasCellFiles() {
+			return
+		}
+		for record := range records.All(runs) {
+			for path := range r.set.PathsInPlace(record) {
+				if !yield(path) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // manifestSet is the recordSet of Map.manifest.
@@ -131,7 +146,15 @@ func (r manifestReader) WriteRecords(w io.Writer, records []sharding.Run) error 
 	return sharding.WriteRecords(w, r.Reader, records[0])
 }
 
-func (r manifestReader) file(record uint64) string { return r.File(record) }
+func (r manifestReader) pathsInPlace(runs []sharding.Run) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for record := range records.All(runs) {
+			if path := r.File(record); path == "" || !yield(path) {
+				return
+			}
+		}
+	}
+}
 
 // stagedBlobs are the blobs of data sets in the store of inputs.
 type stagedBlobs struct{ store *stage.Store }

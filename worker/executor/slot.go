@@ -699,11 +699,7 @@ func (s *Slot) externalFiles(c *execution) iter.Seq[string] {
 		if s.reader == nil {
 			return
 		}
-		for i := range records.All(c.runs) {
-			if path := s.reader.file(i); path == "" || !yield(path) {
-				return
-			}
-		}
+		s.reader.pathsInPlace(c.runs)(yield)
 	}
 }
 

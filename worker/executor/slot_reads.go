@@ -55,6 +55,7 @@ func (r *slotReads) beginTask(p *Processes, t *Task) {
 					t.Prepared.inputChecks.files.Changed() // its first check opens every input, which is no task's doing
 				}
 				t.job.recorder = taskreads.NewRecorder(t.Spec)
+				t.job.recorder.IsRecordData = t.Prepared.data.HasCellFile
 				t.job.recorder.Node = nodefacts.NewRecorder(context.Background(), t.Spec, taskUser(p, &outputfiles.Dir{}, "").Call)
 			})
 			r.observer = p.readMonitor.NewObserver(t.job.recorder)

@@ -240,7 +240,7 @@ func (o *taskOutputs) pathsOfRecord(offset uint64) (outputpaths.Paths, error) {
 	o.slot.namingMu.Lock()
 	defer o.slot.namingMu.Unlock()
 	record := o.tracker.Record(offset)
-	point, err := o.reader.Point(record)
+	point, err := o.reader.WrittenPoint(record)
 	if err != nil {
 		return outputpaths.Paths{}, err
 	}

@@ -269,7 +269,7 @@ func (x *warmRun) start() (err error) {
 	if err := s.enterDir(c); err != nil {
 		return err
 	}
-	if s.prep.data.files && !s.prep.FetchesObjects() {
+	if s.prep.data.HasCellFiles() || (s.prep.data.files && !s.prep.FetchesObjects()) {
 		c.runs = []sharding.Run{{Count: t.Spec.GetSpace().GetMap().GetData().GetRecords()}} // its sandbox must show those of later tasks too
 	}
 	if err := s.buildCommand(c); err != nil {

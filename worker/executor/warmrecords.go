@@ -17,6 +17,7 @@ import (
 type warmRecords struct {
 	*records.Tracker
 	reader  *dataset.Reader
+	set     *dataset.Set
 	files   bool         // the records are files
 	objects *fetch.Claim // nil: they are not objects in S3
 	stopped <-chan struct{}
@@ -27,12 +28,15 @@ type warmRecords struct {
 // newWarmQueue returns the queue of a task's pending records. hasWorked says that the program has done records before.
 func newWarmQueue(m *mapTask, hasWorked bool) (*warm.Queue, *warmRecords) {
 	t, data := m.task, m.slot.prep.data
-	source := &warmRecords{Tracker: m.tracker, reader: m.reader, files: data.files, objects: t.Objects, stopped: t.Stopped()}
+	source := &warmRecords{Tracker: m.tracker, reader: m.reader, set: data.Set, files: data.files, objects: t.Objects, stopped: t.Stopped()}
 	queue := warm.NewQueue(source, m.tracker.Pending(), 0, hasWorked)
 	queue.Fetches, queue.Worked = t.Objects != nil || data.IsInS3() || data.FetchesChunks(), &t.job.warmHistory.hasWorked
 	queue.LacksErrorColumn = !m.spec.GetData().GetOpenColumns() && !slices.Contains(m.spec.GetData().GetColumns(), "error")
 	if m.reader.HasPieces() {
 		queue.Pieces = source
+	}
+	if data.HasCellFiles() {
+		queue.NamedFiles = source
 	}
 	if writesParts(t.Spec) {
 		queue.Parts = source
@@ -42,15 +46,45 @@ func newWarmQueue(m *mapTask, hasWorked bool) (*warm.Queue, *warmRecords) {
 
 func (w *warmRecords) AppendRecord(dst []byte, offset uint64) ([]byte, error) {
 	record := w.Record(offset)
-	if w.objects != nil {
-		if err := w.awaitObject(record); err != nil {
-			return dst, err
-		}
+	if err := w.awaitFiles(record); err != nil {
+		return dst, err
 	}
 	if w.files {
 		return w.appendFile(dst, record)
 	}
 	return w.reader.AppendJSON(dst, record)
+}
+
+func (w *warmRecords) AppendWithFiles(dst []byte, offset uint64, withFields bool) ([]byte, error) {
+	record := w.Record(offset)
+	if err := w.awaitFiles(record); err != nil {
+		return dst, err
+	}
+	line := append(dst, `{"__files__":`...)
+	separator := byte('{')
+	for column, path := range w.reader.CellPaths(record) {
+		line = append(sharding.StringValue(column).AppendJSON(append(line, separator)), ':')
+		separator = ','
+		if path == "" {
+			line = append(line, "null"...)
+		} else {
+			line = sharding.StringValue(path).AppendJSON(line)
+		}
+	}
+	line = append(line, '}')
+	if !withFields {
+		return append(line, '}'), nil
+	}
+	start := len(line)
+	line, err := w.reader.AppendWrittenJSON(line, record)
+	if err != nil {
+		return dst, err
+	}
+	if hasFields := bytes.IndexByte(line[start:], '"') >= 0; !hasFields {
+		return append(line[:start], '}'), nil
+	}
+	line[start] = ','
+	return line, nil
 }
 
 func (w *warmRecords) appendFile(dst []byte, record uint64) ([]byte, error) {
@@ -95,7 +129,14 @@ func (w *warmRecords) Fail(offset uint64, message string) {
 	w.releaseObject(offset)
 }
 
-func (w *warmRecords) awaitObject(record uint64) (failure error) {
+// awaitFiles blocks until the program can open the files of a record.
+func (w *warmRecords) awaitFiles(record uint64) (failure error) {
+	if err := w.set.CheckCellFiles(record); err != nil {
+		return &warm.RecordError{Err: err}
+	}
+	if w.objects == nil {
+		return nil
+	}
 	err := w.objects.Await([]sharding.Run{{First: record, Count: 1}}, w.stopped, func(_ uint64, err error) { failure = &warm.RecordError{Err: fetch.ObjectError(err)} })
 	if err != nil {
 		return err

@@ -64,9 +64,10 @@ func (c *Claim) discardChanged(records []sharding.Run) {
 }
 
 // Await blocks until the files of some of the claim's records are there, or stop is closed. It calls fail for
-// each record whose object cannot be had any more, in order. Any other error ends it.
+// each object of a record that cannot be had any more, in order. Any other error ends it.
 func (c *Claim) Await(records []sharding.Run, stop <-chan struct{}, fail func(record uint64, err error)) error {
 	s := c.job.store
+	records = c.job.source.filesOf(records)
 	c.discardChanged(records)
 	var files []*file
 	s.mu.Lock()
@@ -98,7 +99,7 @@ func (c *Claim) Await(records []sharding.Run, stop <-chan struct{}, fail func(re
 			return ErrStopped
 		}
 		if ObjectError(f.err) != nil {
-			fail(f.record, f.err)
+			fail(f.record/c.job.source.FilesPerRecord, f.err)
 		} else if f.err != nil {
 			return f.err
 		} else if err := f.moveParkedToPath(); err != nil {
@@ -112,9 +113,13 @@ func (c *Claim) Await(records []sharding.Run, stop <-chan struct{}, fail func(re
 func (c *Claim) Release(record uint64) {
 	c.job.store.mu.Lock()
 	defer c.job.store.mu.Unlock()
-	c.released, c.job.streaming = append(c.released, record), true
-	if f := c.job.files[record]; f != nil {
-		c.releasedBytes += f.object.Size
+	c.job.streaming = true
+	for i := range c.job.source.FilesPerRecord {
+		number := record*c.job.source.FilesPerRecord + i
+		c.released = append(c.released, number)
+		if f := c.job.files[number]; f != nil {
+			c.releasedBytes += f.object.Size
+		}
 	}
 	if len(c.released) >= maxReleasedFiles || c.releasedBytes >= maxReleasedBytes {
 		c.discardReleased()

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package fetch gives the tasks of a map over objects in S3, or over files that were sent, local files.
+// Package fetch gives the tasks of a map over objects in S3, or over files that were sent, local files. It does
+// the same for the files that the cells of a table name, of which a record may have several.
 //
 // A task has a [Claim] on its records. It waits for those that it needs now, and releases those that it has
 // done. Meanwhile the rest of the claim, and the records of tasks that start next ([Job.Expect]), are

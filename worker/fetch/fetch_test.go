@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -33,10 +32,9 @@ type bucket struct {
 func (b *bucket) source() Source {
 	return Source{
 		Object: func(record uint64) remote.Object {
-			return remote.Object{URL: fmt.Sprintf("s3://data/%d/a b.jpg", record), Key: strconv.FormatUint(record, 10), Size: 10}
+			return remote.Object{URL: fmt.Sprintf("s3://data/%d/a b.jpg", record), Size: 10}
 		},
-		Download: func(ctx context.Context, o remote.Object, w io.Writer) error {
-			record, _ := strconv.ParseUint(o.Key, 10, 64)
+		WriteFile: func(ctx context.Context, record uint64, w *os.File) error {
 			b.mu.Lock()
 			b.downloads++
 			err := b.errs[record]
@@ -546,4 +544,53 @@ func TestFileName(t *testing.T) {
 			t.Errorf("%q: got %q, want %q", key, got, want)
 		}
 	}
+}
+
+func TestRecordsWithSeveralFiles(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := &bucket{errs: map[uint64]error{5: &OwnError{errors.New("404")}}}
+		s, _ := open(t, t.TempDir(), nil, Limits{}, b)
+		source := b.source()
+		source.FilesPerRecord = 2
+		source.Object = func(number uint64) remote.Object {
+			if number == 3 { // an empty cell
+				return remote.Object{}
+			}
+			return b.source().Object(number)
+		}
+		j, err := s.NewJob(8, source)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := j.Claim(run(0, 2))
+		await(t, c, run(0, 2))
+		wantOnDisk(t, j, 0, 1, 2)
+		var failures []string
+		err = c.Await(run(2, 1), nil, func(record uint64, err error) { failures = append(failures, fmt.Sprint(record, " ", ObjectError(err))) })
+		if err != nil || fmt.Sprint(failures) != "[2 404]" {
+			t.Errorf("got %v, %v", failures, err)
+		}
+		c.Close()
+		wantOnDisk(t, j)
+	})
+}
+
+func TestWaitingJobLeavesDownloadsToOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := &bucket{}
+		s, other := open(t, t.TempDir(), nil, Limits{}, b)
+		source := b.source()
+		source.MayWaitLong = true
+		source.WriteFile = func(ctx context.Context, _ uint64, _ *os.File) error {
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		j, err := s.NewJob(8, source)
+		if err != nil {
+			t.Fatal(err)
+		}
+		go func() { _ = j.Claim(nil).Await(run(0, 2*maxDownloads), nil, nil) }()
+		synctest.Wait()
+		await(t, other.Claim(nil), run(0, 1))
+	})
 }

@@ -62,10 +62,16 @@ func (f *file) isDone() bool {
 	}
 }
 
+// isAbsent reports whether there is nothing to fetch, as for an empty cell.
+func (f *file) isAbsent() bool { return f.object.URL == "" && !f.inherited }
+
 func (f *file) download() error {
 	defer f.cancel()
 	if f.after != nil {
 		<-f.after
+	}
+	if f.isAbsent() {
+		return nil
 	}
 	f.at = f.job.key.locate(f.job.dir, f.job.number, f.record, f.object.URL)
 	var out *os.File
@@ -79,11 +85,7 @@ func (f *file) download() error {
 	if err != nil {
 		return fmt.Errorf("store %s: %w", f.object.URL, err)
 	}
-	if source := f.job.source; source.WriteCopy != nil {
-		err = source.WriteCopy(f.ctx, f.record, out)
-	} else {
-		err = source.Download(f.ctx, f.object, out)
-	}
+	err = f.job.source.WriteFile(f.ctx, f.record, out)
 	if err == nil {
 		f.stored, err = makeReadableByAll(out)
 	}
@@ -108,7 +110,7 @@ func (f *file) putInDir(put func(path string) error) error {
 func (f *file) moveParkedToPath() error {
 	f.moving.Lock()
 	defer f.moving.Unlock()
-	if !f.parked {
+	if !f.parked || f.isAbsent() {
 		return nil
 	}
 	if err := f.putInDir(func(path string) error { return unix.Rename(f.at.parkedPath(), path) }); err != nil {
@@ -123,7 +125,7 @@ func (f *file) moveParkedToPath() error {
 func (f *file) hasChanged() bool {
 	f.moving.Lock()
 	defer f.moving.Unlock()
-	if f.parked {
+	if f.parked || f.isAbsent() {
 		return false
 	}
 	now, err := os.Lstat(f.path)
@@ -161,6 +163,9 @@ func makeReadableByAll(out *os.File) (fs.FileInfo, error) {
 func (f *file) remove() error {
 	f.moving.Lock()
 	defer f.moving.Unlock()
+	if f.isAbsent() {
+		return nil
+	}
 	if f.parked {
 		f.parked = false
 		return os.RemoveAll(f.at.parkedPath()) // it is missing if it could not be made

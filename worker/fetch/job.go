@@ -5,7 +5,6 @@ package fetch
 import (
 	"context"
 	"errors"
-	"io"
 	"os"
 	"slices"
 	"strconv"
@@ -19,15 +18,36 @@ import (
 
 // Source is where the objects of a job come from.
 type Source struct {
-	// Object returns the object of a record. It must not block.
-	Object func(record uint64) remote.Object
-	// Download is remote.Download with the job's credentials.
-	Download func(ctx context.Context, o remote.Object, w io.Writer) error
-	// WriteCopy, if set, replaces Download: the files came with the job.
-	WriteCopy func(ctx context.Context, record uint64, w io.Writer) error
+	// FilesPerRecord is how many files each record has; 0: one. Below, and in Job.Path, a record's files have the
+	// numbers from its own times that.
+	FilesPerRecord uint64
+	// Object returns the object of a file. It must not block. Without a URL there is nothing to fetch. Size may be a guess.
+	Object func(number uint64) remote.Object
+	// WriteFile writes the content to an empty file. An *OwnError fails only the file's record.
+	WriteFile func(ctx context.Context, number uint64, out *os.File) error
+	// MayWaitLong keeps the job from taking the turns of all downloads, since its own may wait for hours.
+	MayWaitLong bool
 }
 
-// Job has the files of one job. Store.mu guards the fields that change, and is held for unexported methods.
+// OwnError is an error that concerns one file only.
+type OwnError struct{ Err error }
+
+func (e *OwnError) Error() string { return e.Err.Error() }
+
+// filesOf returns the numbers of the files of some records.
+func (s *Source) filesOf(records []sharding.Run) []sharding.Run {
+	if s.FilesPerRecord == 1 {
+		return records
+	}
+	files := make([]sharding.Run, len(records))
+	for i, run := range records {
+		files[i] = sharding.Run{First: run.First * s.FilesPerRecord, Count: run.Count * s.FilesPerRecord}
+	}
+	return files
+}
+
+// Job has the files of one job. Unexported code takes each file for a record of its own, by its number.
+// Store.mu guards the fields that change, and is held for unexported methods.
 type Job struct {
 	store  *Store
 	number uint64
@@ -50,8 +70,8 @@ type Job struct {
 	// failing: the last download failed for a reason that is not its object's. Nothing is fetched ahead
 	// until one succeeds.
 	failing bool
-	// ahead counts its files that no task needs yet.
-	ahead int
+	// ahead counts its files that no task needs yet, and downloads those that are on their way.
+	ahead, downloads int
 	// streaming: a task has released records, so its program has loaded. hasEnoughAhead sets paused.
 	streaming, paused bool
 }
@@ -60,9 +80,9 @@ type Job struct {
 // loads, the CPUs are idle and more is better. Afterwards a file far ahead only costs more: see file.parked.
 const streamingAhead = 128
 
-// Path is where the file of a record is after Claim.Await.
-func (j *Job) Path(record uint64) string {
-	return j.key.locate(j.dir, j.number, record, j.source.Object(record).URL).path()
+// Path is where a file is after Claim.Await.
+func (j *Job) Path(number uint64) string {
+	return j.key.locate(j.dir, j.number, number, j.source.Object(number).URL).path()
 }
 
 // Claim keeps the files of a task's records, and has them fetched ahead of use. The caller closes it.
@@ -71,7 +91,7 @@ func (j *Job) Claim(records []sharding.Run) *Claim {
 	defer j.store.mu.Unlock()
 	c := &Claim{job: j}
 	j.claims = append(j.claims, c)
-	c.set(records)
+	c.set(j.source.filesOf(records))
 	return c
 }
 
@@ -80,7 +100,7 @@ func (j *Job) Claim(records []sharding.Run) *Claim {
 func (j *Job) Expect(records []sharding.Run) {
 	j.store.mu.Lock()
 	defer j.store.mu.Unlock()
-	j.expected.set(records)
+	j.expected.set(j.source.filesOf(records))
 }
 
 // RemoveUnclaimed removes, in the background, what an earlier agent has left for records that nobody has claimed.
@@ -239,6 +259,10 @@ func (j *Job) hasEnoughAhead() bool {
 }
 
 func (j *Job) finishDownload(f *file, err error) {
+	j.downloads--
+	if err == nil && f.stored != nil {
+		j.store.setSize(f, f.stored.Size())
+	}
 	f.err = err
 	close(f.done)
 	if f.gone != nil {
@@ -289,6 +313,9 @@ func (j *Job) finishRemoval(f *file) {
 // ObjectError returns the cause of err if that concerns one object only, so that other records can be done,
 // and else nil.
 func ObjectError(err error) error {
+	if own, ok := errors.AsType[*OwnError](err); ok {
+		return own
+	}
 	for _, cause := range [...]error{remote.ErrVanished, remote.ErrChanged, remote.ErrArchived, remote.ErrSize, remote.ErrRefused, remote.ErrServerFault, remote.ErrChecksum, remote.ErrNotSent} {
 		if errors.Is(err, cause) {
 			return cause

@@ -29,6 +29,8 @@ const (
 	// maxDownloads is how many run at once. Those ahead of use get half, so that a task that waits never
 	// waits for them.
 	maxDownloads = 64
+	// maxWaitingDownloads is how many of them a job may have whose Source.MayWaitLong.
+	maxWaitingDownloads = 24
 
 	defaultAheadBytes   = 4 << 30
 	defaultAheadObjects = 16384
@@ -91,6 +93,7 @@ func (s *Store) NewJob(number uint64, source Source) (*Job, error) {
 	s.jobDirs.Lock()
 	defer s.jobDirs.Unlock()
 	dir := s.dirOf(number)
+	source.FilesPerRecord = max(1, source.FilesPerRecord)
 	var disk unix.Statfs_t
 	_, missing := os.Lstat(dir)
 	err := os.MkdirAll(dir, dirMode)
@@ -197,7 +200,11 @@ func (s *Store) nextDownload(running int) *file {
 	}
 	for _, next := range [...]func(*Job) *file{(*Job).nextNeeded, (*Job).nextAhead} {
 		for i, j := range s.jobs {
+			if j.source.MayWaitLong && j.downloads >= maxWaitingDownloads {
+				continue
+			}
 			if f := next(j); f != nil {
+				j.downloads++
 				s.jobs = append(slices.Delete(s.jobs, i, i+1), j)
 				f.begin()
 				return f
@@ -218,6 +225,14 @@ func (s *Store) reserveAhead(size int64) bool {
 	s.ahead.Objects++
 	s.ahead.Bytes += size
 	return true
+}
+
+// setSize replaces what was a guess. The caller holds mu.
+func (s *Store) setSize(f *file, size int64) {
+	if f.ahead {
+		s.ahead.Bytes += size - f.object.Size
+	}
+	f.object.Size = size
 }
 
 // releaseAhead undoes reserveAhead, if f still counts. The caller holds mu.

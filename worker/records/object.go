@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"iter"
 	"unicode/utf8"
 
 	"github.com/volley-batch/volley/internal/text/jsonscan"
@@ -90,6 +91,21 @@ func (o *object) appendWithout(dst []byte, key string) []byte {
 		}
 	}
 	return append(dst, '}')
+}
+
+// withoutRepeatedPaths returns a row without the members that have the path of their column.
+func withoutRepeatedPaths(row []byte, paths iter.Seq2[string, string]) []byte {
+	var o object
+	o.split(row)
+	for column, path := range paths {
+		m := o.find(column)
+		isText := m != nil && m.value[0] == '"'
+		if isText && path != "" && string(jsonscan.Unquote(m.value)) == path {
+			row = o.appendWithout(nil, column)
+			o.split(row)
+		}
+	}
+	return row
 }
 
 // errorMessage returns what the member "error" says; empty: it is neither an object nor a string with text.

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -78,6 +79,9 @@ type Failure struct {
 
 // Tracker is what became of the records of one task. It is safe for concurrent use.
 type Tracker struct {
+	// cellPaths: see SetCellPaths. It may be nil.
+	cellPaths func(record uint64) iter.Seq2[string, string]
+
 	task       Task
 	records    sequence
 	report     func(*volleyv1.RecordReport)
@@ -179,6 +183,12 @@ func (t *Tracker) Failures() []Failure {
 	return slices.Clone(t.failures)
 }
 
+// SetCellPaths names the paths that the task has got in place of a record's cells. A row that only repeats such a
+// path loses it, so that results show the cell. It is called before the first row.
+func (t *Tracker) SetCellPaths(paths func(record uint64) iter.Seq2[string, string]) {
+	t.cellPaths = paths
+}
+
 // Done records that a record is done. row is a JSON object on one line, or nil; it is copied. A row above
 // rows.MaxRow makes the record fail.
 func (t *Tracker) Done(offset uint64, row []byte) {
@@ -189,6 +199,9 @@ func (t *Tracker) Done(offset uint64, row []byte) {
 		if path := o.find("path"); path != nil && bytes.Contains(path.value, []byte(dir)) {
 			row = o.appendWithout(nil, "path")
 		}
+	}
+	if t.cellPaths != nil && len(row) > 0 {
+		row = withoutRepeatedPaths(row, t.cellPaths(t.Record(offset)))
 	}
 	if columns := t.task.GrowColumns; columns != nil {
 		if shorter := rows.DropLongRecords(row, columns); shorter != nil {

@@ -27,7 +27,7 @@
 //
 //	program  {"split": {"first": 17, "error": "why"}}    what it holds of that batch comes again in halves; a batch of one fails
 //	program  {"next": 256, "references": true}           it can read [Pieces]; with "values": true it gets "records" too
-//	worker   {"first": 17, "count": 256, "pieces": […]}  or only "records", if the queue has no Pieces
+//	worker   {"first": 17, "count": 256, "pieces": […]}  or only "records", if the queue has no Pieces; see also [NamedFiles]
 //	program  {"times": {"reading": 0.1, "model": 9}}     seconds since the last such line: see [StageTimes]
 //
 // Rows may then have lists of float32 in the packed form of rows.UnpackFloats.

@@ -117,7 +117,8 @@ func (s *Session) batchBytes() int {
 // gather makes the records for an ask ready, or begins to fetch them. from is not empty.
 func (s *Session) gather(from []*supply, a ask) (batchPlan, shortage) {
 	plan, room := batchPlan{from: from, hasPieces: a.references && from[0].queue.Pieces != nil}, s.batchBytes()
-	plan.hasText = !plan.hasPieces || a.values
+	wantsFields := !plan.hasPieces || a.values
+	plan.hasText = wantsFields || from[0].queue.NamedFiles != nil
 	if plan.hasPieces && s.fetching != nil {
 		return plan, waitsForWorker
 	}
@@ -128,7 +129,7 @@ func (s *Session) gather(from []*supply, a ask) (batchPlan, shortage) {
 		n := min(a.n-plan.count, p.available())
 		if plan.hasText {
 			if ready := p.numReady(); ready < n && p.readyBytes(ready) < room {
-				s.readRecords(p, n-ready, room-p.readyBytes(ready))
+				s.readRecords(p, recordsFor(p.queue, a, wantsFields), n-ready, room-p.readyBytes(ready))
 				if s.fetching != nil {
 					return plan, waitsForWorker
 				}
@@ -145,10 +146,18 @@ func (s *Session) gather(from []*supply, a ask) (batchPlan, shortage) {
 	return plan, lacksRecords
 }
 
+// recordsFor returns the records of q in the form for an ask. A program asks in one way throughout.
+func recordsFor(q *Queue, a ask, wantsFields bool) Records {
+	if q.NamedFiles == nil || !a.references {
+		return q.records
+	}
+	return recordsWithFiles{q.records, q.NamedFiles, wantsFields}
+}
+
 // readRecords reads up to n more records of p: at once, or in the background if they are fetched. It does nothing
 // during a fetch, since the queues may share a reader.
-func (s *Session) readRecords(p *supply, n uint64, maxBytes int) {
-	q, records := p.queue, p.queue.records
+func (s *Session) readRecords(p *supply, records Records, n uint64, maxBytes int) {
+	q := p.queue
 	if s.fetching != nil {
 		return
 	}

@@ -50,6 +50,24 @@ type PartRecords interface {
 	DoneInPart(offsets sharding.Run, first rows.Receipt)
 }
 
+// NamedFiles describes records whose cells name files.
+type NamedFiles interface {
+	// AppendWithFiles is Records.AppendRecord for an ask for "references". The cells stay as they are written, and the
+	// member "__files__" has their paths. Without withFields, that is the only member.
+	AppendWithFiles(dst []byte, offset uint64, withFields bool) ([]byte, error)
+}
+
+// recordsWithFiles are Records for an ask for "references".
+type recordsWithFiles struct {
+	Records
+	files      NamedFiles
+	withFields bool
+}
+
+func (r recordsWithFiles) AppendRecord(dst []byte, offset uint64) ([]byte, error) {
+	return r.files.AppendWithFiles(dst, offset, r.withFields)
+}
+
 // RecordError says why one record cannot be given to the program.
 type RecordError struct{ Err error }
 
@@ -76,6 +94,8 @@ type Queue struct {
 	LacksErrorColumn bool
 	// Pieces serves asks for "references"; nil: they get the records themselves.
 	Pieces Pieces
+	// NamedFiles is nil unless cells name files.
+	NamedFiles NamedFiles
 	// Parts is nil unless the program writes parts.
 	Parts PartRecords
 	// Worked is shared by the queues of a job, which run side by side: one has had a record done. It may be nil.

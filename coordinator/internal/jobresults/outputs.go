@@ -281,7 +281,9 @@ func (s *OutputStore) Digests(ctx context.Context, named map[string]bool) ([][]b
 	if err := s.engine.ViewLocal(ctx, func(st *state.State) {
 		for _, id := range st.JobIDs() {
 			AddResultBlobs(named, st.Job(id))
-			if m := st.Job(id).Spec.GetSpace().GetMap(); m.GetData().GetBundle() != nil && m.GetFormat() != volleyv1.MapFormat_MAP_FORMAT_FILES {
+			m := st.Job(id).Spec.GetSpace().GetMap()
+			hasOnlyFiles := m.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_FILES || len(m.GetData().GetCopies()) > 0
+			if m.GetData().GetBundle() != nil && !hasOnlyFiles {
 				for _, digest := range bundle.BlobsOf(m.GetData().GetBundle()) { // results show the cells of a table
 					named[string(digest)] = true
 				}

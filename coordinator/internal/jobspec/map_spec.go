@@ -58,6 +58,10 @@ func checkMap(spec *volleyv1.JobSpec) error {
 		return request.Invalid("map.serve_lines needs map.serve")
 	case m.GetServe() && (len(spec.GetLimits()) > 0 || spec.GetCheckpoint() != nil):
 		return request.Invalid("map.serve excludes limits and checkpoint: they are for one task, and a warm program works for many")
+	case (len(m.GetFileColumns()) > 0) != (len(d.GetCellFiles()) > 0):
+		return request.Invalid("map.file_columns and map.data.cell_files need each other")
+	case len(m.GetFileColumns()) > 0 && m.GetGrow() != nil:
+		return request.Invalid("map.file_columns excludes map.grow")
 	case len(d.GetSchema()) > dataset.MaxSchemaBytes:
 		return request.Invalid("map.data.schema has %d bytes: at most %d are possible", len(d.GetSchema()), dataset.MaxSchemaBytes)
 	case len(d.GetEarlierRows()) > 0:
@@ -98,6 +102,9 @@ func checkDataDigests(d *volleyv1.DataSet) error {
 	check("index", d.GetIndex())
 	if len(d.GetLayout()) > 0 {
 		check("layout", d.GetLayout())
+	}
+	if len(d.GetCellFiles()) > 0 {
+		check("cell_files", d.GetCellFiles())
 	}
 	for n, digest := range d.GetCopies() {
 		check(fmt.Sprintf("copies[%d]", n), digest)

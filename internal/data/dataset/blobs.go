@@ -20,7 +20,7 @@ type Blobs interface {
 }
 
 // BlobsOf returns the digests of the blobs that a data set names, each once: those that workers read
-// (index, layout, copies), and all but those of earlier rows, which count only until the job is run again.
+// (index, layout, files of cells, copies), and all but those of earlier rows, which count only until the job is run again.
 // d may be nil.
 func BlobsOf(d *volleyv1.DataSet) (forWorkers, all [][]byte) {
 	if d == nil {
@@ -35,7 +35,7 @@ func BlobsOf(d *volleyv1.DataSet) (forWorkers, all [][]byte) {
 			}
 		}
 	}
-	add(d.GetIndex(), d.GetLayout())
+	add(d.GetIndex(), d.GetLayout(), d.GetCellFiles())
 	add(d.GetCopies()...)
 	n := len(all)
 	for _, p := range slices.Concat(d.GetIdentities(), d.GetStatIdentities(), d.GetKeys()) {

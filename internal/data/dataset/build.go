@@ -3,6 +3,7 @@
 package dataset
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,12 +54,19 @@ type BuildOptions struct {
 	Send bool
 	// SendCopies is Send for a cluster that knows no bundles: up to 1 GiB of local files are copied to blobs.
 	SendCopies bool
+	// JobDir is the job's folder, at which paths in cells may start. Empty: it is the folder that Build gets.
+	JobDir string
 
 	// CopyBytes is the size of all files of a table up to which they are copied to blobs. Default: 64 MiB.
 	CopyBytes int64
 	// HashBytes and HashFiles bound all files of a map over files that are identified by their content.
 	// Default: 1 GiB and 200,000.
 	HashBytes, HashFiles int64
+}
+
+// mayHash reports whether so many local files are identified by their content.
+func (o BuildOptions) mayHash(bytes int64, files int) bool {
+	return bytes <= limitOr(o.HashBytes, maxHashedBytes) && int64(files) <= limitOr(o.HashFiles, maxHashedFiles)
 }
 
 func limitOr(value, limit int64) int64 {
@@ -173,11 +181,17 @@ type builder struct {
 	recordKeys *keyWriter
 
 	warnings []table.Warning
+	// Of Map.file_columns. firstCellPath is that of a local file; empty: they name none.
+	missingFiles  []MissingFiles
+	firstCellPath string
 }
 
 // newBuilt returns what has been built so far.
 func (b *builder) newBuilt() *Built {
-	return &Built{firstPath: b.firstPath(), data: b.data, blobs: b.blobs, warnings: b.warnings, hasKeys: b.o.Keys, ModifiedAt: b.newest / 1e6, Bytes: b.bytes}
+	return &Built{
+		firstPath: b.firstPath(), data: b.data, blobs: b.blobs, warnings: b.warnings, hasKeys: b.o.Keys,
+		ModifiedAt: b.newest / 1e6, Bytes: b.bytes, MissingFiles: b.missingFiles,
+	}
 }
 
 // newFieldReader returns a reader for some columns of the records that were added. The caller closes it.
@@ -264,6 +278,11 @@ func (b *builder) build(options table.Options, isTable bool) (err error) {
 	if err := b.addSchema(); err != nil {
 		return err
 	}
+	if len(b.m.GetFileColumns()) > 0 {
+		if err := newCellScanner(b).scanAll(); err != nil {
+			return err
+		}
+	}
 	if len(b.index.files.data) > maxBlobInMemory/2 {
 		return overError(b.m.GetOver(), "the names of %d files take more than %d MiB; map over a part of them", b.index.files.n, maxBlobInMemory/2>>20)
 	}
@@ -273,6 +292,7 @@ func (b *builder) build(options table.Options, isTable bool) (err error) {
 	if len(b.data.GetCopies()) == 0 {
 		b.data.SharedPath = b.firstPath()
 	}
+	b.data.SharedPath = cmp.Or(b.data.SharedPath, validPrefixOf(b.firstCellPath))
 	b.data.Tasks = b.data.GetRecords()
 	if !HasShards(b.m) {
 		return nil
@@ -326,8 +346,12 @@ func (b *builder) firstPath() string {
 	if b.at.bucketURL != "" {
 		return ""
 	}
-	path := b.at.path(b.index.files.at(0))
-	for !utf8.ValidString(path) { // a string of the API cannot hold it
+	return validPrefixOf(b.at.path(b.index.files.at(0)))
+}
+
+// validPrefixOf returns a path, or the first folder above it that a string of the API can hold.
+func validPrefixOf(path string) string {
+	for !utf8.ValidString(path) {
 		path = filepath.Dir(path)
 	}
 	return path
@@ -338,10 +362,20 @@ func (b *builder) countRecord(size uint32) error {
 	if b.data.Records == sharding.MaxRecords {
 		return overError(b.m.GetOver(), "more than %d records", uint64(sharding.MaxRecords))
 	}
-	if b.data.Records++; b.bySize == nil {
+	b.data.Records++
+	if len(b.m.GetFileColumns()) > 0 {
+		return nil // its size includes that of its files
+	}
+	return b.addToShards(b.data.Records-1, size)
+}
+
+// addToShards adds the next record, if shards depend on sizes.
+func (b *builder) addToShards(record uint64, size uint32) error {
+	if b.bySize == nil {
 		return nil
 	}
-	if b.bySize.Add(b.data.Records-1, size); b.bySize.changes > maxShardSizes {
+	b.bySize.Add(record, size)
+	if b.bySize.changes > maxShardSizes {
 		return &sharding.Error{
 			Path: "map.shard.bytes", Value: strconv.FormatUint(b.bySize.bytes, 10), Offset: -1,
 			Msg: fmt.Sprintf("gives more than %d different shards; make the shards larger, or use rows", maxShardSizes),
@@ -405,9 +439,9 @@ func (b *builder) addFiles() error {
 		return err
 	}
 	var contents []uint64
-	if b.at.bucketURL == "" && b.bytes <= limitOr(b.o.HashBytes, maxHashedBytes) && int64(b.found.n) <= limitOr(b.o.HashFiles, maxHashedFiles) {
+	if b.at.bucketURL == "" && b.o.mayHash(b.bytes, b.found.n) {
 		var err error
-		if contents, err = hashFiles(b.ctx, b.at, &b.found); err != nil {
+		if contents, err = hashFiles(b.ctx, b.at, &b.found, withNames); err != nil {
 			return err
 		}
 	}

@@ -21,8 +21,10 @@ type Built struct {
 	Sidecars []string
 	// ModifiedAt is the time of the newest file, in Unix milliseconds.
 	ModifiedAt int64
-	// Bytes is the size of all files.
+	// Bytes is the size of all files, with the local ones that cells name.
 	Bytes int64
+	// MissingFiles has an element for each of Map.file_columns in which some are.
+	MissingFiles []MissingFiles
 
 	// firstPath is what DataSet.shared_path is without copies.
 	firstPath string

@@ -15,6 +15,9 @@
 // Map.key_columns as text, or else the name of a file or sample, or the cells of a row. Whatever is added to an identity
 // (types, Map.index_column, other files) leaves the key as it is.
 //
+// With Map.file_columns, Build also finds the file that each such cell names, and makes it part of the record's
+// identity and size. That takes memory for each cell. A worker's Reader then gives paths in place of those cells.
+//
 // Files and large tables are read in place. One whose size or modification time is not as listed is an
 // error: its identities, and the positions of its records, would be wrong. Errors about the data or the
 // job file are *sharding.Error or *table.Error.

@@ -24,9 +24,17 @@ func statIdentity(at location, f listedFile) uint64 {
 	return identityOf(appendText(b, f.etag))
 }
 
-// hashFiles returns the identities of local files by name and content. A file that cannot be opened
+// nameUse says whether the name of a file is part of its identity.
+type nameUse bool
+
+const (
+	withNames    nameUse = true
+	withoutNames nameUse = false
+)
+
+// hashFiles returns the identities of local files by content. A file that cannot be opened
 // has its statIdentity: its task may be able to read it, or else fails alone.
-func hashFiles(ctx context.Context, at location, files *fileList) ([]uint64, error) {
+func hashFiles(ctx context.Context, at location, files *fileList, names nameUse) ([]uint64, error) {
 	ids := make([]uint64, files.n)
 	var next atomic.Int64
 	g, ctx := errgroup.WithContext(ctx)
@@ -39,16 +47,20 @@ func hashFiles(ctx context.Context, at location, files *fileList) ([]uint64, err
 					return context.Cause(ctx)
 				}
 				f := files.at(i)
+				identified := f
+				if names == withoutNames {
+					identified.name = ""
+				}
 				content, err := at.open(ctx, f)
 				if err != nil {
 					if changed := at.check(f); changed != nil {
 						return changed
 					}
-					ids[i] = statIdentity(at, f)
+					ids[i] = statIdentity(at, identified)
 					continue
 				}
 				sum.Reset()
-				sum.Write(appendText(append(buf[:0], hashedFile), f.name))
+				sum.Write(appendText(append(buf[:0], hashedFile), identified.name))
 				_, err = io.CopyBuffer(sum, io.NewSectionReader(content, 0, f.size), buf)
 				_ = content.Close() // opened for reading
 				if err != nil {

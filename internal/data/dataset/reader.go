@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"iter"
 	"path"
 	"slices"
 	"strings"
@@ -24,6 +25,8 @@ type Reader struct {
 	cursor    tableCursor
 	localPath func(record uint64) string
 	unchecked bool
+	// givesPaths: see GiveCellPaths.
+	givesPaths bool
 	// added has the records from firstAdded on, as JSON objects.
 	firstAdded uint64
 	added      []string
@@ -36,8 +39,51 @@ type Reader struct {
 func (r *Reader) Close() error { return r.cursor.close() }
 
 // SetLocalPath says where fetched objects lie. That is their `path`, and their line in WriteRecords.
-// Without it, or where it returns "", the URL is.
-func (r *Reader) SetLocalPath(localPath func(record uint64) string) { r.localPath = localPath }
+// Without it, or where it returns "", the URL is. The number is as for Set.FileToFetch.
+func (r *Reader) SetLocalPath(localPath func(number uint64) string) { r.localPath = localPath }
+
+// GiveCellPaths makes the cells of Map.file_columns paths that a task can open, in place of what the table has. A
+// set that NeedsFetching needs SetLocalPath too.
+func (r *Reader) GiveCellPaths() { r.givesPaths = r.set.cells != nil }
+
+// CellPaths is Set.CellPaths for a reader that gives paths.
+func (r *Reader) CellPaths(record uint64) iter.Seq2[string, string] {
+	return r.set.CellPaths(record, r.localPath)
+}
+
+// WrittenPoint is Point with the cells as the table has them.
+func (r *Reader) WrittenPoint(record uint64) (sharding.Point, error) {
+	defer func(was bool) { r.givesPaths = was }(r.givesPaths)
+	r.givesPaths = false
+	return r.Point(record)
+}
+
+// putPathsInFields replaces the cells of the record that is in r.fields.
+func (r *Reader) putPathsInFields(record uint64) {
+	for column, path := range r.CellPaths(record) {
+		if i := slices.IndexFunc(r.fields, func(f table.Field) bool { return f.Name == column }); i >= 0 && path != "" {
+			r.fields[i].Value = []byte(path)
+		}
+	}
+}
+
+// putPathsInJSON replaces the cells of the record that is text[start:].
+func (r *Reader) putPathsInJSON(text []byte, start int, record uint64) []byte {
+	members, _ := rows.AppendMembers(nil, string(text[start:])) // Build has checked the record
+	for column, path := range r.CellPaths(record) {
+		if i := slices.IndexFunc(members, func(m rows.Member) bool { return rows.Unquote(m.Key) == column }); i >= 0 && path != "" {
+			members[i].Value = string(sharding.StringValue(path).AppendJSON(nil))
+		}
+	}
+	text = append(text[:start], '{')
+	for i, m := range members {
+		if i > 0 {
+			text = append(text, ',')
+		}
+		text = append(append(append(text, m.Key...), ':'), m.Value...)
+	}
+	return append(text, '}')
+}
 
 // SkipFileChecks makes records that are files readable even if the files have changed or are gone: for
 // listing results, where only their names matter.
@@ -216,6 +262,9 @@ func (r *Reader) readFields(record uint64) (err error) {
 	if name := r.set.indexColumn; name != "" {
 		r.fields = append(r.fields, indexField(name, record))
 	}
+	if r.givesPaths {
+		r.putPathsInFields(record)
+	}
 	return nil
 }
 
@@ -229,6 +278,15 @@ func (r *Reader) addIndexMember(text []byte, start int, record uint64) []byte {
 
 // AppendJSON appends a record as a JSON object on one line, with the names of the header as keys.
 func (r *Reader) AppendJSON(dst []byte, record uint64) ([]byte, error) {
+	out, err := r.AppendWrittenJSON(dst, record)
+	if err != nil || !r.givesPaths {
+		return out, err
+	}
+	return r.putPathsInJSON(out, len(dst), record), nil
+}
+
+// AppendWrittenJSON is AppendJSON with the cells as the table has them.
+func (r *Reader) AppendWrittenJSON(dst []byte, record uint64) ([]byte, error) {
 	if added := r.addedRecord(record); added != "" {
 		return append(dst, added...), nil
 	}
@@ -368,6 +426,9 @@ func (r *Reader) lineOf(record uint64) ([]byte, error) {
 		}
 		return r.line, err
 	}
+	if r.givesPaths {
+		return r.lineWithPaths(record)
+	}
 	raw, err := r.cursor.read(record)
 	first := &r.set.index.dialects[0]
 	isRewrittenObject := r.set.changesColumns() && hasObjects(first.Format)
@@ -387,11 +448,31 @@ func (r *Reader) lineOf(record uint64) ([]byte, error) {
 		r.line = d.AppendStandard(r.line[:0], raw)
 		return r.line, nil
 	}
-	// The header is the first file's, so its delimiter counts.
+	return r.rowOfFields(record)
+}
+
+// lineWithPaths is lineOf for a reader that gives paths.
+func (r *Reader) lineWithPaths(record uint64) (_ []byte, err error) {
+	switch format := r.set.index.dialects[0].Format; {
+	case hasObjects(format):
+		r.line, err = r.AppendJSON(r.line[:0], record)
+		return r.line, err
+	case isDelimited(format):
+		return r.rowOfFields(record)
+	}
 	if err := r.readFields(record); err != nil {
 		return nil, err
 	}
-	added := partitions
+	return r.fields[0].Value, nil
+}
+
+// rowOfFields writes a row anew. The header is the first file's, so its delimiter counts.
+func (r *Reader) rowOfFields(record uint64) ([]byte, error) {
+	if err := r.readFields(record); err != nil {
+		return nil, err
+	}
+	first := &r.set.index.dialects[0]
+	added := len(r.cursor.partitions)
 	if r.set.indexColumn != "" {
 		added++
 	}

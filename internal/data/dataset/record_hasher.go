@@ -24,6 +24,8 @@ const (
 	hashedSchema  = 't'
 	hashedColumns = 'c'
 	hashedIndex   = 'i'
+	hashedCell    = 'n'
+	hashedMissing = 'm'
 )
 
 // These mark a table without a header, and each field that a partition gives.

@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -53,13 +54,18 @@ func openBundle(ctx context.Context, data *volleyv1.DataSet, blobs Blobs) (*bund
 	return bundle.NewReader(x, source.ReadBundleBlob), nil
 }
 
+// isInBundle reports whether a bundle of the set has its own files, and not only those that its cells name.
+func (s *Set) isInBundle() bool {
+	return s.cells == nil || (s.at.bucketURL == "" && len(s.data.GetCopies()) == 0)
+}
+
 // IsSnapshot reports whether the bundle of the set must outlast a change of its files. Results show the cells of a table.
 func (s *Set) IsSnapshot() bool {
 	bytes := int64(0)
 	for i := range s.index.tables {
 		bytes += s.index.files.at(i).size
 	}
-	return !s.isFiles() && bytes <= maxSnapshotBytes
+	return !s.isFiles() && s.isInBundle() && bytes <= maxSnapshotBytes
 }
 
 // CutBundle returns the bundle of a set that is read in place, with Built.Sidecars. It lacks the records that are dead
@@ -69,12 +75,9 @@ func (s *Set) CutBundle(ctx context.Context, sidecars []string, o bundle.Options
 	if s.IsSnapshot() {
 		o.PieceBytes = tablePieceBytes
 	}
-	files := make([]listedFile, s.index.files.n)
-	for i := range files {
-		files[i] = s.index.files.at(i)
-	}
+	files := slices.Collect(s.bundledFiles)
 	x, err := s.cutFiles(ctx, files, sidecars, o)
-	if mayLackSome := s.isFiles() && !o.WholeFolder; !mayLackSome || !errors.Is(err, fs.ErrPermission) {
+	if mayLackSome := (s.isFiles() || s.cells != nil) && !o.WholeFolder; !mayLackSome || !errors.Is(err, fs.ErrPermission) {
 		return x, err
 	}
 	files = slices.DeleteFunc(files, func(f listedFile) bool { return unix.Access(s.at.path(f), unix.R_OK) != nil })
@@ -101,6 +104,15 @@ func (s *Set) cutFiles(ctx context.Context, files []listedFile, sidecars []strin
 	return x, nil
 }
 
+func (s *Set) bundledFiles(yield func(listedFile) bool) {
+	for i := 0; i < s.index.files.n && s.isInBundle(); i++ {
+		if !yield(s.index.files.at(i)) {
+			return
+		}
+	}
+	s.cells.localFiles(yield)
+}
+
 // OnThisNode returns the set as a worker reads it: in place if this machine has the files, else from what was sent.
 // Records that need the files beside them are read in the directory that extract fills.
 func (s *Set) OnThisNode(ctx context.Context, extract func(context.Context, *bundle.Index) (dir string, _ error)) (*Set, error) {
@@ -112,8 +124,13 @@ func (s *Set) OnThisNode(ctx context.Context, extract func(context.Context, *bun
 		return nil, err
 	}
 	here := *s
+	isInPlace := sync.OnceValue(func() bool { return sent.IsInPlace(ctx, time.Time{}) })
+	if s.cells != nil && !isInPlace() {
+		here.cells = new(*s.cells)
+		here.cells.sent = sent
+	}
 	switch {
-	case !s.IsSnapshot() && sent.IsInPlace(ctx, time.Time{}):
+	case !s.isInBundle(), !s.IsSnapshot() && isInPlace():
 		here.sent = nil
 	case sent.IsWholeFolder() && s.isFiles():
 		dir, err := extract(ctx, sent.Index)
@@ -154,20 +171,27 @@ func (s *Set) FetchesChunks() bool { return s.sent != nil }
 // UsesCopies reports whether the records are files that come from WriteCopy.
 func (s *Set) UsesCopies() bool { return s.copied != nil || s.sent != nil && s.isFiles() }
 
-// WriteCopy writes the content of a record of a set that UsesCopies.
-func (s *Set) WriteCopy(ctx context.Context, record uint64, w io.Writer) error {
-	if s.sent != nil {
-		path := s.at.path(s.index.files.at(int(record)))
-		if !s.sent.HasFile(path) {
-			return remote.ErrNotSent
-		}
-		content, err := s.sent.Open(ctx, path)
-		if err == nil {
-			_, err = io.Copy(w, content)
-		}
-		return err
+func copyFromBundle(ctx context.Context, sent *bundle.Reader, path string, w io.Writer) error {
+	if !sent.HasFile(path) {
+		return remote.ErrNotSent
 	}
-	f := s.copied[record]
+	content, err := sent.Open(ctx, path)
+	if err == nil {
+		_, err = io.Copy(w, content)
+	}
+	return err
+}
+
+// WriteCopy writes the content of a SentFile. Its number is as for FileToFetch.
+func (s *Set) WriteCopy(ctx context.Context, number uint64, w io.Writer) error {
+	if s.cells != nil {
+		f, _ := s.cells.fileOf(number)
+		return copyFromBundle(ctx, s.cells.sent, s.cells.pathOf(f), w)
+	}
+	if s.sent != nil {
+		return copyFromBundle(ctx, s.sent, s.at.path(s.index.files.at(int(number))), w)
+	}
+	f := s.copied[number]
 	if f.copy > len(s.data.GetCopies()) {
 		return errIndex
 	}

@@ -10,11 +10,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"path/filepath"
 	"slices"
 	"sort"
 
 	"github.com/volley-batch/volley/internal/data/bundle"
+	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/table"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -46,6 +48,8 @@ type Set struct {
 	copied []copiedFile
 	// sent reads the files from data.Bundle; nil: they are read elsewhere.
 	sent *bundle.Reader
+	// cells is nil unless the map has Map.file_columns.
+	cells *cellFiles
 }
 
 // Open reads the index and the layout of a map with Map.data. It keeps blobs for the copies of a table,
@@ -71,7 +75,14 @@ func Open(ctx context.Context, spec *volleyv1.JobSpec, blobs Blobs) (*Set, error
 	if s.layout, err = ReadLayout(ctx, data, blobs); err != nil {
 		return nil, err
 	}
-	if data.GetBundle() != nil && !s.isFiles() {
+	s.cells, err = openCellFiles(ctx, spec, blobs)
+	if err != nil {
+		return nil, err
+	}
+	if s.cells != nil && s.isFiles() {
+		return nil, errCellFiles
+	}
+	if data.GetBundle() != nil && !s.isFiles() && s.isInBundle() {
 		s.sent, _ = openBundle(ctx, data, blobs) // the table may still be in place; OnThisNode reports the error
 	}
 	if len(s.index.partitions) > len(data.GetColumns()) {
@@ -243,8 +254,103 @@ func (s *Set) File(record uint64) (File, bool) {
 	return File{Name: f.name, Path: s.at.path(f), Size: f.size}, true
 }
 
-// HasFile reports whether the local file with this absolute path is a record.
+// FilesPerRecord is how many numbers of files each record has: one for each of Map.file_columns, or else one. Those
+// of a record begin at its own number times that.
+func (s *Set) FilesPerRecord() uint64 {
+	if s.cells == nil {
+		return 1
+	}
+	return uint64(len(s.cells.columns))
+}
+
+// HasCellFiles reports whether the map has Map.file_columns.
+func (s *Set) HasCellFiles() bool { return s.cells != nil }
+
+// NeedsFetching reports whether tasks get copies of the records, or of some files that cells name.
+func (s *Set) NeedsFetching() bool { return s.IsRemote() || s.cells.needsFetching() }
+
+// FileToFetch returns what is copied for the file with a number. The URL is empty if nothing is.
+func (s *Set) FileToFetch(number uint64) (remote.Object, FileKind) {
+	if s.cells == nil {
+		f, _ := s.File(number)
+		if s.UsesCopies() {
+			return remote.Object{URL: f.URL, Size: f.Size}, SentFile
+		}
+		return remote.Object{URL: f.URL, ETag: f.ETag, Size: f.Size}, S3Object
+	}
+	f, kind := s.cells.fileOf(number)
+	switch kind {
+	case SentFile:
+		return remote.Object{URL: s.cells.pathOf(f), Size: f.size}, kind
+	case S3Object, WebFile:
+		return remote.Object{URL: f.name, ETag: f.etag, Size: f.size}, kind
+	default:
+		return remote.Object{}, kind
+	}
+}
+
+// PathsInPlace yields the paths of the files of a record that tasks read where they are.
+func (s *Set) PathsInPlace(record uint64) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		if s.cells == nil {
+			if f, _ := s.File(record); f.Path != "" {
+				yield(f.Path)
+			}
+			return
+		}
+		for _, cell := range s.cells.cellsOf(record) {
+			if f, kind := s.cells.fileOf(cell); kind == LocalFile && !yield(s.cells.pathOf(f)) {
+				return
+			}
+		}
+	}
+}
+
+// CellPaths yields each of Map.file_columns with the path at which tasks find a record's file, which is empty
+// if it has none. localPath is as for Reader.SetLocalPath.
+func (s *Set) CellPaths(record uint64, localPath func(number uint64) string) iter.Seq2[string, string] {
+	return func(yield func(string, string) bool) {
+		if s.cells == nil {
+			return
+		}
+		for column, cell := range s.cells.cellsOf(record) {
+			path := ""
+			if f, kind := s.cells.fileOf(cell); kind == LocalFile {
+				path = s.cells.pathOf(f)
+			} else if kind != NoFile {
+				path = localPath(cell)
+			}
+			if !yield(column, path) {
+				return
+			}
+		}
+	}
+}
+
+// CheckCellFiles returns why a record cannot run: a file that it names was missing at the submit, or is read in
+// place and has changed.
+func (s *Set) CheckCellFiles(record uint64) error {
+	if s.cells == nil {
+		return nil
+	}
+	return s.cells.checkRecord(record)
+}
+
+// FolderOf returns the folder of the table that has a record, as an absolute path or a URL.
+func (s *Set) FolderOf(record uint64) string {
+	return s.at.folderOf(s.index.files.at(s.index.fileOf(record)))
+}
+
+// HasCellFile reports whether a cell of Map.file_columns names this absolute path. s may be nil.
+func (s *Set) HasCellFile(path string) bool {
+	return s != nil && s.cells != nil && s.cells.namesPath(filepath.Clean(path))
+}
+
+// HasFile reports whether the local file with this absolute path is a record, or the data of one.
 func (s *Set) HasFile(path string) bool {
+	if s.cells != nil {
+		return s.HasCellFile(path)
+	}
 	if !s.isFiles() || s.IsRemote() {
 		return false
 	}

@@ -47,6 +47,14 @@ func (l location) path(f listedFile) string {
 	return path
 }
 
+// folderOf returns the absolute path of a file's folder, or its URL.
+func (l location) folderOf(f listedFile) string {
+	if l.bucketURL != "" {
+		return l.bucketURL + filepath.Dir(f.name)
+	}
+	return filepath.Dir(l.path(f))
+}
+
 // label names a file in messages.
 func (l location) label(f listedFile) string { return l.bucketURL + f.name }
 

@@ -284,7 +284,10 @@ func (s *tableScanner) copyFiles() ([]copiedFile, error) {
 			return nil, nil
 		}
 	}
-	if s.o.Send && s.bytes > maxWholeTableBytes && s.at.bucketURL == "" && !s.areWorkbooks && s.m.GetGrow() == nil {
+	isSentInParts := s.o.Send && s.bytes > maxWholeTableBytes && s.at.bucketURL == ""
+	// A bundle with a table stays as long as its job, which the files of cells need not.
+	needsCopy := s.areWorkbooks || s.m.GetGrow() != nil || len(s.m.GetFileColumns()) > 0
+	if isSentInParts && !needsCopy {
 		return nil, nil
 	}
 	copies := make([]copiedFile, s.found.n)

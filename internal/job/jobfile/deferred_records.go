@@ -57,7 +57,7 @@ func buildOptions(spec *volleyv1.JobSpec, r *volleyv1.DeferredRecords) dataset.B
 		Head: table.Head{NoHeader: r.GetNoHeader(), Names: r.GetColumnNames(), Skip: r.GetSkipLines()}, Sheet: r.GetSheet(),
 		Partitions: r.GetPartitions(), NoPartitions: r != nil && r.Partitions != nil && !r.GetPartitions(),
 		HashValues: spec.GetResults().GetWrittenByTasks(), Keys: spec.GetResults().GetWrittenByTasks(),
-		Temporary: spec.GetSpace().GetMap().GetCopy(),
+		Temporary: spec.GetSpace().GetMap().GetCopy(), JobDir: spec.GetSubmitDir(),
 	}
 	if dir := environment.DefaultCacheDir(); dir != "" {
 		o.CacheDir = filepath.Join(filepath.Dir(dir), "records")
@@ -130,6 +130,7 @@ func ReadRecords(ctx context.Context, l *Loaded, rowsFile string) (warnings []Di
 		own.storePaths(r, root)
 	}
 	sidecars := &watcher{data: data}
+	warnOfMissingFiles(r, root, built.MissingFiles)
 	if rowsFile != "" {
 		err = watchFilesInRecords(ctx, spec, data)
 	} else {

@@ -84,6 +84,8 @@ func (d *digester) nonFileInput(ctx context.Context, it *inputItem) (*volleyv1.I
 		}
 		return d.environmentInput(ctx, it)
 	case externalDirectory:
+		isOutput := it.isOutput
+		it.isOutput = func(file string) bool { return d.records.HasCellFile(file) || (isOutput != nil && isOutput(file)) }
 		return externalInput(ctx, it)
 	case outputLink:
 		place, err := externalPlace(it.abs)

@@ -54,6 +54,9 @@ func statFilesInRecords(ctx context.Context, spec *volleyv1.JobSpec, data *mapDa
 		if !filepath.IsAbs(path) {
 			path = filepath.Join(dir, path)
 		}
+		if data.set.HasCellFile(path) {
+			return // it counts for its record already
+		}
 		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
 			states[record] = binary.AppendVarint(binary.AppendVarint(states[record], info.Size()), info.ModTime().UnixNano())
 		}

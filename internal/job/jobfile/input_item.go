@@ -46,7 +46,7 @@ type inputItem struct {
 	identity []byte
 	// identityWithLitter is WatchedPath.digest_with_litter for an externalDirectory or a watchedDirectory.
 	identityWithLitter []byte
-	// isOutput reports whether tasks write a file of an externalDirectory; nil: they write none.
+	// isOutput reports whether a file of an externalDirectory does not count, as if tasks write it; nil: all count.
 	isOutput func(file string) bool
 	// incidental: see InputFile.Incidental.
 	incidental bool

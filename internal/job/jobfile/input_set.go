@@ -62,6 +62,8 @@ type inputSet struct {
 	litter []*inputItem
 	// leftOut are the files and directories that ignore rules have excluded.
 	leftOut []string
+	// cellFilesMet counts the files that were passed over because cells name them.
+	cellFilesMet int
 }
 
 // addAllDeclared adds the elements of `inputs`; list may be nil.
@@ -97,6 +99,7 @@ func (s *inputSet) addDeclared(ctx context.Context, n *node, path string) error 
 		items := len(s.items)
 		left := len(s.leftOut)
 		littered := len(s.litter)
+		met := s.cellFilesMet
 		if s.addExternalDirectory(abs, n, path) {
 			return nil
 		}
@@ -110,6 +113,7 @@ func (s *inputSet) addDeclared(ctx context.Context, n *node, path string) error 
 		case len(s.items) > items || s.full || s.hasItemsBelow(abs) || s.inExternal(abs):
 		case s.isTop(abs) && len(s.leftOut) > left: // --dry-run lists what is left out
 		case len(s.litter) > littered && (s.isTop(abs) || s.inPlace):
+		case s.cellFilesMet > met && (s.isTop(abs) || s.inPlace):
 		case s.isTop(abs) || s.inPlace:
 			s.report.errorf(n, path, "", "%s: there are no files in %q", path, n.text)
 		default:
@@ -262,6 +266,10 @@ func (s *inputSet) addTree(ctx context.Context, top string, n *node, path string
 			return nil
 		}
 		if p == s.jobFile || keep != nil && !keep(filepath.ToSlash(rel), false) {
+			return nil
+		}
+		if s.records.HasCellFile(p) {
+			s.cellFilesMet++
 			return nil
 		}
 		if e.Type()&fs.ModeSymlink != 0 && s.noteOutsideLink(top, p, n, path) {

@@ -310,7 +310,7 @@ func (l *Loaded) UseEnvironmentsInPlace() {
 func (l *Loaded) UnsentData() []*LargeData {
 	all := slices.DeleteFunc(slices.Clone(l.largeInputs), func(d *LargeData) bool { return d.items[0].input.GetBundle() != 0 })
 	if m := l.Spec.GetSpace().GetMap(); l.Data != nil && m.GetData().GetSharedPath() != "" {
-		all = append(all, &LargeData{Name: m.GetOver(), Path: m.GetData().GetSharedPath(), spec: l.Spec, records: l.Data, wantsAll: l.SendPolicy == SendAlways})
+		all = append(all, &LargeData{Name: nameLargeRecords(m), Path: m.GetData().GetSharedPath(), spec: l.Spec, records: l.Data, wantsAll: l.SendPolicy == SendAlways})
 	}
 	return all
 }

@@ -76,6 +76,14 @@ func findLargeInputs(programs *programInputs, items []*inputItem, policy SendPol
 	return all
 }
 
+// nameLargeRecords returns LargeData.Name for the records of a map.
+func nameLargeRecords(m *volleyv1.Map) string {
+	if columns := m.GetFileColumns(); len(columns) > 0 {
+		return fmt.Sprintf("what the column %q names", columns[0])
+	}
+	return m.GetOver()
+}
+
 // IsSmallMap reports whether these are records that any coordinator may keep on its disk. The job
 // gets them as they were at the submit, even if the files change.
 func (d *LargeData) IsSmallMap() bool {

@@ -312,6 +312,7 @@ func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error
 		return nil
 	}
 	warnOfTable(l.report, root, "map.over", built.Warnings())
+	warnOfMissingFiles(l.report, root, built.MissingFiles)
 	l.data, l.size = &mapData{built: built}, m.GetData().GetTasks()
 	dataset.AddRelativeColumns(l.Spec)
 	sc := specScope(l.Spec)
@@ -369,6 +370,7 @@ func (l *loader) loadInputs(ctx context.Context, root *node, base string) ([]*in
 	}
 	dir := &projectDir{o: l.o, dir: l.dir, realDir: realDir, base: base, jobFile: l.abs, inPlace: l.Spec.Workdir != "", isMap: l.Spec.GetSpace().GetMap() != nil}
 	dir.container, dir.imagePath = l.Spec.GetContainer(), l.imagePath
+	dir.records = l.data.dataSet()
 	dir.resultTable = l.Spec.GetResults().GetTo()
 	inputs := &inputSet{projectDir: dir, report: l.report, items: map[string]*inputItem{}}
 	if err := (layoutFinder{newProgramInputs(inputs, l.Spec, l.data)}).findStartDir(ctx, root); err != nil {
@@ -449,7 +451,9 @@ func (l *loader) loadVariables(root *node) {
 // loadCredentials adds the secret for `map.credentials: submitter`, and for outputs and results that go to S3.
 func (l *loader) loadCredentials(ctx context.Context, root *node) {
 	path, n := "map.credentials", root.get("map").get("credentials")
-	if n == nil || n.text != "submitter" || !remote.IsURL(l.Spec.GetSpace().GetMap().GetOver()) {
+	m := l.Spec.GetSpace().GetMap()
+	mayReadS3 := remote.IsURL(m.GetOver()) || len(m.GetFileColumns()) > 0
+	if n == nil || n.text != "submitter" || !mayReadS3 {
 		n = nil
 	}
 	if n == nil && remote.IsURL(l.Spec.GetOutputs().GetTo()) {

@@ -92,6 +92,11 @@ var mapFields = []field[*volleyv1.Map]{
 		read: readIndexColumn,
 	},
 	{
+		key: "files", typ: "name or list of names, or {NAME: FOLDER}", def: "none", example: "files: [image]", read: readFileColumns,
+		doc: "Columns whose cells [name files](maps.md#files-that-cells-name): paths, `s3://` or HTTP URLs. Each file counts for its record, and tasks get a path to open. " +
+			"Relative paths start at the folder, or else at that of the job file or of the table, whichever has the files.",
+	},
+	{
 		key: "typed", typ: "true | false", def: "false", example: "typed: true",
 		doc:  "Each column gets [one type](maps.md#typed-columns), and without `format` the endings of the files say what a record is. `volley.map_batches` sets it.",
 		read: func(d *decoder, n *node, path string, m *volleyv1.Map) { m.Typed = d.boolean(n, path) },

@@ -20,10 +20,22 @@ type mapData struct {
 	set   *dataset.Set
 }
 
+// dataSet returns nil if d is.
+func (d *mapData) dataSet() *dataset.Set {
+	if d == nil {
+		return nil
+	}
+	return d.set
+}
+
 // addDataError reports why the data of a map cannot be read.
 func addDataError(r *report, root *node, err error) {
 	const path = "map.over"
 	at := root.find(path).node
+	if e, ok := errors.AsType[*dataset.FolderError](err); ok {
+		r.errorf(root.find("map.files").node, "map.files", "", "map.files: %v: name the folder, as in %s", e, filesOptionOf(root).spellFolder(e.Column, "."))
+		return
+	}
 	if e, ok := errors.AsType[*table.Error](err); ok {
 		hint := e.Hint
 		if !hasMapFormat(root) && table.DetectFormat(at.text) == table.Auto { // it may be an image

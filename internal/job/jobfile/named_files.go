@@ -8,10 +8,12 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/data/dataset"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -19,61 +21,109 @@ import (
 const (
 	maxCellsChecked = 4096
 	maxBytesChecked = 4 << 20
-	maxFileColumns  = 3 // warnings
+	maxFileColumns  = 3 // in the warning
 	// In the first maxBareRecords, a cell without a dot or slash is tried too. Few name a file, and each costs a system call.
 	maxBareRecords = 256
 )
 
-// warnOfNamedFiles warns of the columns of a map's table that name files which are not inputs. A record is
-// known by its cells, so it would count as done after its file has changed. It looks at the first records.
+// mediaEndings are those of files that are data for a model, and neither pages nor settings.
+var mediaEndings = strings.Fields(".jpg .jpeg .png .gif .webp .bmp .tif .tiff .heic .avif .dcm .wav .mp3 .flac .ogg .opus .m4a .mp4 .mov .avi .mkv .webm .pdf")
+
+func hasMediaEnding(name string) bool {
+	return slices.Contains(mediaEndings, strings.ToLower(path.Ext(name)))
+}
+
+// warnOfNamedFiles gives one warning for the columns of a map's table that seem to name files, unless the job has
+// map.files. A record is known by its cells, so it would count as done after its file has changed.
 func warnOfNamedFiles(ctx context.Context, inputs *inputSet, data *mapData, m *volleyv1.Map, root *node) {
-	if data == nil || m.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_FILES || data.set.HasSamples() {
+	isSettled := root.get("map").get("files") != nil || m.GetGrow() != nil
+	if isSettled || data == nil {
 		return
 	}
-	r := data.set.NewReader(ctx)
+	if m.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_FILES || data.set.HasSamples() {
+		return
+	}
+	search := namedFileSearch{inputs: inputs, set: data.set, fetchesItself: root.get("env").get("VOLLEY_CRAWL") != nil}
+	columns, example := search.findColumns(ctx, len(m.GetData().GetCopies()) > 0)
+	if len(columns) == 0 {
+		return
+	}
+	option := filesOptionOf(root)
+	subject := fmt.Sprintf("the column %q names", clip(columns[0], 60))
+	if len(columns) > 1 {
+		subject = fmt.Sprintf("the columns %.60q name", columns)
+	}
+	// The remedy is in the message, since a script shows no hint.
+	inputs.report.warn(root.find("map.over").node.diag("map.over", fmt.Sprintf(
+		"%s files, such as %s, that do not count as the data of their records: with %s, tasks get them and a changed file runs alone; %s ends this warning",
+		subject, clip(example, 200), option.spellColumns(columns...), option.spellColumns()), ""))
+}
+
+// namedFileSearch looks at the first records of a table.
+type namedFileSearch struct {
+	inputs *inputSet
+	set    *dataset.Set
+	// fetchesItself: the program is a crawler.
+	fetchesItself bool
+}
+
+// findColumns returns those that seem to name files, and a cell of the first.
+func (s namedFileSearch) findColumns(ctx context.Context, isCopied bool) (columns []string, example string) {
+	r := s.set.NewReader(ctx)
 	defer func() { _ = r.Close() }() // opened for reading
 	if r.HasPieces() {
 		r.SkipBulk() // a page of images may be large
 	}
-	if r.HasPieces() && data.set.IsInS3() {
-		return // an unchanged table is not downloaded
+	if r.HasPieces() && s.set.IsInS3() && !isCopied {
+		return nil, "" // an unchanged table is not downloaded
 	}
-	warned := map[string]bool{}
-	for i, cells, bytes := uint64(0), 0, 0; i < data.set.Records() && cells < maxCellsChecked && bytes < maxBytesChecked; i++ {
+	var cells, bytes int
+	for i := uint64(0); i < s.set.Records() && cells < maxCellsChecked && bytes < maxBytesChecked; i++ {
 		var fields map[string]any
 		record, err := r.AppendJSON(nil, i)
 		if err != nil {
-			return // tasks report it
+			break // tasks report it
 		}
 		_ = json.Unmarshal(record, &fields) // a number out of range leaves the other fields
-		cells, bytes = cells+len(fields), bytes+len(record)
+		cells += len(fields)
+		bytes += len(record)
 		for _, column := range slices.Sorted(maps.Keys(fields)) {
-			value := fields[column]
-			if list, ok := value.([]any); ok && len(list) > 0 {
-				value = list[0]
-			}
-			word, _ := value.(string)
-			if warned[column] || len(warned) == maxFileColumns || !mayBePath(word) || i >= maxBareRecords && !strings.ContainsAny(word, "./") {
+			text, _ := fields[column].(string)
+			if len(columns) == maxFileColumns || slices.Contains(columns, column) || !s.seemsToNameFile(i, text) {
 				continue
 			}
-			file := filepath.Clean(word)
-			if !filepath.IsAbs(file) {
-				file = filepath.Join(inputs.base, file)
+			if len(columns) == 0 {
+				example = text
 			}
-			if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() || inputs.items[file] != nil || inputs.inWatchedDirectory(file) {
-				continue
-			}
-			warned[column] = true
-			effect := "changing them does not rerun their records"
-			if !inputs.inPlace && !filepath.IsAbs(word) {
-				effect = "tasks may not have them, and " + effect
-			}
-			hint := "map over a glob of the files, or use --fresh after a change"
-			if rel := relOrAbs(inputs.jobDir(), file); inputs.contains(file) {
-				hint = fmt.Sprintf("if tasks read them, write `inputs: [%q]`, or map over a glob of the files", filepath.ToSlash(filepath.Join(filepath.Dir(rel), "*"+filepath.Ext(rel))))
-			}
-			inputs.report.warn(root.find("map.over").node.diag("map.over",
-				fmt.Sprintf("the column %q names files, such as %s, that are not watched: %s", clip(column, 60), clip(word, 200), effect), hint))
+			columns = append(columns, column)
 		}
 	}
+	return columns, example
+}
+
+func (s namedFileSearch) seemsToNameFile(record uint64, text string) bool {
+	kind := dataset.KindOfCell(text)
+	switch {
+	case !mayBePath(text):
+		return false
+	case kind == dataset.S3Object:
+		return path.Ext(text) != "" && !strings.ContainsAny(text, "*{")
+	case kind == dataset.WebFile:
+		text, _, _ = strings.Cut(text, "?")
+		return hasMediaEnding(text) && !s.fetchesItself
+	case record >= maxBareRecords && !strings.ContainsAny(text, "./"):
+		return false
+	case filepath.IsAbs(text):
+		return s.isRecordData(filepath.Clean(text))
+	}
+	return s.isRecordData(filepath.Join(s.inputs.base, text)) || (!s.set.IsInS3() && s.isRecordData(filepath.Join(s.set.FolderOf(record), text)))
+}
+
+// isRecordData is false for an input that may well count for the whole job, such as a script or its settings.
+func (s namedFileSearch) isRecordData(file string) bool {
+	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
+		return false
+	}
+	isInput := s.inputs.items[file] != nil || s.inputs.inWatchedDirectory(file)
+	return !isInput || hasMediaEnding(file)
 }

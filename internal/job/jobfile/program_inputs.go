@@ -381,6 +381,9 @@ func (pi *programInputs) recordVariants(ctx context.Context, text string) []map[
 		with := map[string]string{}
 		for name, v := range point.All() {
 			word := v.String()
+			if slices.Contains(pi.spec.GetSpace().GetMap().GetFileColumns(), name) {
+				continue // tasks get another path
+			}
 			if !strings.Contains(text, "{"+name+"}") && !strings.Contains(text, "{"+name+"!:") || !mayBePath(word) {
 				continue
 			}
@@ -417,6 +420,7 @@ func (pi *programInputs) addFound(ctx context.Context, log *project.AccessLog, a
 	for _, found := range all {
 		pi.inputs.why, pi.inputs.opened = found.Why, found.Data && pi.inPlace || found.Absolute
 		switch {
+		case found.Inferred && pi.records.HasCellFile(found.Path):
 		case found.Environment:
 			pi.addFoundEnvironment(found, n, path)
 		case found.Repository:

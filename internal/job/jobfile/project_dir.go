@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/environment"
 	"github.com/volley-batch/volley/internal/data/tablefolder"
 	"github.com/volley-batch/volley/internal/job/project"
@@ -45,6 +46,8 @@ type projectDir struct {
 	resultTable string
 	// isMap says that tasks report rows in results.jsonl.
 	isMap bool
+	// records are those of a map; nil: it has none. A file that their cells name is an input only by its own name.
+	records *dataset.Set
 	// jobFile is never an input. Otherwise every edit of it (more points, say)
 	// would rerun all tasks.
 	jobFile string
@@ -330,7 +333,7 @@ func (pd *projectDir) measureDir(ctx context.Context, top string) (dirSize, erro
 			return nil
 		}
 		info, err := pd.files().entryInfo(p, e)
-		if err != nil {
+		if err != nil || pd.records.HasCellFile(p) {
 			return nil //nolint:nilerr // it is gone
 		}
 		if m.bytes += info.Size(); info.Size() <= pd.o.FileBytes {

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import json
 import queue
 import warnings
 from collections.abc import Callable, Generator, Iterable, Iterator
@@ -12,6 +13,7 @@ from typing import Any, Literal
 
 from ._errors import VolleyError
 from ._failure import Failure
+from ._file_columns import FileColumns
 from ._foreign_arguments import refuse_foreign_arguments
 from ._item_table import ItemTable
 from ._job import Job
@@ -42,6 +44,7 @@ def map(
     items: Iterable[Any],
     *,
     batch: int | None = None,
+    files: FileColumns | bool | None = None,
     ordered: bool = True,
     errors: Literal["raise", "return"] = "raise",
     timeout: float | str | None = None,
@@ -54,6 +57,7 @@ def map(
 
     A class with __call__ is made once in each process. `batch` is how many items a process takes at once, which an
     async function has in flight. With errors="return" a failed item yields an ItemError. `timeout` is for one item.
+    `files` names the fields of the items that are paths or URLs, or is True if the items are: fn gets a path that it can open.
     `dry_run`, `keep_done`, `accept` and `needs` are those of `sweep`.
     """
     if errors not in ("raise", "return"):
@@ -68,15 +72,17 @@ def map(
     shipment.flags += to_reuse_flags(keep_done, accept, needs)
     needs["timeout"] = timeout
     if dry_run:
-        return _preview_map(shipment, items, batch, needs)
-    results = _run_map(shipment, items, batch, ordered, errors == "raise", needs)
+        return _preview_map(shipment, items, batch, files, needs)
+    results = _run_map(shipment, items, batch, files, ordered, errors == "raise", needs)
     next(results)
     return results
 
 
-def _preview_map(shipment: Shipment, items: Iterable[Any], batch: int | None, needs: dict[str, Any]) -> Plan:
+def _preview_map(
+    shipment: Shipment, items: Iterable[Any], batch: int | None, files: FileColumns | bool | None, needs: dict[str, Any]
+) -> Plan:
     with scratch_folder() as folder:
-        table = ItemTable(folder, items, shipment.survey)
+        table = ItemTable(folder, items, shipment.survey, files)
         if table.count:
             space, entry = _prepare_map(shipment, table, batch, needs)
             return shipment.preview("run-map", {"map": space}, needs, entry)
@@ -88,7 +94,7 @@ def _preview_map(shipment: Shipment, items: Iterable[Any], batch: int | None, ne
 def _prepare_map(shipment: Shipment, table: ItemTable, batch: int | None, needs: dict[str, Any]) -> tuple[dict[str, Any], object]:
     """Return the job's key `map`, and the entry of its tasks. That takes over the limits of `needs`."""
     shipment.flags += table.declare_files(in_place=bool(needs.get("workdir")) and not needs.get("image"), on=needs.get("on"))
-    space: dict[str, Any] = {"over": table.path, "serve": True}
+    space: dict[str, Any] = {"over": table.path, "serve": True, "files": table.file_columns}
     entry = functools.partial(serve_items, batch=batch or _DEFAULT_BATCH)
     if is_async(shipment.function):
         entry = functools.partial(serve_items_concurrently, batch=batch or _DEFAULT_IN_FLIGHT)
@@ -100,12 +106,18 @@ def _prepare_map(shipment: Shipment, table: ItemTable, batch: int | None, needs:
 
 
 def _run_map(
-    shipment: Shipment, items: Iterable[Any], batch: int | None, ordered: bool, raises: bool, needs: dict[str, Any]
+    shipment: Shipment,
+    items: Iterable[Any],
+    batch: int | None,
+    files: FileColumns | bool | None,
+    ordered: bool,
+    raises: bool,
+    needs: dict[str, Any],
 ) -> Generator[Any, None, None]:
     """Yield None once the job is submitted, and then the results."""
     events: queue.SimpleQueue[dict[str, Any]] = queue.SimpleQueue()
     with scratch_folder() as folder:  # a large table is read in place
-        table = ItemTable(folder, items, shipment.survey)
+        table = ItemTable(folder, items, shipment.survey, files)
         if table.count == 0:
             if needs.get("results"):
                 warnings.warn("there are no items, so no table is written: results.to keeps what an earlier run has left", stacklevel=3)
@@ -115,7 +127,8 @@ def _run_map(
         job = shipment.start("run-map", {"map": space}, needs, entry, events.put)
         is_read = False
         try:
-            _warn_of_unwatched_urls(job, table.url_scheme, needs)
+            if files is None:
+                _warn_of_urls(job, table, needs)
             yield None
             is_read = True
             batches = _receive_outcomes(job, events, table.count, may_retry=bool(needs.get("retries") or needs.get("retry")))
@@ -141,15 +154,23 @@ def _run_map(
             job.interrupt()
 
 
-def _warn_of_unwatched_urls(job: Job, scheme: str, needs: dict[str, Any]) -> None:
-    """An item may as well name what the function writes, or what only the nodes can read. So volley does not look."""
+def _warn_of_urls(job: Job, table: ItemTable, needs: dict[str, Any]) -> None:
+    """An item may as well name what the function writes, or what only the nodes can read. So volley does not look unasked."""
+    scheme = table.url.partition(":")[0]
+    field = table.url_field
     has_version = isinstance(needs.get("reuse"), dict) and "version" in needs["reuse"]
-    if scheme and job._last_seen().reused and not has_version:
-        advice = "; volley.map_batches over an s3:// pattern watches each object" if scheme == "s3" else ""
-        print_message(
-            f"warning: {job.name} reuses results of items with {scheme}:// URLs, whose content is not watched. "
-            f'After a change, pass fresh=True or another reuse={{"version": ...}}{advice}\n'
+    is_stale = bool(scheme) and job._last_seen().reused > 0 and not has_version
+    names_object = bool(field) and "." in table.url.rpartition("/")[2]
+    if not is_stale and not names_object:
+        return
+    advice = 'After a change, pass fresh=True or another reuse={"version": ...}'
+    if field:
+        advice = (
+            f"With files={field if field is True else json.dumps(field)}, the function gets a path to open, and a changed object runs alone"
         )
+    print_message(
+        f"warning: {job.name} has items with {scheme}:// URLs, whose content is not watched. {advice}; files=[] ends this warning\n"
+    )
 
 
 def _to_limits(given: Any) -> list[Any]:

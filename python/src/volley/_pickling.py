@@ -266,6 +266,14 @@ def to_plain_json(value: Any, texts: list[str]) -> str | None:
     return "".join(_encode_plain(value, 0)) if is_plain(value, texts) else None
 
 
+def replace_fields(item: Any, fields: dict[str, Any]) -> Any:
+    """Return a copy of a dict or named tuple with other values."""
+    return item._replace(**fields) if isinstance(item, tuple) else {**item, **fields}  # type: ignore[attr-defined]
+
+
 def decode_value(column: str, row: dict[str, Any], classes: Classes) -> Any:
+    if "withFiles" in row:  # see ItemTable
+        paths = {name.removeprefix("item."): path for name, path in row.items() if name.startswith("item.")}
+        return replace_fields(decode_value(column, row["withFiles"], classes), paths)
     row = row.get("watched", row)
     return row[column] if column in row else loads(base64.b64decode(row[column + "Pickle"]), classes)

@@ -42,6 +42,8 @@ const (
 type Recorder struct {
 	// Node, unless nil, learns of the Python and the modules that tasks use. It is set before the first task, and used under mu.
 	Node *nodefacts.Recorder
+	// IsRecordData, unless nil, reports whether an absolute path counts for single records. It is set like Node.
+	IsRecordData func(abs string) bool
 
 	spec *volleyv1.JobSpec
 	// program must load the hook, or the record has a gap.
@@ -224,10 +226,13 @@ func (r *Recorder) addWritten(name string) {
 	}
 }
 
-// isLeftOut reports whether a path counts with a folder above it, or is Volley's or Python's own.
+// isLeftOut reports whether a path counts with a folder above it or with a record, or is Volley's or Python's own.
 func (r *Recorder) isLeftOut(name string) bool {
 	if r.inputs[name] {
 		return false
+	}
+	if r.IsRecordData != nil && r.IsRecordData(provenance.AbsolutePath(r.spec, name)) {
+		return true
 	}
 	for at := name; at != path.Dir(at); at = path.Dir(at) {
 		base := path.Base(at)

@@ -70,16 +70,21 @@ func folderError(url string) error {
 	return fmt.Errorf("%w; write %q for its objects or %q to include subfolders", ErrFolder, url+"/*", url+"/**")
 }
 
-// findKey finds one object without listing, which a public bucket may not allow.
-func findKey(ctx context.Context, c *Client, bucket, key string) ([]Object, error) {
+func headObject(ctx context.Context, c *Client, bucket, key string) (Object, error) {
 	o := Object{URL: scheme + bucket + "/" + key, Key: key}
-	headErr := c.callToFind(ctx, "read "+o.URL, bucket, func(api *s3.Client, inRegion func(*s3.Options)) error {
+	err := c.callToFind(ctx, "read "+o.URL, bucket, func(api *s3.Client, inRegion func(*s3.Options)) error {
 		out, err := s3store.HeadObject(ctx, api, bucket, key, inRegion)
 		if err == nil {
 			o.ETag, o.Size, o.Modified = unquoteETag(aws.ToString(out.ETag)), aws.ToInt64(out.ContentLength), aws.ToTime(out.LastModified)
 		}
 		return err
 	})
+	return o, err
+}
+
+// findKey finds one object without listing, which a public bucket may not allow.
+func findKey(ctx context.Context, c *Client, bucket, key string) ([]Object, error) {
+	o, headErr := headObject(ctx, c, bucket, key)
 	if headErr == nil {
 		return []Object{o}, nil
 	}

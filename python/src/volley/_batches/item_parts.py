@@ -9,6 +9,7 @@ from typing import Any
 
 from .._exit import UnusableResult
 from .._task import to_json
+from .cell_files import drop_hidden, is_hidden
 from .part_writer import PartWriter
 from .reader import BatchReader
 from .rows import Records, is_same_value, to_rows
@@ -19,17 +20,18 @@ class ItemParts:
     """The program gets its records as JSON, as in any job. The table gets their columns with the types of the source."""
 
     def __init__(self) -> None:
-        self._reader, self._clock = BatchReader(), StageClock("reading")
+        self._reader = BatchReader(wanted=())
+        self._clock = StageClock("reading")
         self._writer = PartWriter(self._clock.take_times)
         self._held: dict[int, tuple[Records, list[dict[str, Any]], dict[int, str]]] = {}
         """By the first id of a batch: its readable records, all as the program got them, and the errors of the others by id."""
         atexit.register(self._writer.flush)
 
     def hold_batch(self, reply: dict[str, Any]) -> None:
-        first, given = reply["first"], [{name: _copy_value(value) for name, value in record.items()} for record in reply["records"]]
         table, errors = self._reader.read(reply)
+        first, given = reply["first"], [{name: _copy_value(value) for name, value in record.items()} for record in reply["records"]]
         ids = [first + position for position in range(len(given)) if position not in errors]
-        records = Records(ids, table.select(self._reader.default_keep(table.schema)))
+        records = Records(ids, table.select([*self._reader.default_keep(table.schema), *filter(is_hidden, table.column_names)]))
         self._held[first] = records, given, {first + position: str(error) for position, error in errors.items()}
         self._clock.add_callers("model", 1)
 
@@ -59,7 +61,7 @@ class ItemParts:
 
     def _write_result(self, first: int, records: Records, columns: Any, errors: dict[int, str]) -> None:
         try:
-            rows = to_rows(records, columns, records.table.column_names) if records.ids else None
+            rows = to_rows(records, columns, drop_hidden(records.table).column_names) if records.ids else None
             self._writer.fail(errors)
             self.release_batch(first)
             if rows:

@@ -16,6 +16,7 @@ from typing import Any, Literal
 
 from .._connection import StrPath, call
 from .._failure import Failure
+from .._file_columns import FileColumns
 from .._foreign_arguments import refuse_foreign_arguments
 from .._job import Job, JobFailed
 from .._map import _to_limits
@@ -49,6 +50,7 @@ def map_batches(
     format: Literal["numpy", "arrow", "pandas"] = "numpy",
     columns: Sequence[str] | None = None,
     keep: Sequence[str] | None = None,
+    files: FileColumns | None = None,
     init: tuple[Any, ...] | Mapping[str, Any] | None = None,
     explode: bool | Sequence[str] = False,
     threads: int | None = None,
@@ -63,6 +65,7 @@ def map_batches(
     """Call fn(batch) for the records of `source` that are not done yet, and return when the Parquet table at `to` is complete.
 
     `fn` gets the `columns` of up to `batch` records, and returns new columns, which are written beside those of `keep`.
+    `files` names columns of paths or URLs, whose files belong to their records. For "image", the batch has "image_bytes" too.
     A class is made once in each process, with the arguments `init`. `prepare` turns a batch into what `fn` gets, ahead of
     it, in up to `threads` threads. An async function has `in_flight` batches at once. `explode` names returned columns
     that have a list for each record, whose entries become rows. If records have failed, JobFailed is raised once the others
@@ -89,7 +92,9 @@ def map_batches(
     shipment.survey.modules.update(LIBRARIES, ["pandas"] if format == "pandas" else [])
     with scratch_folder() as folder:
         read = None if options.columns is None else list(dict.fromkeys(options.columns + (options.keep or [])))
-        space = to_map_keys(source, read, folder) | {"serve": True, "batch": batch} | ({"onError": "skip"} if errors == "skip" else {})
+        space = (
+            to_map_keys(source, read, folder, files) | {"serve": True, "batch": batch} | ({"onError": "skip"} if errors == "skip" else {})
+        )
         needs = {"name": _name_job(table), **needs, "timeout": timeout, "reuse": _to_reuse(needs.get("reuse"), shipment.options)}
         own = {"map": space, "results": {"to": table, "writer": "tasks"}}
         entry = functools.partial(serve_batches, options=options)

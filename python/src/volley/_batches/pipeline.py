@@ -15,6 +15,7 @@ from .._failure import Failure
 from .._pickling import Classes
 from .._task import Channel, to_json
 from .._worker import _await_result, _log_failure, is_async
+from .cell_files import drop_hidden
 from .function import BatchOptions
 from .part_writer import PartWriter
 from .prefetcher import Prefetcher
@@ -34,7 +35,9 @@ class BatchPipeline:
         self._function = function
         self._options = options
         self._classes = classes
-        self._channel, self._reader, self._clock = Channel(), BatchReader(), StageClock("reading")
+        self._channel = Channel()
+        self._clock = StageClock("reading")
+        self._reader = BatchReader(None if options.columns is None else [*options.columns, *(options.keep or ())])
         self._writer = PartWriter(self._clock.take_times)
         preparer = Preparer(prepare, prepare_each, options, self._clock, self._note_failure)
         threads = 0 if prepare is None and prepare_each is None else options.threads
@@ -62,7 +65,7 @@ class BatchPipeline:
             self._writer.fail({ids[position]: str(error) for position, error in errors.items()})
             readable = [number for position, number in enumerate(ids) if position not in errors] if errors else ids
             if readable:
-                self._check_columns(table.column_names)
+                self._check_columns(drop_hidden(table).column_names)
                 return Records(readable, table), time.monotonic() - started_at
 
     def _check_columns(self, present: list[str]) -> None:

@@ -7,13 +7,14 @@ import contextlib
 import functools
 import json
 import os
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from typing import Any
 
 import pyarrow as pa
 
 from .._errors import VolleyError
 from .buffers import list_to_array
+from .cell_files import PATHS_KEY, add_files, is_content, is_hidden
 from .json_columns import ValueType, cells_to_column, to_arrow_type, to_column
 from .parquet_cursor import ParquetCursor
 from .record_file import read_record_file
@@ -25,12 +26,26 @@ Piece = dict[str, Any]  # successive records of one file or, with "rows", those 
 class BatchReader:
     """It connects at its first use. One thread at a time may read."""
 
-    def __init__(self) -> None:
+    def __init__(self, wanted: Container[str] | None = None) -> None:
+        """Of the columns with the contents of files that cells name, it reads only those that are `wanted`; None: all."""
+        self._wanted = wanted
         self._client = DataClient()
         self._cursors: dict[int, ParquetCursor] = {}  # by file; at most one
 
     def read(self, reply: dict[str, Any]) -> tuple[pa.Table, dict[int, str]]:
         """Return the records that can be read, and the errors of the others by their position in the batch."""
+        records = reply.get("records")
+        if not records or not isinstance(records[0].get(PATHS_KEY), dict):
+            return self._read_fields(reply)
+        paths = [record.pop(PATHS_KEY) for record in records]
+        table, errors = self._read_fields(reply)
+        positions = [position for position in range(len(paths)) if position not in errors]
+        table, unreadable = add_files(table, [paths[position] for position in positions], self._wanted)
+        for record, of_record in zip(records, paths, strict=True):  # volley.items hands these on
+            record.update({name: path for name, path in of_record.items() if path})
+        return table, errors | {positions[position]: error for position, error in unreadable.items()}
+
+    def _read_fields(self, reply: dict[str, Any]) -> tuple[pa.Table, dict[int, str]]:
         if "pieces" in reply:
             return self._read_pieces(reply["pieces"])
         if self._source["records"] == "files":
@@ -49,7 +64,9 @@ class BatchReader:
             return [name for name in schema.names if name not in ("path", "bytes")]
         if self._source["records"] == "samples":
             return [name for name in schema.names if name in self._types]
-        return [field.name for field in schema if field.name not in self._source.get("media", ()) and not is_encoded_media(field.type)]
+        names = schema.names
+        own = [field for field in schema if not is_hidden(field.name) and not is_content(field.name, names)]
+        return [field.name for field in own if field.name not in self._source.get("media", ()) and not is_encoded_media(field.type)]
 
     @functools.cached_property
     def _source(self) -> Any:

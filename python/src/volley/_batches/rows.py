@@ -12,6 +12,7 @@ import numpy as np
 import pyarrow as pa
 
 from .._exit import UnusableResult
+from .cell_files import drop_hidden, find_written_cells, is_content
 from .columns import copy_column, is_list, to_arrow, to_numpy, to_pandas
 
 _ADVICE_ON_ORDER = "return a row for each record, in the order of the batch"
@@ -49,6 +50,7 @@ class Rows(NamedTuple):
 
 def to_batch(table: pa.Table, format: str) -> Any:
     """Return records as a function gets them. Changes to the batch do not reach the table."""
+    table = drop_hidden(table)
     if format == "numpy":
         return {name: to_numpy(column) for name, column in zip(table.column_names, table.columns, strict=True)}
     return to_pandas(table) if format == "pandas" else table
@@ -56,7 +58,8 @@ def to_batch(table: pa.Table, format: str) -> Any:
 
 def to_rows(records: Records, result: Any, keep: Sequence[str], format: str = "numpy", explode: bool | Sequence[str] = False) -> Rows:
     """Join a result to the kept columns. The rows share no memory with either."""
-    source, count = records.table, len(records.ids)
+    source = drop_hidden(records.table)
+    count = len(records.ids)
     new, passed_on = {}, {}
     for name, values in _to_columns(result, count).items():
         if not isinstance(name, str):
@@ -67,7 +70,10 @@ def to_rows(records: Records, result: Any, keep: Sequence[str], format: str = "n
         else:
             new[name] = _to_checked_column(name, values, count)
     _check_order(source, new, passed_on)
-    columns = {name: copy_column(source[name]) for name in keep} | passed_on | new
+    columns = {name: copy_column(source[name]) for name in keep}
+    columns |= {name: column for name, column in passed_on.items() if not is_content(name, records.table.column_names)}
+    columns |= {name: copy_column(cells) for name, cells in find_written_cells(records.table).items() if name in columns}
+    columns |= new
     if not columns:
         raise UnusableResult("the result has no columns, and none is kept")
     if not explode:

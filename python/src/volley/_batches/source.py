@@ -11,12 +11,13 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from .._connection import call
+from .._file_columns import FileColumns, to_folders, to_source_columns
 from .._job import Job
 
 _ARROW_ENDINGS = (".arrow", ".feather", ".ipc")
 
 
-def to_map_keys(source: Any, columns: Sequence[str] | None, scratch_dir: str) -> dict[str, Any]:
+def to_map_keys(source: Any, columns: Sequence[str] | None, scratch_dir: str, files: FileColumns | None = None) -> dict[str, Any]:
     """What is in memory is written to `scratch_dir`, which must stay until the job has ended."""
     if type(source).__name__ in ("DatasetDict", "IterableDatasetDict"):
         raise TypeError(f"the source is a {type(source).__name__} with the splits {list(source)}: choose one, as in source['train']")
@@ -25,8 +26,11 @@ def to_map_keys(source: Any, columns: Sequence[str] | None, scratch_dir: str) ->
             'a dict as the source has the keys of a job file\'s map, such as {"over": "a.csv"}; for columns, pass pyarrow.table(source)'
         )
     keys = dict(source) if isinstance(source, Mapping) else {"over": source}
+    given = keys.get("files") if files is None else files
+    if given is not None:
+        keys["files"] = to_folders(given)
     if columns:
-        keys["columns"] = list(dict.fromkeys(columns))
+        keys["columns"] = to_source_columns(columns, keys.get("files", {}))
     return keys | _locate_records(keys["over"], keys, scratch_dir) | {"typed": True}
 
 
