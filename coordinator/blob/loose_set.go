@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/data/blobsum"
+	"github.com/volley-batch/volley/internal/sys/plainfile"
 )
 
 // looseSet is the blobs of a directory that have a file of their own, which is named by the digest. Its modification
@@ -95,7 +96,7 @@ func (s *looseSet) keep(digests [][]byte) (missing [][]byte, _ error) {
 
 // open returns the file of a blob, or ErrNotFound.
 func (s *looseSet) open(digest []byte) (storedCopy, error) {
-	f, err := openForReading(s.path(digest))
+	f, err := plainfile.Open(s.path(digest))
 	if err != nil {
 		return storedCopy{}, asNotFound(err)
 	}

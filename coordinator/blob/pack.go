@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/data/blobstream"
+	"github.com/volley-batch/volley/internal/sys/plainfile"
 )
 
 // PackPrefix begins the names of pack files.
@@ -78,7 +79,7 @@ func newPack(path string, blobs []packedBlob) *pack {
 
 // readPack reads the index of a pack file, or salvages it.
 func readPack(path string) (*pack, error) {
-	f, err := openForReading(path)
+	f, err := plainfile.Open(path)
 	if err != nil {
 		return nil, err
 	}
@@ -208,7 +209,7 @@ func (p *pack) listBlobs() []int {
 // readBlobs calls each with the content of blobs, unverified, and nil for one that was cut off. The content is valid
 // until each returns.
 func (p *pack) readBlobs(numbers []int, each func(n int, content []byte) error) error {
-	f, err := openForReading(p.path)
+	f, err := plainfile.Open(p.path)
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/sys/atomicfile"
+	"github.com/volley-batch/volley/internal/sys/plainfile"
 )
 
 // packsPerTier is how many packs of a similar size are merged into one.
@@ -225,7 +226,7 @@ func (s *packSet) open(digest []byte) (storedCopy, error) {
 		if !ok {
 			return storedCopy{}, ErrNotFound
 		}
-		f, err := openForReading(at.pack.path)
+		f, err := plainfile.Open(at.pack.path)
 		if errors.Is(err, fs.ErrNotExist) {
 			s.forget(at.pack)
 			continue

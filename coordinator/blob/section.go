@@ -5,13 +5,10 @@ package blob
 import (
 	"bytes"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"sync"
-	"syscall"
 
 	"github.com/volley-batch/volley/internal/data/blobstream"
 	"github.com/volley-batch/volley/internal/data/blobsum"
@@ -78,17 +75,4 @@ func copyContent(w io.Writer, r io.Reader) (int64, error) {
 	b := buffers.Get().(*buffer)
 	defer buffers.Put(b)
 	return io.CopyBuffer(w, r, b[:])
-}
-
-// openForReading is os.Open without the five system calls with which that tries to poll the file.
-func openForReading(path string) (*os.File, error) {
-	for {
-		fd, err := syscall.Open(path, syscall.O_RDONLY|syscall.O_CLOEXEC, 0)
-		if err == nil {
-			return os.NewFile(uintptr(fd), path), nil
-		}
-		if !errors.Is(err, syscall.EINTR) {
-			return nil, &fs.PathError{Op: "open", Path: path, Err: err}
-		}
-	}
 }

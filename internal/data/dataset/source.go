@@ -14,6 +14,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/table"
+	"github.com/volley-batch/volley/internal/sys/plainfile"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -85,7 +86,7 @@ func (l location) open(ctx context.Context, f listedFile) (remote.ReaderAtCloser
 	if err := l.check(f); err != nil { // first: a named pipe in its place would block Open
 		return nil, cmp.Or(sharding.NotOnThisNode(l.path(f)), err)
 	}
-	file, err := os.Open(l.path(f))
+	file, err := plainfile.Open(l.path(f))
 	if err != nil {
 		return nil, &sharding.Error{Path: "map.over", Value: f.name, Msg: "cannot be read", Err: err, Offset: -1}
 	}
