@@ -3,7 +3,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
+import sys
 from collections.abc import Iterator, Sequence
 from typing import Any
 
@@ -79,7 +81,15 @@ class PartFile:
             self._writer = pq.ParquetWriter(self._path, self._schema, **_choose_encodings(self._schema))
         self._writer.write_table(pa.concat_tables(self._group))
         self._group, self._group_rows, self._group_bytes = [], 0, 0
+        _start_writeback(self._path, self._file_bytes)
         self._file_bytes = os.path.getsize(self._path)
+
+
+def _start_writeback(path: str, start: int) -> None:
+    """Have the disk begin with the bytes from `start` on, so that the worker's fsync finds little left."""
+    if sys.platform == "linux":  # this advice starts the writes, and drops only pages that are on the disk already
+        with contextlib.suppress(OSError), open(path, "rb", buffering=0) as file:
+            os.posix_fadvise(file.fileno(), start, 0, os.POSIX_FADV_DONTNEED)
 
 
 def _choose_encodings(schema: pa.Schema) -> dict[str, Any]:

@@ -107,7 +107,8 @@ class Prefetcher:
         started_at = time.monotonic()
         with self._clock.measure("preparing" if self._pool else "reading"):
             pieces = self._prepare(records)
-        size = records.table.nbytes + sum(_estimate_bytes(piece.argument) for piece in pieces)
+        size = records.table.nbytes
+        size += sum(_estimate_bytes(piece.argument) for piece in pieces) if self._pool else size  # without `prepare`, a copy
         with self._changed:
             self._lead_seconds = max(reading_seconds + time.monotonic() - started_at, self._lead_seconds * _DECAY)
             self._batch_bytes = max(size, self._batch_bytes * _DECAY)
