@@ -30,7 +30,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "project"))
 
 import user_project
 
-RUNNERS = ("volley", "pool", "daft", "ray")
+RUNNERS = {"volley": "`volley.map_batches`", "pool": "a process pool with pyarrow", "daft": "Daft", "ray": "Ray Data"}
 # The rows in a file of the input. For files, those in a folder.
 FILE_ROWS = {"embeddings": 10_000, "masks": 500, "labels": 100_000, "files": 1000}
 USUAL_ROWS = {"embeddings": [200_000, 1_000_000], "masks": [30_000], "labels": [1_000_000], "files": [200_000]}
@@ -80,7 +80,9 @@ def time_script(name: str, kind: str) -> tuple[float, float, float]:
     began = os.times()
     peak = 0
     last_seen: dict[psutil.Process, float] = {}
-    script = psutil.Popen(["python", "contestants.py", name, kind])
+    log = Path("../script.log")
+    with log.open("w") as output:
+        script = psutil.Popen(["python", "contestants.py", name, kind], stdout=output, stderr=output)
     while script.poll() is None:
         memory = 0
         with contextlib.suppress(psutil.Error):
@@ -92,7 +94,7 @@ def time_script(name: str, kind: str) -> tuple[float, float, float]:
         peak = max(peak, memory)
     ended = os.times()
     if script.returncode:
-        sys.exit(f"{name} has failed")
+        sys.exit(f"{log.read_text()}{name} has failed")
     psutil.wait_procs(last_seen, timeout=30)  # or they would slow down the next script
     return ended.elapsed - began.elapsed, max(sum(ended[2:4]) - sum(began[2:4]), sum(last_seen.values())), peak / 2**20
 
@@ -111,7 +113,7 @@ def compare_runners(project: user_project.Project, kind: str, rows: int, rounds:
     print(f"\n| {rows:,} {kind} | runs | seconds | CPU seconds | memory, MiB | disk, MiB |\n|---|--:|--:|--:|--:|--:|")
     for name, runs in figures.items():
         seconds, cpu, memory, stored = map(statistics.median, zip(*runs))
-        print(f"| {name} | {len(runs)} | {seconds:.1f} | {cpu:.1f} | {memory:,.0f} | {stored:,.0f} |", flush=True)
+        print(f"| {RUNNERS[name]} | {len(runs)} | {seconds:.1f} | {cpu:.1f} | {memory:,.0f} | {stored:,.0f} |", flush=True)
 
 
 def measure_gpu(kind: str, rows: int) -> None:
@@ -164,7 +166,7 @@ def main() -> None:
     parser.add_argument("--kind", choices=FILE_ROWS, help="default: embeddings, and for `rows` files too")
     parser.add_argument("--rows", type=int, help=f"default: {USUAL_ROWS}; {GPU_ROWS} for the GPU")
     parser.add_argument("--rounds", type=int, default=3, help="Ray runs only once")
-    parser.add_argument("--only", nargs="+", choices=RUNNERS, default=RUNNERS)
+    parser.add_argument("--only", nargs="+", choices=RUNNERS, default=list(RUNNERS))
     args = parser.parse_args()
     if [name for name, card in psutil.net_if_stats().items() if card.isup] != ["lo"]:
         parser.error("this is no network namespace with only loopback: use `make bench-batches`")
