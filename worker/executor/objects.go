@@ -46,7 +46,7 @@ type objectFetcher struct {
 
 func (f objectFetcher) source() fetch.Source {
 	return fetch.Source{
-		FilesPerRecord: f.set.FilesPerRecord(), WriteFile: f.writeFile, MayWaitLong: f.web != nil,
+		FilesPerRecord: f.set.FilesPerRecord(), WriteFile: f.writeFile, HasWebFiles: f.web != nil,
 		Object: func(number uint64) remote.Object { return objectToFetch(f.set, number) },
 	}
 }

@@ -580,7 +580,7 @@ func TestWaitingJobLeavesDownloadsToOthers(t *testing.T) {
 		b := &bucket{}
 		s, other := open(t, t.TempDir(), nil, Limits{}, b)
 		source := b.source()
-		source.MayWaitLong = true
+		source.HasWebFiles = true
 		source.WriteFile = func(ctx context.Context, _ uint64, _ *os.File) error {
 			<-ctx.Done()
 			return ctx.Err()

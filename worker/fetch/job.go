@@ -21,12 +21,12 @@ type Source struct {
 	// FilesPerRecord is how many files each record has; 0: one. Below, and in Job.Path, a record's files have the
 	// numbers from its own times that.
 	FilesPerRecord uint64
-	// Object returns the object of a file. It must not block. Without a URL there is nothing to fetch. Size may be a guess.
+	// Object returns the object of a file. It must not block. Without a URL there is nothing to fetch.
 	Object func(number uint64) remote.Object
 	// WriteFile writes the content to an empty file. An *OwnError fails only the file's record.
 	WriteFile func(ctx context.Context, number uint64, out *os.File) error
-	// MayWaitLong keeps the job from taking the turns of all downloads, since its own may wait for hours.
-	MayWaitLong bool
+	// HasWebFiles: sizes are guesses. And downloads may wait for hours, so the job never gets the turns of all.
+	HasWebFiles bool
 }
 
 // OwnError is an error that concerns one file only.
@@ -260,7 +260,7 @@ func (j *Job) hasEnoughAhead() bool {
 
 func (j *Job) finishDownload(f *file, err error) {
 	j.downloads--
-	if err == nil && f.stored != nil {
+	if j.source.HasWebFiles && f.stored != nil {
 		j.store.setSize(f, f.stored.Size())
 	}
 	f.err = err

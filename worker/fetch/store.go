@@ -29,7 +29,7 @@ const (
 	// maxDownloads is how many run at once. Those ahead of use get half, so that a task that waits never
 	// waits for them.
 	maxDownloads = 64
-	// maxWaitingDownloads is how many of them a job may have whose Source.MayWaitLong.
+	// maxWaitingDownloads is how many of them a job may have whose Source.HasWebFiles.
 	maxWaitingDownloads = 24
 
 	defaultAheadBytes   = 4 << 30
@@ -200,7 +200,7 @@ func (s *Store) nextDownload(running int) *file {
 	}
 	for _, next := range [...]func(*Job) *file{(*Job).nextNeeded, (*Job).nextAhead} {
 		for i, j := range s.jobs {
-			if j.source.MayWaitLong && j.downloads >= maxWaitingDownloads {
+			if j.source.HasWebFiles && j.downloads >= maxWaitingDownloads {
 				continue
 			}
 			if f := next(j); f != nil {
