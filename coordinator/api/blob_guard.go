@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/bundle"
@@ -125,7 +124,7 @@ func blobsOfJob(spec *volleyv1.JobSpec) [][]byte {
 }
 
 func blobsOutsideBundles(spec *volleyv1.JobSpec) [][]byte {
-	_, digests := dataset.BlobsOf(points.DataOf(spec))
+	digests := dataset.BlobsOfJob(spec)
 	digests = append(digests, blobsOfInputs(spec)...)
 	for _, file := range sharding.FilesBesideInputs(spec) {
 		digests = append(digests, file.GetDigest())

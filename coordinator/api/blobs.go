@@ -301,7 +301,7 @@ func nameInput(spec *volleyv1.JobSpec, digest []byte) string {
 // checkDataStored rejects a map whose data set was not uploaded. It returns the
 // digests of its blobs.
 func (s *BlobService) checkDataStored(ctx context.Context, spec *volleyv1.JobSpec) ([][]byte, error) {
-	_, digests := dataset.BlobsOf(points.DataOf(spec))
+	digests := dataset.BlobsOfJob(spec)
 	hidden, err := s.hiddenFromSubmit(ctx, digests)
 	if err != nil {
 		return nil, err

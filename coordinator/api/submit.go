@@ -297,7 +297,9 @@ func (s *submitter) prepareEntry(ctx context.Context, who request.Caller, req *v
 		return nil, err
 	}
 	if table := spec.GetResults(); table != nil {
-		table.Inventory = nil // only the plan needs it
+		// Only the plan needs these.
+		table.Inventory = nil
+		table.History = nil
 	}
 	if from != nil {
 		// Last, so that newer checkpoints of the same points are preferred.

@@ -857,6 +857,9 @@ func (j *Job) HeldRows() []byte {
 	return slices.Clip(j.records.heldRows)
 }
 
+// WasSubmittedWithReuse reports whether the job was compared with earlier ones.
+func (j *Job) WasSubmittedWithReuse() bool { return j.reusesDetails }
+
 // EarlierRows returns the rows of earlier jobs that count for this one: those of its data set, until all
 // of the job is run again.
 func (j *Job) EarlierRows() []*volleyv1.EarlierRows {

@@ -41,7 +41,8 @@ var layers = []layer{
 	{folder: "internal/job/workerneed", allow: []string{"proto", "sharding", "internal/job/fields"}, reason: "pure: a spec or a Hello in, a format out"},
 	{folder: "internal/data/parquetpart", allow: []string{"sharding", "internal"}, reason: "it copies rows between files, and knows no folder"},
 	{folder: "internal/data/export", allow: []string{"proto", "internal", "internal/data/parquetpart"}, reason: "rows in, a file out; it makes no call"},
-	{folder: "internal/data/inventory", allow: []string{"proto", "sharding"}, reason: "the coordinator plans with it, and must not bring what opens a table"},
+	{folder: "internal/data/inventory", allow: []string{"proto", "sharding", "internal"}, reason: "the coordinator plans with it, and must not bring what opens a table"},
+	{folder: "internal/job/tablespec", allow: []string{"proto", "sharding", "internal"}, reason: "pure: a spec in, its description for a table's folder out"},
 	{folder: "internal/job/tpe", allow: []string{"proto", "sharding"}, reason: "pure: results in, points out"},
 	{folder: "internal/job/bestpoints", allow: []string{"proto", "sharding", "internal", "internal/job/tpe"}, reason: "pure: ranked results in, the points of a sweep out"},
 	{folder: "internal/job/wandb", allow: []string{"proto", "sharding"}, reason: "pure: a point in, what W&B's agent makes of it out"},
@@ -54,7 +55,7 @@ var layers = []layer{
 	{folder: "internal/job/flow", allow: []string{"proto", "sharding", "internal", "internal/job/inputdiff", "internal/job/binding", "internal/job/project"}, reason: "pure: the rules of flows, for job files and the coordinator"},
 	{folder: "internal/data/dataset/remote", allow: []string{"sharding", "internal"}, reason: "it knows buckets and objects, and no job"},
 	{folder: "internal/data/destination", allow: []string{"internal", "internal/data/dataset/remote"}, reason: "it writes files, and knows no job"},
-	{folder: "internal/data/tablefolder", allow: []string{"internal/data/export", "proto", "sharding", "internal/data/inventory", "internal/data/parquetpart", "internal", "internal/data/destination"}, reason: "it gets rows, and knows no coordinator"},
+	{folder: "internal/data/tablefolder", allow: []string{"internal/data/export", "proto", "sharding", "internal/data/inventory", "internal/data/parquetpart", "internal", "internal/data/destination", "internal/data/dataset"}, reason: "it gets rows, and knows no coordinator"},
 	{folder: "internal/data/partrows", allow: []string{"internal/data/export", "proto", "sharding", "internal", "internal/data/parquetpart", "internal/data/tablefolder"}, reason: "it gets a listing, and makes no call"},
 	{
 		folder: "internal/data/dataset", allow: []string{"internal/data/parquetpart", "proto", "sharding", "internal", "internal/data/dataset/remote"},

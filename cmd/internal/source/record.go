@@ -4,7 +4,6 @@ package source
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -23,18 +22,7 @@ type fetchedBlobs struct{ store Store }
 
 // Open implements dataset.Blobs.
 func (b fetchedBlobs) Open(ctx context.Context, digest []byte) (*os.File, error) {
-	f, err := os.CreateTemp("", "volley-blob-")
-	if err != nil {
-		return nil, err
-	}
-	err = errors.Join(os.Remove(f.Name()), content{digest: digest, isStored: true}.copyTo(ctx, b.store, f))
-	if err == nil {
-		_, err = f.Seek(0, io.SeekStart)
-	}
-	if err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return f, nil
+	return dataset.CopyToTemporaryFile(func(w io.Writer) error { return content{digest: digest, isStored: true}.copyTo(ctx, b.store, w) })
 }
 
 // mapRecord is the record of a task of a map.

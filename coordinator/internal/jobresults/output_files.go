@@ -15,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/filelist"
+	"github.com/volley-batch/volley/internal/data/inventory"
 	"github.com/volley-batch/volley/internal/data/rows"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -112,7 +113,7 @@ func EachStoredPart(ctx context.Context, eng request.Engine, blobs dataset.Blobs
 		return err
 	}
 	last := ""
-	return ignoreLost(EachReceipt(ctx, blobs, earlier, chunks, sharding.MaxRecords, func(r ReceiptRun) {
+	return ignoreLost(EachReceipt(ctx, blobs, earlier, chunks, sharding.MaxRecords, func(r inventory.ReceiptRun) {
 		if r.Digest != "" && r.Digest != last {
 			last = r.Digest
 			use(&volleyv1.OutputFile{Digest: []byte(last)})

@@ -14,7 +14,6 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/coordinator/engine"
-	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/bundle"
@@ -365,7 +364,7 @@ func (f *OutputReader) Close() {
 // results of a job: its outputs and rows, and the data set of a map.
 func AddResultBlobs(named map[string]bool, j *state.Job) {
 	j.StoredIn(named)
-	_, digests := dataset.BlobsOf(points.DataOf(j.Spec))
+	digests := dataset.BlobsOfJob(j.Spec)
 	for _, digest := range digests {
 		named[string(digest)] = true
 	}

@@ -7,16 +7,20 @@ import (
 	"slices"
 
 	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/data/inventory"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
-// maxSelectedRuns bounds the runs of rows in one message.
+// maxSelectedRuns bounds the receipts in one message.
 const maxSelectedRuns = 1 << 15
 
 // PartFollower turns the receipts of a running map into the messages of FollowParts. It reads each receipt once, unless
 // a record gets a second one, as when a whole shard runs again. It holds a few bits for each record.
 type PartFollower struct {
+	// Run describes the job in the messages, unless it is nil. It must have begun each round before SendNew.
+	Run *RunRecorder
+
 	blobs   dataset.Blobs
 	records uint64
 	send    func(*volleyv1.FollowPartsResponse) error
@@ -25,9 +29,9 @@ type PartFollower struct {
 	// seen are the records with a receipt, nil before the first round, and repeated those with several.
 	seen, repeated *sharding.Bitmap
 	// early are receipts that were read before their records were done.
-	early []ReceiptRun
+	early []inventory.ReceiptRun
 
-	// unsent is the next message, with so many runs.
+	// unsent is the next message, with so many receipts.
 	unsent  *volleyv1.FollowPartsResponse
 	runs    int
 	sendErr error
@@ -51,7 +55,7 @@ func (f *PartFollower) SendNew(ctx context.Context, states *RecordStates, isLast
 		f.selectDone(r, states.Done)
 	}
 	hasRepeats := false
-	take := func(r ReceiptRun) {
+	take := func(r inventory.ReceiptRun) {
 		for again := range f.seen.RunsIn(r.RecordRun()) {
 			f.repeated.Add(again)
 			hasRepeats = true
@@ -65,7 +69,7 @@ func (f *PartFollower) SendNew(ctx context.Context, states *RecordStates, isLast
 	if err == nil {
 		err = f.cursor.eachNewReceipt(ctx, f.blobs, states.Chunks, skipUnknownRecords(f.records, take))
 	}
-	if err == nil && hasRepeats {
+	if err == nil && (hasRepeats || f.Run.needsAllReceipts()) {
 		err = f.startOver(ctx, states)
 	}
 	if err != nil {
@@ -79,9 +83,10 @@ func (f *PartFollower) SendNew(ctx context.Context, states *RecordStates, isLast
 // startOver selects the rows of all done records anew, by the last receipt of each.
 func (f *PartFollower) startOver(ctx context.Context, states *RecordStates) error {
 	f.unsent, f.runs, f.early = &volleyv1.FollowPartsResponse{StartsOver: true}, 0, nil
+	f.Run.dropReceipts()
 	single, undecided := f.repeated.Complement(), f.repeated.Clone()
-	var rivals []ReceiptRun
-	err := EachReceipt(ctx, f.blobs, states.Earlier, states.Chunks, f.records, func(r ReceiptRun) {
+	var rivals []inventory.ReceiptRun
+	err := EachReceipt(ctx, f.blobs, states.Earlier, states.Chunks, f.records, func(r inventory.ReceiptRun) {
 		for records := range single.RunsIn(r.RecordRun()) {
 			f.selectDone(r.OfRecords(records), states.Done)
 		}
@@ -99,10 +104,7 @@ func (f *PartFollower) startOver(ctx context.Context, states *RecordStates) erro
 }
 
 // selectDone selects the rows of a receipt's done records, and keeps the rest for the next round.
-func (f *PartFollower) selectDone(r ReceiptRun, done *sharding.Bitmap) {
-	if r.Rows == 0 {
-		return
-	}
+func (f *PartFollower) selectDone(r inventory.ReceiptRun, done *sharding.Bitmap) {
 	next := r.FirstRecord
 	keepUpTo := func(end uint64) {
 		if next < end {
@@ -117,23 +119,30 @@ func (f *PartFollower) selectDone(r ReceiptRun, done *sharding.Bitmap) {
 	keepUpTo(r.RecordRun().End())
 }
 
-func (f *PartFollower) selectRows(r ReceiptRun) {
+func (f *PartFollower) selectRows(r inventory.ReceiptRun) {
 	if f.runs == maxSelectedRuns {
 		f.flush()
+	}
+	f.runs++
+	f.Run.addReceipt(r)
+	if r.Rows == 0 {
+		return
 	}
 	if n := len(f.unsent.Parts); n == 0 || f.unsent.Parts[n-1].GetPart() != r.Part {
 		f.unsent.Parts = append(f.unsent.Parts, &volleyv1.PartSelection{Part: r.Part, Digest: []byte(r.Digest), FirstRecord: r.FirstRecord})
 	}
-	s, rows := f.unsent.Parts[len(f.unsent.Parts)-1], r.RowRun()
+	s := f.unsent.Parts[len(f.unsent.Parts)-1]
+	selected := r.RowRun()
 	s.FirstRecord = min(s.FirstRecord, r.FirstRecord)
-	if n := len(s.Rows); n > 0 && s.Rows[n-2]+s.Rows[n-1] == rows.First {
-		s.Rows[n-1] += rows.Count
+	if n := len(s.Rows); n > 0 && s.Rows[n-2]+s.Rows[n-1] == selected.First {
+		s.Rows[n-1] += selected.Count
 		return
 	}
-	s.Rows, f.runs = append(s.Rows, rows.First, rows.Count), f.runs+1
+	s.Rows = append(s.Rows, selected.First, selected.Count)
 }
 
 func (f *PartFollower) flush() {
+	f.unsent.Run = f.Run.takeUpdate(f.unsent.GetStartsOver())
 	if f.sendErr == nil {
 		f.sendErr = f.send(f.unsent)
 	}

@@ -54,6 +54,13 @@ type Progress struct {
 	Failed *sharding.Set
 }
 
+// UnaffectedTasks returns those that a changed input has not concerned. Only tasks that succeeded can tell.
+func (p *Progress) UnaffectedTasks() *sharding.Set {
+	tasks := p.Done.Clone()
+	tasks.Subtract(p.Repeated)
+	return tasks
+}
+
 // ReadProgress reads which tasks of the jobs have succeeded and, for live jobs,
 // which have not ended. The ranks of a multi-node job count all or none. Each
 // view walks at most BlocksPerView blocks. Results that a rerun discards

@@ -8,35 +8,13 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/dataset"
-	"github.com/volley-batch/volley/internal/data/rows"
+	"github.com/volley-batch/volley/internal/data/inventory"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/sharding"
 )
-
-// ReceiptRun is the receipt of the records from FirstRecord on.
-type ReceiptRun struct {
-	FirstRecord uint64
-	rows.Receipt
-}
-
-// RecordRun returns the numbers of its records.
-func (r ReceiptRun) RecordRun() sharding.Run {
-	return sharding.Run{First: r.FirstRecord, Count: r.Records}
-}
-
-// RowRun returns the numbers of their rows in the part.
-func (r ReceiptRun) RowRun() sharding.Run {
-	return sharding.Run{First: r.FirstRow, Count: r.Records * r.Rows}
-}
-
-// OfRecords returns the receipt of some of its records.
-func (r ReceiptRun) OfRecords(records sharding.Run) ReceiptRun {
-	return ReceiptRun{records.First, r.Slice(records.First-r.FirstRecord, records.Count)}
-}
 
 // EachReceipt calls f with the receipts of a map that has so many records, in the order of arrival. Of several for one
 // record the last counts.
-func EachReceipt(ctx context.Context, blobs dataset.Blobs, earlier []*volleyv1.EarlierRows, chunks []state.RowChunk, records uint64, f func(ReceiptRun)) error {
+func EachReceipt(ctx context.Context, blobs dataset.Blobs, earlier []*volleyv1.EarlierRows, chunks []state.RowChunk, records uint64, f func(inventory.ReceiptRun)) error {
 	for _, e := range earlier {
 		numbers, err := ReadRenumbering(ctx, blobs, e, records)
 		if err != nil {
@@ -46,9 +24,9 @@ func EachReceipt(ctx context.Context, blobs dataset.Blobs, earlier []*volleyv1.E
 		for n, digest := range e.GetBlobs() {
 			stored[n].Digest = string(digest)
 		}
-		if err := new(RowCursor).eachNewReceipt(ctx, blobs, stored, func(r ReceiptRun) {
+		if err := new(RowCursor).eachNewReceipt(ctx, blobs, stored, func(r inventory.ReceiptRun) {
 			for move := range numbers.MovesIn(r.RecordRun()) {
-				f(ReceiptRun{move.To, r.OfRecords(move.Old()).Receipt})
+				f(r.Moved(move))
 			}
 		}); err != nil {
 			return fmt.Errorf("rows of job %d: %w", e.GetJob(), err)
@@ -58,8 +36,8 @@ func EachReceipt(ctx context.Context, blobs dataset.Blobs, earlier []*volleyv1.E
 }
 
 // skipUnknownRecords guards f against a worker's receipts for records that the map does not have.
-func skipUnknownRecords(records uint64, f func(ReceiptRun)) func(ReceiptRun) {
-	return func(r ReceiptRun) {
+func skipUnknownRecords(records uint64, f func(inventory.ReceiptRun)) func(inventory.ReceiptRun) {
+	return func(r inventory.ReceiptRun) {
 		if r.RecordRun().End() <= records {
 			f(r)
 		}

@@ -4,6 +4,7 @@ package jobresults
 
 import (
 	"context"
+	"slices"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -124,4 +125,37 @@ func Intersection(a, b *sharding.Bitmap) *sharding.Bitmap {
 	both := a.Clone()
 	both.Subtract(b.Complement())
 	return both
+}
+
+// TasksWithResult returns the tasks of a job that reported a result.
+func TasksWithResult(ctx context.Context, eng request.Engine, j *Progress) (*sharding.Set, error) {
+	tasks := new(sharding.Set)
+	var list []state.Reported
+	for blocks := range slices.Chunk(j.Blocks, BlocksPerView) {
+		if err := ViewEarlierJob(ctx, eng, j.ID, func(job *state.Job) {
+			for _, b := range blocks {
+				list, _ = job.AppendReported(list[:0], sharding.Run{First: b * BlockSize, Count: min(BlockSize, j.Size-b*BlockSize)}, "")
+				for i := range list {
+					tasks.Add(list[i].Index)
+				}
+			}
+		}); err != nil {
+			return nil, err
+		}
+	}
+	return tasks, nil
+}
+
+// AddEarlierRecords adds to a set the records that a map with so many has taken from earlier jobs.
+func AddEarlierRecords(ctx context.Context, blobs dataset.Blobs, earlier []*volleyv1.EarlierRows, to *sharding.Bitmap, records uint64) error {
+	for _, e := range earlier {
+		numbers, err := ReadRenumbering(ctx, blobs, e, records)
+		if err != nil {
+			return err
+		}
+		for move := range numbers.Moves() {
+			to.Add(move.New())
+		}
+	}
+	return nil
 }

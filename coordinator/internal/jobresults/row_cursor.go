@@ -3,12 +3,13 @@
 package jobresults
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"io"
 
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/data/inventory"
 	"github.com/volley-batch/volley/internal/data/rows"
 )
 
@@ -25,17 +26,9 @@ func (c *RowCursor) EachNewRow(ctx context.Context, blobs dataset.Blobs, chunks 
 }
 
 // eachNewReceipt is EachNewRow for receipts, which it leaves as runs.
-func (c *RowCursor) eachNewReceipt(ctx context.Context, blobs dataset.Blobs, chunks []state.RowChunk, f func(ReceiptRun)) error {
+func (c *RowCursor) eachNewReceipt(ctx context.Context, blobs dataset.Blobs, chunks []state.RowChunk, f func(inventory.ReceiptRun)) error {
 	return c.eachUnread(ctx, blobs, chunks, func(unread []byte) error {
-		for e, err := range rows.ReadRuns(bytes.NewReader(unread)) {
-			if err != nil {
-				return err
-			}
-			if receipt, ok := e.Receipt(); ok {
-				f(ReceiptRun{e.Record, receipt})
-			}
-		}
-		return ctx.Err()
+		return cmp.Or(inventory.EachReceipt(unread, f), ctx.Err())
 	})
 }
 

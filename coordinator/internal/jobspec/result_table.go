@@ -21,6 +21,8 @@ func checkResultTable(spec *volleyv1.JobSpec) error {
 		return request.Invalid("results.to %q: want an absolute path or an s3:// URL", request.Clip(to))
 	case table.GetFormat() != "parquet" && table.GetFormat() != "jsonl":
 		return request.Invalid("results.format %q: want parquet or jsonl", request.Clip(table.GetFormat()))
+	case table.GetAdds() && !table.GetWrittenByTasks():
+		return request.Invalid("results.add is for a table that the tasks write")
 	}
 	if why := inventory.WhyTasksCannotWrite(spec); why != "" {
 		return request.Invalid("results.writer: %s", why)

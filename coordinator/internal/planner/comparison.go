@@ -30,12 +30,16 @@ type comparison struct {
 	keepDone bool
 	// byRecord is set for a map whose records are reused one by one, in tasks that are formed anew.
 	byRecord bool
+	// takesOnlyOwnAttempts is set for a run of a schedule that starts anew.
+	takesOnlyOwnAttempts bool
 	// kind is how the shards of a map with Map.data are compared as a whole.
 	kind points.IdentityKind
 	// facts are those of the new job, and earlier has the jobs that it is compared with, by id.
 	facts   *reuse.Job
 	earlier map[uint64]*earlierJob
 	outputs *outputChecker
+	// runs are those of its table, the newest first.
+	runs []*tableRun
 	// removed is nil unless Map.keep_removed has added records.
 	removed *removedFiles
 }

@@ -78,7 +78,7 @@ func dropSplitProcesses(ctx context.Context, eng request.Engine, p *plan, jobs [
 		if tasks == nil {
 			continue
 		}
-		withResult, err := tasksWithResult(ctx, eng, j)
+		withResult, err := jobresults.TasksWithResult(ctx, eng, &j.Progress)
 		if err != nil {
 			return err
 		}

@@ -125,7 +125,7 @@ func (c *outputChecker) takeLostRecords(ctx context.Context, j *earlierJob, layo
 	}
 	partly := tasksOfRecords(layout, records)
 	if !partly.Empty() { // a shard's own result speaks for all its records
-		whole, err := tasksWithResult(ctx, c.engine, j)
+		whole, err := jobresults.TasksWithResult(ctx, c.engine, &j.Progress)
 		if err != nil {
 			return nil, err
 		}

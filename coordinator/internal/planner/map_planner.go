@@ -53,6 +53,9 @@ func (mp *mapPlanner) planRecords(ctx context.Context, out *plan, now *compariso
 		return err
 	}
 	m.takeRemovedFiles()
+	if err := matchTableRuns(ctx, m, out); err != nil {
+		return err
+	}
 	data, causes := points.DataOf(now.Spec), m.causesOfTodo()
 	freeMemoryIfLarge(data)
 	counts := &volleyv1.RecordPlan{
@@ -73,11 +76,11 @@ func (mp *mapPlanner) planRecords(ctx context.Context, out *plan, now *compariso
 		if f.layout != nil {
 			layout = f.layout
 		}
-		out.reuse, out.records = f.reuse, &recordReuse{layout: f.layout, done: counts.Reused}
-		for _, s := range slices.Backward(m.sources) {
-			out.records.rows = append(out.records.rows, rowSource{s.job, s.layout.Records(), s.states.Earlier, s.states.Chunks, s.done})
+		out.reuse = f.reuse
+		out.records = &recordReuse{layout: f.layout, done: counts.Reused, rows: m.listRowSources()}
+		if !now.Spec.GetResults().GetWrittenByTasks() || !f.spec.GetServe() { // else the table is the result, and a log is of many tasks anyway
+			out.response.Reasons = append(out.response.Reasons, f.remarksOnLogs()...)
 		}
-		out.response.Reasons = append(out.response.Reasons, f.remarksOnLogs()...)
 	}
 	countTasks(out, layout, m.done, causes)
 	return nil

@@ -155,13 +155,23 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, removed *rem
 	warnOfRivalJob(out, p.Spec, jobs)
 	defer now.outputs.warnIfIncomplete(out)
 	defer noteLaterWriter(out, now, jobs)
+	now.runs, err = judgeTableRuns(ctx, pl.maps.blobs, now, jobs, out)
+	if err != nil {
+		return nil, err
+	}
+	if len(jobs) == 0 && len(now.runs) > 0 {
+		if err := pl.maps.planRecords(ctx, out, now, nil, pl.MaxTaskGroups); err != nil {
+			return nil, err
+		}
+		return out, countDroppedRows(ctx, pl.maps.blobs, out, now)
+	}
 	if len(jobs) == 0 {
 		out.response.NewPoints = p.Size()
 		out.explain(reasonNew, 0, p.Size())
 		if n := points.DataOf(p.Spec).GetRecords(); now.byRecord || n == p.Size() {
 			out.response.Records = &volleyv1.RecordPlan{Total: n, NewRecords: n}
 		}
-		return out, countDroppedRows(ctx, pl.maps.blobs, out, now.outputs.table)
+		return out, countDroppedRows(ctx, pl.maps.blobs, out, now)
 	}
 	out.response.Reasons = append(out.response.Reasons, differences(p.Spec, jobs[0], now.byRecord)...)
 	out.response.NewInputs = jobs[0].verdict.NewInputs
@@ -187,7 +197,7 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, removed *rem
 	if err := pl.planMap(ctx, out, now, jobs); err != nil {
 		return nil, err
 	}
-	if err := countDroppedRows(ctx, pl.maps.blobs, out, now.outputs.table); err != nil {
+	if err := countDroppedRows(ctx, pl.maps.blobs, out, now); err != nil {
 		return nil, err
 	}
 	noteOlderChanges(out.response, now, jobs)
@@ -273,6 +283,7 @@ func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 		out.response.Hints = dependencyWarnings(st, who, now.facts)
 		var facts []*reuse.Job
 		attempts, isOnlySource := findOwnAttempts(st, now.Spec)
+		now.takesOnlyOwnAttempts = isOnlySource
 		for _, id := range comparableJobs(st, who, now.Spec.GetName()) {
 			j := st.Job(id)
 			if !sourceRules.Decide(sourceCase{now.Spec, id, j.Spec, isOnlySource && !attempts[id]}).Then {
@@ -654,7 +665,7 @@ func noteLaterWriter(p *plan, now *comparison, jobs []*earlierJob) {
 	}
 	isOlder := len(p.reuse) > 0 && oldestJob(p.reuse) < jobs[i].ID
 	if p.records != nil {
-		isOlder = isOlder || slices.ContainsFunc(p.records.rows, func(s rowSource) bool { return s.job < jobs[i].ID })
+		isOlder = isOlder || slices.ContainsFunc(p.records.rows, func(s rowSource) bool { return s.job != 0 && s.job < jobs[i].ID })
 	}
 	if isOlder {
 		p.response.Hints = append(p.response.Hints, fmt.Sprintf(

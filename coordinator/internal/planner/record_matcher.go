@@ -12,7 +12,6 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
-	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -103,6 +102,14 @@ func (m *recordMatcher) takeRemovedFiles() {
 	if s.done.Len() > 0 {
 		m.todo, m.sources = m.done.Complement(), append(m.sources, s)
 	}
+}
+
+// listRowSources returns the sources, the oldest first.
+func (m *recordMatcher) listRowSources() (list []rowSource) {
+	for _, s := range slices.Backward(m.sources) {
+		list = append(list, rowSource{s.job, s.layout.Records(), s.states.Earlier, s.states.Chunks, s.done})
+	}
+	return list
 }
 
 // jobPair has the identities of an earlier job and of the new one.
@@ -234,27 +241,15 @@ func (m *recordMatcher) reuseFromJob(ctx context.Context, pair jobPair, j *earli
 func (m *recordMatcher) untrustedRecords(ctx context.Context, j *earlierJob, s *recordSource) (repeated, kept *sharding.Bitmap, err error) {
 	repeated, kept = sharding.NewBitmap(s.layout.Records()), sharding.NewBitmap(s.layout.Records())
 	if j.InputsChanged && !m.now.keepDone {
-		// Only tasks that succeeded say whether it concerned them.
-		trusted := j.Done.Clone()
-		trusted.Subtract(j.Repeated)
 		repeated = s.states.Done.Clone()
-		repeated.Subtract(jobresults.RecordsOfTasks(s.layout, trusted))
+		repeated.Subtract(jobresults.RecordsOfTasks(s.layout, j.UnaffectedTasks()))
 	}
 	if !j.Foreign {
 		return repeated, kept, nil
 	}
 	kept = jobresults.RecordsOfTasks(s.layout, j.Kept) // j.kept has the job's own results too
 	kept.Subtract(jobresults.RecordsOfTasks(s.layout, j.Done))
-	for _, e := range s.states.Earlier {
-		numbers, err := jobresults.ReadRenumbering(ctx, m.blobs, e, s.layout.Records())
-		if err != nil {
-			return nil, nil, err
-		}
-		for move := range numbers.Moves() {
-			kept.Add(move.New())
-		}
-	}
-	return repeated, kept, nil
+	return repeated, kept, jobresults.AddEarlierRecords(ctx, m.blobs, s.states.Earlier, kept, s.layout.Records())
 }
 
 // takeDone moves records from todo to done, and returns the job's done records
@@ -304,7 +299,7 @@ func (m *recordMatcher) dropSplitResults(ctx context.Context, j *earlierJob, s *
 	if s.done.Len() == 0 || s.layout.Tasks() == s.layout.Records() && !m.mayBeFused {
 		return nil
 	}
-	withResult, err := tasksWithResult(ctx, m.engine, j)
+	withResult, err := jobresults.TasksWithResult(ctx, m.engine, &j.Progress)
 	if err != nil {
 		return err
 	}
@@ -354,25 +349,6 @@ func (m *recordMatcher) dropSplitResults(ctx context.Context, j *earlierJob, s *
 	return nil
 }
 
-// tasksWithResult returns the tasks of a job that reported a result.
-func tasksWithResult(ctx context.Context, eng request.Engine, j *earlierJob) (*sharding.Set, error) {
-	tasks := new(sharding.Set)
-	var list []state.Reported
-	for blocks := range slices.Chunk(j.Blocks, jobresults.BlocksPerView) {
-		if err := jobresults.ViewEarlierJob(ctx, eng, j.ID, func(job *state.Job) {
-			for _, b := range blocks {
-				list, _ = job.AppendReported(list[:0], sharding.Run{First: b * jobresults.BlockSize, Count: min(jobresults.BlockSize, j.Size-b*jobresults.BlockSize)}, "")
-				for i := range list {
-					tasks.Add(list[i].Index)
-				}
-			}
-		}); err != nil {
-			return nil, err
-		}
-	}
-	return tasks, nil
-}
-
 // reasonsToRunAgain returns why records that earlier jobs have done run again.
 func (m *recordMatcher) reasonsToRunAgain() []string {
 	reasons := m.reasons
@@ -389,7 +365,7 @@ func (m *recordMatcher) reasonsToRunAgain() []string {
 			reasons = append(reasons, fmt.Sprintf(r.format, n))
 		}
 	}
-	if slices.ContainsFunc(m.sources, func(s *recordSource) bool { return s.job < m.otherProgram }) {
+	if slices.ContainsFunc(m.sources, func(s *recordSource) bool { return s.job != 0 && s.job < m.otherProgram }) {
 		reasons = append(reasons, mayBeOverwritten(m.otherProgram))
 	}
 	return reasons

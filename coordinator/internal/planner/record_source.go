@@ -9,6 +9,7 @@ import (
 
 // recordSource is an earlier job that has done some records of a new one.
 type recordSource struct {
+	// job is 0 for the runs that the table's folder describes.
 	job    uint64
 	layout *sharding.Layout
 	states *jobresults.RecordStates

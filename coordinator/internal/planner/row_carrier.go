@@ -10,6 +10,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/data/inventory"
 	"github.com/volley-batch/volley/internal/data/rows"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -145,7 +146,7 @@ func (c *rowCarrier) eachEntry(ctx context.Context, e *volleyv1.EarlierRows, num
 	if !c.hasReceipts {
 		return jobresults.EachEarlierRow(ctx, c.outputs.Blobs, e, numbers, f)
 	}
-	readErr := jobresults.EachReceipt(ctx, c.outputs.Blobs, []*volleyv1.EarlierRows{e}, nil, c.records, func(r jobresults.ReceiptRun) {
+	readErr := jobresults.EachReceipt(ctx, c.outputs.Blobs, []*volleyv1.EarlierRows{e}, nil, c.records, func(r inventory.ReceiptRun) {
 		if err == nil {
 			err = f(rows.Entry{Record: r.FirstRecord, Text: r.AppendTo(nil)})
 		}

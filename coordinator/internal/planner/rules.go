@@ -140,7 +140,8 @@ func (c joinCase) hasOtherUpstream() bool {
 func (c joinCase) keepsOtherResults() bool {
 	now := c.now.Spec
 	live := c.live.Spec
-	return !WriteSameTable(live, now) || reuse.HasOtherPattern(now, live) || reuse.AddsOutputs(now, live)
+	hasOtherTable := !WriteSameTable(live, now) || live.GetResults().GetAdds() != now.GetResults().GetAdds()
+	return hasOtherTable || reuse.HasOtherPattern(now, live) || reuse.AddsOutputs(now, live)
 }
 
 func (c joinCase) hasOtherTasks() bool {

@@ -113,5 +113,24 @@ func TestRules(t *testing.T) {
 		}
 		names = append(names, tt.want.rule)
 	}
+	for _, tt := range []struct {
+		rule     string
+		want     rowWorth
+		keepDone bool
+		verdict  reuse.Verdict
+	}{
+		{"user-keeps-the-table", allRowsCount, true, reuse.Verdict{}},
+		{"run-of-other-program", noRowsCount, false, reuse.Verdict{}},
+		{"run-in-doubt", noRowsCount, false, reuse.Verdict{Same: true, NodeChange: "one node had another package"}},
+		{"run-in-doubt", noRowsCount, false, reuse.Verdict{Same: true, OwnResultsOnly: true}},
+		{"run-of-same-program", vouchedRowsCount, false, reuse.Verdict{Same: true}},
+	} {
+		now, job := newTwins(t, func(j *earlierJob) { j.verdict = tt.verdict })
+		now.keepDone = tt.keepDone
+		if got := runRules.Decide(runCase{now, &tableRun{job: job}}); got.Name != tt.rule || got.Then != tt.want {
+			t.Errorf("got %s: %d, want %s: %d", got.Name, got.Then, tt.rule, tt.want)
+		}
+		names = append(names, tt.rule)
+	}
 	ruletest.CheckRows(t, names)
 }

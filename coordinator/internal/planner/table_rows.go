@@ -15,11 +15,16 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/inventory"
+	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
-const lostRowsReason = "the rows of %d of them are not in the table's folder"
+const (
+	lostRowsReason     = "the rows of %d of them are not in the table's folder"
+	unknownRowsWarning = "warning: the table does not say which records %s came from, as with volley 0.4.0 once its job is gone, or with one result " +
+		"for a whole shard: they cannot be reused, and are set aside"
+)
 
 // WriteSameTable compares the `results` of two jobs, without what their submits have found in the folder.
 func WriteSameTable(a, b *volleyv1.JobSpec) bool {
@@ -64,7 +69,7 @@ func findLostRows(ctx context.Context, c *outputChecker, j *earlierJob) (*shardi
 	}
 	for {
 		var unknown [][]byte
-		err := jobresults.EachReceipt(ctx, c.blobs, earlier, chunks, points.DataOf(j.Spec).GetRecords(), func(r jobresults.ReceiptRun) {
+		err := jobresults.EachReceipt(ctx, c.blobs, earlier, chunks, points.DataOf(j.Spec).GetRecords(), func(r inventory.ReceiptRun) {
 			lost.RemoveRange(r.FirstRecord, r.Records) // the last receipt counts
 			switch isLost, isKnown := c.isLost[r.Digest]; {
 			case c.table.HasRows(r.Part, r.RowRun()):
@@ -85,42 +90,49 @@ func findLostRows(ctx context.Context, c *outputChecker, j *earlierJob) (*shardi
 }
 
 // addRecordsWithoutRows adds those records of a receipt of which the folder lacks any row.
-func addRecordsWithoutRows(to *sharding.Set, r jobresults.ReceiptRun, table *inventory.Inventory) {
+func addRecordsWithoutRows(to *sharding.Set, r inventory.ReceiptRun, table *inventory.Inventory) {
 	to.AddRange(r.FirstRecord, r.Records)
-	part, ok := table.Parts[r.Part]
-	if !ok {
-		return
-	}
-	for rows := range part.Rows.RangesIn(r.RowRun()) {
-		first, end := (rows.First-r.FirstRow+r.Rows-1)/r.Rows, (rows.End()-r.FirstRow)/r.Rows
-		if first < end {
-			to.RemoveRange(r.FirstRecord+first, end-first)
-		}
+	for held := range r.WithRowsIn(table.Parts[r.Part].Rows) {
+		to.RemoveRange(held.FirstRecord, held.Records)
 	}
 }
 
-// countDroppedRows sets how many rows of the table a plan does not reuse. It uses table up, which may be nil.
-func countDroppedRows(ctx context.Context, blobs dataset.Blobs, p *plan, table *inventory.Inventory) error {
+// countDroppedRows sets how many rows of the table a plan neither reuses nor leaves. It uses the inventory up.
+func countDroppedRows(ctx context.Context, blobs dataset.Blobs, p *plan, now *comparison) error {
+	table := now.outputs.table
 	if table == nil || p.response.GetSameWork() {
 		return nil
 	}
-	var sources []rowSource
 	if p.records != nil {
-		sources = p.records.rows
+		if err := removeTakenRows(ctx, blobs, p.records.rows, table); err != nil {
+			return err
+		}
 	}
+	history := now.Spec.GetResults().GetHistory()
+	p.response.DroppedRows = table.PublishedRows() - min(history.GetStayingRows(), table.PublishedRows())
+	if rows := history.GetStayingRows(); rows > 0 {
+		p.response.Reasons = append(p.response.Reasons, fmt.Sprintf("the table keeps its %s of other records", render.Plural(rows, "row")))
+	}
+	if rows := min(history.GetUnknownRows(), p.response.GetDroppedRows()); rows > 0 {
+		p.response.Hints = append(p.response.Hints, fmt.Sprintf(unknownRowsWarning, render.Plural(rows, "row")))
+	}
+	return nil
+}
+
+// removeTakenRows removes the rows that a new job takes from an inventory.
+func removeTakenRows(ctx context.Context, blobs dataset.Blobs, sources []rowSource, table *inventory.Inventory) error {
 	for _, s := range sources {
-		if err := jobresults.EachReceipt(ctx, blobs, s.earlier, s.chunks, s.records, func(r jobresults.ReceiptRun) {
+		if err := jobresults.EachReceipt(ctx, blobs, s.earlier, s.chunks, s.records, func(r inventory.ReceiptRun) {
 			if part, ok := table.Parts[r.Part]; ok {
 				for move := range s.numbers.MovesIn(r.RecordRun()) {
-					rows := r.OfRecords(move.Old()).RowRun()
-					part.Rows.RemoveRange(rows.First, rows.Count)
+					taken := r.Moved(move).RowRun()
+					part.Rows.RemoveRange(taken.First, taken.Count)
 				}
 			}
 		}); err != nil {
 			return err
 		}
 	}
-	p.response.DroppedRows = table.PublishedRows()
 	return nil
 }
 

@@ -315,7 +315,7 @@ func (f *taskFormer) buildLayout(groups []taskGroup) {
 // countElsewhere takes for each source how many of its records are in reused tasks.
 func (f *taskFormer) countElsewhere(reused []uint64) {
 	for n, s := range f.sources {
-		if others := s.done.Len() - reused[n]; others > 0 {
+		if others := s.done.Len() - reused[n]; others > 0 && s.job != 0 {
 			f.elsewhere, f.elsewhereJob = f.elsewhere+others, max(f.elsewhereJob, s.job)
 		}
 	}

@@ -4,8 +4,6 @@ package planner
 
 import (
 	"context"
-	"maps"
-	"slices"
 
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -14,9 +12,6 @@ import (
 	"github.com/volley-batch/volley/internal/job/reads"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
-
-// maxUsedInPlace bounds the paths that a client is asked to look at. Those of the newest jobs come first.
-const maxUsedInPlace = 20_000
 
 // ListUsedInPlace answers PlanJobRequest.reads_only. Only the client can tell whether those paths have changed.
 func ListUsedInPlace(ctx context.Context, eng request.Engine, spec *volleyv1.JobSpec) (*volleyv1.PlanJobResponse, error) {
@@ -35,15 +30,7 @@ func ListUsedInPlace(ctx context.Context, eng request.Engine, spec *volleyv1.Job
 	}); err != nil {
 		return nil, request.ToStatus(err)
 	}
-	names := map[string]bool{}
-	for _, record := range records {
-		for _, use := range record.GetPaths() {
-			if use.GetStamp() != 0 && use.GetUses()&reads.Written == 0 && len(names) < maxUsedInPlace {
-				names[use.GetPath()] = true
-			}
-		}
-	}
-	out.UsedInPlace = slices.Sorted(maps.Keys(names))
+	out.UsedInPlace = reads.ListUsedInPlace(records)
 	if out.GetHasNodeFacts() {
 		out.Probe = &volleyv1.NodeProbe{Pythons: nodefacts.ListInterpreters(facts)}
 	}

@@ -19,6 +19,18 @@ type Blobs interface {
 	Open(ctx context.Context, digest []byte) (*os.File, error)
 }
 
+// CopyToTemporaryFile is for a Blobs whose content is in no file. The file has no name, and is at its start.
+func CopyToTemporaryFile(write func(io.Writer) error) (*os.File, error) {
+	f, err := createUnlinked()
+	if err != nil {
+		return nil, err
+	}
+	if err := write(io.NewOffsetWriter(f, 0)); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
 // BlobsOf returns the digests of the blobs that a data set names, each once: those that workers read
 // (index, layout, files of cells, copies), and all but those of earlier rows, which count only until the job is run again.
 // d may be nil.
@@ -42,6 +54,12 @@ func BlobsOf(d *volleyv1.DataSet) (forWorkers, all [][]byte) {
 		add(p.GetDigest())
 	}
 	return all[:n:n], all
+}
+
+// BlobsOfJob returns the second list of BlobsOf for a job, and the runs of its table while it has those.
+func BlobsOfJob(spec *volleyv1.JobSpec) [][]byte {
+	_, digests := BlobsOf(spec.GetSpace().GetMap().GetData())
+	return append(digests, spec.GetResults().GetHistory().GetRuns()...)
 }
 
 // openBlob returns the content of a blob, and a function that closes it.

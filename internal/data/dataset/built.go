@@ -5,7 +5,6 @@ package dataset
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -74,14 +73,10 @@ func (b *Built) Open(_ context.Context, digest []byte) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	f, err := createUnlinked()
-	if err != nil {
-		return nil, err
-	}
-	if _, err := io.Copy(io.NewOffsetWriter(f, 0), content); err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return f, nil
+	return CopyToTemporaryFile(func(w io.Writer) error {
+		_, err := io.Copy(w, content)
+		return err
+	})
 }
 
 // AddToIdentities makes more than their own content part of the identities of records, such as files

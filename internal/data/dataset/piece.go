@@ -55,6 +55,21 @@ func ReadPiece(ctx context.Context, blobs Blobs, p *volleyv1.IdentityPiece) (ids
 	return new(PieceReader).Read(ctx, blobs, p)
 }
 
+// PieceBytes returns the size of a piece's blob.
+func PieceBytes(p *volleyv1.IdentityPiece) int64 { return int64(p.GetRecords()) * pieceEntry }
+
+// IdentitiesInPiece is ReadPiece for a blob in memory, without the sizes. ok is false if it has another length.
+func IdentitiesInPiece(p *volleyv1.IdentityPiece, content []byte) (ids []uint64, ok bool) {
+	if int64(len(content)) != PieceBytes(p) {
+		return nil, false
+	}
+	ids = make([]uint64, p.GetRecords())
+	for i := range ids {
+		ids[i] = binary.LittleEndian.Uint64(content[i*pieceEntry:])
+	}
+	return ids, true
+}
+
 // PieceReader reads many pieces into the same memory. The zero value is ready to use.
 type PieceReader struct {
 	content []byte

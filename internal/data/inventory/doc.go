@@ -2,7 +2,7 @@
 
 // Package inventory is the format of ResultTable.inventory: which rows the folder of a table has. Package tablefolder
 // takes it, and the coordinator, which reads no user's path, plans with it. Both sides also check here which jobs can
-// have such a table.
+// have such a table, and share the arithmetic of receipts ([ReceiptRun]).
 //
 // It is a version byte and a varint for OtherRows. Then each part has 8 bytes of id, a byte that is 1 if it is
 // published, and the length and binary form of its set of rows. No bytes at all are an empty folder.

@@ -27,7 +27,7 @@ type Inventory struct {
 type Part struct {
 	// Rows are numbered as its task wrote them.
 	Rows *sharding.Set
-	// IsPublished is false for a part that is staged.
+	// IsPublished is false for a part that is staged or set aside.
 	IsPublished bool
 }
 
@@ -46,6 +46,15 @@ func (v *Inventory) PublishedRows() uint64 {
 		}
 	}
 	return count
+}
+
+// Clone returns a copy that shares nothing.
+func (v *Inventory) Clone() *Inventory {
+	clone := &Inventory{Parts: make(map[uint64]Part, len(v.Parts)), OtherRows: v.OtherRows}
+	for id, p := range v.Parts {
+		clone.Parts[id] = Part{Rows: p.Rows.Clone(), IsPublished: p.IsPublished}
+	}
+	return clone
 }
 
 // Encode gives equal inventories equal bytes.

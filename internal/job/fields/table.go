@@ -303,7 +303,7 @@ var table = []message{
 	}},
 	{"TableHistory", []row{
 		{"runs", 6, nobody, 0, ""},
-		{"set_aside", 6, nobody, 0, ""},
+		{"unknown_rows", 6, nobody, 0, ""},
 		{"staying_rows", 6, nobody, 0, ""},
 	}},
 	{"Companion", []row{

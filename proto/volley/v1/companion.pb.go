@@ -275,9 +275,8 @@ type TableHistory struct {
 	// The blobs of the runs that have done some of them, the newest first. Each is a
 	// TableRun whose receipts have the record numbers of the new job.
 	Runs [][]byte `protobuf:"bytes,1,rep,name=runs,proto3" json:"runs,omitempty"`
-	// The rows that were set aside and can be taken back, as package inventory
-	// encodes them.
-	SetAside []byte `protobuf:"bytes,2,opt,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
+	// How many rows of the table are of no run, so that their records are not known.
+	UnknownRows uint64 `protobuf:"varint,2,opt,name=unknown_rows,json=unknownRows,proto3" json:"unknown_rows,omitempty"`
 	// With ResultTable.adds: how many rows are of other records, and stay.
 	StayingRows   uint64 `protobuf:"varint,3,opt,name=staying_rows,json=stayingRows,proto3" json:"staying_rows,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -321,11 +320,11 @@ func (x *TableHistory) GetRuns() [][]byte {
 	return nil
 }
 
-func (x *TableHistory) GetSetAside() []byte {
+func (x *TableHistory) GetUnknownRows() uint64 {
 	if x != nil {
-		return x.SetAside
+		return x.UnknownRows
 	}
-	return nil
+	return 0
 }
 
 func (x *TableHistory) GetStayingRows() uint64 {
@@ -357,10 +356,10 @@ const file_volley_v1_companion_proto_rawDesc = "" +
 	"\tinventory\x18\x05 \x01(\fB\x04\x80\xd3\x18\tR\tinventory\x12\x18\n" +
 	"\x04adds\x18\x06 \x01(\bB\x04\x80\xd3\x18\n" +
 	"R\x04adds\x121\n" +
-	"\ahistory\x18\a \x01(\v2\x17.volley.v1.TableHistoryR\ahistory\"b\n" +
+	"\ahistory\x18\a \x01(\v2\x17.volley.v1.TableHistoryR\ahistory\"h\n" +
 	"\fTableHistory\x12\x12\n" +
-	"\x04runs\x18\x01 \x03(\fR\x04runs\x12\x1b\n" +
-	"\tset_aside\x18\x02 \x01(\fR\bsetAside\x12!\n" +
+	"\x04runs\x18\x01 \x03(\fR\x04runs\x12!\n" +
+	"\funknown_rows\x18\x02 \x01(\x04R\vunknownRows\x12!\n" +
 	"\fstaying_rows\x18\x03 \x01(\x04R\vstayingRows*e\n" +
 	"\rCompanionKind\x12\x1e\n" +
 	"\x1aCOMPANION_KIND_UNSPECIFIED\x10\x00\x12\x1a\n" +

@@ -150,7 +150,8 @@ type TableRun struct {
 	// the program and the inputs of `spec`.
 	Receipts [][]byte `protobuf:"bytes,3,rep,name=receipts,proto3" json:"receipts,omitempty"`
 	// The receipts of its other done records, such as those that it took with
-	// SubmitJobRequest.keep_done.
+	// SubmitJobRequest.keep_done. Records whose task has reported one result for all
+	// of them are in neither list.
 	KeptReceipts [][]byte `protobuf:"bytes,4,rep,name=kept_receipts,json=keptReceipts,proto3" json:"kept_receipts,omitempty"`
 	// The receipts of earlier messages are void.
 	StartsOver    bool `protobuf:"varint,5,opt,name=starts_over,json=startsOver,proto3" json:"starts_over,omitempty"`
@@ -223,7 +224,8 @@ func (x *TableRun) GetStartsOver() bool {
 	return false
 }
 
-// RunFacts are what the coordinator has seen of a job so far.
+// RunFacts are what the coordinator has seen of a job so far. A later message
+// leaves out the lists that have not changed.
 type RunFacts struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In Unix milliseconds. `seen_at` is when the job ended, or else when these
@@ -232,9 +234,11 @@ type RunFacts struct {
 	StartedAt int64 `protobuf:"varint,2,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	SeenAt    int64 `protobuf:"varint,3,opt,name=seen_at,json=seenAt,proto3" json:"seen_at,omitempty"`
 	// Some of its rows are those of earlier jobs.
-	Reuses        bool        `protobuf:"varint,4,opt,name=reuses,proto3" json:"reuses,omitempty"`
-	Reads         []*Reads    `protobuf:"bytes,5,rep,name=reads,proto3" json:"reads,omitempty"`
-	NodeFacts     []*NodeFact `protobuf:"bytes,6,rep,name=node_facts,json=nodeFacts,proto3" json:"node_facts,omitempty"`
+	Reuses    bool        `protobuf:"varint,4,opt,name=reuses,proto3" json:"reuses,omitempty"`
+	Reads     []*Reads    `protobuf:"bytes,5,rep,name=reads,proto3" json:"reads,omitempty"`
+	NodeFacts []*NodeFact `protobuf:"bytes,6,rep,name=node_facts,json=nodeFacts,proto3" json:"node_facts,omitempty"`
+	// It was submitted without SubmitJobRequest.reuse.
+	IsFresh       bool `protobuf:"varint,7,opt,name=is_fresh,json=isFresh,proto3" json:"is_fresh,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -309,6 +313,13 @@ func (x *RunFacts) GetNodeFacts() []*NodeFact {
 		return x.NodeFacts
 	}
 	return nil
+}
+
+func (x *RunFacts) GetIsFresh() bool {
+	if x != nil {
+		return x.IsFresh
+	}
+	return false
 }
 
 // PartSelection names rows of one part. Part and digest are as in PartRows.
@@ -554,7 +565,7 @@ const file_volley_v1_parts_proto_rawDesc = "" +
 	"\breceipts\x18\x03 \x03(\fR\breceipts\x12#\n" +
 	"\rkept_receipts\x18\x04 \x03(\fR\fkeptReceipts\x12\x1f\n" +
 	"\vstarts_over\x18\x05 \x01(\bR\n" +
-	"startsOver\"\xd5\x01\n" +
+	"startsOver\"\xf0\x01\n" +
 	"\bRunFacts\x12\x1d\n" +
 	"\n" +
 	"created_at\x18\x01 \x01(\x03R\tcreatedAt\x12\x1d\n" +
@@ -564,7 +575,8 @@ const file_volley_v1_parts_proto_rawDesc = "" +
 	"\x06reuses\x18\x04 \x01(\bR\x06reuses\x12&\n" +
 	"\x05reads\x18\x05 \x03(\v2\x10.volley.v1.ReadsR\x05reads\x122\n" +
 	"\n" +
-	"node_facts\x18\x06 \x03(\v2\x13.volley.v1.NodeFactR\tnodeFacts\"r\n" +
+	"node_facts\x18\x06 \x03(\v2\x13.volley.v1.NodeFactR\tnodeFacts\x12\x19\n" +
+	"\bis_fresh\x18\a \x01(\bR\aisFresh\"r\n" +
 	"\rPartSelection\x12\x12\n" +
 	"\x04part\x18\x01 \x01(\x06R\x04part\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\fR\x06digest\x12\x12\n" +

@@ -1,0 +1,141 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobresults
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/data/inventory"
+	"github.com/volley-batch/volley/internal/job/reads"
+	"github.com/volley-batch/volley/internal/job/tablespec"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// RunRecorder makes FollowPartsResponse.run for one PartFollower. Its methods do nothing on nil.
+type RunRecorder struct {
+	engine request.Engine
+	blobs  dataset.Blobs
+	layout *sharding.Layout
+
+	// The done records are listed as vouched for or as kept, unless their task has one result for all of them.
+	vouched, kept *sharding.Bitmap
+	// keptFromEarlier is nil before the first round.
+	keptFromEarlier *sharding.Bitmap
+	// hasChangedInput was the job's in the last round. regroups says that this round must send all receipts again.
+	hasChangedInput, regroups bool
+
+	// sentFacts has the newest lists that were sent. The rest is for the next message.
+	sentFacts              *volleyv1.RunFacts
+	spec                   []byte
+	facts                  *volleyv1.RunFacts
+	receipts, keptReceipts []byte
+}
+
+// NewRunRecorder is for a map whose tasks write its table.
+func NewRunRecorder(eng request.Engine, blobs dataset.Blobs, spec *volleyv1.JobSpec, layout *sharding.Layout) (*RunRecorder, error) {
+	described, err := proto.MarshalOptions{Deterministic: true}.Marshal(tablespec.Describe(spec))
+	return &RunRecorder{engine: eng, blobs: blobs, layout: layout, spec: described}, err
+}
+
+// BeginRound comes after the states of the records were read, so that the facts cover all that are done.
+func (r *RunRecorder) BeginRound(ctx context.Context, progress *Progress, states *RecordStates, isLast bool) error {
+	keptDone := false
+	if err := ViewEarlierJob(ctx, r.engine, progress.ID, func(j *state.Job) {
+		keptDone = j.KeptDone
+		r.noteFacts(j)
+	}); err != nil {
+		return err
+	}
+	if r.keptFromEarlier == nil {
+		r.keptFromEarlier = sharding.NewBitmap(r.layout.Records())
+		if keptDone {
+			if err := AddEarlierRecords(ctx, r.blobs, states.Earlier, r.keptFromEarlier, r.layout.Records()); err != nil {
+				return err
+			}
+		}
+	}
+	r.kept = r.keptFromEarlier.Clone()
+	if progress.InputsChanged {
+		r.kept.Union(RecordsOfTasks(r.layout, progress.UnaffectedTasks()).Complement())
+	}
+	r.regroups = progress.InputsChanged && (isLast || !r.hasChangedInput)
+	r.hasChangedInput = progress.InputsChanged
+	r.vouched = r.kept.Complement()
+	if progress.Spec.GetSpace().GetMap().GetServe() || r.layout.Tasks() == r.layout.Records() {
+		return nil
+	}
+	withResult, err := TasksWithResult(ctx, r.engine, progress)
+	if err != nil {
+		return err
+	}
+	whole := RecordsOfTasks(r.layout, withResult)
+	r.vouched.Subtract(whole)
+	r.kept.Subtract(whole)
+	return nil
+}
+
+func (r *RunRecorder) noteFacts(j *state.Job) {
+	all := &volleyv1.RunFacts{NodeFacts: state.NodeFactsOf(j)}
+	if record := reads.MergeAll(state.ReadsOf(j)); record != nil {
+		all.Reads = []*volleyv1.Reads{record}
+	}
+	r.facts = &volleyv1.RunFacts{
+		CreatedAt: j.Created, StartedAt: j.Started, SeenAt: cmp.Or(j.Stopped, time.Now().UnixMilli()),
+		Reuses: j.RecordCounts().GetReused() > 0, IsFresh: !j.WasSubmittedWithReuse(),
+	}
+	if !proto.Equal(all, r.sentFacts) {
+		r.sentFacts = proto.CloneOf(all)
+		r.facts.Reads = slices.Clip(r.sentFacts.GetReads())
+		r.facts.NodeFacts = slices.Clip(r.sentFacts.GetNodeFacts())
+	}
+}
+
+func (r *RunRecorder) needsAllReceipts() bool { return r != nil && r.regroups }
+
+// addReceipt takes that of done records.
+func (r *RunRecorder) addReceipt(receipt inventory.ReceiptRun) {
+	if r == nil {
+		return
+	}
+	receipt.Digest = "" // the folder has the part itself
+	for part := range receipt.Among(r.vouched) {
+		r.receipts = inventory.AppendReceipt(r.receipts, part)
+	}
+	for part := range receipt.Among(r.kept) {
+		r.keptReceipts = inventory.AppendReceipt(r.keptReceipts, part)
+	}
+}
+
+func (r *RunRecorder) dropReceipts() {
+	if r != nil {
+		r.receipts = nil
+		r.keptReceipts = nil
+	}
+}
+
+// takeUpdate returns what is new since its last call.
+func (r *RunRecorder) takeUpdate(startsOver bool) *volleyv1.TableRun {
+	if r == nil {
+		return nil
+	}
+	update := &volleyv1.TableRun{Spec: r.spec, Facts: r.facts, StartsOver: startsOver}
+	if len(r.receipts) > 0 {
+		update.Receipts = [][]byte{r.receipts}
+	}
+	if len(r.keptReceipts) > 0 {
+		update.KeptReceipts = [][]byte{r.keptReceipts}
+	}
+	r.spec = nil
+	r.facts = nil
+	r.dropReceipts()
+	return update
+}
