@@ -42,6 +42,7 @@ func listCommands() []commandEntry {
 		{"compare", "job", newCompareCommand},
 		{"shell", "job", newShellCommand},
 		{"checkpoint", "job", newCheckpointCommand},
+		{"table", "job", newTableCommand},
 		{"definition", "job", newDefinitionCommand},
 		{"schedule", "job", newScheduleCommand},
 		{"nodes", "job", newNodesCommand},

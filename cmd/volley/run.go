@@ -565,7 +565,7 @@ func planText(p *launch.Plan, noun string) string {
 		// that may fail, or be cancelled.
 		add(p.InProgress, doing+" (they run here too)")
 	}
-	if p.PreviousJob != "" {
+	if p.PreviousJob != "" || p.Reused+p.Changed > 0 { // a table may know what no job does
 		add(p.New, "new")
 	}
 	add(p.Changed, "changed")
@@ -583,7 +583,7 @@ func planText(p *launch.Plan, noun string) string {
 		said = append(said, render.Clean(reason))
 	}
 	if p.DroppedRows > 0 {
-		said = append(said, submit.DroppedRowsText(p.DroppedRows))
+		said = append(said, p.DroppedRowsText)
 	}
 	return strings.Join(said, "; ")
 }
@@ -619,6 +619,9 @@ func (r *runner) printInterrupted(job *volleyv1.Job) error {
 		}
 		if ranksNeverCommitted(context.Background(), r.session, r.job.Spec, job.Id) {
 			how = why.NeverCommitted
+		}
+		for _, remark := range remarkOnDroppedRows(context.Background(), job, r.job.Spec) {
+			fmt.Fprintln(r.messages, "warning:", remark.GetReason())
 		}
 		fmt.Fprintf(r.messages, "interrupted: %s; %s\n", doneText(job), how)
 	} else if err := r.printResult(context.Background(), job); err != nil {
@@ -658,6 +661,7 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 	report := buildReport(ctx, r.app, r.session, job, r.job.Spec)
 	report.Remarks = slices.DeleteFunc(report.Remarks, isCopyLeftToClient) // restoreOutputs has made it, or says why not
 	report.Remarks = append(report.Remarks, unusableHostRemarks(ctx, r.session, r.job.Spec.GetPlacement().GetPool())...)
+	report.Remarks = append(remarkOnDroppedRows(ctx, job, r.job.Spec), report.Remarks...)
 	if r.script != nil {
 		r.script.translateRemarks(report.Remarks)
 		r.script.sendFinished(&report)

@@ -77,7 +77,7 @@ func (l *scriptLink) formatDiagnostic(d jobfile.Diagnostic, colour bool) string 
 	if l == nil || !l.words.RunsFunction {
 		return d.Format(colour)
 	}
-	return strings.TrimSuffix(d.Message+"; "+d.Hint, "; ")
+	return strings.TrimSuffix(l.translate(d.Message)+"; "+d.Hint, "; ")
 }
 
 // formatError is formatDiagnostic for any error.

@@ -5,7 +5,6 @@ package companion
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -98,15 +97,12 @@ func publisherOptions(ctx context.Context, c *client.Client, job string) (o tabl
 	}
 	t := Task{Job: job, User: d.GetJob().GetUser(), Spec: d.GetSpec(), Client: c}
 	o.Options, o.SubmittedAt = tableOptions(t), d.GetJob().GetCreatedAt()
+	o.Adds = d.GetSpec().GetResults().GetAdds()
 	if o.Job, err = strconv.ParseUint(d.GetJob().GetId(), 10, 64); err != nil {
 		return o, err
 	}
 	o.Download = func(ctx context.Context, digest []byte, w io.Writer) error {
-		err := c.ReadOutput(ctx, job, digest, w)
-		if client.Kind(err) == client.NotFound {
-			return fmt.Errorf("%w: %w", fs.ErrNotExist, err)
-		}
-		return err
+		return markMissing(c.ReadOutput(ctx, job, digest, w))
 	}
 	o.MayStillPublish = func(ctx context.Context, number uint64) (bool, error) {
 		found, err := c.Describe(ctx, false, strconv.FormatUint(number, 10))

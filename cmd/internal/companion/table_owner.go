@@ -11,13 +11,16 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// setTableOwner completes o with who the served job belongs to.
+// setTableOwner completes o with who the served job belongs to, and with the ways to ask about other jobs.
 func setTableOwner(ctx context.Context, t Task, o *tablefolder.Options) error {
 	info, err := t.Client.ServerInfo(ctx)
 	if err != nil {
 		return err
 	}
 	o.Owner = tableOwner(info.GetClusterId(), t.User, t.Spec)
+	runs := &runSource{client: t.Client}
+	o.ReadBlob = runs.readBlob
+	o.DescribeJob = runs.describeJob
 	o.FindOwner = func(ctx context.Context, id string) (*tablefolder.Owner, error) {
 		jobs, err := t.Client.Describe(ctx, true, id)
 		if err != nil || len(jobs) == 0 {

@@ -40,8 +40,10 @@ type Plan struct {
 	// Reasons say what has changed, in the user's terms.
 	Reasons []string
 
-	// DroppedRows leave the job's table, because their records are no longer in its source.
-	DroppedRows uint64
+	// DroppedRows leave the job's table, because their records have changed or are no longer in its source.
+	// DroppedRowsText says so, and how to get them back.
+	DroppedRows     uint64
+	DroppedRowsText string
 	// Superseded are the jobs of killed runs that this launch has ended. Their results are kept.
 	Superseded []Superseded
 	// IgnoredSettings are keys of the job file for which LiveJob keeps its own values, if it is joined.
@@ -70,6 +72,9 @@ func NewPlan(j *submit.Job, details *volleyv1.PlanJobResponse) *Plan {
 		p.New = records.GetNewRecords()
 		p.Changed = records.GetChanged()
 		p.Failed = records.GetFailed()
+	}
+	if p.DroppedRows > 0 {
+		p.DroppedRowsText = submit.DroppedRowsText(j.Spec, p.DroppedRows, p.DroppedRows > p.Changed)
 	}
 	if p.CountsRecords && p.Changed > 0 && len(p.Reasons) == 0 {
 		p.Reasons = []string{"the program or its data differed when they were done"}

@@ -117,7 +117,7 @@ func Complete(ctx context.Context, c *client.Client, id string) error {
 			warnings = append(warnings, "the records are not sent: "+render.Clean(obstacle))
 		}
 	}
-	ofTable, err := reopenTable(ctx, c, d.GetJob().GetUser(), spec)
+	ofTable, err := reopenTable(ctx, c, d.GetJob().GetUser(), j)
 	if err != nil {
 		return err
 	}

@@ -156,6 +156,7 @@ func (s *Submitter) trackReads(ctx context.Context, j *Job) (warnings []string, 
 		if !comparesNow {
 			earlier = nil
 		}
+		addReadsOfTable(ctx, spec, earlier)
 		if part.CanTrackReads() {
 			o.UsedInPlace = earlier.GetUsedInPlace()
 			if err := part.TrackReads(ctx, o); err != nil {

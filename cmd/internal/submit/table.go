@@ -3,19 +3,26 @@
 package submit
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
+	"slices"
 	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/companion"
 	"github.com/volley-batch/volley/internal/cluster/credential"
 	"github.com/volley-batch/volley/internal/data/tablefolder"
 	"github.com/volley-batch/volley/internal/job/builtin"
+	"github.com/volley-batch/volley/internal/job/reads"
+	"github.com/volley-batch/volley/internal/job/tablespec"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/sandbox"
@@ -31,6 +38,8 @@ type tableOpener struct {
 	onlyLooks bool
 	// reuses is false for a job that runs all its records.
 	reuses bool
+	// job gets the blobs of the runs.
+	job *Job
 }
 
 // openTables opens the tables of a job and its steps. Those of a schedule are only checked.
@@ -45,10 +54,11 @@ func openTables(ctx context.Context, s *Submitter, j *Job) (warnings []string, _
 			return warnings, err
 		}
 		o := j.options
-		opener := tableOpener{client: s.Client, user: user, isForCluster: s.Embedded == nil && !builtin.IsRemotePool(o.Pool), onlyLooks: o.DryRun || o.Stored, reuses: j.Reuses() || o.Stored}
+		opener := tableOpener{client: s.Client, user: user, isForCluster: s.Embedded == nil && !builtin.IsRemotePool(o.Pool), onlyLooks: o.DryRun || o.Stored, reuses: j.Reuses() || o.Stored, job: j}
 		more, err := opener.openTable(ctx, part.Spec)
 		if o.Stored {
 			table.Inventory = nil
+			table.History = nil
 		}
 		if _, isCall := errors.AsType[*client.Error](err); err != nil && !isCall && ctx.Err() == nil {
 			err = j.withSourcePosition(&client.Error{Kind: client.Invalid, Msg: err.Error()})
@@ -80,19 +90,20 @@ func hasLatePath(spec *volleyv1.JobSpec) bool {
 
 // reopenTable is openTables in the companion of a deferred job. If that cannot reach the folder, the job keeps the
 // inventory of its submit.
-func reopenTable(ctx context.Context, c *client.Client, user string, spec *volleyv1.JobSpec) (warnings []string, _ error) {
+func reopenTable(ctx context.Context, c *client.Client, user string, j *Job) (warnings []string, _ error) {
+	spec := j.Spec
 	if !spec.GetResults().GetWrittenByTasks() || spec.GetDeferred() != nil || !companion.SeesTable(ctx, spec) {
 		return nil, nil
 	}
 	wasOpened := spec.GetResults().GetFolderId() != ""
-	warnings, err := tableOpener{client: c, user: user, reuses: true}.openTable(ctx, spec)
+	warnings, err := tableOpener{client: c, user: user, reuses: true, job: j}.openTable(ctx, spec)
 	if companion.LeavesTableToClient(spec, err) || wasOpened && err == nil { // the submit has warned
 		return nil, nil
 	}
 	return warnings, err
 }
 
-// openTable enters the folder's id and inventory in the spec.
+// openTable enters the folder's id, inventory and history in the spec.
 func (t tableOpener) openTable(ctx context.Context, spec *volleyv1.JobSpec) (warnings []string, _ error) {
 	o, err := companion.TableOptions(ctx, t.client, t.user, spec)
 	if err != nil {
@@ -101,6 +112,7 @@ func (t tableOpener) openTable(ctx context.Context, spec *volleyv1.JobSpec) (war
 	if t.isForCluster && sandbox.PathToShow(o.To+"/part", "") == "" { // else sandboxed tasks do not see it anyway
 		o.IsSlotUser = true
 	}
+	t.describeJob(&o, spec)
 	open := tablefolder.Open
 	if t.onlyLooks {
 		open = tablefolder.Inspect
@@ -114,13 +126,73 @@ func (t tableOpener) openTable(ctx context.Context, spec *volleyv1.JobSpec) (war
 		warnings = append(warnings, render.Clean(fmt.Sprintf("%s%s has other Parquet files, which stay, and which readers will take for parts of the table: %s",
 			warningPrefix, o.To, render.FirstNames(opened.Foreign))))
 	}
-	if rows := opened.Inventory.PublishedRows(); rows > 0 && !t.reuses { // such a job has no plan
-		warnings = append(warnings, DroppedRowsText(rows))
+	if err := t.enterHistory(spec.GetResults(), opened.History); err != nil {
+		return nil, err
 	}
-	return warnings, nil
+	published := opened.Inventory.PublishedRows()
+	if rows := published - min(spec.GetResults().GetHistory().GetStayingRows(), published); rows > 0 && !t.reuses { // such a job has no plan
+		warnings = append(warnings, DroppedRowsText(spec, rows, false))
+	}
+	return append(warnings, warnOfStayingRows(spec, opened.History)...), nil
 }
 
-// DroppedRowsText tells of PlanJobResponse.dropped_rows.
-func DroppedRowsText(rows uint64) string {
-	return render.Plural(rows, "row") + " of the table will be dropped"
+// describeJob completes the options of a table with what only a submit knows.
+func (t tableOpener) describeJob(o *tablefolder.Options, spec *volleyv1.JobSpec) {
+	o.Spec = spec
+	o.HasProgramOf = func(described *volleyv1.JobSpec) bool { return tablespec.HasProgramOf(described, spec) }
+	o.IsRenamedFrom = func(name string) bool {
+		return tablespec.IsNamedAfterTable(name) && tablespec.IsNamedAfterTable(spec.GetName())
+	}
+	unsent := map[string]*io.SectionReader{}
+	for _, b := range t.job.submission.Blobs {
+		unsent[string(b.Digest)] = b.Content
+	}
+	readStored := o.ReadBlob
+	o.ReadBlob = func(ctx context.Context, digest []byte, w io.Writer) error {
+		content := unsent[string(digest)]
+		if content == nil {
+			return readStored(ctx, digest, w)
+		}
+		_, err := io.Copy(w, io.NewSectionReader(content, 0, content.Size()))
+		return err
+	}
+}
+
+// enterHistory sets ResultTable.history, and adds its blobs to the submission. h may be nil.
+func (t tableOpener) enterHistory(table *volleyv1.ResultTable, h *tablefolder.History) error {
+	table.History = nil
+	if h == nil {
+		return nil
+	}
+	table.History = &volleyv1.TableHistory{StayingRows: h.StayingRows, UnknownRows: h.UnknownRows}
+	if !t.reuses || t.job.options.Stored {
+		return nil
+	}
+	for _, run := range h.Runs {
+		content, err := proto.Marshal(run)
+		if err != nil {
+			return err
+		}
+		digest := sha256.Sum256(content)
+		table.History.Runs = append(table.History.Runs, digest[:])
+		blob := client.Blob{Digest: digest[:], Content: io.NewSectionReader(bytes.NewReader(content), 0, int64(len(content)))}
+		t.job.submission.Blobs = append(t.job.submission.Blobs, blob)
+	}
+	return nil
+}
+
+// addReadsOfTable completes the coordinator's answer about earlier reads with those of the runs in a job's table.
+func addReadsOfTable(ctx context.Context, spec *volleyv1.JobSpec, earlier *volleyv1.PlanJobResponse) {
+	if earlier == nil || !spec.GetResults().GetWrittenByTasks() || hasLatePath(spec) {
+		return
+	}
+	facts, hasNodeCheck, _ := tablefolder.ReadRunFacts(ctx, spec.GetResults().GetTo()) // openTables tells of an error
+	var records []*volleyv1.Reads
+	for _, f := range facts {
+		records = append(records, f.GetReads()...)
+	}
+	paths := slices.Concat(earlier.GetUsedInPlace(), reads.ListUsedInPlace(records))
+	slices.Sort(paths)
+	earlier.UsedInPlace = slices.Compact(paths)
+	earlier.HasNodeFacts = earlier.GetHasNodeFacts() || hasNodeCheck
 }

@@ -20,15 +20,32 @@
 //	_volley/owner.json               the job's name and Owner
 //	_volley/publisher.json           the job that may change the table
 //	_volley/FOLDERID.marker          one for each of the last submits, see [HasMarker]
+//	_volley/runs/TIME-JOB-N.run      a job that has written the table, as TableRun messages
+//	_volley/records/DIGEST.ids       the identities and keys of the runs' records
+//	_volley/aside/….aside            rows that a run has dropped, as Parquet
 //
 // The coordinator's receipts say which rows belong to the table, and each file says which it has: a part that was
-// rewritten notes them in its footer. There is no other state, so [Open] and a [Publisher] find out all from a listing
-// and the footers, whenever the last one was killed. A part whose checksum is wrong counts as deleted.
+// rewritten notes them in its footer. So [Open] and a [Publisher] find out all from a listing and the footers, whenever
+// the last one was killed. A part whose checksum is wrong counts as deleted.
 //
-// A file enters the table only by a move from the staging folder, and only when receipts name all its rows. A rewritten
-// part is staged before the old file is removed, and moved after that. So each row is always in some file, and in at most
-// one that readers find. Time and memory grow with the parts and their runs of rows.
+// A file enters the table only by a move, and only when receipts name all its rows. A rewritten part is staged before
+// the old file is removed, and moved after that. So each row is always in some file, and in at most one that readers
+// find. Time and memory grow with the parts and their runs of rows.
 //
 // The publisher that has started last has the table, and any other stops at its next step. A job never replaces the
 // table of a newer job of its cluster. Each kind of writer removes the other's parts, if they have the same owner.
+//
+// # The table is the state
+//
+// A run is a copy of what the coordinator knows of a job: its description, what it was seen to read, and its receipts.
+// A receipt counts only while the folder has its rows, so a run is never wrong, however old it is. Rows that no run
+// names are of unknown records. Each round of a publisher first takes rows out, then writes the new receipts, and then
+// moves parts in (updateTable in publisher.go). A job that ends merges its files, and removes the runs that tell nothing more.
+//
+// A submit pairs its records with those of each run (readHistory in history.go), and the coordinator decides which runs
+// count. A job that adds keeps the rows of all records whose keys it does not have (findStayingRows in key_set.go).
+// That reads the keys of the whole table, and holds 8 bytes for each of its own records.
+//
+// Rows that leave the table become a file of their own, with a new id, so that no part is ever merged. A later run or
+// [Restore] moves that file back. splitExpired in aside.go says for how long it is kept.
 package tablefolder

@@ -3,6 +3,7 @@
 package tablefolder
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +27,8 @@ const (
 type listing struct {
 	// files are the parts of tasks, the published ones first.
 	files []*partFile
+	// aside are as listAside returns them. Only readAsideFooters completes them.
+	aside []*partFile
 	// writerParts are the names of a Writer's parts, and foreign those of other Parquet files.
 	writerParts, foreign []string
 }
@@ -54,7 +57,27 @@ func listTable(ctx context.Context, to string) (*listing, error) {
 			l.files = append(l.files, f)
 		}
 	}
-	return l, stagedErr
+	l.aside, err = listAside(ctx, to)
+	return l, cmp.Or(stagedErr, err)
+}
+
+// listPublished returns the files that readers find.
+func (l *listing) listPublished() []*partFile {
+	return slices.DeleteFunc(slices.Clone(l.files), func(f *partFile) bool { return !f.isPublished })
+}
+
+// listInTable also returns the staged files of parts that have no published one, as after a kill during a rewrite.
+func (l *listing) listInTable() []*partFile {
+	published := indexFiles(l.listPublished())
+	return slices.DeleteFunc(slices.Clone(l.files), func(f *partFile) bool { return !f.isPublished && len(published[f.id]) > 0 })
+}
+
+// readAsideFooters is readFooters for the rows that were set aside.
+func (l *listing) readAsideFooters(ctx context.Context, schemas *schemaSet) error {
+	aside := &listing{files: l.aside}
+	err := aside.readFooters(ctx, nil, schemas)
+	l.aside = aside.files
+	return err
 }
 
 // scanTable is listTable with the footers read, except of the known files.
@@ -120,6 +143,7 @@ func (l *listing) checkOwnerOfTaskParts(ctx context.Context, o *Options) error {
 	switch err := readNote(ctx, o.To, ownerFile, &note); {
 	case err != nil:
 		return err
+	case o.actsForOwner, note.Owner != nil && note.isOwnedBy(o):
 	case note.Owner != nil:
 		return o.checkMayContinue(note.JobName, note.Owner)
 	case l.files[0].isPublished:

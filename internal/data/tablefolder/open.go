@@ -23,36 +23,76 @@ type Opened struct {
 	// FolderID is for HasMarker. Each submit has its own, so that an earlier copy of the folder does not pass for it.
 	FolderID  string
 	Inventory *inventory.Inventory
+	// History is nil unless Options.Spec has records.
+	History *History
 	// Foreign are the names of Parquet files that are no parts. They are never deleted.
 	Foreign []string
+
+	// lastWriter is a run that only the coordinator has, or nil.
+	lastWriter *run
 }
 
 // Inspect is Open without writing anything, and so without a FolderID.
-func Inspect(ctx context.Context, o Options) (*Opened, error) {
-	l, err := scanTable(ctx, o.To, nil, new(schemaSet))
+func Inspect(ctx context.Context, o Options) (*Opened, error) { return inspect(ctx, &o) }
+
+func inspect(ctx context.Context, o *Options) (*Opened, error) {
+	var schemas schemaSet
+	l, err := scanTable(ctx, o.To, nil, &schemas)
 	if err != nil {
 		return nil, err
 	}
-	found := &inventory.Inventory{Parts: map[uint64]inventory.Part{}}
-	if found.OtherRows, err = l.checkOwner(ctx, &o); err != nil {
+	if err := l.readAsideFooters(ctx, &schemas); err != nil {
 		return nil, err
 	}
-	for _, f := range l.files {
-		if before, ok := found.Parts[f.id]; f.rows != nil && (!ok || f.rows.Len() > before.Rows.Len()) {
-			found.Parts[f.id] = inventory.Part{Rows: f.rows, IsPublished: f.isPublished}
+	runs, err := readRuns(ctx, o.To)
+	if err != nil {
+		return nil, err
+	}
+	opened := &Opened{Inventory: &inventory.Inventory{Parts: map[uint64]inventory.Part{}}, Foreign: l.foreign}
+	opened.lastWriter, err = describeLastWriter(ctx, o, l, runs)
+	if err != nil {
+		return nil, err
+	}
+	if opened.lastWriter != nil {
+		runs = append(runs, opened.lastWriter)
+		sortNewestFirst(runs)
+	}
+	if dataOf(o.Spec) != nil {
+		opened.History, err = readHistory(ctx, o, l, runs)
+		if err != nil {
+			return nil, err
+		}
+		o.evidence = evidence{
+			hasSameProgram: opened.History.hasSameProgram, isAccepted: o.Spec.GetProvenance().GetAccept(),
+			continuesRecords: len(opened.History.Runs) > 0 || o.Spec.GetResults().GetAdds(),
 		}
 	}
-	return &Opened{Inventory: found, Foreign: l.foreign}, nil
+	opened.Inventory.OtherRows, err = l.checkOwner(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	parts := opened.Inventory.Parts
+	for _, f := range slices.Concat(l.files, listReusableAside(l.aside)) {
+		if before, ok := parts[f.id]; f.rows != nil && (!ok || f.rows.Len() > before.Rows.Len()) {
+			parts[f.id] = inventory.Part{Rows: f.rows, IsPublished: f.isPublished}
+		}
+	}
+	return opened, nil
 }
 
 // Open prepares a folder for the tasks of a new job, unless it has another job's table. It changes no part.
 func Open(ctx context.Context, o Options) (*Opened, error) {
-	opened, err := Inspect(ctx, o)
+	opened, err := inspect(ctx, &o)
 	if err != nil {
 		return nil, err
 	}
 	if err := takeOwnership(ctx, &o); err != nil {
 		return nil, err
+	}
+	if r := opened.lastWriter; r != nil {
+		if err := storeRun(ctx, &o, r, r.message); err != nil {
+			return nil, err
+		}
 	}
 	removeOldMarkers(ctx, o.To)
 	opened.FolderID = fmt.Sprintf("%d-%.16s", time.Now().UnixMilli(), rand.Text())

@@ -21,11 +21,34 @@ type Owner struct {
 
 // mayContinue reports whether jobs of o continue the table that a job of earlier has written under the same name.
 func (o *Owner) mayContinue(earlier *Owner) bool {
-	if o.User != earlier.User && o.User != "" && earlier.User != "" {
+	if o.isOtherUser(earlier) {
 		// Who tries a job locally and then submits it to a cluster has two names.
 		return o.Cluster != earlier.Cluster && shareMark(o.Folder, earlier.Folder)
 	}
 	return o.Dir == earlier.Dir || shareMark(o.Project, earlier.Project)
+}
+
+// evidence says whether a job of another folder or machine continues a table.
+type evidence struct {
+	// continuesRecords: the table has rows of its records, or the job only adds.
+	continuesRecords bool
+	// hasSameProgram: a run of the table had its program. isAccepted: the user has said --accept.
+	hasSameProgram, isAccepted bool
+}
+
+// mayAdopt reports whether a job of o takes over a table that mayContinue does not give it.
+func (o *Owner) mayAdopt(earlier *Owner, e evidence) bool {
+	switch {
+	case !e.continuesRecords:
+		return false
+	case o.isOtherUser(earlier): // the names of two clusters may be one person's
+		return e.isAccepted && o.Cluster != earlier.Cluster
+	}
+	return e.hasSameProgram || e.isAccepted
+}
+
+func (o *Owner) isOtherUser(earlier *Owner) bool {
+	return o.User != earlier.User && o.User != "" && earlier.User != ""
 }
 
 func shareMark(a, b []string) bool {

@@ -8,6 +8,7 @@ import (
 	"encoding/base32"
 	"errors"
 	"fmt"
+	"io"
 	"strconv"
 	"strings"
 
@@ -36,11 +37,16 @@ type partFile struct {
 	isPublished bool
 	// job has staged it; 0 if it is published.
 	job uint64
+	// firstRecord is in the name of a published file. aside is nil unless its rows were set aside.
+	firstRecord uint64
+	aside       *asideNote
 
 	// These are read from the file. rows are numbered as the task wrote them; nil: it is damaged, or was not read yet.
 	rows     *sharding.Set
 	schema   *parquetpart.Schema
 	checksum string
+	// hasRareEncodings: some readers cannot read it.
+	hasRareEncodings bool
 }
 
 // parsePartFile returns nil unless an entry of the table's folder, or else of its staging folder, is a task's part.
@@ -56,7 +62,9 @@ func parsePartFile(dir string, e destination.Entry, isPublished bool) *partFile 
 	// A number that is too large gives one that no receipt names.
 	f := &partFile{path: destination.Join(dir, e.Name), size: e.Size, isPublished: isPublished}
 	f.id, _ = strconv.ParseUint(match[2], 10, 64)
-	if !isPublished {
+	if isPublished {
+		f.firstRecord, _ = strconv.ParseUint(match[1], 10, 64)
+	} else {
 		f.job, _ = strconv.ParseUint(match[1], 10, 64)
 	}
 	return f
@@ -105,7 +113,21 @@ func (f *partFile) readFooter(ctx context.Context, schemas *schemaSet) error {
 	}
 	defer part.Close()
 	f.size, f.rows, f.schema, f.checksum = part.content.Size, part.TaskRows, schemas.intern(part.Schema()), part.checksum
+	f.hasRareEncodings = part.HasRareEncodings()
 	return nil
+}
+
+// copyRows writes a file with those of the task's rows that f has. schema is as for parquetpart.Part.Rewrite.
+func (f *partFile) copyRows(ctx context.Context, w io.Writer, wanted *sharding.Set, schema *parquetpart.Schema) error {
+	part, err := f.openContent(ctx)
+	if err != nil {
+		return err
+	}
+	defer part.Close()
+	if part.checksum != f.checksum {
+		return errDamagedPart
+	}
+	return part.Rewrite(ctx, w, f.positionsOf(wanted), schema)
 }
 
 // isUnchanged compares a file that was read before with a new listing. In S3 it spares the requests for the checksum.

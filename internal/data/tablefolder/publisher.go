@@ -12,6 +12,7 @@ import (
 	"maps"
 	"runtime"
 	"slices"
+	"time"
 
 	"github.com/parquet-go/parquet-go"
 
@@ -19,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/parquetpart"
 	"github.com/volley-batch/volley/internal/sys/atomicfile"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // maxWritesAtOnce bounds the downloads and rewrites, each of which holds buffers of many megabytes.
@@ -30,6 +32,8 @@ type PublisherOptions struct {
 	Job uint64
 	// SubmittedAt is in Unix milliseconds.
 	SubmittedAt int64
+	// Adds is ResultTable.adds.
+	Adds bool
 	// Download writes a part that was stored like an output. The error for a lost one wraps fs.ErrNotExist.
 	Download func(ctx context.Context, digest []byte, w io.Writer) error
 	// MayStillPublish reports whether what the job with another number has staged may yet be needed.
@@ -48,37 +52,58 @@ type Publisher struct {
 	schemas        schemaSet
 	// writes is a semaphore.
 	writes chan struct{}
+
+	// run is that of the job, and unwritten what the folder lacks of it. An older coordinator describes none.
+	run       *run
+	unwritten *volleyv1.TableRun
+	// aside has the files with rows that were set aside, by id, until a part takes them.
+	aside map[uint64]*partFile
+	// stayingSchema is that of the rows of other records; nil: there are none.
+	stayingSchema *parquetpart.Schema
 }
 
 // NewPublisher touches no file yet.
 func NewPublisher(o PublisherOptions) *Publisher {
+	note := publisherNote{o.Owner.Cluster, o.Job, o.SubmittedAt}
 	return &Publisher{
-		options: o, note: publisherNote{o.Owner.Cluster, o.Job, o.SubmittedAt},
+		options: o, note: note, run: &run{id: note.runID(), message: new(volleyv1.TableRun)}, unwritten: new(volleyv1.TableRun),
 		parts: map[uint64]*tablePart{}, changed: map[uint64]*tablePart{}, writes: make(chan struct{}, min(maxWritesAtOnce, runtime.GOMAXPROCS(0))),
 	}
 }
 
 // AddRows takes a message of FollowParts.
 func (p *Publisher) AddRows(m *volleyv1.FollowPartsResponse) error {
+	MergeRun(p.run.message, m.GetRun())
+	MergeRun(p.unwritten, m.GetRun())
+	if len(m.GetRun().GetSpec()) > 0 {
+		p.run.decodeSpec()
+	}
 	if m.GetStartsOver() {
 		for id := range p.parts {
-			p.markChanged(id).wanted.Reset()
+			p.markChanged(id).selected.Reset()
 		}
 	}
 	for _, s := range m.GetParts() {
 		t := p.markChanged(s.GetPart())
-		if t.wanted.Empty() || s.GetFirstRecord() < t.firstRecord {
+		if t.selected.Empty() || s.GetFirstRecord() < t.firstRecord {
 			t.digest, t.firstRecord = s.GetDigest(), s.GetFirstRecord()
 		}
 		for rows := s.GetRows(); len(rows) >= 2; rows = rows[2:] {
-			before := t.wanted.Len()
-			t.wanted.AddRange(rows[0], rows[1])
-			if t.wanted.Len() != before+rows[1] {
+			before := t.selected.Len()
+			t.selected.AddRange(rows[0], rows[1])
+			if t.selected.Len() != before+rows[1] {
 				return fmt.Errorf("two records have the same rows of part %020d: run the job with --fresh", t.id)
 			}
 		}
 	}
 	return nil
+}
+
+// keepRows makes rows part of the table although the job has no receipts for them.
+func (p *Publisher) keepRows(sets rowSets) {
+	for id, set := range sets {
+		p.markChanged(id).staying.Union(set)
+	}
 }
 
 func (p *Publisher) markChanged(id uint64) *tablePart {
@@ -89,11 +114,11 @@ func (p *Publisher) markChanged(id uint64) *tablePart {
 	return p.parts[id]
 }
 
-// Publish removes the rows that were not added from the table, and then publishes the parts whose rows all were. The
+// Publish sets aside the rows that were not added and do not stay, and then publishes the parts whose rows all were. The
 // caller has added the rows of all records that were done at one time.
 func (p *Publisher) Publish(ctx context.Context) error {
 	if !p.hasBegun {
-		if err := p.scanFolder(ctx); err != nil {
+		if _, err := p.scanFolder(ctx); err != nil {
 			return err
 		}
 	}
@@ -101,23 +126,29 @@ func (p *Publisher) Publish(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if p.stayingSchema != nil { // the rows of other records must stay readable
+		if _, err := commonSchema(p.stayingSchema, parts); err != nil {
+			return fmt.Errorf("the new rows do not fit those that the table has: %w", err)
+		}
+	}
 	return p.updateTable(ctx, parts, nil)
 }
 
 // Finish makes the table have just the rows that were added, in one schema, and removes leftovers. If rows are gone, it
 // publishes the others and then fails.
 func (p *Publisher) Finish(ctx context.Context) error {
-	if err := p.scanFolder(ctx); err != nil {
+	if _, err := p.scanFolder(ctx); err != nil {
 		return err
 	}
 	parts, err := p.findChangedParts(ctx)
 	if err != nil {
 		return err
 	}
-	schema, err := commonSchema(parts)
+	schema, err := commonSchema(nil, parts)
 	if err != nil {
 		return fmt.Errorf("the parts do not make one table: %w", err)
 	}
+	p.unwritten = p.run.message // one file replaces those of the rounds
 	if err := p.updateTable(ctx, parts, schema); err != nil {
 		return err
 	}
@@ -141,38 +172,82 @@ func (p *Publisher) Finish(ctx context.Context) error {
 	if err := p.removeLeftovers(ctx, parts); err != nil {
 		return err
 	}
+	if err := p.removeOldRecords(ctx, parts); err != nil {
+		return err
+	}
 	return p.checkTurn(ctx)
 }
 
 // scanFolder takes the table over, finds the files of all parts, and removes the parts of a Writer.
-func (p *Publisher) scanFolder(ctx context.Context) error {
-	if !p.hasBegun {
+func (p *Publisher) scanFolder(ctx context.Context) (*listing, error) {
+	isFirst := !p.hasBegun
+	if isFirst {
 		if err := p.takeOver(ctx); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	var known []*partFile
 	for id, t := range p.parts {
-		known, t.files, p.changed[id] = append(known, t.files...), nil, t
+		known = append(known, t.files...)
+		t.files = nil
+		p.changed[id] = t
 	}
 	l, err := scanTable(ctx, p.options.To, known, &p.schemas)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, f := range l.files {
 		t := p.markChanged(f.id)
 		t.files = append(t.files, f)
 	}
+	p.aside = map[uint64]*partFile{}
+	for _, f := range l.aside {
+		p.aside[f.id] = f
+	}
 	if _, err := l.checkOwner(ctx, &p.options.Options); err != nil {
-		return err
+		return nil, err
+	}
+	if isFirst && p.options.Adds {
+		if err := p.keepOtherRecords(ctx, l); err != nil {
+			return nil, err
+		}
 	}
 	table := folder(p.options.To)
-	return inParallel(ctx, l.writerParts, func(part string) error {
+	return l, inParallel(ctx, l.writerParts, func(part string) error {
 		if err := p.removeFile(ctx, table.partPath(part)); err != nil {
 			return err
 		}
 		return destination.Remove(ctx, table.receiptPath(part))
 	})
+}
+
+// keepOtherRecords is for a job that adds. It looks only now that it has the table, so it also sees what other jobs
+// have added since its submit.
+func (p *Publisher) keepOtherRecords(ctx context.Context, l *listing) error {
+	o := &p.options.Options
+	if p.run.spec == nil {
+		return errors.New("the coordinator has not said which records the job adds")
+	}
+	if err := storeIdentities(ctx, o, dataOf(p.run.spec)); err != nil {
+		return err
+	}
+	runs, err := readRuns(ctx, o.To)
+	if err != nil {
+		return err
+	}
+	staying, err := findStayingRows(ctx, runs, indexFiles(l.listInTable()), &keySet{options: o, spec: p.run.spec})
+	if err != nil {
+		return err
+	}
+	p.keepRows(staying.all)
+	var parts []*tablePart
+	for _, f := range l.listInTable() {
+		if !staying.all.of(f.id).Empty() {
+			parts = append(parts, &tablePart{chosen: f})
+		}
+	}
+	p.stayingSchema, err = commonSchema(nil, parts)
+	return err
 }
 
 // takeOver stops any other publisher, unless the table is another owner's or a newer job's.
@@ -199,7 +274,14 @@ func (p *Publisher) takeOver(ctx context.Context) error {
 		return err
 	}
 	p.hasBegun = true
-	return writeNote(ctx, o.To, publisherFile, p.note)
+	if err := writeNote(ctx, o.To, publisherFile, p.note); err != nil {
+		return err
+	}
+	runs, err := listRuns(ctx, o.To)
+	if i := slices.IndexFunc(runs, func(r *run) bool { return r.id == p.run.id }); i >= 0 { // of a publisher that was killed
+		p.run.files = runs[i].files
+	}
+	return err
 }
 
 // checkTurn comes before each change. It fails if another publisher may have taken over.
@@ -219,6 +301,9 @@ func (p *Publisher) findChangedParts(ctx context.Context) ([]*tablePart, error) 
 	parts := slices.SortedFunc(maps.Values(p.changed), func(a, b *tablePart) int { return cmp.Compare(a.firstRecord, b.firstRecord) })
 	p.changed = map[uint64]*tablePart{}
 	return parts, inParallel(ctx, parts, func(t *tablePart) (err error) {
+		if err := p.offerAside(ctx, t); err != nil {
+			return err
+		}
 		t.chooseFile()
 		switch {
 		case t.missingRows() == 0:
@@ -236,8 +321,22 @@ func (p *Publisher) findChangedParts(ctx context.Context) ([]*tablePart, error) 
 	})
 }
 
-// commonSchema returns nil if no part has a file.
-func commonSchema(parts []*tablePart) (common *parquetpart.Schema, err error) {
+// offerAside gives a part the file in which its rows were set aside, if there is one.
+func (p *Publisher) offerAside(ctx context.Context, t *tablePart) error {
+	f := p.aside[t.id]
+	if f == nil || !t.mayNeedAside() || slices.Contains(t.files, f) {
+		return nil
+	}
+	err := f.readFooter(ctx, &p.schemas)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil // Finish tells
+	}
+	t.files = append(t.files, f)
+	return err
+}
+
+// commonSchema returns one for the parts and another schema, which may be nil. It returns nil if there is neither.
+func commonSchema(common *parquetpart.Schema, parts []*tablePart) (_ *parquetpart.Schema, err error) {
 	seen := map[*parquetpart.Schema]bool{}
 	for _, t := range parts {
 		if t.chosen != nil && !seen[t.chosen.schema] && err == nil {
@@ -248,8 +347,9 @@ func commonSchema(parts []*tablePart) (common *parquetpart.Schema, err error) {
 	return common, err
 }
 
-// updateTable first takes rows out, so that a changed record never has its old and its new rows in the table. final is
-// the table's schema when no more rows will come, and nil before.
+// updateTable first takes rows out, so that a changed record never has its old and its new rows in the table. It then
+// writes the run, so that no row enters without its record. final is the table's schema when no more rows will come,
+// and nil before.
 func (p *Publisher) updateTable(ctx context.Context, parts []*tablePart, final *parquetpart.Schema) error {
 	if err := inParallel(ctx, parts, func(t *tablePart) error {
 		if t.chosen == nil || !t.chosen.isPublished {
@@ -257,6 +357,9 @@ func (p *Publisher) updateTable(ctx context.Context, parts []*tablePart, final *
 		}
 		return p.publishPart(ctx, t, final)
 	}); err != nil {
+		return err
+	}
+	if err := p.writeRun(ctx); err != nil {
 		return err
 	}
 	return inParallel(ctx, parts, func(t *tablePart) error {
@@ -267,9 +370,24 @@ func (p *Publisher) updateTable(ctx context.Context, parts []*tablePart, final *
 	})
 }
 
+// writeRun writes what is new of the job's run, if any record has become done.
+func (p *Publisher) writeRun(ctx context.Context) error {
+	update := p.unwritten
+	hasReceipts := len(update.GetReceipts())+len(update.GetKeptReceipts()) > 0
+	if p.run.spec == nil || (!hasReceipts && !update.GetStartsOver()) {
+		return nil
+	}
+	if err := p.checkTurn(ctx); err != nil {
+		return err
+	}
+	p.unwritten = new(volleyv1.TableRun)
+	return storeRun(ctx, &p.options.Options, p.run, update)
+}
+
 // publishPart makes the wanted rows of the chosen file the only ones of its part in the table. schema may be nil.
 func (p *Publisher) publishPart(ctx context.Context, t *tablePart, schema *parquetpart.Schema) (err error) {
-	if t.hasExtraRows() || schema != nil && !schema.Equal(t.chosen.schema) {
+	needsNewForm := schema != nil && (!schema.Equal(t.chosen.schema) || t.chosen.hasRareEncodings)
+	if t.hasExtraRows() || needsNewForm {
 		err = p.rewritePart(ctx, t, schema)
 	}
 	if err == nil {
@@ -287,17 +405,7 @@ func (p *Publisher) publishPart(ctx context.Context, t *tablePart, schema *parqu
 func (p *Publisher) rewritePart(ctx context.Context, t *tablePart, schema *parquetpart.Schema) error {
 	old := t.chosen
 	keep := old.positionsOf(&t.wanted)
-	err := p.stageFile(ctx, t, func(w io.Writer) error {
-		part, err := old.openContent(ctx)
-		if err != nil {
-			return err
-		}
-		defer part.Close()
-		if part.checksum != old.checksum {
-			return errDamagedPart
-		}
-		return part.Rewrite(ctx, w, keep, schema)
-	})
+	err := p.stageFile(ctx, t, func(w io.Writer) error { return old.copyRows(ctx, w, &t.wanted, schema) })
 	if err == nil && (t.chosen.positionsOf(&t.wanted).Len() != keep.Len() || t.hasExtraRows()) {
 		err = errors.New("the new file has other rows")
 	}
@@ -309,17 +417,21 @@ func (p *Publisher) rewritePart(ctx context.Context, t *tablePart, schema *parqu
 
 // stageFile writes and chooses a new file for a part.
 func (p *Publisher) stageFile(ctx context.Context, t *tablePart, write func(io.Writer) error) error {
+	if err := p.writePart(ctx, StagedPath(p.options.To, p.options.Job, t.id), write); err != nil {
+		return err
+	}
+	return p.readStagedFile(ctx, t)
+}
+
+func (p *Publisher) writePart(ctx context.Context, path string, write func(io.Writer) error) error {
 	p.writes <- struct{}{}
 	defer func() { <-p.writes }()
-	if err := destination.Write(ctx, StagedPath(p.options.To, p.options.Job, t.id), destination.Options{}, func(w io.Writer) error {
+	return destination.Write(ctx, path, destination.Options{}, func(w io.Writer) error {
 		if err := write(w); err != nil {
 			return err
 		}
 		return p.checkTurn(ctx)
-	}); err != nil {
-		return err
-	}
-	return p.readStagedFile(ctx, t)
+	})
 }
 
 // readStagedFile adds and chooses the file that this job has staged for a part.
@@ -337,7 +449,7 @@ func (p *Publisher) readStagedFile(ctx context.Context, t *tablePart) error {
 func (p *Publisher) withdrawOtherFiles(ctx context.Context, t *tablePart) error {
 	for _, f := range slices.Clone(t.files) {
 		if f.isPublished && f != t.chosen {
-			if err := p.removeFile(ctx, f.path); err != nil {
+			if err := p.withdrawFile(ctx, f, &t.wanted); err != nil {
 				return err
 			}
 			t.forgetFile(f.path)
@@ -346,13 +458,53 @@ func (p *Publisher) withdrawOtherFiles(ctx context.Context, t *tablePart) error 
 	return nil
 }
 
+// withdrawFile takes a file out of the table, and sets aside those of its rows that are not wanted.
+func (p *Publisher) withdrawFile(ctx context.Context, f *partFile, wanted *sharding.Set) error {
+	dropped := cmp.Or(f.rows, new(sharding.Set)).Clone()
+	dropped.Subtract(wanted)
+	aside := asideNote{
+		drop: p.note.SubmittedAt, droppedAt: time.Now().UnixMilli(), origin: f.id, rows: dropped.Len(), isByFreshRun: p.run.message.GetFacts().GetIsFresh(),
+	}.path(p.options.To)
+	switch {
+	case dropped.Empty():
+	case dropped.Equal(f.rows):
+		if err := p.checkTurn(ctx); err != nil {
+			return err
+		}
+		if err := destination.Move(ctx, f.path, aside, f.size); !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		if err := makeOwnFolders(&p.options.Options); err != nil { // the user has deleted the part, or the folder
+			return err
+		}
+		return ignoreMissing(destination.Move(ctx, f.path, aside, f.size))
+	default:
+		if err := p.writePart(ctx, aside, func(w io.Writer) error { return f.copyRows(ctx, w, dropped, nil) }); err != nil {
+			return fmt.Errorf("set rows of %s aside: %w", f.path, err)
+		}
+	}
+	return p.removeFile(ctx, f.path)
+}
+
+func ignoreMissing(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
 func (p *Publisher) moveIntoTable(ctx context.Context, t *tablePart) error {
 	if err := p.checkTurn(ctx); err != nil {
 		return err
 	}
-	f, staged := t.chosen, t.chosen.path
-	f.path, f.isPublished, f.job = destination.Join(p.options.To, f.nameInTable(t.firstRecord)), true, 0
-	return destination.Move(ctx, staged, f.path, f.size)
+	f := t.chosen
+	from := f.path
+	f.path = destination.Join(p.options.To, f.nameInTable(t.firstRecord))
+	f.isPublished = true
+	f.job = 0
+	f.firstRecord = t.firstRecord
+	f.aside = nil
+	return destination.Move(ctx, from, f.path, f.size)
 }
 
 func (p *Publisher) removeFile(ctx context.Context, path string) error {
@@ -360,6 +512,10 @@ func (p *Publisher) removeFile(ctx context.Context, path string) error {
 		return err
 	}
 	return destination.Remove(ctx, path)
+}
+
+func (p *Publisher) removeFiles(ctx context.Context, paths []string) error {
+	return inParallel(ctx, paths, func(path string) error { return p.removeFile(ctx, path) })
 }
 
 // publishEmptyPart keeps a table without rows readable. Its columns are not known, and DuckDB needs one.
@@ -379,14 +535,17 @@ func (p *Publisher) removeLeftovers(ctx context.Context, parts []*tablePart) err
 	byJob := map[uint64][]string{}
 	for _, t := range parts {
 		for _, f := range t.files {
-			if !f.isPublished {
+			if !f.isPublished && f.aside == nil {
 				byJob[f.job] = append(byJob[f.job], f.path)
 			}
 		}
 	}
-	leftovers := byJob[p.options.Job]
-	delete(byJob, p.options.Job)
+	var leftovers []string
 	for job, paths := range byJob {
+		if job == p.options.Job || job == restoreJob {
+			leftovers = append(leftovers, paths...)
+			continue
+		}
 		isNeeded, err := p.options.MayStillPublish(ctx, job)
 		if err != nil {
 			return err
@@ -395,6 +554,43 @@ func (p *Publisher) removeLeftovers(ctx context.Context, parts []*tablePart) err
 			leftovers = append(leftovers, paths...)
 		}
 	}
-	leftovers = append(leftovers, abandonedWrites(p.options.To)...)
-	return inParallel(ctx, leftovers, func(path string) error { return p.removeFile(ctx, path) })
+	return p.removeFiles(ctx, append(leftovers, abandonedWrites(p.options.To)...))
+}
+
+// removeOldRecords removes the rows that were set aside long enough, and what the folder no longer needs to know.
+func (p *Publisher) removeOldRecords(ctx context.Context, parts []*tablePart) error {
+	o := &p.options.Options
+	drops, err := ListDrops(ctx, o.To)
+	if err != nil {
+		return err
+	}
+	expired, kept := splitExpired(drops, time.Now())
+	held := &listing{aside: kept}
+	if err := held.readAsideFooters(ctx, &p.schemas); err != nil {
+		return err
+	}
+	var paths []string
+	for _, f := range expired {
+		paths = append(paths, f.path)
+	}
+	newest := p.run
+	if newest.spec == nil {
+		newest = nil
+	} else {
+		for _, f := range newest.files[:len(newest.files)-1] {
+			paths = append(paths, f.path)
+		}
+	}
+	if err := p.removeFiles(ctx, paths); err != nil {
+		return err
+	}
+	for _, t := range parts {
+		if t.chosen != nil {
+			held.files = append(held.files, t.chosen)
+		}
+	}
+	if paths, err = listUnneededFiles(ctx, o, newest, slices.Concat(held.files, held.aside)); err != nil {
+		return err
+	}
+	return p.removeFiles(ctx, paths)
 }

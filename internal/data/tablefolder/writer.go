@@ -12,6 +12,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -45,6 +46,24 @@ type Options struct {
 	IsSlotUser bool
 	// CheckLease is called just before a part appears or is deleted, and fails if another writer may have taken over.
 	CheckLease func(context.Context) error
+
+	// The rest is for a table whose parts the tasks write. The functions are called concurrently.
+
+	// Spec is that of the job, for Open and Inspect. HasProgramOf compares it with the spec of a TableRun.
+	Spec         *volleyv1.JobSpec
+	HasProgramOf func(described *volleyv1.JobSpec) bool
+	// IsRenamedFrom reports whether Volley would have given the job another name with another path to the same table.
+	// It may be nil.
+	IsRenamedFrom func(jobName string) bool
+	// ReadBlob writes a piece of identities or keys. The error for a lost one wraps fs.ErrNotExist.
+	ReadBlob func(ctx context.Context, digest []byte, w io.Writer) error
+	// DescribeJob returns the whole run of a job of the cluster, or nil if it has no job that was submitted then.
+	DescribeJob func(ctx context.Context, job uint64, submittedAt int64) (*volleyv1.TableRun, error)
+
+	// evidence is what a submit has found in the table.
+	evidence evidence
+	// actsForOwner is for a user's command on the folder itself, which is no job and leaves the owner as it is.
+	actsForOwner bool
 }
 
 // readOwnReceipt refuses the part of a job with another name, user or project.
@@ -62,10 +81,28 @@ func (o *Options) readOwnReceipt(ctx context.Context, part string) (receipt, err
 
 // checkMayContinue takes the name and the owner, which may be nil, of the job that has written a table.
 func (o *Options) checkMayContinue(jobName string, owner *Owner) error {
-	if jobName != o.JobName || owner != nil && !o.Owner.mayContinue(owner) {
-		return fmt.Errorf("%s has the table of %s: choose another folder in results.to, or remove that one if nobody needs it", o.To, owner.describeJob(jobName))
+	if o.mayContinue(jobName, owner) {
+		return nil
 	}
-	return nil
+	remedy := "choose another folder in results.to, or remove that one if nobody needs it"
+	accepted := *o
+	accepted.evidence.isAccepted = true
+	if accepted.mayContinue(jobName, owner) {
+		remedy += "; if this job continues it, --accept takes it over with its rows"
+	}
+	return fmt.Errorf("%s has the table of %s: %s", o.To, owner.describeJob(jobName), remedy)
+}
+
+func (o *Options) mayContinue(jobName string, owner *Owner) bool {
+	if o.actsForOwner || o.isOwner(jobName, owner) {
+		return true
+	}
+	hasName := jobName == o.JobName || (o.IsRenamedFrom != nil && o.IsRenamedFrom(jobName))
+	return hasName && owner != nil && o.Owner.mayAdopt(owner, o.evidence)
+}
+
+func (o *Options) isOwner(jobName string, owner *Owner) bool {
+	return jobName == o.JobName && (owner == nil || o.Owner.mayContinue(owner))
 }
 
 // Writer writes one table. After an error it can only be closed.
@@ -163,7 +200,7 @@ func (w *Writer) keepValidParts(ctx context.Context, missing map[uint64]int) err
 			outdated[part] = r
 		}
 	}
-	if err := w.deleteTaskParts(ctx); err != nil {
+	if err := w.setTaskPartsAside(ctx); err != nil {
 		return err
 	}
 	for _, part := range invalid {
@@ -177,9 +214,9 @@ func (w *Writer) keepValidParts(ctx context.Context, missing map[uint64]int) err
 	return nil
 }
 
-// deleteTaskParts removes what the same owner's jobs have written with `writer: tasks`, and stops their publisher.
-func (w *Writer) deleteTaskParts(ctx context.Context) error {
-	l, err := listTable(ctx, w.options.To)
+// setTaskPartsAside removes what the same owner's jobs have written with `writer: tasks`, and stops their publisher.
+func (w *Writer) setTaskPartsAside(ctx context.Context) error {
+	l, err := scanTable(ctx, w.options.To, nil, new(schemaSet))
 	if err != nil || len(l.files) == 0 {
 		return err
 	}
@@ -189,8 +226,16 @@ func (w *Writer) deleteTaskParts(ctx context.Context) error {
 	if err := destination.Remove(ctx, w.folder.partPath(publisherFile)); err != nil {
 		return err
 	}
-	published := slices.DeleteFunc(l.files, func(f *partFile) bool { return !f.isPublished }) // a waiting job may have staged the others
-	return inParallel(ctx, published, func(f *partFile) error { return destination.Remove(ctx, f.path) })
+	if err := makeOwnFolders(&w.options); err != nil {
+		return err
+	}
+	now := time.Now().UnixMilli()
+	return inParallel(ctx, l.listPublished(), func(f *partFile) error { // a waiting job may have staged the others
+		if f.rows == nil || f.rows.Empty() {
+			return destination.Remove(ctx, f.path)
+		}
+		return destination.Move(ctx, f.path, asideNote{drop: now, droppedAt: now, origin: f.id, rows: f.rows.Len()}.path(w.options.To), f.size)
+	})
 }
 
 // takeAllOrNone counts the hashes down, unless one of them is lacking.

@@ -46,6 +46,11 @@ var resultTableFields = []field[*volleyv1.ResultTable]{
 			t.WrittenByTasks, _ = oneOf(d, n, path, false, []string{"volley", "tasks"}, []bool{false, true})
 		},
 	},
+	{
+		key: "add", typ: "bool", def: "false", example: "add: false",
+		doc:  "With `writer: tasks`: the job replaces only the rows of its own records, and leaves all others. `map.key` says which records are the same.",
+		read: func(d *decoder, n *node, path string, t *volleyv1.ResultTable) { t.Adds = d.boolean(n, path) },
+	},
 }
 
 func readResultTable(d *decoder, n *node, path string, s jobSpec) {
@@ -90,6 +95,9 @@ func resolveResultTable(r *report, spec *volleyv1.JobSpec, root *node) {
 		r.errorf(n, path, "the table is a folder of parts", "%s: %s is a file", path, clip(n.text, 200))
 	case over != "" && provenance.Ignores([]string{resolve(over)}, somePart):
 		r.errorf(n, path, "choose another folder", "%s: the next run would read the results as records of map.over", path)
+	}
+	if table.GetAdds() && !table.GetWrittenByTasks() {
+		r.errorf(root.get("results").get("add"), "results.add", "add `writer: tasks`, or remove it", "results.add is for a table that the tasks write")
 	}
 	if why := inventory.WhyTasksCannotWrite(spec); why != "" {
 		r.errorf(root.get("results").get("writer"), "results.writer", "without `writer`, volley writes the rows that tasks report", "results.writer: %s", why)

@@ -44,6 +44,7 @@ def map_batches(
     source: Any,
     *,
     to: StrPath,
+    add: bool = False,
     batch: int = 256,
     prepare: Callable[..., Any] | None = None,
     prepare_each: Callable[[dict[str, Any]], Any] | None = None,
@@ -64,6 +65,7 @@ def map_batches(
 ) -> Job | Plan:
     """Call fn(batch) for the records of `source` that are not done yet, and return when the Parquet table at `to` is complete.
 
+    The table then has the rows of these records alone. With add=True it also keeps those of all other records.
     `fn` gets the `columns` of up to `batch` records, and returns new columns, which are written beside those of `keep`.
     `files` names columns of paths or URLs, whose files belong to their records. For "image", the batch has "image_bytes" too.
     A class is made once in each process, with the arguments `init`. `prepare` turns a batch into what `fn` gets, ahead of
@@ -79,6 +81,8 @@ def map_batches(
     _check_options(options, errors)
     _check_prepare_each(prepare_each, prepare, format)
     refuse_foreign_arguments(needs, "map_batches")
+    if not isinstance(add, bool):
+        raise TypeError(f"add is {add!r}: want True or False; key= names the columns that tell which record is which")
     if "results" in needs:
         raise TypeError("results= is not an option here: to= names the table")
     if not needs.get("image") and not needs.get("python"):
@@ -96,7 +100,7 @@ def map_batches(
             to_map_keys(source, read, folder, files) | {"serve": True, "batch": batch} | ({"onError": "skip"} if errors == "skip" else {})
         )
         needs = {"name": _name_job(table), **needs, "timeout": timeout, "reuse": _to_reuse(needs.get("reuse"), shipment.options)}
-        own = {"map": space, "results": {"to": table, "writer": "tasks"}}
+        own = {"map": space, "results": {"to": table, "writer": "tasks"} | ({"add": True} if add else {})}
         entry = functools.partial(serve_batches, options=options)
         if dry_run:
             return shipment.preview("run-batches", own, needs, entry)

@@ -1,0 +1,171 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/submit"
+	"github.com/volley-batch/volley/internal/data/destination"
+	"github.com/volley-batch/volley/internal/data/tablefolder"
+	"github.com/volley-batch/volley/internal/job/tablespec"
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+func newTableCommand(a *app) *cobra.Command {
+	return newCommandGroup(&cobra.Command{
+		Use:   "table COMMAND",
+		Short: "Show where a table's rows came from, and restore dropped ones",
+		Long: `These commands are for the folder or s3:// prefix that map_batches writes, or a job
+with writer: tasks. They read the folder itself, and need no coordinator.`,
+		Example: "  volley table show labels\n  volley table restore labels",
+	}, newTableShowCommand(a), newTableRestoreCommand(a))
+}
+
+func newTableShowCommand(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "show FOLDER",
+		Short: "List the runs that a table's rows came from, and the rows set aside",
+		Long: `List the runs that a table's rows came from, and the rows that runs have set aside.
+A row counts for the last run that has made or reused it. Runs with the same VERSION
+had the same function or command, variables and named files.`,
+		Example: "  volley table show labels\n  volley table show s3://lab/labels -o json",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			format, err := a.format()
+			if err != nil {
+				return err
+			}
+			summary, err := summarizeTable(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			if format == render.FormatJSON || format == render.FormatYAML {
+				return render.One(a.out, format, tableSummaryObject(summary))
+			}
+			return printTableSummary(a.out, a.outStyle(), summary)
+		},
+	}
+	a.outputFlag(c, "table", "table, json or yaml")
+	return c
+}
+
+func summarizeTable(ctx context.Context, to string) (*tablefolder.Summary, error) {
+	if err := destination.Check(to); err != nil {
+		return nil, usagef("%v", err)
+	}
+	summary, err := tablefolder.Summarize(ctx, to)
+	if errors.Is(err, tablefolder.ErrNoTable) {
+		return nil, &client.Error{Kind: client.NotFound, Msg: err.Error()}
+	}
+	return summary, err
+}
+
+// tableSummaryObject has times in Unix milliseconds, as jobs do.
+func tableSummaryObject(s *tablefolder.Summary) render.Object {
+	runs := []any{}
+	for _, r := range s.Runs {
+		runs = append(runs, render.Object{
+			{Name: "submittedAt", Value: r.SubmittedAt.UnixMilli()},
+			{Name: "rows", Value: r.Rows},
+			{Name: "version", Value: tablespec.NameVersion(r.Spec)},
+			{Name: "source", Value: tablespec.NameSource(r.Spec)},
+		})
+	}
+	drops := []any{}
+	for _, d := range s.Drops {
+		drops = append(drops, render.Object{
+			{Name: "id", Value: strconv.FormatInt(d.ID, 10)},
+			{Name: "rows", Value: d.Rows},
+			{Name: "bytes", Value: d.Bytes},
+			{Name: "keptUntil", Value: d.KeptUntil.UnixMilli()},
+		})
+	}
+	return render.Object{{Name: "rows", Value: s.Rows}, {Name: "unknownRows", Value: s.UnknownRows}, {Name: "runs", Value: runs}, {Name: "setAside", Value: drops}}
+}
+
+func printTableSummary(w io.Writer, style render.Style, s *tablefolder.Summary) error {
+	runs := render.Table{Header: []string{"RUN", "ROWS", "VERSION", "SOURCE"}, Right: []bool{false, true}, Style: style}
+	for _, r := range s.Runs {
+		runs.Add(render.Time(r.SubmittedAt.UnixMilli()), render.Count(r.Rows), tablespec.NameVersion(r.Spec), render.Clean(tablespec.NameSource(r.Spec)))
+	}
+	if s.UnknownRows > 0 {
+		runs.Add("not known", render.Count(s.UnknownRows), "", "")
+	}
+	if err := runs.Write(w); err != nil || len(s.Drops) == 0 {
+		return err
+	}
+	drops := render.Table{Header: []string{"SET ASIDE", "ROWS", "SIZE", "KEPT UNTIL", "ID"}, Right: []bool{false, true, true}, Style: style}
+	for _, d := range s.Drops {
+		drops.Add(render.Time(d.ID), render.Count(d.Rows), render.Bytes(d.Bytes), d.KeptUntil.Format(time.DateOnly), strconv.FormatInt(d.ID, 10))
+	}
+	fmt.Fprintln(w)
+	return drops.Write(w)
+}
+
+func newTableRestoreCommand(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "restore FOLDER [ID]",
+		Short: "Bring back the rows that a run has dropped",
+		Long: `Bring back the rows that the last run has dropped, or those with an ID from volley
+table show. They replace the rows of the same records, which are set aside in turn.
+All other rows stay. A job that still writes the table fails.`,
+		Example: "  volley table restore labels",
+		Args:    cobra.RangeArgs(1, 2),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			id := int64(0)
+			if len(args) > 1 {
+				if id, err = strconv.ParseInt(args[1], 10, 64); err != nil || id <= 0 {
+					return usagef("%q is no ID: `volley table show` lists them", args[1])
+				}
+			}
+			return restoreDroppedRows(cmd.Context(), a, args[0], id)
+		},
+	}
+}
+
+func restoreDroppedRows(ctx context.Context, a *app, to string, id int64) error {
+	if err := destination.Check(to); err != nil {
+		return usagef("%v", err)
+	}
+	restored, err := tablefolder.Restore(ctx, to, id)
+	if errors.Is(err, tablefolder.ErrNoDrop) {
+		return &client.Error{Kind: client.NotFound, Msg: err.Error() + ": `volley table show` lists what there is"}
+	}
+	if err != nil {
+		return fmt.Errorf("restore rows of %s: %w", to, err)
+	}
+	a.printf("restored %s", render.Plural(restored.Rows, "row"))
+	if restored.Replaced > 0 {
+		a.printf(", and set %s aside in their place", render.Plural(restored.Replaced, "newer row"))
+	}
+	a.printf("\n")
+	return nil
+}
+
+// remarkOnDroppedRows says how to undo what a job that did not succeed has dropped from its table. Its plan has said so
+// too, but long before.
+func remarkOnDroppedRows(ctx context.Context, job *volleyv1.Job, spec *volleyv1.JobSpec) (remarks []*volleyv1.FailureGroup) {
+	if !spec.GetResults().GetWrittenByTasks() || job.GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED {
+		return nil
+	}
+	to := spec.GetResults().GetTo()
+	drops, _ := tablefolder.ListDrops(ctx, to) // the summary is right without it
+	for _, d := range drops {
+		if d.ID == job.GetCreatedAt() {
+			text := fmt.Sprintf("this job has set %s of the table aside until %s: run it again to finish the new rows, or undo that with %s",
+				render.Plural(d.Rows, "row"), d.KeptUntil.Format(time.DateOnly), submit.RestoreCommand(to))
+			remarks = append(remarks, &volleyv1.FailureGroup{Reason: text})
+		}
+	}
+	return remarks
+}

@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package tablefolder
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/volley-batch/volley/internal/data/destination"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+)
+
+const (
+	asideFolder = receiptFolder + "/aside"
+	// AsideDays is how long the rows that a run has dropped are kept.
+	AsideDays = 7
+	// maxExtraAsideBytes is by how much all drops together may exceed the largest one.
+	maxExtraAsideBytes = 5 << 30
+)
+
+var asideName = lazyregexp.New(`^(\d{13})-(\d{13})-(\d{20})-(\d+)(-fresh)?\.aside$`)
+
+// asideNote is what the name of a file says about rows that were set aside. Times are in Unix milliseconds.
+type asideNote struct {
+	// drop is when the job was submitted that has dropped them.
+	drop, droppedAt int64
+	// origin is the id of the part that they were in, and by which the runs know them.
+	origin, rows uint64
+	// isByFreshRun: the user wanted nothing reused then, so neither these rows nor older ones come back unasked.
+	isByFreshRun bool
+}
+
+func (n asideNote) path(to string) string {
+	mark := ""
+	if n.isByFreshRun {
+		mark = "-fresh"
+	}
+	return destination.Join(to, fmt.Sprintf("%s/%013d-%013d-%020d-%d%s.aside", asideFolder, n.drop, n.droppedAt, n.origin, n.rows, mark))
+}
+
+// listAside returns the files with rows that were set aside, the oldest drop first. Each is a part with an id of its
+// own, so that it can enter the table beside what is left of its origin.
+func listAside(ctx context.Context, to string) (files []*partFile, _ error) {
+	dir := destination.Join(to, asideFolder)
+	entries, err := destination.List(ctx, dir)
+	for _, e := range entries {
+		match := asideName.FindStringSubmatch(e.Name)
+		if match == nil {
+			continue
+		}
+		n := &asideNote{isByFreshRun: match[5] != ""}
+		n.drop, _ = strconv.ParseInt(match[1], 10, 64)
+		n.droppedAt, _ = strconv.ParseInt(match[2], 10, 64)
+		n.origin, _ = strconv.ParseUint(match[3], 10, 64)
+		n.rows, _ = strconv.ParseUint(match[4], 10, 64)
+		sum := sha256.Sum256([]byte(e.Name))
+		files = append(files, &partFile{path: destination.Join(dir, e.Name), id: max(binary.LittleEndian.Uint64(sum[:]), 1), size: e.Size, aside: n})
+	}
+	return files, err
+}
+
+// listReusableAside returns those files of listAside whose rows a run may take back by itself, the newest first.
+func listReusableAside(files []*partFile) (reusable []*partFile) {
+	for _, f := range slices.Backward(files) {
+		if f.aside.isByFreshRun {
+			break
+		}
+		reusable = append(reusable, f)
+	}
+	return reusable
+}
+
+// Drop is the rows that one run has set aside.
+type Drop struct {
+	// ID is when the run was submitted, in Unix milliseconds.
+	ID    int64
+	Rows  uint64
+	Bytes int64
+	// KeptUntil is the time after which the next run deletes the rows.
+	KeptUntil time.Time
+
+	files []*partFile
+}
+
+// ListDrops returns what the runs of a table have set aside, the oldest first. It only lists a folder.
+func ListDrops(ctx context.Context, to string) ([]Drop, error) {
+	files, err := listAside(ctx, to)
+	return groupByDrop(files), err
+}
+
+func groupByDrop(files []*partFile) (drops []Drop) {
+	for _, f := range files {
+		if len(drops) == 0 || drops[len(drops)-1].ID != f.aside.drop {
+			drops = append(drops, Drop{ID: f.aside.drop})
+		}
+		d := &drops[len(drops)-1]
+		d.Rows += f.aside.rows
+		d.Bytes += f.size
+		d.KeptUntil = time.UnixMilli(f.aside.droppedAt).AddDate(0, 0, AsideDays) // the last file is the newest
+		d.files = append(d.files, f)
+	}
+	return drops
+}
+
+// splitExpired returns the files of the drops that are too old or take too much room, and those of the others. The
+// oldest go first, so the newest always has room.
+func splitExpired(drops []Drop, now time.Time) (expired, kept []*partFile) {
+	for n, d := range drops {
+		total := int64(0)
+		for _, left := range drops[n:] {
+			total += left.Bytes
+		}
+		largest := slices.MaxFunc(drops[n:], func(a, b Drop) int { return cmp.Compare(a.Bytes, b.Bytes) })
+		if now.After(d.KeptUntil) || total > largest.Bytes+maxExtraAsideBytes {
+			expired = append(expired, d.files...)
+		} else {
+			kept = append(kept, d.files...)
+		}
+	}
+	return expired, kept
+}

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package tablefolder
+
+import (
+	"context"
+	"slices"
+
+	"github.com/volley-batch/volley/internal/data/inventory"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// History is what the runs of a folder mean for a new job. See TableHistory for the first three fields.
+type History struct {
+	Runs                     []*volleyv1.TableRun
+	StayingRows, UnknownRows uint64
+	// Of the staying rows, so many were made by another program, and so many written with another Map.key_columns.
+	OfOtherProgram, WithOtherKey uint64
+
+	// hasSameProgram: some run has had the program of the new job.
+	hasSameProgram bool
+}
+
+// readHistory compares the records of o.Spec with those of the runs. The footers of l were read.
+func readHistory(ctx context.Context, o *Options, l *listing, runs []*run) (*History, error) {
+	h := &History{}
+	runs = slices.DeleteFunc(slices.Clone(runs), func(r *run) bool { return r.spec == nil })
+	reusable := indexFiles(slices.Concat(l.files, listReusableAside(l.aside)))
+	published := indexFiles(l.listPublished())
+	known := rowSets{}
+	for _, r := range runs {
+		h.hasSameProgram = h.hasSameProgram || o.HasProgramOf(r.spec)
+		numbers, err := matchRecords(ctx, o, r, dataOf(o.Spec))
+		if isLost(err) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		r.eachHeldReceipt(published, func(receipt inventory.ReceiptRun, _ bool) { known.add(receipt) })
+		var matched receiptLists
+		r.eachHeldReceipt(reusable, func(receipt inventory.ReceiptRun, isVouched bool) {
+			for move := range numbers.MovesIn(receipt.RecordRun()) {
+				matched.add(receipt.Moved(move), isVouched)
+			}
+		})
+		if !matched.isEmpty() {
+			h.Runs = append(h.Runs, matched.toMessage(r.message))
+		}
+	}
+	h.UnknownRows = collectRows(l.listPublished()).count() - known.count()
+	if !o.Spec.GetResults().GetAdds() {
+		return h, nil
+	}
+	keys := &keySet{options: o, spec: o.Spec}
+	staying, err := findStayingRows(ctx, runs, published, keys)
+	for r, count := range staying.byRun {
+		h.StayingRows += count
+		if !o.HasProgramOf(r.spec) {
+			h.OfOtherProgram += count
+		}
+		if !keys.sharesKeysWith(r) {
+			h.WithOtherKey += count
+		}
+	}
+	return h, err
+}
+
+// collectRows returns the rows of files whose footers were read.
+func collectRows(files []*partFile) rowSets {
+	all := rowSets{}
+	for _, f := range files {
+		if f.rows != nil {
+			all.of(f.id).Union(f.rows)
+		}
+	}
+	return all
+}
+
+// ReadRunFacts returns what the runs of a table were seen to use, the newest first.
+func ReadRunFacts(ctx context.Context, to string) (facts []*volleyv1.RunFacts, hasNodeCheck bool, _ error) {
+	runs, err := readRuns(ctx, to)
+	for _, r := range runs {
+		facts = append(facts, r.message.GetFacts())
+		hasNodeCheck = hasNodeCheck || r.spec.GetProvenance().GetNodeCheck() != nil
+	}
+	return facts, hasNodeCheck, err
+}

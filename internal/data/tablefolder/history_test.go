@@ -1,0 +1,430 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package tablefolder
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/parquet-go/parquet-go"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/volley-batch/volley/internal/data/export"
+	"github.com/volley-batch/volley/internal/data/inventory"
+	"github.com/volley-batch/volley/internal/data/objstore/s3test"
+	"github.com/volley-batch/volley/internal/data/rows"
+	"github.com/volley-batch/volley/internal/testing/longtest"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// records have their content by key. A record has content % 3 rows.
+type records map[uint64]uint64
+
+func (r records) withRows() records {
+	some := maps.Clone(r)
+	maps.DeleteFunc(some, func(_, content uint64) bool { return content%3 == 0 })
+	return some
+}
+
+type keyedRow struct{ Key, Content, Number uint64 }
+
+// forgetfulLab runs jobs whose coordinator knows no earlier job, so all that they reuse is the folder's.
+type forgetfulLab struct {
+	*fakeMap
+	clock int64
+	blobs map[string][]byte
+}
+
+func newForgetfulLab(t *testing.T, to string) *forgetfulLab {
+	t.Helper()
+	return &forgetfulLab{fakeMap: newFakeMap(t, to), clock: time.Now().Add(-time.Hour).UnixMilli(), blobs: map[string][]byte{}}
+}
+
+func (l *forgetfulLab) storePiece(keys []uint64, identify func(key uint64) uint64) []*volleyv1.IdentityPiece {
+	var content []byte
+	for _, key := range keys {
+		content = binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint64(content, identify(key)), 0)
+	}
+	digest := sha256.Sum256(content)
+	l.blobs[string(digest[:])] = content
+	return []*volleyv1.IdentityPiece{{Digest: digest[:], Records: uint32(len(keys))}}
+}
+
+// plannedJob has been submitted, and its tasks have run.
+type plannedJob struct {
+	options PublisherOptions
+	message *volleyv1.FollowPartsResponse
+	history *History
+	// computed are the keys of the records that have run.
+	computed []uint64
+}
+
+func (j *plannedJob) addReceipt(r inventory.ReceiptRun) {
+	j.message.Run.Receipts = append(j.message.Run.Receipts, inventory.AppendReceipt(nil, r))
+	if r.Rows > 0 {
+		j.message.Parts = append(j.message.Parts, &volleyv1.PartSelection{Part: r.Part, Rows: []uint64{r.FirstRow, r.RowRun().Count}, FirstRecord: r.FirstRecord})
+	}
+}
+
+func (l *forgetfulLab) submit(source records, adds bool) *plannedJob {
+	l.Helper()
+	keys := slices.Sorted(maps.Keys(source))
+	data := &volleyv1.DataSet{
+		Records: uint64(len(keys)), Keys: l.storePiece(keys, func(key uint64) uint64 { return key }),
+		Identities: l.storePiece(keys, func(key uint64) uint64 { return (key+1)<<32 | source[key] }),
+	}
+	spec := &volleyv1.JobSpec{Results: &volleyv1.ResultTable{Adds: adds}, Space: &volleyv1.Space{Kind: &volleyv1.Space_Map{Map: &volleyv1.Map{Data: data}}}}
+	encoded, err := proto.Marshal(spec)
+	l.must(err)
+	l.clock++
+	l.job++
+	j := &plannedJob{options: l.options(), message: &volleyv1.FollowPartsResponse{StartsOver: true, Run: &volleyv1.TableRun{Spec: encoded, StartsOver: true}}}
+	j.options.SubmittedAt = l.clock
+	j.options.Adds = adds
+	j.options.Spec = spec
+	j.options.Owner.Cluster = fmt.Sprint("cluster ", l.job)
+	j.options.HasProgramOf = func(*volleyv1.JobSpec) bool { return true }
+	j.options.ReadBlob = func(_ context.Context, digest []byte, w io.Writer) error {
+		if !bytes.Equal(digest, data.Keys[0].Digest) && !bytes.Equal(digest, data.Identities[0].Digest) {
+			return fs.ErrNotExist
+		}
+		_, err := w.Write(l.blobs[string(digest)])
+		return err
+	}
+	opened, err := Open(l.Context(), j.options.Options)
+	l.must(err)
+	j.history = opened.History
+	l.runTasks(j, keys, source, l.reuseRows(j, opened))
+	return j
+}
+
+// reuseRows does what the planner does, and returns the numbers of the records.
+func (l *forgetfulLab) reuseRows(j *plannedJob, opened *Opened) map[uint64]bool {
+	done := map[uint64]bool{}
+	for _, isPublished := range []bool{true, false} {
+		for _, run := range opened.History.Runs {
+			l.must(inventory.EachReceipt(bytes.Join(run.GetReceipts(), nil), func(r inventory.ReceiptRun) {
+				if r.Rows > 0 && opened.Inventory.Parts[r.Part].IsPublished != isPublished {
+					return
+				}
+				for n := range r.Records {
+					one := inventory.ReceiptRun{FirstRecord: r.FirstRecord + n, Receipt: r.Slice(n, 1)}
+					if !done[one.FirstRecord] && opened.Inventory.HasRows(one.Part, one.RowRun()) {
+						done[one.FirstRecord] = true
+						j.addReceipt(one)
+					}
+				}
+			}))
+		}
+	}
+	return done
+}
+
+func (l *forgetfulLab) runTasks(j *plannedJob, keys []uint64, source records, done map[uint64]bool) {
+	const recordsOfPart = 4
+	var todo []uint64
+	for record := range uint64(len(keys)) {
+		if !done[record] {
+			todo = append(todo, record)
+		}
+	}
+	for shard := range slices.Chunk(todo, recordsOfPart) {
+		l.lastPart++
+		var table []keyedRow
+		for _, record := range shard {
+			key := keys[record]
+			j.computed = append(j.computed, key)
+			j.addReceipt(inventory.ReceiptRun{FirstRecord: record, Receipt: rows.Receipt{Part: l.lastPart, FirstRow: uint64(len(table)), Rows: source[key] % 3, Records: 1}})
+			for n := range source[key] % 3 {
+				table = append(table, keyedRow{key, source[key], n})
+			}
+		}
+		var content bytes.Buffer
+		l.must(parquet.Write(&content, table, parquet.PageBufferSize(1024)))
+		l.writeFile(StagedPath(l.to, l.job, l.lastPart), content.Bytes())
+	}
+}
+
+// publish lets a new publisher take so many steps, and reports whether it has finished.
+func (l *forgetfulLab) publish(j *plannedJob, steps int64) bool {
+	l.Helper()
+	var taken atomic.Int64
+	o := j.options
+	o.CheckLease = func(context.Context) error {
+		if taken.Add(1) > steps {
+			return errKilled
+		}
+		return nil
+	}
+	p := NewPublisher(o)
+	l.must(p.AddRows(j.message))
+	err := p.Publish(l.Context())
+	if err == nil {
+		err = p.Finish(l.Context())
+	}
+	if !errors.Is(err, errKilled) {
+		l.must(err)
+	}
+	return err == nil
+}
+
+func (l *forgetfulLab) run(source records, adds bool) *plannedJob {
+	l.Helper()
+	j := l.submit(source, adds)
+	l.publish(j, 1<<30)
+	return j
+}
+
+// readRecords fails if a record has a row twice, or only some of its rows.
+func (l *forgetfulLab) readRecords() records {
+	l.Helper()
+	table := records{}
+	seen := map[keyedRow]bool{}
+	for _, f := range slices.DeleteFunc(l.listFiles(), func(f *partFile) bool { return !f.isPublished }) {
+		found, err := parquet.Read[keyedRow](bytes.NewReader(l.readFile(f.path)), f.size)
+		l.must(err)
+		for _, r := range found {
+			if content, ok := table[r.Key]; seen[r] || (ok && content != r.Content) {
+				l.Fatalf("job %d: the record %d is there twice", l.job, r.Key)
+			}
+			table[r.Key] = r.Content
+			seen[r] = true
+		}
+	}
+	for key, content := range table {
+		if !seen[keyedRow{key, content, 0}] || !seen[keyedRow{key, content, content%3 - 1}] {
+			l.Fatalf("job %d: the record %d lacks rows", l.job, key)
+		}
+	}
+	return table
+}
+
+func (l *forgetfulLab) wantRecords(want records) {
+	l.Helper()
+	if got := l.readRecords(); !maps.Equal(got, want.withRows()) {
+		l.Fatalf("job %d: the table has %v, want %v", l.job, got, want.withRows())
+	}
+}
+
+func drawSource(rng *rand.Rand) records {
+	source := records{}
+	first := rng.Uint64N(12)
+	for key := range 1 + rng.Uint64N(10) {
+		source[first+key] = first + key
+		if rng.IntN(4) == 0 {
+			source[first+key] += 1 + rng.Uint64N(3)
+		}
+	}
+	return source
+}
+
+func (l *forgetfulLab) runRandomHistory(seed uint64, jobs int) {
+	rng := rand.New(rand.NewPCG(seed, 1))
+	table := records{}
+	for range jobs {
+		source := drawSource(rng)
+		adds := rng.IntN(3) > 0
+		j := l.submit(source, adds)
+		for _, key := range j.computed {
+			if content, ok := table[key]; ok && content == source[key] {
+				l.Fatalf("job %d has computed the record %d again", l.job, key)
+			}
+		}
+		before := table
+		table = maps.Clone(source)
+		for key, content := range before {
+			if _, isReplaced := source[key]; adds && !isReplaced {
+				table[key] = content
+			}
+		}
+		if rng.IntN(4) == 0 && !l.publish(j, rng.Int64N(12)) { // its coordinator is lost, and the user runs it again
+			published := l.readRecords()
+			j = l.submit(source, adds)
+			for _, key := range j.computed {
+				if content, ok := published[key]; ok && content == source[key] {
+					l.Fatalf("job %d has computed the record %d again after a kill", l.job, key)
+				}
+			}
+			before = nil
+		}
+		for steps := int64(1); !l.publish(j, steps); steps += 1 + rng.Int64N(4) {
+			l.readRecords()
+		}
+		l.wantRecords(table)
+		if before != nil && rng.IntN(3) == 0 {
+			table = l.restoreDrop(before, table)
+		}
+	}
+}
+
+// restoreDrop undoes the last job, if that has dropped rows, and returns what the table has then.
+func (l *forgetfulLab) restoreDrop(before, after records) records {
+	restored, err := Restore(l.Context(), l.to, l.clock)
+	want := maps.Clone(after)
+	for key, content := range before.withRows() {
+		want[key] = content
+	}
+	if maps.Equal(want, after) != errors.Is(err, ErrNoDrop) {
+		l.Fatalf("job %d: %+v, %v, after %v became %v", l.job, restored, err, before, after)
+	}
+	l.wantRecords(want)
+	l.clock = max(l.clock, time.Now().UnixMilli()) + 1
+	return want
+}
+
+func TestTableIsTheState(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(longtest.Size(2, 150)) {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { newForgetfulLab(t, t.TempDir()).runRandomHistory(seed, 8) })
+	}
+}
+
+//test:system
+func TestTableIsTheStateInS3(t *testing.T) {
+	server := s3test.Start(t)
+	server.Bucket("lab")
+	server.Setenv()
+	newForgetfulLab(t, "s3://lab/labels").runRandomHistory(1, 6)
+}
+
+func TestAddingJobsThatWerePlannedAtOnce(t *testing.T) {
+	t.Parallel()
+	l := newForgetfulLab(t, t.TempDir())
+	first := l.submit(records{1: 1, 2: 2}, true)
+	second := l.submit(records{2: 2, 4: 4}, true)
+	first.options.MayStillPublish = func(context.Context, uint64) (bool, error) { return true, nil }
+	l.publish(first, 1<<30)
+	l.publish(second, 1<<30)
+	l.wantRecords(records{1: 1, 2: 2, 4: 4})
+}
+
+func TestRecordWithoutRowsStaysDone(t *testing.T) {
+	t.Parallel()
+	l := newForgetfulLab(t, t.TempDir())
+	l.run(records{1: 3}, true)
+	l.run(records{2: 2}, true)
+	if j := l.run(records{1: 3, 2: 2}, true); len(j.computed) > 0 {
+		t.Errorf("%v ran again", j.computed)
+	}
+	if runs, err := listRuns(t.Context(), l.to); err != nil || len(runs) != 1 || len(runs[0].files) != 1 {
+		t.Errorf("the folder keeps %d runs: %v", len(runs), err)
+	}
+}
+
+func TestRowsOfDamagedRunAreSetAside(t *testing.T) {
+	t.Parallel()
+	l := newForgetfulLab(t, t.TempDir())
+	l.run(records{1: 1, 2: 2}, false)
+	files, _ := filepath.Glob(filepath.Join(l.to, runFolder, "*"))
+	l.must(os.Truncate(files[0], 40))
+	if j := l.run(records{2: 2, 4: 4}, true); j.history.UnknownRows != 3 || j.history.StayingRows != 0 {
+		t.Errorf("%+v", j.history)
+	}
+	l.wantRecords(records{2: 2, 4: 4})
+	if restored, err := Restore(t.Context(), l.to, 0); err != nil || restored != (Restored{Rows: 3, Replaced: 3}) {
+		t.Errorf("%+v, %v", restored, err)
+	}
+	l.wantRecords(records{1: 1, 2: 2})
+}
+
+func TestDeletedPartAndFreshRunBringNothingBack(t *testing.T) {
+	t.Parallel()
+	l := newForgetfulLab(t, t.TempDir())
+	l.run(records{1: 1, 2: 2}, false)
+	l.run(records{1: 1}, false)
+	l.must(os.Remove(l.listFiles()[0].path))
+	if j := l.run(records{1: 1, 2: 2}, false); !slices.Equal(j.computed, []uint64{1}) {
+		t.Errorf("%v ran after the part of record 1 was deleted", j.computed)
+	}
+	fresh := l.submit(records{4: 4}, false)
+	fresh.message.Run.Facts = &volleyv1.RunFacts{IsFresh: true}
+	l.publish(fresh, 1<<30)
+	if j := l.run(records{1: 1, 2: 2}, false); len(j.computed) != 2 {
+		t.Errorf("%v ran after a fresh run", j.computed)
+	}
+}
+
+func TestAddedRowsOfAnotherTypeStayOut(t *testing.T) {
+	t.Parallel()
+	l := newForgetfulLab(t, t.TempDir())
+	l.run(records{1: 1}, true)
+	j := l.submit(records{2: 1}, true)
+	var content bytes.Buffer
+	l.must(parquet.Write(&content, []struct{ Content string }{{"text"}}))
+	l.writeFile(StagedPath(l.to, l.job, l.lastPart), content.Bytes())
+	p := NewPublisher(j.options)
+	l.must(p.AddRows(j.message))
+	l.wantError(p.Publish(t.Context()), "Content")
+	l.wantRecords(records{1: 1})
+}
+
+func TestHowLongDropsAreKept(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	drop := func(daysAgo int, gibibytes int64) Drop {
+		return Drop{Bytes: gibibytes << 30, KeptUntil: now.AddDate(0, 0, AsideDays-daysAgo), files: []*partFile{{}}}
+	}
+	for name, tt := range map[string]struct {
+		drops   []Drop
+		expired int
+	}{
+		"too old":                        {[]Drop{drop(8, 0), drop(6, 0)}, 1},
+		"one of any size":                {[]Drop{drop(0, 1000)}, 0},
+		"small ones after a large one":   {[]Drop{drop(2, 1000), drop(1, 2), drop(0, 3)}, 0},
+		"a table that is replaced again": {[]Drop{drop(2, 100), drop(1, 100), drop(0, 100)}, 2},
+	} {
+		if expired, kept := splitExpired(tt.drops, now); len(expired) != tt.expired || len(kept) != len(tt.drops)-tt.expired {
+			t.Errorf("%s: %d expire, and %d are kept", name, len(expired), len(kept))
+		}
+	}
+}
+
+func TestWhoAdoptsATable(t *testing.T) {
+	t.Parallel()
+	elsewhere := Owner{Cluster: "new", User: "first", Dir: "/b"}
+	colleague := Owner{Cluster: "lab", User: "second", Dir: "/b"}
+	login := Owner{Cluster: "new", User: "root", Dir: "/b"}
+	for name, tt := range map[string]struct {
+		next     Owner
+		evidence evidence
+		may      bool
+	}{
+		"same script and source":   {elsewhere, evidence{continuesRecords: true, hasSameProgram: true}, true},
+		"other source":             {elsewhere, evidence{hasSameProgram: true, isAccepted: true}, false},
+		"other script":             {elsewhere, evidence{continuesRecords: true}, false},
+		"other script, accepted":   {elsewhere, evidence{continuesRecords: true, isAccepted: true}, true},
+		"other login":              {login, evidence{continuesRecords: true, hasSameProgram: true}, false},
+		"other login, accepted":    {login, evidence{continuesRecords: true, isAccepted: true}, true},
+		"colleague in the cluster": {colleague, evidence{continuesRecords: true, hasSameProgram: true, isAccepted: true}, false},
+	} {
+		first := optionsFor(t.TempDir(), export.Parquet)
+		first.Owner = firstOwner
+		next := first
+		next.Owner = tt.next
+		next.evidence = tt.evidence
+		if may := next.mayContinue(first.JobName, &first.Owner); may != tt.may {
+			t.Errorf("%s: %t", name, may)
+		}
+		var note ownerNote
+		if err := errors.Join(takeOwnership(t.Context(), &first), takeOwnership(t.Context(), &next), readNote(t.Context(), next.To, ownerFile, &note)); err != nil {
+			t.Fatal(err)
+		}
+		if mayComeBack := note.isOwnedBy(&first); mayComeBack != tt.may || !note.isOwnedBy(&next) {
+			t.Errorf("%s: the note is %+v", name, note)
+		}
+	}
+}

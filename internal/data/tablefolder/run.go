@@ -1,0 +1,157 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package tablefolder
+
+import (
+	"cmp"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/volley-batch/volley/internal/data/inventory"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// runID tells the jobs of all clusters apart, and orders them.
+type runID struct {
+	// submittedAt is in Unix milliseconds.
+	submittedAt int64
+	job         uint64
+}
+
+func (id runID) compare(other runID) int {
+	return cmp.Or(cmp.Compare(id.submittedAt, other.submittedAt), cmp.Compare(id.job, other.job))
+}
+
+// run is what the folder knows of a job that has written it.
+type run struct {
+	id      runID
+	message *volleyv1.TableRun
+	// spec is that of the message; nil: the run is damaged, and says nothing.
+	spec *volleyv1.JobSpec
+	// files have the message, in order. There are none yet for a run that the coordinator has described.
+	files []runFile
+}
+
+// MergeRun adds a later message about a run to the earlier ones. update may be nil.
+func MergeRun(run, update *volleyv1.TableRun) {
+	if len(update.GetSpec()) > 0 {
+		run.Spec = update.GetSpec()
+	}
+	if facts := proto.CloneOf(update.GetFacts()); facts != nil {
+		if len(facts.GetReads())+len(facts.GetNodeFacts()) == 0 {
+			facts.Reads = run.GetFacts().GetReads()
+			facts.NodeFacts = run.GetFacts().GetNodeFacts()
+		}
+		run.Facts = facts
+	}
+	if update.GetStartsOver() {
+		run.StartsOver = true
+		run.Receipts = nil
+		run.KeptReceipts = nil
+	}
+	run.Receipts = append(run.Receipts, update.GetReceipts()...)
+	run.KeptReceipts = append(run.KeptReceipts, update.GetKeptReceipts()...)
+}
+
+// decodeSpec sets spec, unless the message has none that makes sense.
+func (r *run) decodeSpec() {
+	spec := new(volleyv1.JobSpec)
+	if proto.Unmarshal(r.message.GetSpec(), spec) != nil {
+		return
+	}
+	data := dataOf(spec)
+	hasOtherSize := func(pieces []*volleyv1.IdentityPiece) bool { return countRecords(pieces) != data.GetRecords() }
+	if data.GetRecords() > 0 && data.GetRecords() <= sharding.MaxRecords && !slices.ContainsFunc(listPieces(data), hasOtherSize) {
+		r.spec = spec
+	}
+}
+
+// eachReceipt calls f with the receipts of the run. It vouches for those that were made with its program.
+func (r *run) eachReceipt(f func(receipt inventory.ReceiptRun, isVouched bool)) {
+	records := dataOf(r.spec).GetRecords()
+	for n, entries := range slices.Concat(r.message.GetReceipts(), r.message.GetKeptReceipts()) {
+		_ = inventory.EachReceipt(entries, func(receipt inventory.ReceiptRun) { // what cannot be read names no rows
+			if receipt.FirstRecord < records && receipt.RecordRun().End() <= records {
+				f(receipt, n < len(r.message.GetReceipts()))
+			}
+		})
+	}
+}
+
+// eachHeldReceipt is eachReceipt for the records whose rows are in some of the files. The receipts name those files' ids.
+func (r *run) eachHeldReceipt(files fileIndex, f func(receipt inventory.ReceiptRun, isVouched bool)) {
+	r.eachReceipt(func(receipt inventory.ReceiptRun, isVouched bool) {
+		if receipt.Rows == 0 {
+			f(receipt, isVouched)
+			return
+		}
+		for _, file := range files[receipt.Part] {
+			for held := range receipt.WithRowsIn(file.rows) {
+				held.Part = file.id
+				f(held, isVouched)
+			}
+		}
+	})
+}
+
+// receiptLists collects receipts for a TableRun.
+type receiptLists struct{ vouched, kept []byte }
+
+func (l *receiptLists) add(receipt inventory.ReceiptRun, isVouched bool) {
+	if isVouched {
+		l.vouched = inventory.AppendReceipt(l.vouched, receipt)
+	} else {
+		l.kept = inventory.AppendReceipt(l.kept, receipt)
+	}
+}
+
+func (l *receiptLists) isEmpty() bool { return len(l.vouched)+len(l.kept) == 0 }
+
+// toMessage returns them with the spec and the facts of a run, which may be nil.
+func (l *receiptLists) toMessage(of *volleyv1.TableRun) *volleyv1.TableRun {
+	return &volleyv1.TableRun{Spec: of.GetSpec(), Facts: of.GetFacts(), Receipts: [][]byte{l.vouched}, KeptReceipts: [][]byte{l.kept}}
+}
+
+// fileIndex finds files by the ids under which receipts may name their rows.
+type fileIndex map[uint64][]*partFile
+
+// indexFiles takes files whose footers were read, and keeps their order.
+func indexFiles(files []*partFile) fileIndex {
+	index := fileIndex{}
+	for _, f := range files {
+		if f.rows == nil {
+			continue
+		}
+		index[f.id] = append(index[f.id], f)
+		if f.aside != nil {
+			index[f.aside.origin] = append(index[f.aside.origin], f)
+		}
+	}
+	return index
+}
+
+// rowSets has some rows of each part, by its id.
+type rowSets map[uint64]*sharding.Set
+
+// of returns the set of a part, which the caller may change.
+func (s rowSets) of(part uint64) *sharding.Set {
+	if s[part] == nil {
+		s[part] = new(sharding.Set)
+	}
+	return s[part]
+}
+
+func (s rowSets) add(receipt inventory.ReceiptRun) {
+	if receipt.Rows > 0 {
+		s.of(receipt.Part).AddRange(receipt.FirstRow, receipt.RowRun().Count)
+	}
+}
+
+func (s rowSets) count() (total uint64) {
+	for _, set := range s {
+		total += set.Len()
+	}
+	return total
+}
