@@ -212,6 +212,7 @@ func newRunner(a *app, o runOptions, interrupt func()) (*runner, error) {
 	if a.script != nil {
 		from.RecordFiles = a.script.recordFiles
 		a.script.words.HasArguments = true
+		from.KeptColumns = a.script.keptColumns
 	}
 	launcher := newLauncher(a)
 	launcher.Observer.OnSupersede = func(old launch.Superseded) { printSuperseded(r.messages, old) }

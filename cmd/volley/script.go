@@ -15,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/launch"
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/cmd/internal/script"
+	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -46,6 +47,8 @@ type scriptLink struct {
 	// mapsFunction says that the job is the map of a function. recordFiles is its jobfile.Options.RecordFiles.
 	mapsFunction bool
 	recordFiles  []string
+	// keptColumns is jobfile.Options.KeptColumns.
+	keptColumns *dataset.KeptColumns
 }
 
 // forLaunch returns nil if l is nil.

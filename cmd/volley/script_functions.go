@@ -19,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/script"
 	"github.com/volley-batch/volley/cmd/internal/tasklog"
+	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/text"
 	"github.com/volley-batch/volley/internal/text/failure"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -55,6 +56,9 @@ const recordFilesFlag = "--record-files="
 // versionPartsFlag says that the script's first request is the list for Provenance.version_parts.
 const versionPartsFlag = "--version-parts"
 
+// keptColumnsFlag has the names of jobfile.Options.KeptColumns as JSON.
+const keptColumnsFlag = "--kept-columns="
+
 func (r functionRun) run(ctx context.Context, a *app, args []string) error {
 	a.script.words.RunsFunction = true
 	a.script.mapsFunction = r.isMap
@@ -70,6 +74,13 @@ func (r functionRun) run(ctx context.Context, a *app, args []string) error {
 			return err
 		}
 		a.script.recordFiles, args = strings.Split(string(list), "\x00"), slices.Delete(args, i, i+1)
+	}
+	if i := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg, keptColumnsFlag) }); i >= 0 {
+		a.script.keptColumns = &dataset.KeptColumns{}
+		if err := json.Unmarshal([]byte(strings.TrimPrefix(args[i], keptColumnsFlag)), &a.script.keptColumns.Names); err != nil {
+			return fmt.Errorf("read %s: %w", args[i], err)
+		}
+		args = slices.Delete(args, i, i+1)
 	}
 	a.script.onFollow = func(ctx context.Context, s *session, id string) func(bool) {
 		return r.follow(ctx, &functionJob{link: a.script.Link, session: s, id: id})

@@ -3,9 +3,11 @@
 package warm
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
+	"github.com/volley-batch/volley/internal/text"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -31,6 +33,7 @@ func (s *Session) acceptAnswers(c *Conn, r *request) error {
 		}
 	}
 	if len(r.computed) > 0 {
+		s.acceptWarning(r.computed[0], r.warning)
 		if err := s.acceptComputed(c, r.computed); err != nil {
 			return err
 		}
@@ -44,6 +47,19 @@ func (s *Session) acceptAnswers(c *Conn, r *request) error {
 		return s.acceptPart(r.part)
 	}
 	return nil
+}
+
+// acceptWarning gives a warning, if there is one, to the tasks of some records that the program holds.
+func (s *Session) acceptWarning(ids sharding.Run, warning string) {
+	const maxWarningBytes = 500
+	if warning == "" || s.ids.checkOpen(ids) != nil { // acceptComputed reports that
+		return
+	}
+	for p := range s.ids.spans(s.ids.held, ids) {
+		if p.queue.session == s {
+			p.queue.warning = cmp.Or(p.queue.warning, text.Clip(warning, maxWarningBytes))
+		}
+	}
 }
 
 // checkBatch returns an error unless a batch begins with the id first, and has a record for each row. Rows are matched

@@ -161,7 +161,7 @@ func (q *Queue) IsComplete() bool { return q.left == 0 }
 // failed.
 func (q *Queue) CrashesInARow() (inARow int, unproven []Crash) { return q.crashes, q.unproven }
 
-// Warning says what was left out of the rows, or that batches were cut; empty: nothing.
+// Warning says what was left out of the rows, that batches were cut, or what the program has warned of; empty: nothing.
 func (q *Queue) Warning() string { return q.warning }
 
 // Err returns why the task cannot go on, through no fault of a record.

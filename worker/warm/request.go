@@ -14,10 +14,10 @@ import (
 )
 
 // ProtocolVariable is for the environment of a program, and tells it which lines it may send.
-const ProtocolVariable = "VOLLEY_SERVE_PROTOCOL=2"
+const ProtocolVariable = "VOLLEY_SERVE_PROTOCOL=3"
 
 // protocolKeys are the keys of a request, for messages.
-const protocolKeys = `"next", "first", "rows", "done", "references", "values", "computed", "part", "split" or "times"`
+const protocolKeys = `"next", "first", "rows", "done", "references", "values", "computed", "part", "split", "times" or "warning"`
 
 // answer is what a program says about one record.
 type answer struct {
@@ -87,6 +87,7 @@ type request struct {
 	part               *closedPart
 	split              *split
 	times              StageTimes
+	warning            string
 	scan               scanner
 }
 
@@ -98,7 +99,11 @@ type split struct {
 
 // isBatchKey reports whether parseBatchMember reads a key.
 func isBatchKey(key string) bool {
-	return key == "references" || key == "values" || key == "computed" || key == "part" || key == "split" || key == "times"
+	switch key {
+	case "references", "values", "computed", "part", "split", "times", "warning":
+		return true
+	}
+	return false
 }
 
 // parseBatchMember reads the value of a key that comes at most once for a batch, and so may allocate. If that is no
@@ -113,6 +118,10 @@ func (r *request) parseBatchMember(key string) (ok bool, err error) {
 		r.values, err = parseBool(key, value)
 	case key == "times":
 		r.times, err = parseStageTimes(value)
+	case key == "warning":
+		if !decodeObject(value, &r.warning) {
+			err = errors.New(`want a text for "warning"`)
+		}
 	case key == "computed" && r.computed == nil:
 		r.computed, err = parseIDRuns(key, value)
 	case key == "part" && r.part == nil:
@@ -148,6 +157,7 @@ func (r *request) parse(line []byte) (ours bool, err error) {
 	s.reset(line)
 	r.answers, r.rows, r.hasRows, r.hasFirst, r.next = r.answers[:0], r.rows[:0], false, false, 0
 	r.references, r.values, r.computed, r.part, r.split, r.times = false, false, nil, nil, nil, StageTimes{}
+	r.warning = ""
 	if !s.Consume('{') {
 		return false, nil
 	}

@@ -123,6 +123,17 @@ func TestBatchesAndPartsSpanTasks(t *testing.T) {
 	})
 }
 
+func TestWarningGoesToTheTaskOfItsRecords(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		queue := new(fakeParts).newQueue(0, 8)
+		newScriptedProgram(t, newPartSession(), queue).say(`{"next": 4}` + "\n" + `{"computed": [0, 4], "warning": "no key"}`)
+		if got := queue.Warning(); got != "no key" {
+			t.Errorf("the warning is %q", got)
+		}
+	})
+}
+
 func TestSlowAndFailingStaging(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -250,6 +261,7 @@ var wrongBatchLines = map[string]string{
 	`{"split": {"first": 1}}`:                             "holds no batch",
 	`{"times": {"model": -1}}`:                            "want seconds",
 	`{"times": {"model": NaN}}`:                           "want seconds",
+	`{"computed": [0, 1], "warning": 1}`:                  "want a text",
 	`{"next": 1, "references": 1}`:                        "true or false",
 	`{"metrics": {}, "times": {}}`:                        "shares its line",
 }

@@ -45,6 +45,8 @@ type BuildOptions struct {
 	HashValues bool
 	// Keys: the data set gets DataSet.keys, where they differ from its identities.
 	Keys bool
+	// Kept, unless nil, are checked: see Built.Ambiguity.
+	Kept *KeptColumns
 	// CacheDir keeps such identities, and those of samples, for objects in S3. Empty: they are always read.
 	CacheDir string
 	// Temporary: the table is about to be removed, so it is copied to blobs whatever its size.
@@ -89,6 +91,9 @@ func Build(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions) (_ 
 	}
 	if dir, err = filepath.Abs(dir); err != nil {
 		return nil, fmt.Errorf("build the data set: %w", err)
+	}
+	if len(m.GetColumns()) == 0 {
+		m.Columns = nil // a table.View with an empty list has no columns, where a Map has all
 	}
 	b := &builder{ctx: ctx, m: m, o: o, at: location{dir: dir}, data: &volleyv1.DataSet{}, selected: newSelection(m.GetColumns())}
 	pattern, err := b.list()
@@ -179,6 +184,7 @@ type builder struct {
 	bySize *ShardCutter
 	// recordKeys is nil unless the values of some columns are the keys.
 	recordKeys *keyWriter
+	ambiguity  *Ambiguity
 
 	warnings []table.Warning
 	// Of Map.file_columns. firstCellPath is that of a local file; empty: they name none.
@@ -190,7 +196,7 @@ type builder struct {
 func (b *builder) newBuilt() *Built {
 	return &Built{
 		firstPath: b.firstPath(), data: b.data, blobs: b.blobs, warnings: b.warnings, hasKeys: b.o.Keys,
-		ModifiedAt: b.newest / 1e6, Bytes: b.bytes, MissingFiles: b.missingFiles,
+		ModifiedAt: b.newest / 1e6, Bytes: b.bytes, MissingFiles: b.missingFiles, Ambiguity: b.ambiguity,
 	}
 }
 
@@ -213,8 +219,36 @@ func (b *builder) addKeyWarnings() {
 	if b.recordKeys != nil {
 		values := b.newFieldReader(table.View{Columns: b.recordKeys.hasher.columns})
 		defer values.close()
-		b.warnings = append(b.warnings, warnOfKeys(b.recordKeys, b.m.GetOver(), values)...)
+		b.warnings = append(b.warnings, warnOfKeys(b.recordKeys, values)...)
 	}
+}
+
+// checkKeptColumns sets ambiguity.
+func (b *builder) checkKeptColumns() error {
+	if b.o.Kept == nil {
+		return nil
+	}
+	kept := b.o.Kept.Names
+	if kept == nil && (b.m.GetIndexColumn() != "" || b.data.GetOpenColumns()) {
+		return nil
+	}
+	if kept == nil {
+		kept = listDefaultKept(b.data.GetColumns(), &b.schema, &b.index)
+	}
+	// Such a column is Map.index_column, the content of a file, or a mistake that the tasks report.
+	keepsOther := checkSelected(kept, b.data.GetColumns()) != nil
+	if keepsOther || !needsComparing(kept, b.data.GetColumns(), &b.index) {
+		return nil
+	}
+	runs := chooseComparedRuns(&b.index, b.bytes, b.at.bucketURL != "" && len(b.data.GetCopies()) == 0)
+	identities, err := readIdentitiesOfRuns(b.ctx, b.newBuilt(), piecesOr(b.data.GetIdentities(), b.data.GetStatIdentities()), runs)
+	if err != nil {
+		return err
+	}
+	finder := ambiguityFinder{newReader: b.newFieldReader, index: &b.index, runs: runs, identities: identities}
+	b.ambiguity, _ = finder.findAmbiguity(kept) // a job does not fail for want of advice
+	b.schema.IsAmbiguous = b.ambiguity != nil
+	return b.ctx.Err()
 }
 
 // addIndexColumn gives the records Map.index_column.
@@ -272,6 +306,9 @@ func (b *builder) build(options table.Options, isTable bool) (err error) {
 		return err
 	}
 	b.addKeyWarnings()
+	if err := b.checkKeptColumns(); err != nil {
+		return err
+	}
 	if err := b.addIndexColumn(); err != nil {
 		return err
 	}

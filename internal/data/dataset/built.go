@@ -24,6 +24,8 @@ type Built struct {
 	Bytes int64
 	// MissingFiles has an element for each of Map.file_columns in which some are.
 	MissingFiles []MissingFiles
+	// Ambiguity is nil unless BuildOptions.Kept were found not to tell the records apart.
+	Ambiguity *Ambiguity
 
 	// firstPath is what DataSet.shared_path is without copies.
 	firstPath string

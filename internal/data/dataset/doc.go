@@ -4,7 +4,8 @@
 //
 // Build reads the data once, where the job is submitted, and makes blobs: the index of files and
 // positions, the identities of the records, the layout of the tasks, and copies of a small table. Its
-// memory grows with the number of files, not with the rows of tables. Open makes a Set of those blobs,
+// memory grows with the number of files; with the rows of tables only where it compares them, up to about 100 MiB.
+// Open makes a Set of those blobs,
 // on a worker or in the coordinator. A Set is immutable; each goroutine reads records with a Reader of
 // its own, which blocks on the file system or on S3.
 //

@@ -32,7 +32,8 @@ type keyHasher struct {
 
 // hashRecord takes a record as table.Reader.Next returns it.
 func (h *keyHasher) hashRecord(d *table.Dialect, record []byte) (_ keyHash, err error) {
-	if h.fields, err = d.Fields(h.fields[:0], record); err != nil {
+	h.fields, err = d.Fields(h.fields[:0], record)
+	if err != nil {
 		return keyHash{}, err
 	}
 	return h.hashFields(h.fields), nil

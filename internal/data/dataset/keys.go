@@ -44,7 +44,8 @@ func KeysOfFiles(ctx context.Context, spec *volleyv1.JobSpec, blobs Blobs) ([]*v
 	}
 	contents := map[string][]byte{}
 	for digest, blob := range file.byDigest {
-		if contents[digest], err = io.ReadAll(blob); err != nil {
+		contents[digest], err = io.ReadAll(blob)
+		if err != nil {
 			return nil, nil, fmt.Errorf("read a temporary file: %w", err)
 		}
 	}
@@ -94,17 +95,17 @@ func checkKeyColumns(m *volleyv1.Map, columns []string, whose string) error {
 }
 
 // warnOfKeys returns the warnings about the keys that w has written for Map.key_columns.
-func warnOfKeys(w *keyWriter, over string, values *fieldReader) (warnings []table.Warning) {
+func warnOfKeys(w *keyWriter, values *fieldReader) (warnings []table.Warning) {
 	add := func(msg, hint string) {
-		warnings = append(warnings, table.Warning{Error: table.Error{Name: over, Msg: msg, Hint: hint}})
+		warnings = append(warnings, table.Warning{Error: table.Error{Name: "key", Msg: msg, Hint: hint}})
 	}
 	if w.repeats > 0 {
-		add(fmt.Sprintf("keys repeat: records %d and %d (counted from 0) both have %s; repeats in all: %d",
+		add(fmt.Sprintf("records %d and %d (counted from 0) both have %s; repeated keys in all: %d",
 			w.repeated, w.firstRepeat, values.describeValues(uint64(w.repeated), w.hasher.columns), w.repeats),
 			"an adding run replaces the rows of all records with a key; if these are different records, add a column to the key")
 	}
 	if w.nulls > 0 {
-		add(fmt.Sprintf("keys lack values: record %d (counted from 0) has %s; such records in all: %d",
+		add(fmt.Sprintf("record %d (counted from 0) has %s; such records in all: %d",
 			w.firstNull, values.describeValues(uint64(w.firstNull), w.hasher.columns), w.nulls),
 			"fill them in, or choose another key; a record whose key has no value at all replaces only the rows of an equal record")
 	}

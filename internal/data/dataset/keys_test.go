@@ -110,7 +110,8 @@ func TestWhatChangesAKey(t *testing.T) {
 		"swapped values":      {files{"a.csv": "a,b\n1,2\n"}, files{"a.csv": "a,b\n2,1\n"}, &volleyv1.Map{Over: "a.csv", KeyColumns: []string{"a", "b"}}, false},
 		"cell, with null key": {files{"a.csv": "id,x\n,a\n"}, files{"a.csv": "id,x\n,b\n"}, &volleyv1.Map{Over: "a.csv", KeyColumns: []string{"id"}}, false},
 	} {
-		before, after := loadWithKeys(t, c.before, c.m).keys(t), loadWithKeys(t, c.after, c.m).keys(t)
+		before := loadWithKeys(t, c.before, c.m).keys(t)
+		after := loadWithKeys(t, c.after, c.m).keys(t)
 		if stays := before[0] == after[len(after)-1]; stays != c.stays {
 			t.Errorf("%s: the key stays: %t, want %t", name, stays, c.stays)
 		}
@@ -154,9 +155,9 @@ func TestBadKeys(t *testing.T) {
 		{"a.parquet", "id x", `the data has no column "x"; its columns are id`},
 		{"*/*.jpg", "path", `the name of a file has no column "path"; its columns are file, stem`},
 		{"*.tar", "cls", `the name of a sample has no column "cls"; its columns are __url__, __key__`},
-		{"a.csv", "id", `records 0 and 2 (counted from 0) both have id="7"; repeats in all: 2`},
+		{"a.csv", "id", `records 0 and 2 (counted from 0) both have id="7"; repeated keys in all: 2`},
 		{"a.csv", "x kind", `record 1 (counted from 0) has x="2", no kind; such records in all: 1`},
-		{"a.parquet", "id", "records 0 and 2 (counted from 0) both have id=1; repeats in all: 1|keys lack values: record 1 (counted from 0) has no id"},
+		{"a.parquet", "id", "records 0 and 2 (counted from 0) both have id=1; repeated keys in all: 1|record 1 (counted from 0) has no id"},
 		{"*/*.jpg", "stem", `both have stem="a"`},
 		{"*.tar", "__key__", `both have __key__="1"`},
 	} {
@@ -241,7 +242,8 @@ func BenchmarkBuildKeys(b *testing.B) {
 		ID   int    `parquet:"id"`
 		Text string `parquet:"text"`
 	}
-	rows, content := make([]row, benchtest.Size(1_000_000)), files{}
+	rows := make([]row, benchtest.Size(1_000_000))
+	content := files{}
 	text := []byte("id,text\n")
 	for i := range rows {
 		rows[i] = row{i, fmt.Sprint("the text of record ", i)}
@@ -254,7 +256,7 @@ func BenchmarkBuildKeys(b *testing.B) {
 	content["a.parquet"] = parquetOf(b, rows)
 	dir := write(b, b.TempDir(), content)
 	for over, key := range map[string]string{"a.csv": "id", "a.parquet": "id", "in": "stem"} {
-		for _, keys := range []string{"none", "default", key} {
+		for _, keys := range []string{"none", "default", key, "kept"} {
 			b.Run(fmt.Sprintf("over=%s/keys=%s", over, keys), func(b *testing.B) {
 				b.ReportAllocs()
 				for b.Loop() {
@@ -262,7 +264,11 @@ func BenchmarkBuildKeys(b *testing.B) {
 					if keys == key {
 						m.KeyColumns = []string{key}
 					}
-					built, err := Build(b.Context(), dir, m, BuildOptions{Keys: keys != "none"})
+					o := BuildOptions{Keys: keys != "none"}
+					if keys == "kept" {
+						o.Kept = &KeptColumns{Names: []string{key}}
+					}
+					built, err := Build(b.Context(), dir, m, o)
 					must(b, err)
 					must(b, built.Close())
 				}

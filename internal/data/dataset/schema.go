@@ -43,6 +43,8 @@ type schema struct {
 	NamePrefix string `json:"namePrefix,omitempty"`
 	// IndexColumn is Map.index_column, which follows Columns. For pieces, the program makes it.
 	IndexColumn string `json:"indexColumn,omitempty"`
+	// IsAmbiguous: the submit has warned that the kept columns do not tell the records apart.
+	IsAmbiguous bool `json:"isAmbiguous,omitempty"`
 
 	storedTypes map[table.HashedColumn]bool
 }
@@ -66,6 +68,16 @@ func (s *schema) addStoredColumn(file schemaExample, c table.HashedColumn) {
 		s.Examples = append(s.Examples, file)
 	}
 	s.storedTypes[c] = true
+}
+
+// hasMedia reports whether a column of Parquet has encoded images or the like.
+func (s *schema) hasMedia(column string) bool {
+	for c := range s.storedTypes {
+		if c.Name == column && c.HasMediaType() {
+			return true
+		}
+	}
+	return slices.Contains(s.Media, column)
 }
 
 // identity covers how a program sees a record, beside its own content: other records decide its types too.

@@ -6,6 +6,8 @@ import (
 	"bytes"
 	"math/bits"
 	"slices"
+
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
 // HashedRecord is what [Reader.HashRecords] says of a record.
@@ -27,6 +29,12 @@ type HashedColumn struct {
 	// HasMedia: a binary value of Parquet was seen to be an encoded image, sound, video or document.
 	HasMedia bool
 }
+
+// mediaStruct matches the nodeSignature of a struct with the fields bytes and path.
+var mediaStruct = lazyregexp.New(`\([^"()]*("bytes":[^"()]*"path":|"path":[^"()]*"bytes":)[^"()]*\)`)
+
+// HasMediaType reports whether the column has images, sounds or videos as Hugging Face stores them.
+func (c HashedColumn) HasMediaType() bool { return mediaStruct.MatchString(c.Type) }
 
 // mixHashes returns the hash of a sequence with one more element. It ends as SplitMix64 does.
 func mixHashes(sequence, element uint64) uint64 {

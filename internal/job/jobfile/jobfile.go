@@ -82,6 +82,8 @@ type Options struct {
 	// RecordFiles are files and folders that records of the map name, and that their identities cover already.
 	// Tasks get the relative ones.
 	RecordFiles []string
+	// KeptColumns is the argument `keep` of the Python package's map_batches. nil: that has not made the job.
+	KeptColumns *dataset.KeptColumns
 	// Remote says that the job is submitted to a remote coordinator, whose
 	// workers have neither the PATH nor the files of this process.
 	Remote bool

@@ -303,6 +303,7 @@ func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error
 		options.Send = !options.SendCopies && l.Spec.GetDeferred().GetRecords() == nil
 	}
 	options.Temporary = m.GetCopy() && (l.o.Remote || l.o.SendData)
+	options.Kept = keptColumnsOf(l.Spec, l.o)
 	built, err := dataset.Build(ctx, l.dir, m, options)
 	if err != nil {
 		if ctx.Err() != nil {
@@ -313,6 +314,7 @@ func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error
 	}
 	warnOfTable(l.report, root, "map.over", built.Warnings())
 	warnOfMissingFiles(l.report, root, built.MissingFiles)
+	warnOfAmbiguity(l.report, root, built.Ambiguity, l.o.KeptColumns != nil)
 	l.data, l.size = &mapData{built: built}, m.GetData().GetTasks()
 	dataset.AddRelativeColumns(l.Spec)
 	sc := specScope(l.Spec)

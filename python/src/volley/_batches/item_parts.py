@@ -10,6 +10,7 @@ from typing import Any
 from .._exit import UnusableResult
 from .._task import to_json
 from .cell_files import drop_hidden, is_hidden
+from .key_watch import KeyWatch
 from .part_writer import PartWriter
 from .reader import BatchReader
 from .rows import Records, is_same_value, to_rows
@@ -23,6 +24,7 @@ class ItemParts:
         self._reader = BatchReader(wanted=())
         self._clock = StageClock("reading")
         self._writer = PartWriter(self._clock.take_times)
+        self._key_watch = KeyWatch(self._reader, "`indexColumn: row` to `map`")
         self._held: dict[int, tuple[Records, list[dict[str, Any]], dict[int, str]]] = {}
         """By the first id of a batch: its readable records, all as the program got them, and the errors of the others by id."""
         atexit.register(self._writer.flush)
@@ -66,7 +68,7 @@ class ItemParts:
             self.release_batch(first)
             if rows:
                 with self._clock.measure("writing"):
-                    self._writer.add(rows)
+                    self._writer.add(self._key_watch.check_rows(records.table, records.table.column_names, rows))
         except UnusableResult as error:
             error.end_task()
 

@@ -52,6 +52,8 @@ def map_batches(
     columns: Sequence[str] | None = None,
     keep: Sequence[str] | None = None,
     files: FileColumns | None = None,
+    index_column: str | None = None,
+    key: str | Sequence[str] | None = None,
     init: tuple[Any, ...] | Mapping[str, Any] | None = None,
     explode: bool | Sequence[str] = False,
     threads: int | None = None,
@@ -74,10 +76,13 @@ def map_batches(
     are done; errors="skip" only warns. `timeout` is for one batch. `dry_run`, `keep_done`, `accept` and `needs` are those of `sweep`.
 
     `prepare_each` is a `prepare` for one record, which it gets as a dict. `fn` gets its results stacked.
+    `index_column` names a new, kept column with the position of each record. `key` names the columns by which a record
+    replaces the rows of an earlier one, in a run that adds to the table.
     """
     limits = tuple(_to_limits(needs.pop("limits", None) or []))
     exploded = explode if isinstance(explode, bool) else _to_names("explode", explode) or False
-    options = BatchOptions(batch, format, _to_names("columns", columns), _to_names("keep", keep), exploded, threads, in_flight, limits)
+    kept = _add_index_column(_to_names("keep", keep), index_column)
+    options = BatchOptions(batch, format, _to_names("columns", columns), kept, exploded, threads, in_flight, limits)
     _check_options(options, errors)
     _check_prepare_each(prepare_each, prepare, format)
     refuse_foreign_arguments(needs, "map_batches")
@@ -92,13 +97,13 @@ def map_batches(
     shipment = Shipment(loader)
     shipment.flags += to_reuse_flags(keep_done, accept, needs)
     shipment.code_arguments = dict(zip(("fn", "prepare", "prepare_each"), loader._functions, strict=False))
+    shipment.flags.append(f"--kept-columns={json.dumps(kept)}")
     shipment.options = _list_row_options(needs.get("reuse"), options)
     shipment.survey.modules.update(LIBRARIES, ["pandas"] if format == "pandas" else [])
     with scratch_folder() as folder:
         read = None if options.columns is None else list(dict.fromkeys(options.columns + (options.keep or [])))
-        space = (
-            to_map_keys(source, read, folder, files) | {"serve": True, "batch": batch} | ({"onError": "skip"} if errors == "skip" else {})
-        )
+        space = to_map_keys(source, _add_index_column(read, index_column), folder, files, key=_to_key(key), index_column=index_column)
+        space |= {"serve": True, "batch": batch} | ({"onError": "skip"} if errors == "skip" else {})
         needs = {"name": _name_job(table), **needs, "timeout": timeout, "reuse": _to_reuse(needs.get("reuse"), shipment.options)}
         own = {"map": space, "results": {"to": table, "writer": "tasks"} | ({"add": True} if add else {})}
         entry = functools.partial(serve_batches, options=options)
@@ -121,6 +126,22 @@ def _to_names(option: str, given: Any) -> list[str] | None:
     if not all(isinstance(name, str) for name in names):
         raise TypeError(f"{option} is {given!r}: want a list with names of columns")
     return sorted(names) if isinstance(given, set | frozenset) else list(dict.fromkeys(names))
+
+
+def _to_key(given: Any) -> list[str] | None:
+    names = _to_names("key", given)
+    if names == []:
+        raise ValueError("key is empty: name at least one column, or leave it out")
+    return names
+
+
+def _add_index_column(names: list[str] | None, index_column: object) -> list[str] | None:
+    """Without names, all columns are read or kept, and so is that."""
+    if index_column is None:
+        return names
+    if not isinstance(index_column, str) or not index_column:
+        raise TypeError(f'index_column is {index_column!r}: want the name of a new column, such as "row"')
+    return None if names is None else list(dict.fromkeys([*names, index_column]))
 
 
 def _check_options(options: BatchOptions, errors: str) -> None:

@@ -17,6 +17,7 @@ from .._task import Channel, to_json
 from .._worker import _await_result, _log_failure, is_async
 from .cell_files import drop_hidden
 from .function import BatchOptions
+from .key_watch import KeyWatch
 from .part_writer import PartWriter
 from .prefetcher import Prefetcher
 from .preparer import Prepared, Preparer
@@ -42,6 +43,7 @@ class BatchPipeline:
         preparer = Preparer(prepare, prepare_each, options, self._clock, self._note_failure)
         threads = 0 if prepare is None and prepare_each is None else options.threads
         self._prefetcher = Prefetcher(self._fetch_records, preparer.prepare_batch, threads, self._clock)
+        self._key_watch = KeyWatch(self._reader, 'index_column="row"')
 
     def run(self) -> None:
         if is_async(self._function):
@@ -132,7 +134,7 @@ class BatchPipeline:
         self._writer.fail({number: _log_failure(error, self._classes) for number, error in errors.items()})
         if rows:
             with self._clock.measure("writing"):
-                self._writer.add(rows)
+                self._writer.add(self._key_watch.check_rows(records.table, keep, rows))
 
     def _note_failure(self, records: Records, error: Exception) -> None:
         if isinstance(error, UnusableResult):

@@ -10,10 +10,11 @@ import os
 from collections.abc import Container, Iterator
 from typing import Any
 
+import numpy as np
 import pyarrow as pa
 
 from .._errors import VolleyError
-from .buffers import list_to_array
+from .buffers import list_to_array, vector_to_array
 from .cell_files import PATHS_KEY, add_files, is_content, is_hidden
 from .json_columns import ValueType, cells_to_column, to_arrow_type, to_column
 from .parquet_cursor import ParquetCursor
@@ -46,6 +47,17 @@ class BatchReader:
         return table, errors | {positions[position]: error for position, error in unreadable.items()}
 
     def _read_fields(self, reply: dict[str, Any]) -> tuple[pa.Table, dict[int, str]]:
+        table, errors = self._read_columns(reply)
+        name = self._source.get("indexColumn")
+        if name:
+            table = table.append_column(name, vector_to_array(np.delete(_list_positions(reply, name), list(errors))))
+        return table, errors
+
+    def is_ambiguous(self) -> bool:
+        """Whether the submit has warned that the kept columns do not tell the records apart."""
+        return bool(self._source.get("isAmbiguous"))
+
+    def _read_columns(self, reply: dict[str, Any]) -> tuple[pa.Table, dict[int, str]]:
         if "pieces" in reply:
             return self._read_pieces(reply["pieces"])
         if self._source["records"] == "files":
@@ -63,7 +75,7 @@ class BatchReader:
         if self._source["records"] == "files":
             return [name for name in schema.names if name not in ("path", "bytes")]
         if self._source["records"] == "samples":
-            return [name for name in schema.names if name in self._types]
+            return [name for name in schema.names if name in self._types or name == self._source.get("indexColumn")]
         names = schema.names
         own = [field for field in schema if not is_hidden(field.name) and not is_content(field.name, names)]
         return [field.name for field in own if field.name not in self._source.get("media", ()) and not is_encoded_media(field.type)]
@@ -153,6 +165,13 @@ class BatchReader:
             samples = _split_samples(self._client.read(record=piece["record"] + done, count=piece["count"] - done))
             yield len(samples), {field.name: pa.array([sample.get(field.name) for sample in samples], field.type) for field in fields}
             done += len(samples)
+
+
+def _list_positions(reply: dict[str, Any], index_column: str) -> np.ndarray:
+    """Return the position in the source of each record of a batch."""
+    if "pieces" in reply:
+        return np.concatenate([np.arange(piece["count"], dtype="int64") + piece["record"] for piece in reply["pieces"]])
+    return np.array([record[index_column] for record in reply["records"]], "int64")
 
 
 def _join_pieces(pieces: list[Piece]) -> list[Piece]:

@@ -46,6 +46,7 @@ class Rows(NamedTuple):
     ids: Sequence[int]
     table: pa.Table
     counts: list[int] | None = None
+    warning: str = ""
 
 
 def to_batch(table: pa.Table, format: str) -> Any:

@@ -13,11 +13,20 @@ from typing import Any
 from .._connection import call
 from .._file_columns import FileColumns, to_folders, to_source_columns
 from .._job import Job
+from .frame_index import name_own_index
 
 _ARROW_ENDINGS = (".arrow", ".feather", ".ipc")
 
 
-def to_map_keys(source: Any, columns: Sequence[str] | None, scratch_dir: str, files: FileColumns | None = None) -> dict[str, Any]:
+def to_map_keys(
+    source: Any,
+    columns: Sequence[str] | None,
+    scratch_dir: str,
+    files: FileColumns | None = None,
+    *,
+    key: Sequence[str] | None = None,
+    index_column: str | None = None,
+) -> dict[str, Any]:
     """What is in memory is written to `scratch_dir`, which must stay until the job has ended."""
     if type(source).__name__ in ("DatasetDict", "IterableDatasetDict"):
         raise TypeError(f"the source is a {type(source).__name__} with the splits {list(source)}: choose one, as in source['train']")
@@ -31,6 +40,11 @@ def to_map_keys(source: Any, columns: Sequence[str] | None, scratch_dir: str, fi
         keys["files"] = to_folders(given)
     if columns:
         keys["columns"] = to_source_columns(columns, keys.get("files", {}))
+    if key:
+        keys["key"] = list(key)
+    if index_column:
+        frame = name_own_index(keys["over"], index_column)
+        keys |= {"indexColumn": index_column} if frame is None else {"over": frame}
     return keys | _locate_records(keys["over"], keys, scratch_dir) | {"typed": True}
 
 
@@ -56,8 +70,15 @@ def _locate_records(source: Any, keys: dict[str, Any], scratch_dir: str) -> dict
     from .source_tables import write_source
 
     folder = os.path.join(os.path.abspath(scratch_dir), "source")
-    write_source(source, keys.get("columns"), folder)
+    write_source(source, _list_written_columns(keys), folder)
     return {"over": folder, "format": "parquet", "copy": True}
+
+
+def _list_written_columns(keys: dict[str, Any]) -> list[str] | None:
+    """The submit reads the key too, and makes the index column."""
+    key = keys.get("key", [])
+    names = dict.fromkeys([*keys["columns"], *([key] if isinstance(key, str) else key)]) if keys.get("columns") else {}
+    return [name for name in names if name != keys.get("indexColumn")] or None
 
 
 def _locate_results(job: Job) -> dict[str, Any]:

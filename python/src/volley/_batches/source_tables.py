@@ -6,7 +6,6 @@ from __future__ import annotations
 import contextlib
 import itertools
 import os
-import sys
 import warnings
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
@@ -15,6 +14,7 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 from .columns import copy_column, to_arrow, widen_table
+from .libraries import is_instance
 from .reader import is_encoded_media
 
 # A task decodes a row group from its start, so they are small.
@@ -68,11 +68,6 @@ def read_arrow_files(paths: list[str]) -> Iterator[pa.RecordBatch]:
                 raise ValueError(f"{path} is not a whole file of Arrow: {error}") from None
 
 
-def _is_instance(source: Any, module: str, *classes: str) -> bool:
-    """It imports nothing, and the script may have a module of its own with that name."""
-    return isinstance(source, tuple(getattr(sys.modules.get(module), name, ()) for name in classes))
-
-
 def _choose_columns(names: Iterable[str], columns: Columns) -> list[str]:
     names = list(names)
     for name in columns or ():
@@ -82,17 +77,17 @@ def _choose_columns(names: Iterable[str], columns: Columns) -> list[str]:
 
 
 def _read_chunks(source: Any, columns: Columns) -> Iterator[pa.Table]:
-    if _is_instance(source, "pandas", "Series") or _is_instance(source, "polars", "Series"):
+    if is_instance(source, "pandas", "Series") or is_instance(source, "polars", "Series"):
         source = source.to_frame()
-    if _is_instance(source, "datasets", "Dataset", "IterableDataset"):
+    if is_instance(source, "datasets", "Dataset", "IterableDataset"):
         return _read_hugging_face(source, columns)
-    if _is_instance(source, "pandas", "DataFrame"):
+    if is_instance(source, "pandas", "DataFrame"):
         return _read_pandas(source, columns)
-    if _is_instance(source, "polars", "DataFrame", "LazyFrame"):
+    if is_instance(source, "polars", "DataFrame", "LazyFrame"):
         frame = source.select(_choose_columns(source.collect_schema(), columns))
         parts = frame.collect_batches() if hasattr(frame, "collect") else frame.iter_slices(_MANY_ROWS)
         return (part.to_arrow() for part in parts)
-    if _is_instance(source, "pyarrow.dataset", "Dataset"):
+    if is_instance(source, "pyarrow.dataset", "Dataset"):
         names = _choose_columns(source.schema.names, columns)
         source = source.scanner(columns=names, batch_size=_MANY_ROWS, batch_readahead=1, fragment_readahead=1, use_threads=False)
     if hasattr(source, "to_batches"):

@@ -1,0 +1,31 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Decides what `index_column` means for a pandas source."""
+
+from __future__ import annotations
+
+import sys
+import warnings
+from typing import Any
+
+from .._progress import print_message
+from .libraries import is_instance
+
+
+def name_own_index(source: Any, name: str) -> Any | None:
+    """Return the source with a named index if that has integers of its own, as after a filter. None: its rows go by position."""
+    if not is_instance(source, "pandas", "DataFrame", "Series"):
+        return None
+    index = source.index
+    if index.name is not None or index.dtype.kind not in "iu":  # it is a column already
+        return None
+    if index.equals(sys.modules["pandas"].RangeIndex(len(index))):
+        return None
+    if not index.is_unique or index.hasnans:
+        warnings.warn(f"the index of the source has repeated or missing labels, so {name!r} has positions, as for iloc", stacklevel=4)
+        return None
+    frame = source.to_frame() if source.ndim == 1 else source.copy(deep=False)
+    if name in map(str, frame.columns):
+        raise ValueError(f"index_column is {name!r}, but the source has such a column already: choose another name")
+    print_message(f"the column {name!r} has the labels of the source's index, as for loc, since they are not 0, 1, 2 …\n")
+    frame.index = (index if index.max() >= 1 << 63 else index.astype("int64")).rename(name)
+    return frame

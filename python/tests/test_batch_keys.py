@@ -1,0 +1,184 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Every row of a table can be joined to its record: index_column, key, and the warning for tables without either."""
+
+import io
+import json
+import sys
+import tarfile
+from pathlib import Path
+
+import pandas as pd
+import pyarrow as pa
+import pyarrow.parquet as pq
+import pytest
+
+import volley
+from volley._batches.key_watch import KeyWatch
+from volley._batches.rows import Records, to_rows
+from volley._connection import call
+
+WORDS = ["ant", "bee", "cow", "doe", "elk"]
+CANNOT_JOIN = "cannot be joined to their records"
+
+
+def write_csv():
+    Path("in.csv").write_text("\n".join(["word", *WORDS]))
+    return "in.csv", "word"
+
+
+def write_parquet():
+    Path("in").mkdir()
+    pq.write_table(pa.table({"word": WORDS[:3]}), "in/a.parquet")
+    pq.write_table(pa.table({"word": WORDS[3:]}), "in/b.parquet")
+    return "in", "word"
+
+
+def write_tar():
+    with tarfile.open("in.tar", "w") as archive:
+        for word in WORDS:
+            archive.addfile(tarfile.TarInfo(f"{word}.txt"), io.BytesIO())
+    return "in.tar", "__key__"
+
+
+def write_files():
+    Path("in").mkdir()
+    for word in WORDS:
+        Path(f"in/{word}.jpg").touch()
+    return "in/*.jpg", "stem"
+
+
+def make_frame():
+    return pd.DataFrame({"word": WORDS}), "word"
+
+
+def run_copy(source, column, **arguments):
+    def copy(batch):
+        if "bee" in batch[column]:
+            raise ValueError("a bee")
+        return {"out": batch[column]}
+
+    with pytest.warns(UserWarning, match="1 of . records"):
+        return volley.map_batches(copy, source, to="out", batch=2, errors="skip", concurrency=1, **arguments)
+
+
+def read_positions():
+    table = pq.read_table("out")
+    assert table["row"].type == pa.int64()
+    return dict(zip(table["out"].to_pylist(), table["row"].to_pylist(), strict=True))
+
+
+@pytest.mark.parametrize("make_source", [write_csv, write_parquet, write_tar, write_files, make_frame])
+@pytest.mark.parametrize("keep", [None, []])
+def test_rows_have_the_position_of_their_record(make_source, keep, capfd):
+    source, column = make_source()
+    run_copy(source, column, columns=[column], keep=keep, index_column="row")
+    assert read_positions() == {"ant": 0, "cow": 2, "doe": 3, "elk": 4}
+    assert CANNOT_JOIN not in capfd.readouterr().err
+
+
+def test_reused_row_has_no_stale_position():
+    run_copy(pa.table({"word": WORDS}), "word", index_column="row")
+    job = run_copy(pa.table({"word": ["ant", "bee", "elk", "doe"]}), "word", index_column="row")
+    assert (job.progress.reused, read_positions()) == (2, {"ant": 0, "elk": 2, "doe": 3})
+
+
+def test_frame_keeps_its_own_index(capfd):
+    frame = pd.DataFrame({"word": WORDS}, index=pd.Index([9, 7, 5, 3, 1], dtype="int32"))
+    run_copy(frame, "word", columns=["word"], keep=[], index_column="row")
+    assert read_positions() == {"ant": 9, "cow": 5, "doe": 3, "elk": 1}
+    assert "labels of the source's index" in capfd.readouterr().err
+    assert frame.index.name is None
+    with pytest.warns(UserWarning, match="has positions"):
+        volley.map_batches(lambda batch: {"out": batch["word"]}, pd.concat([frame[:1], frame[:1]]), to="out", index_column="row")
+    assert sorted(pq.read_table("out")["row"].to_pylist()) == [0, 1]
+
+
+def test_key_is_stored_and_runs_nothing_again(capfd):
+    def read_keys(job):
+        return json.loads(call("show", job.id, "--output=json"))["spec"]["space"]["map"]["data"]["keys"]
+
+    frame = pd.DataFrame({"id": [1, 2, 3, 4, 4], "word": WORDS})
+    first = run_copy(frame, "word", columns=["word"])
+    second = run_copy(frame, "word", columns=["word"], key="id")
+    assert second.progress.reused == 4
+    assert read_keys(first) != read_keys(second)
+    assert pq.read_table("out").column_names == ["word", "out"]
+    assert "records 3 and 4 (counted from 0) both have id=4" in capfd.readouterr().err
+    with pytest.raises(volley.VolleyError, match='no column "ID"; its columns are id, word'):
+        volley.map_batches(len, frame, to="out", key=["ID"])
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("wrong", [{"index_column": True}, {"index_column": ""}, {"key": []}, {"key": 3}])
+def test_wrong_argument(wrong):
+    with pytest.raises((TypeError, ValueError), match=next(iter(wrong))):
+        volley.map_batches(len, "in.csv", to="out", **wrong)
+
+
+PHOTOS = pa.table({"image": [{"bytes": word.encode(), "path": None} for word in WORDS], "kind": [0, 1, 0, 1, 0]})
+TEXTS = pa.table({"word": WORDS, "kind": [0, 1, 0, 1, 0]})
+
+
+@pytest.mark.parametrize(
+    ("source", "returned", "keep", "advice"),
+    [
+        (PHOTOS, "guess", None, '; add index_column="row"'),
+        (PHOTOS, "kind", None, '; add index_column="row"'),
+        (TEXTS, "guess", ["kind"], 'write keep=["kind", "word"]'),
+        (TEXTS, "word", None, 'replaces the kept column word; return it under another name, or add index_column="row"'),
+        (TEXTS, "kind", None, None),
+    ],
+)
+def test_one_warning_if_rows_cannot_be_joined(source, returned, keep, advice, capfd):
+    volley.map_batches(lambda batch: {returned: batch["kind"] + 7}, source, to="out", keep=keep, batch=3)
+    printed = capfd.readouterr().err
+    assert printed.count(CANNOT_JOIN) == (1 if advice else 0)
+    assert (advice or "") in printed
+
+
+def test_job_file_is_advised_in_its_own_words(capfd):
+    pq.write_table(PHOTOS, "in.parquet")
+    Path("label.py").write_text(
+        "import volley\nfor batch in volley.items(batch=2):\n    batch.done([{'out': r.get('row')} for r in batch])\n"
+    )
+    job = {
+        "command": [sys.executable, "label.py"],
+        "map": {"over": "in.parquet", "serve": True},
+        "results": {"to": "out", "writer": "tasks"},
+        "env": {"PYTHONPATH": str(Path(volley.__file__).parents[1])},
+    }
+    volley.run(job).wait(check=True)
+    assert "add `indexColumn: row` to `map`" in capfd.readouterr().err
+    volley.run(job, set={"map.indexColumn": "row"}).wait(check=True)
+    assert read_positions() == {n: n for n in range(5)}
+    assert CANNOT_JOIN not in capfd.readouterr().err
+
+
+class ClearReader:
+    def is_ambiguous(self):
+        return False
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize(
+    ("source", "result", "explode", "warns"),
+    [
+        ({"id": [1, 2]}, lambda r: {"id": [r["id"] + 1]}, False, True),
+        ({"id": [1, 2]}, lambda r: {"id": [float(r["id"])]}, False, False),
+        ({"id": [1, 1]}, lambda r: {"id": [5]}, False, False),
+        ({"id": [1.0, float("nan")]}, lambda r: {"id": [r["id"]]}, False, False),
+        ({"id": [1, 2], "text": ["a b", "a b"]}, lambda r: {"text": [r["text"].split()]}, True, False),
+        ({"text": ["a b", "c d"]}, lambda r: {"word": [r["text"].split()]}, True, False),
+        ({"text": ["a b", "c d"]}, lambda r: {"text": [r["text"].split()]}, True, True),
+        ({"text": ["a", "B"]}, lambda r: {"text": [r["text"].lower()]}, False, True),
+    ],
+)
+def test_replaced_key_is_noticed_across_batches(source, result, explode, warns):
+    table = pa.table(source)
+    watch = KeyWatch(ClearReader(), "an index")
+    warnings = []
+    for number, record in enumerate(table.to_pylist()):
+        records = Records([number], table[number : number + 1])
+        rows = to_rows(records, result(record), table.column_names, explode=explode)
+        warnings.append(bool(watch.check_rows(records.table, table.column_names, rows).warning))
+    assert warnings == [False, warns]
