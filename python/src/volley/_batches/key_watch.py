@@ -56,7 +56,8 @@ class KeyWatch:
         self._records += shared.num_rows
         self._bytes += shared.nbytes
         self._batches.append(shared)
-        changed = [name for name in keep if name not in self._replaced and _is_replaced(shared[name], rows.table[name], rows.counts)]
+        intact = [name for name in shared.column_names if name in keep and name not in self._replaced]
+        changed = [name for name in intact if _is_replaced(shared[name], rows.table[name], rows.counts)]
         if changed:
             self._replaced += changed
             self._first_with = {}
