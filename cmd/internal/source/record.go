@@ -55,6 +55,12 @@ func readRecord(ctx context.Context, t *Task, store Store) (*mapRecord, error) {
 	}
 	reader := set.NewReader(ctx)
 	defer func() { _ = reader.Close() }() // opened for reading
+	// Cells that name files become absolute paths or URLs, since the record moves to another folder.
+	reader.SetLocalPath(func(number uint64) string {
+		object, _ := set.FileToFetch(number)
+		return object.URL
+	})
+	reader.GiveCellPaths()
 	var text strings.Builder
 	if err := reader.WriteRecords(&text, []sharding.Run{{First: t.Index, Count: 1}}); err != nil {
 		return nil, fmt.Errorf("read the record: %w", err)
@@ -127,6 +133,9 @@ func addDialect(node mapping, set *dataset.Set, m *volleyv1.Map) {
 }
 
 func addMapSettings(node mapping, m *volleyv1.Map) {
+	if columns := m.GetFileColumns(); len(columns) > 0 {
+		node.set("files", textsNode(columns, keepText))
+	}
 	if m.GetShard() != nil {
 		shard := newLine()
 		shard.setNumber("rows", 1, "")
