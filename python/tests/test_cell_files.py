@@ -119,13 +119,14 @@ def test_photos_do_not_count_for_the_whole_job(options):
     assert find_computed(first, run_labels("index.csv", **options)) == {cells[0]: "cat 0", cells[300]: "a horse"}
 
 
-def test_adding_run_replaces_the_row_of_a_changed_photo():
+def test_adding_run_replaces_the_row_of_a_changed_photo(capsys):
     cells = write_photos(3)
     first = run_labels(pa.table({"image": cells[:2]}))
     Path(cells[1]).write_text("a horse")
     second = run_labels(pa.table({"image": cells[1:]}), add=True)
     assert find_computed(first, second) == {cells[1]: "a horse", cells[2]: "cat 2"}
     assert pq.read_table("labels").num_rows == 3
+    assert "warning" not in capsys.readouterr().err
 
 
 def test_missing_photo_fails_alone_and_runs_when_it_appears():

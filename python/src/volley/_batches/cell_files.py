@@ -60,6 +60,13 @@ def find_written_cells(table: pa.Table) -> dict[str, pa.ChunkedArray]:
     return {name.removeprefix(_HIDDEN_PREFIX): table[name] for name in table.column_names if is_hidden(name)}
 
 
+def restore_cells(table: pa.Table) -> pa.Table:
+    """Return records with their cells in place of the paths."""
+    for name, cells in find_written_cells(table).items():
+        table = table.set_column(table.column_names.index(name), name, cells)
+    return drop_hidden(table)
+
+
 def is_hidden(name: str) -> bool:
     return name.startswith(_HIDDEN_PREFIX)
 

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 import pyarrow as pa
 
+from .cell_files import restore_cells
 from .reader import BatchReader
 from .rows import Rows, is_same_value
 
@@ -34,7 +35,7 @@ class KeyWatch:
         if self._is_done or self._reader.is_ambiguous():
             return rows
         try:
-            are_apart = self._compare_records(source, keep, rows)
+            are_apart = self._compare_records(restore_cells(source), keep, rows)
         except (ValueError, OverflowError, pa.ArrowException):  # Python has no such value, and no record may fail for that
             self._is_done = True
             return rows
