@@ -72,6 +72,7 @@ nav:
           - Reuse: reuse.md
           - Projects: projects.md
           - Maps: maps.md
+          - Tables that last: tables.md
           - Python functions: python-functions.md
           - Steering: steering.md
           - Checkpoints: checkpoints.md

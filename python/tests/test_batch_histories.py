@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""After any history of edits, kills and bad records, the table of map_batches is that of a fresh run."""
+"""After any history of edits, kills, lost state and adding runs, the table of map_batches is the model's, and no valid row is computed twice."""
 
+import contextlib
 import os
 import random
 import shutil
@@ -10,6 +11,7 @@ from pathlib import Path
 
 import pandas as pd
 import pytest
+from processes import wait_until
 
 # The mailbox is a secret, so that its files do not count for reuse.
 SCRIPT = """
@@ -17,7 +19,7 @@ import os, signal, sys
 import numpy as np
 import volley
 
-FACTOR = int(sys.argv[1])
+FACTOR, BATCH, ADDS = map(int, sys.argv[1:])
 
 def obey_kill(mailbox, key):
     try:
@@ -40,21 +42,41 @@ def detect(batch):
             raise ValueError("a bad record")
         if text == "crashes":
             os._exit(9)
-    return {"box": [np.arange(len(text) % 3 * 2, dtype="f4").reshape(-1, 2) + FACTOR * len(text) for text in batch["text"]],
+    return {"seen": [photo.decode() for photo in batch["photo_bytes"]],
+            "box": [np.arange(len(text) % 3 * 2, dtype="f4").reshape(-1, 2) + FACTOR * len(text) for text in batch["text"]],
             "note": [text if len(text) == 4 else None for text in batch["text"]]}
 
-volley.map_batches(detect, "input", batch=int(sys.argv[2]), explode="box", concurrency=2, errors="skip", to="output",
-                   secrets=["MAILBOX"])
+volley.map_batches(detect, "input", batch=BATCH, explode="box", concurrency=2, errors="skip", to="output",
+                   files="photo", key="id", add=bool(ADDS), secrets=["MAILBOX"])
 """
 BAD = ("raises", "crashes")
 
 
+def is_anybody_in(folder):
+    """Tell whether another process works in a folder, as Volley does for a moment after its script was killed."""
+    for process in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            if int(process.name) != os.getpid() and (process / "cwd").readlink().is_relative_to(folder):
+                return True
+    return False
+
+
 class History:
+    """A record is its id, its text, and the content of the photo that a cell names. Its rows also depend on the factor."""
+
     def __init__(self, seed, mailbox):
-        self.random, self.mailbox = random.Random(seed), mailbox
+        self.random = random.Random(seed)
+        self.mailbox = mailbox
         self.factor = 1
         self.texts = {key: self.draw_text() for key in range(300)}
-        self.done = {}  # the records that must not run again, with their texts
+        self.photos = {}  # those that were replaced
+        self.source = []  # the ids of the next run
+        self.adds = False
+        self.table = {}  # the model: for each id with rows or an empty list, what those were made from
+        self.machine_count = 0
+        self.top = Path.cwd()
+        Path("first").mkdir()
+        os.chdir("first")
         Path("detect.py").write_text(SCRIPT)
 
     def draw_text(self):
@@ -63,8 +85,14 @@ class History:
     def draw_keys(self, most):
         return self.random.sample(sorted(self.texts), self.random.randint(1, most))
 
+    def describe_record(self, key):
+        return self.texts[key], self.photos.get(key, "cat"), self.factor
+
     def change_records(self):
         self.texts |= {key: self.draw_text() for key in self.draw_keys(20)}
+
+    def replace_photos(self):
+        self.photos |= {key: self.draw_text() for key in self.draw_keys(20)}
 
     def add_records(self):
         self.texts |= {self.random.randrange(1000): self.draw_text() for _ in range(40)}
@@ -83,66 +111,112 @@ class History:
         self.texts |= {key: self.draw_text() for key, text in self.texts.items() if text in BAD}
 
     def switch_function(self):
-        self.factor, self.done = 3 - self.factor, {}
+        self.factor = 3 - self.factor
 
     def delete_part(self):
         for part in sorted(Path("output").glob("*.parquet"))[:1]:
-            for key in pd.read_parquet(part)["id"]:
-                self.done.pop(key, None)
+            for key in pd.read_parquet(part).get("id", ()):
+                self.table.pop(key, None)
             part.unlink()
 
-    def edit(self):
+    def lose_state(self):
+        subprocess.run("chmod -R u+w .volley; rm -rf .volley", shell=True, stderr=subprocess.DEVNULL, check=True)
+
+    def move_to_other_machine(self):
+        """It has another home, and copies of the script, the source and the table, with new times."""
+        self.machine_count += 1
+        home = self.top / f"machine-{self.machine_count}"
+        shutil.copytree(".", home / "project", ignore=shutil.ignore_patterns(".volley"), copy_function=shutil.copy)
+        os.chdir(home / "project")
+        os.environ["HOME"] = str(home)
+
+    def stay(self):
+        pass
+
+    def choose_place(self, places):
+        place = self.random.choice(places)
+        print(place.__name__)
+        place()
+
+    def edit(self, adds):
         edits = [self.change_records, self.add_records, self.remove_records, self.shuffle_records, self.spoil_records, self.mend_records]
-        for edit in self.random.sample([*edits, self.switch_function, self.delete_part], 3):
+        for edit in [self.replace_photos, *self.random.sample([*edits, self.switch_function, self.delete_part], 3)]:
             print(edit.__name__)
             edit()
-        self.done = dict(self.done.items() & self.texts.items())
-        shutil.rmtree("input", ignore_errors=True)
-        os.mkdir("input")
-        frame = pd.DataFrame(self.texts.items(), columns=["id", "text"])
+        self.adds = adds
+        self.source = [key for key in self.texts if not adds or self.random.random() < 0.5]
+        self.write_source()
+
+    def write_source(self):
+        for folder in "input", "photos":
+            shutil.rmtree(folder, ignore_errors=True)
+            os.mkdir(folder)
+        for key in self.source:
+            Path(f"photos/{key}.jpg").write_text(self.describe_record(key)[1])
+        frame = pd.DataFrame([(key, self.texts[key], f"photos/{key}.jpg") for key in self.source], columns=["id", "text", "photo"])
         for first in range(0, len(frame), 130):
             frame[first : first + 130].to_parquet(f"input/{first}.parquet", index=False, row_group_size=50)
 
     def run(self, victim=None):
         """Return whether the script has succeeded. The victim is killed when some record is reached."""
+        valid = {key for key in self.source if self.table.get(key) == self.describe_record(key)}
         for file in self.mailbox.iterdir():
             file.unlink()
         calls = self.mailbox / "calls"
         calls.touch()
-        command = [sys.executable, "detect.py", str(self.factor), str(self.random.choice([7, 16, 64]))]
+        command = [sys.executable, "detect.py", str(self.factor), str(self.random.choice([7, 16, 64])), str(int(self.adds))]
         script = subprocess.Popen(command, env=os.environ | {"MAILBOX": str(self.mailbox)})
         try:
             if victim:
-                key = self.random.choice(sorted(self.texts.keys() - self.done.keys()) or [0])
+                key = self.random.choice(sorted(set(self.source) - valid) or [0])
                 print("kill the", victim, "at", key)
                 (self.mailbox / "order").write_text({"task": "task", "volley": "0", "script": str(script.pid)}[victim])
                 (self.mailbox / "order").rename(self.mailbox / f"kill-{key}")
             has_succeeded = script.wait(300) == 0
         finally:
             script.kill()
-        assert not self.done.keys() & map(int, calls.read_text().split()), "records that were done have run again"
+        wait_until(lambda: not is_anybody_in(self.top))
+        assert not valid & set(map(int, calls.read_text().split())), "records whose rows were valid have run again"
         return has_succeeded
 
+    def read_rows(self):
+        parts = [pd.read_parquet(part) for part in Path("output").glob("*.parquet")]
+        rows = [row for part in parts for row in part.to_dict("records")]
+        return sorted((row["id"], row["text"], row["seen"], list(row["box"]), row["note"] if row["note"] == "xxxx" else "") for row in rows)
+
+    def note_rows_after_kill(self):
+        """The rows that a killed run has published are valid too, whatever becomes of its state."""
+        found = self.read_rows()
+        for key in {row[0] for row in found} & set(self.source):
+            if [row for row in found if row[0] == key] == expect_rows(key, *self.describe_record(key)):
+                self.table[key] = self.describe_record(key)
+
     def check_table(self):
-        self.done = {key: text for key, text in self.texts.items() if text not in BAD}
-        want = [
-            (key, text, [self.factor * len(text) + 2 * n + column for column in (0, 1)], text if len(text) == 4 else "")
-            for key, text in self.done.items()
-            for n in range(len(text) % 3)
-        ]
-        table = pd.read_parquet("output")
-        assert sorted(zip(table["id"], table["text"], map(list, table["box"]), table["note"].fillna(""), strict=True)) == sorted(want)
+        staying = {key: made for key, made in self.table.items() if self.adds and key not in self.source}
+        self.table = staying | {key: self.describe_record(key) for key in self.source if self.texts[key] not in BAD}
+        assert self.read_rows() == sorted(row for key, made in self.table.items() for row in expect_rows(key, *made))
+        assert len(pd.read_parquet("output")) == len(self.read_rows()), "the parts are one table"
 
 
-@pytest.mark.parametrize("seed, rounds", [(0, 3), *(pytest.param(seed, 8, marks=pytest.mark.long) for seed in range(1, 13))])
-def test_table_is_that_of_a_fresh_run(seed, rounds, tmp_path_factory):
+def expect_rows(key, text, photo, factor):
+    boxes = [[factor * len(text) + 2 * n + column for column in (0, 1)] for n in range(len(text) % 3)]
+    return [(key, text, photo, box, text if len(text) == 4 else "") for box in boxes]
+
+
+@pytest.mark.parametrize("seed, rounds", [(0, 4), *(pytest.param(seed, 8, marks=pytest.mark.long) for seed in range(1, 13))])
+def test_table_is_that_of_the_model(seed, rounds, tmp_path_factory):
     history = History(seed, tmp_path_factory.mktemp("mailbox"))
-    for _ in range(rounds):
-        history.edit()
+    places = [history.stay, history.lose_state, history.move_to_other_machine]
+    for number in range(rounds):
+        history.edit(adds=number % 2 == 1 or history.random.random() < 0.25)
+        history.choose_place([places[number % 3]] if seed == 0 else places)
         victim = history.random.choice(["task", "volley", "script"])
         if not history.run(victim):
             assert victim != "task"
-            if history.random.random() < 0.5:
-                history.edit()
+            history.note_rows_after_kill()
+            history.choose_place(places)
+            if history.random.random() < 0.3:
+                history.table = {key: made for key, made in history.table.items() if key in history.source and made == history.describe_record(key)}
+                history.edit(adds=False)
             assert history.run()
         history.check_table()

@@ -1,0 +1,160 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The table of map_batches keeps its own state, grows by adding runs, and sets dropped rows aside."""
+
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import pyarrow.parquet as pq
+import pytest
+from isolation import REPOSITORY
+from processes import running, wait_until
+
+# Each row says which run has computed it. Record 30 waits while the file in $BRAKE exists.
+SCRIPT = """
+import json, os, sys, time
+import volley
+
+FACTOR = {factor}
+
+def label(batch):
+    while "30" in batch["stem"] and os.path.exists(os.environ["BRAKE"]):
+        time.sleep(0.05)
+    count = len(batch["bytes"])
+    return {{"label": [FACTOR * int(photo) for photo in batch["bytes"]], "run": [os.environ["RUN"]] * count}}
+
+options = {{"to": "labels", "concurrency": 1, "secrets": ["RUN", "BRAKE"]}} | json.loads(sys.argv[1])
+volley.map_batches(label, "photos/*.jpg", **options)
+"""
+
+
+def make_project(folder=".", factor=1, photos=40):
+    Path(folder, "photos").mkdir(parents=True, exist_ok=True)
+    for n in range(photos):
+        Path(folder, f"photos/{n:02}.jpg").write_text(str(n))
+    Path(folder, "label.py").write_text(SCRIPT.format(factor=factor))
+
+
+def script_call(run, cwd=".", **options):
+    environment = os.environ | {"RUN": run, "BRAKE": os.path.expanduser("~/brake")}
+    return {"args": [sys.executable, "label.py", json.dumps(options)], "cwd": cwd, "env": environment}
+
+
+def run_script(run, cwd=".", **options):
+    """Return what the script has said."""
+    ended = subprocess.run(**script_call(run, cwd, **options), capture_output=True, text=True, check=False)
+    assert ended.returncode == 0, ended.stderr
+    return ended.stderr
+
+
+def count_by_run(table="labels"):
+    runs = [run for part in Path(table).glob("*.parquet") for run in pq.ParquetFile(part).read()["run"].to_pylist()]
+    return {run: runs.count(run) for run in set(runs)}
+
+
+def call_volley(*arguments):
+    return subprocess.check_output([os.environ["VOLLEY_BINARY"], *arguments], text=True)
+
+
+def forget_jobs():
+    subprocess.run("chmod -R u+w .volley; rm -rf .volley", shell=True, check=True)
+
+
+def test_manual():
+    page = (REPOSITORY / "docs/tables.md").read_text()
+    Path("count.py").write_text(re.findall(r"```python\n(.*?)```", page, re.S)[0])
+    shell = f'python3() {{ "{sys.executable}" "$@"; }}; volley() {{ "$VOLLEY_BINARY" "$@"; }}; '
+    for block in re.findall(r"```console\n(.*?)```", page, re.S):
+        for command, printed in re.findall(r"(?m)^\$ (.*)\n((?:[^$].*\n)*)", block):
+            assert subprocess.check_output(["bash", "-c", shell + command], stderr=subprocess.STDOUT, text=True) == printed
+    assert sorted(pq.read_table("sizes")["size"].to_pylist()) == [4, 4, 6]
+
+    examples = re.findall(r"```python\n(.*?)```", (REPOSITORY / "docs/batches.md").read_text(), re.S)
+    exec("\n".join([examples[0], *(text for text in examples if "add=True" in text)]), {"__name__": "__main__"})
+
+
+def test_without_its_jobs_a_table_still_knows_its_function():
+    make_project()
+    run_script("first")
+    forget_jobs()
+    make_project(factor=2, photos=41)
+    assert re.search(r"40 changed; the global FACTOR changed since the table's run of \d{4}-", run_script("preview", dry_run=True))
+    run_script("kept", keep_done=True)
+    assert count_by_run() == {"first": 40, "kept": 1}
+
+    forget_jobs()
+    assert "1 done before, 40 changed" in run_script("preview", dry_run=True)
+    run_script("accepted", accept=True)
+    forget_jobs()
+    assert "records" not in run_script("nothing")
+    assert count_by_run() == {"first": 40, "kept": 1}
+
+
+def test_old_table_comes_back_after_an_edit_and_ctrl_c():
+    make_project()
+    run_script("old")
+    make_project(factor=2)
+    Path("~/brake").expanduser().touch()
+    call = script_call("new", batch=10)
+    with running(*call.pop("args"), stderr=subprocess.PIPE, **call) as script:
+        wait_until(lambda: list(Path("labels/_volley/aside").glob("*.aside")))
+        script.send_signal(signal.SIGINT)
+        said = script.communicate()[1]
+    assert re.search(r"has set 40 rows of the table aside until .* `volley table restore labels`", said)
+    assert set(count_by_run()) == {"new"}
+
+    assert call_volley("table", "restore", "labels").startswith("restored 40 rows, and set ")
+    assert count_by_run() == {"old": 40}
+    shown = json.loads(call_volley("table", "show", "labels", "-o", "json"))
+    assert [run["rows"] for run in shown["runs"]] == [40]
+
+    Path("~/brake").expanduser().unlink()
+    assert "are taken back" in run_script("last")
+    assert set(count_by_run()) == {"new", "last"}
+    make_project(factor=1)
+    run_script("undone")
+    assert count_by_run() == {"old": 40}
+
+
+def test_table_on_a_volume_belongs_to_its_script():
+    for machine in "laptop", "server":
+        make_project(machine)
+    run_script("laptop", "laptop", to="../labels")
+    os.rename("labels", "mounted")
+    make_project("server", photos=41)
+    run_script("server", "server", to="../mounted")
+    assert count_by_run("mounted") == {"laptop": 40, "server": 1}
+
+    make_project("other", factor=3)
+    with pytest.raises(AssertionError, match=r"has the table of .* accept=True takes it over"):
+        run_script("other", "other", to="../mounted")
+    os.rename("mounted", "labels")
+    make_project("laptop", factor=2)
+    run_script("edited", "laptop", to="../labels")
+    assert count_by_run() == {"edited": 40}
+
+
+def test_table_without_runs_as_of_release_0_4():
+    make_project()
+    run_script("first")
+    shutil.rmtree("labels/_volley/runs")
+    shutil.rmtree("labels/_volley/records")
+    shutil.copytree("labels", "labels-without-state")
+    shutil.rmtree("photos")
+    make_project(photos=2)
+    Path("photos/01.jpg").write_text("7")
+    run_script("second", add=True)
+    assert count_by_run() == {"first": 39, "second": 1}
+
+    forget_jobs()
+    shutil.rmtree("labels")
+    os.rename("labels-without-state", "labels")
+    assert "does not say which records 40 rows came from" in run_script("third", add=True)
+    assert count_by_run() == {"third": 2}
+    call_volley("table", "restore", "labels")
+    assert count_by_run() == {"first": 40}
