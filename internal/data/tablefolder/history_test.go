@@ -428,3 +428,20 @@ func TestWhoAdoptsATable(t *testing.T) {
 		}
 	}
 }
+
+func TestRowsThatAreTakenBackAreNoLongerAside(t *testing.T) {
+	t.Parallel()
+	l := newForgetfulLab(t, t.TempDir())
+	l.run(records{1: 1, 2: 2, 4: 4}, false)
+	l.run(records{1: 1}, false)
+	l.run(records{1: 1, 2: 2}, false)
+	if drops, err := ListDrops(t.Context(), l.to); err != nil || len(drops) != 1 || drops[0].Rows != 1 {
+		t.Fatalf("%+v, %v", drops, err)
+	}
+	if j := l.run(records{1: 1, 2: 2, 4: 4}, false); len(j.computed) > 0 {
+		t.Errorf("%v ran again", j.computed)
+	}
+	if _, err := Restore(t.Context(), l.to, 0); !errors.Is(err, ErrNoDrop) {
+		t.Error(err)
+	}
+}

@@ -172,6 +172,9 @@ func (p *Publisher) Finish(ctx context.Context) error {
 	if err := p.removeLeftovers(ctx, parts); err != nil {
 		return err
 	}
+	if err := inParallel(ctx, parts, func(t *tablePart) error { return p.shrinkAside(ctx, t) }); err != nil {
+		return err
+	}
 	if err := p.removeOldRecords(ctx, parts); err != nil {
 		return err
 	}
@@ -557,6 +560,28 @@ func (p *Publisher) removeLeftovers(ctx context.Context, parts []*tablePart) err
 	return p.removeFiles(ctx, append(leftovers, abandonedWrites(p.options.To)...))
 }
 
+// shrinkAside takes the rows that a part has got back out of the file that they were copied from.
+func (p *Publisher) shrinkAside(ctx context.Context, t *tablePart) error {
+	i := slices.IndexFunc(t.files, func(f *partFile) bool { return f.aside != nil && f.rows != nil })
+	if i < 0 || t.chosen == nil {
+		return nil
+	}
+	f := t.files[i]
+	left := f.rows.Clone()
+	left.Subtract(t.chosen.rows)
+	if left.Equal(f.rows) {
+		return nil
+	}
+	note := *f.aside
+	note.rows = left.Len()
+	if !left.Empty() {
+		if err := p.writePart(ctx, note.path(p.options.To), func(w io.Writer) error { return f.copyRows(ctx, w, left, nil) }); err != nil {
+			return err
+		}
+	}
+	return p.removeFile(ctx, f.path)
+}
+
 // removeOldRecords removes the rows that were set aside long enough, and what the folder no longer needs to know.
 func (p *Publisher) removeOldRecords(ctx context.Context, parts []*tablePart) error {
 	o := &p.options.Options
@@ -585,7 +610,8 @@ func (p *Publisher) removeOldRecords(ctx context.Context, parts []*tablePart) er
 		return err
 	}
 	for _, t := range parts {
-		if t.chosen != nil {
+		isAllVouched := newest != nil && t.staying.Empty() && len(newest.message.GetKeptReceipts()) == 0 // no older run is needed for it
+		if t.chosen != nil && !isAllVouched {
 			held.files = append(held.files, t.chosen)
 		}
 	}

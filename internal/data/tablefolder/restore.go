@@ -59,14 +59,7 @@ func Restore(ctx context.Context, to string, id int64) (Restored, error) {
 	p.keepRows(staying)
 	p.keepRows(returning)
 	restored := Restored{Rows: returning.count(), Replaced: collectRows(l.listInTable()).count() - staying.count()}
-	if err := p.Finish(ctx); err != nil {
-		return Restored{}, err
-	}
-	var copied []string // a file that was rewritten on its way in is still there
-	for _, f := range l.aside {
-		copied = append(copied, f.path)
-	}
-	return restored, p.removeFiles(ctx, copied)
+	return restored, p.Finish(ctx)
 }
 
 // findReturningRows returns the rows of l.aside that the table lacks. After a kill a row may be in several files.
