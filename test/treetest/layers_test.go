@@ -55,12 +55,12 @@ var layers = []layer{
 	{folder: "internal/job/flow", allow: []string{"proto", "sharding", "internal", "internal/job/inputdiff", "internal/job/binding", "internal/job/project"}, reason: "pure: the rules of flows, for job files and the coordinator"},
 	{folder: "internal/data/dataset/remote", allow: []string{"sharding", "internal"}, reason: "it knows buckets and objects, and no job"},
 	{folder: "internal/data/destination", allow: []string{"internal", "internal/data/dataset/remote"}, reason: "it writes files, and knows no job"},
-	{folder: "internal/data/tablefolder", allow: []string{"internal/data/export", "proto", "sharding", "internal/data/inventory", "internal/data/parquetpart", "internal", "internal/data/destination", "internal/data/dataset"}, reason: "it gets rows, and knows no coordinator"},
-	{folder: "internal/data/partrows", allow: []string{"internal/data/export", "proto", "sharding", "internal", "internal/data/parquetpart", "internal/data/tablefolder"}, reason: "it gets a listing, and makes no call"},
 	{
 		folder: "internal/data/dataset", allow: []string{"internal/data/parquetpart", "proto", "sharding", "internal", "internal/data/dataset/remote"},
 		reason: "the records of a map are the same for client, coordinator and worker; it knows none of them",
 	},
+	{folder: "internal/data/tablefolder", allow: []string{"internal/data/export", "proto", "sharding", "internal/data/inventory", "internal/data/parquetpart", "internal", "internal/data/destination", "internal/data/dataset"}, reason: "it gets rows, and knows no coordinator"},
+	{folder: "internal/data/partrows", allow: []string{"internal/data/export", "proto", "sharding", "internal", "internal/data/parquetpart", "internal/data/tablefolder"}, reason: "it gets a listing, and makes no call"},
 	{folder: "internal/job/pyenv", allow: []string{"proto", "sharding", "internal", "internal/job/project"}, reason: "it describes a Python environment, and knows no job file"},
 	{folder: "internal/job/resumeargs", allow: []string{"proto", "sharding", "internal"}, reason: "client and coordinator check what the worker will do"},
 	{
@@ -188,7 +188,7 @@ var layers = []layer{
 	{
 		folder: "coordinator/internal/jobresults",
 		allow: []string{
-			"proto", "sharding", "internal", "internal/data/dataset",
+			"internal/data/inventory", "internal/job/tablespec", "proto", "sharding", "internal", "internal/data/dataset",
 			"coordinator/blob", "coordinator/state", "coordinator/engine", "coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/livehistory", "coordinator/internal/jobspec",
 		},
 		reason: "it reads the results of a job; whether another job may reuse them is the planner's business",
@@ -236,7 +236,7 @@ var layers = []layer{
 	{
 		folder: "coordinator/internal/planner",
 		allow: []string{
-			"internal/job/tpe", "proto", "internal/data/inventory", "sharding", "internal", "internal/job/flow", "internal/data/dataset", "coordinator/blob", "coordinator/state",
+			"internal/job/tablespec", "internal/job/tpe", "proto", "internal/data/inventory", "sharding", "internal", "internal/job/flow", "internal/data/dataset", "coordinator/blob", "coordinator/state",
 			"coordinator/internal/reuse", "coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobresults", "coordinator/internal/jobspec", "internal/job/binding", "internal/job/inputdiff",
 		},
 		reason: "it completes a submit that was checked, and serves no call",
@@ -466,7 +466,7 @@ var layers = []layer{
 	},
 	{
 		folder: "cmd/internal/submit",
-		allow:  []string{"internal/job/bestpoints", "proto", "internal/data/tablefolder", "cmd/internal/companion", "sharding", "internal", "internal/data/dataset", "internal/data/partrows", "internal/job/binding", "internal/job/flow", "internal/job/outputpaths", "internal/job/jobfile", "internal/job/project", "embedded", "client", "coordinator/blob", "worker/executor", "worker/sandbox", "coordinator/state"},
+		allow:  []string{"internal/job/tablespec", "internal/job/bestpoints", "proto", "internal/data/tablefolder", "cmd/internal/companion", "sharding", "internal", "internal/data/dataset", "internal/data/partrows", "internal/job/binding", "internal/job/flow", "internal/job/outputpaths", "internal/job/jobfile", "internal/job/project", "embedded", "client", "coordinator/blob", "worker/executor", "worker/sandbox", "coordinator/state"},
 		reason: "the way from a job file to a job is the same for every caller, and knows no command or terminal",
 	},
 	{
