@@ -117,8 +117,10 @@ func newTableRestoreCommand(a *app) *cobra.Command {
 		Use:   "restore FOLDER [ID]",
 		Short: "Bring back the rows that a run has dropped",
 		Long: `Bring back the rows that the last run has dropped, or those with an ID from volley
-table show. They replace the rows of the same records, which are set aside in turn.
-All other rows stay. A job that still writes the table fails.`,
+table show. They replace the rows of the same records, and rows whose types do not
+fit theirs. Those are set aside in turn, and all other rows stay.
+
+A job that still writes the table fails.`,
 		Example: "  volley table restore labels",
 		Args:    cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {

@@ -445,3 +445,18 @@ func TestRowsThatAreTakenBackAreNoLongerAside(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestRestoreReplacesRowsOfAnotherType(t *testing.T) {
+	t.Parallel()
+	l := newForgetfulLab(t, t.TempDir())
+	l.run(records{1: 1}, false)
+	j := l.submit(records{2: 1}, false)
+	var content bytes.Buffer
+	l.must(parquet.Write(&content, []struct{ Content string }{{"text"}}))
+	l.writeFile(StagedPath(l.to, l.job, l.lastPart), content.Bytes())
+	l.publish(j, 1<<30)
+	if restored, err := Restore(t.Context(), l.to, 0); err != nil || restored != (Restored{Rows: 1, Replaced: 1}) {
+		t.Errorf("%+v, %v", restored, err)
+	}
+	l.wantRecords(records{1: 1})
+}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/data/inventory"
+	"github.com/volley-batch/volley/internal/data/parquetpart"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -23,7 +24,8 @@ var ErrNoDrop = errors.New("no such rows are set aside")
 type Restored struct{ Rows, Replaced uint64 }
 
 // Restore adds the rows of a Drop to the table, as an adding run would: they replace the rows of records with the same
-// keys. If the records of some are not known, they replace all rows. With an id of 0 it takes the newest drop.
+// keys, and those whose types do not fit theirs. If the records of some are not known, they replace all rows.
+// With an id of 0 it takes the newest drop.
 //
 // It needs no coordinator, and stops any job that still writes the table. After a kill, call it again with the same id.
 func Restore(ctx context.Context, to string, id int64) (Restored, error) {
@@ -56,6 +58,7 @@ func Restore(ctx context.Context, to string, id int64) (Restored, error) {
 	if err != nil {
 		return Restored{}, err
 	}
+	dropMisfits(l, staying)
 	p.keepRows(staying)
 	p.keepRows(returning)
 	restored := Restored{Rows: returning.count(), Replaced: collectRows(l.listInTable()).count() - staying.count()}
@@ -77,6 +80,25 @@ func findReturningRows(l *listing) rowSets {
 		returning[f.id] = missing
 	}
 	return returning
+}
+
+// dropMisfits takes out of staying the parts whose types do not fit those of l.aside.
+func dropMisfits(l *listing, staying rowSets) {
+	var returning []*tablePart
+	for _, f := range l.aside {
+		if f.rows != nil {
+			returning = append(returning, &tablePart{chosen: f})
+		}
+	}
+	schema, _ := commonSchema(nil, returning) // Finish tells
+	for _, f := range l.listInTable() {
+		if f.rows == nil {
+			continue
+		}
+		if _, err := parquetpart.CommonSchema(schema, f.schema); err != nil {
+			delete(staying, f.id)
+		}
+	}
 }
 
 // prepareRuns tells the runs of the returning rows their new parts, and returns the rows of the table that stay.
