@@ -139,6 +139,21 @@ def test_table_on_a_volume_belongs_to_its_script():
     assert count_by_run() == {"edited": 40}
 
 
+def test_function_with_paths_into_its_project_moves_with_it():
+    make_project("laptop")
+    Path("laptop/factor.txt").write_text("2")
+    script = Path("laptop/label.py")
+    script.write_text(script.read_text().replace("[FACTOR *", '[int(open(os.path.dirname(__file__) + "/factor.txt").read()) *'))
+    run_script("laptop", "laptop")
+    for machine in "server", "edited":
+        shutil.copytree("laptop", machine, ignore=shutil.ignore_patterns(".volley"))
+    run_script("server", "server")
+    assert count_by_run("server/labels") == {"laptop": 40}
+    Path("edited/factor.txt").write_text("3")
+    assert "factor.txt changed" in run_script("edited", "edited")
+    assert count_by_run("edited/labels") == {"edited": 40}
+
+
 def test_table_without_runs_as_of_release_0_4():
     make_project()
     run_script("first")

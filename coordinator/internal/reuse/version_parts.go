@@ -4,8 +4,10 @@ package reuse
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/job/provenance"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -41,8 +43,8 @@ func describeVersionChange(p *pair) string {
 }
 
 func newVersionCase(p *pair) versionCase {
-	now := p.now.Spec.GetProvenance().GetVersionParts()
-	before := p.job.Spec.GetProvenance().GetVersionParts()
+	now := listNamedParts(p.now)
+	before := listNamedParts(p.job)
 	c := versionCase{pair: p, hasParts: len(now)+len(before) > 0}
 	digestsBefore := digestsByName(before)
 	for _, part := range now {
@@ -61,6 +63,12 @@ func newVersionCase(p *pair) versionCase {
 		}
 	}
 	return c
+}
+
+func listNamedParts(j *Job) []*volleyv1.VersionPart {
+	return slices.DeleteFunc(slices.Clone(j.Spec.GetProvenance().GetVersionParts()), func(part *volleyv1.VersionPart) bool {
+		return part.GetName() == provenance.PortableVersionPart
+	})
 }
 
 func digestsByName(parts []*volleyv1.VersionPart) map[string]string {

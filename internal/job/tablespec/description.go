@@ -68,6 +68,9 @@ func Localize(described, now *volleyv1.JobSpec) (spec *volleyv1.JobSpec, compare
 	if dir := spec.GetWorkdir(); dir != "" && provenance.IsWithin(dir, spec.GetSubmitDir()) {
 		spec.Workdir = now.GetSubmitDir() + strings.TrimPrefix(dir, spec.GetSubmitDir())
 	}
+	if p := spec.GetProvenance(); p != nil && provenance.PortableVersion(p) == provenance.PortableVersion(now.GetProvenance()) {
+		p.Version = now.GetProvenance().GetVersion()
+	}
 	spec.SubmitDir = now.GetSubmitDir()
 	return spec, adoptPython(spec, now)
 }
@@ -122,7 +125,7 @@ func IsNamedAfterTable(jobName string) bool { return strings.HasPrefix(jobName, 
 // NameVersion returns a short text that is equal for two descriptions if HasProgramOf holds for their jobs.
 func NameVersion(described *volleyv1.JobSpec) string {
 	program := identifyProgram(described)
-	sum := sha256.Sum256(append(program[:], described.GetProvenance().GetVersion()...))
+	sum := sha256.Sum256(append(program[:], provenance.PortableVersion(described.GetProvenance())...))
 	return hex.EncodeToString(sum[:4])
 }
 

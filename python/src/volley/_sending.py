@@ -32,7 +32,7 @@ from ._job import Job, preview, start
 from ._pickling import dumps, dumps_for_node
 from ._plan import Plan
 from ._preload_list import list_preloads
-from ._project_paths import serve_with_moved_paths
+from ._project_paths import is_path_in, serve_with_moved_paths
 from ._scratch import scratch_folder as scratch_folder
 from ._settings import attach_settings, find_settings
 from ._snapshots import Place, watch_modules
@@ -46,6 +46,8 @@ from ._worker import EXIT_CANNOT_LOAD
 _FOLDER = ".volley-function"
 _WARN_BYTES, _MAX_BYTES = 10_000_000, 64 << 20
 _VERSION = f"{sys.version_info.major}.{sys.version_info.minor}"
+# The name is that of provenance.PortableVersionPart in Go.
+_PORTABLE_VERSION = "the version in any folder"
 _OWN_KEYS = ("command", "run", "sweep", "map", "array", "steps", "schedule")
 
 # Any Python can run this as far as the comparison.
@@ -139,6 +141,7 @@ class Shipment:
         if workdir is not None:
             workdir = os.path.abspath(workdir)
         parts = VersionParts()
+        for_table: list[dict[str, str]] = []
         if keys.get("reuse") is not False:
             reuse = keys["reuse"] = dict(keys["reuse"]) if isinstance(keys.get("reuse"), dict) else {}
             of_items = list(self.survey.classes.values())[self._class_count :]
@@ -149,6 +152,8 @@ class Shipment:
                 parts.add_value("the classes of the items", of_items)
             parts.add_value("the version of Python", _VERSION)
             parts.add_arguments({"version": repr(version), "workdir": workdir, 'reuse["version"]': reuse.get("version")} | self.options)
+            if operation == "run-batches":
+                for_table = self._describe_in_any_folder([self.function, settings] if version is None else repr(version), workdir, reuse)
             reuse["version"] = self.survey.digest([code, repr([_VERSION, workdir, reuse.get("version")]).encode()]).hex()[:32]
             reuse["ignore"] = [*reuse.get("ignore", ()), _FOLDER]
         if operation in ("run-map", "run-sweep"):
@@ -162,9 +167,17 @@ class Shipment:
         if self._may_fork:
             files["preload"] = "\n".join(list_preloads(program, self.survey.modules)).encode()
         keys["inputs"] = [*keys.get("inputs", ()), *(f"{_FOLDER}/{name}" for name in files)]
-        listed = parts.list_parts()
+        listed = parts.list_parts() + for_table
         with _staged(files):
             yield {"job": keys, "fresh": bool(fresh), "on": on, "flags": self.flags, "operation": operation, "version_parts": listed}
+
+    def _describe_in_any_folder(self, code: object, workdir: str | None, reuse: dict[str, Any]) -> list[dict[str, str]]:
+        """Return a part by which a table knows the function in a project elsewhere, if the version has the project's path."""
+        project = os.getcwd()
+        if not any(is_path_in(project, text) for text in [workdir, *self.survey.texts]):
+            return []
+        digest = Survey(project).digest([code, _VERSION, workdir, repr(reuse.get("version"))])
+        return [{"name": _PORTABLE_VERSION, "digest": digest.hex()[:32]}]
 
     def _pickle_with(self, entry: object, workdir: str | None, settings: dict[Place, Any]) -> bytes:
         parts = entry, self.function, self.survey.classes, workdir and os.fsencode(workdir)  # as bytes it is never moved

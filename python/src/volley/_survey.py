@@ -23,6 +23,7 @@ from typing import Any, TypeVar
 
 from ._moved_names import FIRST_MODULES
 from ._pickling import Classes, Pickler, read_source
+from ._project_paths import is_path_in
 
 _CODE_FIELDS = "name argcount posonlyargcount kwonlyargcount code exceptiontable names varnames freevars cellvars flags"
 # Members of a class that tell where it stands, or that it was pickled before.
@@ -33,7 +34,9 @@ _MAX_PATH_BYTES = 4096
 class Survey:
     """What the values that were given to `digest` use."""
 
-    def __init__(self) -> None:
+    def __init__(self, project: str | None = None) -> None:
+        self.project = project
+        """If it is given, paths into this folder count as relative ones, so the digest is the same wherever the folder is."""
         self.classes: Classes = {}
         self.modules: set[str] = set()
         self.texts: set[str] = set()
@@ -144,6 +147,8 @@ class IdentityPickler(Pickler):
                 self._first_module = None
             if "." in value or "/" in value:
                 self.survey.texts.add(value)
+            if self.survey.project and is_path_in(self.survey.project, value):
+                return b"in the project " + os.fsencode(value.removeprefix(self.survey.project))
             return b"text " + bytes(value, "utf-8", "surrogatepass")
         if kind in (dict, list, tuple, set, frozenset):  # a bare word may be a folder, unless it is the name of a member
             self.survey.texts.update(member for member in (value.values() if kind is dict else value) if type(member) is str)
