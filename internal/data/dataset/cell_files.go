@@ -38,13 +38,13 @@ const (
 
 // KindOfCell returns what the text of a cell would name: any kind but SentFile.
 func KindOfCell(text string) FileKind {
-	scheme, _, isURL := strings.Cut(text, "://")
+	text = normalizeURL(text)
 	switch {
 	case strings.TrimSpace(text) == "":
 		return NoFile
 	case remote.IsURL(text):
 		return S3Object
-	case isURL && (strings.EqualFold(scheme, "http") || strings.EqualFold(scheme, "https")):
+	case strings.HasPrefix(text, "http://"), strings.HasPrefix(text, "https://"):
 		return WebFile
 	}
 	return LocalFile

@@ -152,6 +152,7 @@ func TestCellsThatNameNoFile(t *testing.T) {
 	for cell, want := range map[string]string{
 		`"d"`:                                 "d: this is a folder",
 		`"gs://b/a.jpg"`:                      "only paths, s3://, http:// and https:// are supported",
+		`"file://other/a.jpg"`:                "not the URL of a local file",
 		`"s3://b"`:                            "is not the name of a bucket",
 		`"s3://bucket/folder/"`:               "this is a folder",
 		`"` + strings.Repeat("a", 9000) + `"`: "may have 8 KiB",

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/url"
 	"os"
 	"path"
 	"path/filepath"
@@ -45,7 +44,7 @@ type cellFinder struct {
 
 // isRelativeCell reports whether the file of a cell depends on a folder.
 func isRelativeCell(text string) bool {
-	return KindOfCell(text) == LocalFile && !filepath.IsAbs(text) && !strings.Contains(text, "://")
+	return KindOfCell(text) == LocalFile && !filepath.IsAbs(text) && !strings.Contains(normalizeURL(text), "://")
 }
 
 // addTarget returns the file of a cell whose relative paths start at folder, which is absolute or a URL in S3.
@@ -64,20 +63,22 @@ func (f *cellFinder) addTarget(text, folder string) *cellTarget {
 
 // nameTarget returns the name of a cell's file as in cellFiles.list, and what is wrong with it.
 func (f *cellFinder) nameTarget(text, folder string) (name, problem string) {
+	isTooLong := len(text) > maxCellBytes // it has been cut, so its end is not to be trimmed
+	text = normalizeURL(text)
 	scheme, _, isURL := strings.Cut(text, "://")
 	switch kind := KindOfCell(text); {
 	case kind == NoFile:
 		return "", ""
-	case len(text) > maxCellBytes:
-		return strings.ToValidUTF8(text[:100], "") + "…", fmt.Sprintf("a path or URL may have %d KiB", maxCellBytes>>10)
+	case isTooLong:
+		return fmt.Sprintf("%.100s…", strings.ToValidUTF8(text, "")), fmt.Sprintf("a path or URL may have %d KiB", maxCellBytes>>10)
 	case kind != LocalFile:
 		return text, ""
-	case scheme == "file":
-		u, err := url.Parse(text)
-		if err != nil || !slices.Contains([]string{"", "localhost"}, u.Host) {
+	case isURL && scheme == "file":
+		local, isLocal := pathOfFileURL(text)
+		if !isLocal {
 			return text, "this is not the URL of a local file"
 		}
-		text = u.Path
+		text = local
 	case isURL:
 		return text, "only paths, s3://, http:// and https:// are supported"
 	}

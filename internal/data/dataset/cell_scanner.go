@@ -118,8 +118,8 @@ func (s *cellScanner) readCells() ([][]string, error) {
 
 // findTargets returns the file of each cell of a column. folder is as in Map.file_folders.
 func (s *cellScanner) findTargets(column, folder string, texts []string) ([]*cellTarget, error) {
-	start := folder
-	if !remote.IsURL(folder) {
+	start := normalizeURL(folder)
+	if !remote.IsURL(start) {
 		start = filepath.Clean(location{dir: s.finder.dir}.path(listedFile{name: folder}))
 		if info, err := os.Stat(start); err != nil || !info.IsDir() {
 			return nil, filesError("the folder of the column %q, %s, does not exist", column, start)
