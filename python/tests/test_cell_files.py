@@ -172,6 +172,25 @@ def test_dead_link_fails_alone():
     assert b"10 in 1s for each key" in call("limit", "show", "web-files")
 
 
+def test_spellings_of_urls(bucket):
+    def describe(batch):
+        return {"file": [f"{Path(path).name} {Path(path).read_text()}" for path in batch["image"]]}
+
+    photo = os.path.abspath(write_photos(1)[0])
+    with serve_files({"/50%25off.png": b"sale", "/w.png": b"owl"}) as (url, _):
+        wanted = {
+            f"{url}/50%off.png": "50%off.png sale",
+            f"{url}/w.png\r": "w.png owl",
+            f" {url}/w.png ": "w.png owl",
+            "\ts3://photos/a.jpg": "a.jpg cat",
+            "s3a://photos/b.jpg": "b.jpg dog",
+            f"file:{photo}": "0.jpg cat 0",
+            "b.jpg": "b.jpg dog",
+        }
+        volley.map_batches(describe, pa.table({"image": list(wanted)}), files={"image": "s3n://photos"}, to="names")
+    assert {row["image"]: row["file"] for row in pq.read_table("names").to_pylist()} == wanted
+
+
 @pytest.mark.parametrize("cell", ["photos/0.jpg", "s3://photos/a.jpg", "https://example.com/a.JPG?size=2"])
 def test_one_warning_in_python(cell, capsys):
     write_photos(1)

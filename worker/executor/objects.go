@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/url"
 	"os"
 	"strings"
 	"syscall"
@@ -76,11 +75,7 @@ func objectToFetch(set *dataset.Set, number uint64) remote.Object {
 	if kind != dataset.WebFile {
 		return o
 	}
-	name := "/"
-	if u, err := url.Parse(o.URL); err == nil {
-		name += strings.TrimPrefix(u.Path, "/")
-	}
-	return remote.Object{URL: name, Size: guessedWebBytes}
+	return remote.Object{URL: "/" + strings.TrimPrefix(limit.PathOfURL(o.URL), "/"), Size: guessedWebBytes}
 }
 
 // addFetchRemedy says whose credentials or disk an error of a download is about. err may be nil.

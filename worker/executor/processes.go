@@ -17,6 +17,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -614,7 +615,8 @@ func (p *Processes) openDownloader(j *Job) (*limit.Downloader, error) {
 		return nil, nil
 	}
 	requester := limit.Requester{Taker: p.Permits, Job: j.Number, Priority: j.Spec.GetPriority()}
-	return limit.NewDownloader(p.proxy, requester, name, crawlUserAgent(p.cfg.Version, variableOf(j.Spec, contactVariable)))
+	agent := crawlUserAgent(p.cfg.Version, variableOf(j.Spec, contactVariable))
+	return limit.NewDownloader(p.proxy, requester, name, agent, time.Duration(j.Spec.GetTimeoutMs())*time.Millisecond)
 }
 
 // asker identifies the task in its requests for permits.

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"time"
 )
 
 const (
@@ -66,6 +67,18 @@ func (b *requestBody) attachTo(req *http.Request) {
 type readCloser struct {
 	io.Reader
 	io.Closer
+}
+
+// closeBodyAfter ends the reading of a response's body after a time, unless the timer is stopped.
+func closeBodyAfter(body io.Closer, wait time.Duration) *time.Timer {
+	return time.AfterFunc(wait, func() { _ = body.Close() })
+}
+
+// discardBody closes the body of a response. It reads one that ends soon, so that the connection can be used again.
+func discardBody(body io.ReadCloser) {
+	defer closeBodyAfter(body, refusalReadTimeout).Stop()
+	_, _ = io.CopyN(io.Discard, body, 64<<10)
+	_ = body.Close()
 }
 
 // bodyPeeker reads the body of a response without consuming it.

@@ -19,8 +19,6 @@ import (
 
 const (
 	maxDownloadBytes = 1 << 30
-	// downloadStall is how long the body of a response may bring nothing. The proxy bounds the wait for its beginning.
-	downloadStall = time.Minute
 	// downloadTries is for the failures that a route does not repeat: a 500, and a body that is cut off.
 	downloadTries = 3
 	maxRedirects  = 10
@@ -37,23 +35,25 @@ func (e *DownloadError) Error() string { return fmt.Sprintf("%.300s: %s", e.URL,
 // Downloader fetches files for a job. It is a client of the proxy as a crawling task is, so it has the same pace,
 // obeys robots.txt, and reaches no address that a task may not. It is safe for concurrent use.
 type Downloader struct {
-	base     string
-	client   *http.Client
-	end      func()
-	backoff  time.Duration
-	stall    time.Duration
-	maxBytes int64
+	base       string
+	client     *http.Client
+	end        func()
+	backoff    time.Duration
+	timeLimits downloadTimeLimits
+	maxBytes   int64
 }
 
-// NewDownloader returns one that takes the permits of a keyed limit. The caller closes it.
-func NewDownloader(p *Proxy, requester Requester, limit, agent string) (*Downloader, error) {
+// NewDownloader returns one that takes the permits of a keyed limit. timeout is the job's, or 0; waits for permits do not
+// count against it. The caller closes the downloader.
+func NewDownloader(p *Proxy, requester Requester, limit, agent string, timeout time.Duration) (*Downloader, error) {
 	route := &ProxyRoute{Limit: limit, Agent: agent}
 	_, end, err := p.Open(requester, []*ProxyRoute{route})
 	if err != nil {
 		return nil, err
 	}
-	d := &Downloader{base: route.URL + "/", end: end, backoff: p.retryBackoff, stall: downloadStall, maxBytes: maxDownloadBytes}
-	d.client = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64}, CheckRedirect: d.checkRedirect}
+	d := &Downloader{base: route.URL + "/", end: end, backoff: p.retryBackoff, timeLimits: defaultTimeLimits, maxBytes: maxDownloadBytes}
+	d.timeLimits.timeout = timeout
+	d.client = &http.Client{Transport: briefErrorTransport{&http.Transport{MaxIdleConnsPerHost: 64}}, CheckRedirect: d.checkRedirect}
 	return d, nil
 }
 
@@ -65,6 +65,7 @@ func (d *Downloader) Close() {
 	}
 }
 
+// checkRedirect also escapes the query, which the proxy leaves to its clients.
 func (d *Downloader) checkRedirect(next *http.Request, earlier []*http.Request) error {
 	switch {
 	case !strings.HasPrefix(next.URL.String(), d.base):
@@ -72,14 +73,16 @@ func (d *Downloader) checkRedirect(next *http.Request, earlier []*http.Request) 
 	case len(earlier) > maxRedirects:
 		return fmt.Errorf("it redirects more than %d times", maxRedirects)
 	}
+	next.URL.RawQuery = escapeQuery(next.URL.RawQuery)
 	return nil
 }
 
 // Download writes the content of a URL to an empty file. It blocks while the limit or the site asks for that. The
 // error is a *DownloadError, unless ctx has ended or the file cannot be written.
 func (d *Downloader) Download(ctx context.Context, link string, out *os.File) error {
+	var spent time.Duration
 	for try := 1; ; try++ {
-		err := d.downloadOnce(ctx, link, out)
+		err := d.downloadOnce(ctx, link, out, &spent)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -94,7 +97,7 @@ func (d *Downloader) Download(ctx context.Context, link string, out *os.File) er
 	}
 }
 
-func (d *Downloader) downloadOnce(ctx context.Context, link string, out io.Writer) error {
+func (d *Downloader) downloadOnce(ctx context.Context, link string, out io.Writer, spent *time.Duration) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	page, err := parseLenientURL(link)
@@ -104,7 +107,7 @@ func (d *Downloader) downloadOnce(ctx context.Context, link string, out io.Write
 	if page.User != nil {
 		return &DownloadError{URL: page.Redacted(), Cause: "a URL with a user or password is not fetched"}
 	}
-	page.RawQuery = strings.ReplaceAll(page.RawQuery, " ", "%20")
+	page.RawQuery = escapeQuery(page.RawQuery)
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, d.base+page.String(), http.NoBody)
 	if err != nil {
 		return &DownloadError{URL: link, Cause: "this is not a valid URL"}
@@ -120,37 +123,46 @@ func (d *Downloader) downloadOnce(ctx context.Context, link string, out io.Write
 	if resp.StatusCode != http.StatusOK {
 		return &DownloadError{URL: link, Cause: describeStatus(resp), mayPass: isUnrepeatedFault(resp.StatusCode)}
 	}
-	return d.copyBody(link, resp, out, cancel)
+	return d.copyBody(link, resp, out, spent, cancel)
 }
 
-// copyBody calls cancel if the body stalls.
-func (d *Downloader) copyBody(link string, resp *http.Response, out io.Writer, cancel func()) error {
+// copyBody calls cancel if the body takes too long. It adds its time to spent.
+func (d *Downloader) copyBody(link string, resp *http.Response, out io.Writer, spent *time.Duration, cancel func()) error {
 	tooLarge := &DownloadError{URL: link, Cause: fmt.Sprintf("it has more than %d MiB", d.maxBytes>>20)}
 	if resp.ContentLength > d.maxBytes {
 		return tooLarge
 	}
-	stalled := time.AfterFunc(d.stall, cancel)
-	defer stalled.Stop()
+	began := time.Now()
+	progress := downloadProgress{hasLength: resp.ContentLength >= 0, earlier: *spent}
+	left, rule := d.timeLimits.timeLeft(progress)
+	overdue := time.AfterFunc(left, cancel)
+	defer overdue.Stop()
 	buf := copyBuffers.Get()
 	defer copyBuffers.Put(buf)
-	for total := int64(0); ; {
+	for {
 		n, readErr := resp.Body.Read(buf)
-		total += int64(n)
-		if total > d.maxBytes {
+		isInTime := overdue.Stop()
+		progress.bytes += int64(n)
+		if progress.bytes > d.maxBytes {
 			return tooLarge
 		}
 		if _, err := out.Write(buf[:n]); err != nil {
 			return err
 		}
-		isAlive := stalled.Reset(d.stall)
+		progress.elapsed = time.Since(began)
+		*spent = progress.earlier + progress.elapsed
+		if isInTime {
+			left, rule = d.timeLimits.timeLeft(progress)
+		}
 		switch {
 		case errors.Is(readErr, io.EOF):
 			return nil
-		case !isAlive:
-			return &DownloadError{URL: link, Cause: fmt.Sprintf("the server has sent nothing for %s", d.stall)}
+		case !isInTime, left <= 0:
+			return &DownloadError{URL: link, Cause: d.timeLimits.describeRule(rule)}
 		case readErr != nil:
 			return &DownloadError{URL: link, Cause: "the response is cut off: " + readErr.Error(), mayPass: true}
 		}
+		overdue.Reset(left)
 	}
 }
 

@@ -18,7 +18,7 @@ func newTestDownloader(t *testing.T, taker Taker, forbidden func(netip.AddrPort)
 	t.Helper()
 	p := NewProxy(slog.New(slog.DiscardHandler), forbidden)
 	p.retryBackoff = time.Microsecond
-	d, err := NewDownloader(p, Requester{Taker: taker, Job: 3}, "web", "volley-crawler/1")
+	d, err := NewDownloader(p, Requester{Taker: taker, Job: 3}, "web", "volley-crawler/1", 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,6 +61,9 @@ func TestDownloader(t *testing.T) {
 			w.WriteHeader(map[string]int{"/404": 404, "/429": 429, "/500": 500, "/503": 503}[path])
 		case "/moved":
 			http.Redirect(w, req, "/a", http.StatusFound)
+		case "/sloppy":
+			w.Header().Set("Location", "/a b.jpg?x=c d&t=猫")
+			w.WriteHeader(http.StatusFound)
 		case "/loop":
 			http.Redirect(w, req, "/loop", http.StatusFound)
 		case "/mail":
@@ -84,6 +87,8 @@ func TestDownloader(t *testing.T) {
 	for path, want := range map[string]string{
 		"/a b%.jpg?q=c d#top": "content: /a%20b%25.jpg?q=c%20d",
 		"/moved":              "content: /a",
+		"/a?t=猫&s=%2F+|<":     "content: /a?t=%E7%8C%AB&s=%2F+|%3C",
+		"/sloppy":             "content: /a%20b.jpg?x=c%20d&t=%E7%8C%AB",
 		"/once/429":           "content: /once/429",
 		"/once/500":           "content: /once/500",
 		"/once/503":           "content: /once/503",
@@ -104,7 +109,7 @@ func TestDownloader(t *testing.T) {
 	if use := (<-taker.asked).Limits[0]; use.GetName() != "web" || "http://"+use.GetKey() != site.URL {
 		t.Errorf("a permit of %v", use)
 	}
-	d.stall = time.Millisecond
+	d.timeLimits.stall = time.Millisecond
 	if got := downloadText(t, d, site.URL+"/stalls"); !strings.Contains(got, "has sent nothing") {
 		t.Error(got)
 	}

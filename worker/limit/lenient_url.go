@@ -26,6 +26,28 @@ func parseLenientURL(link string) (*url.URL, error) {
 	return url.Parse(path + query + fragment)
 }
 
+// PathOfURL returns the unescaped path that a Downloader asks for; empty: the URL has none, or is not valid.
+func PathOfURL(link string) string {
+	page, err := parseLenientURL(link)
+	if err != nil {
+		return ""
+	}
+	return page.Path
+}
+
+// escapeQuery escapes what may not be sent in a query. Like a browser it leaves the rest, which a signature may cover.
+func escapeQuery(query string) string {
+	var b strings.Builder
+	for i := range len(query) {
+		if c := query[i]; c <= ' ' || c > '~' || strings.IndexByte(`"<>`, c) >= 0 {
+			b.WriteString(url.PathEscape(query[i : i+1]))
+		} else {
+			b.WriteByte(c)
+		}
+	}
+	return b.String()
+}
+
 // escapeStrayBytes escapes what a path may not have, and keeps its escapes. With one such byte, package url would
 // refuse the path or encode it anew, which turns %2F into a slash.
 func escapeStrayBytes(path string) string {

@@ -186,10 +186,16 @@ func bodyHold(text []byte) time.Duration {
 	return d
 }
 
+// errorReadTimeout bounds the wait for the body of an error, which may say that it is a refusal.
+const errorReadTimeout = 10 * time.Second
+
 // peekData returns the decompressed beginning of a response in JSON or XML, without consuming the body.
 func peekData(resp *http.Response) []byte {
 	if kind := resp.Header.Get("Content-Type"); resp.Body == nil || !strings.Contains(kind, "json") && !xmlTypeRE.MatchString(kind) {
 		return nil
+	}
+	if resp.StatusCode != http.StatusOK {
+		defer closeBodyAfter(resp.Body, errorReadTimeout).Stop()
 	}
 	return peekText(resp)
 }
@@ -209,7 +215,6 @@ const refusalReadTimeout = 2 * time.Second
 
 // describeRefusal returns the status of a response and the server's own words.
 func describeRefusal(resp *http.Response) string {
-	body := resp.Body
-	defer time.AfterFunc(refusalReadTimeout, func() { _ = body.Close() }).Stop()
+	defer closeBodyAfter(resp.Body, refusalReadTimeout).Stop()
 	return formatReason(resp.Status, string(peekText(resp)))
 }

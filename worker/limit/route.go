@@ -138,8 +138,7 @@ func (r *route) RoundTrip(req *http.Request) (*http.Response, error) {
 			return resp, err
 		}
 		if resp != nil {
-			_, _ = io.CopyN(io.Discard, resp.Body, 64<<10) // so that the connection can be used again
-			_ = resp.Body.Close()
+			discardBody(resp.Body)
 		}
 		if pause > 0 {
 			pause = min(pause, holdPropagation) // after that the limit itself delays the next permit, until the hold ends or is lifted
