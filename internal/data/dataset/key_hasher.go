@@ -3,7 +3,6 @@
 package dataset
 
 import (
-	"bytes"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
@@ -57,20 +56,4 @@ func (h *keyHasher) addField(key keyHash, f table.Field) keyHash {
 	}
 	h.text = append(appendText(h.text[:0], f.Name), value...)
 	return keyHash{key.sum + xxhash.Sum64(h.text), key.values + 1}
-}
-
-// keyText returns what counts of a value; empty: it is null. pandas writes 7.0 for 7 in a column that has a null.
-func keyText(f table.Field) []byte {
-	if string(f.Value) == "NaN" {
-		return nil
-	}
-	whole, fraction, hasPoint := bytes.Cut(f.Value, []byte("."))
-	if hasPoint && isMadeOf(fraction, "0") && isMadeOf(bytes.TrimPrefix(whole, []byte("-")), "0123456789") {
-		return whole
-	}
-	return f.Value
-}
-
-func isMadeOf(text []byte, characters string) bool {
-	return len(text) > 0 && len(bytes.TrimLeft(text, characters)) == 0
 }

@@ -118,6 +118,51 @@ func TestWhatChangesAKey(t *testing.T) {
 	}
 }
 
+func TestEqualValuesAreOneKey(t *testing.T) {
+	t.Parallel()
+	keyOf := func(value string) uint64 {
+		content := files{"a.jsonl": `{"x":1,"id":` + value + "}"}
+		m := &volleyv1.Map{Over: "a.jsonl", Typed: true, Columns: []string{"x"}, KeyColumns: []string{"id"}}
+		if cells, isCSV := strings.CutPrefix(value, "csv:"); isCSV {
+			content = files{"a.csv": "x,id\n1," + strings.ReplaceAll(cells, "|", "\n2,") + "\n"}
+			m.Over = "a.csv"
+		}
+		return loadWithKeys(t, content, m).keys(t)[0]
+	}
+	owners := map[uint64]string{}
+	for _, equal := range [][]string{
+		{"0.5", "0.50", "5e-1", `"0.5"`, "csv:0.5", "csv:0.50", "csv:.5|NA", "csv:5.000000000000000000e-01"},
+		{`"0.50"`, "csv:0.50|0.5.1"},
+		{"0.00001", "csv:1e-05"},
+		{"7", "7.0", `"7"`, "csv: 7", "csv:7e0"},
+		{`"007"`, "csv:007"},
+		{"0", "-0.0", "csv:-0"},
+		{"9007199254740992"},
+		{"9007199254740993", "csv:9007199254740993"},
+		{`"1234567890123456.7"`, `"1234567890123456.700"`},
+		{`"1234567890123456.8"`},
+		{`"Infinity"`, "csv:inf"},
+		{"true", "csv:True", "csv:TRUE|false"},
+		{`"True"`, "csv:True|story"},
+		{`"NA"`, "csv:NA", "csv:NA|DE"},
+		{`"2024-01-02T00:00:00"`, "csv:2024-01-02", "csv:2024-01-02 00:00:00.000"},
+		{`"2024-01-02T03:04:05.500"`, "csv:2024-01-02 03:04:05.5"},
+		{`"2024-01-02T03:04:05Z"`, "csv:2024-01-02 04:04:05+01:00", "csv:2024-01-02 03:04:05+00"},
+		{`"2024-01-02T03:04:05"`},
+	} {
+		key := keyOf(equal[0])
+		if other, isTaken := owners[key]; isTaken {
+			t.Errorf("%s and %s are one key", other, equal[0])
+		}
+		owners[key] = equal[0]
+		for _, value := range equal[1:] {
+			if keyOf(value) != key {
+				t.Errorf("%s and %s are two keys", equal[0], value)
+			}
+		}
+	}
+}
+
 func TestKeysOfRowsAreStoredOnlyIfIdentitiesDiffer(t *testing.T) {
 	t.Parallel()
 	l := loadWithKeys(t, files{"a.csv": "path\na.jpg\nb.jpg\n"}, &volleyv1.Map{Over: "a.csv"})

@@ -35,6 +35,7 @@ type tableScanner struct {
 	identities identityQueue
 	marks      markList
 	keys       keySet
+	keyCells   keyCells
 	// dialects are the numbers of those in the index, by their encoded form.
 	dialects map[string]int
 	// The name and the format of the first file with records.
@@ -112,7 +113,10 @@ func (s *tableScanner) scanAll() error {
 	}
 	err = s.identities.pieces.endPiece()
 	s.data.Identities, s.index.marks = s.identities.pieces.pieces, s.marks.marks
-	return err
+	if err != nil {
+		return err
+	}
+	return s.rewriteKeys()
 }
 
 // chooseKeys prepares for the keys of samples, and for those of Map.key_columns.
@@ -146,6 +150,10 @@ func (s *tableScanner) endKeys() error {
 	if err := checkKeyColumns(s.m, s.data.GetColumns(), "the data"); err != nil && !s.data.GetOpenColumns() {
 		return err
 	}
+	return s.storeKeys()
+}
+
+func (s *tableScanner) storeKeys() error {
 	err := s.recordKeys.pieces.endPiece()
 	s.data.Keys = s.recordKeys.pieces.pieces
 	return err
@@ -242,7 +250,11 @@ func (s *tableScanner) selectColumns() error {
 
 // addTypes widens the types of the schema so that they hold some fields.
 func (s *tableScanner) addTypes(fields []table.Field, dialect *table.Dialect) {
+	hasKeyCells := s.recordKeys != nil && s.m.GetTyped() && isDelimited(dialect.Format)
 	for i, f := range fields {
+		if hasKeyCells && slices.Contains(s.m.GetKeyColumns(), f.Name) {
+			s.keyCells.addCell(f, dialect.Delimiter())
+		}
 		switch types := &s.schema.Types; {
 		case !s.selected.has(f.Name), len(types.Fields) > table.MaxColumns:
 		case isDelimited(dialect.Format):

@@ -35,6 +35,11 @@ var (
 	boolCells    = []string{"true", "True", "TRUE", "false", "False", "FALSE"}
 )
 
+// IsMissingCell reports whether a cell of CSV is null in a column of numbers or booleans.
+func IsMissingCell(cell []byte) bool {
+	return slices.Contains(missingCells, string(bytes.Trim(cell, " ")))
+}
+
 // valueType is the narrowest type that holds all values which were added to it.
 type valueType struct {
 	Name    string       `json:"name,omitempty"` // of a field
