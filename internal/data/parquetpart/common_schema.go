@@ -53,8 +53,19 @@ func commonField(a, b *field, path string) (common *field, err error) {
 	return common, nil
 }
 
+// ConflictError says that no type holds the values of two parts.
+type ConflictError struct {
+	// Column is a path such as boxes[].label.
+	Column string
+	types  [2]string
+}
+
+func (e *ConflictError) Error() string {
+	return fmt.Sprintf("the column %q is %.200s in one part and %.200s in another: give it the same type in all rows", e.Column, e.types[0], e.types[1])
+}
+
 func conflictError(path string, a, b *field) error {
-	return fmt.Errorf("the column %q is %.200s in one part and %.200s in another: give it the same type in all rows", path, a, b)
+	return &ConflictError{Column: path, types: [2]string{a.String(), b.String()}}
 }
 
 // commonArrowType is for leaves that are stored alike.

@@ -35,6 +35,7 @@ type field struct {
 	arrow   arrowType
 
 	// hasNoValues: the statistics say that a leaf is always null, so its type may be a guess of its writer.
+	// Part.MarkIfBlank sets it too.
 	hasNoValues bool
 	// position is that of a leaf among the columns of its file. In a common schema it means nothing.
 	position int
@@ -140,6 +141,15 @@ func (f *field) appendLeaves(dst []leafColumn, at leafColumn) []leafColumn {
 	for _, c := range f.children {
 		at.path = append(slices.Clip(path), c.name)
 		dst = c.appendLeaves(dst, at)
+	}
+	return dst
+}
+
+// appendPaths appends those of the fields below f, which has the given one.
+func (f *field) appendPaths(dst []string, path string) []string {
+	for _, c := range f.children {
+		below := childPath(path, f, c)
+		dst = c.appendPaths(append(dst, below), below)
 	}
 	return dst
 }

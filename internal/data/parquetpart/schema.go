@@ -76,6 +76,9 @@ func (s *Schema) Equal(other *Schema) bool { return s.root.hasTypeOf(other.root)
 // HasColumn reports whether a column has that name.
 func (s *Schema) HasColumn(name string) bool { return s.root.matchingChild(0, name) != nil }
 
+// ColumnPaths returns the names of the columns, and the paths of their members, such as boxes[].label.
+func (s *Schema) ColumnPaths() []string { return s.root.appendPaths(nil, "") }
+
 // WithNames returns the schema with the names that rename gives its columns.
 func (s *Schema) WithNames(rename func(string) string) *Schema {
 	return s.withColumns(func(f *field) *field {

@@ -47,6 +47,8 @@ type partFile struct {
 	checksum string
 	// hasRareEncodings: some readers cannot read it.
 	hasRareEncodings bool
+	// These are the columns that markIfBlank has read.
+	blankColumns, filledColumns []string
 }
 
 // parsePartFile returns nil unless an entry of the table's folder, or else of its staging folder, is a task's part.
@@ -114,19 +116,18 @@ func (f *partFile) readFooter(ctx context.Context, schemas *schemaSet) error {
 	defer part.Close()
 	f.size, f.rows, f.schema, f.checksum = part.content.Size, part.TaskRows, schemas.intern(part.Schema()), part.checksum
 	f.hasRareEncodings = part.HasRareEncodings()
+	f.blankColumns = nil
+	f.filledColumns = nil
 	return nil
 }
 
 // copyRows writes a file with those of the task's rows that f has. schema is as for parquetpart.Part.Rewrite.
 func (f *partFile) copyRows(ctx context.Context, w io.Writer, wanted *sharding.Set, schema *parquetpart.Schema) error {
-	part, err := f.openContent(ctx)
+	part, err := f.openWithBlanks(ctx)
 	if err != nil {
 		return err
 	}
 	defer part.Close()
-	if part.checksum != f.checksum {
-		return errDamagedPart
-	}
 	return part.Rewrite(ctx, w, f.positionsOf(wanted), schema)
 }
 

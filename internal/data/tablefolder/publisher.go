@@ -58,8 +58,9 @@ type Publisher struct {
 	unwritten *volleyv1.TableRun
 	// aside has the files with rows that were set aside, by id, until a part takes them.
 	aside map[uint64]*partFile
-	// stayingSchema is that of the rows of other records; nil: there are none.
-	stayingSchema *parquetpart.Schema
+	// For a job that adds: the parts with rows of other records, and the paths of the columns that the table had.
+	stayingParts []*tablePart
+	oldColumns   map[string]bool
 }
 
 // NewPublisher touches no file yet.
@@ -126,10 +127,8 @@ func (p *Publisher) Publish(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if p.stayingSchema != nil { // the rows of other records must stay readable
-		if _, err := commonSchema(p.stayingSchema, parts); err != nil {
-			return fmt.Errorf("the new rows do not fit those that the table has: %w", err)
-		}
+	if err := p.checkAddedParts(ctx, parts); err != nil {
+		return err
 	}
 	return p.updateTable(ctx, parts, nil)
 }
@@ -144,7 +143,10 @@ func (p *Publisher) Finish(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	schema, err := commonSchema(nil, parts)
+	if err := p.checkAddedParts(ctx, parts); err != nil {
+		return err
+	}
+	schema, err := p.findCommonSchema(ctx, parts)
 	if err != nil {
 		return fmt.Errorf("the parts do not make one table: %w", err)
 	}
@@ -243,14 +245,20 @@ func (p *Publisher) keepOtherRecords(ctx context.Context, l *listing) error {
 		return err
 	}
 	p.keepRows(staying.all)
-	var parts []*tablePart
+	p.oldColumns = map[string]bool{}
+	seen := map[*parquetpart.Schema]bool{nil: true}
 	for _, f := range l.listInTable() {
 		if !staying.all.of(f.id).Empty() {
-			parts = append(parts, &tablePart{chosen: f})
+			p.stayingParts = append(p.stayingParts, p.parts[f.id])
+		}
+		if f.isPublished && !seen[f.schema] {
+			seen[f.schema] = true
+			for _, path := range f.schema.ColumnPaths() {
+				p.oldColumns[path] = true
+			}
 		}
 	}
-	p.stayingSchema, err = commonSchema(nil, parts)
-	return err
+	return nil
 }
 
 // takeOver stops any other publisher, unless the table is another owner's or a newer job's.
@@ -336,18 +344,6 @@ func (p *Publisher) offerAside(ctx context.Context, t *tablePart) error {
 	}
 	t.files = append(t.files, f)
 	return err
-}
-
-// commonSchema returns one for the parts and another schema, which may be nil. It returns nil if there is neither.
-func commonSchema(common *parquetpart.Schema, parts []*tablePart) (_ *parquetpart.Schema, err error) {
-	seen := map[*parquetpart.Schema]bool{}
-	for _, t := range parts {
-		if t.chosen != nil && !seen[t.chosen.schema] && err == nil {
-			seen[t.chosen.schema] = true
-			common, err = parquetpart.CommonSchema(common, t.chosen.schema)
-		}
-	}
-	return common, err
 }
 
 // updateTable first takes rows out, so that a changed record never has its old and its new rows in the table. It then
