@@ -182,3 +182,83 @@ def test_replaced_key_is_noticed_across_batches(source, result, explode, warns):
         rows = to_rows(records, result(record), table.column_names, explode=explode)
         warnings.append(bool(watch.check_rows(records.table, table.column_names, rows).warning))
     assert warnings == [False, warns]
+
+
+def add_rows(source, **arguments):
+    """Return the table after an adding run. A text is the content of a CSV file."""
+    if isinstance(source, str):
+        Path("day.csv").write_text(source)
+        source = "day.csv"
+    volley.map_batches(lambda batch: {"n": [1] * len(batch["id"])}, source, to="out", **{"add": True, "key": "id"} | arguments)
+    assert len({pq.read_schema(part) for part in Path("out").glob("*.parquet")}) == 1
+    return pq.read_table("out").sort_by("id").to_pydict()
+
+
+def test_blank_column_fits_any_type():
+    assert add_rows("id,score,flag\n1,,True\n2,NA,False\n", add=False)["score"] == ["", "NA"]
+    assert add_rows("id,score,flag\n2,N/A,True\n")["score"] == ["", "N/A"]
+    table = add_rows("id,score,flag\n3,0.5,\n")
+    assert (table["score"], table["flag"]) == ([None, None, 0.5], [True, True, None])
+    assert add_rows("id,score,flag\n1,NA,\n4,,\n")["score"] == [None, None, 0.5, None]
+
+
+@pytest.mark.parametrize("order", [1, -1])
+def test_column_of_nan_fits_text(order):
+    for frame in [pd.DataFrame({"id": [1], "note": ["a"]}), pd.DataFrame({"id": [2], "note": [float("nan")]})][::order]:
+        table = add_rows(frame)
+    assert table["note"] == ["a", None]
+
+
+@pytest.mark.parametrize(
+    ("second", "message"),
+    [("id,Code\n1,12\n", "pass a DataFrame .* out of keep="), ("id,code\n1,x\n", '"Code" and "code"')],
+)
+def test_rows_that_do_not_fit_leave_the_table_alone(second, message):
+    before = add_rows("id,Code\n1,007\n2,\n3,12\n")
+    with pytest.raises(volley.VolleyError, match=message):
+        add_rows(second)
+    assert pq.read_table("out").sort_by("id").to_pydict() == before
+    assert add_rows(second, keep=["id"])["Code"] == [None, "", "12"]
+
+
+def test_table_may_keep_columns_that_differ_in_case():
+    add_rows("id,a,A\n1,2,3\n", add=False)
+    assert add_rows("id,a,A\n2,4,5\n")["A"] == [3, 5]
+
+
+def test_frame_and_its_csv_have_the_same_keys():
+    times = pd.to_datetime(["2024-01-02 03:04:05.5", "2024-01-02 00:00:00.0"])
+    frame = pd.DataFrame({"id": [1e-05, 0.5], "flag": [True, False], "at": times, "day": times.normalize()})
+    frame["zoned"] = times.tz_localize("Europe/Berlin")
+    key = list(frame)
+    add_rows(frame.assign(v="old"), key=key, keep=["id", "v"])
+    assert add_rows(frame.assign(v="new").to_csv(index=False), key=key, keep=["id", "v"])["v"] == ["new", "new"]
+
+
+def to_feather(frame):
+    frame.to_feather("in.feather", chunksize=2)
+    return Path("in.feather")
+
+
+def to_parquet(frame):
+    frame.to_parquet("in.parquet")
+    return Path("in.parquet")
+
+
+@pytest.mark.parametrize("convert", [to_feather, pa.Table.from_pandas])
+def test_range_index_is_a_column_if_it_is_named(convert):
+    source = convert(pd.DataFrame({"word": WORDS}, index=pd.RangeIndex(10, 20, 2, name="id")))
+    for naming in [{"key": "id"}, {"keep": ["id"]}, {"columns": ["word", "id"]}]:
+        run_copy(source, "word", **naming)
+        table = pq.read_table("out").sort_by("out")
+        assert table["id"].to_pylist() == [10, 14, 16, 18]
+    run_copy(source, "word")
+    assert pq.read_table("out").column_names == ["word", "out"]
+
+
+@pytest.mark.parametrize("convert", [to_parquet, to_feather, pa.Table.from_pandas])
+def test_stored_labels_are_not_positions(convert):
+    frame = pd.DataFrame({"word": WORDS})[2:]
+    with pytest.warns(UserWarning, match=r"reset_index\(drop=True\)"):
+        volley.map_batches(lambda batch: {"out": batch["word"]}, convert(frame), to="out", keep=[], index_column="row")
+    assert frame.reset_index(drop=True).join(pd.read_parquet("out").set_index("row"))["out"].tolist() == WORDS[2:]

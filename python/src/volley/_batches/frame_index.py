@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import importlib.util
 import sys
 import warnings
 from typing import Any
@@ -14,6 +15,7 @@ from .libraries import is_instance
 def name_own_index(source: Any, name: str) -> Any | None:
     """Return the source with a named index if that has integers of its own, as after a filter. None: its rows go by position."""
     if not is_instance(source, "pandas", "DataFrame", "Series"):
+        _warn_of_stored_labels(source, name)
         return None
     index = source.index
     if index.name is not None or index.dtype.kind not in "iu":  # it is a column already
@@ -29,3 +31,16 @@ def name_own_index(source: Any, name: str) -> Any | None:
     print_message(f"the column {name!r} has the labels of the source's index, as for loc, since they are not 0, 1, 2 …\n")
     frame.index = (index if index.max() >= 1 << 63 else index.astype("int64")).rename(name)
     return frame
+
+
+def _warn_of_stored_labels(source: Any, name: str) -> None:
+    if not importlib.util.find_spec("pyarrow"):  # only the tasks' environment has it
+        return
+    from .stored_index import has_own_labels
+
+    if has_own_labels(source):
+        warnings.warn(
+            f"{name!r} has positions, and not the labels of the index that pandas has stored with the source: "
+            "call reset_index(drop=True) before you join, or pass the DataFrame",
+            stacklevel=5,
+        )

@@ -102,7 +102,8 @@ def map_batches(
     shipment.survey.modules.update(LIBRARIES, ["pandas"] if format == "pandas" else [])
     with scratch_folder() as folder:
         read = None if options.columns is None else list(dict.fromkeys(options.columns + (options.keep or [])))
-        space = to_map_keys(source, _add_index_column(read, index_column), folder, files, key=_to_key(key), index_column=index_column)
+        read = _add_index_column(read, index_column)
+        space = to_map_keys(source, read, folder, files, key=_to_key(key), keep=options.keep, index_column=index_column)
         space |= {"serve": True, "batch": batch} | ({"onError": "skip"} if errors == "skip" else {})
         needs = {"name": _name_job(table), **needs, "timeout": timeout, "reuse": _to_reuse(needs.get("reuse"), shipment.options)}
         own = {"map": space, "results": {"to": table, "writer": "tasks"} | ({"add": True} if add else {})}

@@ -12,6 +12,7 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 from .source_file import SourceFile
+from .stored_index import find_range_index
 
 # What is decoded at a time. Sizes are those of the last chunk, since a dictionary hides them in the footer.
 _CHUNK_BYTES, _FIRST_CHUNK_ROWS, _MAX_CHUNK_ROWS = 4 << 20, 16, 8192
@@ -28,7 +29,7 @@ class ParquetCursor:
         stored, footer, wanted = self._file.schema_arrow, self._file.metadata, set(columns)
         names = {name: name.strip() or f"_{place}" for place, name in enumerate(stored.names, 1)}  # as volley names them
         self._leaves = [leaf for leaf, path in enumerate(self._file.reader.column_paths) if names[path[0]] in wanted]
-        self._index = _find_range_index(stored, wanted - set(names.values()), footer.num_rows)
+        self._index = find_range_index(stored, wanted - set(names.values()), lambda: footer.num_rows)
         fields = [field.with_name(names[field.name]).with_nullable(True) for field in stored if names[field.name] in wanted]
         self.schema = pa.schema(fields + [pa.field(name, pa.int64()) for name in self._index])
         groups = [footer.row_group(group) for group in range(footer.num_row_groups)]
@@ -89,13 +90,3 @@ def _take_values(array: pa.Array, positions: pa.Array) -> pa.Array:
 def _locate_chunk(column: Any) -> tuple[int, int]:
     start = min(column.data_page_offset, column.dictionary_page_offset or column.data_page_offset)
     return start, start + column.total_compressed_size
-
-
-def _find_range_index(stored: pa.Schema, missing: set[str], rows: int) -> dict[str, range]:
-    """Return the named index of pandas that is in the footer only, if it is one of the missing columns."""
-    for index in (stored.pandas_metadata or {}).get("index_columns", ()) if missing else ():
-        if isinstance(index, dict) and str(index.get("name")).strip() in missing:
-            numbers = range(index["start"], index["stop"], index["step"])
-            if len(numbers) == rows:
-                return {str(index["name"]).strip(): numbers}
-    return {}

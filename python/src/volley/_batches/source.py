@@ -25,6 +25,7 @@ def to_map_keys(
     files: FileColumns | None = None,
     *,
     key: Sequence[str] | None = None,
+    keep: Sequence[str] | None = None,
     index_column: str | None = None,
 ) -> dict[str, Any]:
     """What is in memory is written to `scratch_dir`, which must stay until the job has ended."""
@@ -45,14 +46,15 @@ def to_map_keys(
     if index_column:
         frame = name_own_index(keys["over"], index_column)
         keys |= {"indexColumn": index_column} if frame is None else {"over": frame}
-    return keys | _locate_records(keys["over"], keys, scratch_dir) | {"typed": True}
+    return keys | _locate_records(keys["over"], keys, keep or [], scratch_dir) | {"typed": True}
 
 
-def _locate_records(source: Any, keys: dict[str, Any], scratch_dir: str) -> dict[str, Any]:
+def _locate_records(source: Any, keys: dict[str, Any], keep: Sequence[str], scratch_dir: str) -> dict[str, Any]:
     if isinstance(source, Job):
         return _locate_results(source)
     if type(source) is dict:  # {"job": NAME} or {"list": FILE}
         return {}
+    named = _list_named_columns(keys, keep)
     if isinstance(source, set | frozenset):
         source = list(source)
     first = source[0] if isinstance(source, list | tuple) and source else source
@@ -66,19 +68,20 @@ def _locate_records(source: Any, keys: dict[str, Any], scratch_dir: str) -> dict
             return {"over": names[0] if first is source else {"list": _write_list(names, scratch_dir)}}
         from .source_tables import read_arrow_files
 
-        source = read_arrow_files(arrow_files)
+        source = read_arrow_files(arrow_files, named)
     from .source_tables import write_source
 
     folder = os.path.join(os.path.abspath(scratch_dir), "source")
-    write_source(source, _list_written_columns(keys), folder)
+    written = _list_named_columns(keys) if keys.get("columns") else []
+    write_source(source, written or None, folder, named)
     return {"over": folder, "format": "parquet", "copy": True}
 
 
-def _list_written_columns(keys: dict[str, Any]) -> list[str] | None:
+def _list_named_columns(keys: dict[str, Any], keep: Sequence[str] = ()) -> list[str]:
     """The submit reads the key too, and makes the index column."""
     key = keys.get("key", [])
-    names = dict.fromkeys([*keys["columns"], *([key] if isinstance(key, str) else key)]) if keys.get("columns") else {}
-    return [name for name in names if name != keys.get("indexColumn")] or None
+    names = dict.fromkeys([*(keys.get("columns") or ()), *([key] if isinstance(key, str) else key), *keep])
+    return [name for name in names if name != keys.get("indexColumn")]
 
 
 def _locate_results(job: Job) -> dict[str, Any]:

@@ -4,10 +4,11 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import itertools
 import os
 import warnings
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 import pyarrow as pa
@@ -16,6 +17,7 @@ import pyarrow.parquet as pq
 from .columns import copy_column, to_arrow, widen_table
 from .libraries import is_instance
 from .reader import is_encoded_media
+from .stored_index import add_range_index
 
 # A task decodes a row group from its start, so they are small.
 _GROUP_BYTES, _GROUP_ROWS = 8 << 20, 16384
@@ -25,8 +27,10 @@ _FEW_ROWS, _MANY_ROWS = 64, 2048
 Columns = list[str] | None
 
 
-def write_source(source: Any, columns: Columns, folder: str) -> None:
-    """Write one file, and another whenever the chunks of a stream change their types."""
+def write_source(source: Any, columns: Columns, folder: str, named: Sequence[str]) -> None:
+    """Write one file, and another whenever the chunks of a stream change their types. `named` is for add_range_index."""
+    if isinstance(source, pa.Table | pa.RecordBatch):
+        source = add_range_index(pa.table(source).to_batches, named)
     os.makedirs(folder)
     chunks = (_to_storable_table(chunk) for chunk in _read_chunks(source, columns) if chunk.num_rows)
     for number, (schema, alike) in enumerate(itertools.groupby(chunks, lambda chunk: chunk.schema)):
@@ -56,16 +60,20 @@ def _gather_groups(chunks: Iterable[pa.Table]) -> Iterator[pa.Table]:
         yield pa.concat_tables(group)
 
 
-def read_arrow_files(paths: list[str]) -> Iterator[pa.RecordBatch]:
+def read_arrow_files(paths: list[str], named: Sequence[str]) -> Iterator[pa.RecordBatch]:
     for path in paths:
-        with pa.OSFile(path) as file:
-            is_stream = file.read(6) != b"ARROW1"
-            file.seek(0)
-            try:
-                reader = pa.ipc.open_stream(file) if is_stream else pa.ipc.open_file(file)
-                yield from reader if is_stream else map(reader.get_batch, range(reader.num_record_batches))
-            except (pa.ArrowInvalid, OSError) as error:
-                raise ValueError(f"{path} is not a whole file of Arrow: {error}") from None
+        yield from add_range_index(functools.partial(_read_arrow_file, path), named)
+
+
+def _read_arrow_file(path: str) -> Iterator[pa.RecordBatch]:
+    with pa.OSFile(path) as file:
+        is_stream = file.read(6) != b"ARROW1"
+        file.seek(0)
+        try:
+            reader = pa.ipc.open_stream(file) if is_stream else pa.ipc.open_file(file)
+            yield from reader if is_stream else map(reader.get_batch, range(reader.num_record_batches))
+        except (pa.ArrowInvalid, OSError) as error:
+            raise ValueError(f"{path} is not a whole file of Arrow: {error}") from None
 
 
 def _choose_columns(names: Iterable[str], columns: Columns) -> list[str]:
