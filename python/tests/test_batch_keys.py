@@ -262,3 +262,10 @@ def test_stored_labels_are_not_positions(convert):
     with pytest.warns(UserWarning, match=r"reset_index\(drop=True\)"):
         volley.map_batches(lambda batch: {"out": batch["word"]}, convert(frame), to="out", keep=[], index_column="row")
     assert frame.reset_index(drop=True).join(pd.read_parquet("out").set_index("row"))["out"].tolist() == WORDS[2:]
+
+
+def test_restored_blank_column_displaces_no_other_rows():
+    add_rows("id,score\n1,\n")
+    add_rows("id,score\n1,0.5\n2,1.5\n")
+    call("table", "restore", "out")
+    assert pq.read_table("out").sort_by("id")["score"].to_pylist() == [None, 1.5]

@@ -21,7 +21,7 @@ PACKAGES = str(Path(volley.__file__).parents[1])
 
 def test_documented_usage():
     examples = re.findall(r"```python\n(.*?)```", (Path(__file__).parents[2] / "docs/batches.md").read_text(), re.S)
-    exec("\n".join(examples[:4]), {"__name__": "__main__"})
+    exec("\n".join(examples[:5]), {"__name__": "__main__"})
 
 
 def test_failed_record_is_named_and_the_others_are_reused():

@@ -69,7 +69,7 @@ func trimDecimal(text []byte) []byte {
 
 func looksLikeTimestamp(text []byte) bool {
 	const date = len(time.DateOnly)
-	return len(text) >= len(time.DateTime) && text[4] == '-' && (text[date] == 'T' || text[date] == ' ')
+	return len(text) >= len(time.DateTime) && text[4] == '-' && isMadeOf(text[date:date+1], "T ")
 }
 
 // spellTimestamp writes a time with a zone in UTC. Midnight without a zone is the date, as pandas writes it.

@@ -14,10 +14,10 @@ import (
 // MayBeBlank reports whether a column has texts or floats, the types that CSV and pandas give to one without values.
 func (s *Schema) MayBeBlank(column string) bool {
 	f := s.root.matchingChild(0, column)
-	if f == nil || f.kind != leafField || !f.nullable || f.hasNoValues {
+	if f == nil || f.kind != leafField || f.hasNoValues {
 		return false
 	}
-	return valueTypeOf(f).id == arrowString || f.element.Type.V == format.Double
+	return f.nullable && (valueTypeOf(f).id == arrowString || f.element.Type.V == format.Double)
 }
 
 // MarkIfBlank reads a column up to its first value that is not null, NaN or a missing text. If it has none, it fits

@@ -58,7 +58,9 @@ func Restore(ctx context.Context, to string, id int64) (Restored, error) {
 	if err != nil {
 		return Restored{}, err
 	}
-	dropMisfits(l, staying)
+	if err := p.dropMisfits(ctx, l, staying); err != nil {
+		return Restored{}, err
+	}
 	p.keepRows(staying)
 	p.keepRows(returning)
 	restored := Restored{Rows: returning.count(), Replaced: collectRows(l.listInTable()).count() - staying.count()}
@@ -83,22 +85,32 @@ func findReturningRows(l *listing) rowSets {
 }
 
 // dropMisfits takes out of staying the parts whose types do not fit those of l.aside.
-func dropMisfits(l *listing, staying rowSets) {
+func (p *Publisher) dropMisfits(ctx context.Context, l *listing, staying rowSets) error {
 	var returning []*tablePart
 	for _, f := range l.aside {
 		if f.rows != nil {
 			returning = append(returning, &tablePart{chosen: f})
 		}
 	}
-	schema, _ := commonSchema(nil, returning) // Finish tells
+	schema, err := p.findCommonSchema(ctx, returning)
+	if err != nil {
+		return err
+	}
 	for _, f := range l.listInTable() {
 		if f.rows == nil {
 			continue
 		}
-		if _, err := parquetpart.CommonSchema(schema, f.schema); err != nil {
+		if _, err := parquetpart.CommonSchema(schema, f.schema); err == nil {
+			continue
+		}
+		_, err := p.findCommonSchema(ctx, append(slices.Clip(returning), &tablePart{chosen: f})) // the column may be blank
+		if _, isConflict := errors.AsType[*parquetpart.ConflictError](err); isConflict {
 			delete(staying, f.id)
+		} else if err != nil {
+			return err
 		}
 	}
+	return nil
 }
 
 // prepareRuns tells the runs of the returning rows their new parts, and returns the rows of the table that stay.

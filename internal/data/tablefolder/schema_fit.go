@@ -34,7 +34,8 @@ func checkLetterCase(columns []string, isOld map[string]bool) error {
 	byLowerCase := map[string]string{}
 	for _, name := range columns {
 		other, isTaken := byLowerCase[strings.ToLower(name)]
-		if isTaken && other != name && (!isOld[name] || !isOld[other]) {
+		areOld := isOld[name] && isOld[other]
+		if isTaken && other != name && !areOld {
 			return fmt.Errorf("the table would have the columns %.200q and %.200q, which Spark and other readers take for one: "+
 				"rename the new one, or leave it out of keep=", other, name)
 		}

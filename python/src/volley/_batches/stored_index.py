@@ -29,7 +29,8 @@ def find_range_index(schema: pa.Schema, missing: Container[str], count_rows: Cal
 
 def add_range_index(read: Callable[[], Iterable[pa.RecordBatch]], named: Iterable[str]) -> Iterator[pa.RecordBatch]:
     """Yield the batches of a table, with its RangeIndex as a column only if that is named: a new column changes all records."""
-    index, start = None, 0
+    index = None
+    start = 0
     for batch in read():
         if index is None:
             index = find_range_index(batch.schema, set(named) - set(batch.schema.names), lambda: sum(map(len, read())))
