@@ -134,7 +134,7 @@ func describeCellFiles(t *testing.T, dir string, m *volleyv1.Map) string {
 	if err != nil {
 		return err.Error()
 	}
-	defer built.Close() //nolint:errcheck // a temporary file
+	defer built.Close()
 	set, err := Open(t.Context(), &volleyv1.JobSpec{SubmitDir: dir, Space: &volleyv1.Space{Kind: &volleyv1.Space_Map{Map: m}}}, built)
 	must(t, err)
 	var words []string

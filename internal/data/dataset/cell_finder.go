@@ -100,7 +100,8 @@ func (f *cellFinder) lookUpPending(ctx context.Context) error {
 	for _, t := range f.pending {
 		if t.kind == LocalFile {
 			local = append(local, t)
-		} else if t.kind == S3Object {
+		}
+		if t.kind == S3Object {
 			objects = append(objects, t)
 			urls = append(urls, t.name)
 		}

@@ -10,7 +10,8 @@ import (
 
 // commonEncodings are those that all common readers take. Spark 4.1, for instance, refuses BYTE_STREAM_SPLIT.
 var commonEncodings = []format.Encoding{
-	format.Plain, format.PlainDictionary, format.RLEDictionary, format.RLE, format.BitPacked, format.DeltaBinaryPacked,
+	format.Plain, format.RLEDictionary, format.RLE, format.DeltaBinaryPacked,
+	format.PlainDictionary, format.BitPacked, //nolint:staticcheck // older writers use them
 }
 
 func isRareEncoding(e format.Encoding) bool { return !slices.Contains(commonEncodings, e) }
