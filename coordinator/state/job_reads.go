@@ -63,5 +63,9 @@ func ReadsOf(j *Job) []*volleyv1.Reads {
 
 // hasOwnResults reports whether a worker has reported the end of an attempt, or of a record.
 func hasOwnResults(j *Job) bool {
+	isFromTable := func(e *volleyv1.EarlierRows) bool { return e.GetJob() == 0 }
+	if slices.ContainsFunc(j.EarlierRows(), isFromTable) { // tasks whose records were all done have ended without a process
+		return j.RecordCounts().GetDone()+j.RecordCounts().GetFailed() > 0
+	}
 	return j.attempts > j.lostRuns || j.RecordCounts().GetDone() > 0
 }
