@@ -45,6 +45,6 @@ func countWithoutReuse(p *script.Plan, spec *volleyv1.JobSpec) {
 		p.New = p.Total
 	}
 	if table, err := inventory.Decode(spec.GetResults().GetInventory()); err == nil {
-		p.DroppedRows = table.PublishedRows()
+		p.DroppedRows = table.PublishedRows() - min(spec.GetResults().GetHistory().GetStayingRows(), table.PublishedRows())
 	}
 }

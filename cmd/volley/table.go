@@ -151,6 +151,12 @@ func restoreDroppedRows(ctx context.Context, a *app, to string, id int64) error 
 		a.printf(", and set %s aside in their place", render.Plural(restored.Replaced, "newer row"))
 	}
 	a.printf("\n")
+	drops, _ := tablefolder.ListDrops(ctx, to) // the rows are restored all the same
+	for _, d := range drops {
+		if d.ID != restored.DropID {
+			fmt.Fprintf(a.err, "%s that the run of %s has dropped can be restored too, by the ID %d\n", render.Plural(d.Rows, "row"), render.Time(d.ID), d.ID)
+		}
+	}
 	return nil
 }
 

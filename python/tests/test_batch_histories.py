@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""After any history of edits, kills, lost state and adding runs, the table of map_batches is the model's, and no valid row is computed twice."""
+"""After any history of edits, kills, lost state and adding runs, the table is the model's, and no valid row is computed twice."""
 
 import contextlib
 import os
@@ -157,9 +157,12 @@ class History:
         for first in range(0, len(frame), 130):
             frame[first : first + 130].to_parquet(f"input/{first}.parquet", index=False, row_group_size=50)
 
+    def find_valid_rows(self):
+        return {key for key in self.source if self.table.get(key) == self.describe_record(key)}
+
     def run(self, victim=None):
         """Return whether the script has succeeded. The victim is killed when some record is reached."""
-        valid = {key for key in self.source if self.table.get(key) == self.describe_record(key)}
+        valid = self.find_valid_rows()
         for file in self.mailbox.iterdir():
             file.unlink()
         calls = self.mailbox / "calls"
@@ -216,7 +219,7 @@ def test_table_is_that_of_the_model(seed, rounds, tmp_path_factory):
             history.note_rows_after_kill()
             history.choose_place(places)
             if history.random.random() < 0.3:
-                history.table = {key: made for key, made in history.table.items() if key in history.source and made == history.describe_record(key)}
+                history.table = {key: history.table[key] for key in history.find_valid_rows()}
                 history.edit(adds=False)
             assert history.run()
         history.check_table()

@@ -121,6 +121,20 @@ def test_old_table_comes_back_after_an_edit_and_ctrl_c():
     assert count_by_run() == {"old": 40}
 
 
+def test_rows_from_the_table_do_not_depend_on_unread_files():
+    make_project()
+    Path("notes.txt").write_text("Monday")
+    subprocess.run("git init -q; git add notes.txt", shell=True, check=True)
+    run_script("first")
+    for number, photos in enumerate([40, 41, 41, 41]):
+        make_project(photos=photos)
+        if number != 2:
+            forget_jobs()
+        Path("notes.txt").write_text(f"day {number}")
+        run_script("later")
+    assert count_by_run() == {"first": 40, "later": 1}
+
+
 def test_table_on_a_volume_belongs_to_its_script():
     for machine in "laptop", "server":
         make_project(machine)
@@ -131,7 +145,7 @@ def test_table_on_a_volume_belongs_to_its_script():
     assert count_by_run("mounted") == {"laptop": 40, "server": 1}
 
     make_project("other", factor=3)
-    with pytest.raises(AssertionError, match=r"has the table of .* accept=True takes it over"):
+    with pytest.raises(AssertionError, match=r"has the table of .* another function.* accept=True takes the table over"):
         run_script("other", "other", to="../mounted")
     os.rename("mounted", "labels")
     make_project("laptop", factor=2)

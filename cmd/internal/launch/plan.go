@@ -74,7 +74,7 @@ func NewPlan(j *submit.Job, details *volleyv1.PlanJobResponse) *Plan {
 		p.Failed = records.GetFailed()
 	}
 	if p.DroppedRows > 0 {
-		p.DroppedRowsText = submit.DroppedRowsText(j.Spec, p.DroppedRows, p.DroppedRows > p.Changed)
+		p.DroppedRowsText = submit.DroppedRowsText(j, p.DroppedRows)
 	}
 	if p.CountsRecords && p.Changed > 0 && len(p.Reasons) == 0 {
 		p.Reasons = []string{"the program or its data differed when they were done"}

@@ -65,6 +65,8 @@ type Job struct {
 	runOnceNote string
 	// hasJoined says that another job has written to this one's table since Prepare.
 	hasJoined bool
+	// hasRowsOfOtherRecords says that its table has rows which are of none of its records.
+	hasRowsOfOtherRecords bool
 	// mayNeedProbe says that it runs on other machines, and so did an earlier job that it is compared with.
 	mayNeedProbe bool
 	// isAllReused says that PlanSubmit has found no task to run.

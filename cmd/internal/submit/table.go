@@ -131,9 +131,9 @@ func (t tableOpener) openTable(ctx context.Context, spec *volleyv1.JobSpec) (war
 	}
 	published := opened.Inventory.PublishedRows()
 	if rows := published - min(spec.GetResults().GetHistory().GetStayingRows(), published); rows > 0 && !t.reuses { // such a job has no plan
-		warnings = append(warnings, DroppedRowsText(spec, rows, false))
+		warnings = append(warnings, describeDrop(spec, rows, t.job.hasRowsOfOtherRecords))
 	}
-	return append(warnings, warnOfStayingRows(spec, opened.History)...), nil
+	return append(warnings, warnOfTable(spec, opened.History)...), nil
 }
 
 // describeJob completes the options of a table with what only a submit knows.
@@ -164,6 +164,7 @@ func (t tableOpener) enterHistory(table *volleyv1.ResultTable, h *tablefolder.Hi
 	if h == nil {
 		return nil
 	}
+	t.job.hasRowsOfOtherRecords = h.OfOtherRecords > 0
 	table.History = &volleyv1.TableHistory{StayingRows: h.StayingRows, UnknownRows: h.UnknownRows}
 	if !t.reuses || t.job.options.Stored {
 		return nil

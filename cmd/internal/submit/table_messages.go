@@ -15,11 +15,17 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// DroppedRowsText tells of PlanJobResponse.dropped_rows. mayBeOfOtherRecords says that the job does not compute them again.
-func DroppedRowsText(spec *volleyv1.JobSpec, rows uint64, mayBeOfOtherRecords bool) string {
-	text := fmt.Sprintf("%s of the table will be dropped, and set aside for %d days: %s undoes that",
-		render.Plural(rows, "row"), tablefolder.AsideDays, RestoreCommand(spec.GetResults().GetTo()))
-	if mayBeOfOtherRecords && !spec.GetResults().GetAdds() {
+// DroppedRowsText tells of PlanJobResponse.dropped_rows.
+func DroppedRowsText(j *Job, rows uint64) string { return describeDrop(j.Spec, rows, j.hasRowsOfOtherRecords) }
+
+func describeDrop(spec *volleyv1.JobSpec, rows uint64, hasRowsOfOtherRecords bool) string {
+	which := ","
+	if spec.GetResults().GetAdds() {
+		which = ", since records of this run have the same key,"
+	}
+	text := fmt.Sprintf("%s of the table will be dropped%s and set aside for %d days: %s undoes that",
+		render.Plural(rows, "row"), which, tablefolder.AsideDays, RestoreCommand(spec.GetResults().GetTo()))
+	if hasRowsOfOtherRecords && !spec.GetResults().GetAdds() {
 		text += ", and " + inCallersWords(spec, "add=True", "`add: true` under `results`") + " keeps the rows of other records"
 	}
 	return text
@@ -42,10 +48,18 @@ func inCallersWords(spec *volleyv1.JobSpec, python, yaml string) string {
 	return yaml
 }
 
-// warnOfStayingRows tells a job that adds what it should know of the rows that it leaves. h may be nil.
-func warnOfStayingRows(spec *volleyv1.JobSpec, h *tablefolder.History) (warnings []string) {
+// warnOfTable says what a job should know of the rows that its table has. h may be nil.
+func warnOfTable(spec *volleyv1.JobSpec, h *tablefolder.History) (warnings []string) {
 	if h == nil {
 		return nil
+	}
+	if h.HasResurfacedRows {
+		warnings = append(warnings, warningPrefix+"the table has rows that a run had dropped, as after copying a newer table over an older one without deleting "+
+			"its parts; this run takes them out, unless they are of its own records")
+	}
+	if column := spec.GetSpace().GetMap().GetIndexColumn(); column != "" && h.StayingRows > 0 {
+		warnings = append(warnings, fmt.Sprintf("%sthe column %q counts from 0 in each source, so it cannot tell these records from those that the table has: keep a column that can",
+			warningPrefix, render.Clean(column)))
 	}
 	if h.OfOtherProgram > 0 && !spec.GetProvenance().GetAccept() {
 		warnings = append(warnings, fmt.Sprintf("%sthe table keeps %s that another version of the %s has made; a run over their records renews them",
@@ -53,7 +67,7 @@ func warnOfStayingRows(spec *volleyv1.JobSpec, h *tablefolder.History) (warnings
 	}
 	if h.WithOtherKey > 0 {
 		warnings = append(warnings, fmt.Sprintf("%sthe table keeps %s of runs with another %s, which a changed record does not replace; "+
-			"a run over their records with this one mends that, and computes nothing", warningPrefix, render.Plural(h.WithOtherKey, "row"), inCallersWords(spec, "key=", "`map.key`")))
+			"to mend that, run all sources again with this one, the oldest first", warningPrefix, render.Plural(h.WithOtherKey, "row"), inCallersWords(spec, "key=", "`map.key`")))
 	}
 	return warnings
 }

@@ -40,6 +40,8 @@ type comparison struct {
 	outputs *outputChecker
 	// runs are those of its table, the newest first.
 	runs []*tableRun
+	// takesFromTable is set once they have given it a record.
+	takesFromTable bool
 	// removed is nil unless Map.keep_removed has added records.
 	removed *removedFiles
 }

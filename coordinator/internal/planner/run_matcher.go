@@ -123,6 +123,7 @@ func (r *runMatcher) addSource() {
 	for run := range r.taken.Runs() {
 		s.done.Add(sharding.Move{From: run.First, To: run.First, Count: run.Count})
 	}
+	r.now.takesFromTable = true
 	r.sources = append(r.sources, s)
 	r.done.Union(r.taken)
 	r.todo.Subtract(r.taken)

@@ -139,7 +139,12 @@ func removeTakenRows(ctx context.Context, blobs dataset.Blobs, sources []rowSour
 // warnOfRivalJob tells of a live job that the new one does not join, and whose table it will replace.
 func warnOfRivalJob(p *plan, now *volleyv1.JobSpec, jobs []*earlierJob) {
 	i := slices.IndexFunc(jobs, func(j *earlierJob) bool { return j.Live && WriteSameTable(j.Spec, now) })
-	if i >= 0 && now.GetResults().GetWrittenByTasks() && !p.response.GetSameWork() {
-		p.response.Hints = append(p.response.Hints, fmt.Sprintf("job %d still writes this table, which this job will replace: `volley cancel %[1]d` ends it", jobs[i].ID))
+	if i < 0 || !now.GetResults().GetWrittenByTasks() || p.response.GetSameWork() {
+		return
 	}
+	format := "job %d still writes this table, which this job will replace: `volley cancel %[1]d` ends it"
+	if now.GetResults().GetAdds() {
+		format = "job %d still writes this table, and fails if this job finishes a record first; the rows that it has by then stay"
+	}
+	p.response.Hints = append(p.response.Hints, fmt.Sprintf(format, jobs[i].ID))
 }

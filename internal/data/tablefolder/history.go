@@ -16,6 +16,10 @@ type History struct {
 	StayingRows, UnknownRows uint64
 	// Of the staying rows, so many were made by another program, and so many written with another Map.key_columns.
 	OfOtherProgram, WithOtherKey uint64
+	// OfOtherRecords would stay if the job added.
+	OfOtherRecords uint64
+	// HasResurfacedRows says that readers find rows twice, or rows that a run has dropped.
+	HasResurfacedRows bool
 
 	// hasSameProgram: some run has had the program of the new job.
 	hasSameProgram bool
@@ -28,6 +32,7 @@ func readHistory(ctx context.Context, o *Options, l *listing, runs []*run) (*His
 	reusable := indexFiles(slices.Concat(l.files, listReusableAside(l.aside)))
 	published := indexFiles(l.listPublished())
 	known := rowSets{}
+	hasUnmatchedRecords := false
 	for _, r := range runs {
 		h.hasSameProgram = h.hasSameProgram || o.HasProgramOf(r.spec)
 		numbers, err := matchRecords(ctx, o, r, dataOf(o.Spec))
@@ -37,7 +42,11 @@ func readHistory(ctx context.Context, o *Options, l *listing, runs []*run) (*His
 		if err != nil {
 			return nil, err
 		}
-		r.eachHeldReceipt(published, func(receipt inventory.ReceiptRun, _ bool) { known.add(receipt) })
+		isAllMatched := numbers.Len() == dataOf(r.spec).GetRecords()
+		r.eachHeldReceipt(published, func(receipt inventory.ReceiptRun, _ bool) {
+			known.add(receipt)
+			hasUnmatchedRecords = hasUnmatchedRecords || (receipt.Rows > 0 && !isAllMatched)
+		})
 		var matched receiptLists
 		r.eachHeldReceipt(reusable, func(receipt inventory.ReceiptRun, isVouched bool) {
 			for move := range numbers.MovesIn(receipt.RecordRun()) {
@@ -49,11 +58,18 @@ func readHistory(ctx context.Context, o *Options, l *listing, runs []*run) (*His
 		}
 	}
 	h.UnknownRows = collectRows(l.listPublished()).count() - known.count()
-	if !o.Spec.GetResults().GetAdds() {
+	resurfaced := l.listResurfaced()
+	h.HasResurfacedRows = resurfaced.count() > 0
+	adds := o.Spec.GetResults().GetAdds()
+	if !adds && !hasUnmatchedRecords {
 		return h, nil
 	}
 	keys := &keySet{options: o, spec: o.Spec}
-	staying, err := findStayingRows(ctx, runs, published, keys)
+	staying, err := findStayingRows(ctx, runs, published, resurfaced, keys)
+	h.OfOtherRecords = staying.all.count()
+	if !adds {
+		return h, err
+	}
 	for r, count := range staying.byRun {
 		h.StayingRows += count
 		if !o.HasProgramOf(r.spec) {

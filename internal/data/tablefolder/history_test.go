@@ -275,9 +275,7 @@ func (l *forgetfulLab) runRandomHistory(seed uint64, jobs int) {
 func (l *forgetfulLab) restoreDrop(before, after records) records {
 	restored, err := Restore(l.Context(), l.to, l.clock)
 	want := maps.Clone(after)
-	for key, content := range before.withRows() {
-		want[key] = content
-	}
+	maps.Copy(want, before.withRows())
 	if maps.Equal(want, after) != errors.Is(err, ErrNoDrop) {
 		l.Fatalf("job %d: %+v, %v, after %v became %v", l.job, restored, err, before, after)
 	}
@@ -335,7 +333,7 @@ func TestRowsOfDamagedRunAreSetAside(t *testing.T) {
 		t.Errorf("%+v", j.history)
 	}
 	l.wantRecords(records{2: 2, 4: 4})
-	if restored, err := Restore(t.Context(), l.to, 0); err != nil || restored != (Restored{Rows: 3, Replaced: 3}) {
+	if restored, err := Restore(t.Context(), l.to, 0); err != nil || restored.Rows != 3 || restored.Replaced != 3 {
 		t.Errorf("%+v, %v", restored, err)
 	}
 	l.wantRecords(records{1: 1, 2: 2})
@@ -455,8 +453,26 @@ func TestRestoreReplacesRowsOfAnotherType(t *testing.T) {
 	l.must(parquet.Write(&content, []struct{ Content string }{{"text"}}))
 	l.writeFile(StagedPath(l.to, l.job, l.lastPart), content.Bytes())
 	l.publish(j, 1<<30)
-	if restored, err := Restore(t.Context(), l.to, 0); err != nil || restored != (Restored{Rows: 1, Replaced: 1}) {
+	if restored, err := Restore(t.Context(), l.to, 0); err != nil || restored.Rows != 1 || restored.Replaced != 1 {
 		t.Errorf("%+v, %v", restored, err)
 	}
 	l.wantRecords(records{1: 1})
+}
+
+func TestNewerCopyOverAnOlderOne(t *testing.T) {
+	t.Parallel()
+	l := newForgetfulLab(t, t.TempDir())
+	l.run(records{1: 1, 2: 2, 4: 4, 5: 5, 7: 7}, true)
+	older := map[string][]byte{}
+	for _, f := range l.listFiles() {
+		older[f.path] = l.readFile(f.path)
+	}
+	l.run(records{2: 5, 7: 8}, true)
+	for path, content := range older {
+		l.writeFile(path, content)
+	}
+	if j := l.run(records{8: 8}, true); !j.history.HasResurfacedRows {
+		t.Error("nobody is told")
+	}
+	l.wantRecords(records{1: 1, 2: 5, 4: 4, 5: 5, 7: 8, 8: 8})
 }

@@ -82,8 +82,8 @@ type stayingRows struct {
 }
 
 // findStayingRows returns the rows in some files that are known to be of other records than those of the key sets.
-func findStayingRows(ctx context.Context, runs []*run, files fileIndex, replacing ...*keySet) (stayingRows, error) {
-	replaced := rowSets{}
+// It leaves out the rows in replaced, and changes that.
+func findStayingRows(ctx context.Context, runs []*run, files fileIndex, replaced rowSets, replacing ...*keySet) (stayingRows, error) {
 	left := map[*run]rowSets{}
 	for _, r := range runs {
 		if r.spec == nil {

@@ -72,6 +72,21 @@ func (l *listing) listInTable() []*partFile {
 	return slices.DeleteFunc(slices.Clone(l.files), func(f *partFile) bool { return !f.isPublished && len(published[f.id]) > 0 })
 }
 
+// listResurfaced returns the rows that are in the table although a run has set them aside, as after a newer copy of
+// the folder was written over an older one. Rows that come back properly have another id. All footers were read.
+func (l *listing) listResurfaced() rowSets {
+	present := collectRows(l.listInTable())
+	found := rowSets{}
+	for _, f := range l.aside {
+		if f.rows != nil && present[f.aside.origin] != nil {
+			both := f.rows.Clone()
+			both.Intersect(present[f.aside.origin])
+			found.of(f.aside.origin).Union(both)
+		}
+	}
+	return found
+}
+
 // readAsideFooters is readFooters for the rows that were set aside.
 func (l *listing) readAsideFooters(ctx context.Context, schemas *schemaSet) error {
 	aside := &listing{files: l.aside}

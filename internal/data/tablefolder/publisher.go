@@ -240,7 +240,10 @@ func (p *Publisher) keepOtherRecords(ctx context.Context, l *listing) error {
 	if err != nil {
 		return err
 	}
-	staying, err := findStayingRows(ctx, runs, indexFiles(l.listInTable()), &keySet{options: o, spec: p.run.spec})
+	if err := l.readAsideFooters(ctx, &p.schemas); err != nil {
+		return err
+	}
+	staying, err := findStayingRows(ctx, runs, indexFiles(l.listInTable()), l.listResurfaced(), &keySet{options: o, spec: p.run.spec})
 	if err != nil {
 		return err
 	}

@@ -21,7 +21,11 @@ const restoreJob = 0
 var ErrNoDrop = errors.New("no such rows are set aside")
 
 // Restored counts the rows that have come back, and those that have made room for them and are set aside in turn.
-type Restored struct{ Rows, Replaced uint64 }
+type Restored struct {
+	Rows, Replaced uint64
+	// DropID is that of the latter.
+	DropID int64
+}
 
 // Restore adds the rows of a Drop to the table, as an adding run would: they replace the rows of records with the same
 // keys, and those whose types do not fit theirs. If the records of some are not known, they replace all rows.
@@ -63,7 +67,7 @@ func Restore(ctx context.Context, to string, id int64) (Restored, error) {
 	}
 	p.keepRows(staying)
 	p.keepRows(returning)
-	restored := Restored{Rows: returning.count(), Replaced: collectRows(l.listInTable()).count() - staying.count()}
+	restored := Restored{Rows: returning.count(), Replaced: collectRows(l.listInTable()).count() - staying.count(), DropID: p.note.SubmittedAt}
 	return restored, p.Finish(ctx)
 }
 
@@ -145,7 +149,7 @@ func prepareRuns(ctx context.Context, o *Options, l *listing, returning rowSets)
 	}
 	staying := rowSets{}
 	if known.count() == returning.count() {
-		found, err := findStayingRows(ctx, runs, indexFiles(l.listInTable()), replacing...)
+		found, err := findStayingRows(ctx, runs, indexFiles(l.listInTable()), rowSets{}, replacing...)
 		if err != nil {
 			return nil, err
 		}

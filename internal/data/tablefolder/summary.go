@@ -44,7 +44,7 @@ func Summarize(ctx context.Context, to string) (*Summary, error) {
 	if err != nil {
 		return nil, err
 	}
-	known, err := findStayingRows(ctx, runs, indexFiles(l.listPublished()))
+	known, err := findStayingRows(ctx, runs, indexFiles(l.listPublished()), rowSets{})
 	if err != nil {
 		return nil, err
 	}

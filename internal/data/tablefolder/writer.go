@@ -84,13 +84,18 @@ func (o *Options) checkMayContinue(jobName string, owner *Owner) error {
 	if o.mayContinue(jobName, owner) {
 		return nil
 	}
-	remedy := "choose another folder in results.to, or remove that one if nobody needs it"
+	table := fmt.Sprintf("%s has the table of %s", o.To, owner.describeJob(jobName))
 	accepted := *o
 	accepted.evidence.isAccepted = true
-	if accepted.mayContinue(jobName, owner) {
-		remedy += "; if this job continues it, --accept takes it over with its rows"
+	if !accepted.mayContinue(jobName, owner) {
+		return fmt.Errorf("%s: choose another folder in results.to, or remove that one if nobody needs it", table)
 	}
-	return fmt.Errorf("%s has the table of %s: %s", o.To, owner.describeJob(jobName), remedy)
+	difference := "is from another folder, and has another function, command or file"
+	if o.Owner.isOtherUser(owner) {
+		difference = fmt.Sprintf("is of user %q", o.Owner.User)
+	}
+	return fmt.Errorf("%s, and this job %s: if it continues that one, --accept takes the table over with its rows; otherwise choose another folder in results.to",
+		table, difference)
 }
 
 func (o *Options) mayContinue(jobName string, owner *Owner) bool {
