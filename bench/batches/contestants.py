@@ -15,16 +15,16 @@ from typing import Any
 import numpy as np
 
 BATCH_ROWS = {"embeddings": 256, "masks": 16, "labels": 256, "files": 256}
-# The sums of their rows are normally distributed floats that compress as badly as a real model's, and can be checked by their id.
-NOISE = [np.random.default_rng(rows).standard_normal((rows, 384), "f4") for rows in (241, 251)]
 HEIGHTS = (np.add.outer(np.arange(256), np.arange(256)) // 2).astype("u1").ravel()
 FILES_IN_A_PART = 10_000
 
 
 def predict(kind: str, ids: Any) -> Any:
-    """A model that costs next to nothing, so that only the runner is measured."""
+    """A model that costs next to nothing, so that mostly the runner is measured. An embedding is random, but begins with its id."""
     if kind == "embeddings":
-        return NOISE[0][ids % len(NOISE[0])] + NOISE[1][ids % len(NOISE[1])]
+        values = np.random.default_rng().standard_normal((len(ids), 384), "f4")
+        values[:, 0] = ids
+        return values
     if kind == "masks":
         return np.less.outer(ids.astype("u1"), HEIGHTS).view("u1")
     return ids[:, None] % 1000

@@ -16,7 +16,9 @@ import (
 )
 
 // DroppedRowsText tells of PlanJobResponse.dropped_rows.
-func DroppedRowsText(j *Job, rows uint64) string { return describeDrop(j.Spec, rows, j.hasRowsOfOtherRecords) }
+func DroppedRowsText(j *Job, rows uint64) string {
+	return describeDrop(j.Spec, rows, j.hasRowsOfOtherRecords)
+}
 
 func describeDrop(spec *volleyv1.JobSpec, rows uint64, hasRowsOfOtherRecords bool) string {
 	which := ","
