@@ -50,6 +50,7 @@ var exitStatuses = func() map[string][]int {
 	asks := []int{exitOK, exitUsage, exitUnreachable, exitRefused, exitInterrupted}
 	ofJob := append([]int{exitNotFound}, asks...)
 	asksAWS := []int{exitOK, exitUsage, exitRefused, exitInterrupted}
+	ofFolder := []int{exitOK, exitUsage, exitNotFound, exitInterrupted}
 	runs := append([]int{exitFailed}, ofJob...)
 	return map[string][]int{
 		"volley": runs, "run": runs, "wait": runs, "bench": append([]int{exitFailed}, asks...),
@@ -57,6 +58,7 @@ var exitStatuses = func() map[string][]int {
 		"doctor": {exitOK, exitFailed, exitUsage, exitUnreachable, exitInterrupted}, "node": ofJob, "node drain": ofJob, "node preempt": ofJob, "node resume": ofJob, "node rm": ofJob,
 		"mark": ofJob, "event": ofJob, "event send": ofJob, "get": ofJob, "compare": ofJob, "gpu": ofJob, "gpu ls": ofJob, "gpu cordon": ofJob, "gpu uncordon": ofJob, "top": ofJob, "console": ofJob,
 		"shell": ofJob, "pin": ofJob, "unpin": ofJob, "du": asks,
+		"table": ofFolder, "table show": ofFolder, "table restore": ofFolder,
 		"image": ofJob, "image ls": asks, "image pull": asks, "image load": asks, "image rm": ofJob,
 		"definition": ofJob, "definition register": asks, "definition ls": asks, "definition show": ofJob, "definition deregister": ofJob,
 		"schedule": ofJob, "schedule create": asks, "schedule ls": asks, "schedule show": ofJob, "schedule next": ofJob, "schedule pause": ofJob, "schedule resume": ofJob, "schedule run": ofJob, "schedule rm": ofJob,
