@@ -91,6 +91,9 @@ func (in installation) install(t *testing.T, w wheel) {
 	sources := os.DirFS(w.packages)
 	files, err := fs.Glob(sources, "volley/*.py")
 	must(t, err)
+	ofSubpackages, err := fs.Glob(sources, "volley/*/*.py")
+	must(t, err)
+	files = append(files, ofSubpackages...)
 	for _, name := range files {
 		text, err := fs.ReadFile(sources, name)
 		must(t, err)
