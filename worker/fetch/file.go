@@ -85,7 +85,7 @@ func (f *file) download() error {
 	if err != nil {
 		return fmt.Errorf("store %s: %w", f.object.URL, err)
 	}
-	err = f.job.source.WriteFile(f.ctx, f.record, out)
+	err = f.job.source.writeFile(f.ctx, f.record, f.object, out)
 	if err == nil {
 		f.stored, err = makeReadableByAll(out)
 	}

@@ -5,6 +5,7 @@ package fetch
 import (
 	"context"
 	"errors"
+	"io"
 	"os"
 	"slices"
 	"strconv"
@@ -25,6 +26,9 @@ type Source struct {
 	Object func(number uint64) remote.Object
 	// WriteFile writes the content to an empty file. An *OwnError fails only the file's record.
 	WriteFile func(ctx context.Context, number uint64, out *os.File) error
+	// Without WriteFile, Download is remote.Download with the job's credentials, or WriteCopy replaces that.
+	Download  func(ctx context.Context, o remote.Object, w io.Writer) error
+	WriteCopy func(ctx context.Context, number uint64, w io.Writer) error
 	// HasWebFiles: sizes are guesses. And downloads may wait for hours, so the job never gets the turns of all.
 	HasWebFiles bool
 }
@@ -33,6 +37,16 @@ type Source struct {
 type OwnError struct{ Err error }
 
 func (e *OwnError) Error() string { return e.Err.Error() }
+
+func (s *Source) writeFile(ctx context.Context, number uint64, o remote.Object, out *os.File) error {
+	switch {
+	case s.WriteFile != nil:
+		return s.WriteFile(ctx, number, out)
+	case s.WriteCopy != nil:
+		return s.WriteCopy(ctx, number, out)
+	}
+	return s.Download(ctx, o, out)
+}
 
 // filesOf returns the numbers of the files of some records.
 func (s *Source) filesOf(records []sharding.Run) []sharding.Run {

@@ -38,7 +38,7 @@
 //	worker   {"flush": true}                             unasked, where "computed" came: close the part, if one is open
 //	program  {"part": {"path": "/…", "records": [17, 256], "rows": [2, 0, …]}}    closed; without "rows", one for each
 //
-// From version 3, a line with "computed" may have a "warning", a text for the summary of the job.
+// With [WarningsVariable], a line with "computed" may have a "warning", a text for the summary of the job.
 //
 // Members may share a line, and apply in the order times, rows, done, computed, split, part, next.
 //

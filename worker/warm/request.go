@@ -14,7 +14,10 @@ import (
 )
 
 // ProtocolVariable is for the environment of a program, and tells it which lines it may send.
-const ProtocolVariable = "VOLLEY_SERVE_PROTOCOL=3"
+const ProtocolVariable = "VOLLEY_SERVE_PROTOCOL=2"
+
+// WarningsVariable tells a program that it may also send "warning".
+const WarningsVariable = "VOLLEY_SERVE_WARNINGS=1"
 
 // protocolKeys are the keys of a request, for messages.
 const protocolKeys = `"next", "first", "rows", "done", "references", "values", "computed", "part", "split", "times" or "warning"`

@@ -97,7 +97,8 @@ var taskVariables = []section{
 		{key: "AWS_BATCH_JOB_ID, AWS_BATCH_JOB_ATTEMPT, AWS_BATCH_JOB_ARRAY_INDEX, AWS_BATCH_JOB_ARRAY_SIZE, AWS_BATCH_JQ_NAME, AWS_BATCH_CE_NAME, AWS_EXECUTION_ENV", doc: "As in AWS Batch; the two with ARRAY in arrays only."},
 	}},
 	{intro: "With the key or resource named:", rows: []row{
-		{key: "VOLLEY_SERVE_PROTOCOL", doc: "map with serve: the version of the protocol on the socket, 3. Older workers do not set it."},
+		{key: "VOLLEY_SERVE_PROTOCOL", doc: "map with serve: the version of the protocol on the socket, 2. Older workers do not set it."},
+		{key: "VOLLEY_SERVE_WARNINGS", doc: "map with serve: 1 if the program may send a warning for the summary."},
 		{key: "VOLLEY_RECORDS", doc: "map with shard: the file with the records of the task."},
 		{key: "VOLLEY_RESULTS", doc: "map: the file to which the task writes a JSON object a line, a row for each record. In the task's own directory it is results.jsonl."},
 		{key: "VOLLEY_PART, VOLLEY_PARTS_DIR", doc: "map with results.writer: tasks: the Parquet file to which a task writes the rows of its shard, and the folder for the parts of a warm program."},

@@ -21,7 +21,6 @@ from .part_file import PartFile, append_runs, measure_memory
 from .rows import Rows
 
 _QUEUE_BYTES = 4 << 20
-_PROTOCOL_WITH_WARNINGS = 3
 # A part stays open for this share of the time since the first row, within the bounds. A kill loses at most that much work.
 _OPEN_SHARE, _MIN_OPEN_SECONDS, _MAX_OPEN_SECONDS = 0.25, 1.5, 60
 
@@ -117,5 +116,5 @@ def _to_line(outcome: Rows | Mapping[int, str]) -> dict[str, Any]:
         return {"done": [[number, None, error] for number, error in outcome.items()]}
     runs: list[int] = []
     append_runs(runs, outcome.ids)
-    takes_warning = int(os.environ.get("VOLLEY_SERVE_PROTOCOL", "0")) >= _PROTOCOL_WITH_WARNINGS
+    takes_warning = "VOLLEY_SERVE_WARNINGS" in os.environ
     return {"computed": runs} | ({"warning": outcome.warning} if outcome.warning and takes_warning else {})
