@@ -141,7 +141,7 @@ def test_table_on_a_volume_belongs_to_its_script():
     run_script("laptop", "laptop", to="../labels")
     os.rename("labels", "mounted")
     make_project("server", photos=41)
-    run_script("server", "server", to="../mounted")
+    assert "continues the table of" in run_script("server", "server", to="../mounted")
     assert count_by_run("mounted") == {"laptop": 40, "server": 1}
 
     make_project("other", factor=3)

@@ -126,6 +126,9 @@ func (t tableOpener) openTable(ctx context.Context, spec *volleyv1.JobSpec) (war
 		warnings = append(warnings, render.Clean(fmt.Sprintf("%s%s has other Parquet files, which stay, and which readers will take for parts of the table: %s",
 			warningPrefix, o.To, render.FirstNames(opened.Foreign))))
 	}
+	if opened.AdoptedFrom != "" {
+		warnings = append(warnings, render.Clean(fmt.Sprintf("%sthis job continues the table of %s", warningPrefix, opened.AdoptedFrom)))
+	}
 	if err := t.enterHistory(spec.GetResults(), opened.History); err != nil {
 		return nil, err
 	}

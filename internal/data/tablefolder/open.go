@@ -27,6 +27,8 @@ type Opened struct {
 	History *History
 	// Foreign are the names of Parquet files that are no parts. They are never deleted.
 	Foreign []string
+	// AdoptedFrom names for users the job of another project or login whose table this one takes over; empty: none.
+	AdoptedFrom string
 
 	// lastWriter is a run that only the coordinator has, or nil.
 	lastWriter *run
@@ -70,6 +72,11 @@ func inspect(ctx context.Context, o *Options) (*Opened, error) {
 	opened.Inventory.OtherRows, err = l.checkOwner(ctx, o)
 	if err != nil {
 		return nil, err
+	}
+	var note ownerNote
+	_ = readNote(ctx, o.To, ownerFile, &note) // checkOwner has read it if it matters
+	if len(l.files) > 0 && note.Owner != nil && !note.isOwnedBy(o) {
+		opened.AdoptedFrom = note.Owner.describeJob(note.JobName)
 	}
 	parts := opened.Inventory.Parts
 	for _, f := range slices.Concat(l.files, listReusableAside(l.aside)) {
