@@ -340,7 +340,8 @@ func (w *globWalk) visitEntry(parent globDir, e fs.DirEntry) error {
 		w.deadLinks = append(w.deadLinks, full)
 		return nil
 	}
-	if isDeadFile := err != nil && isLink && accept; isDeadFile && w.keepsDeadLinks {
+	isDeadFile := err != nil && isLink && accept
+	if isDeadFile && w.keepsDeadLinks {
 		return w.addFile(FoundFile{full, 0, DeadLinkTime})
 	}
 	if err != nil {

@@ -54,7 +54,10 @@ func openTables(ctx context.Context, s *Submitter, j *Job) (warnings []string, _
 			return warnings, err
 		}
 		o := j.options
-		opener := tableOpener{client: s.Client, user: user, isForCluster: s.Embedded == nil && !builtin.IsRemotePool(o.Pool), onlyLooks: o.DryRun || o.Stored, reuses: j.Reuses() || o.Stored, job: j}
+		opener := tableOpener{client: s.Client, user: user, job: j}
+		opener.isForCluster = s.Embedded == nil && !builtin.IsRemotePool(o.Pool)
+		opener.onlyLooks = o.DryRun || o.Stored
+		opener.reuses = j.Reuses() || o.Stored
 		more, err := opener.openTable(ctx, part.Spec)
 		if o.Stored {
 			table.Inventory = nil

@@ -77,7 +77,8 @@ func (s *Set) CutBundle(ctx context.Context, sidecars []string, o bundle.Options
 	}
 	files := slices.Collect(s.bundledFiles)
 	x, err := s.cutFiles(ctx, files, sidecars, o)
-	if mayLackSome := (s.isFiles() || s.cells != nil) && !o.WholeFolder; !mayLackSome || !errors.Is(err, fs.ErrPermission) {
+	mayLackSome := (s.isFiles() || s.cells != nil) && !o.WholeFolder
+	if !mayLackSome || !errors.Is(err, fs.ErrPermission) {
 		return x, err
 	}
 	files = slices.DeleteFunc(files, func(f listedFile) bool { return unix.Access(s.at.path(f), unix.R_OK) != nil })

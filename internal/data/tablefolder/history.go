@@ -57,16 +57,16 @@ func readHistory(ctx context.Context, o *Options, l *listing, runs []*run) (*His
 			h.Runs = append(h.Runs, matched.toMessage(r.message))
 		}
 	}
-	h.UnknownRows = collectRows(l.listPublished()).count() - known.count()
+	h.UnknownRows = collectRows(l.listPublished()).countRows() - known.countRows()
 	resurfaced := l.listResurfaced()
-	h.HasResurfacedRows = resurfaced.count() > 0
+	h.HasResurfacedRows = resurfaced.countRows() > 0
 	adds := o.Spec.GetResults().GetAdds()
 	if !adds && !hasUnmatchedRecords {
 		return h, nil
 	}
 	keys := &keySet{options: o, spec: o.Spec}
 	staying, err := findStayingRows(ctx, runs, published, resurfaced, keys)
-	h.OfOtherRecords = staying.all.count()
+	h.OfOtherRecords = staying.all.countRows()
 	if !adds {
 		return h, err
 	}
@@ -87,7 +87,7 @@ func collectRows(files []*partFile) rowSets {
 	all := rowSets{}
 	for _, f := range files {
 		if f.rows != nil {
-			all.of(f.id).Union(f.rows)
+			all.ofPart(f.id).Union(f.rows)
 		}
 	}
 	return all

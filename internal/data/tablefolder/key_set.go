@@ -107,9 +107,9 @@ func findStayingRows(ctx context.Context, runs []*run, files fileIndex, replaced
 	staying := stayingRows{all: rowSets{}, byRun: map[*run]uint64{}}
 	for _, r := range runs {
 		for part, set := range left[r] {
-			set.Subtract(replaced.of(part))
-			set.Subtract(staying.all.of(part))
-			staying.all.of(part).Union(set)
+			set.Subtract(replaced.ofPart(part))
+			set.Subtract(staying.all.ofPart(part))
+			staying.all.ofPart(part).Union(set)
 			staying.byRun[r] += set.Len()
 		}
 	}

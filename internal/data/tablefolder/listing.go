@@ -81,7 +81,7 @@ func (l *listing) listResurfaced() rowSets {
 		if f.rows != nil && present[f.aside.origin] != nil {
 			both := f.rows.Clone()
 			both.Intersect(present[f.aside.origin])
-			found.of(f.aside.origin).Union(both)
+			found.ofPart(f.aside.origin).Union(both)
 		}
 	}
 	return found

@@ -35,9 +35,9 @@ type Opened struct {
 }
 
 // Inspect is Open without writing anything, and so without a FolderID.
-func Inspect(ctx context.Context, o Options) (*Opened, error) { return inspect(ctx, &o) }
+func Inspect(ctx context.Context, o Options) (*Opened, error) { return readTableState(ctx, &o) }
 
-func inspect(ctx context.Context, o *Options) (*Opened, error) {
+func readTableState(ctx context.Context, o *Options) (*Opened, error) {
 	var schemas schemaSet
 	l, err := scanTable(ctx, o.To, nil, &schemas)
 	if err != nil {
@@ -89,7 +89,7 @@ func inspect(ctx context.Context, o *Options) (*Opened, error) {
 
 // Open prepares a folder for the tasks of a new job, unless it has another job's table. It changes no part.
 func Open(ctx context.Context, o Options) (*Opened, error) {
-	opened, err := inspect(ctx, &o)
+	opened, err := readTableState(ctx, &o)
 	if err != nil {
 		return nil, err
 	}

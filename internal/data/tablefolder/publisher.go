@@ -251,7 +251,7 @@ func (p *Publisher) keepOtherRecords(ctx context.Context, l *listing) error {
 	p.oldColumns = map[string]bool{}
 	seen := map[*parquetpart.Schema]bool{nil: true}
 	for _, f := range l.listInTable() {
-		if !staying.all.of(f.id).Empty() {
+		if !staying.all.ofPart(f.id).Empty() {
 			p.stayingParts = append(p.stayingParts, p.parts[f.id])
 		}
 		if f.isPublished && !seen[f.schema] {

@@ -67,7 +67,7 @@ func Restore(ctx context.Context, to string, id int64) (Restored, error) {
 	}
 	p.keepRows(staying)
 	p.keepRows(returning)
-	restored := Restored{Rows: returning.count(), Replaced: collectRows(l.listInTable()).count() - staying.count(), DropID: p.note.SubmittedAt}
+	restored := Restored{Rows: returning.countRows(), Replaced: collectRows(l.listInTable()).countRows() - staying.countRows(), DropID: p.note.SubmittedAt}
 	return restored, p.Finish(ctx)
 }
 
@@ -80,9 +80,9 @@ func findReturningRows(l *listing) rowSets {
 			continue
 		}
 		missing := f.rows.Clone()
-		missing.Subtract(present.of(f.aside.origin))
-		missing.Subtract(present.of(f.id))
-		present.of(f.aside.origin).Union(f.rows)
+		missing.Subtract(present.ofPart(f.aside.origin))
+		missing.Subtract(present.ofPart(f.id))
+		present.ofPart(f.aside.origin).Union(f.rows)
 		returning[f.id] = missing
 	}
 	return returning
@@ -148,7 +148,7 @@ func prepareRuns(ctx context.Context, o *Options, l *listing, returning rowSets)
 		}
 	}
 	staying := rowSets{}
-	if known.count() == returning.count() {
+	if known.countRows() == returning.countRows() {
 		found, err := findStayingRows(ctx, runs, indexFiles(l.listInTable()), rowSets{}, replacing...)
 		if err != nil {
 			return nil, err
@@ -157,7 +157,7 @@ func prepareRuns(ctx context.Context, o *Options, l *listing, returning rowSets)
 	}
 	for _, f := range l.listInTable() { // what a run has taken back already
 		if len(aside[f.id]) > 0 && f.rows != nil {
-			staying.of(f.id).Union(f.rows)
+			staying.ofPart(f.id).Union(f.rows)
 		}
 	}
 	return staying, nil

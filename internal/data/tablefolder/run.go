@@ -135,8 +135,8 @@ func indexFiles(files []*partFile) fileIndex {
 // rowSets has some rows of each part, by its id.
 type rowSets map[uint64]*sharding.Set
 
-// of returns the set of a part, which the caller may change.
-func (s rowSets) of(part uint64) *sharding.Set {
+// ofPart returns the set of a part, which the caller may change.
+func (s rowSets) ofPart(part uint64) *sharding.Set {
 	if s[part] == nil {
 		s[part] = new(sharding.Set)
 	}
@@ -145,11 +145,11 @@ func (s rowSets) of(part uint64) *sharding.Set {
 
 func (s rowSets) add(receipt inventory.ReceiptRun) {
 	if receipt.Rows > 0 {
-		s.of(receipt.Part).AddRange(receipt.FirstRow, receipt.RowRun().Count)
+		s.ofPart(receipt.Part).AddRange(receipt.FirstRow, receipt.RowRun().Count)
 	}
 }
 
-func (s rowSets) count() (total uint64) {
+func (s rowSets) countRows() (total uint64) {
 	for _, set := range s {
 		total += set.Len()
 	}

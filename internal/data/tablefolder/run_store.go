@@ -100,7 +100,7 @@ func (j *runJudge) isNeeded(ctx context.Context, o *Options, r, newest *run) (bo
 			withoutRows = append(withoutRows, receipt)
 			return
 		}
-		hasOwnRows = hasOwnRows || !j.vouched.of(receipt.Part).ContainsRange(receipt.FirstRow, receipt.RowRun().Count)
+		hasOwnRows = hasOwnRows || !j.vouched.ofPart(receipt.Part).ContainsRange(receipt.FirstRow, receipt.RowRun().Count)
 		if isVouched {
 			j.vouched.add(receipt)
 		}

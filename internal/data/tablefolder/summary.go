@@ -48,8 +48,8 @@ func Summarize(ctx context.Context, to string) (*Summary, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Summary{Rows: collectRows(l.listPublished()).count(), Drops: groupByDrop(l.aside)}
-	s.UnknownRows = s.Rows - known.all.count()
+	s := &Summary{Rows: collectRows(l.listPublished()).countRows(), Drops: groupByDrop(l.aside)}
+	s.UnknownRows = s.Rows - known.all.countRows()
 	for _, r := range runs {
 		if rows := known.byRun[r]; rows > 0 {
 			s.Runs = append(s.Runs, RunSummary{time.UnixMilli(r.id.submittedAt), r.spec, rows})
