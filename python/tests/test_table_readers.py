@@ -78,6 +78,16 @@ def map_to_cells(cells, to):
     return volley.map_batches(repeat_cells, "in.jsonl", to=f"tables/{to}", batch=len(IDS))
 
 
+def map_to_tensors(to):
+    """Its parts have several row groups, with pages that are compressed and pages that are not."""
+
+    def embed(batch):
+        floats = np.array([np.random.default_rng(number).standard_normal(128, "f4") for number in batch["id"]])
+        return {"embedding": floats, "text": batch["id"].astype(str), "mask": (floats[:, :32] > 0).reshape(-1, 2, 16).astype("f8")}
+
+    return volley.map_batches(embed, "in.jsonl", to=f"tables/{to}", concurrency=1)
+
+
 def run_program(name, code, space, results):
     Path(f"{name}.py").write_text(code)
     command = [sys.executable, f"{name}.py", *([] if "serve" in space else ["{records}"])]
@@ -89,9 +99,11 @@ def write_tables():
     for ids, reused in (IDS, 0), (IDS[1:], len(IDS) - 1):  # the second run takes a row out of the parts
         write_source(ids)
         assert map_to_cells(USUAL_CELLS, "rewritten").progress.reused == reused
+        assert map_to_tensors("rewritten-tensors").progress.reused == reused
         split = run_program("split", SPLIT_PROGRAM, {"shard": {"rows": len(IDS)}}, {"writer": "tasks"})
         assert split.progress.reused == reused
     map_to_cells(USUAL_CELLS, "usual")
+    map_to_tensors("tensors")
     for name, cell in RARE_CELLS.items():
         map_to_cells({"cell": cell}, name)
     shutil.copytree("tables/nanoseconds", "tables/nanoseconds-as-long")

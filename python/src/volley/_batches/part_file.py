@@ -14,6 +14,7 @@ import pyarrow.parquet as pq
 
 from .columns import is_list
 from .rows import Rows
+from .tensor_writer import TensorWriter, has_mostly_tensors
 
 _PART_BYTES = 128 << 20
 # A small row group is still in the CPU's cache when it is written. One with few rows grows on, since each lengthens the footer.
@@ -78,11 +79,20 @@ class PartFile:
 
     def _write_group(self) -> None:
         if not self._writer:
-            self._writer = pq.ParquetWriter(self._path, self._schema, **_choose_encodings(self._schema))
+            self._writer = _open_writer(self._path, self._group[0][:1])
         self._writer.write_table(pa.concat_tables(self._group))
         self._group, self._group_rows, self._group_bytes = [], 0, 0
         _start_writeback(self._path, self._file_bytes)
         self._file_bytes = os.path.getsize(self._path)
+
+
+def _open_writer(path: str, first_row: pa.Table) -> TensorWriter | pq.ParquetWriter:
+    schema = first_row.schema
+    leaves = dict(leaf for field in schema for leaf in _list_leaves(field.name, field.type))
+    options = _choose_encodings(leaves)
+    if has_mostly_tensors(schema, len(leaves)):
+        return TensorWriter(path, first_row, options)
+    return pq.ParquetWriter(path, schema, **options)
 
 
 def _start_writeback(path: str, start: int) -> None:
@@ -92,13 +102,12 @@ def _start_writeback(path: str, start: int) -> None:
             os.posix_fadvise(file.fileno(), start, 0, os.POSIX_FADV_DONTNEED)
 
 
-def _choose_encodings(schema: pa.Schema) -> dict[str, Any]:
+def _choose_encodings(leaves: dict[str, pa.DataType]) -> dict[str, Any]:
     """Return only encodings that all common readers take.
 
     Floats rarely repeat. Snappy gives up on them quickly, while zstd would double the time of writing to save a twelfth.
     Nobody filters by the least value in a list.
     """
-    leaves = dict(leaf for field in schema for leaf in _list_leaves(field.name, field.type))
     return {
         "compression": {path: "snappy" if pa.types.is_floating(kind) else "zstd" for path, kind in leaves.items()},
         "write_batch_size": 1 << 16,
