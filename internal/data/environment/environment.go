@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 )
 
@@ -80,17 +79,22 @@ type Listing struct {
 	entries []entry
 }
 
-// List lists all files of an environment without reading them.
-func List(ctx context.Context, dir string) (*Listing, error) { return list(ctx, dir, true) }
+// List lists all files of an environment without reading them. A user waits for that, so it takes several processors.
+func List(ctx context.Context, dir string) (*Listing, error) {
+	return list(ctx, &walker{dir: dir, withBytecode: true, goroutines: maxWalkGoroutines})
+}
 
-// ListInstalled is List without the folders of bytecode, which count for nothing but the totals.
-func ListInstalled(ctx context.Context, dir string) (*Listing, error) { return list(ctx, dir, false) }
+// ListInstalled is List on one processor, and without the folders of bytecode, which count for nothing but the totals.
+func ListInstalled(ctx context.Context, dir string) (*Listing, error) {
+	return list(ctx, &walker{dir: dir, goroutines: 1})
+}
 
-func list(ctx context.Context, dir string, withBytecode bool) (*Listing, error) {
-	l := &Listing{dir: dir}
-	if err := l.addFolder(ctx, "", withBytecode); err != nil {
-		return nil, fmt.Errorf("list %s: %w", dir, err)
+func list(ctx context.Context, w *walker) (*Listing, error) {
+	entries, err := w.walk(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("list %s: %w", w.dir, err)
 	}
+	l := &Listing{dir: w.dir, entries: entries}
 	mark := sha256.New()
 	var buf []byte
 	for _, e := range l.entries {
@@ -119,47 +123,9 @@ func list(ctx context.Context, dir string, withBytecode bool) (*Listing, error) 
 	return l, nil
 }
 
-// addFolder adds the entries whose names begin with prefix, in the order of filepath.WalkDir.
-func (l *Listing) addFolder(ctx context.Context, prefix string, withBytecode bool) error {
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	infos, err := readFolder(l.dir + "/" + prefix)
-	if err != nil {
-		return err
-	}
-	for _, info := range infos {
-		isSpecial := info.Mode().Type()&^(fs.ModeDir|fs.ModeSymlink) != 0 // sockets and pipes are not copied
-		if isSpecial || (info.Name() == "__pycache__" && !withBytecode) {
-			continue
-		}
-		e := entry{prefix + info.Name(), info}
-		l.entries = append(l.entries, e)
-		if !info.IsDir() {
-			continue
-		}
-		if err := l.addFolder(ctx, e.rel+"/", withBytecode); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // isEmptyFolder reports whether nothing lies in the entry with an index.
 func (l *Listing) isEmptyFolder(i int) bool {
 	return i+1 == len(l.entries) || !strings.HasPrefix(l.entries[i+1].rel, l.entries[i].rel+"/")
-}
-
-// readFolder returns the entries sorted by name. Unlike os.ReadDir, it does not resolve the folder's path again for each.
-func readFolder(dir string) ([]fs.FileInfo, error) {
-	f, err := os.OpenFile(dir, os.O_RDONLY|syscall.O_DIRECTORY|syscall.O_NONBLOCK, 0)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close() // opened for reading
-	infos, err := f.Readdir(0)
-	slices.SortFunc(infos, func(a, b fs.FileInfo) int { return strings.Compare(a.Name(), b.Name()) })
-	return infos, err
 }
 
 // toolCaches are the folders in node_modules to which bundlers and compilers write whenever they run.

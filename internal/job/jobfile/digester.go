@@ -79,7 +79,7 @@ func (d *digester) nonFileInput(ctx context.Context, it *inputItem) (*volleyv1.I
 	case directoryLink:
 		in.Link = filepath.ToSlash(it.link)
 	case packageEnvironment:
-		if it.size > d.o.ArchiveBytes {
+		if it.facts.summary == nil {
 			return d.largeEnvironmentInput(it), nil
 		}
 		return d.environmentInput(ctx, it)
@@ -107,9 +107,7 @@ func (d *digester) nonFileInput(ctx context.Context, it *inputItem) (*volleyv1.I
 // environmentInput returns the Input of an environment that is small enough to travel. It is not packed yet, and
 // Loaded.UseEnvironmentsInPlace may spare it that.
 func (d *digester) environmentInput(ctx context.Context, it *inputItem) (*volleyv1.Input, error) {
-	s, err := project.Remember(d.o.Cache, "summary for "+d.dir, it.abs, func() (*environment.Summary, error) {
-		return environment.Sum(ctx, d.dir, it.abs, d.o.CacheDir, it.listing)
-	})
+	s, err := it.facts.summary()
 	if err != nil {
 		return nil, err
 	}

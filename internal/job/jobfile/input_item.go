@@ -40,6 +40,8 @@ type inputItem struct {
 	// although their tasks read it.
 	opened  bool
 	listing *environment.Listing
+	// facts is set for a packageEnvironment when the inputs are read.
+	facts environmentFacts
 	// identityBeforeMove is set for an environment that was made elsewhere.
 	identityBeforeMove []byte
 	// identity replaces the content in the job's identity, if set.

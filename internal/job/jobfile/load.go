@@ -404,7 +404,11 @@ func (l *loader) loadInputs(ctx context.Context, root *node, base string) ([]*in
 
 	d := digester{projectDir: dir, cache: openDigestCache(l.o, dir.dir)}
 	defer d.cache.save()
-	for _, it := range list {
+	environments, others := splitEnvironments(list)
+	for _, it := range environments {
+		it.facts = startEnvironmentFacts(ctx, dir, it.abs, it.listing)
+	}
+	for _, it := range slices.Concat(others, environments) {
 		if it.isLitter {
 			// A digester of its own, since no task reads VOLLEY_INDEX because of a backup that mentions it.
 			ofLitter := digester{projectDir: dir, cache: d.cache}

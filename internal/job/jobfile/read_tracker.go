@@ -63,6 +63,9 @@ func (t *readTracker) completeSpec(ctx context.Context) {
 			}
 			if it.kind == packageEnvironment || it.kind == watchedDirectory && !it.incidental {
 				tracking.Packages = append(tracking.Packages, rememberFact(t.o.Cache, "packages", it.abs, func() []*volleyv1.InstalledPackage {
+					if it.kind == packageEnvironment {
+						return provenance.DescribePackages(sharding.InputName(in), it.facts.packages())
+					}
 					return provenance.ListPackages(sharding.InputName(in), it.abs, it.listing)
 				})...)
 			}

@@ -11,8 +11,13 @@ import (
 )
 
 // ListPackages is environment.ListPackages for the input with a name.
-func ListPackages(name, dir string, listing *environment.Listing) (list []*volleyv1.InstalledPackage) {
-	for _, p := range environment.ListPackages(dir, listing) {
+func ListPackages(name, dir string, listing *environment.Listing) []*volleyv1.InstalledPackage {
+	return DescribePackages(name, environment.ListPackages(dir, listing))
+}
+
+// DescribePackages is ListPackages for packages that are listed already.
+func DescribePackages(name string, packages []*environment.Package) (list []*volleyv1.InstalledPackage) {
+	for _, p := range packages {
 		var modules []string
 		for _, entry := range append(p.Entries, p.Name) {
 			modules = append(modules, reads.ModuleOf(entry))
