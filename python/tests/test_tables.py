@@ -10,10 +10,14 @@ import subprocess
 import sys
 from pathlib import Path
 
+import numpy as np
+import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 from isolation import REPOSITORY
 from processes import running, wait_until
+
+import volley
 
 # Each row says which run has computed it. Record 30 waits while the file in $BRAKE exists.
 SCRIPT = """
@@ -187,3 +191,20 @@ def test_table_without_runs_as_of_release_0_4():
     assert count_by_run() == {"third": 2}
     call_volley("table", "restore", "labels")
     assert count_by_run() == {"first": 40}
+
+
+def test_embeddings_stay_with_their_records_when_the_source_is_shuffled():
+    def embed(batch):
+        floats = np.array([np.random.default_rng(number).standard_normal(64, "f4") for number in batch["id"]])
+        return {"embedding": floats, "mask": (floats > 0).reshape(-1, 2, 32).astype("f4")}
+
+    for first, loses_state, reused in (0, False, 0), (5, False, 295), (10, True, 295), (15, False, 295), (0, True, 300):
+        if loses_state:
+            shutil.rmtree(".volley")
+        ids = np.arange(first, first + 300)
+        pq.write_table(pa.table({"id": np.random.default_rng(first).permutation(ids)}), "in.parquet")
+        job = volley.map_batches(embed, "in.parquet", to="embeddings", concurrency=1)
+        assert job.progress.reused == reused
+        want = {name: values.tolist() for name, values in ({"id": ids} | embed({"id": ids})).items()}
+        assert pq.read_table("embeddings").sort_by("id").to_pydict() == want
+    assert [row["id"] for row in job.results()] == pq.read_table("in.parquet")["id"].to_pylist()

@@ -37,7 +37,7 @@ type RunRecorder struct {
 	sentFacts              *volleyv1.RunFacts
 	spec                   []byte
 	facts                  *volleyv1.RunFacts
-	receipts, keptReceipts []byte
+	receipts, keptReceipts inventory.ReceiptList
 }
 
 // NewRunRecorder is for a map whose tasks write its table.
@@ -108,17 +108,17 @@ func (r *RunRecorder) addReceipt(receipt inventory.ReceiptRun) {
 	}
 	receipt.Digest = "" // the folder has the part itself
 	for part := range receipt.Among(r.vouched) {
-		r.receipts = inventory.AppendReceipt(r.receipts, part)
+		r.receipts.Add(part)
 	}
 	for part := range receipt.Among(r.kept) {
-		r.keptReceipts = inventory.AppendReceipt(r.keptReceipts, part)
+		r.keptReceipts.Add(part)
 	}
 }
 
 func (r *RunRecorder) dropReceipts() {
 	if r != nil {
-		r.receipts = nil
-		r.keptReceipts = nil
+		r.receipts = inventory.ReceiptList{}
+		r.keptReceipts = inventory.ReceiptList{}
 	}
 }
 
@@ -127,13 +127,7 @@ func (r *RunRecorder) takeUpdate(startsOver bool) *volleyv1.TableRun {
 	if r == nil {
 		return nil
 	}
-	update := &volleyv1.TableRun{Spec: r.spec, Facts: r.facts, StartsOver: startsOver}
-	if len(r.receipts) > 0 {
-		update.Receipts = [][]byte{r.receipts}
-	}
-	if len(r.keptReceipts) > 0 {
-		update.KeptReceipts = [][]byte{r.keptReceipts}
-	}
+	update := &volleyv1.TableRun{Spec: r.spec, Facts: r.facts, StartsOver: startsOver, Receipts: r.receipts.Encode(), KeptReceipts: r.keptReceipts.Encode()}
 	r.spec = nil
 	r.facts = nil
 	r.dropReceipts()

@@ -107,7 +107,7 @@ func (m *recordMatcher) takeRemovedFiles() {
 // listRowSources returns the sources, the oldest first.
 func (m *recordMatcher) listRowSources() (list []rowSource) {
 	for _, s := range slices.Backward(m.sources) {
-		list = append(list, rowSource{s.job, s.layout.Records(), s.states.Earlier, s.states.Chunks, s.done})
+		list = append(list, s.toRowSource())
 	}
 	return list
 }

@@ -18,6 +18,16 @@ type recordSource struct {
 	// done maps the records that the new job takes from it, and undone those that
 	// both have and it has not done.
 	done, undone *sharding.Renumbering
+	// tableRows has the receipts if job is 0.
+	tableRows *rowSource
+}
+
+// toRowSource returns the rows of the records that the new job takes.
+func (s *recordSource) toRowSource() rowSource {
+	if s.tableRows != nil {
+		return *s.tableRows
+	}
+	return rowSource{s.job, s.layout.Records(), s.states.Earlier, s.states.Chunks, s.done}
 }
 
 // countRecords returns how many records of a task the new job takes, and how many are

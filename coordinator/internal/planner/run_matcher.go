@@ -10,7 +10,6 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
-	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/inventory"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -24,7 +23,7 @@ type runMatcher struct {
 
 	// taken are the records, with their receipts. takenBack counts those whose rows were set aside.
 	taken     *sharding.Bitmap
-	receipts  []byte
+	rows      takenRows
 	takenBack uint64
 }
 
@@ -40,19 +39,16 @@ func matchTableRuns(ctx context.Context, m *recordMatcher, out *plan) error {
 	if err := removeTakenRows(ctx, m.blobs, m.listRowSources(), r.free); err != nil {
 		return err
 	}
-	stale := make([]*sharding.Set, len(m.now.runs))
 	for _, isPublished := range []bool{true, false} { // what the table has comes before what was set aside
-		for i, run := range m.now.runs {
-			var err error
-			stale[i], err = r.matchRun(ctx, run, isPublished, out)
-			if err != nil {
+		for _, run := range m.now.runs {
+			if err := r.matchRun(run, isPublished, out); err != nil {
 				return request.Invalid("results.history: %v", err)
 			}
 		}
 	}
 	r.addSource()
-	for i, run := range m.now.runs {
-		r.explainRun(run, stale[i], out)
+	for _, run := range m.now.runs {
+		r.explainRun(run, out)
 	}
 	if r.takenBack > 0 {
 		m.reasons = append(m.reasons, fmt.Sprintf("the rows of %s are taken back from those that were set aside", countRecords(r.takenBack)))
@@ -60,53 +56,60 @@ func matchTableRuns(ctx context.Context, m *recordMatcher, out *plan) error {
 	return nil
 }
 
-// matchRun takes the records whose rows count and are published, or are not. It returns those whose rows do not count.
-func (r *runMatcher) matchRun(ctx context.Context, run *tableRun, isPublished bool, out *plan) (*sharding.Set, error) {
-	records := points.DataOf(r.now.Spec).GetRecords()
-	worth := runRules.Decide(runCase{r.now, run}).Then
-	stale := new(sharding.Set)
-	before := len(r.receipts)
-	match := func(lists [][]byte, counts bool) error {
-		chunks := make([]state.RowChunk, len(lists))
-		for n, entries := range lists {
-			chunks[n].Held = entries
-		}
-		return jobresults.EachReceipt(ctx, r.blobs, nil, chunks, records, func(receipt inventory.ReceiptRun) {
-			switch {
-			case !counts:
-				stale.AddRange(receipt.FirstRecord, receipt.Records)
-			case receipt.Rows == 0 || r.free.Parts[receipt.Part].IsPublished == isPublished:
-				r.takeFreeRows(receipt)
-			}
-		})
+// splitReceipts returns the lists of a run whose rows count, and the others.
+func (r *runMatcher) splitReceipts(run *tableRun) (counting, stale [][]byte) {
+	all := slices.Concat(run.GetReceipts(), run.GetKeptReceipts())
+	switch runRules.Decide(runCase{r.now, run}).Then {
+	case allRowsCount:
+		return all, nil
+	case vouchedRowsCount:
+		return run.GetReceipts(), run.GetKeptReceipts()
+	default:
+		return nil, all
 	}
-	if err := match(run.GetReceipts(), worth != noRowsCount); err != nil {
-		return nil, err
-	}
-	if err := match(run.GetKeptReceipts(), worth == allRowsCount); err != nil {
-		return nil, err
-	}
-	if len(r.receipts) > before && !run.comparesPackages {
-		addOnce(&out.response.Hints, "warning: the table's rows count, but they were made with another installation of Python, whose packages cannot be compared")
-	}
-	return stale, nil
 }
 
-func (r *runMatcher) takeFreeRows(receipt inventory.ReceiptRun) {
-	receipt.Digest = ""
-	part := r.free.Parts[receipt.Part]
-	for _, held := range slices.Collect(receipt.WithRowsIn(part.Rows)) {
-		for _, taken := range slices.Collect(held.Among(r.wanted)) {
-			r.wanted.Remove(taken.RecordRun())
-			r.taken.Add(taken.RecordRun())
-			r.receipts = inventory.AppendReceipt(r.receipts, taken)
-			if taken.Rows == 0 {
-				continue
+// matchRun takes the records whose rows count and are published, or are not.
+func (r *runMatcher) matchRun(run *tableRun, isPublished bool, out *plan) error {
+	before := r.rows.numbers.Len()
+	counting, _ := r.splitReceipts(run)
+	for _, entries := range counting {
+		if err := inventory.EachGroup(entries, points.DataOf(r.now.Spec).GetRecords(), func(group inventory.ReceiptGroup) {
+			if group.Rows == 0 || r.free.Parts[group.Part].IsPublished == isPublished {
+				r.takeFreeRows(group)
 			}
-			part.Rows.RemoveRange(taken.FirstRow, taken.RowRun().Count)
-			if !part.IsPublished {
-				r.takenBack += taken.Records
-			}
+		}); err != nil {
+			return err
+		}
+	}
+	if r.rows.numbers.Len() > before && !run.comparesPackages {
+		addOnce(&out.response.Hints, "warning: the table's rows count, but they were made with another installation of Python, whose packages cannot be compared")
+	}
+	return nil
+}
+
+func (r *runMatcher) takeFreeRows(group inventory.ReceiptGroup) {
+	group.Digest = ""
+	part := r.free.Parts[group.Part]
+	for _, held := range slices.Collect(group.WithRowsIn(part.Rows)) {
+		for receipt := range held.Runs() {
+			r.takeWantedRecords(receipt, part)
+		}
+	}
+}
+
+func (r *runMatcher) takeWantedRecords(receipt inventory.ReceiptRun, part inventory.Part) {
+	for records := range r.wanted.RunsIn(receipt.RecordRun()) {
+		taken := receipt.OfRecords(records)
+		r.wanted.Remove(records)
+		r.taken.Add(records)
+		r.rows.add(taken)
+		if taken.Rows == 0 {
+			continue
+		}
+		part.Rows.RemoveRange(taken.FirstRow, taken.RowRun().Count)
+		if !part.IsPublished {
+			r.takenBack += taken.Records
 		}
 	}
 }
@@ -117,7 +120,7 @@ func (r *runMatcher) addSource() {
 		return
 	}
 	s := &recordSource{
-		layout: r.now.Set.Layout(), states: &jobresults.RecordStates{Done: r.taken, Chunks: []state.RowChunk{{Held: r.receipts}}},
+		layout: r.now.Set.Layout(), states: &jobresults.RecordStates{Done: r.taken}, tableRows: r.rows.toRowSource(),
 		succeeded: new(sharding.Set), done: new(sharding.Renumbering), undone: new(sharding.Renumbering),
 	}
 	for run := range r.taken.Runs() {
@@ -130,14 +133,20 @@ func (r *runMatcher) addSource() {
 }
 
 // explainRun says why those stale records of a run have to run again that no newer run has explained.
-func (r *runMatcher) explainRun(run *tableRun, stale *sharding.Set, out *plan) {
+func (r *runMatcher) explainRun(run *tableRun, out *plan) {
 	hasChanged := false
-	for records := range stale.Ranges() {
-		for _, again := range slices.Collect(r.wanted.RunsIn(records)) {
-			r.changed.Add(again)
-			r.wanted.Remove(again)
-			hasChanged = true
+	markChanged := func(group inventory.ReceiptGroup) {
+		for receipt := range group.Runs() {
+			for again := range r.wanted.RunsIn(receipt.RecordRun()) {
+				r.changed.Add(again)
+				r.wanted.Remove(again)
+				hasChanged = true
+			}
 		}
+	}
+	_, stale := r.splitReceipts(run)
+	for _, entries := range stale {
+		_ = inventory.EachGroup(entries, points.DataOf(r.now.Spec).GetRecords(), markChanged) // the others count as new
 	}
 	if !hasChanged || !run.isStandIn {
 		return

@@ -6,4 +6,8 @@
 //
 // It is a version byte and a varint for OtherRows. Then each part has 8 bytes of id, a byte that is 1 if it is
 // published, and the length and binary form of its set of rows. No bytes at all are an empty folder.
+//
+// The receipts of a TableRun are entries of package rows ([ReceiptList]). An entry whose text begins with "+" continues the
+// receipt before it: pairs of varints, a first record and a count, name the records that have the next rows of its part.
+// So a shuffled record takes about 5 bytes.
 package inventory

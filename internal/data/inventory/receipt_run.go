@@ -69,7 +69,8 @@ func (r ReceiptRun) WithRowsIn(held *sharding.Set) iter.Seq[ReceiptRun] {
 
 // AppendReceipt appends a receipt to a sequence of entries.
 func AppendReceipt(dst []byte, r ReceiptRun) []byte {
-	return rows.Append(dst, rows.Entry{Record: r.FirstRecord, Text: r.AppendTo(nil)})
+	var text [64]byte // spares an allocation
+	return rows.Append(dst, rows.Entry{Record: r.FirstRecord, Text: r.AppendTo(text[:0])})
 }
 
 // EachReceipt calls f with the receipts in a sequence of entries.

@@ -43,9 +43,9 @@ func readHistory(ctx context.Context, o *Options, l *listing, runs []*run) (*His
 			return nil, err
 		}
 		isAllMatched := numbers.Len() == dataOf(r.spec).GetRecords()
-		r.eachHeldReceipt(published, func(receipt inventory.ReceiptRun, _ bool) {
-			known.add(receipt)
-			hasUnmatchedRecords = hasUnmatchedRecords || (receipt.Rows > 0 && !isAllMatched)
+		r.eachHeldGroup(published, func(group inventory.ReceiptGroup, _ bool) {
+			known.add(group.Receipt)
+			hasUnmatchedRecords = hasUnmatchedRecords || (group.Rows > 0 && !isAllMatched)
 		})
 		var matched receiptLists
 		r.eachHeldReceipt(reusable, func(receipt inventory.ReceiptRun, isVouched bool) {

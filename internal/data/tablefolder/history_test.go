@@ -29,6 +29,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/rows"
 	"github.com/volley-batch/volley/internal/testing/longtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // records have their content by key. A record has content % 3 rows.
@@ -117,10 +118,13 @@ func (l *forgetfulLab) reuseRows(j *plannedJob, opened *Opened) map[uint64]bool 
 	done := map[uint64]bool{}
 	for _, isPublished := range []bool{true, false} {
 		for _, run := range opened.History.Runs {
-			l.must(inventory.EachReceipt(bytes.Join(run.GetReceipts(), nil), func(r inventory.ReceiptRun) {
-				if r.Rows > 0 && opened.Inventory.Parts[r.Part].IsPublished != isPublished {
-					return
+			var receipts []inventory.ReceiptRun
+			l.must(inventory.EachGroup(bytes.Join(run.GetReceipts(), nil), sharding.MaxRecords, func(g inventory.ReceiptGroup) {
+				if g.Rows == 0 || opened.Inventory.Parts[g.Part].IsPublished == isPublished {
+					receipts = slices.AppendSeq(receipts, g.Runs())
 				}
+			}))
+			for _, r := range receipts {
 				for n := range r.Records {
 					one := inventory.ReceiptRun{FirstRecord: r.FirstRecord + n, Receipt: r.Slice(n, 1)}
 					if !done[one.FirstRecord] && opened.Inventory.HasRows(one.Part, one.RowRun()) {
@@ -128,7 +132,7 @@ func (l *forgetfulLab) reuseRows(j *plannedJob, opened *Opened) map[uint64]bool 
 						j.addReceipt(one)
 					}
 				}
-			}))
+			}
 		}
 	}
 	return done

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"slices"
 
 	"github.com/volley-batch/volley/internal/data/dataset"
@@ -33,6 +34,21 @@ func dataOf(spec *volleyv1.JobSpec) *volleyv1.DataSet { return spec.GetSpace().G
 func listPieces(data *volleyv1.DataSet) [][]*volleyv1.IdentityPiece {
 	all := [][]*volleyv1.IdentityPiece{data.GetKeys(), data.GetIdentities(), data.GetStatIdentities()}
 	return slices.DeleteFunc(all, func(pieces []*volleyv1.IdentityPiece) bool { return len(pieces) == 0 })
+}
+
+// eachPiece yields the pieces of such lists, each with the number of its first record.
+func eachPiece(lists [][]*volleyv1.IdentityPiece) iter.Seq2[uint64, *volleyv1.IdentityPiece] {
+	return func(yield func(uint64, *volleyv1.IdentityPiece) bool) {
+		for _, pieces := range lists {
+			first := uint64(0)
+			for _, p := range pieces {
+				if !yield(first, p) {
+					return
+				}
+				first += uint64(p.GetRecords())
+			}
+		}
+	}
 }
 
 func countRecords(pieces []*volleyv1.IdentityPiece) (records uint64) {

@@ -37,41 +37,48 @@ func (s *keySet) findRecords(ctx context.Context, r *run) (*sharding.Bitmap, err
 		theirs = theirs[:1]
 		sorted = &s.keys
 	}
-	if *sorted == nil {
-		all := []uint64{}
-		if err := s.eachEntry(ctx, ours, func(record, id uint64) {
-			if s.only == nil || s.only.Contains(record) {
-				all = append(all, id)
-			}
-		}); err != nil {
-			return nil, err
-		}
-		slices.Sort(all)
-		*sorted = all
+	isOurs := map[string]bool{} // by digest: the pieces whose records all count
+	for _, p := range eachPiece(ours) {
+		isOurs[string(p.GetDigest())] = s.only == nil
 	}
 	found := sharding.NewBitmap(dataOf(r.spec).GetRecords())
-	return found, s.eachEntry(ctx, theirs, func(record, id uint64) {
-		if _, ok := slices.BinarySearch(*sorted, id); ok {
-			found.Add(sharding.Run{First: record, Count: 1})
+	for first, p := range eachPiece(theirs) {
+		if isOurs[string(p.GetDigest())] { // after a few edits, most are
+			found.Add(sharding.Run{First: first, Count: uint64(p.GetRecords())})
+			continue
 		}
-	})
-}
-
-func (s *keySet) eachEntry(ctx context.Context, lists [][]*volleyv1.IdentityPiece, f func(record, id uint64)) error {
-	for _, pieces := range lists {
-		record := uint64(0)
-		for _, p := range pieces {
-			ids, err := readPiece(ctx, s.options, p, true)
-			if err != nil {
-				return err
-			}
-			for _, id := range ids {
-				f(record, id)
-				record++
+		ids, err := readPiece(ctx, s.options, p, true)
+		if err == nil && *sorted == nil {
+			*sorted, err = s.readSorted(ctx, ours)
+		}
+		if err != nil {
+			return nil, err
+		}
+		for n, id := range ids {
+			if _, ok := slices.BinarySearch(*sorted, id); ok {
+				found.Add(sharding.Run{First: first + uint64(n), Count: 1})
 			}
 		}
 	}
-	return nil
+	return found, nil
+}
+
+// readSorted returns what some of the set's lists have for the records that count.
+func (s *keySet) readSorted(ctx context.Context, lists [][]*volleyv1.IdentityPiece) ([]uint64, error) {
+	all := []uint64{}
+	for first, p := range eachPiece(lists) {
+		ids, err := readPiece(ctx, s.options, p, true)
+		if err != nil {
+			return nil, err
+		}
+		for n, id := range ids {
+			if s.only == nil || s.only.Contains(first+uint64(n)) {
+				all = append(all, id)
+			}
+		}
+	}
+	slices.Sort(all)
+	return all, nil
 }
 
 // stayingRows are those that some new records leave in the table.
@@ -97,10 +104,12 @@ func findStayingRows(ctx context.Context, runs []*run, files fileIndex, replaced
 			return stayingRows{}, err
 		}
 		left[r] = rowSets{}
-		r.eachHeldReceipt(files, func(receipt inventory.ReceiptRun, _ bool) {
-			left[r].add(receipt)
-			for part := range receipt.Among(found) {
-				replaced.add(part)
+		r.eachHeldGroup(files, func(group inventory.ReceiptGroup, _ bool) {
+			left[r].add(group.Receipt)
+			for receipt := range group.Runs() {
+				for part := range receipt.Among(found) {
+					replaced.add(part.Receipt)
+				}
 			}
 		})
 	}

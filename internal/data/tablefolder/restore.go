@@ -135,7 +135,7 @@ func prepareRuns(ctx context.Context, o *Options, l *listing, returning rowSets)
 			}
 			for receipt := range held.WithRowsIn(returning[held.Part]) {
 				lists.add(receipt, isVouched)
-				known.add(receipt)
+				known.add(receipt.Receipt)
 				records.Add(receipt.RecordRun())
 			}
 		})

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/data/inventory"
+	"github.com/volley-batch/volley/internal/data/rows"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -68,27 +69,25 @@ func (r *run) decodeSpec() {
 	}
 }
 
-// eachReceipt calls f with the receipts of the run. It vouches for those that were made with its program.
-func (r *run) eachReceipt(f func(receipt inventory.ReceiptRun, isVouched bool)) {
+// eachGroup calls f with the receipts of the run. It vouches for those that were made with its program.
+func (r *run) eachGroup(f func(group inventory.ReceiptGroup, isVouched bool)) {
 	records := dataOf(r.spec).GetRecords()
 	for n, entries := range slices.Concat(r.message.GetReceipts(), r.message.GetKeptReceipts()) {
-		_ = inventory.EachReceipt(entries, func(receipt inventory.ReceiptRun) { // what cannot be read names no rows
-			if receipt.FirstRecord < records && receipt.RecordRun().End() <= records {
-				f(receipt, n < len(r.message.GetReceipts()))
-			}
+		_ = inventory.EachGroup(entries, records, func(group inventory.ReceiptGroup) { // what cannot be read names no rows
+			f(group, n < len(r.message.GetReceipts()))
 		})
 	}
 }
 
-// eachHeldReceipt is eachReceipt for the records whose rows are in some of the files. The receipts name those files' ids.
-func (r *run) eachHeldReceipt(files fileIndex, f func(receipt inventory.ReceiptRun, isVouched bool)) {
-	r.eachReceipt(func(receipt inventory.ReceiptRun, isVouched bool) {
-		if receipt.Rows == 0 {
-			f(receipt, isVouched)
+// eachHeldGroup is eachGroup for the records whose rows are in some of the files. The receipts name those files' ids.
+func (r *run) eachHeldGroup(files fileIndex, f func(group inventory.ReceiptGroup, isVouched bool)) {
+	r.eachGroup(func(group inventory.ReceiptGroup, isVouched bool) {
+		if group.Rows == 0 {
+			f(group, isVouched)
 			return
 		}
-		for _, file := range files[receipt.Part] {
-			for held := range receipt.WithRowsIn(file.rows) {
+		for _, file := range files[group.Part] {
+			for held := range group.WithRowsIn(file.rows) {
 				held.Part = file.id
 				f(held, isVouched)
 			}
@@ -96,22 +95,31 @@ func (r *run) eachHeldReceipt(files fileIndex, f func(receipt inventory.ReceiptR
 	})
 }
 
+// eachHeldReceipt is eachHeldGroup with the numbers of the records. After a shuffle, it calls f for each record.
+func (r *run) eachHeldReceipt(files fileIndex, f func(receipt inventory.ReceiptRun, isVouched bool)) {
+	r.eachHeldGroup(files, func(group inventory.ReceiptGroup, isVouched bool) {
+		for receipt := range group.Runs() {
+			f(receipt, isVouched)
+		}
+	})
+}
+
 // receiptLists collects receipts for a TableRun.
-type receiptLists struct{ vouched, kept []byte }
+type receiptLists struct{ vouched, kept inventory.ReceiptList }
 
 func (l *receiptLists) add(receipt inventory.ReceiptRun, isVouched bool) {
 	if isVouched {
-		l.vouched = inventory.AppendReceipt(l.vouched, receipt)
+		l.vouched.Add(receipt)
 	} else {
-		l.kept = inventory.AppendReceipt(l.kept, receipt)
+		l.kept.Add(receipt)
 	}
 }
 
-func (l *receiptLists) isEmpty() bool { return len(l.vouched)+len(l.kept) == 0 }
+func (l *receiptLists) isEmpty() bool { return l.vouched.IsEmpty() && l.kept.IsEmpty() }
 
 // toMessage returns them with the spec and the facts of a run, which may be nil.
 func (l *receiptLists) toMessage(of *volleyv1.TableRun) *volleyv1.TableRun {
-	return &volleyv1.TableRun{Spec: of.GetSpec(), Facts: of.GetFacts(), Receipts: [][]byte{l.vouched}, KeptReceipts: [][]byte{l.kept}}
+	return &volleyv1.TableRun{Spec: of.GetSpec(), Facts: of.GetFacts(), Receipts: l.vouched.Encode(), KeptReceipts: l.kept.Encode()}
 }
 
 // fileIndex finds files by the ids under which receipts may name their rows.
@@ -143,9 +151,9 @@ func (s rowSets) ofPart(part uint64) *sharding.Set {
 	return s[part]
 }
 
-func (s rowSets) add(receipt inventory.ReceiptRun) {
+func (s rowSets) add(receipt rows.Receipt) {
 	if receipt.Rows > 0 {
-		s.ofPart(receipt.Part).AddRange(receipt.FirstRow, receipt.RowRun().Count)
+		s.ofPart(receipt.Part).AddRange(receipt.FirstRow, receipt.Records*receipt.Rows)
 	}
 }
 

@@ -95,14 +95,14 @@ func (j *runJudge) isNeeded(ctx context.Context, o *Options, r, newest *run) (bo
 	isNewest := newest != nil && r.id == newest.id
 	hasOwnRows := false
 	var withoutRows []inventory.ReceiptRun
-	r.eachHeldReceipt(j.files, func(receipt inventory.ReceiptRun, isVouched bool) {
-		if receipt.Rows == 0 {
-			withoutRows = append(withoutRows, receipt)
+	r.eachHeldGroup(j.files, func(group inventory.ReceiptGroup, isVouched bool) {
+		if group.Rows == 0 {
+			withoutRows = slices.AppendSeq(withoutRows, group.Runs())
 			return
 		}
-		hasOwnRows = hasOwnRows || !j.vouched.ofPart(receipt.Part).ContainsRange(receipt.FirstRow, receipt.RowRun().Count)
+		hasOwnRows = hasOwnRows || !j.vouched.ofPart(group.Part).ContainsRange(group.FirstRow, group.RowRun().Count)
 		if isVouched {
-			j.vouched.add(receipt)
+			j.vouched.add(group.Receipt)
 		}
 	})
 	switch {

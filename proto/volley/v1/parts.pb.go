@@ -146,7 +146,7 @@ type TableRun struct {
 	// The encoded JobSpec, with digests in place of texts that may be secret.
 	Spec  []byte    `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
 	Facts *RunFacts `protobuf:"bytes,2,opt,name=facts,proto3" json:"facts,omitempty"`
-	// In the format of package rows: the receipts of the records that were done with
+	// As an inventory.ReceiptList: the receipts of the records that were done with
 	// the program and the inputs of `spec`.
 	Receipts [][]byte `protobuf:"bytes,3,rep,name=receipts,proto3" json:"receipts,omitempty"`
 	// The receipts of its other done records, such as those that it took with
