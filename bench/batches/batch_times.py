@@ -3,7 +3,7 @@
 
 rows  wall time, CPU, memory and disk of whole scripts, beside a process pool, Daft and Ray Data
 gpu   how much of its time a simulated GPU is busy, if decoding takes twice as long as the model
-plan  a first run, a second one and one with a changed record, and what they cost a separate coordinator
+plan  a first run, a second one, one with a changed record, two with shuffled records, and what they cost a separate coordinator
 
 Ray and Daft try to reach the internet, so this runs only in a network namespace that has nothing but loopback.
 """
@@ -35,6 +35,8 @@ RUNNERS = {"volley": "`volley.map_batches`", "pool": "a process pool with pyarro
 FILE_ROWS = {"embeddings": 10_000, "masks": 500, "labels": 100_000, "files": 1000}
 USUAL_ROWS = {"embeddings": [200_000, 1_000_000], "masks": [30_000], "labels": [1_000_000], "files": [200_000]}
 GPU_ROWS = 30_000
+# Ray Data is stopped after so many seconds, which it exceeds with many small files.
+RAY_SECONDS = 300
 
 
 def write_small_files(rows: int) -> None:
@@ -60,6 +62,13 @@ def write_input(kind: str, rows: int) -> None:
         write_tables(kind, rows)
 
 
+def shuffle_input(kind: str) -> None:
+    table = pq.read_table("input")
+    table = table.take(np.random.default_rng().permutation(len(table)))
+    for number, path in enumerate(sorted(Path("input").iterdir())):
+        pq.write_table(table.slice(number * FILE_ROWS[kind], FILE_ROWS[kind]), path)
+
+
 def check_output(kind: str, rows: int) -> None:
     seen = np.zeros(rows, int)
     for path in Path("output").glob("*.parquet"):
@@ -73,6 +82,13 @@ def check_output(kind: str, rows: int) -> None:
                 sys.exit(f"{path} has wrong values")
     if (seen != 1).any():
         sys.exit("the table does not have each record once")
+
+
+def kill_processes(processes: list[psutil.Process]) -> None:
+    for process in processes:
+        with contextlib.suppress(psutil.Error):
+            process.kill()
+    psutil.wait_procs(processes, timeout=30)
 
 
 def time_script(name: str, kind: str) -> tuple[float, float, float]:
@@ -95,6 +111,9 @@ def time_script(name: str, kind: str) -> tuple[float, float, float]:
                     memory += process.memory_info().rss
             script.wait(0.2)
         peak = max(peak, memory)
+        if name == "ray" and os.times().elapsed - began.elapsed > RAY_SECONDS:
+            kill_processes(list(last_seen))
+            raise TimeoutError
     ended = os.times()
     if script.returncode:
         sys.exit(f"{log.read_text()}{name} has failed")
@@ -107,7 +126,11 @@ def compare_runners(project: user_project.Project, kind: str, rows: int, rounds:
     turns = [name for number in range(rounds) for name in runners if name != "ray" or number == 0]  # Ray takes minutes
     for name in turns:
         os.sync()  # so that no script waits for what the one before has left unwritten
-        times = time_script(name, kind)
+        try:
+            times = time_script(name, kind)
+        except TimeoutError:
+            shutil.rmtree("output", ignore_errors=True)
+            continue
         check_output(kind, rows)
         disk = sum(path.lstat().st_size for folder in ("output", ".volley") for path in Path(folder).rglob("*"))
         shutil.rmtree("output")
@@ -115,6 +138,9 @@ def compare_runners(project: user_project.Project, kind: str, rows: int, rounds:
         figures[name].append((*times, disk / 2**20))
     print(f"\n| {rows:,} {kind} | runs | seconds | CPU seconds | memory, MiB | disk, MiB |\n|---|--:|--:|--:|--:|--:|")
     for name, runs in figures.items():
+        if not runs:
+            print(f"| {RUNNERS[name]} | 1 | stopped at {RAY_SECONDS} | | | |", flush=True)
+            continue
         seconds, cpu, memory, stored = map(statistics.median, zip(*runs))
         print(f"| {RUNNERS[name]} | {len(runs)} | {seconds:.1f} | {cpu:.1f} | {memory:,.0f} | {stored:,.0f} |", flush=True)
 
@@ -149,12 +175,14 @@ def measure_planning(kind: str, rows: int, coordinator: psutil.Process) -> None:
         io = coordinator.io_counters()
         return np.array([sum(coordinator.cpu_times()[:2]) * 1e6, io.read_chars, io.write_bytes])
 
-    for run in ("first run", "second run", "one changed"):
+    for run in ("first run", "second run", "one changed", "shuffled", "reshuffled"):
         if run == "one changed":
             path = min(Path("input").iterdir())
             columns = pq.read_table(path).to_pydict()
             columns["caption"][0] = "another caption"
             pq.write_table(pa.table(columns), path)
+        elif run.endswith("shuffled"):
+            shuffle_input(kind)
         before = count_work()
         seconds, cpu, memory = time_script("volley", kind)
         micros, read, written = (count_work() - before) / rows
