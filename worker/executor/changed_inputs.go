@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/volley-batch/volley/internal/data/environment"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/inputcheck"
 	"github.com/volley-batch/volley/worker/internal/taskreads"
@@ -30,8 +31,12 @@ func newInputChecks(ctx context.Context, p *preparer, spec *volleyv1.JobSpec, pr
 		return in.GetExternal() != "" || slices.Contains(filepath.SplitList(prep.path), dir+"/bin")
 	}
 	isLocal := p.cfg.UseBaseEnvOfJobs
+	files := inputcheck.NewForJob(ctx, watched, spec)
+	if isLocal { // the submit has just hashed them, such as the library of its Python
+		files.TakeCachedDigests(environment.DefaultCacheDir(), spec.GetSubmitDir())
+	}
 	return inputChecks{
-		files:     inputcheck.NewForJob(ctx, watched, spec),
+		files:     files,
 		originals: inputcheck.NewOriginals(spec, isLocal),
 		packages:  inputcheck.NewPackages(ctx, &p.environments, spec, isLocal, usesOriginal),
 	}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/sys/statcache"
 	"github.com/volley-batch/volley/internal/text"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -25,6 +26,8 @@ const (
 	// maxRead is the size, in bytes, of the largest input whose digest covers its content. Clients do not
 	// read larger ones.
 	maxRead = 64 << 20
+	// minCachedBytes is the size of a file that is read about as fast as the cache of digests.
+	minCachedBytes = 1 << 20
 	// maxAge is how old an answer of ChangedRecently may be.
 	maxAge = time.Second
 	// fileClockTick is how much earlier than it happened a file system may date a change.
@@ -75,6 +78,29 @@ func NewForJob(ctx context.Context, inputs []*volleyv1.Input, spec *volleyv1.Job
 		return nil
 	}
 	return c
+}
+
+// TakeCachedDigests spares reading the files that a command has hashed, if they still have the same stamp. cacheDir and
+// project are those of statcache.Open. It is called before the first check.
+func (c *Checker) TakeCachedDigests(cacheDir, project string) {
+	if c == nil {
+		return
+	}
+	cache := sync.OnceValue(func() *statcache.Cache { return statcache.Open(cacheDir, project) })
+	for i := range c.files {
+		f := &c.files[i]
+		if f.in.GetSize() < minCachedBytes {
+			continue
+		}
+		info, err := os.Stat(f.in.GetExternal())
+		if err != nil {
+			continue
+		}
+		if facts, ok := cache().Get(f.in.GetExternal(), statcache.StampOf(info)); ok && bytes.Equal(facts.Digest[:], f.in.GetDigest()) {
+			f.info = info
+			f.same = true
+		}
+	}
 }
 
 // findWrittenPaths returns the names of the paths that are expected to change.
