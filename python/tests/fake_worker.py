@@ -17,6 +17,7 @@ class FakeWorker:
     def __init__(self, path, total):
         self.total, self.handed_out = total, 0
         self.parts, self.counts, self.errors = [], {}, {}
+        self.computed = 0
         self._changed = threading.Condition()
         self.listener = socket.socket(socket.AF_UNIX)
         self.listener.bind(path)
@@ -37,10 +38,11 @@ class FakeWorker:
                 threading.Thread(target=self._serve_lines, args=(self.listener.accept()[0],), daemon=True).start()
 
     def _serve_lines(self, connection):
-        with connection:
+        with connection, contextlib.suppress(ConnectionError):  # a process leaves the answers after "end" unread
             for line in map(json.loads, connection.makefile()):
                 with self._changed:
                     self.errors |= {number: error for number, _, error in line.get("done", ())}
+                    self.computed += sum(line.get("computed", ())[1::2])
                     if "part" in line:
                         self._take_part(line["part"])
                     if "read" in line:

@@ -19,6 +19,8 @@ from fake_worker import FakeWorker
 from volley._batches import part_file, part_writer, prefetcher, stage_clock
 from volley._batches.function import BatchOptions
 from volley._batches.pipeline import BatchPipeline
+from volley._batches.preparer import Prepared
+from volley._batches.rows import Records, Rows
 from volley._exit import UnusableResult
 
 pytestmark = pytest.mark.quick
@@ -188,6 +190,43 @@ def test_large_batches_are_not_prepared_far_ahead(worker, monkeypatch):
     ahead = []
     run(lambda _: ahead.append(worker.handed_out - len(ahead) - 1) or {}, lambda _: {"images": [np.ones(1000)]}, batch=1)
     assert len(ahead) == 32 and max(ahead[4:]) <= 2
+
+
+@pytest.mark.parametrize(("burst_seconds", "threads", "longest"), [(3600, 0, 9), (3600, 16, 1), (0, 0, 1)])
+def test_only_a_fast_model_without_prepare_gets_bursts(monkeypatch, burst_seconds, threads, longest):
+    monkeypatch.setattr(prefetcher, "_RESERVE_SECONDS", 3600)
+    monkeypatch.setattr(prefetcher, "_BURST_SECONDS", burst_seconds)
+    asked = []
+    fetched = threading.Semaphore(0)
+
+    def fetch(in_a_row):
+        asked.append(in_a_row)
+        fetched.release()
+        return (Records([len(asked)], pa.table({"n": [0]})), 0) if len(asked) <= 40 else None
+
+    batches = prefetcher.Prefetcher(fetch, lambda records: [Prepared(records, None)], threads, stage_clock.StageClock("reading"))
+    taken = [batches.take_batch(), batches.take_batch()]
+    assert all(fetched.acquire(timeout=60) for _ in range(12))  # so that reading is ahead
+    taken += iter(batches.take_batch, None)
+    assert [pieces[0].records.ids[0] for pieces in taken] == list(range(1, 41))
+    assert max(asked) == longest
+
+
+def test_bursts_keep_each_record_once(worker, monkeypatch):
+    monkeypatch.setattr(prefetcher, "_RESERVE_SECONDS", 3600)
+    monkeypatch.setattr(prefetcher, "_BURST_SECONDS", 3600)
+    monkeypatch.setattr(part_writer, "_GATHER_SECONDS", 3600)
+    worker.total = 1001
+    run(lambda batch: {"out": [1000 // (int(n) % 100) for n in batch["n"]]})
+    assert worker.read_rows() == [{"n": n, "out": 1000 // (n % 100)} for n in range(1001) if n % 100]
+    assert worker.computed == 990
+
+
+def test_rows_are_reported_though_the_next_batch_hangs(worker):
+    writer = part_writer.PartWriter(dict)
+    writer.add(Rows(range(2), pa.table({"n": [0, 1]})), more_follow=True)
+    worker.wait_for(lambda: worker.computed == 2)
+    assert not worker.parts
 
 
 def test_async_calls_are_in_flight_together(worker):

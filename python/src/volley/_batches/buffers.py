@@ -14,6 +14,7 @@ import pyarrow as pa
 _TYPES_OF_VALUES = {bool: pa.bool_(), int: pa.int64(), float: pa.float64(), str: pa.string(), bytes: pa.binary()}
 _NUMBERS = [np.dtype(name) for name in ("?", "i1", "i2", "i4", "i8", "u1", "u2", "u4", "u8", "f2", "f4", "f8")]
 _DTYPES = {pa.from_numpy_dtype(dtype): dtype for dtype in _NUMBERS}
+_TYPES_OF_DTYPES = {dtype: kind for kind, dtype in _DTYPES.items()}
 _MAX_OFFSET = 2**31 - 1
 
 
@@ -34,10 +35,10 @@ def list_to_array(values: list[Any], kind: pa.DataType | None = None) -> pa.Arra
 
 def vector_to_array(vector: Any) -> pa.Array:
     """Return what `pyarrow.array` does for a contiguous NumPy array with one axis. The two may share memory."""
-    if type(vector) is not np.ndarray or vector.dtype not in _NUMBERS:
+    if type(vector) is not np.ndarray or vector.dtype not in _TYPES_OF_DTYPES:
         return pa.array(vector)
     data = np.packbits(vector, bitorder="little") if vector.dtype == bool else vector
-    return pa.Array.from_buffers(pa.from_numpy_dtype(vector.dtype), len(vector), [None, pa.py_buffer(data)])
+    return pa.Array.from_buffers(_TYPES_OF_DTYPES[vector.dtype], len(vector), [None, pa.py_buffer(data)])
 
 
 def array_to_vector(column: pa.Array) -> Any:

@@ -18,6 +18,7 @@ from .tensor_writer import TensorWriter, has_mostly_tensors
 
 _PART_BYTES = 128 << 20
 # A small row group is still in the CPU's cache when it is written. One with few rows grows on, since each lengthens the footer.
+# So does that of a TensorWriter, which copies the floats only once, and has more work for each group.
 _MIN_GROUP_BYTES, _MIN_GROUP_ROWS, _MAX_GROUP_BYTES = 2 << 20, 512, 8 << 20
 # Bounds the line that tells the worker of a part.
 _PART_RECORDS = 250_000
@@ -62,7 +63,8 @@ class PartFile:
             self._group.append(rows.table)
             self._group_bytes += measure_memory(rows.table)
             self._group_rows += rows.table.num_rows
-        if self._group_bytes >= (_MIN_GROUP_BYTES if self._group_rows >= _MIN_GROUP_ROWS else _MAX_GROUP_BYTES):
+        may_be_small = self._group_rows >= _MIN_GROUP_ROWS and not isinstance(self._writer, TensorWriter)
+        if self._group_bytes >= (_MIN_GROUP_BYTES if may_be_small else _MAX_GROUP_BYTES):
             self._write_group()
 
     def close(self) -> dict[str, Any]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import collections
 import contextlib
+import itertools
 import os
 import threading
 import time
@@ -20,9 +21,13 @@ from .columns import widen_table
 from .part_file import PartFile, append_runs, measure_memory
 from .rows import Rows
 
-_QUEUE_BYTES = 4 << 20
+_QUEUE_BYTES = 8 << 20
+# Rows wait so long for those that follow, or until the queue is half full.
+_GATHER_SECONDS = 0.05
 # A part stays open for this share of the time since the first row, within the bounds. A kill loses at most that much work.
 _OPEN_SHARE, _MIN_OPEN_SECONDS, _MAX_OPEN_SECONDS = 0.25, 1.5, 60
+
+_Entry = Rows | Mapping[int, str] | None
 
 
 class PartWriter:
@@ -34,20 +39,22 @@ class PartWriter:
         self._changed = threading.Condition()
         self._schema: Any = None
         """Holds all rows so far. It only widens, so batches whose types alternate do not each get a part."""
-        self._queue: collections.deque[Rows | Mapping[int, str] | None] = collections.deque()
+        self._queue: collections.deque[_Entry] = collections.deque()
         """Rows, errors by id, or None, which closes the part. From their order the worker tells whether the process still works."""
         self._queued_bytes = 0
+        self._may_gather = False
+        """All entries of the queue may wait for more."""
         threading.Thread(target=self._write_or_exit, name="volley", daemon=True).start()
         threading.Thread(target=self._receive_flushes, name="volley", daemon=True).start()
 
-    def add(self, rows: Rows) -> None:
-        """Queue rows, and wait only if writing is behind."""
+    def add(self, rows: Rows, *, more_follow: bool = False) -> None:
+        """Queue rows, and wait only if writing is behind. If more follow at once, they are written together."""
         with self._changed:
             self._changed.wait_for(lambda: self._queued_bytes < _QUEUE_BYTES or len(self._queue) < 2)
             if rows.table.num_rows:
                 rows = rows._replace(table=self._widen_table(rows.table))
             self._queued_bytes += measure_memory(rows.table)
-            self._enqueue(rows)
+            self._enqueue(rows, may_wait=more_follow and self._queued_bytes < _QUEUE_BYTES / 2)
 
     def fail(self, errors: Mapping[int, str]) -> None:
         if errors:
@@ -60,10 +67,13 @@ class PartWriter:
                 self._enqueue(None)
                 self._changed.wait_for(lambda: not self._queue)
 
-    def _enqueue(self, entry: Rows | Mapping[int, str] | None) -> None:
+    def _enqueue(self, entry: _Entry, *, may_wait: bool = False) -> None:
         with self._changed:
+            is_first = not self._queue
             self._queue.append(entry)
-            self._changed.notify_all()
+            self._may_gather = may_wait and (is_first or self._may_gather)
+            if is_first or not self._may_gather:
+                self._changed.notify_all()
 
     def _receive_flushes(self) -> None:
         with contextlib.suppress(OSError):  # the program notices it when it asks for records
@@ -87,15 +97,25 @@ class PartWriter:
         except Exception as error:
             exit_process(f"{traceback.format_exc()}cannot write a part: {error}")
 
+    def _announce_entries(self, timeout: float | None) -> list[_Entry]:
+        """Wait for entries, tell the worker of those before the part's end, and return them. A timeout ends the part."""
+        with self._changed:
+            if not self._changed.wait_for(lambda: self._queue, timeout):
+                self._enqueue(None)
+            self._changed.wait_for(lambda: not self._may_gather, _GATHER_SECONDS)
+            outcomes = list(itertools.takewhile(bool, self._queue))
+        if not outcomes:
+            return [None]
+        self._channel.send("\n".join(to_json(_to_line(outcome)) for outcome in outcomes if outcome))
+        return outcomes
+
     def _write_parts(self) -> None:
         part, due, first_at = None, 0.0, 0.0
+        announced: collections.deque[_Entry] = collections.deque()
         while True:
-            with self._changed:
-                if not self._changed.wait_for(lambda: self._queue, due - time.monotonic() if part else None):
-                    self._queue.append(None)
-                entry = self._queue[0]  # it stays there until it is written
-            if entry:
-                self._channel.send(to_json(_to_line(entry)))
+            if not announced:
+                announced += self._announce_entries(due - time.monotonic() if part else None)
+            entry = announced.popleft()  # it stays in the queue until it is written
             rows, now = entry if isinstance(entry, Rows) else None, time.monotonic()
             if part and (entry is None or now >= due or (rows and not part.accepts(rows))):
                 self._channel.send(to_json({"part": part.close(), "times": self._take_times()}))

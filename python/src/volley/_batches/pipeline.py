@@ -37,6 +37,7 @@ class BatchPipeline:
         self._options = options
         self._classes = classes
         self._channel = Channel()
+        self._open_requests = 0
         self._clock = StageClock("reading")
         self._reader = BatchReader(None if options.columns is None else [*options.columns, *(options.keep or ())])
         self._writer = PartWriter(self._clock.take_times)
@@ -53,10 +54,13 @@ class BatchPipeline:
                 self._compute_pieces(pieces)
         self._writer.flush()
 
-    def _fetch_records(self) -> tuple[Records, float] | None:
+    def _fetch_records(self, in_a_row: int) -> tuple[Records, float] | None:
         while True:
-            self._channel.send(to_json({"next": self._options.batch, "references": True}))
+            if not self._open_requests:
+                self._channel.send("\n".join([to_json({"next": self._options.batch, "references": True})] * in_a_row))
+                self._open_requests = in_a_row
             reply = self._channel.receive()
+            self._open_requests -= 1
             if "error" in reply:
                 raise VolleyError(reply["error"])
             if "first" not in reply:
@@ -134,7 +138,7 @@ class BatchPipeline:
         self._writer.fail({number: _log_failure(error, self._classes) for number, error in errors.items()})
         if rows:
             with self._clock.measure("writing"):
-                self._writer.add(self._key_watch.check_rows(records.table, keep, rows))
+                self._writer.add(self._key_watch.check_rows(records.table, keep, rows), more_follow=self._prefetcher.is_in_burst())
 
     def _note_failure(self, records: Records, error: Exception) -> None:
         if isinstance(error, UnusableResult):

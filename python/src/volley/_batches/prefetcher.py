@@ -19,6 +19,8 @@ _DEFAULT_THREADS, _DEFAULT_BYTES = 16, 1 << 30
 _MIN_AHEAD, _FIRST_AHEAD = 2, 4
 # The work that is kept ready beyond what reading and preparing take, since the worker may have to get a task first.
 _RESERVE_SECONDS = 0.1
+# Waking a thread and the worker for each batch can cost as much as a fast model. So about this much work is fetched at a time.
+_BURST_SECONDS = 0.05
 # With each batch, the longest time and the largest size so far count this much less.
 _DECAY = 0.98
 
@@ -26,13 +28,13 @@ _DECAY = 0.98
 class Prefetcher:
     """Stays only as far ahead as the model needs: what it holds takes memory, and no other process can work on it.
 
-    `fetch` returns the next records and the seconds that reading them took, or None at the end. `prepare` runs in up to
-    `threads` threads; with 0, in the thread that fetches.
+    `fetch` returns the next records and the seconds that reading them took, or None at the end. It is told how many batches
+    will be fetched in a row. `prepare` runs in up to `threads` threads; with 0, in the thread that fetches.
     """
 
     def __init__(
         self,
-        fetch: Callable[[], tuple[Records, float] | None],
+        fetch: Callable[[int], tuple[Records, float] | None],
         prepare: Callable[[Records], list[Prepared]],
         threads: int | None,
         clock: StageClock,
@@ -58,7 +60,7 @@ class Prefetcher:
             if self._taken_at:
                 seconds = time.monotonic() - self._taken_at
                 self._model_seconds = min(seconds, 2 * self._model_seconds or seconds)
-                self._changed.notify_all()
+                self._wake_fetcher()
             self._changed.wait_for(lambda: self._taken in self._ready or self._error or (self._has_ended and self._taken == self._fetched))
             if self._error:
                 raise self._error
@@ -66,8 +68,13 @@ class Prefetcher:
                 return None
             self._taken += 1
             self._taken_at = time.monotonic()
-            self._changed.notify_all()
+            self._wake_fetcher()
             return self._ready.pop(self._taken - 1)
+
+    def is_in_burst(self) -> bool:
+        """Report whether the model is fast, and has its next batch."""
+        with self._changed:
+            return bool(self._ready) and self._count_burst() > 1
 
     def prepare_halves(self, records: Records) -> list[Prepared]:
         """Prepare a batch again, in halves. The pool does it, so that one thread stays one thread."""
@@ -81,6 +88,30 @@ class Prefetcher:
             wanted = math.ceil((self._lead_seconds + _RESERVE_SECONDS) / self._model_seconds) + 1
         return max(_MIN_AHEAD, min(wanted, self._max_ahead, int(self._max_bytes / (self._batch_bytes + 1))))
 
+    def _count_burst(self) -> int:
+        """Threads that prepare get each batch as soon as there is room, or some would be idle."""
+        if self._pool or not self._model_seconds:
+            return 1
+        return max(1, min(int(_BURST_SECONDS / self._model_seconds), self._count_wanted() // 2))
+
+    def _count_room(self) -> int:
+        return self._count_wanted() - (self._fetched - self._taken)
+
+    def _has_room_for_burst(self) -> bool:
+        return self._count_room() >= self._count_burst()
+
+    def _wake_fetcher(self) -> None:
+        if self._has_room_for_burst():
+            self._changed.notify_all()
+
+    def _await_room(self) -> int:
+        """Return how many batches to fetch in a row: one while reading is behind, so that other processes get the rest."""
+        with self._changed:
+            if self._count_room() > 0 and len(self._ready) < self._count_burst():
+                return 1
+            self._changed.wait_for(self._has_room_for_burst)
+            return self._count_burst()
+
     def _forward_error(self, work: Callable[..., None], *arguments: object) -> None:
         try:
             work(*arguments)
@@ -90,15 +121,17 @@ class Prefetcher:
                 self._changed.notify_all()
 
     def _fetch_batches(self) -> None:
-        while fetched := self._fetch():
+        in_a_row = 1
+        while fetched := self._fetch(in_a_row):
             with self._changed:
                 number, self._fetched = self._fetched, self._fetched + 1
             if self._pool:
                 self._pool.submit(self._forward_error, self._prepare_batch, number, *fetched)
             else:
                 self._prepare_batch(number, *fetched)
-            with self._changed:
-                self._changed.wait_for(lambda: self._fetched - self._taken < self._count_wanted())
+            in_a_row -= 1
+            if not in_a_row:
+                in_a_row = self._await_room()
         with self._changed:
             self._has_ended = True
             self._changed.notify_all()
