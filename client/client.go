@@ -796,7 +796,7 @@ func (c *Client) putBlob(ctx context.Context, path string, digest []byte, open f
 	return c.wrap(ctx, op, c.retry(ctx, func() error { return c.putBlobOnce(ctx, op, &volleyv1.PutBlobRequest{Digest: digest}, open) }))
 }
 
-// putBlobOnce sends m as the first message.
+// putBlobOnce sends m as the first message. It leaves the hashing to the coordinator.
 func (c *Client) putBlobOnce(ctx context.Context, op string, m *volleyv1.PutBlobRequest, open func(context.Context) (io.ReadCloser, error)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // aborts the stream on an early return
@@ -809,24 +809,20 @@ func (c *Client) putBlobOnce(ctx context.Context, op string, m *volleyv1.PutBlob
 	if err != nil {
 		return err
 	}
-	h := sha256.New()
 	_ = s.Send(m) // CloseAndRecv reports the error
 	w := chunkstream.Writer{Size: blobChunk, Send: func(data []byte) error { return s.Send(&volleyv1.PutBlobRequest{Data: data}) }}
-	content := io.TeeReader(f, h)
-	_, isHashed := f.(hashedContent)
-	if isHashed {
-		content = f
-	}
-	err, sendErr := w.CopyFrom(content)
+	err, sendErr := w.CopyFrom(f)
 	if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) { // a file that was cut off has changed
 		return &Error{Kind: Invalid, Op: op, Msg: err.Error(), Err: err}
 	}
-	// The coordinator checks this too, but could only report a wrong digest, not
-	// that the file is being written to.
-	if sendErr == nil && !isHashed && string(h.Sum(nil)) != string(m.GetDigest()) {
+	_, err = s.CloseAndRecv()
+	if sendErr != nil || status.Code(err) != codes.InvalidArgument {
+		return err
+	}
+	// The coordinator can only report a wrong digest, not that the file is being written to.
+	if hasChanged(m.GetDigest(), func() (io.ReadCloser, error) { return open(ctx) }) {
 		return changedError(op)
 	}
-	_, err = s.CloseAndRecv()
 	return err
 }
 

@@ -43,11 +43,8 @@ func (c *Client) putArchive(ctx context.Context, dir, startDir string, in *volle
 	}
 	send := func() error {
 		return c.putBlob(ctx, dir, archive.Digest, func(context.Context) (io.ReadCloser, error) {
-			return hashedContent{io.NopCloser(io.NewSectionReader(archive, 0, archive.Size))}, nil
+			return io.NopCloser(io.NewSectionReader(archive, 0, archive.Size)), nil
 		})
 	}
 	return c.uploadMissing(ctx, []upload{{digest: archive.Digest, send: send}}, 1)
 }
-
-// hashedContent cannot have changed since it was hashed.
-type hashedContent struct{ io.ReadCloser }

@@ -97,15 +97,22 @@ func readSmall(u *upload, content *bytes.Buffer) (isSmall bool, _ error) {
 
 // findChanged returns the first upload of a pack that does not have its digest, or nil.
 func findChanged(pack []*upload) *upload {
-	var content bytes.Buffer
 	for _, u := range pack {
-		isSmall, err := readSmall(u, &content)
-		if err != nil {
-			return u
-		}
-		if sum := sha256.Sum256(content.Bytes()); isSmall && !bytes.Equal(sum[:], u.digest) {
+		if hasChanged(u.digest, u.openSmall) {
 			return u
 		}
 	}
 	return nil
+}
+
+// hasChanged reads content again, and reports whether it is gone or has another digest.
+func hasChanged(digest []byte, open func() (io.ReadCloser, error)) bool {
+	content, err := open()
+	if err != nil {
+		return true
+	}
+	defer content.Close()
+	sum := sha256.New()
+	_, err = io.Copy(sum, content)
+	return err != nil || !bytes.Equal(sum.Sum(nil), digest)
 }
