@@ -428,8 +428,7 @@ func (b *builder) sendsCopies() bool {
 // copyRecordFiles copies all files of a map over files to blobs, or none if one cannot be opened: a node may be able to.
 func (b *builder) copyRecordFiles() error {
 	buf := make([]byte, 128<<10)
-	for i := range b.found.n {
-		f := b.found.at(i)
+	for i, f := range b.found.eachFile {
 		content, err := b.at.open(b.ctx, f)
 		if err != nil {
 			b.blobs.endBlob()
@@ -488,8 +487,7 @@ func (b *builder) addFiles() error {
 		}
 	}
 	byContent, byStat := pieceWriter{blobs: b.blobs}, pieceWriter{blobs: b.blobs}
-	for i := range b.found.n {
-		f := b.found.at(i)
+	for i, f := range b.found.eachFile {
 		size := packSize(f.size)
 		err := errors.Join(b.countRecord(size), byStat.add(statIdentity(b.at, f), size))
 		if err == nil && contents != nil {

@@ -83,3 +83,22 @@ func (l *fileList) at(i int) listedFile {
 	f.name, f.etag = string(name), string(etag)
 	return f
 }
+
+// eachFile yields the entries in order. It decodes each once, whereas at begins at the last restart.
+func (l *fileList) eachFile(yield func(int, listedFile) bool) {
+	d := decoder{rest: l.data}
+	var f listedFile
+	for i := range l.n {
+		if i%listRestart == 0 {
+			f = listedFile{}
+		}
+		shared := d.uint()
+		f.name = f.name[:shared] + string(d.bytes())
+		f.size = int64(d.uint())
+		f.modTime += d.int()
+		f.etag = string(d.bytes())
+		if !yield(i, f) {
+			return
+		}
+	}
+}

@@ -70,8 +70,7 @@ func newKeyWriter(m *volleyv1.Map, byDefault []string, blobs *blobFile) *keyWrit
 
 func writeFileKeys(w *keyWriter, x *index) ([]*volleyv1.IdentityPiece, error) {
 	var fields []table.Field
-	for i := range x.files.n {
-		f := x.files.at(i)
+	for _, f := range x.files.eachFile {
 		fields = appendFileNameFields(fields[:0], x.bucketURL, f.name)
 		if err := w.addFields(fields, 0, packSize(f.size)); err != nil {
 			return nil, err

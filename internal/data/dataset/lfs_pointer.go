@@ -12,8 +12,11 @@ import (
 // warnOfLFSPointers warns if a local file is a pointer of Git LFS. It reads the first few that have the size of one.
 func warnOfLFSPointers(at location, files *fileList) []table.Warning {
 	const smallest, largest, mostReads = 120, 140, 16
-	for i, reads := 0, 0; i < files.n && reads < mostReads && at.bucketURL == ""; i++ {
-		f := files.at(i)
+	reads := 0
+	for _, f := range files.eachFile {
+		if reads == mostReads || at.bucketURL != "" {
+			break
+		}
 		if f.size < smallest || f.size > largest {
 			continue
 		}
