@@ -103,7 +103,7 @@ func (r *runMatcher) takeWantedRecords(receipt inventory.ReceiptRun, part invent
 		taken := receipt.OfRecords(records)
 		r.wanted.Remove(records)
 		r.taken.Add(records)
-		r.rows.add(taken)
+		r.rows.addReceipt(taken)
 		if taken.Rows == 0 {
 			continue
 		}

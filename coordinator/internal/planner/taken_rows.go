@@ -17,8 +17,8 @@ type takenRows struct {
 	numbers sharding.Renumbering
 }
 
-// add takes the receipt of records that have none yet.
-func (t *takenRows) add(r inventory.ReceiptRun) {
+// addReceipt takes the receipt of records that have none yet.
+func (t *takenRows) addReceipt(r inventory.ReceiptRun) {
 	position := t.numbers.Len()
 	t.numbers.Add(sharding.Move{From: position, To: r.FirstRecord, Count: r.Records})
 	if joined, ok := t.last.Join(r.Receipt); ok {

@@ -21,7 +21,7 @@ func TestShuffledRecordsShareReceiptsAndKeepTheirRows(t *testing.T) {
 	}
 	var taken takenRows
 	for _, r := range want {
-		taken.add(r)
+		taken.addReceipt(r)
 	}
 	source := taken.toRowSource()
 	var got []inventory.ReceiptRun

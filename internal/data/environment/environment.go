@@ -90,7 +90,7 @@ func ListInstalled(ctx context.Context, dir string) (*Listing, error) {
 }
 
 func list(ctx context.Context, w *walker) (*Listing, error) {
-	entries, err := w.walk(ctx)
+	entries, err := w.findEntries(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list %s: %w", w.dir, err)
 	}

@@ -31,8 +31,8 @@ type treeNode struct {
 	children []treeNode
 }
 
-// walk returns the entries in the order of filepath.WalkDir.
-func (w *walker) walk(ctx context.Context) ([]entry, error) {
+// findEntries returns the entries in the order of filepath.WalkDir.
+func (w *walker) findEntries(ctx context.Context) ([]entry, error) {
 	var top treeNode
 	w.readers.SetLimit(w.goroutines)
 	w.readers.Go(func() error { return w.readChildren(ctx, &top, "") })
@@ -51,7 +51,7 @@ func (w *walker) readChildren(ctx context.Context, folder *treeNode, prefix stri
 	if err != nil {
 		return err
 	}
-	infos = slices.DeleteFunc(infos, w.skips)
+	infos = slices.DeleteFunc(infos, w.isLeftOut)
 	folder.children = make([]treeNode, len(infos))
 	for i, info := range infos {
 		child := &folder.children[i]
@@ -71,7 +71,7 @@ func (w *walker) readChildren(ctx context.Context, folder *treeNode, prefix stri
 	return nil
 }
 
-func (w *walker) skips(info fs.FileInfo) bool {
+func (w *walker) isLeftOut(info fs.FileInfo) bool {
 	isSpecial := info.Mode().Type()&^(fs.ModeDir|fs.ModeSymlink) != 0 // sockets and pipes are not copied
 	return isSpecial || (info.Name() == "__pycache__" && !w.withBytecode)
 }

@@ -27,7 +27,7 @@ func TestWalkerKeepsTheOrderOfWalkDir(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, goroutines := range []int{1, maxWalkGoroutines} {
-		entries, err := (&walker{dir: dir, goroutines: goroutines}).walk(t.Context())
+		entries, err := (&walker{dir: dir, goroutines: goroutines}).findEntries(t.Context())
 		got := []string{"."}
 		for _, e := range entries {
 			got = append(got, e.rel)
