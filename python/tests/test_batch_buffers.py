@@ -15,6 +15,7 @@ from volley._batches.buffers import array_to_vector, list_to_array, vector_to_ar
 from volley._batches.part_file import PartFile
 from volley._batches.record_file import read_record_file
 from volley._batches.rows import Rows
+from volley._batches.writeback import Writeback
 
 COMMON_ENCODINGS = {"PLAIN", "RLE", "RLE_DICTIONARY"}
 
@@ -79,7 +80,7 @@ def test_parts_have_common_encodings_and_every_column_is_compressed():
         "view": pa.array([[1]], pa.list_view(pa.int8())),
         "box": [{"label": "cat"}],
     }
-    part = PartFile(".")
+    part = PartFile(".", Writeback())
     part.append(Rows([0], pa.table(columns)))
     group = pq.read_metadata(part.close()["path"]).row_group(0)
     chunks = [group.column(leaf) for leaf in range(group.num_columns)]

@@ -15,6 +15,7 @@ import pytest
 from volley._batches.columns import to_arrow, widen_table
 from volley._batches.part_file import PartFile
 from volley._batches.rows import Records, is_same_value, to_batch, to_rows
+from volley._batches.writeback import Writeback
 from volley._exit import UnusableResult
 
 pytestmark = pytest.mark.quick
@@ -40,7 +41,7 @@ TYPED = pa.table(
 
 
 def store(values):
-    part = PartFile(".")
+    part = PartFile(".", Writeback())
     part.append(to_rows(THREE, {"out": values}, []))
     return pq.read_table(part.close()["path"])
 

@@ -14,6 +14,7 @@ from volley._batches import part_file, tensor_pages, thrift
 from volley._batches.columns import to_arrow
 from volley._batches.rows import Rows
 from volley._batches.tensor_writer import TensorWriter, has_mostly_tensors
+from volley._batches.writeback import Writeback
 
 pytestmark = pytest.mark.quick
 
@@ -23,7 +24,7 @@ def draw_tensors(*shape, dtype="f4", scale=1):
 
 
 def write_part(table, batch):
-    part = part_file.PartFile(os.getcwd())
+    part = part_file.PartFile(os.getcwd(), Writeback())
     for first in range(0, len(table), batch):
         rows = table[first : first + batch]
         part.append(Rows(range(first, first + len(rows)), rows))

@@ -3,9 +3,7 @@
 
 from __future__ import annotations
 
-import contextlib
 import os
-import sys
 from collections.abc import Iterator, Sequence
 from typing import Any
 
@@ -15,6 +13,7 @@ import pyarrow.parquet as pq
 from .columns import is_list
 from .rows import Rows
 from .tensor_writer import TensorWriter, has_mostly_tensors
+from .writeback import Writeback
 
 _PART_BYTES = 128 << 20
 # A small row group is still in the CPU's cache when it is written. One with few rows grows on, since each lengthens the footer.
@@ -24,6 +23,9 @@ _MIN_GROUP_BYTES, _MIN_GROUP_ROWS, _MAX_GROUP_BYTES = 2 << 20, 512, 8 << 20
 _PART_RECORDS = 250_000
 # A batch takes about so much memory for each column, however few rows it has.
 _COLUMN_OVERHEAD_BYTES = 512
+# Among so many rows, two most likely have the same of up to 10,000 labels.
+_SAMPLE_ROWS = 256
+_KEY_TYPES = (pa.int32(), pa.int64(), pa.uint64(), pa.string(), pa.large_string())
 
 
 def measure_memory(table: pa.Table) -> int:
@@ -42,7 +44,8 @@ def append_runs(runs: list[int], ids: Sequence[int]) -> None:
 class PartFile:
     """Rows of one schema. Only the last row group is in memory."""
 
-    def __init__(self, folder: str) -> None:
+    def __init__(self, folder: str, writeback: Writeback) -> None:
+        self._writeback = writeback
         self._path = os.path.join(folder, os.urandom(8).hex())
         self._schema: Any = None
         self._writer: Any = None
@@ -80,40 +83,45 @@ class PartFile:
         return part
 
     def _write_group(self) -> None:
+        group = pa.concat_tables(self._group)
         if not self._writer:
-            self._writer = _open_writer(self._path, self._group[0][:1])
-        self._writer.write_table(pa.concat_tables(self._group))
+            self._writer = _open_writer(self._path, group)
+        self._writer.write_table(group)
         self._group, self._group_rows, self._group_bytes = [], 0, 0
-        _start_writeback(self._path, self._file_bytes)
+        self._writeback.advise_kernel(self._path, self._file_bytes)
         self._file_bytes = os.path.getsize(self._path)
 
 
-def _open_writer(path: str, first_row: pa.Table) -> TensorWriter | pq.ParquetWriter:
-    schema = first_row.schema
+def _open_writer(path: str, first_group: pa.Table) -> TensorWriter | pq.ParquetWriter:
+    schema = first_group.schema
     leaves = dict(leaf for field in schema for leaf in _list_leaves(field.name, field.type))
-    options = _choose_encodings(leaves)
+    options = _choose_encodings(leaves, {name for name in schema.names if _seems_unique(first_group[name])})
     if has_mostly_tensors(schema, len(leaves)):
-        return TensorWriter(path, first_row, options)
+        return TensorWriter(path, first_group[:1], options)
     return pq.ParquetWriter(path, schema, **options)
 
 
-def _start_writeback(path: str, start: int) -> None:
-    """Have the disk begin with the bytes from `start` on, so that the worker's fsync finds little left."""
-    if sys.platform == "linux":  # this advice starts the writes, and drops only pages that are on the disk already
-        with contextlib.suppress(OSError), open(path, "rb", buffering=0) as file:
-            os.posix_fadvise(file.fileno(), start, 0, os.POSIX_FADV_DONTNEED)
+def _seems_unique(column: pa.ChunkedArray) -> bool:
+    """Report whether the first integers or texts of a column all differ, as ids, paths and captions do."""
+    if column.type not in _KEY_TYPES:
+        return False
+    try:
+        return len(set(column[:_SAMPLE_ROWS].to_pylist())) == _SAMPLE_ROWS
+    except UnicodeDecodeError:  # a kept column is written as the source has it
+        return False
 
 
-def _choose_encodings(leaves: dict[str, pa.DataType]) -> dict[str, Any]:
+def _choose_encodings(leaves: dict[str, pa.DataType], unique: set[str]) -> dict[str, Any]:
     """Return only encodings that all common readers take.
 
     Floats rarely repeat. Snappy gives up on them quickly, while zstd would double the time of writing to save a twelfth.
-    Nobody filters by the least value in a list.
+    Nobody filters by the least value in a list. A dictionary only adds time and bytes to the columns that are `unique`.
     """
+    may_repeat = [path for path, kind in leaves.items() if not pa.types.is_floating(kind) and kind != pa.binary()]
     return {
         "compression": {path: "snappy" if pa.types.is_floating(kind) else "zstd" for path, kind in leaves.items()},
         "write_batch_size": 1 << 16,
-        "use_dictionary": [path for path, kind in leaves.items() if not pa.types.is_floating(kind) and kind != pa.binary()],
+        "use_dictionary": [path for path in may_repeat if path not in unique],
         "write_statistics": [path for path, kind in leaves.items() if ".list.element" not in path and kind != pa.binary()],
     }
 

@@ -20,6 +20,7 @@ from .._task import Channel, to_json
 from .columns import widen_table
 from .part_file import PartFile, append_runs, measure_memory
 from .rows import Rows
+from .writeback import Writeback
 
 _QUEUE_BYTES = 8 << 20
 # Rows wait so long for those that follow, or until the queue is half full.
@@ -111,6 +112,7 @@ class PartWriter:
 
     def _write_parts(self) -> None:
         part, due, first_at = None, 0.0, 0.0
+        writeback = Writeback()
         announced: collections.deque[_Entry] = collections.deque()
         while True:
             if not announced:
@@ -122,7 +124,8 @@ class PartWriter:
                 part = None
             if rows:
                 if not part:
-                    part, first_at = PartFile(self._folder), first_at or now
+                    part = PartFile(self._folder, writeback)
+                    first_at = first_at or now
                     due = now + min(max((now - first_at) * _OPEN_SHARE, _MIN_OPEN_SECONDS), _MAX_OPEN_SECONDS)
                 part.append(rows)
             with self._changed:
