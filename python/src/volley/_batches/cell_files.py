@@ -57,7 +57,7 @@ def _read_contents(name: str, paths: list[str | None], errors: dict[int, str]) -
 
 def find_written_cells(table: pa.Table) -> dict[str, pa.ChunkedArray]:
     """Return the columns that name files, as the source has them."""
-    return {name.removeprefix(_HIDDEN_PREFIX): table[name] for name in table.column_names if is_hidden(name)}
+    return {name.removeprefix(_HIDDEN_PREFIX): table[name] for name in _list_hidden(table)}
 
 
 def restore_cells(table: pa.Table) -> pa.Table:
@@ -77,5 +77,9 @@ def is_content(name: str, names: Container[str]) -> bool:
 
 
 def drop_hidden(table: pa.Table) -> pa.Table:
-    hidden = [name for name in table.column_names if is_hidden(name)]
+    hidden = _list_hidden(table)
     return table.drop_columns(hidden) if hidden else table
+
+
+def _list_hidden(table: pa.Table) -> list[str]:
+    return list(filter(is_hidden, table.schema.names))  # column_names would make an object for each field

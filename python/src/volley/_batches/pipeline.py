@@ -71,7 +71,7 @@ class BatchPipeline:
             self._writer.fail({ids[position]: str(error) for position, error in errors.items()})
             readable = [number for position, number in enumerate(ids) if position not in errors] if errors else ids
             if readable:
-                self._check_columns(drop_hidden(table).column_names)
+                self._check_columns(drop_hidden(table).schema.names)
                 return Records(readable, table), time.monotonic() - started_at
 
     def _check_columns(self, present: list[str]) -> None:

@@ -32,6 +32,7 @@ class BatchReader:
         self._wanted = wanted
         self._client = DataClient()
         self._cursors: dict[int, ParquetCursor] = {}  # by file; at most one
+        self._last_kept: tuple[pa.Schema, list[str]] = pa.schema([]), []
 
     def read(self, reply: dict[str, Any]) -> tuple[pa.Table, dict[int, str]]:
         """Return the records that can be read, and the errors of the others by their position in the batch."""
@@ -72,6 +73,13 @@ class BatchReader:
 
     def default_keep(self, schema: pa.Schema) -> list[str]:
         """Return the columns that say which record a result is for: no content of files, and no path on a node."""
+        last_schema, kept = self._last_kept
+        if schema != last_schema:
+            kept = self._choose_kept(schema)
+            self._last_kept = schema, kept
+        return kept
+
+    def _choose_kept(self, schema: pa.Schema) -> list[str]:
         if self._source["records"] == "files":
             return [name for name in schema.names if name not in ("path", "bytes")]
         if self._source["records"] == "samples":
@@ -104,6 +112,10 @@ class BatchReader:
         fields |= {field.name: field for field in stored}
         return pa.schema([fields[name] if name in fields else pa.field(name, pa.binary()) for name in names])
 
+    @functools.cached_property
+    def _column_types(self) -> list[tuple[str, pa.DataType]]:
+        return [(field.name, field.type) for field in self._schema]
+
     def _read_files(self, records: list[dict[str, str]]) -> tuple[pa.Table, dict[int, str]]:
         names, errors = self._source["columns"], {}
         contents = []
@@ -135,13 +147,12 @@ class BatchReader:
 
     def _conform_part(self, count: int, arrays: dict[str, pa.Array], partitions: dict[str, Any]) -> pa.RecordBatch:
         columns = []
-        for field in self._schema:
-            if field.name in arrays:
-                column = arrays[field.name]
-            else:
-                column = pa.repeat(partitions[field.name], count) if field.name in partitions else pa.nulls(count)
-            if column.type != field.type:
-                column = pa.nulls(count, field.type) if pa.types.is_null(column.type) else column.cast(field.type)
+        for name, kind in self._column_types:
+            column = arrays.get(name)
+            if column is None:
+                column = pa.repeat(partitions[name], count) if name in partitions else pa.nulls(count)
+            if column.type != kind:
+                column = pa.nulls(count, kind) if pa.types.is_null(column.type) else column.cast(kind)
             columns.append(column)
         return pa.RecordBatch.from_arrays(columns, schema=self._schema)
 

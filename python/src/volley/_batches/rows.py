@@ -53,25 +53,27 @@ def to_batch(table: pa.Table, format: str) -> Any:
     """Return records as a function gets them. Changes to the batch do not reach the table."""
     table = drop_hidden(table)
     if format == "numpy":
-        return {name: to_numpy(column) for name, column in zip(table.column_names, table.columns, strict=True)}
+        return {name: to_numpy(column) for name, column in zip(table.schema.names, table.columns, strict=True)}
     return to_pandas(table) if format == "pandas" else table
 
 
 def to_rows(records: Records, result: Any, keep: Sequence[str], format: str = "numpy", explode: bool | Sequence[str] = False) -> Rows:
     """Join a result to the kept columns. The rows share no memory with either."""
     source = drop_hidden(records.table)
+    given = dict(zip(source.schema.names, source.columns, strict=True))
     count = len(records.ids)
     new, passed_on = {}, {}
     for name, values in _to_columns(result, count).items():
         if not isinstance(name, str):
             raise UnusableResult(f"the result has a column {name!r}: want names that are texts")
         values = _align_by_index(name, values, count, format)
-        if name in source.column_names and _is_passed_on(values, source.select([name]), format):
-            passed_on[name] = copy_column(source[name])  # with its own type, which NumPy may lack
+        if name in given and _is_passed_on(values, source.select([name]), format):
+            passed_on[name] = copy_column(given[name])  # with its own type, which NumPy may lack
         else:
             new[name] = _to_checked_column(name, values, count)
-    _check_order(source, new, passed_on)
-    columns = {name: copy_column(source[name]) for name in keep}
+    if not given.keys().isdisjoint(new):
+        _check_order(source, new, passed_on)
+    columns = {name: copy_column(given[name]) for name in keep}
     columns |= {name: column for name, column in passed_on.items() if not is_content(name, records.table.column_names)}
     columns |= {name: copy_column(cells) for name, cells in find_written_cells(records.table).items() if name in columns}
     columns |= new

@@ -3,10 +3,8 @@
 
 from __future__ import annotations
 
-import contextlib
 import threading
 import time
-from collections.abc import Iterator
 
 # "failures" is the work that bad records cause, such as preparing again. It is not reported: more threads are no remedy for it.
 _STAGES = ("model", "writing", "failures", "preparing", "reading")
@@ -20,14 +18,10 @@ class StageClock:
         self._lock = threading.Lock()
         self._callers, self._seconds = dict.fromkeys(_STAGES, 0), dict.fromkeys(_STAGES, 0.0)
         self._since = time.monotonic()
+        self._stages = {name: _Stage(self, name) for name in _STAGES}
 
-    @contextlib.contextmanager
-    def measure(self, stage: str) -> Iterator[None]:
-        self.add_callers(stage, 1)
-        try:
-            yield
-        finally:
-            self.add_callers(stage, -1)
+    def measure(self, stage: str) -> _Stage:
+        return self._stages[stage]
 
     def add_callers(self, stage: str, count: int) -> None:
         with self._lock:
@@ -46,3 +40,17 @@ class StageClock:
         now = time.monotonic()
         self._seconds[next(filter(self._callers.get, _STAGES), self._otherwise)] += now - self._since
         self._since = now
+
+
+class _Stage:
+    """Counts the callers in a `with`. Each batch passes four, and contextlib would make a generator for each."""
+
+    def __init__(self, clock: StageClock, name: str) -> None:
+        self._clock = clock
+        self._name = name
+
+    def __enter__(self) -> None:
+        self._clock.add_callers(self._name, 1)
+
+    def __exit__(self, *error: object) -> None:
+        self._clock.add_callers(self._name, -1)

@@ -8,6 +8,7 @@ have the same levels.
 
 from __future__ import annotations
 
+import functools
 import math
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -114,6 +115,7 @@ class TensorEncoder:
         return Page([header, *content], len(header) + size)
 
 
+@functools.lru_cache(8)  # full pages that are not compressed all have the same
 def _encode_header(values: int, uncompressed_bytes: int, compressed_bytes: int) -> bytes:
     """Return a PageHeader. The encodings are those of the values, and of both kinds of levels."""
     data_page = {(1, I32): values, (2, I32): PLAIN, (3, I32): RLE, (4, I32): RLE}
