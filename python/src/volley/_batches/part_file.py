@@ -23,7 +23,7 @@ _MIN_GROUP_BYTES, _MIN_GROUP_ROWS, _MAX_GROUP_BYTES = 2 << 20, 512, 8 << 20
 _PART_RECORDS = 250_000
 # A batch takes about so much memory for each column, however few rows it has.
 _COLUMN_OVERHEAD_BYTES = 512
-# Among so many rows, two most likely have the same of up to 10,000 labels.
+# In a sample of this size, a column with up to 10,000 different labels most likely repeats one.
 _SAMPLE_ROWS = 256
 _KEY_TYPES = (pa.int32(), pa.int64(), pa.uint64(), pa.string(), pa.large_string())
 
