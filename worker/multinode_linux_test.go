@@ -18,12 +18,14 @@ func TestMultiNodeAdoption(t *testing.T) {
 	t.Parallel()
 	x := supervisedSite(t, 4)
 	job := multiNodeJob(2, 2, func(s *volleyv1.JobSpec) {
-		s.Run = `echo $RANK; while [ ! -e ` + x.dir + `/go ]; do sleep 0.01; done`
+		s.Run = `echo $RANK >> ` + x.dir + `/ran; while [ ! -e ` + x.dir + `/go ]; do sleep 0.01; done`
 	})
 	x.s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{job}, Grants: []*volleyv1.Grant{multiNodeGrant(5, job, 0)}})
 	x.s.awaitReady(5)
 	x.s.send(&volleyv1.ConnectResponse{GangStarts: []*volleyv1.GangStart{startOf(5, 2)}})
 	x.s.collect(x.led, true, "starts", func() bool { return size(x.led.started, 5) == 2 })
+	awaitLines(t, filepath.Join(x.dir, "ran"), "0")
+	awaitLines(t, filepath.Join(x.dir, "ran"), "1")
 	waiting := multiNodeJob(2, 1)
 	waiting.Job, waiting.JobId = 2, "2"
 	x.s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{waiting}, Grants: []*volleyv1.Grant{multiNodeGrant(6, waiting, 0)}})

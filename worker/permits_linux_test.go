@@ -13,7 +13,7 @@ import (
 func TestSlotOfAdopted(t *testing.T) {
 	t.Parallel()
 	x := supervisedSite(t, 1)
-	lease := x.grant(limited("exec sleep 1000", "licence"), 1, 1)
+	lease := x.grant(limited("touch "+x.dir+"/began; exec sleep 1000", "licence"), 1, 1)
 	m := x.s.wants(x.led)
 	b := now(m, 42)
 	x.s.permit(m, &volleyv1.PermitResponse{Blocks: []*volleyv1.PermitBlock{b}})
@@ -22,6 +22,7 @@ func TestSlotOfAdopted(t *testing.T) {
 	}
 	x.s.collect(x.led, true, "start", func() bool { return size(x.led.started, lease) == 1 })
 	x.s.permit(x.s.permits(x.led, "held slot", holds), &volleyv1.PermitResponse{})
+	awaitFile(t, x.dir+"/began")
 	x.replace(1)
 	m = x.s.permits(x.led, "held slot", holds)
 	if at := x.r.agent.permits.client.OldestRenewal(); int64(at) < b.GetAt()-int64(time.Minute) {

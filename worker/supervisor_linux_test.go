@@ -32,7 +32,9 @@ func (x *site) start(n int64) {
 	x.s = x.c.welcomed()
 }
 
-// replace lets the agent go and starts another.
+// replace lets the agent go and starts another. A test that expects a task to be adopted first waits for
+// a sign of its process, such as a file. The report of its start is not enough: that may come before
+// the supervisor has read the request, which it discards once the agent has gone.
 func (x *site) replace(n int64) {
 	x.t.Helper()
 	if !x.r.agent.Detach() {
