@@ -78,11 +78,15 @@ func TestParallelCapacityAndPriority(t *testing.T) {
 		t.Fatalf("%d more tasks run beside a task of 2 CPUs with another one waiting", n)
 	}
 	first.succeed()
+	// The last large one and a small one start together, so their goroutines arrive in either order.
 	second := g.next()
+	third := g.next()
+	if third.lease == 2 {
+		second, third = third, second
+	}
 	if second.lease != 2 || second.index != 1 {
 		t.Fatalf("lease %d index %d started second, want lease 2 index 1", second.lease, second.index)
 	}
-	third := g.next()
 	if third.lease != 1 || third.index != 0 {
 		t.Fatalf("lease %d index %d started third, want lease 1 index 0", third.lease, third.index)
 	}
