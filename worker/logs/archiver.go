@@ -59,11 +59,9 @@ func NewArchiver(cfg ArchiverConfig) *Archiver {
 
 // Run uploads until ctx ends.
 func (a *Archiver) Run(ctx context.Context) {
-	cluster, err := a.cfg.ClusterID(ctx)
-	if err != nil {
+	if err := a.openArchive(ctx); err != nil {
 		return
 	}
-	a.archive.Store(output.NewArchive(a.cfg.Store, cluster))
 	every := cmp.Or(a.cfg.Every, defaultUploadEvery)
 	pause := every
 	next := time.NewTimer(pause)
@@ -96,7 +94,24 @@ func (a *Archiver) Run(ctx context.Context) {
 	}
 }
 
-// isReady says whether there is a store, and Run has learned the cluster's ID.
+// openArchive sets a.archive, once the cluster is known. Readers call it too, because the first request
+// of a session may come before Run has woken up.
+func (a *Archiver) openArchive(ctx context.Context) error {
+	if a == nil {
+		return errNoStore
+	}
+	if a.isReady() {
+		return nil
+	}
+	cluster, err := a.cfg.ClusterID(ctx)
+	if err != nil {
+		return err
+	}
+	a.archive.CompareAndSwap(nil, output.NewArchive(a.cfg.Store, cluster))
+	return nil
+}
+
+// isReady says whether there is a store, and openArchive has succeeded.
 func (a *Archiver) isReady() bool { return a != nil && a.archive.Load() != nil }
 
 // UploadSoon starts the next upload now.
@@ -145,15 +160,15 @@ func (a *Archiver) flushOnce(ctx context.Context) error {
 
 // read writes to w the output of an attempt that another node has run.
 func (a *Archiver) read(ctx context.Context, node string, ref output.Ref, stream output.Stream, from int64, w io.Writer) error {
-	if !a.isReady() {
-		return errNoStore
+	if err := a.openArchive(ctx); err != nil {
+		return err
 	}
 	return a.archive.Load().Read(ctx, node, ref, stream, from, w)
 }
 
 func (a *Archiver) sizes(ctx context.Context, node string, ref output.Ref) ([2]int64, error) {
-	if !a.isReady() {
-		return [2]int64{}, errNoStore
+	if err := a.openArchive(ctx); err != nil {
+		return [2]int64{}, err
 	}
 	return a.archive.Load().Sizes(ctx, node, ref)
 }
