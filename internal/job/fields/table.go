@@ -50,6 +50,7 @@ var table = []message{
 		{"estimate_ms", 6, nobody, public, "estimate"},
 		{"deadline", 8, coordinator, 0, "deadline"},
 		{"limits", 6, nobody, public, "limits"},
+		{"proxy", 10, both, 0, "proxy"},
 		{"checkpoint", 6, nobody, public | identity, "checkpoint"},
 		{"secrets", 7, worker, public, "secrets"},
 		{"place_use", 6, nobody, incidental, ""},
@@ -415,6 +416,10 @@ var table = []message{
 		{"key", 6, nobody, 0, ""},
 		{"spacing_ms", 6, nobody, 0, ""},
 		{"quantity", 7, nobody, public, ""},
+	}},
+	{"ProxiedHost", []row{
+		{"host", 10, nobody, 0, ""},
+		{"limit", 10, nobody, 0, ""},
 	}},
 	{"Cost", []row{
 		{"dimension", 6, nobody, 0, ""},

@@ -808,6 +808,10 @@ type JobSpec struct {
 	// A task needs a permit under all of these limits, at most 8, to start, and
 	// holds it until it ends. Exclusive with `multi_node`.
 	Limits []*LimitUse `protobuf:"bytes,22,rep,name=limits,proto3" json:"limits,omitempty"`
+	// The requests of tasks to these hosts, at most 64, go through the worker's
+	// proxy, which ends TLS and takes a permit for each. Not part of the identity
+	// of a point.
+	Proxy []*ProxiedHost `protobuf:"bytes,741,rep,name=proxy,proto3" json:"proxy,omitempty"`
 	// A directory of each task that is saved, so that its next attempt can
 	// continue from it. Exclusive with `workdir`. Unset: no checkpoints.
 	Checkpoint *Checkpoint `protobuf:"bytes,23,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
@@ -1191,6 +1195,13 @@ func (x *JobSpec) GetDeadline() *Deadline {
 func (x *JobSpec) GetLimits() []*LimitUse {
 	if x != nil {
 		return x.Limits
+	}
+	return nil
+}
+
+func (x *JobSpec) GetProxy() []*ProxiedHost {
+	if x != nil {
+		return x.Proxy
 	}
 	return nil
 }
@@ -2763,6 +2774,63 @@ func (x *NodeGroup) GetHostOnly() bool {
 	return false
 }
 
+// ProxiedHost puts the requests to a host under a limit.
+type ProxiedHost struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A name in lower-case ASCII or an IP address, for all of its ports, or either
+	// with one port, as in "[::1]:8443". "*" stands for all other hosts, which are
+	// crawled: each site has its own rate, and robots.txt is obeyed.
+	Host string `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
+	// The name of a limit, which is keyed for "*" and for no other host.
+	Limit         string `protobuf:"bytes,2,opt,name=limit,proto3" json:"limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProxiedHost) Reset() {
+	*x = ProxiedHost{}
+	mi := &file_volley_v1_job_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProxiedHost) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProxiedHost) ProtoMessage() {}
+
+func (x *ProxiedHost) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProxiedHost.ProtoReflect.Descriptor instead.
+func (*ProxiedHost) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *ProxiedHost) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *ProxiedHost) GetLimit() string {
+	if x != nil {
+		return x.Limit
+	}
+	return ""
+}
+
 type EnvVar struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -2773,7 +2841,7 @@ type EnvVar struct {
 
 func (x *EnvVar) Reset() {
 	*x = EnvVar{}
-	mi := &file_volley_v1_job_proto_msgTypes[15]
+	mi := &file_volley_v1_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2785,7 +2853,7 @@ func (x *EnvVar) String() string {
 func (*EnvVar) ProtoMessage() {}
 
 func (x *EnvVar) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[15]
+	mi := &file_volley_v1_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2798,7 +2866,7 @@ func (x *EnvVar) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnvVar.ProtoReflect.Descriptor instead.
 func (*EnvVar) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{15}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *EnvVar) GetName() string {
@@ -2825,7 +2893,7 @@ type Label struct {
 
 func (x *Label) Reset() {
 	*x = Label{}
-	mi := &file_volley_v1_job_proto_msgTypes[16]
+	mi := &file_volley_v1_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2837,7 +2905,7 @@ func (x *Label) String() string {
 func (*Label) ProtoMessage() {}
 
 func (x *Label) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[16]
+	mi := &file_volley_v1_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2850,7 +2918,7 @@ func (x *Label) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Label.ProtoReflect.Descriptor instead.
 func (*Label) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{16}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Label) GetKey() string {
@@ -2882,7 +2950,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_volley_v1_job_proto_msgTypes[17]
+	mi := &file_volley_v1_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2894,7 +2962,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[17]
+	mi := &file_volley_v1_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2907,7 +2975,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{17}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Space) GetKind() isSpace_Kind {
@@ -3000,7 +3068,7 @@ type Sweep struct {
 
 func (x *Sweep) Reset() {
 	*x = Sweep{}
-	mi := &file_volley_v1_job_proto_msgTypes[18]
+	mi := &file_volley_v1_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3012,7 +3080,7 @@ func (x *Sweep) String() string {
 func (*Sweep) ProtoMessage() {}
 
 func (x *Sweep) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[18]
+	mi := &file_volley_v1_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3025,7 +3093,7 @@ func (x *Sweep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sweep.ProtoReflect.Descriptor instead.
 func (*Sweep) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{18}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Sweep) GetSampler() Sampler {
@@ -3112,7 +3180,7 @@ type ConfigFile struct {
 
 func (x *ConfigFile) Reset() {
 	*x = ConfigFile{}
-	mi := &file_volley_v1_job_proto_msgTypes[19]
+	mi := &file_volley_v1_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3124,7 +3192,7 @@ func (x *ConfigFile) String() string {
 func (*ConfigFile) ProtoMessage() {}
 
 func (x *ConfigFile) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[19]
+	mi := &file_volley_v1_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3137,7 +3205,7 @@ func (x *ConfigFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigFile.ProtoReflect.Descriptor instead.
 func (*ConfigFile) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ConfigFile) GetPath() string {
@@ -3167,7 +3235,7 @@ type WandbAgent struct {
 
 func (x *WandbAgent) Reset() {
 	*x = WandbAgent{}
-	mi := &file_volley_v1_job_proto_msgTypes[20]
+	mi := &file_volley_v1_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3179,7 +3247,7 @@ func (x *WandbAgent) String() string {
 func (*WandbAgent) ProtoMessage() {}
 
 func (x *WandbAgent) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[20]
+	mi := &file_volley_v1_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3192,7 +3260,7 @@ func (x *WandbAgent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WandbAgent.ProtoReflect.Descriptor instead.
 func (*WandbAgent) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *WandbAgent) GetGroups() []string {
@@ -3218,7 +3286,7 @@ type Table struct {
 
 func (x *Table) Reset() {
 	*x = Table{}
-	mi := &file_volley_v1_job_proto_msgTypes[21]
+	mi := &file_volley_v1_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3230,7 +3298,7 @@ func (x *Table) String() string {
 func (*Table) ProtoMessage() {}
 
 func (x *Table) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[21]
+	mi := &file_volley_v1_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3243,7 +3311,7 @@ func (x *Table) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Table.ProtoReflect.Descriptor instead.
 func (*Table) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Table) GetColumns() []string {
@@ -3292,7 +3360,7 @@ type Value struct {
 
 func (x *Value) Reset() {
 	*x = Value{}
-	mi := &file_volley_v1_job_proto_msgTypes[22]
+	mi := &file_volley_v1_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3304,7 +3372,7 @@ func (x *Value) String() string {
 func (*Value) ProtoMessage() {}
 
 func (x *Value) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[22]
+	mi := &file_volley_v1_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3317,7 +3385,7 @@ func (x *Value) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Value.ProtoReflect.Descriptor instead.
 func (*Value) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Value) GetKind() isValue_Kind {
@@ -3436,7 +3504,7 @@ type Param struct {
 
 func (x *Param) Reset() {
 	*x = Param{}
-	mi := &file_volley_v1_job_proto_msgTypes[23]
+	mi := &file_volley_v1_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3448,7 +3516,7 @@ func (x *Param) String() string {
 func (*Param) ProtoMessage() {}
 
 func (x *Param) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[23]
+	mi := &file_volley_v1_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3461,7 +3529,7 @@ func (x *Param) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Param.ProtoReflect.Descriptor instead.
 func (*Param) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Param) GetName() string {
@@ -3572,7 +3640,7 @@ type Choices struct {
 
 func (x *Choices) Reset() {
 	*x = Choices{}
-	mi := &file_volley_v1_job_proto_msgTypes[24]
+	mi := &file_volley_v1_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3584,7 +3652,7 @@ func (x *Choices) String() string {
 func (*Choices) ProtoMessage() {}
 
 func (x *Choices) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[24]
+	mi := &file_volley_v1_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3597,7 +3665,7 @@ func (x *Choices) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Choices.ProtoReflect.Descriptor instead.
 func (*Choices) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Choices) GetValues() []*Value {
@@ -3642,7 +3710,7 @@ type FloatRange struct {
 
 func (x *FloatRange) Reset() {
 	*x = FloatRange{}
-	mi := &file_volley_v1_job_proto_msgTypes[25]
+	mi := &file_volley_v1_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3654,7 +3722,7 @@ func (x *FloatRange) String() string {
 func (*FloatRange) ProtoMessage() {}
 
 func (x *FloatRange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[25]
+	mi := &file_volley_v1_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3667,7 +3735,7 @@ func (x *FloatRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FloatRange.ProtoReflect.Descriptor instead.
 func (*FloatRange) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *FloatRange) GetMin() float64 {
@@ -3729,7 +3797,7 @@ type IntRange struct {
 
 func (x *IntRange) Reset() {
 	*x = IntRange{}
-	mi := &file_volley_v1_job_proto_msgTypes[26]
+	mi := &file_volley_v1_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3741,7 +3809,7 @@ func (x *IntRange) String() string {
 func (*IntRange) ProtoMessage() {}
 
 func (x *IntRange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[26]
+	mi := &file_volley_v1_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3754,7 +3822,7 @@ func (x *IntRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IntRange.ProtoReflect.Descriptor instead.
 func (*IntRange) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *IntRange) GetMin() int64 {
@@ -3862,7 +3930,7 @@ type Map struct {
 
 func (x *Map) Reset() {
 	*x = Map{}
-	mi := &file_volley_v1_job_proto_msgTypes[27]
+	mi := &file_volley_v1_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3874,7 +3942,7 @@ func (x *Map) String() string {
 func (*Map) ProtoMessage() {}
 
 func (x *Map) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[27]
+	mi := &file_volley_v1_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3887,7 +3955,7 @@ func (x *Map) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Map.ProtoReflect.Descriptor instead.
 func (*Map) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Map) GetOver() string {
@@ -4120,7 +4188,7 @@ type DataSet struct {
 
 func (x *DataSet) Reset() {
 	*x = DataSet{}
-	mi := &file_volley_v1_job_proto_msgTypes[28]
+	mi := &file_volley_v1_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4132,7 +4200,7 @@ func (x *DataSet) String() string {
 func (*DataSet) ProtoMessage() {}
 
 func (x *DataSet) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[28]
+	mi := &file_volley_v1_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4145,7 +4213,7 @@ func (x *DataSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataSet.ProtoReflect.Descriptor instead.
 func (*DataSet) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DataSet) GetRecords() uint64 {
@@ -4280,7 +4348,7 @@ type IdentityPiece struct {
 
 func (x *IdentityPiece) Reset() {
 	*x = IdentityPiece{}
-	mi := &file_volley_v1_job_proto_msgTypes[29]
+	mi := &file_volley_v1_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4292,7 +4360,7 @@ func (x *IdentityPiece) String() string {
 func (*IdentityPiece) ProtoMessage() {}
 
 func (x *IdentityPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[29]
+	mi := &file_volley_v1_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4305,7 +4373,7 @@ func (x *IdentityPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentityPiece.ProtoReflect.Descriptor instead.
 func (*IdentityPiece) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *IdentityPiece) GetDigest() []byte {
@@ -4337,7 +4405,7 @@ type EarlierRows struct {
 
 func (x *EarlierRows) Reset() {
 	*x = EarlierRows{}
-	mi := &file_volley_v1_job_proto_msgTypes[30]
+	mi := &file_volley_v1_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4349,7 +4417,7 @@ func (x *EarlierRows) String() string {
 func (*EarlierRows) ProtoMessage() {}
 
 func (x *EarlierRows) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[30]
+	mi := &file_volley_v1_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4362,7 +4430,7 @@ func (x *EarlierRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierRows.ProtoReflect.Descriptor instead.
 func (*EarlierRows) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *EarlierRows) GetJob() uint64 {
@@ -4401,7 +4469,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_volley_v1_job_proto_msgTypes[31]
+	mi := &file_volley_v1_job_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4413,7 +4481,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[31]
+	mi := &file_volley_v1_job_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4426,7 +4494,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Shard) GetBy() isShard_By {
@@ -4507,7 +4575,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_volley_v1_job_proto_msgTypes[32]
+	mi := &file_volley_v1_job_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4519,7 +4587,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[32]
+	mi := &file_volley_v1_job_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4532,7 +4600,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Resources) GetCpuMilli() int64 {
@@ -4596,7 +4664,7 @@ type GpuRequest struct {
 
 func (x *GpuRequest) Reset() {
 	*x = GpuRequest{}
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4608,7 +4676,7 @@ func (x *GpuRequest) String() string {
 func (*GpuRequest) ProtoMessage() {}
 
 func (x *GpuRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4621,7 +4689,7 @@ func (x *GpuRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuRequest.ProtoReflect.Descriptor instead.
 func (*GpuRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *GpuRequest) GetShareMilli() uint32 {
@@ -4678,7 +4746,7 @@ type Retry struct {
 
 func (x *Retry) Reset() {
 	*x = Retry{}
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4690,7 +4758,7 @@ func (x *Retry) String() string {
 func (*Retry) ProtoMessage() {}
 
 func (x *Retry) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4703,7 +4771,7 @@ func (x *Retry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retry.ProtoReflect.Descriptor instead.
 func (*Retry) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Retry) GetAttempts() int32 {
@@ -4733,7 +4801,7 @@ type Deadline struct {
 
 func (x *Deadline) Reset() {
 	*x = Deadline{}
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4745,7 +4813,7 @@ func (x *Deadline) String() string {
 func (*Deadline) ProtoMessage() {}
 
 func (x *Deadline) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4758,7 +4826,7 @@ func (x *Deadline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deadline.ProtoReflect.Descriptor instead.
 func (*Deadline) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Deadline) GetAfterMs() int64 {
@@ -4789,7 +4857,7 @@ type MaxFailures struct {
 
 func (x *MaxFailures) Reset() {
 	*x = MaxFailures{}
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4801,7 +4869,7 @@ func (x *MaxFailures) String() string {
 func (*MaxFailures) ProtoMessage() {}
 
 func (x *MaxFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4814,7 +4882,7 @@ func (x *MaxFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaxFailures.ProtoReflect.Descriptor instead.
 func (*MaxFailures) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *MaxFailures) GetCount() uint64 {
@@ -4845,7 +4913,7 @@ type RetryRule struct {
 
 func (x *RetryRule) Reset() {
 	*x = RetryRule{}
-	mi := &file_volley_v1_job_proto_msgTypes[37]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4857,7 +4925,7 @@ func (x *RetryRule) String() string {
 func (*RetryRule) ProtoMessage() {}
 
 func (x *RetryRule) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[37]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4870,7 +4938,7 @@ func (x *RetryRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRule.ProtoReflect.Descriptor instead.
 func (*RetryRule) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RetryRule) GetOnExitCode() string {
@@ -4916,7 +4984,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4928,7 +4996,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4941,7 +5009,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Dependency) GetJobId() string {
@@ -4988,7 +5056,7 @@ type Deferred struct {
 
 func (x *Deferred) Reset() {
 	*x = Deferred{}
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5000,7 +5068,7 @@ func (x *Deferred) String() string {
 func (*Deferred) ProtoMessage() {}
 
 func (x *Deferred) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5013,7 +5081,7 @@ func (x *Deferred) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deferred.ProtoReflect.Descriptor instead.
 func (*Deferred) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Deferred) GetReuse() bool {
@@ -5085,7 +5153,7 @@ type DeferredRecords struct {
 
 func (x *DeferredRecords) Reset() {
 	*x = DeferredRecords{}
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5097,7 +5165,7 @@ func (x *DeferredRecords) String() string {
 func (*DeferredRecords) ProtoMessage() {}
 
 func (x *DeferredRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5110,7 +5178,7 @@ func (x *DeferredRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeferredRecords.ProtoReflect.Descriptor instead.
 func (*DeferredRecords) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DeferredRecords) GetFormat() MapFormat {
@@ -5224,7 +5292,7 @@ type LateValues struct {
 
 func (x *LateValues) Reset() {
 	*x = LateValues{}
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5236,7 +5304,7 @@ func (x *LateValues) String() string {
 func (*LateValues) ProtoMessage() {}
 
 func (x *LateValues) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5249,7 +5317,7 @@ func (x *LateValues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LateValues.ProtoReflect.Descriptor instead.
 func (*LateValues) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *LateValues) GetSteps() []string {
@@ -5292,7 +5360,7 @@ type Metric struct {
 
 func (x *Metric) Reset() {
 	*x = Metric{}
-	mi := &file_volley_v1_job_proto_msgTypes[42]
+	mi := &file_volley_v1_job_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5304,7 +5372,7 @@ func (x *Metric) String() string {
 func (*Metric) ProtoMessage() {}
 
 func (x *Metric) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[42]
+	mi := &file_volley_v1_job_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5317,7 +5385,7 @@ func (x *Metric) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Metric.ProtoReflect.Descriptor instead.
 func (*Metric) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Metric) GetName() string {
@@ -5420,7 +5488,7 @@ type Input struct {
 
 func (x *Input) Reset() {
 	*x = Input{}
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5432,7 +5500,7 @@ func (x *Input) String() string {
 func (*Input) ProtoMessage() {}
 
 func (x *Input) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5445,7 +5513,7 @@ func (x *Input) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Input.ProtoReflect.Descriptor instead.
 func (*Input) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Input) GetPath() string {
@@ -5567,7 +5635,7 @@ type InputNode struct {
 
 func (x *InputNode) Reset() {
 	*x = InputNode{}
-	mi := &file_volley_v1_job_proto_msgTypes[44]
+	mi := &file_volley_v1_job_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5579,7 +5647,7 @@ func (x *InputNode) String() string {
 func (*InputNode) ProtoMessage() {}
 
 func (x *InputNode) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[44]
+	mi := &file_volley_v1_job_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5592,7 +5660,7 @@ func (x *InputNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputNode.ProtoReflect.Descriptor instead.
 func (*InputNode) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *InputNode) GetInputs() []*Input {
@@ -5623,7 +5691,7 @@ type Bundle struct {
 
 func (x *Bundle) Reset() {
 	*x = Bundle{}
-	mi := &file_volley_v1_job_proto_msgTypes[45]
+	mi := &file_volley_v1_job_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5635,7 +5703,7 @@ func (x *Bundle) String() string {
 func (*Bundle) ProtoMessage() {}
 
 func (x *Bundle) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[45]
+	mi := &file_volley_v1_job_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5648,7 +5716,7 @@ func (x *Bundle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bundle.ProtoReflect.Descriptor instead.
 func (*Bundle) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{45}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Bundle) GetIndex() []byte {
@@ -5681,7 +5749,7 @@ type BundleIndex struct {
 
 func (x *BundleIndex) Reset() {
 	*x = BundleIndex{}
-	mi := &file_volley_v1_job_proto_msgTypes[46]
+	mi := &file_volley_v1_job_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5693,7 +5761,7 @@ func (x *BundleIndex) String() string {
 func (*BundleIndex) ProtoMessage() {}
 
 func (x *BundleIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[46]
+	mi := &file_volley_v1_job_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5706,7 +5774,7 @@ func (x *BundleIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BundleIndex.ProtoReflect.Descriptor instead.
 func (*BundleIndex) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{46}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *BundleIndex) GetRoot() []byte {
@@ -5757,7 +5825,7 @@ type ProjectLayout struct {
 
 func (x *ProjectLayout) Reset() {
 	*x = ProjectLayout{}
-	mi := &file_volley_v1_job_proto_msgTypes[47]
+	mi := &file_volley_v1_job_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5769,7 +5837,7 @@ func (x *ProjectLayout) String() string {
 func (*ProjectLayout) ProtoMessage() {}
 
 func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[47]
+	mi := &file_volley_v1_job_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5782,7 +5850,7 @@ func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectLayout.ProtoReflect.Descriptor instead.
 func (*ProjectLayout) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{47}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ProjectLayout) GetStartDir() string {
@@ -5827,7 +5895,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_volley_v1_job_proto_msgTypes[48]
+	mi := &file_volley_v1_job_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5839,7 +5907,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[48]
+	mi := &file_volley_v1_job_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5852,7 +5920,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{48}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Counts) GetSubmitted() uint64 {
@@ -6027,7 +6095,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_volley_v1_job_proto_msgTypes[49]
+	mi := &file_volley_v1_job_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6039,7 +6107,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[49]
+	mi := &file_volley_v1_job_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6052,7 +6120,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{49}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Job) GetId() string {
@@ -6435,7 +6503,7 @@ type RecordCounts struct {
 
 func (x *RecordCounts) Reset() {
 	*x = RecordCounts{}
-	mi := &file_volley_v1_job_proto_msgTypes[50]
+	mi := &file_volley_v1_job_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6447,7 +6515,7 @@ func (x *RecordCounts) String() string {
 func (*RecordCounts) ProtoMessage() {}
 
 func (x *RecordCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[50]
+	mi := &file_volley_v1_job_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6460,7 +6528,7 @@ func (x *RecordCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordCounts.ProtoReflect.Descriptor instead.
 func (*RecordCounts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{50}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RecordCounts) GetTotal() uint64 {
@@ -6535,7 +6603,7 @@ type Money struct {
 
 func (x *Money) Reset() {
 	*x = Money{}
-	mi := &file_volley_v1_job_proto_msgTypes[51]
+	mi := &file_volley_v1_job_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6547,7 +6615,7 @@ func (x *Money) String() string {
 func (*Money) ProtoMessage() {}
 
 func (x *Money) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[51]
+	mi := &file_volley_v1_job_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6560,7 +6628,7 @@ func (x *Money) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Money.ProtoReflect.Descriptor instead.
 func (*Money) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{51}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Money) GetTotal() float64 {
@@ -6619,7 +6687,7 @@ type Interruptions struct {
 
 func (x *Interruptions) Reset() {
 	*x = Interruptions{}
-	mi := &file_volley_v1_job_proto_msgTypes[52]
+	mi := &file_volley_v1_job_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6631,7 +6699,7 @@ func (x *Interruptions) String() string {
 func (*Interruptions) ProtoMessage() {}
 
 func (x *Interruptions) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[52]
+	mi := &file_volley_v1_job_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6644,7 +6712,7 @@ func (x *Interruptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Interruptions.ProtoReflect.Descriptor instead.
 func (*Interruptions) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{52}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Interruptions) GetCount() uint64 {
@@ -6687,7 +6755,7 @@ type Best struct {
 
 func (x *Best) Reset() {
 	*x = Best{}
-	mi := &file_volley_v1_job_proto_msgTypes[53]
+	mi := &file_volley_v1_job_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6699,7 +6767,7 @@ func (x *Best) String() string {
 func (*Best) ProtoMessage() {}
 
 func (x *Best) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[53]
+	mi := &file_volley_v1_job_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6712,7 +6780,7 @@ func (x *Best) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Best.ProtoReflect.Descriptor instead.
 func (*Best) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{53}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Best) GetIndex() uint64 {
@@ -6769,7 +6837,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_volley_v1_job_proto_msgTypes[54]
+	mi := &file_volley_v1_job_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6781,7 +6849,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[54]
+	mi := &file_volley_v1_job_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6794,7 +6862,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{54}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Attempt) GetAttempt() uint32 {
@@ -6924,7 +6992,7 @@ type GpuUsage struct {
 
 func (x *GpuUsage) Reset() {
 	*x = GpuUsage{}
-	mi := &file_volley_v1_job_proto_msgTypes[55]
+	mi := &file_volley_v1_job_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6936,7 +7004,7 @@ func (x *GpuUsage) String() string {
 func (*GpuUsage) ProtoMessage() {}
 
 func (x *GpuUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[55]
+	mi := &file_volley_v1_job_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6949,7 +7017,7 @@ func (x *GpuUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuUsage.ProtoReflect.Descriptor instead.
 func (*GpuUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{55}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *GpuUsage) GetDevices() []string {
@@ -7089,7 +7157,7 @@ type Child struct {
 
 func (x *Child) Reset() {
 	*x = Child{}
-	mi := &file_volley_v1_job_proto_msgTypes[56]
+	mi := &file_volley_v1_job_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7101,7 +7169,7 @@ func (x *Child) String() string {
 func (*Child) ProtoMessage() {}
 
 func (x *Child) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[56]
+	mi := &file_volley_v1_job_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7114,7 +7182,7 @@ func (x *Child) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Child.ProtoReflect.Descriptor instead.
 func (*Child) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{56}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Child) GetIndex() uint64 {
@@ -7292,7 +7360,7 @@ type Saved struct {
 
 func (x *Saved) Reset() {
 	*x = Saved{}
-	mi := &file_volley_v1_job_proto_msgTypes[57]
+	mi := &file_volley_v1_job_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7304,7 +7372,7 @@ func (x *Saved) String() string {
 func (*Saved) ProtoMessage() {}
 
 func (x *Saved) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[57]
+	mi := &file_volley_v1_job_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7317,7 +7385,7 @@ func (x *Saved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saved.ProtoReflect.Descriptor instead.
 func (*Saved) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{57}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Saved) GetNumber() uint64 {
@@ -7359,7 +7427,7 @@ type Saving struct {
 
 func (x *Saving) Reset() {
 	*x = Saving{}
-	mi := &file_volley_v1_job_proto_msgTypes[58]
+	mi := &file_volley_v1_job_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7371,7 +7439,7 @@ func (x *Saving) String() string {
 func (*Saving) ProtoMessage() {}
 
 func (x *Saving) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[58]
+	mi := &file_volley_v1_job_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7384,7 +7452,7 @@ func (x *Saving) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saving.ProtoReflect.Descriptor instead.
 func (*Saving) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{58}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Saving) GetSavedAt() int64 {
@@ -7430,7 +7498,7 @@ type Overrides struct {
 
 func (x *Overrides) Reset() {
 	*x = Overrides{}
-	mi := &file_volley_v1_job_proto_msgTypes[59]
+	mi := &file_volley_v1_job_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7442,7 +7510,7 @@ func (x *Overrides) String() string {
 func (*Overrides) ProtoMessage() {}
 
 func (x *Overrides) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[59]
+	mi := &file_volley_v1_job_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7455,7 +7523,7 @@ func (x *Overrides) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overrides.ProtoReflect.Descriptor instead.
 func (*Overrides) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{59}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Overrides) GetParams() []string {
@@ -7504,7 +7572,7 @@ type RunLink struct {
 
 func (x *RunLink) Reset() {
 	*x = RunLink{}
-	mi := &file_volley_v1_job_proto_msgTypes[60]
+	mi := &file_volley_v1_job_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7516,7 +7584,7 @@ func (x *RunLink) String() string {
 func (*RunLink) ProtoMessage() {}
 
 func (x *RunLink) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[60]
+	mi := &file_volley_v1_job_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7529,7 +7597,7 @@ func (x *RunLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunLink.ProtoReflect.Descriptor instead.
 func (*RunLink) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{60}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RunLink) GetAttemptOf() *Firing {
@@ -7577,7 +7645,7 @@ type BundleIndex_File struct {
 
 func (x *BundleIndex_File) Reset() {
 	*x = BundleIndex_File{}
-	mi := &file_volley_v1_job_proto_msgTypes[61]
+	mi := &file_volley_v1_job_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7589,7 +7657,7 @@ func (x *BundleIndex_File) String() string {
 func (*BundleIndex_File) ProtoMessage() {}
 
 func (x *BundleIndex_File) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[61]
+	mi := &file_volley_v1_job_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7602,7 +7670,7 @@ func (x *BundleIndex_File) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BundleIndex_File.ProtoReflect.Descriptor instead.
 func (*BundleIndex_File) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{46, 0}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{47, 0}
 }
 
 func (x *BundleIndex_File) GetPath() []byte {
@@ -7658,7 +7726,7 @@ type BundleIndex_Chunk struct {
 
 func (x *BundleIndex_Chunk) Reset() {
 	*x = BundleIndex_Chunk{}
-	mi := &file_volley_v1_job_proto_msgTypes[62]
+	mi := &file_volley_v1_job_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7670,7 +7738,7 @@ func (x *BundleIndex_Chunk) String() string {
 func (*BundleIndex_Chunk) ProtoMessage() {}
 
 func (x *BundleIndex_Chunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[62]
+	mi := &file_volley_v1_job_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7683,7 +7751,7 @@ func (x *BundleIndex_Chunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BundleIndex_Chunk.ProtoReflect.Descriptor instead.
 func (*BundleIndex_Chunk) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{46, 1}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{47, 1}
 }
 
 func (x *BundleIndex_Chunk) GetDigest() []byte {
@@ -7704,7 +7772,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\x97\x17\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xcc\x17\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\vdescription\x18\xa2\a \x01(\tB\x04\x80\xd3\x18\tR\vdescription\x123\n" +
@@ -7759,7 +7827,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\vestimate_ms\x18\x15 \x01(\x03R\n" +
 	"estimateMs\x126\n" +
 	"\bdeadline\x18\x98\x02 \x01(\v2\x13.volley.v1.DeadlineB\x04\x80\xd3\x18\bR\bdeadline\x12+\n" +
-	"\x06limits\x18\x16 \x03(\v2\x13.volley.v1.LimitUseR\x06limits\x125\n" +
+	"\x06limits\x18\x16 \x03(\v2\x13.volley.v1.LimitUseR\x06limits\x123\n" +
+	"\x05proxy\x18\xe5\x05 \x03(\v2\x16.volley.v1.ProxiedHostB\x04\x80\xd3\x18\n" +
+	"R\x05proxy\x125\n" +
 	"\n" +
 	"checkpoint\x18\x17 \x01(\v2\x15.volley.v1.CheckpointR\n" +
 	"checkpoint\x121\n" +
@@ -7919,7 +7989,10 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x03run\x18\x04 \x01(\tR\x03run\x12#\n" +
 	"\x03env\x18\x05 \x03(\v2\x11.volley.v1.EnvVarR\x03env\x122\n" +
 	"\tresources\x18\x06 \x01(\v2\x14.volley.v1.ResourcesR\tresources\x12\x1b\n" +
-	"\thost_only\x18\a \x01(\bR\bhostOnly\"2\n" +
+	"\thost_only\x18\a \x01(\bR\bhostOnly\"7\n" +
+	"\vProxiedHost\x12\x12\n" +
+	"\x04host\x18\x01 \x01(\tR\x04host\x12\x14\n" +
+	"\x05limit\x18\x02 \x01(\tR\x05limit\"2\n" +
 	"\x06EnvVar\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"/\n" +
@@ -8478,7 +8551,7 @@ func file_volley_v1_job_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
-var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
+var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
 var file_volley_v1_job_proto_goTypes = []any{
 	(JobState)(0),             // 0: volley.v1.JobState
 	(PlacementStrategy)(0),    // 1: volley.v1.PlacementStrategy
@@ -8506,212 +8579,214 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*MultiNode)(nil),         // 23: volley.v1.MultiNode
 	(*SweepPoint)(nil),        // 24: volley.v1.SweepPoint
 	(*NodeGroup)(nil),         // 25: volley.v1.NodeGroup
-	(*EnvVar)(nil),            // 26: volley.v1.EnvVar
-	(*Label)(nil),             // 27: volley.v1.Label
-	(*Space)(nil),             // 28: volley.v1.Space
-	(*Sweep)(nil),             // 29: volley.v1.Sweep
-	(*ConfigFile)(nil),        // 30: volley.v1.ConfigFile
-	(*WandbAgent)(nil),        // 31: volley.v1.WandbAgent
-	(*Table)(nil),             // 32: volley.v1.Table
-	(*Value)(nil),             // 33: volley.v1.Value
-	(*Param)(nil),             // 34: volley.v1.Param
-	(*Choices)(nil),           // 35: volley.v1.Choices
-	(*FloatRange)(nil),        // 36: volley.v1.FloatRange
-	(*IntRange)(nil),          // 37: volley.v1.IntRange
-	(*Map)(nil),               // 38: volley.v1.Map
-	(*DataSet)(nil),           // 39: volley.v1.DataSet
-	(*IdentityPiece)(nil),     // 40: volley.v1.IdentityPiece
-	(*EarlierRows)(nil),       // 41: volley.v1.EarlierRows
-	(*Shard)(nil),             // 42: volley.v1.Shard
-	(*Resources)(nil),         // 43: volley.v1.Resources
-	(*GpuRequest)(nil),        // 44: volley.v1.GpuRequest
-	(*Retry)(nil),             // 45: volley.v1.Retry
-	(*Deadline)(nil),          // 46: volley.v1.Deadline
-	(*MaxFailures)(nil),       // 47: volley.v1.MaxFailures
-	(*RetryRule)(nil),         // 48: volley.v1.RetryRule
-	(*Dependency)(nil),        // 49: volley.v1.Dependency
-	(*Deferred)(nil),          // 50: volley.v1.Deferred
-	(*DeferredRecords)(nil),   // 51: volley.v1.DeferredRecords
-	(*LateValues)(nil),        // 52: volley.v1.LateValues
-	(*Metric)(nil),            // 53: volley.v1.Metric
-	(*Input)(nil),             // 54: volley.v1.Input
-	(*InputNode)(nil),         // 55: volley.v1.InputNode
-	(*Bundle)(nil),            // 56: volley.v1.Bundle
-	(*BundleIndex)(nil),       // 57: volley.v1.BundleIndex
-	(*ProjectLayout)(nil),     // 58: volley.v1.ProjectLayout
-	(*Counts)(nil),            // 59: volley.v1.Counts
-	(*Job)(nil),               // 60: volley.v1.Job
-	(*RecordCounts)(nil),      // 61: volley.v1.RecordCounts
-	(*Money)(nil),             // 62: volley.v1.Money
-	(*Interruptions)(nil),     // 63: volley.v1.Interruptions
-	(*Best)(nil),              // 64: volley.v1.Best
-	(*Attempt)(nil),           // 65: volley.v1.Attempt
-	(*GpuUsage)(nil),          // 66: volley.v1.GpuUsage
-	(*Child)(nil),             // 67: volley.v1.Child
-	(*Saved)(nil),             // 68: volley.v1.Saved
-	(*Saving)(nil),            // 69: volley.v1.Saving
-	(*Overrides)(nil),         // 70: volley.v1.Overrides
-	(*RunLink)(nil),           // 71: volley.v1.RunLink
-	(*BundleIndex_File)(nil),  // 72: volley.v1.BundleIndex.File
-	(*BundleIndex_Chunk)(nil), // 73: volley.v1.BundleIndex.Chunk
-	(*ResultTable)(nil),       // 74: volley.v1.ResultTable
-	(*Companion)(nil),         // 75: volley.v1.Companion
-	(*Sbatch)(nil),            // 76: volley.v1.Sbatch
-	(*JobInputs)(nil),         // 77: volley.v1.JobInputs
-	(*Outputs)(nil),           // 78: volley.v1.Outputs
-	(*LimitUse)(nil),          // 79: volley.v1.LimitUse
-	(*Container)(nil),         // 80: volley.v1.Container
-	(*Environment)(nil),       // 81: volley.v1.Environment
-	(*SourceRecord)(nil),      // 82: volley.v1.SourceRecord
-	(*Tag)(nil),               // 83: volley.v1.Tag
-	(*Provenance)(nil),        // 84: volley.v1.Provenance
-	(*StopRule)(nil),          // 85: volley.v1.StopRule
-	(*Firing)(nil),            // 86: volley.v1.Firing
-	(*Notify)(nil),            // 87: volley.v1.Notify
-	(*NamedJob)(nil),          // 88: volley.v1.NamedJob
-	(*BusinessCalendar)(nil),  // 89: volley.v1.BusinessCalendar
-	(*Submitter)(nil),         // 90: volley.v1.Submitter
-	(*Grow)(nil),              // 91: volley.v1.Grow
-	(*NodeProbe)(nil),         // 92: volley.v1.NodeProbe
-	(Score)(0),                // 93: volley.v1.Score
-	(InputRole)(0),            // 94: volley.v1.InputRole
-	(*WorkSummary)(nil),       // 95: volley.v1.WorkSummary
-	(*StageTimes)(nil),        // 96: volley.v1.StageTimes
-	(*ImageWait)(nil),         // 97: volley.v1.ImageWait
-	(*Wait)(nil),              // 98: volley.v1.Wait
-	(*OutputFile)(nil),        // 99: volley.v1.OutputFile
-	(*ScoreGroup)(nil),        // 100: volley.v1.ScoreGroup
-	(*ScoreStep)(nil),         // 101: volley.v1.ScoreStep
-	(*EarlyStop)(nil),         // 102: volley.v1.EarlyStop
-	(*PartRows)(nil),          // 103: volley.v1.PartRows
+	(*ProxiedHost)(nil),       // 26: volley.v1.ProxiedHost
+	(*EnvVar)(nil),            // 27: volley.v1.EnvVar
+	(*Label)(nil),             // 28: volley.v1.Label
+	(*Space)(nil),             // 29: volley.v1.Space
+	(*Sweep)(nil),             // 30: volley.v1.Sweep
+	(*ConfigFile)(nil),        // 31: volley.v1.ConfigFile
+	(*WandbAgent)(nil),        // 32: volley.v1.WandbAgent
+	(*Table)(nil),             // 33: volley.v1.Table
+	(*Value)(nil),             // 34: volley.v1.Value
+	(*Param)(nil),             // 35: volley.v1.Param
+	(*Choices)(nil),           // 36: volley.v1.Choices
+	(*FloatRange)(nil),        // 37: volley.v1.FloatRange
+	(*IntRange)(nil),          // 38: volley.v1.IntRange
+	(*Map)(nil),               // 39: volley.v1.Map
+	(*DataSet)(nil),           // 40: volley.v1.DataSet
+	(*IdentityPiece)(nil),     // 41: volley.v1.IdentityPiece
+	(*EarlierRows)(nil),       // 42: volley.v1.EarlierRows
+	(*Shard)(nil),             // 43: volley.v1.Shard
+	(*Resources)(nil),         // 44: volley.v1.Resources
+	(*GpuRequest)(nil),        // 45: volley.v1.GpuRequest
+	(*Retry)(nil),             // 46: volley.v1.Retry
+	(*Deadline)(nil),          // 47: volley.v1.Deadline
+	(*MaxFailures)(nil),       // 48: volley.v1.MaxFailures
+	(*RetryRule)(nil),         // 49: volley.v1.RetryRule
+	(*Dependency)(nil),        // 50: volley.v1.Dependency
+	(*Deferred)(nil),          // 51: volley.v1.Deferred
+	(*DeferredRecords)(nil),   // 52: volley.v1.DeferredRecords
+	(*LateValues)(nil),        // 53: volley.v1.LateValues
+	(*Metric)(nil),            // 54: volley.v1.Metric
+	(*Input)(nil),             // 55: volley.v1.Input
+	(*InputNode)(nil),         // 56: volley.v1.InputNode
+	(*Bundle)(nil),            // 57: volley.v1.Bundle
+	(*BundleIndex)(nil),       // 58: volley.v1.BundleIndex
+	(*ProjectLayout)(nil),     // 59: volley.v1.ProjectLayout
+	(*Counts)(nil),            // 60: volley.v1.Counts
+	(*Job)(nil),               // 61: volley.v1.Job
+	(*RecordCounts)(nil),      // 62: volley.v1.RecordCounts
+	(*Money)(nil),             // 63: volley.v1.Money
+	(*Interruptions)(nil),     // 64: volley.v1.Interruptions
+	(*Best)(nil),              // 65: volley.v1.Best
+	(*Attempt)(nil),           // 66: volley.v1.Attempt
+	(*GpuUsage)(nil),          // 67: volley.v1.GpuUsage
+	(*Child)(nil),             // 68: volley.v1.Child
+	(*Saved)(nil),             // 69: volley.v1.Saved
+	(*Saving)(nil),            // 70: volley.v1.Saving
+	(*Overrides)(nil),         // 71: volley.v1.Overrides
+	(*RunLink)(nil),           // 72: volley.v1.RunLink
+	(*BundleIndex_File)(nil),  // 73: volley.v1.BundleIndex.File
+	(*BundleIndex_Chunk)(nil), // 74: volley.v1.BundleIndex.Chunk
+	(*ResultTable)(nil),       // 75: volley.v1.ResultTable
+	(*Companion)(nil),         // 76: volley.v1.Companion
+	(*Sbatch)(nil),            // 77: volley.v1.Sbatch
+	(*JobInputs)(nil),         // 78: volley.v1.JobInputs
+	(*Outputs)(nil),           // 79: volley.v1.Outputs
+	(*LimitUse)(nil),          // 80: volley.v1.LimitUse
+	(*Container)(nil),         // 81: volley.v1.Container
+	(*Environment)(nil),       // 82: volley.v1.Environment
+	(*SourceRecord)(nil),      // 83: volley.v1.SourceRecord
+	(*Tag)(nil),               // 84: volley.v1.Tag
+	(*Provenance)(nil),        // 85: volley.v1.Provenance
+	(*StopRule)(nil),          // 86: volley.v1.StopRule
+	(*Firing)(nil),            // 87: volley.v1.Firing
+	(*Notify)(nil),            // 88: volley.v1.Notify
+	(*NamedJob)(nil),          // 89: volley.v1.NamedJob
+	(*BusinessCalendar)(nil),  // 90: volley.v1.BusinessCalendar
+	(*Submitter)(nil),         // 91: volley.v1.Submitter
+	(*Grow)(nil),              // 92: volley.v1.Grow
+	(*NodeProbe)(nil),         // 93: volley.v1.NodeProbe
+	(Score)(0),                // 94: volley.v1.Score
+	(InputRole)(0),            // 95: volley.v1.InputRole
+	(*WorkSummary)(nil),       // 96: volley.v1.WorkSummary
+	(*StageTimes)(nil),        // 97: volley.v1.StageTimes
+	(*ImageWait)(nil),         // 98: volley.v1.ImageWait
+	(*Wait)(nil),              // 99: volley.v1.Wait
+	(*OutputFile)(nil),        // 100: volley.v1.OutputFile
+	(*ScoreGroup)(nil),        // 101: volley.v1.ScoreGroup
+	(*ScoreStep)(nil),         // 102: volley.v1.ScoreStep
+	(*EarlyStop)(nil),         // 103: volley.v1.EarlyStop
+	(*PartRows)(nil),          // 104: volley.v1.PartRows
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
-	26,  // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
-	28,  // 1: volley.v1.JobSpec.space:type_name -> volley.v1.Space
-	43,  // 2: volley.v1.JobSpec.resources:type_name -> volley.v1.Resources
-	45,  // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
-	47,  // 4: volley.v1.JobSpec.max_failures:type_name -> volley.v1.MaxFailures
-	49,  // 5: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
-	50,  // 6: volley.v1.JobSpec.deferred:type_name -> volley.v1.Deferred
-	53,  // 7: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
-	74,  // 8: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
-	75,  // 9: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
-	76,  // 10: volley.v1.JobSpec.sbatch:type_name -> volley.v1.Sbatch
-	58,  // 11: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
-	54,  // 12: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
-	77,  // 13: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
-	78,  // 14: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
-	27,  // 15: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
+	27,  // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
+	29,  // 1: volley.v1.JobSpec.space:type_name -> volley.v1.Space
+	44,  // 2: volley.v1.JobSpec.resources:type_name -> volley.v1.Resources
+	46,  // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
+	48,  // 4: volley.v1.JobSpec.max_failures:type_name -> volley.v1.MaxFailures
+	50,  // 5: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
+	51,  // 6: volley.v1.JobSpec.deferred:type_name -> volley.v1.Deferred
+	54,  // 7: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
+	75,  // 8: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
+	76,  // 9: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
+	77,  // 10: volley.v1.JobSpec.sbatch:type_name -> volley.v1.Sbatch
+	59,  // 11: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
+	55,  // 12: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
+	78,  // 13: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
+	79,  // 14: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
+	28,  // 15: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
 	22,  // 16: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
 	23,  // 17: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
 	24,  // 18: volley.v1.JobSpec.sweep_point:type_name -> volley.v1.SweepPoint
-	46,  // 19: volley.v1.JobSpec.deadline:type_name -> volley.v1.Deadline
-	79,  // 20: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
-	20,  // 21: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
-	18,  // 22: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
-	19,  // 23: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
-	80,  // 24: volley.v1.JobSpec.container:type_name -> volley.v1.Container
-	81,  // 25: volley.v1.JobSpec.environment:type_name -> volley.v1.Environment
-	82,  // 26: volley.v1.JobSpec.source_record:type_name -> volley.v1.SourceRecord
-	15,  // 27: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
-	83,  // 28: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
-	16,  // 29: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
-	84,  // 30: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
-	85,  // 31: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
-	56,  // 32: volley.v1.JobSpec.bundles:type_name -> volley.v1.Bundle
-	12,  // 33: volley.v1.JobSpec.flow:type_name -> volley.v1.Flow
-	14,  // 34: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
-	70,  // 35: volley.v1.JobSpec.overrides:type_name -> volley.v1.Overrides
-	71,  // 36: volley.v1.JobSpec.run_link:type_name -> volley.v1.RunLink
-	86,  // 37: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
-	87,  // 38: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
-	88,  // 39: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
-	13,  // 40: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
-	89,  // 41: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
-	90,  // 42: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
-	11,  // 43: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
-	27,  // 44: volley.v1.Origin.parameters:type_name -> volley.v1.Label
-	27,  // 45: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
-	17,  // 46: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
-	21,  // 47: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
-	27,  // 48: volley.v1.Placement.labels:type_name -> volley.v1.Label
-	1,   // 49: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
-	2,   // 50: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
-	25,  // 51: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
-	29,  // 52: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
-	26,  // 53: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	43,  // 54: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
-	29,  // 55: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
-	38,  // 56: volley.v1.Space.map:type_name -> volley.v1.Map
-	3,   // 57: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
-	34,  // 58: volley.v1.Sweep.params:type_name -> volley.v1.Param
-	32,  // 59: volley.v1.Sweep.table:type_name -> volley.v1.Table
-	31,  // 60: volley.v1.Sweep.wandb:type_name -> volley.v1.WandbAgent
-	32,  // 61: volley.v1.Sweep.start_points:type_name -> volley.v1.Table
-	30,  // 62: volley.v1.Sweep.config_files:type_name -> volley.v1.ConfigFile
-	33,  // 63: volley.v1.Table.cells:type_name -> volley.v1.Value
-	35,  // 64: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	36,  // 65: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	37,  // 66: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	33,  // 67: volley.v1.Choices.values:type_name -> volley.v1.Value
-	4,   // 68: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
-	4,   // 69: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
-	5,   // 70: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	42,  // 71: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	39,  // 72: volley.v1.Map.data:type_name -> volley.v1.DataSet
-	6,   // 73: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	91,  // 74: volley.v1.Map.grow:type_name -> volley.v1.Grow
-	40,  // 75: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	40,  // 76: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	41,  // 77: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	56,  // 78: volley.v1.DataSet.bundle:type_name -> volley.v1.Bundle
-	40,  // 79: volley.v1.DataSet.keys:type_name -> volley.v1.IdentityPiece
-	44,  // 80: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	48,  // 81: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,   // 82: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,   // 83: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	51,  // 84: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
-	92,  // 85: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
-	5,   // 86: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
-	52,  // 87: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
-	27,  // 88: volley.v1.LateValues.values:type_name -> volley.v1.Label
-	9,   // 89: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	93,  // 90: volley.v1.Metric.score:type_name -> volley.v1.Score
-	94,  // 91: volley.v1.Input.role:type_name -> volley.v1.InputRole
-	54,  // 92: volley.v1.InputNode.inputs:type_name -> volley.v1.Input
-	72,  // 93: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
-	73,  // 94: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
-	0,   // 95: volley.v1.Job.state:type_name -> volley.v1.JobState
-	59,  // 96: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	95,  // 97: volley.v1.Job.summary:type_name -> volley.v1.WorkSummary
-	27,  // 98: volley.v1.Job.labels:type_name -> volley.v1.Label
-	64,  // 99: volley.v1.Job.best:type_name -> volley.v1.Best
-	64,  // 100: volley.v1.Job.best_per_value:type_name -> volley.v1.Best
-	53,  // 101: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	96,  // 102: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
-	63,  // 103: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	62,  // 104: volley.v1.Job.cost:type_name -> volley.v1.Money
-	61,  // 105: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	97,  // 106: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	83,  // 107: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	98,  // 108: volley.v1.Job.waits:type_name -> volley.v1.Wait
-	66,  // 109: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,   // 110: volley.v1.Child.state:type_name -> volley.v1.JobState
-	65,  // 111: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	99,  // 112: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	100, // 113: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
-	101, // 114: volley.v1.Child.score_step:type_name -> volley.v1.ScoreStep
-	69,  // 115: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	68,  // 116: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	102, // 117: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	103, // 118: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
-	10,  // 119: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	86,  // 120: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
-	121, // [121:121] is the sub-list for method output_type
-	121, // [121:121] is the sub-list for method input_type
-	121, // [121:121] is the sub-list for extension type_name
-	121, // [121:121] is the sub-list for extension extendee
-	0,   // [0:121] is the sub-list for field type_name
+	47,  // 19: volley.v1.JobSpec.deadline:type_name -> volley.v1.Deadline
+	80,  // 20: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
+	26,  // 21: volley.v1.JobSpec.proxy:type_name -> volley.v1.ProxiedHost
+	20,  // 22: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
+	18,  // 23: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
+	19,  // 24: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
+	81,  // 25: volley.v1.JobSpec.container:type_name -> volley.v1.Container
+	82,  // 26: volley.v1.JobSpec.environment:type_name -> volley.v1.Environment
+	83,  // 27: volley.v1.JobSpec.source_record:type_name -> volley.v1.SourceRecord
+	15,  // 28: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
+	84,  // 29: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
+	16,  // 30: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
+	85,  // 31: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
+	86,  // 32: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
+	57,  // 33: volley.v1.JobSpec.bundles:type_name -> volley.v1.Bundle
+	12,  // 34: volley.v1.JobSpec.flow:type_name -> volley.v1.Flow
+	14,  // 35: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
+	71,  // 36: volley.v1.JobSpec.overrides:type_name -> volley.v1.Overrides
+	72,  // 37: volley.v1.JobSpec.run_link:type_name -> volley.v1.RunLink
+	87,  // 38: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
+	88,  // 39: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
+	89,  // 40: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
+	13,  // 41: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
+	90,  // 42: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
+	91,  // 43: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
+	11,  // 44: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
+	28,  // 45: volley.v1.Origin.parameters:type_name -> volley.v1.Label
+	28,  // 46: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
+	17,  // 47: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
+	21,  // 48: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
+	28,  // 49: volley.v1.Placement.labels:type_name -> volley.v1.Label
+	1,   // 50: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
+	2,   // 51: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
+	25,  // 52: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
+	30,  // 53: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
+	27,  // 54: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
+	44,  // 55: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	30,  // 56: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
+	39,  // 57: volley.v1.Space.map:type_name -> volley.v1.Map
+	3,   // 58: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
+	35,  // 59: volley.v1.Sweep.params:type_name -> volley.v1.Param
+	33,  // 60: volley.v1.Sweep.table:type_name -> volley.v1.Table
+	32,  // 61: volley.v1.Sweep.wandb:type_name -> volley.v1.WandbAgent
+	33,  // 62: volley.v1.Sweep.start_points:type_name -> volley.v1.Table
+	31,  // 63: volley.v1.Sweep.config_files:type_name -> volley.v1.ConfigFile
+	34,  // 64: volley.v1.Table.cells:type_name -> volley.v1.Value
+	36,  // 65: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	37,  // 66: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	38,  // 67: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	34,  // 68: volley.v1.Choices.values:type_name -> volley.v1.Value
+	4,   // 69: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
+	4,   // 70: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
+	5,   // 71: volley.v1.Map.format:type_name -> volley.v1.MapFormat
+	43,  // 72: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	40,  // 73: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,   // 74: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	92,  // 75: volley.v1.Map.grow:type_name -> volley.v1.Grow
+	41,  // 76: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	41,  // 77: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	42,  // 78: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	57,  // 79: volley.v1.DataSet.bundle:type_name -> volley.v1.Bundle
+	41,  // 80: volley.v1.DataSet.keys:type_name -> volley.v1.IdentityPiece
+	45,  // 81: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	49,  // 82: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,   // 83: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,   // 84: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	52,  // 85: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
+	93,  // 86: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
+	5,   // 87: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
+	53,  // 88: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
+	28,  // 89: volley.v1.LateValues.values:type_name -> volley.v1.Label
+	9,   // 90: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	94,  // 91: volley.v1.Metric.score:type_name -> volley.v1.Score
+	95,  // 92: volley.v1.Input.role:type_name -> volley.v1.InputRole
+	55,  // 93: volley.v1.InputNode.inputs:type_name -> volley.v1.Input
+	73,  // 94: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
+	74,  // 95: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
+	0,   // 96: volley.v1.Job.state:type_name -> volley.v1.JobState
+	60,  // 97: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	96,  // 98: volley.v1.Job.summary:type_name -> volley.v1.WorkSummary
+	28,  // 99: volley.v1.Job.labels:type_name -> volley.v1.Label
+	65,  // 100: volley.v1.Job.best:type_name -> volley.v1.Best
+	65,  // 101: volley.v1.Job.best_per_value:type_name -> volley.v1.Best
+	54,  // 102: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	97,  // 103: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
+	64,  // 104: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	63,  // 105: volley.v1.Job.cost:type_name -> volley.v1.Money
+	62,  // 106: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	98,  // 107: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	84,  // 108: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	99,  // 109: volley.v1.Job.waits:type_name -> volley.v1.Wait
+	67,  // 110: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,   // 111: volley.v1.Child.state:type_name -> volley.v1.JobState
+	66,  // 112: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	100, // 113: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	101, // 114: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
+	102, // 115: volley.v1.Child.score_step:type_name -> volley.v1.ScoreStep
+	70,  // 116: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	69,  // 117: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	103, // 118: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	104, // 119: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
+	10,  // 120: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	87,  // 121: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
+	122, // [122:122] is the sub-list for method output_type
+	122, // [122:122] is the sub-list for method input_type
+	122, // [122:122] is the sub-list for extension type_name
+	122, // [122:122] is the sub-list for extension extendee
+	0,   // [0:122] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -8740,42 +8815,42 @@ func file_volley_v1_job_proto_init() {
 	file_volley_v1_summary_proto_init()
 	file_volley_v1_tag_proto_init()
 	file_volley_v1_wait_proto_init()
-	file_volley_v1_job_proto_msgTypes[17].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[18].OneofWrappers = []any{
 		(*Space_Array)(nil),
 		(*Space_Sweep)(nil),
 		(*Space_Map)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[22].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[23].OneofWrappers = []any{
 		(*Value_StringValue)(nil),
 		(*Value_IntValue)(nil),
 		(*Value_DoubleValue)(nil),
 		(*Value_BoolValue)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[23].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[24].OneofWrappers = []any{
 		(*Param_Choices)(nil),
 		(*Param_FloatRange)(nil),
 		(*Param_IntRange)(nil),
 		(*Param_Repeat)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[27].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[31].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[28].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[32].OneofWrappers = []any{
 		(*Shard_Rows)(nil),
 		(*Shard_Bytes)(nil),
 		(*Shard_TargetMs)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[40].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[53].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[41].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[54].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[55].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[56].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[58].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[57].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[59].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_job_proto_rawDesc), len(file_volley_v1_job_proto_rawDesc)),
 			NumEnums:      11,
-			NumMessages:   63,
+			NumMessages:   64,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
