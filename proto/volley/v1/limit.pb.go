@@ -103,7 +103,9 @@ type Limit struct {
 	// so that slower responses mean fewer requests. 0: 1 per key for a keyed
 	// limit, otherwise unlimited.
 	Target uint32 `protobuf:"varint,9,opt,name=target,proto3" json:"target,omitempty"`
-	Tags   []*Tag `protobuf:"bytes,10,rep,name=tags,proto3" json:"tags,omitempty"`
+	// What the upstream server charges. At most 100, each for another model.
+	Prices []*Price `protobuf:"bytes,710,rep,name=prices,proto3" json:"prices,omitempty"`
+	Tags   []*Tag   `protobuf:"bytes,10,rep,name=tags,proto3" json:"tags,omitempty"`
 	// What else an AWS Batch client has set for a consumable resource, to give it
 	// back unchanged.
 	AwsJson string `protobuf:"bytes,11,opt,name=aws_json,json=awsJson,proto3" json:"aws_json,omitempty"`
@@ -209,6 +211,13 @@ func (x *Limit) GetTarget() uint32 {
 	return 0
 }
 
+func (x *Limit) GetPrices() []*Price {
+	if x != nil {
+		return x.Prices
+	}
+	return nil
+}
+
 func (x *Limit) GetTags() []*Tag {
 	if x != nil {
 		return x.Tags
@@ -244,8 +253,11 @@ type Rate struct {
 	// What is counted. Every permit costs 1 of "requests", the default. Of any
 	// other dimension, such as "tokens", it costs what its request says, or 0.
 	Dimension string `protobuf:"bytes,1,opt,name=dimension,proto3" json:"dimension,omitempty"`
-	// 1 to 10^12.
+	// 1 to 10^12, or to 10^15 for money.
 	Amount uint64 `protobuf:"varint,2,opt,name=amount,proto3" json:"amount,omitempty"`
+	// `amount` is in millionths of the currency of Limit.prices, which must be
+	// set. The dimension is "cost", and the window is a calendar day or month.
+	Money bool `protobuf:"varint,710,opt,name=money,proto3" json:"money,omitempty"`
 	// Milliseconds: 100 to 366 days.
 	WindowMs int64 `protobuf:"varint,3,opt,name=window_ms,json=windowMs,proto3" json:"window_ms,omitempty"`
 	// What may be used at once after a pause; beyond that, permits are spread
@@ -304,6 +316,13 @@ func (x *Rate) GetAmount() uint64 {
 	return 0
 }
 
+func (x *Rate) GetMoney() bool {
+	if x != nil {
+		return x.Money
+	}
+	return false
+}
+
 func (x *Rate) GetWindowMs() int64 {
 	if x != nil {
 		return x.WindowMs
@@ -325,6 +344,100 @@ func (x *Rate) GetCalendar() Calendar {
 	return Calendar_CALENDAR_UNSPECIFIED
 }
 
+// Price is what successful requests cost, in a currency of the user's choice.
+// Each amount is from 0, which means free, to 10^9.
+type Price struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of a model, or the beginning of names followed by '*'. The closest
+	// match counts. Empty: all other requests.
+	Model string `protobuf:"bytes,1,opt,name=model,proto3" json:"model,omitempty"`
+	// Per million tokens of input that are neither read from the server's prompt
+	// cache nor written to it.
+	Input float64 `protobuf:"fixed64,2,opt,name=input,proto3" json:"input,omitempty"`
+	// Per million tokens that are read from that cache.
+	Cached float64 `protobuf:"fixed64,3,opt,name=cached,proto3" json:"cached,omitempty"`
+	// Per million tokens that are written to it.
+	CacheWrite float64 `protobuf:"fixed64,4,opt,name=cache_write,json=cacheWrite,proto3" json:"cache_write,omitempty"`
+	// Per million tokens of output, including reasoning.
+	Output float64 `protobuf:"fixed64,5,opt,name=output,proto3" json:"output,omitempty"`
+	// Per request, in addition to its tokens.
+	Request       float64 `protobuf:"fixed64,6,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Price) Reset() {
+	*x = Price{}
+	mi := &file_volley_v1_limit_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Price) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Price) ProtoMessage() {}
+
+func (x *Price) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_limit_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Price.ProtoReflect.Descriptor instead.
+func (*Price) Descriptor() ([]byte, []int) {
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Price) GetModel() string {
+	if x != nil {
+		return x.Model
+	}
+	return ""
+}
+
+func (x *Price) GetInput() float64 {
+	if x != nil {
+		return x.Input
+	}
+	return 0
+}
+
+func (x *Price) GetCached() float64 {
+	if x != nil {
+		return x.Cached
+	}
+	return 0
+}
+
+func (x *Price) GetCacheWrite() float64 {
+	if x != nil {
+		return x.CacheWrite
+	}
+	return 0
+}
+
+func (x *Price) GetOutput() float64 {
+	if x != nil {
+		return x.Output
+	}
+	return 0
+}
+
+func (x *Price) GetRequest() float64 {
+	if x != nil {
+		return x.Request
+	}
+	return 0
+}
+
 // Cost is what one permit uses of a dimension other than "requests".
 type Cost struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -336,7 +449,7 @@ type Cost struct {
 
 func (x *Cost) Reset() {
 	*x = Cost{}
-	mi := &file_volley_v1_limit_proto_msgTypes[2]
+	mi := &file_volley_v1_limit_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -348,7 +461,7 @@ func (x *Cost) String() string {
 func (*Cost) ProtoMessage() {}
 
 func (x *Cost) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[2]
+	mi := &file_volley_v1_limit_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -361,7 +474,7 @@ func (x *Cost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cost.ProtoReflect.Descriptor instead.
 func (*Cost) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{2}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Cost) GetDimension() string {
@@ -397,7 +510,7 @@ type LimitUse struct {
 
 func (x *LimitUse) Reset() {
 	*x = LimitUse{}
-	mi := &file_volley_v1_limit_proto_msgTypes[3]
+	mi := &file_volley_v1_limit_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -409,7 +522,7 @@ func (x *LimitUse) String() string {
 func (*LimitUse) ProtoMessage() {}
 
 func (x *LimitUse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[3]
+	mi := &file_volley_v1_limit_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -422,7 +535,7 @@ func (x *LimitUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUse.ProtoReflect.Descriptor instead.
 func (*LimitUse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{3}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *LimitUse) GetName() string {
@@ -517,7 +630,7 @@ type LimitInfo struct {
 
 func (x *LimitInfo) Reset() {
 	*x = LimitInfo{}
-	mi := &file_volley_v1_limit_proto_msgTypes[4]
+	mi := &file_volley_v1_limit_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -529,7 +642,7 @@ func (x *LimitInfo) String() string {
 func (*LimitInfo) ProtoMessage() {}
 
 func (x *LimitInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[4]
+	mi := &file_volley_v1_limit_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -542,7 +655,7 @@ func (x *LimitInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitInfo.ProtoReflect.Descriptor instead.
 func (*LimitInfo) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{4}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *LimitInfo) GetLimit() *Limit {
@@ -702,7 +815,7 @@ type UpstreamRefusal struct {
 
 func (x *UpstreamRefusal) Reset() {
 	*x = UpstreamRefusal{}
-	mi := &file_volley_v1_limit_proto_msgTypes[5]
+	mi := &file_volley_v1_limit_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -714,7 +827,7 @@ func (x *UpstreamRefusal) String() string {
 func (*UpstreamRefusal) ProtoMessage() {}
 
 func (x *UpstreamRefusal) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[5]
+	mi := &file_volley_v1_limit_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -727,7 +840,7 @@ func (x *UpstreamRefusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpstreamRefusal.ProtoReflect.Descriptor instead.
 func (*UpstreamRefusal) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{5}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *UpstreamRefusal) GetReason() string {
@@ -767,7 +880,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_volley_v1_limit_proto_msgTypes[6]
+	mi := &file_volley_v1_limit_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -779,7 +892,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[6]
+	mi := &file_volley_v1_limit_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -792,7 +905,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{6}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *LimitUsage) GetUser() string {
@@ -840,7 +953,7 @@ type LimitClient struct {
 
 func (x *LimitClient) Reset() {
 	*x = LimitClient{}
-	mi := &file_volley_v1_limit_proto_msgTypes[7]
+	mi := &file_volley_v1_limit_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -852,7 +965,7 @@ func (x *LimitClient) String() string {
 func (*LimitClient) ProtoMessage() {}
 
 func (x *LimitClient) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[7]
+	mi := &file_volley_v1_limit_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -865,7 +978,7 @@ func (x *LimitClient) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitClient.ProtoReflect.Descriptor instead.
 func (*LimitClient) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{7}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *LimitClient) GetNode() string {
@@ -929,7 +1042,7 @@ type PutLimitRequest struct {
 
 func (x *PutLimitRequest) Reset() {
 	*x = PutLimitRequest{}
-	mi := &file_volley_v1_limit_proto_msgTypes[8]
+	mi := &file_volley_v1_limit_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -941,7 +1054,7 @@ func (x *PutLimitRequest) String() string {
 func (*PutLimitRequest) ProtoMessage() {}
 
 func (x *PutLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[8]
+	mi := &file_volley_v1_limit_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -954,7 +1067,7 @@ func (x *PutLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutLimitRequest.ProtoReflect.Descriptor instead.
 func (*PutLimitRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{8}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PutLimitRequest) GetLimit() *Limit {
@@ -1001,7 +1114,7 @@ type PutLimitResponse struct {
 
 func (x *PutLimitResponse) Reset() {
 	*x = PutLimitResponse{}
-	mi := &file_volley_v1_limit_proto_msgTypes[9]
+	mi := &file_volley_v1_limit_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1013,7 +1126,7 @@ func (x *PutLimitResponse) String() string {
 func (*PutLimitResponse) ProtoMessage() {}
 
 func (x *PutLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[9]
+	mi := &file_volley_v1_limit_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1026,7 +1139,7 @@ func (x *PutLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutLimitResponse.ProtoReflect.Descriptor instead.
 func (*PutLimitResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{9}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PutLimitResponse) GetLimit() *Limit {
@@ -1046,7 +1159,7 @@ type ListLimitsRequest struct {
 
 func (x *ListLimitsRequest) Reset() {
 	*x = ListLimitsRequest{}
-	mi := &file_volley_v1_limit_proto_msgTypes[10]
+	mi := &file_volley_v1_limit_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1058,7 +1171,7 @@ func (x *ListLimitsRequest) String() string {
 func (*ListLimitsRequest) ProtoMessage() {}
 
 func (x *ListLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[10]
+	mi := &file_volley_v1_limit_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1071,7 +1184,7 @@ func (x *ListLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLimitsRequest.ProtoReflect.Descriptor instead.
 func (*ListLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{10}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListLimitsRequest) GetNames() []string {
@@ -1090,7 +1203,7 @@ type ListLimitsResponse struct {
 
 func (x *ListLimitsResponse) Reset() {
 	*x = ListLimitsResponse{}
-	mi := &file_volley_v1_limit_proto_msgTypes[11]
+	mi := &file_volley_v1_limit_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1102,7 +1215,7 @@ func (x *ListLimitsResponse) String() string {
 func (*ListLimitsResponse) ProtoMessage() {}
 
 func (x *ListLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[11]
+	mi := &file_volley_v1_limit_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1115,7 +1228,7 @@ func (x *ListLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLimitsResponse.ProtoReflect.Descriptor instead.
 func (*ListLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{11}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListLimitsResponse) GetLimits() []*LimitInfo {
@@ -1137,7 +1250,7 @@ type DeleteLimitRequest struct {
 
 func (x *DeleteLimitRequest) Reset() {
 	*x = DeleteLimitRequest{}
-	mi := &file_volley_v1_limit_proto_msgTypes[12]
+	mi := &file_volley_v1_limit_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1149,7 +1262,7 @@ func (x *DeleteLimitRequest) String() string {
 func (*DeleteLimitRequest) ProtoMessage() {}
 
 func (x *DeleteLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[12]
+	mi := &file_volley_v1_limit_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1162,7 +1275,7 @@ func (x *DeleteLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteLimitRequest.ProtoReflect.Descriptor instead.
 func (*DeleteLimitRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{12}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DeleteLimitRequest) GetName() string {
@@ -1187,7 +1300,7 @@ type DeleteLimitResponse struct {
 
 func (x *DeleteLimitResponse) Reset() {
 	*x = DeleteLimitResponse{}
-	mi := &file_volley_v1_limit_proto_msgTypes[13]
+	mi := &file_volley_v1_limit_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1199,7 +1312,7 @@ func (x *DeleteLimitResponse) String() string {
 func (*DeleteLimitResponse) ProtoMessage() {}
 
 func (x *DeleteLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[13]
+	mi := &file_volley_v1_limit_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1212,7 +1325,7 @@ func (x *DeleteLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteLimitResponse.ProtoReflect.Descriptor instead.
 func (*DeleteLimitResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{13}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{14}
 }
 
 // PermitRequest is a worker's message about permits. A new stream starts with
@@ -1245,7 +1358,7 @@ type PermitRequest struct {
 
 func (x *PermitRequest) Reset() {
 	*x = PermitRequest{}
-	mi := &file_volley_v1_limit_proto_msgTypes[14]
+	mi := &file_volley_v1_limit_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1257,7 +1370,7 @@ func (x *PermitRequest) String() string {
 func (*PermitRequest) ProtoMessage() {}
 
 func (x *PermitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[14]
+	mi := &file_volley_v1_limit_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1270,7 +1383,7 @@ func (x *PermitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PermitRequest.ProtoReflect.Descriptor instead.
 func (*PermitRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{14}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PermitRequest) GetSent() int64 {
@@ -1340,7 +1453,7 @@ type UnusedPermit struct {
 
 func (x *UnusedPermit) Reset() {
 	*x = UnusedPermit{}
-	mi := &file_volley_v1_limit_proto_msgTypes[15]
+	mi := &file_volley_v1_limit_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1352,7 +1465,7 @@ func (x *UnusedPermit) String() string {
 func (*UnusedPermit) ProtoMessage() {}
 
 func (x *UnusedPermit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[15]
+	mi := &file_volley_v1_limit_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1365,7 +1478,7 @@ func (x *UnusedPermit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnusedPermit.ProtoReflect.Descriptor instead.
 func (*UnusedPermit) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{15}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *UnusedPermit) GetId() uint64 {
@@ -1410,7 +1523,7 @@ type PermitWant struct {
 
 func (x *PermitWant) Reset() {
 	*x = PermitWant{}
-	mi := &file_volley_v1_limit_proto_msgTypes[16]
+	mi := &file_volley_v1_limit_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1422,7 +1535,7 @@ func (x *PermitWant) String() string {
 func (*PermitWant) ProtoMessage() {}
 
 func (x *PermitWant) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[16]
+	mi := &file_volley_v1_limit_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1435,7 +1548,7 @@ func (x *PermitWant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PermitWant.ProtoReflect.Descriptor instead.
 func (*PermitWant) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{16}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PermitWant) GetId() uint64 {
@@ -1501,7 +1614,7 @@ type HeldSlot struct {
 
 func (x *HeldSlot) Reset() {
 	*x = HeldSlot{}
-	mi := &file_volley_v1_limit_proto_msgTypes[17]
+	mi := &file_volley_v1_limit_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1513,7 +1626,7 @@ func (x *HeldSlot) String() string {
 func (*HeldSlot) ProtoMessage() {}
 
 func (x *HeldSlot) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[17]
+	mi := &file_volley_v1_limit_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1526,7 +1639,7 @@ func (x *HeldSlot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldSlot.ProtoReflect.Descriptor instead.
 func (*HeldSlot) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{17}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *HeldSlot) GetLimit() string {
@@ -1589,7 +1702,7 @@ type LimitSignal struct {
 
 func (x *LimitSignal) Reset() {
 	*x = LimitSignal{}
-	mi := &file_volley_v1_limit_proto_msgTypes[18]
+	mi := &file_volley_v1_limit_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1601,7 +1714,7 @@ func (x *LimitSignal) String() string {
 func (*LimitSignal) ProtoMessage() {}
 
 func (x *LimitSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[18]
+	mi := &file_volley_v1_limit_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1614,7 +1727,7 @@ func (x *LimitSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitSignal.ProtoReflect.Descriptor instead.
 func (*LimitSignal) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{18}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *LimitSignal) GetLimit() string {
@@ -1706,7 +1819,7 @@ type Answers struct {
 
 func (x *Answers) Reset() {
 	*x = Answers{}
-	mi := &file_volley_v1_limit_proto_msgTypes[19]
+	mi := &file_volley_v1_limit_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1718,7 +1831,7 @@ func (x *Answers) String() string {
 func (*Answers) ProtoMessage() {}
 
 func (x *Answers) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[19]
+	mi := &file_volley_v1_limit_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1731,7 +1844,7 @@ func (x *Answers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answers.ProtoReflect.Descriptor instead.
 func (*Answers) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Answers) GetCount() uint32 {
@@ -1765,7 +1878,7 @@ type Credit struct {
 
 func (x *Credit) Reset() {
 	*x = Credit{}
-	mi := &file_volley_v1_limit_proto_msgTypes[20]
+	mi := &file_volley_v1_limit_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1777,7 +1890,7 @@ func (x *Credit) String() string {
 func (*Credit) ProtoMessage() {}
 
 func (x *Credit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[20]
+	mi := &file_volley_v1_limit_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1790,7 +1903,7 @@ func (x *Credit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credit.ProtoReflect.Descriptor instead.
 func (*Credit) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Credit) GetDimension() string {
@@ -1841,7 +1954,7 @@ type PermitResponse struct {
 
 func (x *PermitResponse) Reset() {
 	*x = PermitResponse{}
-	mi := &file_volley_v1_limit_proto_msgTypes[21]
+	mi := &file_volley_v1_limit_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1853,7 +1966,7 @@ func (x *PermitResponse) String() string {
 func (*PermitResponse) ProtoMessage() {}
 
 func (x *PermitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[21]
+	mi := &file_volley_v1_limit_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1866,7 +1979,7 @@ func (x *PermitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PermitResponse.ProtoReflect.Descriptor instead.
 func (*PermitResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PermitResponse) GetSent() int64 {
@@ -1939,7 +2052,7 @@ type PermitBlock struct {
 
 func (x *PermitBlock) Reset() {
 	*x = PermitBlock{}
-	mi := &file_volley_v1_limit_proto_msgTypes[22]
+	mi := &file_volley_v1_limit_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1951,7 +2064,7 @@ func (x *PermitBlock) String() string {
 func (*PermitBlock) ProtoMessage() {}
 
 func (x *PermitBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[22]
+	mi := &file_volley_v1_limit_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1964,7 +2077,7 @@ func (x *PermitBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PermitBlock.ProtoReflect.Descriptor instead.
 func (*PermitBlock) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PermitBlock) GetId() uint64 {
@@ -2046,7 +2159,7 @@ type PermitRefusal struct {
 
 func (x *PermitRefusal) Reset() {
 	*x = PermitRefusal{}
-	mi := &file_volley_v1_limit_proto_msgTypes[23]
+	mi := &file_volley_v1_limit_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2058,7 +2171,7 @@ func (x *PermitRefusal) String() string {
 func (*PermitRefusal) ProtoMessage() {}
 
 func (x *PermitRefusal) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[23]
+	mi := &file_volley_v1_limit_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2071,7 +2184,7 @@ func (x *PermitRefusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PermitRefusal.ProtoReflect.Descriptor instead.
 func (*PermitRefusal) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PermitRefusal) GetId() uint64 {
@@ -2106,7 +2219,7 @@ var File_volley_v1_limit_proto protoreflect.FileDescriptor
 
 const file_volley_v1_limit_proto_rawDesc = "" +
 	"\n" +
-	"\x15volley/v1/limit.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xa5\x03\n" +
+	"\x15volley/v1/limit.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xd6\x03\n" +
 	"\x05Limit\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
 	"\x05rates\x18\x02 \x03(\v2\x0f.volley.v1.RateR\x05rates\x12 \n" +
@@ -2116,18 +2229,30 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\badaptive\x18\x06 \x01(\bR\badaptive\x12\x14\n" +
 	"\x05keyed\x18\a \x01(\bR\x05keyed\x12\x16\n" +
 	"\x06credit\x18\b \x01(\bR\x06credit\x12\x16\n" +
-	"\x06target\x18\t \x01(\rR\x06target\x12(\n" +
+	"\x06target\x18\t \x01(\rR\x06target\x12/\n" +
+	"\x06prices\x18\xc6\x05 \x03(\v2\x10.volley.v1.PriceB\x04\x80\xd3\x18\n" +
+	"R\x06prices\x12(\n" +
 	"\x04tags\x18\n" +
 	" \x03(\v2\x0e.volley.v1.TagB\x04\x80\xd3\x18\aR\x04tags\x12\x1f\n" +
 	"\baws_json\x18\v \x01(\tB\x04\x80\xd3\x18\aR\aawsJson\x12/\n" +
 	"\x10zero_concurrency\x18\f \x01(\bB\x04\x80\xd3\x18\aR\x0fzeroConcurrency\x121\n" +
-	"\x11non_replenishable\x18\r \x01(\bB\x04\x80\xd3\x18\aR\x10nonReplenishable\"\xa0\x01\n" +
+	"\x11non_replenishable\x18\r \x01(\bB\x04\x80\xd3\x18\aR\x10nonReplenishable\"\xbd\x01\n" +
 	"\x04Rate\x12\x1c\n" +
 	"\tdimension\x18\x01 \x01(\tR\tdimension\x12\x16\n" +
 	"\x06amount\x18\x02 \x01(\x04R\x06amount\x12\x1b\n" +
+	"\x05money\x18\xc6\x05 \x01(\bB\x04\x80\xd3\x18\n" +
+	"R\x05money\x12\x1b\n" +
 	"\twindow_ms\x18\x03 \x01(\x03R\bwindowMs\x12\x14\n" +
 	"\x05burst\x18\x04 \x01(\x04R\x05burst\x12/\n" +
-	"\bcalendar\x18\x05 \x01(\x0e2\x13.volley.v1.CalendarR\bcalendar\"<\n" +
+	"\bcalendar\x18\x05 \x01(\x0e2\x13.volley.v1.CalendarR\bcalendar\"\x9e\x01\n" +
+	"\x05Price\x12\x14\n" +
+	"\x05model\x18\x01 \x01(\tR\x05model\x12\x14\n" +
+	"\x05input\x18\x02 \x01(\x01R\x05input\x12\x16\n" +
+	"\x06cached\x18\x03 \x01(\x01R\x06cached\x12\x1f\n" +
+	"\vcache_write\x18\x04 \x01(\x01R\n" +
+	"cacheWrite\x12\x16\n" +
+	"\x06output\x18\x05 \x01(\x01R\x06output\x12\x18\n" +
+	"\arequest\x18\x06 \x01(\x01R\arequest\"<\n" +
 	"\x04Cost\x12\x1c\n" +
 	"\tdimension\x18\x01 \x01(\tR\tdimension\x12\x16\n" +
 	"\x06amount\x18\x02 \x01(\x04R\x06amount\"\x98\x01\n" +
@@ -2290,75 +2415,77 @@ func file_volley_v1_limit_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_limit_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_volley_v1_limit_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_volley_v1_limit_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_volley_v1_limit_proto_goTypes = []any{
 	(Calendar)(0),               // 0: volley.v1.Calendar
 	(*Limit)(nil),               // 1: volley.v1.Limit
 	(*Rate)(nil),                // 2: volley.v1.Rate
-	(*Cost)(nil),                // 3: volley.v1.Cost
-	(*LimitUse)(nil),            // 4: volley.v1.LimitUse
-	(*LimitInfo)(nil),           // 5: volley.v1.LimitInfo
-	(*UpstreamRefusal)(nil),     // 6: volley.v1.UpstreamRefusal
-	(*LimitUsage)(nil),          // 7: volley.v1.LimitUsage
-	(*LimitClient)(nil),         // 8: volley.v1.LimitClient
-	(*PutLimitRequest)(nil),     // 9: volley.v1.PutLimitRequest
-	(*PutLimitResponse)(nil),    // 10: volley.v1.PutLimitResponse
-	(*ListLimitsRequest)(nil),   // 11: volley.v1.ListLimitsRequest
-	(*ListLimitsResponse)(nil),  // 12: volley.v1.ListLimitsResponse
-	(*DeleteLimitRequest)(nil),  // 13: volley.v1.DeleteLimitRequest
-	(*DeleteLimitResponse)(nil), // 14: volley.v1.DeleteLimitResponse
-	(*PermitRequest)(nil),       // 15: volley.v1.PermitRequest
-	(*UnusedPermit)(nil),        // 16: volley.v1.UnusedPermit
-	(*PermitWant)(nil),          // 17: volley.v1.PermitWant
-	(*HeldSlot)(nil),            // 18: volley.v1.HeldSlot
-	(*LimitSignal)(nil),         // 19: volley.v1.LimitSignal
-	(*Answers)(nil),             // 20: volley.v1.Answers
-	(*Credit)(nil),              // 21: volley.v1.Credit
-	(*PermitResponse)(nil),      // 22: volley.v1.PermitResponse
-	(*PermitBlock)(nil),         // 23: volley.v1.PermitBlock
-	(*PermitRefusal)(nil),       // 24: volley.v1.PermitRefusal
-	(*Tag)(nil),                 // 25: volley.v1.Tag
-	(*Pause)(nil),               // 26: volley.v1.Pause
+	(*Price)(nil),               // 3: volley.v1.Price
+	(*Cost)(nil),                // 4: volley.v1.Cost
+	(*LimitUse)(nil),            // 5: volley.v1.LimitUse
+	(*LimitInfo)(nil),           // 6: volley.v1.LimitInfo
+	(*UpstreamRefusal)(nil),     // 7: volley.v1.UpstreamRefusal
+	(*LimitUsage)(nil),          // 8: volley.v1.LimitUsage
+	(*LimitClient)(nil),         // 9: volley.v1.LimitClient
+	(*PutLimitRequest)(nil),     // 10: volley.v1.PutLimitRequest
+	(*PutLimitResponse)(nil),    // 11: volley.v1.PutLimitResponse
+	(*ListLimitsRequest)(nil),   // 12: volley.v1.ListLimitsRequest
+	(*ListLimitsResponse)(nil),  // 13: volley.v1.ListLimitsResponse
+	(*DeleteLimitRequest)(nil),  // 14: volley.v1.DeleteLimitRequest
+	(*DeleteLimitResponse)(nil), // 15: volley.v1.DeleteLimitResponse
+	(*PermitRequest)(nil),       // 16: volley.v1.PermitRequest
+	(*UnusedPermit)(nil),        // 17: volley.v1.UnusedPermit
+	(*PermitWant)(nil),          // 18: volley.v1.PermitWant
+	(*HeldSlot)(nil),            // 19: volley.v1.HeldSlot
+	(*LimitSignal)(nil),         // 20: volley.v1.LimitSignal
+	(*Answers)(nil),             // 21: volley.v1.Answers
+	(*Credit)(nil),              // 22: volley.v1.Credit
+	(*PermitResponse)(nil),      // 23: volley.v1.PermitResponse
+	(*PermitBlock)(nil),         // 24: volley.v1.PermitBlock
+	(*PermitRefusal)(nil),       // 25: volley.v1.PermitRefusal
+	(*Tag)(nil),                 // 26: volley.v1.Tag
+	(*Pause)(nil),               // 27: volley.v1.Pause
 }
 var file_volley_v1_limit_proto_depIdxs = []int32{
 	2,  // 0: volley.v1.Limit.rates:type_name -> volley.v1.Rate
-	25, // 1: volley.v1.Limit.tags:type_name -> volley.v1.Tag
-	0,  // 2: volley.v1.Rate.calendar:type_name -> volley.v1.Calendar
-	3,  // 3: volley.v1.LimitUse.costs:type_name -> volley.v1.Cost
-	1,  // 4: volley.v1.LimitInfo.limit:type_name -> volley.v1.Limit
-	8,  // 5: volley.v1.LimitInfo.clients:type_name -> volley.v1.LimitClient
-	7,  // 6: volley.v1.LimitInfo.today:type_name -> volley.v1.LimitUsage
-	6,  // 7: volley.v1.LimitInfo.last_refusal:type_name -> volley.v1.UpstreamRefusal
-	26, // 8: volley.v1.LimitInfo.paused_keys:type_name -> volley.v1.Pause
-	3,  // 9: volley.v1.LimitUsage.costs:type_name -> volley.v1.Cost
-	1,  // 10: volley.v1.PutLimitRequest.limit:type_name -> volley.v1.Limit
-	1,  // 11: volley.v1.PutLimitRequest.expected:type_name -> volley.v1.Limit
-	1,  // 12: volley.v1.PutLimitResponse.limit:type_name -> volley.v1.Limit
-	5,  // 13: volley.v1.ListLimitsResponse.limits:type_name -> volley.v1.LimitInfo
-	17, // 14: volley.v1.PermitRequest.wants:type_name -> volley.v1.PermitWant
-	18, // 15: volley.v1.PermitRequest.held:type_name -> volley.v1.HeldSlot
-	19, // 16: volley.v1.PermitRequest.signals:type_name -> volley.v1.LimitSignal
-	16, // 17: volley.v1.PermitRequest.unused:type_name -> volley.v1.UnusedPermit
-	4,  // 18: volley.v1.PermitWant.limits:type_name -> volley.v1.LimitUse
-	3,  // 19: volley.v1.LimitSignal.more:type_name -> volley.v1.Cost
-	21, // 20: volley.v1.LimitSignal.less:type_name -> volley.v1.Credit
-	20, // 21: volley.v1.LimitSignal.answers:type_name -> volley.v1.Answers
-	20, // 22: volley.v1.LimitSignal.errors:type_name -> volley.v1.Answers
-	23, // 23: volley.v1.PermitResponse.blocks:type_name -> volley.v1.PermitBlock
-	24, // 24: volley.v1.PermitResponse.refused:type_name -> volley.v1.PermitRefusal
-	9,  // 25: volley.v1.LimitService.PutLimit:input_type -> volley.v1.PutLimitRequest
-	11, // 26: volley.v1.LimitService.ListLimits:input_type -> volley.v1.ListLimitsRequest
-	13, // 27: volley.v1.LimitService.DeleteLimit:input_type -> volley.v1.DeleteLimitRequest
-	15, // 28: volley.v1.LimitService.Permit:input_type -> volley.v1.PermitRequest
-	10, // 29: volley.v1.LimitService.PutLimit:output_type -> volley.v1.PutLimitResponse
-	12, // 30: volley.v1.LimitService.ListLimits:output_type -> volley.v1.ListLimitsResponse
-	14, // 31: volley.v1.LimitService.DeleteLimit:output_type -> volley.v1.DeleteLimitResponse
-	22, // 32: volley.v1.LimitService.Permit:output_type -> volley.v1.PermitResponse
-	29, // [29:33] is the sub-list for method output_type
-	25, // [25:29] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	3,  // 1: volley.v1.Limit.prices:type_name -> volley.v1.Price
+	26, // 2: volley.v1.Limit.tags:type_name -> volley.v1.Tag
+	0,  // 3: volley.v1.Rate.calendar:type_name -> volley.v1.Calendar
+	4,  // 4: volley.v1.LimitUse.costs:type_name -> volley.v1.Cost
+	1,  // 5: volley.v1.LimitInfo.limit:type_name -> volley.v1.Limit
+	9,  // 6: volley.v1.LimitInfo.clients:type_name -> volley.v1.LimitClient
+	8,  // 7: volley.v1.LimitInfo.today:type_name -> volley.v1.LimitUsage
+	7,  // 8: volley.v1.LimitInfo.last_refusal:type_name -> volley.v1.UpstreamRefusal
+	27, // 9: volley.v1.LimitInfo.paused_keys:type_name -> volley.v1.Pause
+	4,  // 10: volley.v1.LimitUsage.costs:type_name -> volley.v1.Cost
+	1,  // 11: volley.v1.PutLimitRequest.limit:type_name -> volley.v1.Limit
+	1,  // 12: volley.v1.PutLimitRequest.expected:type_name -> volley.v1.Limit
+	1,  // 13: volley.v1.PutLimitResponse.limit:type_name -> volley.v1.Limit
+	6,  // 14: volley.v1.ListLimitsResponse.limits:type_name -> volley.v1.LimitInfo
+	18, // 15: volley.v1.PermitRequest.wants:type_name -> volley.v1.PermitWant
+	19, // 16: volley.v1.PermitRequest.held:type_name -> volley.v1.HeldSlot
+	20, // 17: volley.v1.PermitRequest.signals:type_name -> volley.v1.LimitSignal
+	17, // 18: volley.v1.PermitRequest.unused:type_name -> volley.v1.UnusedPermit
+	5,  // 19: volley.v1.PermitWant.limits:type_name -> volley.v1.LimitUse
+	4,  // 20: volley.v1.LimitSignal.more:type_name -> volley.v1.Cost
+	22, // 21: volley.v1.LimitSignal.less:type_name -> volley.v1.Credit
+	21, // 22: volley.v1.LimitSignal.answers:type_name -> volley.v1.Answers
+	21, // 23: volley.v1.LimitSignal.errors:type_name -> volley.v1.Answers
+	24, // 24: volley.v1.PermitResponse.blocks:type_name -> volley.v1.PermitBlock
+	25, // 25: volley.v1.PermitResponse.refused:type_name -> volley.v1.PermitRefusal
+	10, // 26: volley.v1.LimitService.PutLimit:input_type -> volley.v1.PutLimitRequest
+	12, // 27: volley.v1.LimitService.ListLimits:input_type -> volley.v1.ListLimitsRequest
+	14, // 28: volley.v1.LimitService.DeleteLimit:input_type -> volley.v1.DeleteLimitRequest
+	16, // 29: volley.v1.LimitService.Permit:input_type -> volley.v1.PermitRequest
+	11, // 30: volley.v1.LimitService.PutLimit:output_type -> volley.v1.PutLimitResponse
+	13, // 31: volley.v1.LimitService.ListLimits:output_type -> volley.v1.ListLimitsResponse
+	15, // 32: volley.v1.LimitService.DeleteLimit:output_type -> volley.v1.DeleteLimitResponse
+	23, // 33: volley.v1.LimitService.Permit:output_type -> volley.v1.PermitResponse
+	30, // [30:34] is the sub-list for method output_type
+	26, // [26:30] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_limit_proto_init() }
@@ -2375,7 +2502,7 @@ func file_volley_v1_limit_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_limit_proto_rawDesc), len(file_volley_v1_limit_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   24,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
