@@ -65,6 +65,14 @@ func (q Requester) sendSignal(limit string, s Signal) {
 	}
 }
 
+// addToBill adds to the job's bill under a limit. It does not block, and does not keep delta. What is added before the
+// task ends reaches the coordinator no later than that end, so call it before the program sees the end of its answer.
+func (q Requester) addToBill(limit string, delta *volleyv1.Bill) {
+	if b, ok := q.Taker.(biller); ok && limit != "" {
+		b.AddToBill(q.Job, limit, delta)
+	}
+}
+
 // expiringPermit knows how much of its time is left.
 type expiringPermit interface {
 	Remaining() time.Duration

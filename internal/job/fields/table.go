@@ -21,6 +21,7 @@ var table = []message{
 		{"concurrency", 6, nobody, public, "concurrency"},
 		{"retry", 6, nobody, public, "retry"},
 		{"max_failures", 8, coordinator, 0, "maxFailures"},
+		{"budget", 10, both, 0, "budget"},
 		{"timeout_ms", 6, nobody, public, "timeout"},
 		{"grace_ms", 6, nobody, public, "grace"},
 		{"depends_on", 6, nobody, public | planned, "dependsOn"},
@@ -244,6 +245,11 @@ var table = []message{
 	{"MaxFailures", []row{
 		{"count", 8, nobody, 0, ""},
 		{"percent", 8, nobody, 0, ""},
+	}},
+	{"Budget", []row{
+		{"cost_nanos", 10, nobody, 0, ""},
+		{"tokens", 10, nobody, 0, ""},
+		{"requests", 10, nobody, 0, ""},
 	}},
 	{"Dependency", []row{
 		{"job_id", 6, nobody, public, ""},

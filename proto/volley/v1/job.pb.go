@@ -728,6 +728,9 @@ type JobSpec struct {
 	// The job is terminated when more have failed. Not part of the identity of a
 	// point. Unset: it runs on.
 	MaxFailures *MaxFailures `protobuf:"bytes,170,opt,name=max_failures,json=maxFailures,proto3" json:"max_failures,omitempty"`
+	// The job is stopped when its next permit would exceed this. That of a flow
+	// holds for its steps together. Not part of the identity of a point.
+	Budget *Budget `protobuf:"bytes,720,opt,name=budget,proto3" json:"budget,omitempty"`
 	// Longest time of one attempt, from the start of its process, in
 	// milliseconds. 0: none.
 	TimeoutMs int64 `protobuf:"varint,10,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
@@ -992,6 +995,13 @@ func (x *JobSpec) GetRetry() *Retry {
 func (x *JobSpec) GetMaxFailures() *MaxFailures {
 	if x != nil {
 		return x.MaxFailures
+	}
+	return nil
+}
+
+func (x *JobSpec) GetBudget() *Budget {
+	if x != nil {
+		return x.Budget
 	}
 	return nil
 }
@@ -6051,6 +6061,8 @@ type Job struct {
 	Interruptions *Interruptions `protobuf:"bytes,26,opt,name=interruptions,proto3" json:"interruptions,omitempty"`
 	// Not set: it has run on no node whose price is known.
 	Cost *Money `protobuf:"bytes,27,opt,name=cost,proto3" json:"cost,omitempty"`
+	// Unset: it has used no limit, and has no budget.
+	Bill *JobBill `protobuf:"bytes,720,opt,name=bill,proto3" json:"bill,omitempty"`
 	// It was submitted with keep_done: its reused results may come from another
 	// program.
 	KeptDone bool `protobuf:"varint,28,opt,name=kept_done,json=keptDone,proto3" json:"kept_done,omitempty"`
@@ -6364,6 +6376,13 @@ func (x *Job) GetInterruptions() *Interruptions {
 func (x *Job) GetCost() *Money {
 	if x != nil {
 		return x.Cost
+	}
+	return nil
+}
+
+func (x *Job) GetBill() *JobBill {
+	if x != nil {
+		return x.Bill
 	}
 	return nil
 }
@@ -7772,7 +7791,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xcc\x17\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x14volley/v1/bill.proto\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xfe\x17\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\vdescription\x18\xa2\a \x01(\tB\x04\x80\xd3\x18\tR\vdescription\x123\n" +
@@ -7785,7 +7804,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\tresources\x18\a \x01(\v2\x14.volley.v1.ResourcesR\tresources\x12 \n" +
 	"\vconcurrency\x18\b \x01(\x04R\vconcurrency\x12&\n" +
 	"\x05retry\x18\t \x01(\v2\x10.volley.v1.RetryR\x05retry\x12@\n" +
-	"\fmax_failures\x18\xaa\x01 \x01(\v2\x16.volley.v1.MaxFailuresB\x04\x80\xd3\x18\bR\vmaxFailures\x12\x1d\n" +
+	"\fmax_failures\x18\xaa\x01 \x01(\v2\x16.volley.v1.MaxFailuresB\x04\x80\xd3\x18\bR\vmaxFailures\x120\n" +
+	"\x06budget\x18\xd0\x05 \x01(\v2\x11.volley.v1.BudgetB\x04\x80\xd3\x18\n" +
+	"R\x06budget\x12\x1d\n" +
 	"\n" +
 	"timeout_ms\x18\n" +
 	" \x01(\x03R\ttimeoutMs\x12\x19\n" +
@@ -8279,7 +8300,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\tsucceeded\x18\x06 \x01(\x04R\tsucceeded\x12\x16\n" +
 	"\x06failed\x18\a \x01(\x04R\x06failed\x12\x18\n" +
 	"\askipped\x18\b \x01(\x04R\askipped\x12\x19\n" +
-	"\astopped\x18\x82\x01 \x01(\x04R\astopped\"\xf2\r\n" +
+	"\astopped\x18\x82\x01 \x01(\x04R\astopped\"\x9b\x0e\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -8322,7 +8343,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\aflow_id\x18\xb5\x01 \x01(\tR\x06flowId\x12\x12\n" +
 	"\x04user\x18\x19 \x01(\tR\x04user\x12>\n" +
 	"\rinterruptions\x18\x1a \x01(\v2\x18.volley.v1.InterruptionsR\rinterruptions\x12$\n" +
-	"\x04cost\x18\x1b \x01(\v2\x10.volley.v1.MoneyR\x04cost\x12\x1b\n" +
+	"\x04cost\x18\x1b \x01(\v2\x10.volley.v1.MoneyR\x04cost\x12'\n" +
+	"\x04bill\x18\xd0\x05 \x01(\v2\x12.volley.v1.JobBillR\x04bill\x12\x1b\n" +
 	"\tkept_done\x18\x1c \x01(\bR\bkeptDone\x121\n" +
 	"\arecords\x18\x1d \x01(\v2\x17.volley.v1.RecordCountsR\arecords\x123\n" +
 	"\n" +
@@ -8628,36 +8650,38 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*RunLink)(nil),           // 72: volley.v1.RunLink
 	(*BundleIndex_File)(nil),  // 73: volley.v1.BundleIndex.File
 	(*BundleIndex_Chunk)(nil), // 74: volley.v1.BundleIndex.Chunk
-	(*ResultTable)(nil),       // 75: volley.v1.ResultTable
-	(*Companion)(nil),         // 76: volley.v1.Companion
-	(*Sbatch)(nil),            // 77: volley.v1.Sbatch
-	(*JobInputs)(nil),         // 78: volley.v1.JobInputs
-	(*Outputs)(nil),           // 79: volley.v1.Outputs
-	(*LimitUse)(nil),          // 80: volley.v1.LimitUse
-	(*Container)(nil),         // 81: volley.v1.Container
-	(*Environment)(nil),       // 82: volley.v1.Environment
-	(*SourceRecord)(nil),      // 83: volley.v1.SourceRecord
-	(*Tag)(nil),               // 84: volley.v1.Tag
-	(*Provenance)(nil),        // 85: volley.v1.Provenance
-	(*StopRule)(nil),          // 86: volley.v1.StopRule
-	(*Firing)(nil),            // 87: volley.v1.Firing
-	(*Notify)(nil),            // 88: volley.v1.Notify
-	(*NamedJob)(nil),          // 89: volley.v1.NamedJob
-	(*BusinessCalendar)(nil),  // 90: volley.v1.BusinessCalendar
-	(*Submitter)(nil),         // 91: volley.v1.Submitter
-	(*Grow)(nil),              // 92: volley.v1.Grow
-	(*NodeProbe)(nil),         // 93: volley.v1.NodeProbe
-	(Score)(0),                // 94: volley.v1.Score
-	(InputRole)(0),            // 95: volley.v1.InputRole
-	(*WorkSummary)(nil),       // 96: volley.v1.WorkSummary
-	(*StageTimes)(nil),        // 97: volley.v1.StageTimes
-	(*ImageWait)(nil),         // 98: volley.v1.ImageWait
-	(*Wait)(nil),              // 99: volley.v1.Wait
-	(*OutputFile)(nil),        // 100: volley.v1.OutputFile
-	(*ScoreGroup)(nil),        // 101: volley.v1.ScoreGroup
-	(*ScoreStep)(nil),         // 102: volley.v1.ScoreStep
-	(*EarlyStop)(nil),         // 103: volley.v1.EarlyStop
-	(*PartRows)(nil),          // 104: volley.v1.PartRows
+	(*Budget)(nil),            // 75: volley.v1.Budget
+	(*ResultTable)(nil),       // 76: volley.v1.ResultTable
+	(*Companion)(nil),         // 77: volley.v1.Companion
+	(*Sbatch)(nil),            // 78: volley.v1.Sbatch
+	(*JobInputs)(nil),         // 79: volley.v1.JobInputs
+	(*Outputs)(nil),           // 80: volley.v1.Outputs
+	(*LimitUse)(nil),          // 81: volley.v1.LimitUse
+	(*Container)(nil),         // 82: volley.v1.Container
+	(*Environment)(nil),       // 83: volley.v1.Environment
+	(*SourceRecord)(nil),      // 84: volley.v1.SourceRecord
+	(*Tag)(nil),               // 85: volley.v1.Tag
+	(*Provenance)(nil),        // 86: volley.v1.Provenance
+	(*StopRule)(nil),          // 87: volley.v1.StopRule
+	(*Firing)(nil),            // 88: volley.v1.Firing
+	(*Notify)(nil),            // 89: volley.v1.Notify
+	(*NamedJob)(nil),          // 90: volley.v1.NamedJob
+	(*BusinessCalendar)(nil),  // 91: volley.v1.BusinessCalendar
+	(*Submitter)(nil),         // 92: volley.v1.Submitter
+	(*Grow)(nil),              // 93: volley.v1.Grow
+	(*NodeProbe)(nil),         // 94: volley.v1.NodeProbe
+	(Score)(0),                // 95: volley.v1.Score
+	(InputRole)(0),            // 96: volley.v1.InputRole
+	(*WorkSummary)(nil),       // 97: volley.v1.WorkSummary
+	(*StageTimes)(nil),        // 98: volley.v1.StageTimes
+	(*JobBill)(nil),           // 99: volley.v1.JobBill
+	(*ImageWait)(nil),         // 100: volley.v1.ImageWait
+	(*Wait)(nil),              // 101: volley.v1.Wait
+	(*OutputFile)(nil),        // 102: volley.v1.OutputFile
+	(*ScoreGroup)(nil),        // 103: volley.v1.ScoreGroup
+	(*ScoreStep)(nil),         // 104: volley.v1.ScoreStep
+	(*EarlyStop)(nil),         // 105: volley.v1.EarlyStop
+	(*PartRows)(nil),          // 106: volley.v1.PartRows
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	27,  // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
@@ -8665,128 +8689,130 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	44,  // 2: volley.v1.JobSpec.resources:type_name -> volley.v1.Resources
 	46,  // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
 	48,  // 4: volley.v1.JobSpec.max_failures:type_name -> volley.v1.MaxFailures
-	50,  // 5: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
-	51,  // 6: volley.v1.JobSpec.deferred:type_name -> volley.v1.Deferred
-	54,  // 7: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
-	75,  // 8: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
-	76,  // 9: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
-	77,  // 10: volley.v1.JobSpec.sbatch:type_name -> volley.v1.Sbatch
-	59,  // 11: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
-	55,  // 12: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
-	78,  // 13: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
-	79,  // 14: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
-	28,  // 15: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
-	22,  // 16: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
-	23,  // 17: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
-	24,  // 18: volley.v1.JobSpec.sweep_point:type_name -> volley.v1.SweepPoint
-	47,  // 19: volley.v1.JobSpec.deadline:type_name -> volley.v1.Deadline
-	80,  // 20: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
-	26,  // 21: volley.v1.JobSpec.proxy:type_name -> volley.v1.ProxiedHost
-	20,  // 22: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
-	18,  // 23: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
-	19,  // 24: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
-	81,  // 25: volley.v1.JobSpec.container:type_name -> volley.v1.Container
-	82,  // 26: volley.v1.JobSpec.environment:type_name -> volley.v1.Environment
-	83,  // 27: volley.v1.JobSpec.source_record:type_name -> volley.v1.SourceRecord
-	15,  // 28: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
-	84,  // 29: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
-	16,  // 30: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
-	85,  // 31: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
-	86,  // 32: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
-	57,  // 33: volley.v1.JobSpec.bundles:type_name -> volley.v1.Bundle
-	12,  // 34: volley.v1.JobSpec.flow:type_name -> volley.v1.Flow
-	14,  // 35: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
-	71,  // 36: volley.v1.JobSpec.overrides:type_name -> volley.v1.Overrides
-	72,  // 37: volley.v1.JobSpec.run_link:type_name -> volley.v1.RunLink
-	87,  // 38: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
-	88,  // 39: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
-	89,  // 40: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
-	13,  // 41: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
-	90,  // 42: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
-	91,  // 43: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
-	11,  // 44: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
-	28,  // 45: volley.v1.Origin.parameters:type_name -> volley.v1.Label
-	28,  // 46: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
-	17,  // 47: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
-	21,  // 48: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
-	28,  // 49: volley.v1.Placement.labels:type_name -> volley.v1.Label
-	1,   // 50: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
-	2,   // 51: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
-	25,  // 52: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
-	30,  // 53: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
-	27,  // 54: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	44,  // 55: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
-	30,  // 56: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
-	39,  // 57: volley.v1.Space.map:type_name -> volley.v1.Map
-	3,   // 58: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
-	35,  // 59: volley.v1.Sweep.params:type_name -> volley.v1.Param
-	33,  // 60: volley.v1.Sweep.table:type_name -> volley.v1.Table
-	32,  // 61: volley.v1.Sweep.wandb:type_name -> volley.v1.WandbAgent
-	33,  // 62: volley.v1.Sweep.start_points:type_name -> volley.v1.Table
-	31,  // 63: volley.v1.Sweep.config_files:type_name -> volley.v1.ConfigFile
-	34,  // 64: volley.v1.Table.cells:type_name -> volley.v1.Value
-	36,  // 65: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	37,  // 66: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	38,  // 67: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	34,  // 68: volley.v1.Choices.values:type_name -> volley.v1.Value
-	4,   // 69: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
-	4,   // 70: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
-	5,   // 71: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	43,  // 72: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	40,  // 73: volley.v1.Map.data:type_name -> volley.v1.DataSet
-	6,   // 74: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	92,  // 75: volley.v1.Map.grow:type_name -> volley.v1.Grow
-	41,  // 76: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	41,  // 77: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	42,  // 78: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	57,  // 79: volley.v1.DataSet.bundle:type_name -> volley.v1.Bundle
-	41,  // 80: volley.v1.DataSet.keys:type_name -> volley.v1.IdentityPiece
-	45,  // 81: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	49,  // 82: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,   // 83: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,   // 84: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	52,  // 85: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
-	93,  // 86: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
-	5,   // 87: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
-	53,  // 88: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
-	28,  // 89: volley.v1.LateValues.values:type_name -> volley.v1.Label
-	9,   // 90: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	94,  // 91: volley.v1.Metric.score:type_name -> volley.v1.Score
-	95,  // 92: volley.v1.Input.role:type_name -> volley.v1.InputRole
-	55,  // 93: volley.v1.InputNode.inputs:type_name -> volley.v1.Input
-	73,  // 94: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
-	74,  // 95: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
-	0,   // 96: volley.v1.Job.state:type_name -> volley.v1.JobState
-	60,  // 97: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	96,  // 98: volley.v1.Job.summary:type_name -> volley.v1.WorkSummary
-	28,  // 99: volley.v1.Job.labels:type_name -> volley.v1.Label
-	65,  // 100: volley.v1.Job.best:type_name -> volley.v1.Best
-	65,  // 101: volley.v1.Job.best_per_value:type_name -> volley.v1.Best
-	54,  // 102: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	97,  // 103: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
-	64,  // 104: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	63,  // 105: volley.v1.Job.cost:type_name -> volley.v1.Money
-	62,  // 106: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	98,  // 107: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	84,  // 108: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	99,  // 109: volley.v1.Job.waits:type_name -> volley.v1.Wait
-	67,  // 110: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,   // 111: volley.v1.Child.state:type_name -> volley.v1.JobState
-	66,  // 112: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	100, // 113: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	101, // 114: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
-	102, // 115: volley.v1.Child.score_step:type_name -> volley.v1.ScoreStep
-	70,  // 116: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	69,  // 117: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	103, // 118: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	104, // 119: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
-	10,  // 120: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	87,  // 121: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
-	122, // [122:122] is the sub-list for method output_type
-	122, // [122:122] is the sub-list for method input_type
-	122, // [122:122] is the sub-list for extension type_name
-	122, // [122:122] is the sub-list for extension extendee
-	0,   // [0:122] is the sub-list for field type_name
+	75,  // 5: volley.v1.JobSpec.budget:type_name -> volley.v1.Budget
+	50,  // 6: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
+	51,  // 7: volley.v1.JobSpec.deferred:type_name -> volley.v1.Deferred
+	54,  // 8: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
+	76,  // 9: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
+	77,  // 10: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
+	78,  // 11: volley.v1.JobSpec.sbatch:type_name -> volley.v1.Sbatch
+	59,  // 12: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
+	55,  // 13: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
+	79,  // 14: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
+	80,  // 15: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
+	28,  // 16: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
+	22,  // 17: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
+	23,  // 18: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
+	24,  // 19: volley.v1.JobSpec.sweep_point:type_name -> volley.v1.SweepPoint
+	47,  // 20: volley.v1.JobSpec.deadline:type_name -> volley.v1.Deadline
+	81,  // 21: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
+	26,  // 22: volley.v1.JobSpec.proxy:type_name -> volley.v1.ProxiedHost
+	20,  // 23: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
+	18,  // 24: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
+	19,  // 25: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
+	82,  // 26: volley.v1.JobSpec.container:type_name -> volley.v1.Container
+	83,  // 27: volley.v1.JobSpec.environment:type_name -> volley.v1.Environment
+	84,  // 28: volley.v1.JobSpec.source_record:type_name -> volley.v1.SourceRecord
+	15,  // 29: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
+	85,  // 30: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
+	16,  // 31: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
+	86,  // 32: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
+	87,  // 33: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
+	57,  // 34: volley.v1.JobSpec.bundles:type_name -> volley.v1.Bundle
+	12,  // 35: volley.v1.JobSpec.flow:type_name -> volley.v1.Flow
+	14,  // 36: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
+	71,  // 37: volley.v1.JobSpec.overrides:type_name -> volley.v1.Overrides
+	72,  // 38: volley.v1.JobSpec.run_link:type_name -> volley.v1.RunLink
+	88,  // 39: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
+	89,  // 40: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
+	90,  // 41: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
+	13,  // 42: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
+	91,  // 43: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
+	92,  // 44: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
+	11,  // 45: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
+	28,  // 46: volley.v1.Origin.parameters:type_name -> volley.v1.Label
+	28,  // 47: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
+	17,  // 48: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
+	21,  // 49: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
+	28,  // 50: volley.v1.Placement.labels:type_name -> volley.v1.Label
+	1,   // 51: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
+	2,   // 52: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
+	25,  // 53: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
+	30,  // 54: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
+	27,  // 55: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
+	44,  // 56: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	30,  // 57: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
+	39,  // 58: volley.v1.Space.map:type_name -> volley.v1.Map
+	3,   // 59: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
+	35,  // 60: volley.v1.Sweep.params:type_name -> volley.v1.Param
+	33,  // 61: volley.v1.Sweep.table:type_name -> volley.v1.Table
+	32,  // 62: volley.v1.Sweep.wandb:type_name -> volley.v1.WandbAgent
+	33,  // 63: volley.v1.Sweep.start_points:type_name -> volley.v1.Table
+	31,  // 64: volley.v1.Sweep.config_files:type_name -> volley.v1.ConfigFile
+	34,  // 65: volley.v1.Table.cells:type_name -> volley.v1.Value
+	36,  // 66: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	37,  // 67: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	38,  // 68: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	34,  // 69: volley.v1.Choices.values:type_name -> volley.v1.Value
+	4,   // 70: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
+	4,   // 71: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
+	5,   // 72: volley.v1.Map.format:type_name -> volley.v1.MapFormat
+	43,  // 73: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	40,  // 74: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,   // 75: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	93,  // 76: volley.v1.Map.grow:type_name -> volley.v1.Grow
+	41,  // 77: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	41,  // 78: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	42,  // 79: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	57,  // 80: volley.v1.DataSet.bundle:type_name -> volley.v1.Bundle
+	41,  // 81: volley.v1.DataSet.keys:type_name -> volley.v1.IdentityPiece
+	45,  // 82: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	49,  // 83: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,   // 84: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,   // 85: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	52,  // 86: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
+	94,  // 87: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
+	5,   // 88: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
+	53,  // 89: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
+	28,  // 90: volley.v1.LateValues.values:type_name -> volley.v1.Label
+	9,   // 91: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	95,  // 92: volley.v1.Metric.score:type_name -> volley.v1.Score
+	96,  // 93: volley.v1.Input.role:type_name -> volley.v1.InputRole
+	55,  // 94: volley.v1.InputNode.inputs:type_name -> volley.v1.Input
+	73,  // 95: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
+	74,  // 96: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
+	0,   // 97: volley.v1.Job.state:type_name -> volley.v1.JobState
+	60,  // 98: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	97,  // 99: volley.v1.Job.summary:type_name -> volley.v1.WorkSummary
+	28,  // 100: volley.v1.Job.labels:type_name -> volley.v1.Label
+	65,  // 101: volley.v1.Job.best:type_name -> volley.v1.Best
+	65,  // 102: volley.v1.Job.best_per_value:type_name -> volley.v1.Best
+	54,  // 103: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	98,  // 104: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
+	64,  // 105: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	63,  // 106: volley.v1.Job.cost:type_name -> volley.v1.Money
+	99,  // 107: volley.v1.Job.bill:type_name -> volley.v1.JobBill
+	62,  // 108: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	100, // 109: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	85,  // 110: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	101, // 111: volley.v1.Job.waits:type_name -> volley.v1.Wait
+	67,  // 112: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,   // 113: volley.v1.Child.state:type_name -> volley.v1.JobState
+	66,  // 114: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	102, // 115: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	103, // 116: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
+	104, // 117: volley.v1.Child.score_step:type_name -> volley.v1.ScoreStep
+	70,  // 118: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	69,  // 119: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	105, // 120: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	106, // 121: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
+	10,  // 122: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	88,  // 123: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
+	124, // [124:124] is the sub-list for method output_type
+	124, // [124:124] is the sub-list for method input_type
+	124, // [124:124] is the sub-list for extension type_name
+	124, // [124:124] is the sub-list for extension extendee
+	0,   // [0:124] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -8794,6 +8820,7 @@ func file_volley_v1_job_proto_init() {
 	if File_volley_v1_job_proto != nil {
 		return
 	}
+	file_volley_v1_bill_proto_init()
 	file_volley_v1_calendar_proto_init()
 	file_volley_v1_companion_proto_init()
 	file_volley_v1_environment_proto_init()

@@ -1351,7 +1351,10 @@ type PermitRequest struct {
 	Epoch uint64 `protobuf:"varint,7,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// Permits with slots that were released without having been used. A
 	// non-replenishable limit gets their slots back. Each is sent once.
-	Unused        []*UnusedPermit `protobuf:"bytes,8,rep,name=unused,proto3" json:"unused,omitempty"`
+	Unused []*UnusedPermit `protobuf:"bytes,8,rep,name=unused,proto3" json:"unused,omitempty"`
+	// The jobs with `budgeted` permits, granted up to `heard`, whose cost may still
+	// be corrected: they wait for their time, or their calls are under way.
+	UnsettledJobs []uint64 `protobuf:"varint,720,rep,packed,name=unsettled_jobs,json=unsettledJobs,proto3" json:"unsettled_jobs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1442,6 +1445,13 @@ func (x *PermitRequest) GetUnused() []*UnusedPermit {
 	return nil
 }
 
+func (x *PermitRequest) GetUnsettledJobs() []uint64 {
+	if x != nil {
+		return x.UnsettledJobs
+	}
+	return nil
+}
+
 // UnusedPermit has the id and tokens of a PermitBlock.
 type UnusedPermit struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1516,7 +1526,9 @@ type PermitWant struct {
 	Named bool `protobuf:"varint,6,opt,name=named,proto3" json:"named,omitempty"`
 	// The costs are an estimate. If less than that is left of a budget, the rest
 	// suffices.
-	Guessed       bool `protobuf:"varint,7,opt,name=guessed,proto3" json:"guessed,omitempty"`
+	Guessed bool `protobuf:"varint,7,opt,name=guessed,proto3" json:"guessed,omitempty"`
+	// The permits are for tasks that have not started.
+	StartsTask    bool `protobuf:"varint,720,opt,name=starts_task,json=startsTask,proto3" json:"starts_task,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1596,6 +1608,13 @@ func (x *PermitWant) GetNamed() bool {
 func (x *PermitWant) GetGuessed() bool {
 	if x != nil {
 		return x.Guessed
+	}
+	return false
+}
+
+func (x *PermitWant) GetStartsTask() bool {
+	if x != nil {
+		return x.StartsTask
 	}
 	return false
 }
@@ -2045,7 +2064,10 @@ type PermitBlock struct {
 	// nanoseconds.
 	SlotTtl int64 `protobuf:"varint,8,opt,name=slot_ttl,json=slotTtl,proto3" json:"slot_ttl,omitempty"`
 	// The worker should report response times in LimitSignal.
-	Timed         bool `protobuf:"varint,9,opt,name=timed,proto3" json:"timed,omitempty"`
+	Timed bool `protobuf:"varint,9,opt,name=timed,proto3" json:"timed,omitempty"`
+	// The permits count towards a JobSpec.budget. The worker asks for no more of
+	// them than tasks wait for, and reports PermitRequest.unsettled_jobs.
+	Budgeted      bool `protobuf:"varint,720,opt,name=budgeted,proto3" json:"budgeted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2139,6 +2161,13 @@ func (x *PermitBlock) GetSlotTtl() int64 {
 func (x *PermitBlock) GetTimed() bool {
 	if x != nil {
 		return x.Timed
+	}
+	return false
+}
+
+func (x *PermitBlock) GetBudgeted() bool {
+	if x != nil {
+		return x.Budgeted
 	}
 	return false
 }
@@ -2321,7 +2350,7 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\x12DeleteLimitRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"\x15\n" +
-	"\x13DeleteLimitResponse\"\xa6\x02\n" +
+	"\x13DeleteLimitResponse\"\xce\x02\n" +
 	"\rPermitRequest\x12\x12\n" +
 	"\x04sent\x18\x01 \x01(\x03R\x04sent\x12+\n" +
 	"\x05wants\x18\x02 \x03(\v2\x15.volley.v1.PermitWantR\x05wants\x12\x1c\n" +
@@ -2330,10 +2359,11 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\asignals\x18\x05 \x03(\v2\x16.volley.v1.LimitSignalR\asignals\x12\x14\n" +
 	"\x05heard\x18\x06 \x01(\x03R\x05heard\x12\x14\n" +
 	"\x05epoch\x18\a \x01(\x04R\x05epoch\x12/\n" +
-	"\x06unused\x18\b \x03(\v2\x17.volley.v1.UnusedPermitR\x06unused\"6\n" +
+	"\x06unused\x18\b \x03(\v2\x17.volley.v1.UnusedPermitR\x06unused\x12&\n" +
+	"\x0eunsettled_jobs\x18\xd0\x05 \x03(\x04R\runsettledJobs\"6\n" +
 	"\fUnusedPermit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
-	"\x06tokens\x18\x02 \x03(\x04R\x06tokens\"\xbd\x01\n" +
+	"\x06tokens\x18\x02 \x03(\x04R\x06tokens\"\xdf\x01\n" +
 	"\n" +
 	"PermitWant\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12+\n" +
@@ -2342,7 +2372,9 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\x03job\x18\x04 \x01(\x04R\x03job\x12\x1a\n" +
 	"\bpriority\x18\x05 \x01(\x05R\bpriority\x12\x14\n" +
 	"\x05named\x18\x06 \x01(\bR\x05named\x12\x18\n" +
-	"\aguessed\x18\a \x01(\bR\aguessed\"d\n" +
+	"\aguessed\x18\a \x01(\bR\aguessed\x12 \n" +
+	"\vstarts_task\x18\xd0\x05 \x01(\bR\n" +
+	"startsTask\"d\n" +
 	"\bHeldSlot\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\tR\x05limit\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x10\n" +
@@ -2375,7 +2407,7 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12.\n" +
 	"\x06blocks\x18\x04 \x03(\v2\x16.volley.v1.PermitBlockR\x06blocks\x122\n" +
 	"\arefused\x18\x05 \x03(\v2\x18.volley.v1.PermitRefusalR\arefused\x12\x12\n" +
-	"\x04lost\x18\x06 \x03(\x04R\x04lost\"\xcc\x01\n" +
+	"\x04lost\x18\x06 \x03(\x04R\x04lost\"\xe9\x01\n" +
 	"\vPermitBlock\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x03R\x02at\x12\x14\n" +
@@ -2385,7 +2417,8 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\x05error\x18\x06 \x01(\x03R\x05error\x12\x16\n" +
 	"\x06tokens\x18\a \x03(\x04R\x06tokens\x12\x19\n" +
 	"\bslot_ttl\x18\b \x01(\x03R\aslotTtl\x12\x14\n" +
-	"\x05timed\x18\t \x01(\bR\x05timed\"e\n" +
+	"\x05timed\x18\t \x01(\bR\x05timed\x12\x1b\n" +
+	"\bbudgeted\x18\xd0\x05 \x01(\bR\bbudgeted\"e\n" +
 	"\rPermitRefusal\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +

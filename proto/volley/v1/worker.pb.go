@@ -1813,8 +1813,10 @@ func (x *HeldLease) GetFinished() []uint64 {
 type Report struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// From 1 within an epoch, growing by 1.
-	Seq           uint64         `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
-	Leases        []*LeaseReport `protobuf:"bytes,2,rep,name=leases,proto3" json:"leases,omitempty"`
+	Seq    uint64         `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
+	Leases []*LeaseReport `protobuf:"bytes,2,rep,name=leases,proto3" json:"leases,omitempty"`
+	// Applied before `leases`, and whether or not those are current.
+	Bills         *BillReport `protobuf:"bytes,720,opt,name=bills,proto3" json:"bills,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1859,6 +1861,13 @@ func (x *Report) GetSeq() uint64 {
 func (x *Report) GetLeases() []*LeaseReport {
 	if x != nil {
 		return x.Leases
+	}
+	return nil
+}
+
+func (x *Report) GetBills() *BillReport {
+	if x != nil {
+		return x.Bills
 	}
 	return nil
 }
@@ -4185,7 +4194,7 @@ var File_volley_v1_worker_proto protoreflect.FileDescriptor
 
 const file_volley_v1_worker_proto_rawDesc = "" +
 	"\n" +
-	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x15volley/v1/login.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/reads.proto\x1a\x17volley/v1/refusal.proto\x1a\x16volley/v1/reread.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x14volley/v1/wait.proto\"\x90\b\n" +
+	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x14volley/v1/bill.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x15volley/v1/login.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/reads.proto\x1a\x17volley/v1/refusal.proto\x1a\x16volley/v1/reread.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x14volley/v1/wait.proto\"\x90\b\n" +
 	"\x0eConnectRequest\x12&\n" +
 	"\x05hello\x18\x01 \x01(\v2\x10.volley.v1.HelloR\x05hello\x12)\n" +
 	"\x06report\x18\x02 \x01(\v2\x11.volley.v1.ReportR\x06report\x12'\n" +
@@ -4341,10 +4350,12 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"unfinished\x18\x02 \x03(\x04R\n" +
 	"unfinished\x12\x18\n" +
 	"\arunning\x18\x03 \x03(\x04R\arunning\x12\x1a\n" +
-	"\bfinished\x18\x04 \x03(\x04R\bfinished\"J\n" +
+	"\bfinished\x18\x04 \x03(\x04R\bfinished\"~\n" +
 	"\x06Report\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12.\n" +
-	"\x06leases\x18\x02 \x03(\v2\x16.volley.v1.LeaseReportR\x06leases\"\xb5\t\n" +
+	"\x06leases\x18\x02 \x03(\v2\x16.volley.v1.LeaseReportR\x06leases\x122\n" +
+	"\x05bills\x18\xd0\x05 \x01(\v2\x15.volley.v1.BillReportB\x04\x80\xd3\x18\n" +
+	"R\x05bills\"\xb5\t\n" +
 	"\vLeaseReport\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x1a\n" +
 	"\bfinished\x18\x02 \x03(\x04R\bfinished\x12\x19\n" +
@@ -4650,21 +4661,22 @@ var file_volley_v1_worker_proto_goTypes = []any{
 	(*Label)(nil),            // 47: volley.v1.Label
 	(*ImageSupport)(nil),     // 48: volley.v1.ImageSupport
 	(*NodeLogin)(nil),        // 49: volley.v1.NodeLogin
-	(*PostponedTasks)(nil),   // 50: volley.v1.PostponedTasks
-	(*Reads)(nil),            // 51: volley.v1.Reads
-	(*StageTimes)(nil),       // 52: volley.v1.StageTimes
-	(*PermitResponse)(nil),   // 53: volley.v1.PermitResponse
-	(*ImageSource)(nil),      // 54: volley.v1.ImageSource
-	(*ImagePull)(nil),        // 55: volley.v1.ImagePull
-	(*Pauses)(nil),           // 56: volley.v1.Pauses
-	(*EnvVar)(nil),           // 57: volley.v1.EnvVar
-	(*JobSpec)(nil),          // 58: volley.v1.JobSpec
-	(*AddedRecord)(nil),      // 59: volley.v1.AddedRecord
-	(LogStream)(0),           // 60: volley.v1.LogStream
-	(*LogQuery)(nil),         // 61: volley.v1.LogQuery
-	(*RereadRequest)(nil),    // 62: volley.v1.RereadRequest
-	(*LeftFilesQuery)(nil),   // 63: volley.v1.LeftFilesQuery
-	(RefusalReason)(0),       // 64: volley.v1.RefusalReason
+	(*BillReport)(nil),       // 50: volley.v1.BillReport
+	(*PostponedTasks)(nil),   // 51: volley.v1.PostponedTasks
+	(*Reads)(nil),            // 52: volley.v1.Reads
+	(*StageTimes)(nil),       // 53: volley.v1.StageTimes
+	(*PermitResponse)(nil),   // 54: volley.v1.PermitResponse
+	(*ImageSource)(nil),      // 55: volley.v1.ImageSource
+	(*ImagePull)(nil),        // 56: volley.v1.ImagePull
+	(*Pauses)(nil),           // 57: volley.v1.Pauses
+	(*EnvVar)(nil),           // 58: volley.v1.EnvVar
+	(*JobSpec)(nil),          // 59: volley.v1.JobSpec
+	(*AddedRecord)(nil),      // 60: volley.v1.AddedRecord
+	(LogStream)(0),           // 61: volley.v1.LogStream
+	(*LogQuery)(nil),         // 62: volley.v1.LogQuery
+	(*RereadRequest)(nil),    // 63: volley.v1.RereadRequest
+	(*LeftFilesQuery)(nil),   // 64: volley.v1.LeftFilesQuery
+	(RefusalReason)(0),       // 65: volley.v1.RefusalReason
 }
 var file_volley_v1_worker_proto_depIdxs = []int32{
 	15, // 0: volley.v1.ConnectRequest.hello:type_name -> volley.v1.Hello
@@ -4697,53 +4709,54 @@ var file_volley_v1_worker_proto_depIdxs = []int32{
 	48, // 27: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
 	49, // 28: volley.v1.Hello.login:type_name -> volley.v1.NodeLogin
 	18, // 29: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
-	19, // 30: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
-	44, // 31: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
-	50, // 32: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
-	51, // 33: volley.v1.LeaseReport.reads:type_name -> volley.v1.Reads
-	52, // 34: volley.v1.LeaseReport.stage_times:type_name -> volley.v1.StageTimes
-	33, // 35: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
-	34, // 36: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
-	35, // 37: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
-	37, // 38: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
-	38, // 39: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
-	32, // 40: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
-	24, // 41: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
-	22, // 42: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
-	53, // 43: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
-	21, // 44: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
-	3,  // 45: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
-	54, // 46: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
-	55, // 47: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
-	56, // 48: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
-	23, // 49: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
-	25, // 50: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
-	29, // 51: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
-	57, // 52: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
-	31, // 53: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
-	58, // 54: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
-	57, // 55: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
-	36, // 56: volley.v1.Grant.gang:type_name -> volley.v1.Gang
-	19, // 57: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
-	59, // 58: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
-	60, // 59: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
-	60, // 60: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
-	61, // 61: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
-	62, // 62: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
-	63, // 63: volley.v1.LogRequest.left_files:type_name -> volley.v1.LeftFilesQuery
-	60, // 64: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
-	64, // 65: volley.v1.LogChunk.error_reason:type_name -> volley.v1.RefusalReason
-	2,  // 66: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
-	28, // 67: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
-	26, // 68: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
-	20, // 69: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
-	30, // 70: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
-	27, // 71: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
-	69, // [69:72] is the sub-list for method output_type
-	66, // [66:69] is the sub-list for method input_type
-	66, // [66:66] is the sub-list for extension type_name
-	66, // [66:66] is the sub-list for extension extendee
-	0,  // [0:66] is the sub-list for field type_name
+	50, // 30: volley.v1.Report.bills:type_name -> volley.v1.BillReport
+	19, // 31: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
+	44, // 32: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
+	51, // 33: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
+	52, // 34: volley.v1.LeaseReport.reads:type_name -> volley.v1.Reads
+	53, // 35: volley.v1.LeaseReport.stage_times:type_name -> volley.v1.StageTimes
+	33, // 36: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
+	34, // 37: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
+	35, // 38: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
+	37, // 39: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
+	38, // 40: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
+	32, // 41: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
+	24, // 42: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
+	22, // 43: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
+	54, // 44: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
+	21, // 45: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
+	3,  // 46: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
+	55, // 47: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
+	56, // 48: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
+	57, // 49: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
+	23, // 50: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
+	25, // 51: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
+	29, // 52: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
+	58, // 53: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
+	31, // 54: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
+	59, // 55: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
+	58, // 56: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
+	36, // 57: volley.v1.Grant.gang:type_name -> volley.v1.Gang
+	19, // 58: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
+	60, // 59: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
+	61, // 60: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
+	61, // 61: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
+	62, // 62: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
+	63, // 63: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
+	64, // 64: volley.v1.LogRequest.left_files:type_name -> volley.v1.LeftFilesQuery
+	61, // 65: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
+	65, // 66: volley.v1.LogChunk.error_reason:type_name -> volley.v1.RefusalReason
+	2,  // 67: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
+	28, // 68: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
+	26, // 69: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
+	20, // 70: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
+	30, // 71: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
+	27, // 72: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
+	70, // [70:73] is the sub-list for method output_type
+	67, // [67:70] is the sub-list for method input_type
+	67, // [67:67] is the sub-list for extension type_name
+	67, // [67:67] is the sub-list for extension extendee
+	0,  // [0:67] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_worker_proto_init() }
@@ -4752,6 +4765,7 @@ func file_volley_v1_worker_proto_init() {
 		return
 	}
 	file_volley_v1_api_proto_init()
+	file_volley_v1_bill_proto_init()
 	file_volley_v1_format_proto_init()
 	file_volley_v1_grow_proto_init()
 	file_volley_v1_image_proto_init()

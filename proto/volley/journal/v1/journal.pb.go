@@ -5660,6 +5660,7 @@ type SnapshotJob struct {
 	Reads      *v1.Reads      `protobuf:"bytes,610,opt,name=reads,proto3" json:"reads,omitempty"`
 	NodeFacts  []*v1.NodeFact `protobuf:"bytes,740,rep,name=node_facts,json=nodeFacts,proto3" json:"node_facts,omitempty"`
 	StageTimes *v1.StageTimes `protobuf:"bytes,540,opt,name=stage_times,json=stageTimes,proto3" json:"stage_times,omitempty"`
+	Bill       *SnapshotBill  `protobuf:"bytes,720,opt,name=bill,proto3" json:"bill,omitempty"`
 	// It waits for another run of its schedule to end.
 	HeldByOverlap bool `protobuf:"varint,810,opt,name=held_by_overlap,json=heldByOverlap,proto3" json:"held_by_overlap,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -6154,6 +6155,13 @@ func (x *SnapshotJob) GetNodeFacts() []*v1.NodeFact {
 func (x *SnapshotJob) GetStageTimes() *v1.StageTimes {
 	if x != nil {
 		return x.StageTimes
+	}
+	return nil
+}
+
+func (x *SnapshotJob) GetBill() *SnapshotBill {
+	if x != nil {
+		return x.Bill
 	}
 	return nil
 }
@@ -7180,11 +7188,92 @@ func (x *ImageDelete) GetName() string {
 	return ""
 }
 
+// SnapshotBill is what a job has used under limits.
+type SnapshotBill struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Sorted by name.
+	Limits []*v1.LimitBill `protobuf:"bytes,1,rep,name=limits,proto3" json:"limits,omitempty"`
+	// Each BillReport.source, ascending, and the last serial that was counted of it.
+	Sources []uint64 `protobuf:"fixed64,2,rep,packed,name=sources,proto3" json:"sources,omitempty"`
+	Serials []uint64 `protobuf:"varint,3,rep,packed,name=serials,proto3" json:"serials,omitempty"`
+	// The total when the job was last rerun, and how many of its records or tasks
+	// stayed done then.
+	BeforeRun     *v1.Bill `protobuf:"bytes,4,opt,name=before_run,json=beforeRun,proto3" json:"before_run,omitempty"`
+	DoneBeforeRun uint64   `protobuf:"varint,5,opt,name=done_before_run,json=doneBeforeRun,proto3" json:"done_before_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SnapshotBill) Reset() {
+	*x = SnapshotBill{}
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[65]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SnapshotBill) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SnapshotBill) ProtoMessage() {}
+
+func (x *SnapshotBill) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[65]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SnapshotBill.ProtoReflect.Descriptor instead.
+func (*SnapshotBill) Descriptor() ([]byte, []int) {
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{65}
+}
+
+func (x *SnapshotBill) GetLimits() []*v1.LimitBill {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+func (x *SnapshotBill) GetSources() []uint64 {
+	if x != nil {
+		return x.Sources
+	}
+	return nil
+}
+
+func (x *SnapshotBill) GetSerials() []uint64 {
+	if x != nil {
+		return x.Serials
+	}
+	return nil
+}
+
+func (x *SnapshotBill) GetBeforeRun() *v1.Bill {
+	if x != nil {
+		return x.BeforeRun
+	}
+	return nil
+}
+
+func (x *SnapshotBill) GetDoneBeforeRun() uint64 {
+	if x != nil {
+		return x.DoneBeforeRun
+	}
+	return 0
+}
+
 var File_volley_journal_v1_journal_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
-	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/flow.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/launch.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a volley/journal/v1/schedule.proto\x1a\x13volley/v1/aws.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/launch.proto\x1a\x15volley/v1/limit.proto\x1a\x19volley/v1/node_fact.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x18volley/v1/schedule.proto\x1a\x15volley/v1/share.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\x1a\x16volley/v1/worker.proto\"U\n" +
+	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/flow.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/launch.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a volley/journal/v1/schedule.proto\x1a\x13volley/v1/aws.proto\x1a\x14volley/v1/bill.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/launch.proto\x1a\x15volley/v1/limit.proto\x1a\x19volley/v1/node_fact.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x18volley/v1/schedule.proto\x1a\x15volley/v1/share.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\x1a\x16volley/v1/worker.proto\"U\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
 	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xd5 \n" +
@@ -7629,7 +7718,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1a\n" +
 	"\bstopping\x18\x04 \x01(\bR\bstopping\x12\x1b\n" +
 	"\tpassed_ms\x18\x05 \x01(\x03R\bpassedMsB\x0e\n" +
-	"\f_deadline_ms\"\x9a\x13\n" +
+	"\f_deadline_ms\"\xd6\x13\n" +
 	"\vSnapshotJob\x12$\n" +
 	"\n" +
 	"companions\x18x \x03(\x04B\x04\x80\xd3\x18\bR\n" +
@@ -7715,7 +7804,9 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
 	"node_facts\x18\xe4\x05 \x03(\v2\x13.volley.v1.NodeFactB\x04\x80\xd3\x18\tR\tnodeFacts\x12=\n" +
 	"\vstage_times\x18\x9c\x04 \x01(\v2\x15.volley.v1.StageTimesB\x04\x80\xd3\x18\tR\n" +
-	"stageTimes\x12-\n" +
+	"stageTimes\x12:\n" +
+	"\x04bill\x18\xd0\x05 \x01(\v2\x1f.volley.journal.v1.SnapshotBillB\x04\x80\xd3\x18\n" +
+	"R\x04bill\x12-\n" +
 	"\x0fheld_by_overlap\x18\xaa\x06 \x01(\bB\x04\x80\xd3\x18\tR\rheldByOverlap\"\x95\x01\n" +
 	"\x15SnapshotCancelReasons\x12\x1a\n" +
 	"\x05tasks\x18\x01 \x03(\x04B\x04\x80\xd3\x18\aR\x05tasks\x12\x1e\n" +
@@ -7814,7 +7905,19 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\vSnapshotEnd\x12\x16\n" +
 	"\x06frames\x18\x01 \x01(\x04R\x06frames\"'\n" +
 	"\vImageDelete\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\x04name*Y\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\x04name\"\xe6\x01\n" +
+	"\fSnapshotBill\x122\n" +
+	"\x06limits\x18\x01 \x03(\v2\x14.volley.v1.LimitBillB\x04\x80\xd3\x18\n" +
+	"R\x06limits\x12\x1e\n" +
+	"\asources\x18\x02 \x03(\x06B\x04\x80\xd3\x18\n" +
+	"R\asources\x12\x1e\n" +
+	"\aserials\x18\x03 \x03(\x04B\x04\x80\xd3\x18\n" +
+	"R\aserials\x124\n" +
+	"\n" +
+	"before_run\x18\x04 \x01(\v2\x0f.volley.v1.BillB\x04\x80\xd3\x18\n" +
+	"R\tbeforeRun\x12,\n" +
+	"\x0fdone_before_run\x18\x05 \x01(\x04B\x04\x80\xd3\x18\n" +
+	"R\rdoneBeforeRun*Y\n" +
 	"\vAgeingBound\x12\x1c\n" +
 	"\x18AGEING_BOUND_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10AGEING_BOUND_AGE\x10\x01\x12\x16\n" +
@@ -7833,7 +7936,7 @@ func file_volley_journal_v1_journal_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_journal_v1_journal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
+var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 66)
 var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(AgeingBound)(0),              // 0: volley.journal.v1.AgeingBound
 	(*Batch)(nil),                 // 1: volley.journal.v1.Batch
@@ -7901,67 +8004,70 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*SnapshotHalt)(nil),          // 63: volley.journal.v1.SnapshotHalt
 	(*SnapshotEnd)(nil),           // 64: volley.journal.v1.SnapshotEnd
 	(*ImageDelete)(nil),           // 65: volley.journal.v1.ImageDelete
-	(*FlowChange)(nil),            // 66: volley.journal.v1.FlowChange
-	(*StopEarly)(nil),             // 67: volley.journal.v1.StopEarly
-	(*OutboxChange)(nil),          // 68: volley.journal.v1.OutboxChange
-	(*Access)(nil),                // 69: volley.journal.v1.Access
-	(*v1.Image)(nil),              // 70: volley.v1.Image
-	(*v1.Share)(nil),              // 71: volley.v1.Share
-	(*v1.SharePolicy)(nil),        // 72: volley.v1.SharePolicy
-	(*v1.Quota)(nil),              // 73: volley.v1.Quota
-	(*v1.Subject)(nil),            // 74: volley.v1.Subject
-	(*KeepRoom)(nil),              // 75: volley.journal.v1.KeepRoom
-	(*v1.Definition)(nil),         // 76: volley.v1.Definition
-	(*v1.Pool)(nil),               // 77: volley.v1.Pool
-	(*v1.Launch)(nil),             // 78: volley.v1.Launch
-	(*LaunchChange)(nil),          // 79: volley.journal.v1.LaunchChange
-	(*PoolPause)(nil),             // 80: volley.journal.v1.PoolPause
-	(*v1.ScheduleStatus)(nil),     // 81: volley.v1.ScheduleStatus
-	(*ScheduleChange)(nil),        // 82: volley.journal.v1.ScheduleChange
-	(*v1.ChangeTagsRequest)(nil),  // 83: volley.v1.ChangeTagsRequest
-	(*v1.AwsSettings)(nil),        // 84: volley.v1.AwsSettings
-	(*v1.AwsKey)(nil),             // 85: volley.v1.AwsKey
-	(*v1.AwsRecord)(nil),          // 86: volley.v1.AwsRecord
-	(*AddRecords)(nil),            // 87: volley.journal.v1.AddRecords
-	(*DrawPoints)(nil),            // 88: volley.journal.v1.DrawPoints
-	(*v1.JobSpec)(nil),            // 89: volley.v1.JobSpec
-	(*FlowRun)(nil),               // 90: volley.journal.v1.FlowRun
-	(*v1.RecordReport)(nil),       // 91: volley.v1.RecordReport
-	(*v1.AddedRecord)(nil),        // 92: volley.v1.AddedRecord
-	(v1.DependencyType)(0),        // 93: volley.v1.DependencyType
-	(*RereadResult)(nil),          // 94: volley.journal.v1.RereadResult
-	(*v1.FlowStep)(nil),           // 95: volley.v1.FlowStep
-	(*v1.Hello)(nil),              // 96: volley.v1.Hello
-	(*v1.Report)(nil),             // 97: volley.v1.Report
-	(*v1.Machine)(nil),            // 98: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),        // 99: volley.v1.DeviceEvent
-	(*v1.ForeignUse)(nil),         // 100: volley.v1.ForeignUse
-	(*v1.Queue)(nil),              // 101: volley.v1.Queue
-	(*v1.Limit)(nil),              // 102: volley.v1.Limit
-	(*v1.LimitUsage)(nil),         // 103: volley.v1.LimitUsage
-	(*v1.UpstreamRefusal)(nil),    // 104: volley.v1.UpstreamRefusal
-	(*v1.LeaseUse)(nil),           // 105: volley.v1.LeaseUse
-	(*v1.CpuLoan)(nil),            // 106: volley.v1.CpuLoan
-	(*v1.Pause)(nil),              // 107: volley.v1.Pause
-	(*Outbox)(nil),                // 108: volley.journal.v1.Outbox
-	(*SnapshotAccess)(nil),        // 109: volley.journal.v1.SnapshotAccess
-	(*SnapshotPreemptions)(nil),   // 110: volley.journal.v1.SnapshotPreemptions
-	(*PoolLaunches)(nil),          // 111: volley.journal.v1.PoolLaunches
-	(*SnapshotAddedRecords)(nil),  // 112: volley.journal.v1.SnapshotAddedRecords
-	(*v1.Device)(nil),             // 113: volley.v1.Device
-	(*v1.PostponedTasks)(nil),     // 114: volley.v1.PostponedTasks
-	(*v1.Reads)(nil),              // 115: volley.v1.Reads
-	(*v1.NodeFact)(nil),           // 116: volley.v1.NodeFact
-	(*v1.StageTimes)(nil),         // 117: volley.v1.StageTimes
-	(*SnapshotGrowth)(nil),        // 118: volley.journal.v1.SnapshotGrowth
-	(*SnapshotTaskMetrics)(nil),   // 119: volley.journal.v1.SnapshotTaskMetrics
+	(*SnapshotBill)(nil),          // 66: volley.journal.v1.SnapshotBill
+	(*FlowChange)(nil),            // 67: volley.journal.v1.FlowChange
+	(*StopEarly)(nil),             // 68: volley.journal.v1.StopEarly
+	(*OutboxChange)(nil),          // 69: volley.journal.v1.OutboxChange
+	(*Access)(nil),                // 70: volley.journal.v1.Access
+	(*v1.Image)(nil),              // 71: volley.v1.Image
+	(*v1.Share)(nil),              // 72: volley.v1.Share
+	(*v1.SharePolicy)(nil),        // 73: volley.v1.SharePolicy
+	(*v1.Quota)(nil),              // 74: volley.v1.Quota
+	(*v1.Subject)(nil),            // 75: volley.v1.Subject
+	(*KeepRoom)(nil),              // 76: volley.journal.v1.KeepRoom
+	(*v1.Definition)(nil),         // 77: volley.v1.Definition
+	(*v1.Pool)(nil),               // 78: volley.v1.Pool
+	(*v1.Launch)(nil),             // 79: volley.v1.Launch
+	(*LaunchChange)(nil),          // 80: volley.journal.v1.LaunchChange
+	(*PoolPause)(nil),             // 81: volley.journal.v1.PoolPause
+	(*v1.ScheduleStatus)(nil),     // 82: volley.v1.ScheduleStatus
+	(*ScheduleChange)(nil),        // 83: volley.journal.v1.ScheduleChange
+	(*v1.ChangeTagsRequest)(nil),  // 84: volley.v1.ChangeTagsRequest
+	(*v1.AwsSettings)(nil),        // 85: volley.v1.AwsSettings
+	(*v1.AwsKey)(nil),             // 86: volley.v1.AwsKey
+	(*v1.AwsRecord)(nil),          // 87: volley.v1.AwsRecord
+	(*AddRecords)(nil),            // 88: volley.journal.v1.AddRecords
+	(*DrawPoints)(nil),            // 89: volley.journal.v1.DrawPoints
+	(*v1.JobSpec)(nil),            // 90: volley.v1.JobSpec
+	(*FlowRun)(nil),               // 91: volley.journal.v1.FlowRun
+	(*v1.RecordReport)(nil),       // 92: volley.v1.RecordReport
+	(*v1.AddedRecord)(nil),        // 93: volley.v1.AddedRecord
+	(v1.DependencyType)(0),        // 94: volley.v1.DependencyType
+	(*RereadResult)(nil),          // 95: volley.journal.v1.RereadResult
+	(*v1.FlowStep)(nil),           // 96: volley.v1.FlowStep
+	(*v1.Hello)(nil),              // 97: volley.v1.Hello
+	(*v1.Report)(nil),             // 98: volley.v1.Report
+	(*v1.Machine)(nil),            // 99: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),        // 100: volley.v1.DeviceEvent
+	(*v1.ForeignUse)(nil),         // 101: volley.v1.ForeignUse
+	(*v1.Queue)(nil),              // 102: volley.v1.Queue
+	(*v1.Limit)(nil),              // 103: volley.v1.Limit
+	(*v1.LimitUsage)(nil),         // 104: volley.v1.LimitUsage
+	(*v1.UpstreamRefusal)(nil),    // 105: volley.v1.UpstreamRefusal
+	(*v1.LeaseUse)(nil),           // 106: volley.v1.LeaseUse
+	(*v1.CpuLoan)(nil),            // 107: volley.v1.CpuLoan
+	(*v1.Pause)(nil),              // 108: volley.v1.Pause
+	(*Outbox)(nil),                // 109: volley.journal.v1.Outbox
+	(*SnapshotAccess)(nil),        // 110: volley.journal.v1.SnapshotAccess
+	(*SnapshotPreemptions)(nil),   // 111: volley.journal.v1.SnapshotPreemptions
+	(*PoolLaunches)(nil),          // 112: volley.journal.v1.PoolLaunches
+	(*SnapshotAddedRecords)(nil),  // 113: volley.journal.v1.SnapshotAddedRecords
+	(*v1.Device)(nil),             // 114: volley.v1.Device
+	(*v1.PostponedTasks)(nil),     // 115: volley.v1.PostponedTasks
+	(*v1.Reads)(nil),              // 116: volley.v1.Reads
+	(*v1.NodeFact)(nil),           // 117: volley.v1.NodeFact
+	(*v1.StageTimes)(nil),         // 118: volley.v1.StageTimes
+	(*SnapshotGrowth)(nil),        // 119: volley.journal.v1.SnapshotGrowth
+	(*SnapshotTaskMetrics)(nil),   // 120: volley.journal.v1.SnapshotTaskMetrics
+	(*v1.LimitBill)(nil),          // 121: volley.v1.LimitBill
+	(*v1.Bill)(nil),               // 122: volley.v1.Bill
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	2,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
 	8,   // 1: volley.journal.v1.Entry.submit:type_name -> volley.journal.v1.Submit
 	11,  // 2: volley.journal.v1.Entry.cancel:type_name -> volley.journal.v1.Cancel
 	12,  // 3: volley.journal.v1.Entry.rerun:type_name -> volley.journal.v1.Rerun
-	66,  // 4: volley.journal.v1.Entry.flow_change:type_name -> volley.journal.v1.FlowChange
+	67,  // 4: volley.journal.v1.Entry.flow_change:type_name -> volley.journal.v1.FlowChange
 	13,  // 5: volley.journal.v1.Entry.worker_hello:type_name -> volley.journal.v1.WorkerHello
 	14,  // 6: volley.journal.v1.Entry.worker_report:type_name -> volley.journal.v1.WorkerReport
 	15,  // 7: volley.journal.v1.Entry.worker_lost:type_name -> volley.journal.v1.WorkerLost
@@ -7983,8 +8089,8 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	26,  // 23: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
 	28,  // 24: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
 	29,  // 25: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
-	67,  // 26: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
-	68,  // 27: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
+	68,  // 26: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
+	69,  // 27: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
 	30,  // 28: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
 	31,  // 29: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
 	32,  // 30: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
@@ -7995,57 +8101,57 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	18,  // 35: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
 	5,   // 36: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
 	4,   // 37: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
-	69,  // 38: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
-	70,  // 39: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
+	70,  // 38: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
+	71,  // 39: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
 	65,  // 40: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
-	71,  // 41: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
-	72,  // 42: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
-	73,  // 43: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
-	74,  // 44: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
-	75,  // 45: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
-	76,  // 46: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
-	77,  // 47: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
-	78,  // 48: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
-	79,  // 49: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
-	80,  // 50: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
-	81,  // 51: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
-	82,  // 52: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
-	83,  // 53: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
-	84,  // 54: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
-	85,  // 55: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
-	86,  // 56: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
-	86,  // 57: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
-	87,  // 58: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
-	88,  // 59: volley.journal.v1.Entry.draw_points:type_name -> volley.journal.v1.DrawPoints
+	72,  // 41: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
+	73,  // 42: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
+	74,  // 43: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
+	75,  // 44: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
+	76,  // 45: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
+	77,  // 46: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
+	78,  // 47: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
+	79,  // 48: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
+	80,  // 49: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
+	81,  // 50: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
+	82,  // 51: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
+	83,  // 52: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
+	84,  // 53: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
+	85,  // 54: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
+	86,  // 55: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
+	87,  // 56: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
+	87,  // 57: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
+	88,  // 58: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
+	89,  // 59: volley.journal.v1.Entry.draw_points:type_name -> volley.journal.v1.DrawPoints
 	3,   // 60: volley.journal.v1.Entry.receipt:type_name -> volley.journal.v1.Receipt
-	89,  // 61: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	90,  // 61: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
 	9,   // 62: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
 	10,  // 63: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	90,  // 64: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
-	91,  // 65: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	82,  // 66: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
-	92,  // 67: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
-	93,  // 68: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	94,  // 69: volley.journal.v1.Reuse.reread:type_name -> volley.journal.v1.RereadResult
-	90,  // 70: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
-	95,  // 71: volley.journal.v1.Rerun.steps:type_name -> volley.v1.FlowStep
-	96,  // 72: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	97,  // 73: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	98,  // 74: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	99,  // 75: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	100, // 76: volley.journal.v1.DeviceChange.foreign_uses:type_name -> volley.v1.ForeignUse
+	91,  // 64: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
+	92,  // 65: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	83,  // 66: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
+	93,  // 67: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
+	94,  // 68: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	95,  // 69: volley.journal.v1.Reuse.reread:type_name -> volley.journal.v1.RereadResult
+	91,  // 70: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
+	96,  // 71: volley.journal.v1.Rerun.steps:type_name -> volley.v1.FlowStep
+	97,  // 72: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	98,  // 73: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	99,  // 74: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	100, // 75: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	101, // 76: volley.journal.v1.DeviceChange.foreign_uses:type_name -> volley.v1.ForeignUse
 	27,  // 77: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	101, // 78: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	102, // 79: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	102, // 78: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	103, // 79: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
 	37,  // 80: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
 	35,  // 81: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	103, // 82: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	104, // 82: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
 	36,  // 83: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
-	104, // 84: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
+	105, // 84: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
 	38,  // 85: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	105, // 86: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	106, // 87: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
-	107, // 88: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
+	106, // 86: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	107, // 87: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
+	108, // 88: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
 	0,   // 89: volley.journal.v1.Purge.bound:type_name -> volley.journal.v1.AgeingBound
 	0,   // 90: volley.journal.v1.AgedJob.bound:type_name -> volley.journal.v1.AgeingBound
 	48,  // 91: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
@@ -8057,55 +8163,58 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	52,  // 97: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
 	53,  // 98: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
 	50,  // 99: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	108, // 100: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
-	109, // 101: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	70,  // 102: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	71,  // 103: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	72,  // 104: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	73,  // 105: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	109, // 100: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
+	110, // 101: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	71,  // 102: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	72,  // 103: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	73,  // 104: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	74,  // 105: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
 	47,  // 106: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
-	110, // 107: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
-	76,  // 108: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
-	77,  // 109: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
-	111, // 110: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
-	81,  // 111: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
-	83,  // 112: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
-	84,  // 113: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
-	85,  // 114: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
-	86,  // 115: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
-	112, // 116: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
+	111, // 107: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
+	77,  // 108: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
+	78,  // 109: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
+	112, // 110: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
+	82,  // 111: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
+	84,  // 112: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
+	85,  // 113: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
+	86,  // 114: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
+	87,  // 115: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
+	113, // 116: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
 	3,   // 117: volley.journal.v1.SnapshotFrame.receipt:type_name -> volley.journal.v1.Receipt
 	45,  // 118: volley.journal.v1.SnapshotFrame.aged_job:type_name -> volley.journal.v1.AgedJob
-	96,  // 119: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	97,  // 119: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
 	54,  // 120: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
 	51,  // 121: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	113, // 122: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	100, // 123: volley.journal.v1.SnapshotDevice.foreign_use:type_name -> volley.v1.ForeignUse
-	101, // 124: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	102, // 125: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	114, // 122: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	101, // 123: volley.journal.v1.SnapshotDevice.foreign_use:type_name -> volley.v1.ForeignUse
+	102, // 124: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	103, // 125: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
 	37,  // 126: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
 	35,  // 127: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	89,  // 128: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	90,  // 128: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
 	9,   // 129: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
 	58,  // 130: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	90,  // 131: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
+	91,  // 131: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
 	59,  // 132: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
 	57,  // 133: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
 	56,  // 134: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
-	114, // 135: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
-	115, // 136: volley.journal.v1.SnapshotJob.reads:type_name -> volley.v1.Reads
-	116, // 137: volley.journal.v1.SnapshotJob.node_facts:type_name -> volley.v1.NodeFact
-	117, // 138: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
-	118, // 139: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
-	61,  // 140: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	119, // 141: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
-	63,  // 142: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	63,  // 143: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	144, // [144:144] is the sub-list for method output_type
-	144, // [144:144] is the sub-list for method input_type
-	144, // [144:144] is the sub-list for extension type_name
-	144, // [144:144] is the sub-list for extension extendee
-	0,   // [0:144] is the sub-list for field type_name
+	115, // 135: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
+	116, // 136: volley.journal.v1.SnapshotJob.reads:type_name -> volley.v1.Reads
+	117, // 137: volley.journal.v1.SnapshotJob.node_facts:type_name -> volley.v1.NodeFact
+	118, // 138: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
+	66,  // 139: volley.journal.v1.SnapshotJob.bill:type_name -> volley.journal.v1.SnapshotBill
+	119, // 140: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	61,  // 141: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	120, // 142: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
+	63,  // 143: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	63,  // 144: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	121, // 145: volley.journal.v1.SnapshotBill.limits:type_name -> volley.v1.LimitBill
+	122, // 146: volley.journal.v1.SnapshotBill.before_run:type_name -> volley.v1.Bill
+	147, // [147:147] is the sub-list for method output_type
+	147, // [147:147] is the sub-list for method input_type
+	147, // [147:147] is the sub-list for extension type_name
+	147, // [147:147] is the sub-list for extension extendee
+	0,   // [0:147] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -8231,7 +8340,7 @@ func file_volley_journal_v1_journal_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_journal_v1_journal_proto_rawDesc), len(file_volley_journal_v1_journal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   65,
+			NumMessages:   66,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
