@@ -3734,6 +3734,9 @@ type ExplainJobResponse struct {
 	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	// What would change it, one sentence. Empty: nothing to do.
 	Remedy string `protobuf:"bytes,4,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	// As in Job, for the job or the task, and with a remedy. If a dependency has
+	// failed, `cause` has the failure of that. Not with `brief`.
+	Failure *Cause `protobuf:"bytes,750,opt,name=failure,proto3" json:"failure,omitempty"`
 	// For failed jobs: failures grouped by reason and exit code, most frequent
 	// first.
 	Failures []*FailureGroup `protobuf:"bytes,5,rep,name=failures,proto3" json:"failures,omitempty"`
@@ -3817,6 +3820,13 @@ func (x *ExplainJobResponse) GetRemedy() string {
 		return x.Remedy
 	}
 	return ""
+}
+
+func (x *ExplainJobResponse) GetFailure() *Cause {
+	if x != nil {
+		return x.Failure
+	}
+	return nil
 }
 
 func (x *ExplainJobResponse) GetFailures() []*FailureGroup {
@@ -6863,7 +6873,7 @@ var File_volley_v1_api_proto protoreflect.FileDescriptor
 
 const file_volley_v1_api_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/api.proto\x12\tvolley.v1\x1a\x14volley/v1/flow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/login.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x15volley/v1/share.proto\x1a\x14volley/v1/wait.proto\"\xbb\x01\n" +
+	"\x13volley/v1/api.proto\x12\tvolley.v1\x1a\x15volley/v1/cause.proto\x1a\x14volley/v1/flow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/login.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x15volley/v1/share.proto\x1a\x14volley/v1/wait.proto\"\xbb\x01\n" +
 	"\x10SubmitJobRequest\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12'\n" +
 	"\x0fidempotency_key\x18\x02 \x01(\tR\x0eidempotencyKey\x12\x14\n" +
@@ -7131,12 +7141,13 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\tcaught_up\x18x \x01(\bR\bcaughtUp\"@\n" +
 	"\x11ExplainJobRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
-	"\x05brief\x18\x02 \x01(\bR\x05brief\"\xce\x04\n" +
+	"\x05brief\x18\x02 \x01(\bR\x05brief\"\xfb\x04\n" +
 	"\x12ExplainJobResponse\x12)\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\x12'\n" +
 	"\x04tier\x18\x02 \x01(\x0e2\x13.volley.v1.WaitTierR\x04tier\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x16\n" +
-	"\x06remedy\x18\x04 \x01(\tR\x06remedy\x123\n" +
+	"\x06remedy\x18\x04 \x01(\tR\x06remedy\x12+\n" +
+	"\afailure\x18\xee\x05 \x01(\v2\x10.volley.v1.CauseR\afailure\x123\n" +
 	"\bfailures\x18\x05 \x03(\v2\x17.volley.v1.FailureGroupR\bfailures\x121\n" +
 	"\aremarks\x18\x06 \x03(\v2\x17.volley.v1.FailureGroupR\aremarks\x12#\n" +
 	"\x04turn\x18\a \x01(\v2\x0f.volley.v1.TurnR\x04turn\x126\n" +
@@ -7626,15 +7637,16 @@ var file_volley_v1_api_proto_goTypes = []any{
 	(JobState)(0),                    // 95: volley.v1.JobState
 	(*Label)(nil),                    // 96: volley.v1.Label
 	(*LeftFilesQuery)(nil),           // 97: volley.v1.LeftFilesQuery
-	(*Turn)(nil),                     // 98: volley.v1.Turn
-	(BlockCause)(0),                  // 99: volley.v1.BlockCause
-	(*Wait)(nil),                     // 100: volley.v1.Wait
-	(*Reads)(nil),                    // 101: volley.v1.Reads
-	(*NodeFact)(nil),                 // 102: volley.v1.NodeFact
-	(*Resources)(nil),                // 103: volley.v1.Resources
-	(*ImageSupport)(nil),             // 104: volley.v1.ImageSupport
-	(*Saving)(nil),                   // 105: volley.v1.Saving
-	(*MetricSeries)(nil),             // 106: volley.v1.MetricSeries
+	(*Cause)(nil),                    // 98: volley.v1.Cause
+	(*Turn)(nil),                     // 99: volley.v1.Turn
+	(BlockCause)(0),                  // 100: volley.v1.BlockCause
+	(*Wait)(nil),                     // 101: volley.v1.Wait
+	(*Reads)(nil),                    // 102: volley.v1.Reads
+	(*NodeFact)(nil),                 // 103: volley.v1.NodeFact
+	(*Resources)(nil),                // 104: volley.v1.Resources
+	(*ImageSupport)(nil),             // 105: volley.v1.ImageSupport
+	(*Saving)(nil),                   // 106: volley.v1.Saving
+	(*MetricSeries)(nil),             // 107: volley.v1.MetricSeries
 }
 var file_volley_v1_api_proto_depIdxs = []int32{
 	88,  // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
@@ -7684,98 +7696,99 @@ var file_volley_v1_api_proto_depIdxs = []int32{
 	93,  // 44: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
 	95,  // 45: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
 	3,   // 46: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
-	51,  // 47: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
-	51,  // 48: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
-	98,  // 49: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
-	99,  // 50: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
-	50,  // 51: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
-	49,  // 52: volley.v1.ExplainJobResponse.machine_waits:type_name -> volley.v1.MachineWait
-	100, // 53: volley.v1.ExplainJobResponse.waits:type_name -> volley.v1.Wait
-	101, // 54: volley.v1.ExplainJobResponse.reads:type_name -> volley.v1.Reads
-	102, // 55: volley.v1.ExplainJobResponse.node_facts:type_name -> volley.v1.NodeFact
-	4,   // 56: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
-	48,  // 57: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
-	54,  // 58: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
-	54,  // 59: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
-	5,   // 60: volley.v1.Node.state:type_name -> volley.v1.NodeState
-	103, // 61: volley.v1.Node.capacity:type_name -> volley.v1.Resources
-	103, // 62: volley.v1.Node.used:type_name -> volley.v1.Resources
-	96,  // 63: volley.v1.Node.labels:type_name -> volley.v1.Label
-	65,  // 64: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
-	56,  // 65: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
-	55,  // 66: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
-	104, // 67: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
-	59,  // 68: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
-	6,   // 69: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
-	60,  // 70: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
-	64,  // 71: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
-	63,  // 72: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
-	103, // 73: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
-	105, // 74: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
-	106, // 75: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
-	7,   // 76: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
-	68,  // 77: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
-	69,  // 78: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
-	87,  // 79: volley.v1.GetBlobsResponse.blobs:type_name -> volley.v1.GetBlobsResponse.Blob
-	82,  // 80: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
-	8,   // 81: volley.v1.TaskPick.category:type_name -> volley.v1.TaskCategory
-	84,  // 82: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
-	85,  // 83: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
-	93,  // 84: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
-	48,  // 85: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
-	9,   // 86: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
-	16,  // 87: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
-	21,  // 88: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
-	23,  // 89: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
-	81,  // 90: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
-	25,  // 91: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
-	27,  // 92: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
-	29,  // 93: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
-	31,  // 94: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
-	33,  // 95: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
-	35,  // 96: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
-	42,  // 97: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
-	45,  // 98: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
-	47,  // 99: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
-	11,  // 100: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
-	52,  // 101: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
-	57,  // 102: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
-	61,  // 103: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
-	66,  // 104: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
-	71,  // 105: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
-	73,  // 106: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
-	75,  // 107: volley.v1.BlobService.PutBlobs:input_type -> volley.v1.PutBlobsRequest
-	77,  // 108: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
-	79,  // 109: volley.v1.BlobService.GetBlobs:input_type -> volley.v1.GetBlobsRequest
-	10,  // 110: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
-	17,  // 111: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
-	22,  // 112: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
-	24,  // 113: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
-	83,  // 114: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
-	26,  // 115: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
-	28,  // 116: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
-	30,  // 117: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
-	32,  // 118: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
-	34,  // 119: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
-	41,  // 120: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
-	43,  // 121: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
-	46,  // 122: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
-	48,  // 123: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
-	12,  // 124: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
-	53,  // 125: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
-	58,  // 126: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
-	62,  // 127: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
-	67,  // 128: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
-	72,  // 129: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
-	74,  // 130: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
-	76,  // 131: volley.v1.BlobService.PutBlobs:output_type -> volley.v1.PutBlobsResponse
-	78,  // 132: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
-	80,  // 133: volley.v1.BlobService.GetBlobs:output_type -> volley.v1.GetBlobsResponse
-	110, // [110:134] is the sub-list for method output_type
-	86,  // [86:110] is the sub-list for method input_type
-	86,  // [86:86] is the sub-list for extension type_name
-	86,  // [86:86] is the sub-list for extension extendee
-	0,   // [0:86] is the sub-list for field type_name
+	98,  // 47: volley.v1.ExplainJobResponse.failure:type_name -> volley.v1.Cause
+	51,  // 48: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
+	51,  // 49: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
+	99,  // 50: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
+	100, // 51: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
+	50,  // 52: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
+	49,  // 53: volley.v1.ExplainJobResponse.machine_waits:type_name -> volley.v1.MachineWait
+	101, // 54: volley.v1.ExplainJobResponse.waits:type_name -> volley.v1.Wait
+	102, // 55: volley.v1.ExplainJobResponse.reads:type_name -> volley.v1.Reads
+	103, // 56: volley.v1.ExplainJobResponse.node_facts:type_name -> volley.v1.NodeFact
+	4,   // 57: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
+	48,  // 58: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
+	54,  // 59: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
+	54,  // 60: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
+	5,   // 61: volley.v1.Node.state:type_name -> volley.v1.NodeState
+	104, // 62: volley.v1.Node.capacity:type_name -> volley.v1.Resources
+	104, // 63: volley.v1.Node.used:type_name -> volley.v1.Resources
+	96,  // 64: volley.v1.Node.labels:type_name -> volley.v1.Label
+	65,  // 65: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
+	56,  // 66: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
+	55,  // 67: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
+	105, // 68: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
+	59,  // 69: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
+	6,   // 70: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
+	60,  // 71: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
+	64,  // 72: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
+	63,  // 73: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
+	104, // 74: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
+	106, // 75: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
+	107, // 76: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
+	7,   // 77: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
+	68,  // 78: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
+	69,  // 79: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
+	87,  // 80: volley.v1.GetBlobsResponse.blobs:type_name -> volley.v1.GetBlobsResponse.Blob
+	82,  // 81: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
+	8,   // 82: volley.v1.TaskPick.category:type_name -> volley.v1.TaskCategory
+	84,  // 83: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
+	85,  // 84: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
+	93,  // 85: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
+	48,  // 86: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
+	9,   // 87: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
+	16,  // 88: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
+	21,  // 89: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
+	23,  // 90: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
+	81,  // 91: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
+	25,  // 92: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
+	27,  // 93: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
+	29,  // 94: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
+	31,  // 95: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
+	33,  // 96: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
+	35,  // 97: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
+	42,  // 98: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
+	45,  // 99: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
+	47,  // 100: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
+	11,  // 101: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
+	52,  // 102: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
+	57,  // 103: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
+	61,  // 104: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
+	66,  // 105: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
+	71,  // 106: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
+	73,  // 107: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
+	75,  // 108: volley.v1.BlobService.PutBlobs:input_type -> volley.v1.PutBlobsRequest
+	77,  // 109: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
+	79,  // 110: volley.v1.BlobService.GetBlobs:input_type -> volley.v1.GetBlobsRequest
+	10,  // 111: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
+	17,  // 112: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
+	22,  // 113: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
+	24,  // 114: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
+	83,  // 115: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
+	26,  // 116: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
+	28,  // 117: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
+	30,  // 118: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
+	32,  // 119: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
+	34,  // 120: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
+	41,  // 121: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
+	43,  // 122: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
+	46,  // 123: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
+	48,  // 124: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
+	12,  // 125: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
+	53,  // 126: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
+	58,  // 127: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
+	62,  // 128: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
+	67,  // 129: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
+	72,  // 130: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
+	74,  // 131: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
+	76,  // 132: volley.v1.BlobService.PutBlobs:output_type -> volley.v1.PutBlobsResponse
+	78,  // 133: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
+	80,  // 134: volley.v1.BlobService.GetBlobs:output_type -> volley.v1.GetBlobsResponse
+	111, // [111:135] is the sub-list for method output_type
+	87,  // [87:111] is the sub-list for method input_type
+	87,  // [87:87] is the sub-list for extension type_name
+	87,  // [87:87] is the sub-list for extension extendee
+	0,   // [0:87] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_api_proto_init() }
@@ -7783,6 +7796,7 @@ func file_volley_v1_api_proto_init() {
 	if File_volley_v1_api_proto != nil {
 		return
 	}
+	file_volley_v1_cause_proto_init()
 	file_volley_v1_flow_proto_init()
 	file_volley_v1_image_proto_init()
 	file_volley_v1_job_proto_init()

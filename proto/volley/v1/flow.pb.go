@@ -207,7 +207,9 @@ type StepStatus struct {
 	Job *Job `protobuf:"bytes,5,opt,name=job,proto3" json:"job,omitempty"`
 	// Why it waits, was skipped or has failed.
 	Reason string `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
-	Late   bool   `protobuf:"varint,7,opt,name=late,proto3" json:"late,omitempty"`
+	// Why it has failed, as in Job. Show this in place of `reason` if it is set.
+	Failure *Cause `protobuf:"bytes,750,opt,name=failure,proto3" json:"failure,omitempty"`
+	Late    bool   `protobuf:"varint,7,opt,name=late,proto3" json:"late,omitempty"`
 	// Its outcome is that of an earlier run.
 	Kept bool `protobuf:"varint,8,opt,name=kept,proto3" json:"kept,omitempty"`
 	// It has failed, and that does not fail the flow.
@@ -297,6 +299,13 @@ func (x *StepStatus) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *StepStatus) GetFailure() *Cause {
+	if x != nil {
+		return x.Failure
+	}
+	return nil
 }
 
 func (x *StepStatus) GetLate() bool {
@@ -647,14 +656,14 @@ var File_volley_v1_flow_proto protoreflect.FileDescriptor
 
 const file_volley_v1_flow_proto_rawDesc = "" +
 	"\n" +
-	"\x14volley/v1/flow.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\"'\n" +
+	"\x14volley/v1/flow.proto\x12\tvolley.v1\x1a\x15volley/v1/cause.proto\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\"'\n" +
 	"\x0eGetFlowRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"\x8a\x01\n" +
 	"\x0fGetFlowResponse\x12 \n" +
 	"\x03job\x18\x01 \x01(\v2\x0e.volley.v1.JobR\x03job\x12+\n" +
 	"\x05steps\x18\x02 \x03(\v2\x15.volley.v1.StepStatusR\x05steps\x12\x16\n" +
 	"\x06events\x18\x03 \x03(\tR\x06events\x12\x10\n" +
-	"\x03day\x18\x04 \x01(\tR\x03day\"\xc9\x03\n" +
+	"\x03day\x18\x04 \x01(\tR\x03day\"\xf6\x03\n" +
 	"\n" +
 	"StepStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12*\n" +
@@ -663,7 +672,8 @@ const file_volley_v1_flow_proto_rawDesc = "" +
 	"\vafter_steps\x18\x04 \x03(\tR\n" +
 	"afterSteps\x12 \n" +
 	"\x03job\x18\x05 \x01(\v2\x0e.volley.v1.JobR\x03job\x12\x16\n" +
-	"\x06reason\x18\x06 \x01(\tR\x06reason\x12\x12\n" +
+	"\x06reason\x18\x06 \x01(\tR\x06reason\x12+\n" +
+	"\afailure\x18\xee\x05 \x01(\v2\x10.volley.v1.CauseR\afailure\x12\x12\n" +
 	"\x04late\x18\a \x01(\bR\x04late\x12\x12\n" +
 	"\x04kept\x18\b \x01(\bR\x04kept\x12\x1c\n" +
 	"\ttolerated\x18\t \x01(\bR\ttolerated\x12\x14\n" +
@@ -731,24 +741,26 @@ var file_volley_v1_flow_proto_goTypes = []any{
 	(*MarkStepRequest)(nil),       // 7: volley.v1.MarkStepRequest
 	(*MarkStepResponse)(nil),      // 8: volley.v1.MarkStepResponse
 	(*Job)(nil),                   // 9: volley.v1.Job
+	(*Cause)(nil),                 // 10: volley.v1.Cause
 }
 var file_volley_v1_flow_proto_depIdxs = []int32{
-	9, // 0: volley.v1.GetFlowResponse.job:type_name -> volley.v1.Job
-	3, // 1: volley.v1.GetFlowResponse.steps:type_name -> volley.v1.StepStatus
-	0, // 2: volley.v1.StepStatus.state:type_name -> volley.v1.StepState
-	9, // 3: volley.v1.StepStatus.job:type_name -> volley.v1.Job
-	6, // 4: volley.v1.StepStatus.mark:type_name -> volley.v1.StepMark
-	1, // 5: volley.v1.FlowService.GetFlow:input_type -> volley.v1.GetFlowRequest
-	7, // 6: volley.v1.FlowService.MarkStep:input_type -> volley.v1.MarkStepRequest
-	4, // 7: volley.v1.FlowService.SendFlowEvent:input_type -> volley.v1.SendFlowEventRequest
-	2, // 8: volley.v1.FlowService.GetFlow:output_type -> volley.v1.GetFlowResponse
-	8, // 9: volley.v1.FlowService.MarkStep:output_type -> volley.v1.MarkStepResponse
-	5, // 10: volley.v1.FlowService.SendFlowEvent:output_type -> volley.v1.SendFlowEventResponse
-	8, // [8:11] is the sub-list for method output_type
-	5, // [5:8] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	9,  // 0: volley.v1.GetFlowResponse.job:type_name -> volley.v1.Job
+	3,  // 1: volley.v1.GetFlowResponse.steps:type_name -> volley.v1.StepStatus
+	0,  // 2: volley.v1.StepStatus.state:type_name -> volley.v1.StepState
+	9,  // 3: volley.v1.StepStatus.job:type_name -> volley.v1.Job
+	10, // 4: volley.v1.StepStatus.failure:type_name -> volley.v1.Cause
+	6,  // 5: volley.v1.StepStatus.mark:type_name -> volley.v1.StepMark
+	1,  // 6: volley.v1.FlowService.GetFlow:input_type -> volley.v1.GetFlowRequest
+	7,  // 7: volley.v1.FlowService.MarkStep:input_type -> volley.v1.MarkStepRequest
+	4,  // 8: volley.v1.FlowService.SendFlowEvent:input_type -> volley.v1.SendFlowEventRequest
+	2,  // 9: volley.v1.FlowService.GetFlow:output_type -> volley.v1.GetFlowResponse
+	8,  // 10: volley.v1.FlowService.MarkStep:output_type -> volley.v1.MarkStepResponse
+	5,  // 11: volley.v1.FlowService.SendFlowEvent:output_type -> volley.v1.SendFlowEventResponse
+	9,  // [9:12] is the sub-list for method output_type
+	6,  // [6:9] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_flow_proto_init() }
@@ -756,6 +768,7 @@ func file_volley_v1_flow_proto_init() {
 	if File_volley_v1_flow_proto != nil {
 		return
 	}
+	file_volley_v1_cause_proto_init()
 	file_volley_v1_format_proto_init()
 	file_volley_v1_job_proto_init()
 	type x struct{}

@@ -6006,6 +6006,9 @@ type Job struct {
 	State JobState `protobuf:"varint,4,opt,name=state,proto3,enum=volley.v1.JobState" json:"state,omitempty"`
 	// Why it is in a terminal state, in AWS Batch's words where they exist.
 	StatusReason string `protobuf:"bytes,5,opt,name=status_reason,json=statusReason,proto3" json:"status_reason,omitempty"`
+	// Why it has failed; for a flow, why its first failed step has. Unset if it was
+	// cancelled or is hidden, in brief descriptions, and from older coordinators.
+	Failure *Cause `protobuf:"bytes,750,opt,name=failure,proto3" json:"failure,omitempty"`
 	// Number of indexes; 1 for a single job.
 	Size uint64 `protobuf:"varint,6,opt,name=size,proto3" json:"size,omitempty"`
 	// An array job (sweep, map or array), even of size 1.
@@ -6168,6 +6171,13 @@ func (x *Job) GetStatusReason() string {
 		return x.StatusReason
 	}
 	return ""
+}
+
+func (x *Job) GetFailure() *Cause {
+	if x != nil {
+		return x.Failure
+	}
+	return nil
 }
 
 func (x *Job) GetSize() uint64 {
@@ -7791,7 +7801,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x14volley/v1/bill.proto\x1a\x18volley/v1/calendar.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xfe\x17\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x14volley/v1/bill.proto\x1a\x18volley/v1/calendar.proto\x1a\x15volley/v1/cause.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xfe\x17\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\vdescription\x18\xa2\a \x01(\tB\x04\x80\xd3\x18\tR\vdescription\x123\n" +
@@ -8300,13 +8310,14 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\tsucceeded\x18\x06 \x01(\x04R\tsucceeded\x12\x16\n" +
 	"\x06failed\x18\a \x01(\x04R\x06failed\x12\x18\n" +
 	"\askipped\x18\b \x01(\x04R\askipped\x12\x19\n" +
-	"\astopped\x18\x82\x01 \x01(\x04R\astopped\"\x9b\x0e\n" +
+	"\astopped\x18\x82\x01 \x01(\x04R\astopped\"\xc8\x0e\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x03 \x01(\tR\x05queue\x12)\n" +
 	"\x05state\x18\x04 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\x12#\n" +
-	"\rstatus_reason\x18\x05 \x01(\tR\fstatusReason\x12\x12\n" +
+	"\rstatus_reason\x18\x05 \x01(\tR\fstatusReason\x12+\n" +
+	"\afailure\x18\xee\x05 \x01(\v2\x10.volley.v1.CauseR\afailure\x12\x12\n" +
 	"\x04size\x18\x06 \x01(\x04R\x04size\x12\x14\n" +
 	"\x05array\x18\a \x01(\bR\x05array\x12\x1a\n" +
 	"\bdeferred\x18n \x01(\bR\bdeferred\x12)\n" +
@@ -8672,16 +8683,17 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*NodeProbe)(nil),         // 94: volley.v1.NodeProbe
 	(Score)(0),                // 95: volley.v1.Score
 	(InputRole)(0),            // 96: volley.v1.InputRole
-	(*WorkSummary)(nil),       // 97: volley.v1.WorkSummary
-	(*StageTimes)(nil),        // 98: volley.v1.StageTimes
-	(*JobBill)(nil),           // 99: volley.v1.JobBill
-	(*ImageWait)(nil),         // 100: volley.v1.ImageWait
-	(*Wait)(nil),              // 101: volley.v1.Wait
-	(*OutputFile)(nil),        // 102: volley.v1.OutputFile
-	(*ScoreGroup)(nil),        // 103: volley.v1.ScoreGroup
-	(*ScoreStep)(nil),         // 104: volley.v1.ScoreStep
-	(*EarlyStop)(nil),         // 105: volley.v1.EarlyStop
-	(*PartRows)(nil),          // 106: volley.v1.PartRows
+	(*Cause)(nil),             // 97: volley.v1.Cause
+	(*WorkSummary)(nil),       // 98: volley.v1.WorkSummary
+	(*StageTimes)(nil),        // 99: volley.v1.StageTimes
+	(*JobBill)(nil),           // 100: volley.v1.JobBill
+	(*ImageWait)(nil),         // 101: volley.v1.ImageWait
+	(*Wait)(nil),              // 102: volley.v1.Wait
+	(*OutputFile)(nil),        // 103: volley.v1.OutputFile
+	(*ScoreGroup)(nil),        // 104: volley.v1.ScoreGroup
+	(*ScoreStep)(nil),         // 105: volley.v1.ScoreStep
+	(*EarlyStop)(nil),         // 106: volley.v1.EarlyStop
+	(*PartRows)(nil),          // 107: volley.v1.PartRows
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	27,  // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
@@ -8782,37 +8794,38 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	73,  // 95: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
 	74,  // 96: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
 	0,   // 97: volley.v1.Job.state:type_name -> volley.v1.JobState
-	60,  // 98: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	97,  // 99: volley.v1.Job.summary:type_name -> volley.v1.WorkSummary
-	28,  // 100: volley.v1.Job.labels:type_name -> volley.v1.Label
-	65,  // 101: volley.v1.Job.best:type_name -> volley.v1.Best
-	65,  // 102: volley.v1.Job.best_per_value:type_name -> volley.v1.Best
-	54,  // 103: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	98,  // 104: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
-	64,  // 105: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	63,  // 106: volley.v1.Job.cost:type_name -> volley.v1.Money
-	99,  // 107: volley.v1.Job.bill:type_name -> volley.v1.JobBill
-	62,  // 108: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	100, // 109: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	85,  // 110: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	101, // 111: volley.v1.Job.waits:type_name -> volley.v1.Wait
-	67,  // 112: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,   // 113: volley.v1.Child.state:type_name -> volley.v1.JobState
-	66,  // 114: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	102, // 115: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	103, // 116: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
-	104, // 117: volley.v1.Child.score_step:type_name -> volley.v1.ScoreStep
-	70,  // 118: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	69,  // 119: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	105, // 120: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	106, // 121: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
-	10,  // 122: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	88,  // 123: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
-	124, // [124:124] is the sub-list for method output_type
-	124, // [124:124] is the sub-list for method input_type
-	124, // [124:124] is the sub-list for extension type_name
-	124, // [124:124] is the sub-list for extension extendee
-	0,   // [0:124] is the sub-list for field type_name
+	97,  // 98: volley.v1.Job.failure:type_name -> volley.v1.Cause
+	60,  // 99: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	98,  // 100: volley.v1.Job.summary:type_name -> volley.v1.WorkSummary
+	28,  // 101: volley.v1.Job.labels:type_name -> volley.v1.Label
+	65,  // 102: volley.v1.Job.best:type_name -> volley.v1.Best
+	65,  // 103: volley.v1.Job.best_per_value:type_name -> volley.v1.Best
+	54,  // 104: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	99,  // 105: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
+	64,  // 106: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	63,  // 107: volley.v1.Job.cost:type_name -> volley.v1.Money
+	100, // 108: volley.v1.Job.bill:type_name -> volley.v1.JobBill
+	62,  // 109: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	101, // 110: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	85,  // 111: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	102, // 112: volley.v1.Job.waits:type_name -> volley.v1.Wait
+	67,  // 113: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,   // 114: volley.v1.Child.state:type_name -> volley.v1.JobState
+	66,  // 115: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	103, // 116: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	104, // 117: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
+	105, // 118: volley.v1.Child.score_step:type_name -> volley.v1.ScoreStep
+	70,  // 119: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	69,  // 120: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	106, // 121: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	107, // 122: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
+	10,  // 123: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	88,  // 124: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
+	125, // [125:125] is the sub-list for method output_type
+	125, // [125:125] is the sub-list for method input_type
+	125, // [125:125] is the sub-list for extension type_name
+	125, // [125:125] is the sub-list for extension extendee
+	0,   // [0:125] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -8822,6 +8835,7 @@ func file_volley_v1_job_proto_init() {
 	}
 	file_volley_v1_bill_proto_init()
 	file_volley_v1_calendar_proto_init()
+	file_volley_v1_cause_proto_init()
 	file_volley_v1_companion_proto_init()
 	file_volley_v1_environment_proto_init()
 	file_volley_v1_format_proto_init()

@@ -1126,7 +1126,7 @@ type ScheduleRunDetail struct {
 	Run   *ScheduleRun           `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
 	// Unset: it has no job, or that was deleted.
 	Job *Job `protobuf:"bytes,2,opt,name=job,proto3" json:"job,omitempty"`
-	// Of a flow that the caller may read. Only name, state, reason, kept, late,
+	// Of a flow that the caller may read. Only name, state, reason, failure, kept, late,
 	// tolerated, mark, the times and the id of the job are set.
 	Steps         []*StepStatus `protobuf:"bytes,3,rep,name=steps,proto3" json:"steps,omitempty"`
 	unknownFields protoimpl.UnknownFields
