@@ -114,8 +114,13 @@ type Limit struct {
 	// Slots do not come back when their permit is released: the concurrency is a
 	// stock that is used up. It cannot be changed later.
 	NonReplenishable bool `protobuf:"varint,13,opt,name=non_replenishable,json=nonReplenishable,proto3" json:"non_replenishable,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The IANA time zone in which calendar windows begin; empty: UTC. After a
+	// change, what was used counts for the current day or month of the new zone.
+	Zone string `protobuf:"bytes,730,opt,name=zone,proto3" json:"zone,omitempty"`
+	// A refusal pauses only the requests of its PauseScope. Not for keyed limits.
+	PausePerCredential bool `protobuf:"varint,731,opt,name=pause_per_credential,json=pausePerCredential,proto3" json:"pause_per_credential,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Limit) Reset() {
@@ -246,6 +251,20 @@ func (x *Limit) GetNonReplenishable() bool {
 	return false
 }
 
+func (x *Limit) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
+func (x *Limit) GetPausePerCredential() bool {
+	if x != nil {
+		return x.PausePerCredential
+	}
+	return false
+}
+
 // Rate bounds the use in every interval of the window's length (a sliding
 // window).
 type Rate struct {
@@ -265,8 +284,8 @@ type Rate struct {
 	// dimension, and all of `amount` for longer ones, since the shortest already
 	// spreads them.
 	Burst uint64 `protobuf:"varint,4,opt,name=burst,proto3" json:"burst,omitempty"`
-	// The window is a calendar day or month in UTC, and window_ms is 0. All of
-	// `amount` may be used at once.
+	// The window is a calendar day or month in Limit.zone, and window_ms is 0. All
+	// of `amount` may be used at once.
 	Calendar      Calendar `protobuf:"varint,5,opt,name=calendar,proto3,enum=volley.v1.Calendar" json:"calendar,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -623,7 +642,13 @@ type LimitInfo struct {
 	LastRefusal *UpstreamRefusal `protobuf:"bytes,395,opt,name=last_refusal,json=lastRefusal,proto3" json:"last_refusal,omitempty"`
 	// The keys whose servers have asked for a pause, the longest first; at most
 	// 1000. `key` and `reason` are empty for a caller who may not read the job.
-	PausedKeys    []*Pause `protobuf:"bytes,510,rep,name=paused_keys,json=pausedKeys,proto3" json:"paused_keys,omitempty"`
+	// For a paused credential, `key` describes the PauseScope.
+	PausedKeys []*Pause `protobuf:"bytes,510,rep,name=paused_keys,json=pausedKeys,proto3" json:"paused_keys,omitempty"`
+	// In the order of the rates. Empty for keyed limits.
+	RateStates []*RateState `protobuf:"bytes,730,rep,name=rate_states,json=rateStates,proto3" json:"rate_states,omitempty"`
+	// The jobs whose next request has to wait a minute or more for a rate, the
+	// shortest wait first; at most 1000. Empty for keyed limits.
+	RatePauses    []*Pause `protobuf:"bytes,731,rep,name=rate_pauses,json=ratePauses,proto3" json:"rate_pauses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -798,6 +823,86 @@ func (x *LimitInfo) GetPausedKeys() []*Pause {
 	return nil
 }
 
+func (x *LimitInfo) GetRateStates() []*RateState {
+	if x != nil {
+		return x.RateStates
+	}
+	return nil
+}
+
+func (x *LimitInfo) GetRatePauses() []*Pause {
+	if x != nil {
+		return x.RatePauses
+	}
+	return nil
+}
+
+// RateState says what a rate can still grant.
+type RateState struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The highest cost that it allows within a minute.
+	Available uint64 `protobuf:"varint,1,opt,name=available,proto3" json:"available,omitempty"`
+	// For a budget that is used up: when it has room again, in Unix milliseconds;
+	// otherwise 0. A budget is a calendar rate, or one of an hour or more. It is
+	// used up if nothing is left, or too little for one of LimitInfo.rate_pauses.
+	SpentUntil int64 `protobuf:"varint,2,opt,name=spent_until,json=spentUntil,proto3" json:"spent_until,omitempty"`
+	// The cost of the waiting request for which too little is left; 0: none waits.
+	UnmetCost     uint64 `protobuf:"varint,3,opt,name=unmet_cost,json=unmetCost,proto3" json:"unmet_cost,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RateState) Reset() {
+	*x = RateState{}
+	mi := &file_volley_v1_limit_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RateState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RateState) ProtoMessage() {}
+
+func (x *RateState) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_limit_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RateState.ProtoReflect.Descriptor instead.
+func (*RateState) Descriptor() ([]byte, []int) {
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *RateState) GetAvailable() uint64 {
+	if x != nil {
+		return x.Available
+	}
+	return 0
+}
+
+func (x *RateState) GetSpentUntil() int64 {
+	if x != nil {
+		return x.SpentUntil
+	}
+	return 0
+}
+
+func (x *RateState) GetUnmetCost() uint64 {
+	if x != nil {
+		return x.UnmetCost
+	}
+	return 0
+}
+
 // UpstreamRefusal is a response with which the upstream server of a limit has
 // refused a request.
 type UpstreamRefusal struct {
@@ -815,7 +920,7 @@ type UpstreamRefusal struct {
 
 func (x *UpstreamRefusal) Reset() {
 	*x = UpstreamRefusal{}
-	mi := &file_volley_v1_limit_proto_msgTypes[6]
+	mi := &file_volley_v1_limit_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -827,7 +932,7 @@ func (x *UpstreamRefusal) String() string {
 func (*UpstreamRefusal) ProtoMessage() {}
 
 func (x *UpstreamRefusal) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[6]
+	mi := &file_volley_v1_limit_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -840,7 +945,7 @@ func (x *UpstreamRefusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpstreamRefusal.ProtoReflect.Descriptor instead.
 func (*UpstreamRefusal) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{6}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *UpstreamRefusal) GetReason() string {
@@ -880,7 +985,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_volley_v1_limit_proto_msgTypes[7]
+	mi := &file_volley_v1_limit_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -892,7 +997,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[7]
+	mi := &file_volley_v1_limit_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -905,7 +1010,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{7}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *LimitUsage) GetUser() string {
@@ -953,7 +1058,7 @@ type LimitClient struct {
 
 func (x *LimitClient) Reset() {
 	*x = LimitClient{}
-	mi := &file_volley_v1_limit_proto_msgTypes[8]
+	mi := &file_volley_v1_limit_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -965,7 +1070,7 @@ func (x *LimitClient) String() string {
 func (*LimitClient) ProtoMessage() {}
 
 func (x *LimitClient) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[8]
+	mi := &file_volley_v1_limit_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -978,7 +1083,7 @@ func (x *LimitClient) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitClient.ProtoReflect.Descriptor instead.
 func (*LimitClient) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{8}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *LimitClient) GetNode() string {
@@ -1042,7 +1147,7 @@ type PutLimitRequest struct {
 
 func (x *PutLimitRequest) Reset() {
 	*x = PutLimitRequest{}
-	mi := &file_volley_v1_limit_proto_msgTypes[9]
+	mi := &file_volley_v1_limit_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1054,7 +1159,7 @@ func (x *PutLimitRequest) String() string {
 func (*PutLimitRequest) ProtoMessage() {}
 
 func (x *PutLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[9]
+	mi := &file_volley_v1_limit_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1067,7 +1172,7 @@ func (x *PutLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutLimitRequest.ProtoReflect.Descriptor instead.
 func (*PutLimitRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{9}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PutLimitRequest) GetLimit() *Limit {
@@ -1114,7 +1219,7 @@ type PutLimitResponse struct {
 
 func (x *PutLimitResponse) Reset() {
 	*x = PutLimitResponse{}
-	mi := &file_volley_v1_limit_proto_msgTypes[10]
+	mi := &file_volley_v1_limit_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1126,7 +1231,7 @@ func (x *PutLimitResponse) String() string {
 func (*PutLimitResponse) ProtoMessage() {}
 
 func (x *PutLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[10]
+	mi := &file_volley_v1_limit_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1139,7 +1244,7 @@ func (x *PutLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutLimitResponse.ProtoReflect.Descriptor instead.
 func (*PutLimitResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{10}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PutLimitResponse) GetLimit() *Limit {
@@ -1159,7 +1264,7 @@ type ListLimitsRequest struct {
 
 func (x *ListLimitsRequest) Reset() {
 	*x = ListLimitsRequest{}
-	mi := &file_volley_v1_limit_proto_msgTypes[11]
+	mi := &file_volley_v1_limit_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1171,7 +1276,7 @@ func (x *ListLimitsRequest) String() string {
 func (*ListLimitsRequest) ProtoMessage() {}
 
 func (x *ListLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[11]
+	mi := &file_volley_v1_limit_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1184,7 +1289,7 @@ func (x *ListLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLimitsRequest.ProtoReflect.Descriptor instead.
 func (*ListLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{11}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListLimitsRequest) GetNames() []string {
@@ -1203,7 +1308,7 @@ type ListLimitsResponse struct {
 
 func (x *ListLimitsResponse) Reset() {
 	*x = ListLimitsResponse{}
-	mi := &file_volley_v1_limit_proto_msgTypes[12]
+	mi := &file_volley_v1_limit_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1215,7 +1320,7 @@ func (x *ListLimitsResponse) String() string {
 func (*ListLimitsResponse) ProtoMessage() {}
 
 func (x *ListLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[12]
+	mi := &file_volley_v1_limit_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1228,7 +1333,7 @@ func (x *ListLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLimitsResponse.ProtoReflect.Descriptor instead.
 func (*ListLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{12}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListLimitsResponse) GetLimits() []*LimitInfo {
@@ -1250,7 +1355,7 @@ type DeleteLimitRequest struct {
 
 func (x *DeleteLimitRequest) Reset() {
 	*x = DeleteLimitRequest{}
-	mi := &file_volley_v1_limit_proto_msgTypes[13]
+	mi := &file_volley_v1_limit_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1262,7 +1367,7 @@ func (x *DeleteLimitRequest) String() string {
 func (*DeleteLimitRequest) ProtoMessage() {}
 
 func (x *DeleteLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[13]
+	mi := &file_volley_v1_limit_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1275,7 +1380,7 @@ func (x *DeleteLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteLimitRequest.ProtoReflect.Descriptor instead.
 func (*DeleteLimitRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{13}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DeleteLimitRequest) GetName() string {
@@ -1300,7 +1405,7 @@ type DeleteLimitResponse struct {
 
 func (x *DeleteLimitResponse) Reset() {
 	*x = DeleteLimitResponse{}
-	mi := &file_volley_v1_limit_proto_msgTypes[14]
+	mi := &file_volley_v1_limit_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1312,7 +1417,7 @@ func (x *DeleteLimitResponse) String() string {
 func (*DeleteLimitResponse) ProtoMessage() {}
 
 func (x *DeleteLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[14]
+	mi := &file_volley_v1_limit_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1325,7 +1430,7 @@ func (x *DeleteLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteLimitResponse.ProtoReflect.Descriptor instead.
 func (*DeleteLimitResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{14}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{15}
 }
 
 // PermitRequest is a worker's message about permits. A new stream starts with
@@ -1361,7 +1466,7 @@ type PermitRequest struct {
 
 func (x *PermitRequest) Reset() {
 	*x = PermitRequest{}
-	mi := &file_volley_v1_limit_proto_msgTypes[15]
+	mi := &file_volley_v1_limit_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1373,7 +1478,7 @@ func (x *PermitRequest) String() string {
 func (*PermitRequest) ProtoMessage() {}
 
 func (x *PermitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[15]
+	mi := &file_volley_v1_limit_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1386,7 +1491,7 @@ func (x *PermitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PermitRequest.ProtoReflect.Descriptor instead.
 func (*PermitRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{15}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PermitRequest) GetSent() int64 {
@@ -1463,7 +1568,7 @@ type UnusedPermit struct {
 
 func (x *UnusedPermit) Reset() {
 	*x = UnusedPermit{}
-	mi := &file_volley_v1_limit_proto_msgTypes[16]
+	mi := &file_volley_v1_limit_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1475,7 +1580,7 @@ func (x *UnusedPermit) String() string {
 func (*UnusedPermit) ProtoMessage() {}
 
 func (x *UnusedPermit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[16]
+	mi := &file_volley_v1_limit_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1488,7 +1593,7 @@ func (x *UnusedPermit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnusedPermit.ProtoReflect.Descriptor instead.
 func (*UnusedPermit) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{16}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *UnusedPermit) GetId() uint64 {
@@ -1528,14 +1633,16 @@ type PermitWant struct {
 	// suffices.
 	Guessed bool `protobuf:"varint,7,opt,name=guessed,proto3" json:"guessed,omitempty"`
 	// The permits are for tasks that have not started.
-	StartsTask    bool `protobuf:"varint,720,opt,name=starts_task,json=startsTask,proto3" json:"starts_task,omitempty"`
+	StartsTask bool `protobuf:"varint,720,opt,name=starts_task,json=startsTask,proto3" json:"starts_task,omitempty"`
+	// For an HTTP request under one limit with pause_per_credential.
+	Scope         *PauseScope `protobuf:"bytes,730,opt,name=scope,proto3" json:"scope,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PermitWant) Reset() {
 	*x = PermitWant{}
-	mi := &file_volley_v1_limit_proto_msgTypes[17]
+	mi := &file_volley_v1_limit_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1547,7 +1654,7 @@ func (x *PermitWant) String() string {
 func (*PermitWant) ProtoMessage() {}
 
 func (x *PermitWant) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[17]
+	mi := &file_volley_v1_limit_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1560,7 +1667,7 @@ func (x *PermitWant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PermitWant.ProtoReflect.Descriptor instead.
 func (*PermitWant) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{17}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PermitWant) GetId() uint64 {
@@ -1619,6 +1726,13 @@ func (x *PermitWant) GetStartsTask() bool {
 	return false
 }
 
+func (x *PermitWant) GetScope() *PauseScope {
+	if x != nil {
+		return x.Scope
+	}
+	return nil
+}
+
 // HeldSlot is a permit of a limit with a concurrency.
 type HeldSlot struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1633,7 +1747,7 @@ type HeldSlot struct {
 
 func (x *HeldSlot) Reset() {
 	*x = HeldSlot{}
-	mi := &file_volley_v1_limit_proto_msgTypes[18]
+	mi := &file_volley_v1_limit_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1645,7 +1759,7 @@ func (x *HeldSlot) String() string {
 func (*HeldSlot) ProtoMessage() {}
 
 func (x *HeldSlot) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[18]
+	mi := &file_volley_v1_limit_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1658,7 +1772,7 @@ func (x *HeldSlot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldSlot.ProtoReflect.Descriptor instead.
 func (*HeldSlot) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{18}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *HeldSlot) GetLimit() string {
@@ -1714,14 +1828,17 @@ type LimitSignal struct {
 	// The job that `more`, `less` and `reason` belong to; 0: none, or not given.
 	Job uint64 `protobuf:"varint,10,opt,name=job,proto3" json:"job,omitempty"`
 	// Of the last of the refusals, see UpstreamRefusal.
-	Reason        string `protobuf:"bytes,395,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,395,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Of the refused request, with the resource that the refusal has named. Unset:
+	// the pause is for all requests.
+	Scope         *PauseScope `protobuf:"bytes,730,opt,name=scope,proto3" json:"scope,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LimitSignal) Reset() {
 	*x = LimitSignal{}
-	mi := &file_volley_v1_limit_proto_msgTypes[19]
+	mi := &file_volley_v1_limit_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1733,7 +1850,7 @@ func (x *LimitSignal) String() string {
 func (*LimitSignal) ProtoMessage() {}
 
 func (x *LimitSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[19]
+	mi := &file_volley_v1_limit_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1746,7 +1863,7 @@ func (x *LimitSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitSignal.ProtoReflect.Descriptor instead.
 func (*LimitSignal) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *LimitSignal) GetLimit() string {
@@ -1826,6 +1943,13 @@ func (x *LimitSignal) GetReason() string {
 	return ""
 }
 
+func (x *LimitSignal) GetScope() *PauseScope {
+	if x != nil {
+		return x.Scope
+	}
+	return nil
+}
+
 // Answers sums up the time from request to first byte of some responses.
 type Answers struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1838,7 +1962,7 @@ type Answers struct {
 
 func (x *Answers) Reset() {
 	*x = Answers{}
-	mi := &file_volley_v1_limit_proto_msgTypes[20]
+	mi := &file_volley_v1_limit_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1850,7 +1974,7 @@ func (x *Answers) String() string {
 func (*Answers) ProtoMessage() {}
 
 func (x *Answers) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[20]
+	mi := &file_volley_v1_limit_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1863,7 +1987,7 @@ func (x *Answers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answers.ProtoReflect.Descriptor instead.
 func (*Answers) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Answers) GetCount() uint32 {
@@ -1897,7 +2021,7 @@ type Credit struct {
 
 func (x *Credit) Reset() {
 	*x = Credit{}
-	mi := &file_volley_v1_limit_proto_msgTypes[21]
+	mi := &file_volley_v1_limit_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1909,7 +2033,7 @@ func (x *Credit) String() string {
 func (*Credit) ProtoMessage() {}
 
 func (x *Credit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[21]
+	mi := &file_volley_v1_limit_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1922,7 +2046,7 @@ func (x *Credit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credit.ProtoReflect.Descriptor instead.
 func (*Credit) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Credit) GetDimension() string {
@@ -1973,7 +2097,7 @@ type PermitResponse struct {
 
 func (x *PermitResponse) Reset() {
 	*x = PermitResponse{}
-	mi := &file_volley_v1_limit_proto_msgTypes[22]
+	mi := &file_volley_v1_limit_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1985,7 +2109,7 @@ func (x *PermitResponse) String() string {
 func (*PermitResponse) ProtoMessage() {}
 
 func (x *PermitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[22]
+	mi := &file_volley_v1_limit_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1998,7 +2122,7 @@ func (x *PermitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PermitResponse.ProtoReflect.Descriptor instead.
 func (*PermitResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PermitResponse) GetSent() int64 {
@@ -2074,7 +2198,7 @@ type PermitBlock struct {
 
 func (x *PermitBlock) Reset() {
 	*x = PermitBlock{}
-	mi := &file_volley_v1_limit_proto_msgTypes[23]
+	mi := &file_volley_v1_limit_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2086,7 +2210,7 @@ func (x *PermitBlock) String() string {
 func (*PermitBlock) ProtoMessage() {}
 
 func (x *PermitBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[23]
+	mi := &file_volley_v1_limit_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2099,7 +2223,7 @@ func (x *PermitBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PermitBlock.ProtoReflect.Descriptor instead.
 func (*PermitBlock) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PermitBlock) GetId() uint64 {
@@ -2188,7 +2312,7 @@ type PermitRefusal struct {
 
 func (x *PermitRefusal) Reset() {
 	*x = PermitRefusal{}
-	mi := &file_volley_v1_limit_proto_msgTypes[24]
+	mi := &file_volley_v1_limit_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2200,7 +2324,7 @@ func (x *PermitRefusal) String() string {
 func (*PermitRefusal) ProtoMessage() {}
 
 func (x *PermitRefusal) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[24]
+	mi := &file_volley_v1_limit_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2213,7 +2337,7 @@ func (x *PermitRefusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PermitRefusal.ProtoReflect.Descriptor instead.
 func (*PermitRefusal) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PermitRefusal) GetId() uint64 {
@@ -2248,7 +2372,7 @@ var File_volley_v1_limit_proto protoreflect.FileDescriptor
 
 const file_volley_v1_limit_proto_rawDesc = "" +
 	"\n" +
-	"\x15volley/v1/limit.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xd6\x03\n" +
+	"\x15volley/v1/limit.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xaa\x04\n" +
 	"\x05Limit\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
 	"\x05rates\x18\x02 \x03(\v2\x0f.volley.v1.RateR\x05rates\x12 \n" +
@@ -2265,7 +2389,11 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	" \x03(\v2\x0e.volley.v1.TagB\x04\x80\xd3\x18\aR\x04tags\x12\x1f\n" +
 	"\baws_json\x18\v \x01(\tB\x04\x80\xd3\x18\aR\aawsJson\x12/\n" +
 	"\x10zero_concurrency\x18\f \x01(\bB\x04\x80\xd3\x18\aR\x0fzeroConcurrency\x121\n" +
-	"\x11non_replenishable\x18\r \x01(\bB\x04\x80\xd3\x18\aR\x10nonReplenishable\"\xbd\x01\n" +
+	"\x11non_replenishable\x18\r \x01(\bB\x04\x80\xd3\x18\aR\x10nonReplenishable\x12\x19\n" +
+	"\x04zone\x18\xda\x05 \x01(\tB\x04\x80\xd3\x18\n" +
+	"R\x04zone\x127\n" +
+	"\x14pause_per_credential\x18\xdb\x05 \x01(\bB\x04\x80\xd3\x18\n" +
+	"R\x12pausePerCredential\"\xbd\x01\n" +
 	"\x04Rate\x12\x1c\n" +
 	"\tdimension\x18\x01 \x01(\tR\tdimension\x12\x16\n" +
 	"\x06amount\x18\x02 \x01(\x04R\x06amount\x12\x1b\n" +
@@ -2291,7 +2419,7 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\x03key\x18\x03 \x01(\tR\x03key\x12\x1d\n" +
 	"\n" +
 	"spacing_ms\x18\x04 \x01(\x03R\tspacingMs\x12 \n" +
-	"\bquantity\x18\x05 \x01(\rB\x04\x80\xd3\x18\aR\bquantity\"\x86\x05\n" +
+	"\bquantity\x18\x05 \x01(\rB\x04\x80\xd3\x18\aR\bquantity\"\xf2\x05\n" +
 	"\tLimitInfo\x12&\n" +
 	"\x05limit\x18\x01 \x01(\v2\x10.volley.v1.LimitR\x05limit\x12\x18\n" +
 	"\agranted\x18\x02 \x01(\x04R\agranted\x12\x18\n" +
@@ -2317,7 +2445,17 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\aused_up\x18\x12 \x01(\x04R\x06usedUp\x12>\n" +
 	"\flast_refusal\x18\x8b\x03 \x01(\v2\x1a.volley.v1.UpstreamRefusalR\vlastRefusal\x122\n" +
 	"\vpaused_keys\x18\xfe\x03 \x03(\v2\x10.volley.v1.PauseR\n" +
-	"pausedKeys\"U\n" +
+	"pausedKeys\x126\n" +
+	"\vrate_states\x18\xda\x05 \x03(\v2\x14.volley.v1.RateStateR\n" +
+	"rateStates\x122\n" +
+	"\vrate_pauses\x18\xdb\x05 \x03(\v2\x10.volley.v1.PauseR\n" +
+	"ratePauses\"i\n" +
+	"\tRateState\x12\x1c\n" +
+	"\tavailable\x18\x01 \x01(\x04R\tavailable\x12\x1f\n" +
+	"\vspent_until\x18\x02 \x01(\x03R\n" +
+	"spentUntil\x12\x1d\n" +
+	"\n" +
+	"unmet_cost\x18\x03 \x01(\x04R\tunmetCost\"U\n" +
 	"\x0fUpstreamRefusal\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\x04R\x03job\x12\x18\n" +
@@ -2363,7 +2501,7 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\x0eunsettled_jobs\x18\xd0\x05 \x03(\x04R\runsettledJobs\"6\n" +
 	"\fUnusedPermit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
-	"\x06tokens\x18\x02 \x03(\x04R\x06tokens\"\xdf\x01\n" +
+	"\x06tokens\x18\x02 \x03(\x04R\x06tokens\"\x8d\x02\n" +
 	"\n" +
 	"PermitWant\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12+\n" +
@@ -2374,12 +2512,13 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\x05named\x18\x06 \x01(\bR\x05named\x12\x18\n" +
 	"\aguessed\x18\a \x01(\bR\aguessed\x12 \n" +
 	"\vstarts_task\x18\xd0\x05 \x01(\bR\n" +
-	"startsTask\"d\n" +
+	"startsTask\x12,\n" +
+	"\x05scope\x18\xda\x05 \x01(\v2\x15.volley.v1.PauseScopeR\x05scope\"d\n" +
 	"\bHeldSlot\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\tR\x05limit\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x10\n" +
 	"\x03job\x18\x03 \x01(\x04R\x03job\x12\x1a\n" +
-	"\bquantity\x18\x04 \x01(\rR\bquantity\"\xcf\x02\n" +
+	"\bquantity\x18\x04 \x01(\rR\bquantity\"\xfd\x02\n" +
 	"\vLimitSignal\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\tR\x05limit\x12\x1a\n" +
 	"\brefusals\x18\x02 \x01(\rR\brefusals\x12\x17\n" +
@@ -2392,7 +2531,8 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\x06errors\x18\t \x01(\v2\x12.volley.v1.AnswersR\x06errors\x12\x10\n" +
 	"\x03job\x18\n" +
 	" \x01(\x04R\x03job\x12\x17\n" +
-	"\x06reason\x18\x8b\x03 \x01(\tR\x06reason\"8\n" +
+	"\x06reason\x18\x8b\x03 \x01(\tR\x06reason\x12,\n" +
+	"\x05scope\x18\xda\x05 \x01(\v2\x15.volley.v1.PauseScopeR\x05scope\"8\n" +
 	"\aAnswers\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\rR\x05count\x12\x17\n" +
 	"\atook_us\x18\x02 \x01(\x03R\x06tookUs\"h\n" +
@@ -2448,7 +2588,7 @@ func file_volley_v1_limit_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_limit_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_volley_v1_limit_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_volley_v1_limit_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_volley_v1_limit_proto_goTypes = []any{
 	(Calendar)(0),               // 0: volley.v1.Calendar
 	(*Limit)(nil),               // 1: volley.v1.Limit
@@ -2457,68 +2597,74 @@ var file_volley_v1_limit_proto_goTypes = []any{
 	(*Cost)(nil),                // 4: volley.v1.Cost
 	(*LimitUse)(nil),            // 5: volley.v1.LimitUse
 	(*LimitInfo)(nil),           // 6: volley.v1.LimitInfo
-	(*UpstreamRefusal)(nil),     // 7: volley.v1.UpstreamRefusal
-	(*LimitUsage)(nil),          // 8: volley.v1.LimitUsage
-	(*LimitClient)(nil),         // 9: volley.v1.LimitClient
-	(*PutLimitRequest)(nil),     // 10: volley.v1.PutLimitRequest
-	(*PutLimitResponse)(nil),    // 11: volley.v1.PutLimitResponse
-	(*ListLimitsRequest)(nil),   // 12: volley.v1.ListLimitsRequest
-	(*ListLimitsResponse)(nil),  // 13: volley.v1.ListLimitsResponse
-	(*DeleteLimitRequest)(nil),  // 14: volley.v1.DeleteLimitRequest
-	(*DeleteLimitResponse)(nil), // 15: volley.v1.DeleteLimitResponse
-	(*PermitRequest)(nil),       // 16: volley.v1.PermitRequest
-	(*UnusedPermit)(nil),        // 17: volley.v1.UnusedPermit
-	(*PermitWant)(nil),          // 18: volley.v1.PermitWant
-	(*HeldSlot)(nil),            // 19: volley.v1.HeldSlot
-	(*LimitSignal)(nil),         // 20: volley.v1.LimitSignal
-	(*Answers)(nil),             // 21: volley.v1.Answers
-	(*Credit)(nil),              // 22: volley.v1.Credit
-	(*PermitResponse)(nil),      // 23: volley.v1.PermitResponse
-	(*PermitBlock)(nil),         // 24: volley.v1.PermitBlock
-	(*PermitRefusal)(nil),       // 25: volley.v1.PermitRefusal
-	(*Tag)(nil),                 // 26: volley.v1.Tag
-	(*Pause)(nil),               // 27: volley.v1.Pause
+	(*RateState)(nil),           // 7: volley.v1.RateState
+	(*UpstreamRefusal)(nil),     // 8: volley.v1.UpstreamRefusal
+	(*LimitUsage)(nil),          // 9: volley.v1.LimitUsage
+	(*LimitClient)(nil),         // 10: volley.v1.LimitClient
+	(*PutLimitRequest)(nil),     // 11: volley.v1.PutLimitRequest
+	(*PutLimitResponse)(nil),    // 12: volley.v1.PutLimitResponse
+	(*ListLimitsRequest)(nil),   // 13: volley.v1.ListLimitsRequest
+	(*ListLimitsResponse)(nil),  // 14: volley.v1.ListLimitsResponse
+	(*DeleteLimitRequest)(nil),  // 15: volley.v1.DeleteLimitRequest
+	(*DeleteLimitResponse)(nil), // 16: volley.v1.DeleteLimitResponse
+	(*PermitRequest)(nil),       // 17: volley.v1.PermitRequest
+	(*UnusedPermit)(nil),        // 18: volley.v1.UnusedPermit
+	(*PermitWant)(nil),          // 19: volley.v1.PermitWant
+	(*HeldSlot)(nil),            // 20: volley.v1.HeldSlot
+	(*LimitSignal)(nil),         // 21: volley.v1.LimitSignal
+	(*Answers)(nil),             // 22: volley.v1.Answers
+	(*Credit)(nil),              // 23: volley.v1.Credit
+	(*PermitResponse)(nil),      // 24: volley.v1.PermitResponse
+	(*PermitBlock)(nil),         // 25: volley.v1.PermitBlock
+	(*PermitRefusal)(nil),       // 26: volley.v1.PermitRefusal
+	(*Tag)(nil),                 // 27: volley.v1.Tag
+	(*Pause)(nil),               // 28: volley.v1.Pause
+	(*PauseScope)(nil),          // 29: volley.v1.PauseScope
 }
 var file_volley_v1_limit_proto_depIdxs = []int32{
 	2,  // 0: volley.v1.Limit.rates:type_name -> volley.v1.Rate
 	3,  // 1: volley.v1.Limit.prices:type_name -> volley.v1.Price
-	26, // 2: volley.v1.Limit.tags:type_name -> volley.v1.Tag
+	27, // 2: volley.v1.Limit.tags:type_name -> volley.v1.Tag
 	0,  // 3: volley.v1.Rate.calendar:type_name -> volley.v1.Calendar
 	4,  // 4: volley.v1.LimitUse.costs:type_name -> volley.v1.Cost
 	1,  // 5: volley.v1.LimitInfo.limit:type_name -> volley.v1.Limit
-	9,  // 6: volley.v1.LimitInfo.clients:type_name -> volley.v1.LimitClient
-	8,  // 7: volley.v1.LimitInfo.today:type_name -> volley.v1.LimitUsage
-	7,  // 8: volley.v1.LimitInfo.last_refusal:type_name -> volley.v1.UpstreamRefusal
-	27, // 9: volley.v1.LimitInfo.paused_keys:type_name -> volley.v1.Pause
-	4,  // 10: volley.v1.LimitUsage.costs:type_name -> volley.v1.Cost
-	1,  // 11: volley.v1.PutLimitRequest.limit:type_name -> volley.v1.Limit
-	1,  // 12: volley.v1.PutLimitRequest.expected:type_name -> volley.v1.Limit
-	1,  // 13: volley.v1.PutLimitResponse.limit:type_name -> volley.v1.Limit
-	6,  // 14: volley.v1.ListLimitsResponse.limits:type_name -> volley.v1.LimitInfo
-	18, // 15: volley.v1.PermitRequest.wants:type_name -> volley.v1.PermitWant
-	19, // 16: volley.v1.PermitRequest.held:type_name -> volley.v1.HeldSlot
-	20, // 17: volley.v1.PermitRequest.signals:type_name -> volley.v1.LimitSignal
-	17, // 18: volley.v1.PermitRequest.unused:type_name -> volley.v1.UnusedPermit
-	5,  // 19: volley.v1.PermitWant.limits:type_name -> volley.v1.LimitUse
-	4,  // 20: volley.v1.LimitSignal.more:type_name -> volley.v1.Cost
-	22, // 21: volley.v1.LimitSignal.less:type_name -> volley.v1.Credit
-	21, // 22: volley.v1.LimitSignal.answers:type_name -> volley.v1.Answers
-	21, // 23: volley.v1.LimitSignal.errors:type_name -> volley.v1.Answers
-	24, // 24: volley.v1.PermitResponse.blocks:type_name -> volley.v1.PermitBlock
-	25, // 25: volley.v1.PermitResponse.refused:type_name -> volley.v1.PermitRefusal
-	10, // 26: volley.v1.LimitService.PutLimit:input_type -> volley.v1.PutLimitRequest
-	12, // 27: volley.v1.LimitService.ListLimits:input_type -> volley.v1.ListLimitsRequest
-	14, // 28: volley.v1.LimitService.DeleteLimit:input_type -> volley.v1.DeleteLimitRequest
-	16, // 29: volley.v1.LimitService.Permit:input_type -> volley.v1.PermitRequest
-	11, // 30: volley.v1.LimitService.PutLimit:output_type -> volley.v1.PutLimitResponse
-	13, // 31: volley.v1.LimitService.ListLimits:output_type -> volley.v1.ListLimitsResponse
-	15, // 32: volley.v1.LimitService.DeleteLimit:output_type -> volley.v1.DeleteLimitResponse
-	23, // 33: volley.v1.LimitService.Permit:output_type -> volley.v1.PermitResponse
-	30, // [30:34] is the sub-list for method output_type
-	26, // [26:30] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	10, // 6: volley.v1.LimitInfo.clients:type_name -> volley.v1.LimitClient
+	9,  // 7: volley.v1.LimitInfo.today:type_name -> volley.v1.LimitUsage
+	8,  // 8: volley.v1.LimitInfo.last_refusal:type_name -> volley.v1.UpstreamRefusal
+	28, // 9: volley.v1.LimitInfo.paused_keys:type_name -> volley.v1.Pause
+	7,  // 10: volley.v1.LimitInfo.rate_states:type_name -> volley.v1.RateState
+	28, // 11: volley.v1.LimitInfo.rate_pauses:type_name -> volley.v1.Pause
+	4,  // 12: volley.v1.LimitUsage.costs:type_name -> volley.v1.Cost
+	1,  // 13: volley.v1.PutLimitRequest.limit:type_name -> volley.v1.Limit
+	1,  // 14: volley.v1.PutLimitRequest.expected:type_name -> volley.v1.Limit
+	1,  // 15: volley.v1.PutLimitResponse.limit:type_name -> volley.v1.Limit
+	6,  // 16: volley.v1.ListLimitsResponse.limits:type_name -> volley.v1.LimitInfo
+	19, // 17: volley.v1.PermitRequest.wants:type_name -> volley.v1.PermitWant
+	20, // 18: volley.v1.PermitRequest.held:type_name -> volley.v1.HeldSlot
+	21, // 19: volley.v1.PermitRequest.signals:type_name -> volley.v1.LimitSignal
+	18, // 20: volley.v1.PermitRequest.unused:type_name -> volley.v1.UnusedPermit
+	5,  // 21: volley.v1.PermitWant.limits:type_name -> volley.v1.LimitUse
+	29, // 22: volley.v1.PermitWant.scope:type_name -> volley.v1.PauseScope
+	4,  // 23: volley.v1.LimitSignal.more:type_name -> volley.v1.Cost
+	23, // 24: volley.v1.LimitSignal.less:type_name -> volley.v1.Credit
+	22, // 25: volley.v1.LimitSignal.answers:type_name -> volley.v1.Answers
+	22, // 26: volley.v1.LimitSignal.errors:type_name -> volley.v1.Answers
+	29, // 27: volley.v1.LimitSignal.scope:type_name -> volley.v1.PauseScope
+	25, // 28: volley.v1.PermitResponse.blocks:type_name -> volley.v1.PermitBlock
+	26, // 29: volley.v1.PermitResponse.refused:type_name -> volley.v1.PermitRefusal
+	11, // 30: volley.v1.LimitService.PutLimit:input_type -> volley.v1.PutLimitRequest
+	13, // 31: volley.v1.LimitService.ListLimits:input_type -> volley.v1.ListLimitsRequest
+	15, // 32: volley.v1.LimitService.DeleteLimit:input_type -> volley.v1.DeleteLimitRequest
+	17, // 33: volley.v1.LimitService.Permit:input_type -> volley.v1.PermitRequest
+	12, // 34: volley.v1.LimitService.PutLimit:output_type -> volley.v1.PutLimitResponse
+	14, // 35: volley.v1.LimitService.ListLimits:output_type -> volley.v1.ListLimitsResponse
+	16, // 36: volley.v1.LimitService.DeleteLimit:output_type -> volley.v1.DeleteLimitResponse
+	24, // 37: volley.v1.LimitService.Permit:output_type -> volley.v1.PermitResponse
+	34, // [34:38] is the sub-list for method output_type
+	30, // [30:34] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_limit_proto_init() }
@@ -2535,7 +2681,7 @@ func file_volley_v1_limit_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_limit_proto_rawDesc), len(file_volley_v1_limit_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   25,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

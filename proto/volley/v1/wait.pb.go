@@ -109,8 +109,11 @@ type Wait struct {
 	Tasks uint64 `protobuf:"varint,8,opt,name=tasks,proto3" json:"tasks,omitempty"`
 	// For WAIT_KIND_PREPARATION: how much of the job's files that node has. A total
 	// of 0: not known.
-	DoneBytes     int64 `protobuf:"varint,9,opt,name=done_bytes,json=doneBytes,proto3" json:"done_bytes,omitempty"`
-	TotalBytes    int64 `protobuf:"varint,10,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
+	DoneBytes  int64 `protobuf:"varint,9,opt,name=done_bytes,json=doneBytes,proto3" json:"done_bytes,omitempty"`
+	TotalBytes int64 `protobuf:"varint,10,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
+	// For WAIT_KIND_PAUSE, as in Pause.
+	Rate          string `protobuf:"bytes,730,opt,name=rate,proto3" json:"rate,omitempty"`
+	Spent         bool   `protobuf:"varint,731,opt,name=spent,proto3" json:"spent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -213,6 +216,20 @@ func (x *Wait) GetTotalBytes() int64 {
 		return x.TotalBytes
 	}
 	return 0
+}
+
+func (x *Wait) GetRate() string {
+	if x != nil {
+		return x.Rate
+	}
+	return ""
+}
+
+func (x *Wait) GetSpent() bool {
+	if x != nil {
+		return x.Spent
+	}
+	return false
 }
 
 // TaskWaits has the tasks of a worker that wait.
@@ -346,8 +363,19 @@ type Pause struct {
 	// Unix milliseconds by the coordinator's clock; 0: until it is resumed.
 	Until int64 `protobuf:"varint,3,opt,name=until,proto3" json:"until,omitempty"`
 	// As in UpstreamRefusal, if a server has asked for the pause. Workers get neither.
-	Reason        string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	Job           uint64 `protobuf:"varint,5,opt,name=job,proto3" json:"job,omitempty"`
+	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	Job    uint64 `protobuf:"varint,5,opt,name=job,proto3" json:"job,omitempty"`
+	// If set, the pause holds only for these requests.
+	Scope *PauseScope `protobuf:"bytes,730,opt,name=scope,proto3" json:"scope,omitempty"`
+	// If set, no server has asked for the pause. It holds only for `job`, whose next
+	// request waits for this rate, as in "tokens=250/calendar-month". Workers then
+	// get `job` too.
+	Rate string `protobuf:"bytes,731,opt,name=rate,proto3" json:"rate,omitempty"`
+	// The rate is a budget that is used up, see RateState.
+	Spent bool `protobuf:"varint,732,opt,name=spent,proto3" json:"spent,omitempty"`
+	// The key whose rate it is, for a keyed limit. It is not in `key`, for which
+	// workers postpone records.
+	RateKey       string `protobuf:"bytes,733,opt,name=rate_key,json=rateKey,proto3" json:"rate_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -417,6 +445,100 @@ func (x *Pause) GetJob() uint64 {
 	return 0
 }
 
+func (x *Pause) GetScope() *PauseScope {
+	if x != nil {
+		return x.Scope
+	}
+	return nil
+}
+
+func (x *Pause) GetRate() string {
+	if x != nil {
+		return x.Rate
+	}
+	return ""
+}
+
+func (x *Pause) GetSpent() bool {
+	if x != nil {
+		return x.Spent
+	}
+	return false
+}
+
+func (x *Pause) GetRateKey() string {
+	if x != nil {
+		return x.RateKey
+	}
+	return ""
+}
+
+// PauseScope says which of a server's quotas an HTTP request draws on.
+type PauseScope struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The first 12 hex digits of a digest of its credentials; empty: it has none.
+	Credential string `protobuf:"bytes,1,opt,name=credential,proto3" json:"credential,omitempty"`
+	// The server's name for the quota, such as "search"; at most 64 bytes. Empty in
+	// a request: not known. Empty in a pause: all quotas of the credential.
+	Resource string `protobuf:"bytes,2,opt,name=resource,proto3" json:"resource,omitempty"`
+	// Checksums of how paths begin. A request has one, and a pause those of its
+	// refused requests. They decide for a request whose resource is not known.
+	Areas         []uint32 `protobuf:"fixed32,3,rep,packed,name=areas,proto3" json:"areas,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PauseScope) Reset() {
+	*x = PauseScope{}
+	mi := &file_volley_v1_wait_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PauseScope) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PauseScope) ProtoMessage() {}
+
+func (x *PauseScope) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_wait_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PauseScope.ProtoReflect.Descriptor instead.
+func (*PauseScope) Descriptor() ([]byte, []int) {
+	return file_volley_v1_wait_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *PauseScope) GetCredential() string {
+	if x != nil {
+		return x.Credential
+	}
+	return ""
+}
+
+func (x *PauseScope) GetResource() string {
+	if x != nil {
+		return x.Resource
+	}
+	return ""
+}
+
+func (x *PauseScope) GetAreas() []uint32 {
+	if x != nil {
+		return x.Areas
+	}
+	return nil
+}
+
 // Pauses has the current pauses of all limits.
 type Pauses struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -431,7 +553,7 @@ type Pauses struct {
 
 func (x *Pauses) Reset() {
 	*x = Pauses{}
-	mi := &file_volley_v1_wait_proto_msgTypes[4]
+	mi := &file_volley_v1_wait_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -443,7 +565,7 @@ func (x *Pauses) String() string {
 func (*Pauses) ProtoMessage() {}
 
 func (x *Pauses) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_wait_proto_msgTypes[4]
+	mi := &file_volley_v1_wait_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -456,7 +578,7 @@ func (x *Pauses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pauses.ProtoReflect.Descriptor instead.
 func (*Pauses) Descriptor() ([]byte, []int) {
-	return file_volley_v1_wait_proto_rawDescGZIP(), []int{4}
+	return file_volley_v1_wait_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Pauses) GetPauses() []*Pause {
@@ -494,7 +616,7 @@ type PostponedTasks struct {
 
 func (x *PostponedTasks) Reset() {
 	*x = PostponedTasks{}
-	mi := &file_volley_v1_wait_proto_msgTypes[5]
+	mi := &file_volley_v1_wait_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -506,7 +628,7 @@ func (x *PostponedTasks) String() string {
 func (*PostponedTasks) ProtoMessage() {}
 
 func (x *PostponedTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_wait_proto_msgTypes[5]
+	mi := &file_volley_v1_wait_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -519,7 +641,7 @@ func (x *PostponedTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostponedTasks.ProtoReflect.Descriptor instead.
 func (*PostponedTasks) Descriptor() ([]byte, []int) {
-	return file_volley_v1_wait_proto_rawDescGZIP(), []int{5}
+	return file_volley_v1_wait_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *PostponedTasks) GetRuns() []uint64 {
@@ -540,7 +662,7 @@ var File_volley_v1_wait_proto protoreflect.FileDescriptor
 
 const file_volley_v1_wait_proto_rawDesc = "" +
 	"\n" +
-	"\x14volley/v1/wait.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\x85\x02\n" +
+	"\x14volley/v1/wait.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\xb1\x02\n" +
 	"\x04Wait\x12'\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x13.volley.v1.WaitKindR\x04kind\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x12\x14\n" +
@@ -554,7 +676,9 @@ const file_volley_v1_wait_proto_rawDesc = "" +
 	"done_bytes\x18\t \x01(\x03R\tdoneBytes\x12\x1f\n" +
 	"\vtotal_bytes\x18\n" +
 	" \x01(\x03R\n" +
-	"totalBytes\"6\n" +
+	"totalBytes\x12\x13\n" +
+	"\x04rate\x18\xda\x05 \x01(\tR\x04rate\x12\x15\n" +
+	"\x05spent\x18\xdb\x05 \x01(\bR\x05spent\"6\n" +
 	"\tTaskWaits\x12)\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x13.volley.v1.TaskWaitR\x05tasks\"\x88\x01\n" +
 	"\bTaskWait\x12\x19\n" +
@@ -562,13 +686,31 @@ const file_volley_v1_wait_proto_rawDesc = "" +
 	"\x03job\x18\x02 \x01(\x04R\x03job\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x14\n" +
 	"\x05count\x18\x04 \x01(\x04R\x05count\x12#\n" +
-	"\x04wait\x18\x05 \x01(\v2\x0f.volley.v1.WaitR\x04wait\"\x8d\x01\n" +
+	"\x04wait\x18\x05 \x01(\v2\x0f.volley.v1.WaitR\x04wait\"\x9b\x02\n" +
 	"\x05Pause\x12\x1a\n" +
 	"\x05limit\x18\x01 \x01(\tB\x04\x80\xd3\x18\tR\x05limit\x12\x16\n" +
 	"\x03key\x18\x02 \x01(\tB\x04\x80\xd3\x18\tR\x03key\x12\x1a\n" +
 	"\x05until\x18\x03 \x01(\x03B\x04\x80\xd3\x18\tR\x05until\x12\x1c\n" +
 	"\x06reason\x18\x04 \x01(\tB\x04\x80\xd3\x18\tR\x06reason\x12\x16\n" +
-	"\x03job\x18\x05 \x01(\x04B\x04\x80\xd3\x18\tR\x03job\"g\n" +
+	"\x03job\x18\x05 \x01(\x04B\x04\x80\xd3\x18\tR\x03job\x122\n" +
+	"\x05scope\x18\xda\x05 \x01(\v2\x15.volley.v1.PauseScopeB\x04\x80\xd3\x18\n" +
+	"R\x05scope\x12\x19\n" +
+	"\x04rate\x18\xdb\x05 \x01(\tB\x04\x80\xd3\x18\n" +
+	"R\x04rate\x12\x1b\n" +
+	"\x05spent\x18\xdc\x05 \x01(\bB\x04\x80\xd3\x18\n" +
+	"R\x05spent\x12 \n" +
+	"\brate_key\x18\xdd\x05 \x01(\tB\x04\x80\xd3\x18\n" +
+	"R\arateKey\"p\n" +
+	"\n" +
+	"PauseScope\x12$\n" +
+	"\n" +
+	"credential\x18\x01 \x01(\tB\x04\x80\xd3\x18\n" +
+	"R\n" +
+	"credential\x12 \n" +
+	"\bresource\x18\x02 \x01(\tB\x04\x80\xd3\x18\n" +
+	"R\bresource\x12\x1a\n" +
+	"\x05areas\x18\x03 \x03(\aB\x04\x80\xd3\x18\n" +
+	"R\x05areas\"g\n" +
 	"\x06Pauses\x12(\n" +
 	"\x06pauses\x18\x01 \x03(\v2\x10.volley.v1.PauseR\x06pauses\x12\x10\n" +
 	"\x03now\x18\x02 \x01(\x03R\x03now\x12!\n" +
@@ -598,27 +740,29 @@ func file_volley_v1_wait_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_wait_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_volley_v1_wait_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_volley_v1_wait_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_volley_v1_wait_proto_goTypes = []any{
 	(WaitKind)(0),          // 0: volley.v1.WaitKind
 	(*Wait)(nil),           // 1: volley.v1.Wait
 	(*TaskWaits)(nil),      // 2: volley.v1.TaskWaits
 	(*TaskWait)(nil),       // 3: volley.v1.TaskWait
 	(*Pause)(nil),          // 4: volley.v1.Pause
-	(*Pauses)(nil),         // 5: volley.v1.Pauses
-	(*PostponedTasks)(nil), // 6: volley.v1.PostponedTasks
+	(*PauseScope)(nil),     // 5: volley.v1.PauseScope
+	(*Pauses)(nil),         // 6: volley.v1.Pauses
+	(*PostponedTasks)(nil), // 7: volley.v1.PostponedTasks
 }
 var file_volley_v1_wait_proto_depIdxs = []int32{
 	0, // 0: volley.v1.Wait.kind:type_name -> volley.v1.WaitKind
 	3, // 1: volley.v1.TaskWaits.tasks:type_name -> volley.v1.TaskWait
 	1, // 2: volley.v1.TaskWait.wait:type_name -> volley.v1.Wait
-	4, // 3: volley.v1.Pauses.pauses:type_name -> volley.v1.Pause
-	4, // 4: volley.v1.PostponedTasks.pause:type_name -> volley.v1.Pause
-	5, // [5:5] is the sub-list for method output_type
-	5, // [5:5] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	5, // 3: volley.v1.Pause.scope:type_name -> volley.v1.PauseScope
+	4, // 4: volley.v1.Pauses.pauses:type_name -> volley.v1.Pause
+	4, // 5: volley.v1.PostponedTasks.pause:type_name -> volley.v1.Pause
+	6, // [6:6] is the sub-list for method output_type
+	6, // [6:6] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_wait_proto_init() }
@@ -633,7 +777,7 @@ func file_volley_v1_wait_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_wait_proto_rawDesc), len(file_volley_v1_wait_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -3684,9 +3684,10 @@ type LimitLedger struct {
 	RenewsOnly bool `protobuf:"varint,8,opt,name=renews_only,json=renewsOnly,proto3" json:"renews_only,omitempty"`
 	// The end of a pause that the upstream server asked for; 0: none. `next` of
 	// the rates does not include it.
-	Hold          int64 `protobuf:"varint,9,opt,name=hold,proto3" json:"hold,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Hold             int64              `protobuf:"varint,9,opt,name=hold,proto3" json:"hold,omitempty"`
+	CredentialPauses []*CredentialPause `protobuf:"bytes,730,rep,name=credential_pauses,json=credentialPauses,proto3" json:"credential_pauses,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *LimitLedger) Reset() {
@@ -3782,6 +3783,76 @@ func (x *LimitLedger) GetHold() int64 {
 	return 0
 }
 
+func (x *LimitLedger) GetCredentialPauses() []*CredentialPause {
+	if x != nil {
+		return x.CredentialPauses
+	}
+	return nil
+}
+
+// CredentialPause is a pause of a limit with pause_per_credential.
+type CredentialPause struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Scope *v1.PauseScope         `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
+	// Its end, by the clock of the ledger.
+	Until int64 `protobuf:"varint,2,opt,name=until,proto3" json:"until,omitempty"`
+	// The job whose request was refused; 0: none.
+	Job           uint64 `protobuf:"varint,3,opt,name=job,proto3" json:"job,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CredentialPause) Reset() {
+	*x = CredentialPause{}
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CredentialPause) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CredentialPause) ProtoMessage() {}
+
+func (x *CredentialPause) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CredentialPause.ProtoReflect.Descriptor instead.
+func (*CredentialPause) Descriptor() ([]byte, []int) {
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *CredentialPause) GetScope() *v1.PauseScope {
+	if x != nil {
+		return x.Scope
+	}
+	return nil
+}
+
+func (x *CredentialPause) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
+func (x *CredentialPause) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
 // RateLedger is an upper bound on the usage of one rate.
 type RateLedger struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3796,15 +3867,17 @@ type RateLedger struct {
 	Amount []uint64 `protobuf:"varint,5,rep,packed,name=amount,proto3" json:"amount,omitempty"`
 	// For calendar rates: the start of the period in Unix milliseconds, and the
 	// total used in it.
-	Period        int64  `protobuf:"varint,6,opt,name=period,proto3" json:"period,omitempty"`
-	Spent         uint64 `protobuf:"varint,7,opt,name=spent,proto3" json:"spent,omitempty"`
+	Period int64  `protobuf:"varint,6,opt,name=period,proto3" json:"period,omitempty"`
+	Spent  uint64 `protobuf:"varint,7,opt,name=spent,proto3" json:"spent,omitempty"`
+	// The end of the period in Unix milliseconds; 0: it is a period of UTC.
+	PeriodEnd     int64 `protobuf:"varint,730,opt,name=period_end,json=periodEnd,proto3" json:"period_end,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RateLedger) Reset() {
 	*x = RateLedger{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3816,7 +3889,7 @@ func (x *RateLedger) String() string {
 func (*RateLedger) ProtoMessage() {}
 
 func (x *RateLedger) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3829,7 +3902,7 @@ func (x *RateLedger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateLedger.ProtoReflect.Descriptor instead.
 func (*RateLedger) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{37}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RateLedger) GetDimension() string {
@@ -3881,6 +3954,13 @@ func (x *RateLedger) GetSpent() uint64 {
 	return 0
 }
 
+func (x *RateLedger) GetPeriodEnd() int64 {
+	if x != nil {
+		return x.PeriodEnd
+	}
+	return 0
+}
+
 // LeaseUses is a worker's report on leases whose tasks wait for permits.
 type LeaseUses struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3895,7 +3975,7 @@ type LeaseUses struct {
 
 func (x *LeaseUses) Reset() {
 	*x = LeaseUses{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3907,7 +3987,7 @@ func (x *LeaseUses) String() string {
 func (*LeaseUses) ProtoMessage() {}
 
 func (x *LeaseUses) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3920,7 +4000,7 @@ func (x *LeaseUses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseUses.ProtoReflect.Descriptor instead.
 func (*LeaseUses) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{38}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *LeaseUses) GetNodeId() string {
@@ -3970,7 +4050,7 @@ type ResumePostponed struct {
 
 func (x *ResumePostponed) Reset() {
 	*x = ResumePostponed{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3982,7 +4062,7 @@ func (x *ResumePostponed) String() string {
 func (*ResumePostponed) ProtoMessage() {}
 
 func (x *ResumePostponed) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3995,7 +4075,7 @@ func (x *ResumePostponed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumePostponed.ProtoReflect.Descriptor instead.
 func (*ResumePostponed) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{39}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ResumePostponed) GetJob() uint64 {
@@ -4024,7 +4104,7 @@ type TakeBack struct {
 
 func (x *TakeBack) Reset() {
 	*x = TakeBack{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4036,7 +4116,7 @@ func (x *TakeBack) String() string {
 func (*TakeBack) ProtoMessage() {}
 
 func (x *TakeBack) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4049,7 +4129,7 @@ func (x *TakeBack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeBack.ProtoReflect.Descriptor instead.
 func (*TakeBack) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{40}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *TakeBack) GetLeaseId() uint64 {
@@ -4076,7 +4156,7 @@ type ReleaseParts struct {
 
 func (x *ReleaseParts) Reset() {
 	*x = ReleaseParts{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4088,7 +4168,7 @@ func (x *ReleaseParts) String() string {
 func (*ReleaseParts) ProtoMessage() {}
 
 func (x *ReleaseParts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4101,7 +4181,7 @@ func (x *ReleaseParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseParts.ProtoReflect.Descriptor instead.
 func (*ReleaseParts) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{41}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ReleaseParts) GetJob() uint64 {
@@ -4122,7 +4202,7 @@ type JobPin struct {
 
 func (x *JobPin) Reset() {
 	*x = JobPin{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4134,7 +4214,7 @@ func (x *JobPin) String() string {
 func (*JobPin) ProtoMessage() {}
 
 func (x *JobPin) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4147,7 +4227,7 @@ func (x *JobPin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPin.ProtoReflect.Descriptor instead.
 func (*JobPin) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{42}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *JobPin) GetJob() uint64 {
@@ -4179,7 +4259,7 @@ type Purge struct {
 
 func (x *Purge) Reset() {
 	*x = Purge{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4191,7 +4271,7 @@ func (x *Purge) String() string {
 func (*Purge) ProtoMessage() {}
 
 func (x *Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4204,7 +4284,7 @@ func (x *Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Purge.ProtoReflect.Descriptor instead.
 func (*Purge) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{43}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Purge) GetJobs() []uint64 {
@@ -4246,7 +4326,7 @@ type AgedJob struct {
 
 func (x *AgedJob) Reset() {
 	*x = AgedJob{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4258,7 +4338,7 @@ func (x *AgedJob) String() string {
 func (*AgedJob) ProtoMessage() {}
 
 func (x *AgedJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4271,7 +4351,7 @@ func (x *AgedJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgedJob.ProtoReflect.Descriptor instead.
 func (*AgedJob) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{44}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *AgedJob) GetId() uint64 {
@@ -4360,7 +4440,7 @@ type SnapshotFrame struct {
 
 func (x *SnapshotFrame) Reset() {
 	*x = SnapshotFrame{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4372,7 +4452,7 @@ func (x *SnapshotFrame) String() string {
 func (*SnapshotFrame) ProtoMessage() {}
 
 func (x *SnapshotFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4385,7 +4465,7 @@ func (x *SnapshotFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotFrame.ProtoReflect.Descriptor instead.
 func (*SnapshotFrame) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{45}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SnapshotFrame) GetFrame() isSnapshotFrame_Frame {
@@ -4876,7 +4956,7 @@ type SnapshotAccount struct {
 
 func (x *SnapshotAccount) Reset() {
 	*x = SnapshotAccount{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4888,7 +4968,7 @@ func (x *SnapshotAccount) String() string {
 func (*SnapshotAccount) ProtoMessage() {}
 
 func (x *SnapshotAccount) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4901,7 +4981,7 @@ func (x *SnapshotAccount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotAccount.ProtoReflect.Descriptor instead.
 func (*SnapshotAccount) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{46}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SnapshotAccount) GetUser() string {
@@ -4956,7 +5036,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4968,7 +5048,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4981,7 +5061,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -5061,7 +5141,7 @@ type SnapshotWorker struct {
 
 func (x *SnapshotWorker) Reset() {
 	*x = SnapshotWorker{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5073,7 +5153,7 @@ func (x *SnapshotWorker) String() string {
 func (*SnapshotWorker) ProtoMessage() {}
 
 func (x *SnapshotWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5086,7 +5166,7 @@ func (x *SnapshotWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotWorker.ProtoReflect.Descriptor instead.
 func (*SnapshotWorker) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{48}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SnapshotWorker) GetHello() *v1.Hello {
@@ -5194,7 +5274,7 @@ type SnapshotSpotPool struct {
 
 func (x *SnapshotSpotPool) Reset() {
 	*x = SnapshotSpotPool{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5206,7 +5286,7 @@ func (x *SnapshotSpotPool) String() string {
 func (*SnapshotSpotPool) ProtoMessage() {}
 
 func (x *SnapshotSpotPool) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5219,7 +5299,7 @@ func (x *SnapshotSpotPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotSpotPool.ProtoReflect.Descriptor instead.
 func (*SnapshotSpotPool) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{49}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SnapshotSpotPool) GetPool() string {
@@ -5303,7 +5383,7 @@ type SnapshotDevice struct {
 
 func (x *SnapshotDevice) Reset() {
 	*x = SnapshotDevice{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5315,7 +5395,7 @@ func (x *SnapshotDevice) String() string {
 func (*SnapshotDevice) ProtoMessage() {}
 
 func (x *SnapshotDevice) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5328,7 +5408,7 @@ func (x *SnapshotDevice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDevice.ProtoReflect.Descriptor instead.
 func (*SnapshotDevice) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{50}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SnapshotDevice) GetDevice() *v1.Device {
@@ -5389,7 +5469,7 @@ type SnapshotQueue struct {
 
 func (x *SnapshotQueue) Reset() {
 	*x = SnapshotQueue{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5401,7 +5481,7 @@ func (x *SnapshotQueue) String() string {
 func (*SnapshotQueue) ProtoMessage() {}
 
 func (x *SnapshotQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5414,7 +5494,7 @@ func (x *SnapshotQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotQueue.ProtoReflect.Descriptor instead.
 func (*SnapshotQueue) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{51}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SnapshotQueue) GetQueue() *v1.Queue {
@@ -5435,7 +5515,7 @@ type SnapshotLimit struct {
 
 func (x *SnapshotLimit) Reset() {
 	*x = SnapshotLimit{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5447,7 +5527,7 @@ func (x *SnapshotLimit) String() string {
 func (*SnapshotLimit) ProtoMessage() {}
 
 func (x *SnapshotLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5460,7 +5540,7 @@ func (x *SnapshotLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotLimit.ProtoReflect.Descriptor instead.
 func (*SnapshotLimit) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{52}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SnapshotLimit) GetLimit() *v1.Limit {
@@ -5498,7 +5578,7 @@ type SnapshotDrain struct {
 
 func (x *SnapshotDrain) Reset() {
 	*x = SnapshotDrain{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5510,7 +5590,7 @@ func (x *SnapshotDrain) String() string {
 func (*SnapshotDrain) ProtoMessage() {}
 
 func (x *SnapshotDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5523,7 +5603,7 @@ func (x *SnapshotDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDrain.ProtoReflect.Descriptor instead.
 func (*SnapshotDrain) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{53}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SnapshotDrain) GetSince() int64 {
@@ -5669,7 +5749,7 @@ type SnapshotJob struct {
 
 func (x *SnapshotJob) Reset() {
 	*x = SnapshotJob{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5681,7 +5761,7 @@ func (x *SnapshotJob) String() string {
 func (*SnapshotJob) ProtoMessage() {}
 
 func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5694,7 +5774,7 @@ func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotJob.ProtoReflect.Descriptor instead.
 func (*SnapshotJob) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{54}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SnapshotJob) GetCompanions() []uint64 {
@@ -6190,7 +6270,7 @@ type SnapshotCancelReasons struct {
 
 func (x *SnapshotCancelReasons) Reset() {
 	*x = SnapshotCancelReasons{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6202,7 +6282,7 @@ func (x *SnapshotCancelReasons) String() string {
 func (*SnapshotCancelReasons) ProtoMessage() {}
 
 func (x *SnapshotCancelReasons) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6215,7 +6295,7 @@ func (x *SnapshotCancelReasons) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotCancelReasons.ProtoReflect.Descriptor instead.
 func (*SnapshotCancelReasons) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{55}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SnapshotCancelReasons) GetTasks() []uint64 {
@@ -6270,7 +6350,7 @@ type SnapshotRecords struct {
 
 func (x *SnapshotRecords) Reset() {
 	*x = SnapshotRecords{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6282,7 +6362,7 @@ func (x *SnapshotRecords) String() string {
 func (*SnapshotRecords) ProtoMessage() {}
 
 func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6295,7 +6375,7 @@ func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecords.ProtoReflect.Descriptor instead.
 func (*SnapshotRecords) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{56}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SnapshotRecords) GetReusedCount() uint64 {
@@ -6387,7 +6467,7 @@ type SnapshotGang struct {
 
 func (x *SnapshotGang) Reset() {
 	*x = SnapshotGang{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6399,7 +6479,7 @@ func (x *SnapshotGang) String() string {
 func (*SnapshotGang) ProtoMessage() {}
 
 func (x *SnapshotGang) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6412,7 +6492,7 @@ func (x *SnapshotGang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotGang.ProtoReflect.Descriptor instead.
 func (*SnapshotGang) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{57}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SnapshotGang) GetAttempt() uint32 {
@@ -6540,7 +6620,7 @@ type SnapshotPacking struct {
 
 func (x *SnapshotPacking) Reset() {
 	*x = SnapshotPacking{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6552,7 +6632,7 @@ func (x *SnapshotPacking) String() string {
 func (*SnapshotPacking) ProtoMessage() {}
 
 func (x *SnapshotPacking) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6565,7 +6645,7 @@ func (x *SnapshotPacking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotPacking.ProtoReflect.Descriptor instead.
 func (*SnapshotPacking) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{58}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SnapshotPacking) GetMeasured() uint32 {
@@ -6657,7 +6737,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6669,7 +6749,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6682,7 +6762,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{59}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SnapshotChunk) GetBase() uint64 {
@@ -6786,7 +6866,7 @@ type SnapshotHistory struct {
 
 func (x *SnapshotHistory) Reset() {
 	*x = SnapshotHistory{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6798,7 +6878,7 @@ func (x *SnapshotHistory) String() string {
 func (*SnapshotHistory) ProtoMessage() {}
 
 func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6811,7 +6891,7 @@ func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHistory.ProtoReflect.Descriptor instead.
 func (*SnapshotHistory) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{60}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SnapshotHistory) GetPosition() uint32 {
@@ -6862,7 +6942,7 @@ type SnapshotLease struct {
 
 func (x *SnapshotLease) Reset() {
 	*x = SnapshotLease{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6874,7 +6954,7 @@ func (x *SnapshotLease) String() string {
 func (*SnapshotLease) ProtoMessage() {}
 
 func (x *SnapshotLease) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6887,7 +6967,7 @@ func (x *SnapshotLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotLease.ProtoReflect.Descriptor instead.
 func (*SnapshotLease) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{61}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SnapshotLease) GetId() uint64 {
@@ -7035,7 +7115,7 @@ type SnapshotHalt struct {
 
 func (x *SnapshotHalt) Reset() {
 	*x = SnapshotHalt{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[62]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7047,7 +7127,7 @@ func (x *SnapshotHalt) String() string {
 func (*SnapshotHalt) ProtoMessage() {}
 
 func (x *SnapshotHalt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[62]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7060,7 +7140,7 @@ func (x *SnapshotHalt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHalt.ProtoReflect.Descriptor instead.
 func (*SnapshotHalt) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{62}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SnapshotHalt) GetCause() uint32 {
@@ -7108,7 +7188,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[63]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7120,7 +7200,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[63]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7133,7 +7213,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{63}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SnapshotEnd) GetFrames() uint64 {
@@ -7153,7 +7233,7 @@ type ImageDelete struct {
 
 func (x *ImageDelete) Reset() {
 	*x = ImageDelete{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[64]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7165,7 +7245,7 @@ func (x *ImageDelete) String() string {
 func (*ImageDelete) ProtoMessage() {}
 
 func (x *ImageDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[64]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7178,7 +7258,7 @@ func (x *ImageDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageDelete.ProtoReflect.Descriptor instead.
 func (*ImageDelete) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{64}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ImageDelete) GetName() string {
@@ -7206,7 +7286,7 @@ type SnapshotBill struct {
 
 func (x *SnapshotBill) Reset() {
 	*x = SnapshotBill{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[65]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7218,7 +7298,7 @@ func (x *SnapshotBill) String() string {
 func (*SnapshotBill) ProtoMessage() {}
 
 func (x *SnapshotBill) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[65]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7231,7 +7311,7 @@ func (x *SnapshotBill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotBill.ProtoReflect.Descriptor instead.
 func (*SnapshotBill) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{65}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SnapshotBill) GetLimits() []*v1.LimitBill {
@@ -7558,7 +7638,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x04late\x18\x03 \x01(\x04R\x04late\x12\x1a\n" +
 	"\brefusals\x18\x04 \x01(\x04R\brefusals\x12\"\n" +
 	"\rrefused_at_ms\x18\x05 \x01(\x03R\vrefusedAtMs\x12=\n" +
-	"\flast_refusal\x18\x06 \x01(\v2\x1a.volley.v1.UpstreamRefusalR\vlastRefusal\"\xfe\x01\n" +
+	"\flast_refusal\x18\x06 \x01(\v2\x1a.volley.v1.UpstreamRefusalR\vlastRefusal\"\xd6\x02\n" +
 	"\vLimitLedger\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\tR\x05limit\x12\x14\n" +
 	"\x05clock\x18\x02 \x01(\tR\x05clock\x12\x14\n" +
@@ -7570,7 +7650,16 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x03cut\x18\a \x01(\x03R\x03cut\x12\x1f\n" +
 	"\vrenews_only\x18\b \x01(\bR\n" +
 	"renewsOnly\x12\x12\n" +
-	"\x04hold\x18\t \x01(\x03R\x04hold\"\xb1\x01\n" +
+	"\x04hold\x18\t \x01(\x03R\x04hold\x12V\n" +
+	"\x11credential_pauses\x18\xda\x05 \x03(\v2\".volley.journal.v1.CredentialPauseB\x04\x80\xd3\x18\n" +
+	"R\x10credentialPauses\"x\n" +
+	"\x0fCredentialPause\x121\n" +
+	"\x05scope\x18\x01 \x01(\v2\x15.volley.v1.PauseScopeB\x04\x80\xd3\x18\n" +
+	"R\x05scope\x12\x1a\n" +
+	"\x05until\x18\x02 \x01(\x03B\x04\x80\xd3\x18\n" +
+	"R\x05until\x12\x16\n" +
+	"\x03job\x18\x03 \x01(\x04B\x04\x80\xd3\x18\n" +
+	"R\x03job\"\xd7\x01\n" +
 	"\n" +
 	"RateLedger\x12\x1c\n" +
 	"\tdimension\x18\x01 \x01(\tR\tdimension\x12\x1b\n" +
@@ -7579,7 +7668,10 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x02at\x18\x04 \x03(\x03R\x02at\x12\x16\n" +
 	"\x06amount\x18\x05 \x03(\x04R\x06amount\x12\x16\n" +
 	"\x06period\x18\x06 \x01(\x03R\x06period\x12\x14\n" +
-	"\x05spent\x18\a \x01(\x04R\x05spent\"\xb9\x01\n" +
+	"\x05spent\x18\a \x01(\x04R\x05spent\x12$\n" +
+	"\n" +
+	"period_end\x18\xda\x05 \x01(\x03B\x04\x80\xd3\x18\n" +
+	"R\tperiodEnd\"\xb9\x01\n" +
 	"\tLeaseUses\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x18\n" +
@@ -7936,7 +8028,7 @@ func file_volley_journal_v1_journal_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_journal_v1_journal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 66)
+var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
 var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(AgeingBound)(0),              // 0: volley.journal.v1.AgeingBound
 	(*Batch)(nil),                 // 1: volley.journal.v1.Batch
@@ -7976,107 +8068,109 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*LimitTally)(nil),            // 35: volley.journal.v1.LimitTally
 	(*LimitTotals)(nil),           // 36: volley.journal.v1.LimitTotals
 	(*LimitLedger)(nil),           // 37: volley.journal.v1.LimitLedger
-	(*RateLedger)(nil),            // 38: volley.journal.v1.RateLedger
-	(*LeaseUses)(nil),             // 39: volley.journal.v1.LeaseUses
-	(*ResumePostponed)(nil),       // 40: volley.journal.v1.ResumePostponed
-	(*TakeBack)(nil),              // 41: volley.journal.v1.TakeBack
-	(*ReleaseParts)(nil),          // 42: volley.journal.v1.ReleaseParts
-	(*JobPin)(nil),                // 43: volley.journal.v1.JobPin
-	(*Purge)(nil),                 // 44: volley.journal.v1.Purge
-	(*AgedJob)(nil),               // 45: volley.journal.v1.AgedJob
-	(*SnapshotFrame)(nil),         // 46: volley.journal.v1.SnapshotFrame
-	(*SnapshotAccount)(nil),       // 47: volley.journal.v1.SnapshotAccount
-	(*SnapshotHeader)(nil),        // 48: volley.journal.v1.SnapshotHeader
-	(*SnapshotWorker)(nil),        // 49: volley.journal.v1.SnapshotWorker
-	(*SnapshotSpotPool)(nil),      // 50: volley.journal.v1.SnapshotSpotPool
-	(*SnapshotDevice)(nil),        // 51: volley.journal.v1.SnapshotDevice
-	(*SnapshotQueue)(nil),         // 52: volley.journal.v1.SnapshotQueue
-	(*SnapshotLimit)(nil),         // 53: volley.journal.v1.SnapshotLimit
-	(*SnapshotDrain)(nil),         // 54: volley.journal.v1.SnapshotDrain
-	(*SnapshotJob)(nil),           // 55: volley.journal.v1.SnapshotJob
-	(*SnapshotCancelReasons)(nil), // 56: volley.journal.v1.SnapshotCancelReasons
-	(*SnapshotRecords)(nil),       // 57: volley.journal.v1.SnapshotRecords
-	(*SnapshotGang)(nil),          // 58: volley.journal.v1.SnapshotGang
-	(*SnapshotPacking)(nil),       // 59: volley.journal.v1.SnapshotPacking
-	(*SnapshotChunk)(nil),         // 60: volley.journal.v1.SnapshotChunk
-	(*SnapshotHistory)(nil),       // 61: volley.journal.v1.SnapshotHistory
-	(*SnapshotLease)(nil),         // 62: volley.journal.v1.SnapshotLease
-	(*SnapshotHalt)(nil),          // 63: volley.journal.v1.SnapshotHalt
-	(*SnapshotEnd)(nil),           // 64: volley.journal.v1.SnapshotEnd
-	(*ImageDelete)(nil),           // 65: volley.journal.v1.ImageDelete
-	(*SnapshotBill)(nil),          // 66: volley.journal.v1.SnapshotBill
-	(*FlowChange)(nil),            // 67: volley.journal.v1.FlowChange
-	(*StopEarly)(nil),             // 68: volley.journal.v1.StopEarly
-	(*OutboxChange)(nil),          // 69: volley.journal.v1.OutboxChange
-	(*Access)(nil),                // 70: volley.journal.v1.Access
-	(*v1.Image)(nil),              // 71: volley.v1.Image
-	(*v1.Share)(nil),              // 72: volley.v1.Share
-	(*v1.SharePolicy)(nil),        // 73: volley.v1.SharePolicy
-	(*v1.Quota)(nil),              // 74: volley.v1.Quota
-	(*v1.Subject)(nil),            // 75: volley.v1.Subject
-	(*KeepRoom)(nil),              // 76: volley.journal.v1.KeepRoom
-	(*v1.Definition)(nil),         // 77: volley.v1.Definition
-	(*v1.Pool)(nil),               // 78: volley.v1.Pool
-	(*v1.Launch)(nil),             // 79: volley.v1.Launch
-	(*LaunchChange)(nil),          // 80: volley.journal.v1.LaunchChange
-	(*PoolPause)(nil),             // 81: volley.journal.v1.PoolPause
-	(*v1.ScheduleStatus)(nil),     // 82: volley.v1.ScheduleStatus
-	(*ScheduleChange)(nil),        // 83: volley.journal.v1.ScheduleChange
-	(*v1.ChangeTagsRequest)(nil),  // 84: volley.v1.ChangeTagsRequest
-	(*v1.AwsSettings)(nil),        // 85: volley.v1.AwsSettings
-	(*v1.AwsKey)(nil),             // 86: volley.v1.AwsKey
-	(*v1.AwsRecord)(nil),          // 87: volley.v1.AwsRecord
-	(*AddRecords)(nil),            // 88: volley.journal.v1.AddRecords
-	(*DrawPoints)(nil),            // 89: volley.journal.v1.DrawPoints
-	(*v1.JobSpec)(nil),            // 90: volley.v1.JobSpec
-	(*FlowRun)(nil),               // 91: volley.journal.v1.FlowRun
-	(*v1.RecordReport)(nil),       // 92: volley.v1.RecordReport
-	(*v1.AddedRecord)(nil),        // 93: volley.v1.AddedRecord
-	(v1.DependencyType)(0),        // 94: volley.v1.DependencyType
-	(*RereadResult)(nil),          // 95: volley.journal.v1.RereadResult
-	(*v1.FlowStep)(nil),           // 96: volley.v1.FlowStep
-	(*v1.Hello)(nil),              // 97: volley.v1.Hello
-	(*v1.Report)(nil),             // 98: volley.v1.Report
-	(*v1.Machine)(nil),            // 99: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),        // 100: volley.v1.DeviceEvent
-	(*v1.ForeignUse)(nil),         // 101: volley.v1.ForeignUse
-	(*v1.Queue)(nil),              // 102: volley.v1.Queue
-	(*v1.Limit)(nil),              // 103: volley.v1.Limit
-	(*v1.LimitUsage)(nil),         // 104: volley.v1.LimitUsage
-	(*v1.UpstreamRefusal)(nil),    // 105: volley.v1.UpstreamRefusal
-	(*v1.LeaseUse)(nil),           // 106: volley.v1.LeaseUse
-	(*v1.CpuLoan)(nil),            // 107: volley.v1.CpuLoan
-	(*v1.Pause)(nil),              // 108: volley.v1.Pause
-	(*Outbox)(nil),                // 109: volley.journal.v1.Outbox
-	(*SnapshotAccess)(nil),        // 110: volley.journal.v1.SnapshotAccess
-	(*SnapshotPreemptions)(nil),   // 111: volley.journal.v1.SnapshotPreemptions
-	(*PoolLaunches)(nil),          // 112: volley.journal.v1.PoolLaunches
-	(*SnapshotAddedRecords)(nil),  // 113: volley.journal.v1.SnapshotAddedRecords
-	(*v1.Device)(nil),             // 114: volley.v1.Device
-	(*v1.PostponedTasks)(nil),     // 115: volley.v1.PostponedTasks
-	(*v1.Reads)(nil),              // 116: volley.v1.Reads
-	(*v1.NodeFact)(nil),           // 117: volley.v1.NodeFact
-	(*v1.StageTimes)(nil),         // 118: volley.v1.StageTimes
-	(*SnapshotGrowth)(nil),        // 119: volley.journal.v1.SnapshotGrowth
-	(*SnapshotTaskMetrics)(nil),   // 120: volley.journal.v1.SnapshotTaskMetrics
-	(*v1.LimitBill)(nil),          // 121: volley.v1.LimitBill
-	(*v1.Bill)(nil),               // 122: volley.v1.Bill
+	(*CredentialPause)(nil),       // 38: volley.journal.v1.CredentialPause
+	(*RateLedger)(nil),            // 39: volley.journal.v1.RateLedger
+	(*LeaseUses)(nil),             // 40: volley.journal.v1.LeaseUses
+	(*ResumePostponed)(nil),       // 41: volley.journal.v1.ResumePostponed
+	(*TakeBack)(nil),              // 42: volley.journal.v1.TakeBack
+	(*ReleaseParts)(nil),          // 43: volley.journal.v1.ReleaseParts
+	(*JobPin)(nil),                // 44: volley.journal.v1.JobPin
+	(*Purge)(nil),                 // 45: volley.journal.v1.Purge
+	(*AgedJob)(nil),               // 46: volley.journal.v1.AgedJob
+	(*SnapshotFrame)(nil),         // 47: volley.journal.v1.SnapshotFrame
+	(*SnapshotAccount)(nil),       // 48: volley.journal.v1.SnapshotAccount
+	(*SnapshotHeader)(nil),        // 49: volley.journal.v1.SnapshotHeader
+	(*SnapshotWorker)(nil),        // 50: volley.journal.v1.SnapshotWorker
+	(*SnapshotSpotPool)(nil),      // 51: volley.journal.v1.SnapshotSpotPool
+	(*SnapshotDevice)(nil),        // 52: volley.journal.v1.SnapshotDevice
+	(*SnapshotQueue)(nil),         // 53: volley.journal.v1.SnapshotQueue
+	(*SnapshotLimit)(nil),         // 54: volley.journal.v1.SnapshotLimit
+	(*SnapshotDrain)(nil),         // 55: volley.journal.v1.SnapshotDrain
+	(*SnapshotJob)(nil),           // 56: volley.journal.v1.SnapshotJob
+	(*SnapshotCancelReasons)(nil), // 57: volley.journal.v1.SnapshotCancelReasons
+	(*SnapshotRecords)(nil),       // 58: volley.journal.v1.SnapshotRecords
+	(*SnapshotGang)(nil),          // 59: volley.journal.v1.SnapshotGang
+	(*SnapshotPacking)(nil),       // 60: volley.journal.v1.SnapshotPacking
+	(*SnapshotChunk)(nil),         // 61: volley.journal.v1.SnapshotChunk
+	(*SnapshotHistory)(nil),       // 62: volley.journal.v1.SnapshotHistory
+	(*SnapshotLease)(nil),         // 63: volley.journal.v1.SnapshotLease
+	(*SnapshotHalt)(nil),          // 64: volley.journal.v1.SnapshotHalt
+	(*SnapshotEnd)(nil),           // 65: volley.journal.v1.SnapshotEnd
+	(*ImageDelete)(nil),           // 66: volley.journal.v1.ImageDelete
+	(*SnapshotBill)(nil),          // 67: volley.journal.v1.SnapshotBill
+	(*FlowChange)(nil),            // 68: volley.journal.v1.FlowChange
+	(*StopEarly)(nil),             // 69: volley.journal.v1.StopEarly
+	(*OutboxChange)(nil),          // 70: volley.journal.v1.OutboxChange
+	(*Access)(nil),                // 71: volley.journal.v1.Access
+	(*v1.Image)(nil),              // 72: volley.v1.Image
+	(*v1.Share)(nil),              // 73: volley.v1.Share
+	(*v1.SharePolicy)(nil),        // 74: volley.v1.SharePolicy
+	(*v1.Quota)(nil),              // 75: volley.v1.Quota
+	(*v1.Subject)(nil),            // 76: volley.v1.Subject
+	(*KeepRoom)(nil),              // 77: volley.journal.v1.KeepRoom
+	(*v1.Definition)(nil),         // 78: volley.v1.Definition
+	(*v1.Pool)(nil),               // 79: volley.v1.Pool
+	(*v1.Launch)(nil),             // 80: volley.v1.Launch
+	(*LaunchChange)(nil),          // 81: volley.journal.v1.LaunchChange
+	(*PoolPause)(nil),             // 82: volley.journal.v1.PoolPause
+	(*v1.ScheduleStatus)(nil),     // 83: volley.v1.ScheduleStatus
+	(*ScheduleChange)(nil),        // 84: volley.journal.v1.ScheduleChange
+	(*v1.ChangeTagsRequest)(nil),  // 85: volley.v1.ChangeTagsRequest
+	(*v1.AwsSettings)(nil),        // 86: volley.v1.AwsSettings
+	(*v1.AwsKey)(nil),             // 87: volley.v1.AwsKey
+	(*v1.AwsRecord)(nil),          // 88: volley.v1.AwsRecord
+	(*AddRecords)(nil),            // 89: volley.journal.v1.AddRecords
+	(*DrawPoints)(nil),            // 90: volley.journal.v1.DrawPoints
+	(*v1.JobSpec)(nil),            // 91: volley.v1.JobSpec
+	(*FlowRun)(nil),               // 92: volley.journal.v1.FlowRun
+	(*v1.RecordReport)(nil),       // 93: volley.v1.RecordReport
+	(*v1.AddedRecord)(nil),        // 94: volley.v1.AddedRecord
+	(v1.DependencyType)(0),        // 95: volley.v1.DependencyType
+	(*RereadResult)(nil),          // 96: volley.journal.v1.RereadResult
+	(*v1.FlowStep)(nil),           // 97: volley.v1.FlowStep
+	(*v1.Hello)(nil),              // 98: volley.v1.Hello
+	(*v1.Report)(nil),             // 99: volley.v1.Report
+	(*v1.Machine)(nil),            // 100: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),        // 101: volley.v1.DeviceEvent
+	(*v1.ForeignUse)(nil),         // 102: volley.v1.ForeignUse
+	(*v1.Queue)(nil),              // 103: volley.v1.Queue
+	(*v1.Limit)(nil),              // 104: volley.v1.Limit
+	(*v1.LimitUsage)(nil),         // 105: volley.v1.LimitUsage
+	(*v1.UpstreamRefusal)(nil),    // 106: volley.v1.UpstreamRefusal
+	(*v1.PauseScope)(nil),         // 107: volley.v1.PauseScope
+	(*v1.LeaseUse)(nil),           // 108: volley.v1.LeaseUse
+	(*v1.CpuLoan)(nil),            // 109: volley.v1.CpuLoan
+	(*v1.Pause)(nil),              // 110: volley.v1.Pause
+	(*Outbox)(nil),                // 111: volley.journal.v1.Outbox
+	(*SnapshotAccess)(nil),        // 112: volley.journal.v1.SnapshotAccess
+	(*SnapshotPreemptions)(nil),   // 113: volley.journal.v1.SnapshotPreemptions
+	(*PoolLaunches)(nil),          // 114: volley.journal.v1.PoolLaunches
+	(*SnapshotAddedRecords)(nil),  // 115: volley.journal.v1.SnapshotAddedRecords
+	(*v1.Device)(nil),             // 116: volley.v1.Device
+	(*v1.PostponedTasks)(nil),     // 117: volley.v1.PostponedTasks
+	(*v1.Reads)(nil),              // 118: volley.v1.Reads
+	(*v1.NodeFact)(nil),           // 119: volley.v1.NodeFact
+	(*v1.StageTimes)(nil),         // 120: volley.v1.StageTimes
+	(*SnapshotGrowth)(nil),        // 121: volley.journal.v1.SnapshotGrowth
+	(*SnapshotTaskMetrics)(nil),   // 122: volley.journal.v1.SnapshotTaskMetrics
+	(*v1.LimitBill)(nil),          // 123: volley.v1.LimitBill
+	(*v1.Bill)(nil),               // 124: volley.v1.Bill
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	2,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
 	8,   // 1: volley.journal.v1.Entry.submit:type_name -> volley.journal.v1.Submit
 	11,  // 2: volley.journal.v1.Entry.cancel:type_name -> volley.journal.v1.Cancel
 	12,  // 3: volley.journal.v1.Entry.rerun:type_name -> volley.journal.v1.Rerun
-	67,  // 4: volley.journal.v1.Entry.flow_change:type_name -> volley.journal.v1.FlowChange
+	68,  // 4: volley.journal.v1.Entry.flow_change:type_name -> volley.journal.v1.FlowChange
 	13,  // 5: volley.journal.v1.Entry.worker_hello:type_name -> volley.journal.v1.WorkerHello
 	14,  // 6: volley.journal.v1.Entry.worker_report:type_name -> volley.journal.v1.WorkerReport
 	15,  // 7: volley.journal.v1.Entry.worker_lost:type_name -> volley.journal.v1.WorkerLost
 	16,  // 8: volley.journal.v1.Entry.worker_left:type_name -> volley.journal.v1.WorkerLeft
 	23,  // 9: volley.journal.v1.Entry.grant:type_name -> volley.journal.v1.Grant
-	41,  // 10: volley.journal.v1.Entry.take_back:type_name -> volley.journal.v1.TakeBack
-	44,  // 11: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
-	43,  // 12: volley.journal.v1.Entry.job_pin:type_name -> volley.journal.v1.JobPin
-	42,  // 13: volley.journal.v1.Entry.release_parts:type_name -> volley.journal.v1.ReleaseParts
+	42,  // 10: volley.journal.v1.Entry.take_back:type_name -> volley.journal.v1.TakeBack
+	45,  // 11: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
+	44,  // 12: volley.journal.v1.Entry.job_pin:type_name -> volley.journal.v1.JobPin
+	43,  // 13: volley.journal.v1.Entry.release_parts:type_name -> volley.journal.v1.ReleaseParts
 	17,  // 14: volley.journal.v1.Entry.worker_drain:type_name -> volley.journal.v1.WorkerDrain
 	6,   // 15: volley.journal.v1.Entry.init:type_name -> volley.journal.v1.Init
 	7,   // 16: volley.journal.v1.Entry.skip_numbers:type_name -> volley.journal.v1.SkipNumbers
@@ -8089,132 +8183,134 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	26,  // 23: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
 	28,  // 24: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
 	29,  // 25: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
-	68,  // 26: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
-	69,  // 27: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
+	69,  // 26: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
+	70,  // 27: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
 	30,  // 28: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
 	31,  // 29: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
 	32,  // 30: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
 	33,  // 31: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
 	34,  // 32: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
-	39,  // 33: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
-	40,  // 34: volley.journal.v1.Entry.resume_postponed:type_name -> volley.journal.v1.ResumePostponed
+	40,  // 33: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
+	41,  // 34: volley.journal.v1.Entry.resume_postponed:type_name -> volley.journal.v1.ResumePostponed
 	18,  // 35: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
 	5,   // 36: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
 	4,   // 37: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
-	70,  // 38: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
-	71,  // 39: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
-	65,  // 40: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
-	72,  // 41: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
-	73,  // 42: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
-	74,  // 43: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
-	75,  // 44: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
-	76,  // 45: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
-	77,  // 46: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
-	78,  // 47: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
-	79,  // 48: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
-	80,  // 49: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
-	81,  // 50: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
-	82,  // 51: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
-	83,  // 52: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
-	84,  // 53: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
-	85,  // 54: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
-	86,  // 55: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
-	87,  // 56: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
-	87,  // 57: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
-	88,  // 58: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
-	89,  // 59: volley.journal.v1.Entry.draw_points:type_name -> volley.journal.v1.DrawPoints
+	71,  // 38: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
+	72,  // 39: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
+	66,  // 40: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
+	73,  // 41: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
+	74,  // 42: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
+	75,  // 43: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
+	76,  // 44: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
+	77,  // 45: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
+	78,  // 46: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
+	79,  // 47: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
+	80,  // 48: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
+	81,  // 49: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
+	82,  // 50: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
+	83,  // 51: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
+	84,  // 52: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
+	85,  // 53: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
+	86,  // 54: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
+	87,  // 55: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
+	88,  // 56: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
+	88,  // 57: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
+	89,  // 58: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
+	90,  // 59: volley.journal.v1.Entry.draw_points:type_name -> volley.journal.v1.DrawPoints
 	3,   // 60: volley.journal.v1.Entry.receipt:type_name -> volley.journal.v1.Receipt
-	90,  // 61: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	91,  // 61: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
 	9,   // 62: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
 	10,  // 63: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	91,  // 64: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
-	92,  // 65: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	83,  // 66: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
-	93,  // 67: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
-	94,  // 68: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	95,  // 69: volley.journal.v1.Reuse.reread:type_name -> volley.journal.v1.RereadResult
-	91,  // 70: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
-	96,  // 71: volley.journal.v1.Rerun.steps:type_name -> volley.v1.FlowStep
-	97,  // 72: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	98,  // 73: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	99,  // 74: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	100, // 75: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	101, // 76: volley.journal.v1.DeviceChange.foreign_uses:type_name -> volley.v1.ForeignUse
+	92,  // 64: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
+	93,  // 65: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	84,  // 66: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
+	94,  // 67: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
+	95,  // 68: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	96,  // 69: volley.journal.v1.Reuse.reread:type_name -> volley.journal.v1.RereadResult
+	92,  // 70: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
+	97,  // 71: volley.journal.v1.Rerun.steps:type_name -> volley.v1.FlowStep
+	98,  // 72: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	99,  // 73: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	100, // 74: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	101, // 75: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	102, // 76: volley.journal.v1.DeviceChange.foreign_uses:type_name -> volley.v1.ForeignUse
 	27,  // 77: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	102, // 78: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	103, // 79: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	103, // 78: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	104, // 79: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
 	37,  // 80: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
 	35,  // 81: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	104, // 82: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	105, // 82: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
 	36,  // 83: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
-	105, // 84: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
-	38,  // 85: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	106, // 86: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	107, // 87: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
-	108, // 88: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
-	0,   // 89: volley.journal.v1.Purge.bound:type_name -> volley.journal.v1.AgeingBound
-	0,   // 90: volley.journal.v1.AgedJob.bound:type_name -> volley.journal.v1.AgeingBound
-	48,  // 91: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	49,  // 92: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	55,  // 93: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	60,  // 94: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	62,  // 95: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	64,  // 96: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	52,  // 97: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	53,  // 98: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	50,  // 99: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	109, // 100: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
-	110, // 101: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	71,  // 102: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	72,  // 103: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	73,  // 104: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	74,  // 105: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
-	47,  // 106: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
-	111, // 107: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
-	77,  // 108: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
-	78,  // 109: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
-	112, // 110: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
-	82,  // 111: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
-	84,  // 112: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
-	85,  // 113: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
-	86,  // 114: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
-	87,  // 115: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
-	113, // 116: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
-	3,   // 117: volley.journal.v1.SnapshotFrame.receipt:type_name -> volley.journal.v1.Receipt
-	45,  // 118: volley.journal.v1.SnapshotFrame.aged_job:type_name -> volley.journal.v1.AgedJob
-	97,  // 119: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	54,  // 120: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	51,  // 121: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	114, // 122: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	101, // 123: volley.journal.v1.SnapshotDevice.foreign_use:type_name -> volley.v1.ForeignUse
-	102, // 124: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	103, // 125: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	37,  // 126: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	35,  // 127: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	90,  // 128: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	9,   // 129: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	58,  // 130: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	91,  // 131: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
-	59,  // 132: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	57,  // 133: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	56,  // 134: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
-	115, // 135: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
-	116, // 136: volley.journal.v1.SnapshotJob.reads:type_name -> volley.v1.Reads
-	117, // 137: volley.journal.v1.SnapshotJob.node_facts:type_name -> volley.v1.NodeFact
-	118, // 138: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
-	66,  // 139: volley.journal.v1.SnapshotJob.bill:type_name -> volley.journal.v1.SnapshotBill
-	119, // 140: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
-	61,  // 141: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	120, // 142: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
-	63,  // 143: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	63,  // 144: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	121, // 145: volley.journal.v1.SnapshotBill.limits:type_name -> volley.v1.LimitBill
-	122, // 146: volley.journal.v1.SnapshotBill.before_run:type_name -> volley.v1.Bill
-	147, // [147:147] is the sub-list for method output_type
-	147, // [147:147] is the sub-list for method input_type
-	147, // [147:147] is the sub-list for extension type_name
-	147, // [147:147] is the sub-list for extension extendee
-	0,   // [0:147] is the sub-list for field type_name
+	106, // 84: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
+	39,  // 85: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	38,  // 86: volley.journal.v1.LimitLedger.credential_pauses:type_name -> volley.journal.v1.CredentialPause
+	107, // 87: volley.journal.v1.CredentialPause.scope:type_name -> volley.v1.PauseScope
+	108, // 88: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	109, // 89: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
+	110, // 90: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
+	0,   // 91: volley.journal.v1.Purge.bound:type_name -> volley.journal.v1.AgeingBound
+	0,   // 92: volley.journal.v1.AgedJob.bound:type_name -> volley.journal.v1.AgeingBound
+	49,  // 93: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	50,  // 94: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	56,  // 95: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	61,  // 96: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	63,  // 97: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	65,  // 98: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	53,  // 99: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	54,  // 100: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	51,  // 101: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	111, // 102: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
+	112, // 103: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	72,  // 104: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	73,  // 105: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	74,  // 106: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	75,  // 107: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	48,  // 108: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
+	113, // 109: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
+	78,  // 110: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
+	79,  // 111: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
+	114, // 112: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
+	83,  // 113: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
+	85,  // 114: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
+	86,  // 115: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
+	87,  // 116: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
+	88,  // 117: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
+	115, // 118: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
+	3,   // 119: volley.journal.v1.SnapshotFrame.receipt:type_name -> volley.journal.v1.Receipt
+	46,  // 120: volley.journal.v1.SnapshotFrame.aged_job:type_name -> volley.journal.v1.AgedJob
+	98,  // 121: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	55,  // 122: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	52,  // 123: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	116, // 124: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	102, // 125: volley.journal.v1.SnapshotDevice.foreign_use:type_name -> volley.v1.ForeignUse
+	103, // 126: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	104, // 127: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	37,  // 128: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	35,  // 129: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	91,  // 130: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	9,   // 131: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	59,  // 132: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	92,  // 133: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
+	60,  // 134: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	58,  // 135: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	57,  // 136: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
+	117, // 137: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
+	118, // 138: volley.journal.v1.SnapshotJob.reads:type_name -> volley.v1.Reads
+	119, // 139: volley.journal.v1.SnapshotJob.node_facts:type_name -> volley.v1.NodeFact
+	120, // 140: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
+	67,  // 141: volley.journal.v1.SnapshotJob.bill:type_name -> volley.journal.v1.SnapshotBill
+	121, // 142: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	62,  // 143: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	122, // 144: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
+	64,  // 145: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	64,  // 146: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	123, // 147: volley.journal.v1.SnapshotBill.limits:type_name -> volley.v1.LimitBill
+	124, // 148: volley.journal.v1.SnapshotBill.before_run:type_name -> volley.v1.Bill
+	149, // [149:149] is the sub-list for method output_type
+	149, // [149:149] is the sub-list for method input_type
+	149, // [149:149] is the sub-list for extension type_name
+	149, // [149:149] is the sub-list for extension extendee
+	0,   // [0:149] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -8300,7 +8396,7 @@ func file_volley_journal_v1_journal_proto_init() {
 	file_volley_journal_v1_journal_proto_msgTypes[11].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[18].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[28].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[45].OneofWrappers = []any{
+	file_volley_journal_v1_journal_proto_msgTypes[46].OneofWrappers = []any{
 		(*SnapshotFrame_Header)(nil),
 		(*SnapshotFrame_Worker)(nil),
 		(*SnapshotFrame_Job)(nil),
@@ -8332,15 +8428,15 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*SnapshotFrame_Receipt)(nil),
 		(*SnapshotFrame_AgedJob)(nil),
 	}
-	file_volley_journal_v1_journal_proto_msgTypes[53].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[61].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[54].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[62].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_journal_v1_journal_proto_rawDesc), len(file_volley_journal_v1_journal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   66,
+			NumMessages:   67,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
