@@ -66,13 +66,16 @@ func (ww *waitWatcher) run(ctx context.Context) {
 	}
 }
 
-// receive takes the welcome and the pauses of a message, before its grants.
+// receive takes the welcome, the pauses and the limits of a message, before its grants.
 func (ww *waitWatcher) receive(m *volleyv1.ConnectResponse) {
 	if m.GetWelcome() != nil {
 		ww.sentWaits, ww.sentLoans = nil, nil
 	}
 	if procs := ww.sched.procs; procs != nil && (m.GetWelcome() != nil || m.GetPauses() != nil) {
 		procs.Pauses.Store(limit.NewPauses(m.GetPauses()))
+	}
+	if procs := ww.sched.procs; procs != nil && (m.GetWelcome() != nil || m.GetLimits() != nil) {
+		procs.Limits.Replace(m.GetLimits().GetLimits())
 	}
 }
 

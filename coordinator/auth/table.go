@@ -82,6 +82,10 @@ var accessRules = map[string]accessRule{
 	volleyv1.OutputService_PutOutputs_FullMethodName: {worker: true, local: true},
 	volleyv1.OutputService_ReadOutput_FullMethodName: {minRole: pki.Viewer},
 
+	volleyv1.AnswerService_TakeAnswer_FullMethodName:    {worker: true, local: true},
+	volleyv1.AnswerService_PutAnswer_FullMethodName:     {worker: true, local: true},
+	volleyv1.AnswerService_ForgetAnswers_FullMethodName: {minRole: pki.Submitter, writes: true},
+
 	volleyv1.StoreService_GetObject_FullMethodName:     {worker: true, local: true},
 	volleyv1.StoreService_PutObject_FullMethodName:     {worker: true, local: true},
 	volleyv1.StoreService_ListObjects_FullMethodName:   {worker: true, local: true},

@@ -263,6 +263,7 @@ func (d *Dispatcher) Release(st *state.State, effects []state.Effect) {
 			d.revoke(e)
 		case state.LimitEffect:
 			d.permits.updateLimit(e)
+			d.announceLimits(st)
 			d.checkPauses()
 		case state.PostponedEffect:
 			d.checkPauses()
@@ -282,6 +283,22 @@ func (d *Dispatcher) Release(st *state.State, effects []state.Effect) {
 			s.forget(purged, deleted)
 		}
 	}
+}
+
+// announceLimits tells all workers the settings of the limits, by which they meter requests and keep answers.
+func (d *Dispatcher) announceLimits(st *state.State) {
+	list := listLimits(st)
+	for _, s := range d.sessions {
+		s.queue(func(m *volleyv1.ConnectResponse) { m.Limits = list })
+	}
+}
+
+func listLimits(st *state.State) *volleyv1.LimitList {
+	list := &volleyv1.LimitList{}
+	for _, l := range st.Limits().All() {
+		list.Limits = append(list.Limits, l.Limit)
+	}
+	return list
 }
 
 // awaitRelease waits until a running Release has returned.
@@ -317,6 +334,9 @@ func (d *Dispatcher) attach(st *state.State, e state.HelloEffect, pace uint32) {
 		m.Gossip = d.gossip
 		if len(d.pauses.announced) > 0 {
 			m.Pauses = d.pauses.message()
+		}
+		if list := listLimits(st); len(list.GetLimits()) > 0 {
+			m.Limits = list
 		}
 		m.Revoked = d.revocations(st)
 		for _, h := range s.hello.GetHeld() {

@@ -216,6 +216,7 @@ func splitMessage(m *volleyv1.ConnectResponse) []*volleyv1.ConnectResponse {
 	if len(parts) > 0 {
 		parts[0].Welcome, parts[0].ReportEveryMs, m.Welcome = m.Welcome, m.ReportEveryMs, nil
 		parts[0].Revoked, m.Revoked = m.Revoked, nil
+		parts[0].Limits = m.Limits
 		m.Jobs = m.Jobs[first:]
 		for _, r := range m.GetRevokes() {
 			if r.GetDrop() {

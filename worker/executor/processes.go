@@ -63,6 +63,8 @@ type Processes struct {
 	Permits limit.Taker
 	// Pauses has the current pauses of limits. The caller keeps it up to date.
 	Pauses atomic.Pointer[limit.Pauses]
+	// Limits has their settings, likewise.
+	Limits limit.Settings
 
 	cfg           *Config
 	log           *slog.Logger
@@ -614,7 +616,7 @@ func (p *Processes) openDownloader(j *Job) (*limit.Downloader, error) {
 	if name == "" {
 		return nil, nil
 	}
-	requester := limit.Requester{Taker: p.Permits, Job: j.Number, Priority: j.Spec.GetPriority()}
+	requester := limit.Requester{Taker: p.Permits, Settings: &p.Limits, Job: j.Number, Priority: j.Spec.GetPriority()}
 	agent := crawlUserAgent(p.cfg.Version, variableOf(j.Spec, contactVariable))
 	return limit.NewDownloader(p.proxy, requester, name, agent, time.Duration(j.Spec.GetTimeoutMs())*time.Millisecond)
 }
@@ -622,7 +624,7 @@ func (p *Processes) openDownloader(j *Job) (*limit.Downloader, error) {
 // asker identifies the task in its requests for permits.
 func (p *Processes) asker(t *Task, waits *limit.Waits) limit.Requester {
 	t.permitWaits.Store(waits)
-	return limit.Requester{Taker: p.Permits, Waits: waits, Job: t.Job, Priority: t.Spec.GetPriority()}
+	return limit.Requester{Taker: p.Permits, Settings: &p.Limits, Waits: waits, Job: t.Job, Priority: t.Spec.GetPriority()}
 }
 
 // remoteShellOf returns nil unless t is a rank, or a companion, which calls the API on such a connection.

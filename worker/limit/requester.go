@@ -14,12 +14,16 @@ import (
 type Requester struct {
 	// Taker is nil on a worker without limits, where every request is refused.
 	Taker    Taker
+	Settings *Settings // nil: none are known
 	Job      uint64
 	Priority int32
 	Waits    *Waits // nil: it is not a task
 }
 
 var errNoLimits = &RefusedError{Reason: "this worker has no limits"}
+
+// settingsOf returns the current settings of a limit, or nil if the coordinator has not told them.
+func (q Requester) settingsOf(limit string) *volleyv1.Limit { return q.Settings.find(limit) }
 
 // takePermit blocks until there is a permit.
 func (q Requester) takePermit(ctx context.Context, r Request) (Permit, error) {

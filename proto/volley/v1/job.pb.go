@@ -879,6 +879,9 @@ type JobSpec struct {
 	// What the names in `depends_on` and `checkpoint.from` mean. Set by the
 	// coordinator in a spec that it submits later: that of a schedule or a step.
 	NamedJobs []*NamedJob `protobuf:"bytes,184,rep,name=named_jobs,json=namedJobs,proto3" json:"named_jobs,omitempty"`
+	// Its requests, and those of its steps, get no answers that were kept for
+	// other jobs, and replace those.
+	FreshAnswers bool `protobuf:"varint,700,opt,name=fresh_answers,json=freshAnswers,proto3" json:"fresh_answers,omitempty"`
 	// For Job.summary. Only shown.
 	Warnings      []string `protobuf:"bytes,900,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1382,6 +1385,13 @@ func (x *JobSpec) GetNamedJobs() []*NamedJob {
 		return x.NamedJobs
 	}
 	return nil
+}
+
+func (x *JobSpec) GetFreshAnswers() bool {
+	if x != nil {
+		return x.FreshAnswers
+	}
+	return false
 }
 
 func (x *JobSpec) GetWarnings() []string {
@@ -7801,7 +7811,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x14volley/v1/bill.proto\x1a\x18volley/v1/calendar.proto\x1a\x15volley/v1/cause.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xfe\x17\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x14volley/v1/bill.proto\x1a\x18volley/v1/calendar.proto\x1a\x15volley/v1/cause.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xaa\x18\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\vdescription\x18\xa2\a \x01(\tB\x04\x80\xd3\x18\tR\vdescription\x123\n" +
@@ -7890,7 +7900,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x06firing\x18\xb6\x01 \x01(\v2\x11.volley.v1.FiringB\x04\x80\xd3\x18\bR\x06firing\x120\n" +
 	"\x06notify\x18\xb7\x01 \x03(\v2\x11.volley.v1.NotifyB\x04\x80\xd3\x18\bR\x06notify\x129\n" +
 	"\n" +
-	"named_jobs\x18\xb8\x01 \x03(\v2\x13.volley.v1.NamedJobB\x04\x80\xd3\x18\tR\tnamedJobs\x12!\n" +
+	"named_jobs\x18\xb8\x01 \x03(\v2\x13.volley.v1.NamedJobB\x04\x80\xd3\x18\tR\tnamedJobs\x12*\n" +
+	"\rfresh_answers\x18\xbc\x05 \x01(\bB\x04\x80\xd3\x18\n" +
+	"R\ffreshAnswers\x12!\n" +
 	"\bwarnings\x18\x84\a \x03(\tB\x04\x80\xd3\x18\tR\bwarnings\"\xd7\x02\n" +
 	"\x04Flow\x12/\n" +
 	"\x05steps\x18\x01 \x03(\v2\x13.volley.v1.FlowStepB\x04\x80\xd3\x18\bR\x05steps\x12=\n" +

@@ -103,6 +103,8 @@ type Limit struct {
 	// so that slower responses mean fewer requests. 0: 1 per key for a keyed
 	// limit, otherwise unlimited.
 	Target uint32 `protobuf:"varint,9,opt,name=target,proto3" json:"target,omitempty"`
+	// Unset: it keeps no answers.
+	KeepAnswers *AnswerKeeping `protobuf:"bytes,700,opt,name=keep_answers,json=keepAnswers,proto3" json:"keep_answers,omitempty"`
 	// What the upstream server charges. At most 100, each for another model.
 	Prices []*Price `protobuf:"bytes,710,rep,name=prices,proto3" json:"prices,omitempty"`
 	Tags   []*Tag   `protobuf:"bytes,10,rep,name=tags,proto3" json:"tags,omitempty"`
@@ -214,6 +216,13 @@ func (x *Limit) GetTarget() uint32 {
 		return x.Target
 	}
 	return 0
+}
+
+func (x *Limit) GetKeepAnswers() *AnswerKeeping {
+	if x != nil {
+		return x.KeepAnswers
+	}
+	return nil
 }
 
 func (x *Limit) GetPrices() []*Price {
@@ -2372,7 +2381,7 @@ var File_volley_v1_limit_proto protoreflect.FileDescriptor
 
 const file_volley_v1_limit_proto_rawDesc = "" +
 	"\n" +
-	"\x15volley/v1/limit.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xaa\x04\n" +
+	"\x15volley/v1/limit.proto\x12\tvolley.v1\x1a\x16volley/v1/answer.proto\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xee\x04\n" +
 	"\x05Limit\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
 	"\x05rates\x18\x02 \x03(\v2\x0f.volley.v1.RateR\x05rates\x12 \n" +
@@ -2382,7 +2391,9 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\badaptive\x18\x06 \x01(\bR\badaptive\x12\x14\n" +
 	"\x05keyed\x18\a \x01(\bR\x05keyed\x12\x16\n" +
 	"\x06credit\x18\b \x01(\bR\x06credit\x12\x16\n" +
-	"\x06target\x18\t \x01(\rR\x06target\x12/\n" +
+	"\x06target\x18\t \x01(\rR\x06target\x12B\n" +
+	"\fkeep_answers\x18\xbc\x05 \x01(\v2\x18.volley.v1.AnswerKeepingB\x04\x80\xd3\x18\n" +
+	"R\vkeepAnswers\x12/\n" +
 	"\x06prices\x18\xc6\x05 \x03(\v2\x10.volley.v1.PriceB\x04\x80\xd3\x18\n" +
 	"R\x06prices\x12(\n" +
 	"\x04tags\x18\n" +
@@ -2617,54 +2628,56 @@ var file_volley_v1_limit_proto_goTypes = []any{
 	(*PermitResponse)(nil),      // 24: volley.v1.PermitResponse
 	(*PermitBlock)(nil),         // 25: volley.v1.PermitBlock
 	(*PermitRefusal)(nil),       // 26: volley.v1.PermitRefusal
-	(*Tag)(nil),                 // 27: volley.v1.Tag
-	(*Pause)(nil),               // 28: volley.v1.Pause
-	(*PauseScope)(nil),          // 29: volley.v1.PauseScope
+	(*AnswerKeeping)(nil),       // 27: volley.v1.AnswerKeeping
+	(*Tag)(nil),                 // 28: volley.v1.Tag
+	(*Pause)(nil),               // 29: volley.v1.Pause
+	(*PauseScope)(nil),          // 30: volley.v1.PauseScope
 }
 var file_volley_v1_limit_proto_depIdxs = []int32{
 	2,  // 0: volley.v1.Limit.rates:type_name -> volley.v1.Rate
-	3,  // 1: volley.v1.Limit.prices:type_name -> volley.v1.Price
-	27, // 2: volley.v1.Limit.tags:type_name -> volley.v1.Tag
-	0,  // 3: volley.v1.Rate.calendar:type_name -> volley.v1.Calendar
-	4,  // 4: volley.v1.LimitUse.costs:type_name -> volley.v1.Cost
-	1,  // 5: volley.v1.LimitInfo.limit:type_name -> volley.v1.Limit
-	10, // 6: volley.v1.LimitInfo.clients:type_name -> volley.v1.LimitClient
-	9,  // 7: volley.v1.LimitInfo.today:type_name -> volley.v1.LimitUsage
-	8,  // 8: volley.v1.LimitInfo.last_refusal:type_name -> volley.v1.UpstreamRefusal
-	28, // 9: volley.v1.LimitInfo.paused_keys:type_name -> volley.v1.Pause
-	7,  // 10: volley.v1.LimitInfo.rate_states:type_name -> volley.v1.RateState
-	28, // 11: volley.v1.LimitInfo.rate_pauses:type_name -> volley.v1.Pause
-	4,  // 12: volley.v1.LimitUsage.costs:type_name -> volley.v1.Cost
-	1,  // 13: volley.v1.PutLimitRequest.limit:type_name -> volley.v1.Limit
-	1,  // 14: volley.v1.PutLimitRequest.expected:type_name -> volley.v1.Limit
-	1,  // 15: volley.v1.PutLimitResponse.limit:type_name -> volley.v1.Limit
-	6,  // 16: volley.v1.ListLimitsResponse.limits:type_name -> volley.v1.LimitInfo
-	19, // 17: volley.v1.PermitRequest.wants:type_name -> volley.v1.PermitWant
-	20, // 18: volley.v1.PermitRequest.held:type_name -> volley.v1.HeldSlot
-	21, // 19: volley.v1.PermitRequest.signals:type_name -> volley.v1.LimitSignal
-	18, // 20: volley.v1.PermitRequest.unused:type_name -> volley.v1.UnusedPermit
-	5,  // 21: volley.v1.PermitWant.limits:type_name -> volley.v1.LimitUse
-	29, // 22: volley.v1.PermitWant.scope:type_name -> volley.v1.PauseScope
-	4,  // 23: volley.v1.LimitSignal.more:type_name -> volley.v1.Cost
-	23, // 24: volley.v1.LimitSignal.less:type_name -> volley.v1.Credit
-	22, // 25: volley.v1.LimitSignal.answers:type_name -> volley.v1.Answers
-	22, // 26: volley.v1.LimitSignal.errors:type_name -> volley.v1.Answers
-	29, // 27: volley.v1.LimitSignal.scope:type_name -> volley.v1.PauseScope
-	25, // 28: volley.v1.PermitResponse.blocks:type_name -> volley.v1.PermitBlock
-	26, // 29: volley.v1.PermitResponse.refused:type_name -> volley.v1.PermitRefusal
-	11, // 30: volley.v1.LimitService.PutLimit:input_type -> volley.v1.PutLimitRequest
-	13, // 31: volley.v1.LimitService.ListLimits:input_type -> volley.v1.ListLimitsRequest
-	15, // 32: volley.v1.LimitService.DeleteLimit:input_type -> volley.v1.DeleteLimitRequest
-	17, // 33: volley.v1.LimitService.Permit:input_type -> volley.v1.PermitRequest
-	12, // 34: volley.v1.LimitService.PutLimit:output_type -> volley.v1.PutLimitResponse
-	14, // 35: volley.v1.LimitService.ListLimits:output_type -> volley.v1.ListLimitsResponse
-	16, // 36: volley.v1.LimitService.DeleteLimit:output_type -> volley.v1.DeleteLimitResponse
-	24, // 37: volley.v1.LimitService.Permit:output_type -> volley.v1.PermitResponse
-	34, // [34:38] is the sub-list for method output_type
-	30, // [30:34] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	27, // 1: volley.v1.Limit.keep_answers:type_name -> volley.v1.AnswerKeeping
+	3,  // 2: volley.v1.Limit.prices:type_name -> volley.v1.Price
+	28, // 3: volley.v1.Limit.tags:type_name -> volley.v1.Tag
+	0,  // 4: volley.v1.Rate.calendar:type_name -> volley.v1.Calendar
+	4,  // 5: volley.v1.LimitUse.costs:type_name -> volley.v1.Cost
+	1,  // 6: volley.v1.LimitInfo.limit:type_name -> volley.v1.Limit
+	10, // 7: volley.v1.LimitInfo.clients:type_name -> volley.v1.LimitClient
+	9,  // 8: volley.v1.LimitInfo.today:type_name -> volley.v1.LimitUsage
+	8,  // 9: volley.v1.LimitInfo.last_refusal:type_name -> volley.v1.UpstreamRefusal
+	29, // 10: volley.v1.LimitInfo.paused_keys:type_name -> volley.v1.Pause
+	7,  // 11: volley.v1.LimitInfo.rate_states:type_name -> volley.v1.RateState
+	29, // 12: volley.v1.LimitInfo.rate_pauses:type_name -> volley.v1.Pause
+	4,  // 13: volley.v1.LimitUsage.costs:type_name -> volley.v1.Cost
+	1,  // 14: volley.v1.PutLimitRequest.limit:type_name -> volley.v1.Limit
+	1,  // 15: volley.v1.PutLimitRequest.expected:type_name -> volley.v1.Limit
+	1,  // 16: volley.v1.PutLimitResponse.limit:type_name -> volley.v1.Limit
+	6,  // 17: volley.v1.ListLimitsResponse.limits:type_name -> volley.v1.LimitInfo
+	19, // 18: volley.v1.PermitRequest.wants:type_name -> volley.v1.PermitWant
+	20, // 19: volley.v1.PermitRequest.held:type_name -> volley.v1.HeldSlot
+	21, // 20: volley.v1.PermitRequest.signals:type_name -> volley.v1.LimitSignal
+	18, // 21: volley.v1.PermitRequest.unused:type_name -> volley.v1.UnusedPermit
+	5,  // 22: volley.v1.PermitWant.limits:type_name -> volley.v1.LimitUse
+	30, // 23: volley.v1.PermitWant.scope:type_name -> volley.v1.PauseScope
+	4,  // 24: volley.v1.LimitSignal.more:type_name -> volley.v1.Cost
+	23, // 25: volley.v1.LimitSignal.less:type_name -> volley.v1.Credit
+	22, // 26: volley.v1.LimitSignal.answers:type_name -> volley.v1.Answers
+	22, // 27: volley.v1.LimitSignal.errors:type_name -> volley.v1.Answers
+	30, // 28: volley.v1.LimitSignal.scope:type_name -> volley.v1.PauseScope
+	25, // 29: volley.v1.PermitResponse.blocks:type_name -> volley.v1.PermitBlock
+	26, // 30: volley.v1.PermitResponse.refused:type_name -> volley.v1.PermitRefusal
+	11, // 31: volley.v1.LimitService.PutLimit:input_type -> volley.v1.PutLimitRequest
+	13, // 32: volley.v1.LimitService.ListLimits:input_type -> volley.v1.ListLimitsRequest
+	15, // 33: volley.v1.LimitService.DeleteLimit:input_type -> volley.v1.DeleteLimitRequest
+	17, // 34: volley.v1.LimitService.Permit:input_type -> volley.v1.PermitRequest
+	12, // 35: volley.v1.LimitService.PutLimit:output_type -> volley.v1.PutLimitResponse
+	14, // 36: volley.v1.LimitService.ListLimits:output_type -> volley.v1.ListLimitsResponse
+	16, // 37: volley.v1.LimitService.DeleteLimit:output_type -> volley.v1.DeleteLimitResponse
+	24, // 38: volley.v1.LimitService.Permit:output_type -> volley.v1.PermitResponse
+	35, // [35:39] is the sub-list for method output_type
+	31, // [31:35] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_limit_proto_init() }
@@ -2672,6 +2685,7 @@ func file_volley_v1_limit_proto_init() {
 	if File_volley_v1_limit_proto != nil {
 		return
 	}
+	file_volley_v1_answer_proto_init()
 	file_volley_v1_format_proto_init()
 	file_volley_v1_tag_proto_init()
 	file_volley_v1_wait_proto_init()

@@ -364,7 +364,7 @@ type SpaceArea struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "coordinator", "coordinator NAME", "store" or "node NAME".
 	Place string `protobuf:"bytes,1,opt,name=place,proto3" json:"place,omitempty"`
-	// "files", "journal", "outputs", "checkpoints", "logs", "workdirs",
+	// "files", "journal", "outputs", "checkpoints", "logs", "answers", "workdirs",
 	// "file-cache", "image-cache" or "checkpoint-cache".
 	Kind  string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
 	Bytes int64  `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`

@@ -2367,7 +2367,9 @@ type ConnectResponse struct {
 	Drained *bool `protobuf:"varint,290,opt,name=drained,proto3,oneof" json:"drained,omitempty"`
 	// Replaces the earlier list. Sent when it changes, and with a welcome unless
 	// it is empty.
-	Pauses        *Pauses `protobuf:"bytes,510,opt,name=pauses,proto3" json:"pauses,omitempty"`
+	Pauses *Pauses `protobuf:"bytes,510,opt,name=pauses,proto3" json:"pauses,omitempty"`
+	// Sent like `pauses`.
+	Limits        *LimitList `protobuf:"bytes,700,opt,name=limits,proto3" json:"limits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2556,6 +2558,58 @@ func (x *ConnectResponse) GetPauses() *Pauses {
 	return nil
 }
 
+func (x *ConnectResponse) GetLimits() *LimitList {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+// LimitList has the settings of all limits.
+type LimitList struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Limits        []*Limit               `protobuf:"bytes,1,rep,name=limits,proto3" json:"limits,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LimitList) Reset() {
+	*x = LimitList{}
+	mi := &file_volley_v1_worker_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LimitList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LimitList) ProtoMessage() {}
+
+func (x *LimitList) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_worker_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LimitList.ProtoReflect.Descriptor instead.
+func (*LimitList) Descriptor() ([]byte, []int) {
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *LimitList) GetLimits() []*Limit {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
 // Preemption is a preemption notice from an operator rather than the cloud.
 type Preemption struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2568,7 +2622,7 @@ type Preemption struct {
 
 func (x *Preemption) Reset() {
 	*x = Preemption{}
-	mi := &file_volley_v1_worker_proto_msgTypes[19]
+	mi := &file_volley_v1_worker_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2580,7 +2634,7 @@ func (x *Preemption) String() string {
 func (*Preemption) ProtoMessage() {}
 
 func (x *Preemption) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[19]
+	mi := &file_volley_v1_worker_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2593,7 +2647,7 @@ func (x *Preemption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preemption.ProtoReflect.Descriptor instead.
 func (*Preemption) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Preemption) GetInMs() int64 {
@@ -2616,7 +2670,7 @@ type Revocations struct {
 
 func (x *Revocations) Reset() {
 	*x = Revocations{}
-	mi := &file_volley_v1_worker_proto_msgTypes[20]
+	mi := &file_volley_v1_worker_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2628,7 +2682,7 @@ func (x *Revocations) String() string {
 func (*Revocations) ProtoMessage() {}
 
 func (x *Revocations) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[20]
+	mi := &file_volley_v1_worker_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2641,7 +2695,7 @@ func (x *Revocations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocations.ProtoReflect.Descriptor instead.
 func (*Revocations) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Revocations) GetSerials() []string {
@@ -2669,7 +2723,7 @@ type RevokedName struct {
 
 func (x *RevokedName) Reset() {
 	*x = RevokedName{}
-	mi := &file_volley_v1_worker_proto_msgTypes[21]
+	mi := &file_volley_v1_worker_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2681,7 +2735,7 @@ func (x *RevokedName) String() string {
 func (*RevokedName) ProtoMessage() {}
 
 func (x *RevokedName) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[21]
+	mi := &file_volley_v1_worker_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2694,7 +2748,7 @@ func (x *RevokedName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedName.ProtoReflect.Descriptor instead.
 func (*RevokedName) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RevokedName) GetName() string {
@@ -2730,7 +2784,7 @@ type GangStart struct {
 
 func (x *GangStart) Reset() {
 	*x = GangStart{}
-	mi := &file_volley_v1_worker_proto_msgTypes[22]
+	mi := &file_volley_v1_worker_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2742,7 +2796,7 @@ func (x *GangStart) String() string {
 func (*GangStart) ProtoMessage() {}
 
 func (x *GangStart) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[22]
+	mi := &file_volley_v1_worker_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2755,7 +2809,7 @@ func (x *GangStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangStart.ProtoReflect.Descriptor instead.
 func (*GangStart) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GangStart) GetLeaseId() uint64 {
@@ -2807,7 +2861,7 @@ type GangNode struct {
 
 func (x *GangNode) Reset() {
 	*x = GangNode{}
-	mi := &file_volley_v1_worker_proto_msgTypes[23]
+	mi := &file_volley_v1_worker_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2819,7 +2873,7 @@ func (x *GangNode) String() string {
 func (*GangNode) ProtoMessage() {}
 
 func (x *GangNode) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[23]
+	mi := &file_volley_v1_worker_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2832,7 +2886,7 @@ func (x *GangNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangNode.ProtoReflect.Descriptor instead.
 func (*GangNode) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GangNode) GetWorker() string {
@@ -2873,7 +2927,7 @@ type GetBlockRequest struct {
 
 func (x *GetBlockRequest) Reset() {
 	*x = GetBlockRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[24]
+	mi := &file_volley_v1_worker_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2885,7 +2939,7 @@ func (x *GetBlockRequest) String() string {
 func (*GetBlockRequest) ProtoMessage() {}
 
 func (x *GetBlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[24]
+	mi := &file_volley_v1_worker_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2898,7 +2952,7 @@ func (x *GetBlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlockRequest.ProtoReflect.Descriptor instead.
 func (*GetBlockRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetBlockRequest) GetSha256() []byte {
@@ -2918,7 +2972,7 @@ type GetBlockResponse struct {
 
 func (x *GetBlockResponse) Reset() {
 	*x = GetBlockResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[25]
+	mi := &file_volley_v1_worker_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2930,7 +2984,7 @@ func (x *GetBlockResponse) String() string {
 func (*GetBlockResponse) ProtoMessage() {}
 
 func (x *GetBlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[25]
+	mi := &file_volley_v1_worker_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2943,7 +2997,7 @@ func (x *GetBlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlockResponse.ProtoReflect.Descriptor instead.
 func (*GetBlockResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetBlockResponse) GetData() []byte {
@@ -2967,7 +3021,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[26]
+	mi := &file_volley_v1_worker_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2979,7 +3033,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[26]
+	mi := &file_volley_v1_worker_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2992,7 +3046,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ExecRequest) GetStart() *ExecStart {
@@ -3041,7 +3095,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_volley_v1_worker_proto_msgTypes[27]
+	mi := &file_volley_v1_worker_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3053,7 +3107,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[27]
+	mi := &file_volley_v1_worker_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3066,7 +3120,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ExecStart) GetJob() uint64 {
@@ -3135,7 +3189,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[28]
+	mi := &file_volley_v1_worker_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3147,7 +3201,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[28]
+	mi := &file_volley_v1_worker_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3160,7 +3214,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ExecResponse) GetStdout() []byte {
@@ -3210,7 +3264,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_volley_v1_worker_proto_msgTypes[29]
+	mi := &file_volley_v1_worker_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3222,7 +3276,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[29]
+	mi := &file_volley_v1_worker_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3235,7 +3289,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ExecEnd) GetExitCode() uint32 {
@@ -3268,7 +3322,7 @@ type GossipSettings struct {
 
 func (x *GossipSettings) Reset() {
 	*x = GossipSettings{}
-	mi := &file_volley_v1_worker_proto_msgTypes[30]
+	mi := &file_volley_v1_worker_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3280,7 +3334,7 @@ func (x *GossipSettings) String() string {
 func (*GossipSettings) ProtoMessage() {}
 
 func (x *GossipSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[30]
+	mi := &file_volley_v1_worker_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3293,7 +3347,7 @@ func (x *GossipSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipSettings.ProtoReflect.Descriptor instead.
 func (*GossipSettings) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GossipSettings) GetRevision() uint64 {
@@ -3341,7 +3395,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_volley_v1_worker_proto_msgTypes[31]
+	mi := &file_volley_v1_worker_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3353,7 +3407,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[31]
+	mi := &file_volley_v1_worker_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3366,7 +3420,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Welcome) GetClusterId() string {
@@ -3424,7 +3478,7 @@ type WorkerJob struct {
 
 func (x *WorkerJob) Reset() {
 	*x = WorkerJob{}
-	mi := &file_volley_v1_worker_proto_msgTypes[32]
+	mi := &file_volley_v1_worker_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3436,7 +3490,7 @@ func (x *WorkerJob) String() string {
 func (*WorkerJob) ProtoMessage() {}
 
 func (x *WorkerJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[32]
+	mi := &file_volley_v1_worker_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3449,7 +3503,7 @@ func (x *WorkerJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerJob.ProtoReflect.Descriptor instead.
 func (*WorkerJob) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *WorkerJob) GetJob() uint64 {
@@ -3543,7 +3597,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_volley_v1_worker_proto_msgTypes[33]
+	mi := &file_volley_v1_worker_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3555,7 +3609,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[33]
+	mi := &file_volley_v1_worker_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3568,7 +3622,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Grant) GetLeaseId() uint64 {
@@ -3690,7 +3744,7 @@ type Gang struct {
 
 func (x *Gang) Reset() {
 	*x = Gang{}
-	mi := &file_volley_v1_worker_proto_msgTypes[34]
+	mi := &file_volley_v1_worker_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3702,7 +3756,7 @@ func (x *Gang) String() string {
 func (*Gang) ProtoMessage() {}
 
 func (x *Gang) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[34]
+	mi := &file_volley_v1_worker_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3715,7 +3769,7 @@ func (x *Gang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gang.ProtoReflect.Descriptor instead.
 func (*Gang) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Gang) GetNodes() uint32 {
@@ -3751,7 +3805,7 @@ type Revoke struct {
 
 func (x *Revoke) Reset() {
 	*x = Revoke{}
-	mi := &file_volley_v1_worker_proto_msgTypes[35]
+	mi := &file_volley_v1_worker_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3763,7 +3817,7 @@ func (x *Revoke) String() string {
 func (*Revoke) ProtoMessage() {}
 
 func (x *Revoke) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[35]
+	mi := &file_volley_v1_worker_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3776,7 +3830,7 @@ func (x *Revoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
 func (*Revoke) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Revoke) GetLeaseId() uint64 {
@@ -3871,7 +3925,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[36]
+	mi := &file_volley_v1_worker_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3883,7 +3937,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[36]
+	mi := &file_volley_v1_worker_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3896,7 +3950,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *LogRequest) GetRequestId() uint64 {
@@ -4049,7 +4103,7 @@ type TaskOutput struct {
 
 func (x *TaskOutput) Reset() {
 	*x = TaskOutput{}
-	mi := &file_volley_v1_worker_proto_msgTypes[37]
+	mi := &file_volley_v1_worker_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4061,7 +4115,7 @@ func (x *TaskOutput) String() string {
 func (*TaskOutput) ProtoMessage() {}
 
 func (x *TaskOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[37]
+	mi := &file_volley_v1_worker_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4074,7 +4128,7 @@ func (x *TaskOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskOutput.ProtoReflect.Descriptor instead.
 func (*TaskOutput) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *TaskOutput) GetStream() LogStream {
@@ -4127,7 +4181,7 @@ type LogChunk struct {
 
 func (x *LogChunk) Reset() {
 	*x = LogChunk{}
-	mi := &file_volley_v1_worker_proto_msgTypes[38]
+	mi := &file_volley_v1_worker_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4139,7 +4193,7 @@ func (x *LogChunk) String() string {
 func (*LogChunk) ProtoMessage() {}
 
 func (x *LogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[38]
+	mi := &file_volley_v1_worker_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4152,7 +4206,7 @@ func (x *LogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogChunk.ProtoReflect.Descriptor instead.
 func (*LogChunk) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *LogChunk) GetRequestId() uint64 {
@@ -4403,7 +4457,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x04done\x18\x02 \x03(\x04B\x04\x80\xd3\x18\aR\x04done\x12\x1c\n" +
 	"\x06failed\x18\x03 \x03(\x04B\x04\x80\xd3\x18\aR\x06failed\x12\x18\n" +
 	"\x04rows\x18\x04 \x01(\fB\x04\x80\xd3\x18\aR\x04rows\x12\x1a\n" +
-	"\x05tasks\x18\x05 \x01(\x04B\x04\x80\xd3\x18\aR\x05tasks\"\xe7\a\n" +
+	"\x05tasks\x18\x05 \x01(\x04B\x04\x80\xd3\x18\aR\x05tasks\"\x96\b\n" +
 	"\x0fConnectResponse\x12,\n" +
 	"\awelcome\x18\x01 \x01(\v2\x12.volley.v1.WelcomeR\awelcome\x12(\n" +
 	"\x04jobs\x18\x02 \x03(\v2\x14.volley.v1.WorkerJobR\x04jobs\x12(\n" +
@@ -4433,9 +4487,12 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"imagePulls\x12#\n" +
 	"\rremove_images\x18\x14 \x03(\tR\fremoveImages\x12\x1e\n" +
 	"\adrained\x18\xa2\x02 \x01(\bH\x00R\adrained\x88\x01\x01\x12*\n" +
-	"\x06pauses\x18\xfe\x03 \x01(\v2\x11.volley.v1.PausesR\x06pausesB\n" +
+	"\x06pauses\x18\xfe\x03 \x01(\v2\x11.volley.v1.PausesR\x06pauses\x12-\n" +
+	"\x06limits\x18\xbc\x05 \x01(\v2\x14.volley.v1.LimitListR\x06limitsB\n" +
 	"\n" +
-	"\b_drained\"!\n" +
+	"\b_drained\"5\n" +
+	"\tLimitList\x12(\n" +
+	"\x06limits\x18\x01 \x03(\v2\x10.volley.v1.LimitR\x06limits\"!\n" +
 	"\n" +
 	"Preemption\x12\x13\n" +
 	"\x05in_ms\x18\x01 \x01(\x03R\x04inMs\"U\n" +
@@ -4609,7 +4666,7 @@ func file_volley_v1_worker_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_worker_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_volley_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_volley_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_volley_v1_worker_proto_goTypes = []any{
 	(DeviceHealth)(0),        // 0: volley.v1.DeviceHealth
 	(Outcome)(0),             // 1: volley.v1.Outcome
@@ -4632,131 +4689,135 @@ var file_volley_v1_worker_proto_goTypes = []any{
 	(*LeaseReport)(nil),      // 18: volley.v1.LeaseReport
 	(*RecordReport)(nil),     // 19: volley.v1.RecordReport
 	(*ConnectResponse)(nil),  // 20: volley.v1.ConnectResponse
-	(*Preemption)(nil),       // 21: volley.v1.Preemption
-	(*Revocations)(nil),      // 22: volley.v1.Revocations
-	(*RevokedName)(nil),      // 23: volley.v1.RevokedName
-	(*GangStart)(nil),        // 24: volley.v1.GangStart
-	(*GangNode)(nil),         // 25: volley.v1.GangNode
-	(*GetBlockRequest)(nil),  // 26: volley.v1.GetBlockRequest
-	(*GetBlockResponse)(nil), // 27: volley.v1.GetBlockResponse
-	(*ExecRequest)(nil),      // 28: volley.v1.ExecRequest
-	(*ExecStart)(nil),        // 29: volley.v1.ExecStart
-	(*ExecResponse)(nil),     // 30: volley.v1.ExecResponse
-	(*ExecEnd)(nil),          // 31: volley.v1.ExecEnd
-	(*GossipSettings)(nil),   // 32: volley.v1.GossipSettings
-	(*Welcome)(nil),          // 33: volley.v1.Welcome
-	(*WorkerJob)(nil),        // 34: volley.v1.WorkerJob
-	(*Grant)(nil),            // 35: volley.v1.Grant
-	(*Gang)(nil),             // 36: volley.v1.Gang
-	(*Revoke)(nil),           // 37: volley.v1.Revoke
-	(*LogRequest)(nil),       // 38: volley.v1.LogRequest
-	(*TaskOutput)(nil),       // 39: volley.v1.TaskOutput
-	(*LogChunk)(nil),         // 40: volley.v1.LogChunk
-	(*PermitRequest)(nil),    // 41: volley.v1.PermitRequest
-	(*DiskShortage)(nil),     // 42: volley.v1.DiskShortage
-	(*NodeImages)(nil),       // 43: volley.v1.NodeImages
-	(*HistoryUpdate)(nil),    // 44: volley.v1.HistoryUpdate
-	(*TaskWaits)(nil),        // 45: volley.v1.TaskWaits
-	(*Resources)(nil),        // 46: volley.v1.Resources
-	(*Label)(nil),            // 47: volley.v1.Label
-	(*ImageSupport)(nil),     // 48: volley.v1.ImageSupport
-	(*NodeLogin)(nil),        // 49: volley.v1.NodeLogin
-	(*BillReport)(nil),       // 50: volley.v1.BillReport
-	(*PostponedTasks)(nil),   // 51: volley.v1.PostponedTasks
-	(*Reads)(nil),            // 52: volley.v1.Reads
-	(*StageTimes)(nil),       // 53: volley.v1.StageTimes
-	(*PermitResponse)(nil),   // 54: volley.v1.PermitResponse
-	(*ImageSource)(nil),      // 55: volley.v1.ImageSource
-	(*ImagePull)(nil),        // 56: volley.v1.ImagePull
-	(*Pauses)(nil),           // 57: volley.v1.Pauses
-	(*EnvVar)(nil),           // 58: volley.v1.EnvVar
-	(*JobSpec)(nil),          // 59: volley.v1.JobSpec
-	(*AddedRecord)(nil),      // 60: volley.v1.AddedRecord
-	(LogStream)(0),           // 61: volley.v1.LogStream
-	(*LogQuery)(nil),         // 62: volley.v1.LogQuery
-	(*RereadRequest)(nil),    // 63: volley.v1.RereadRequest
-	(*LeftFilesQuery)(nil),   // 64: volley.v1.LeftFilesQuery
-	(RefusalReason)(0),       // 65: volley.v1.RefusalReason
+	(*LimitList)(nil),        // 21: volley.v1.LimitList
+	(*Preemption)(nil),       // 22: volley.v1.Preemption
+	(*Revocations)(nil),      // 23: volley.v1.Revocations
+	(*RevokedName)(nil),      // 24: volley.v1.RevokedName
+	(*GangStart)(nil),        // 25: volley.v1.GangStart
+	(*GangNode)(nil),         // 26: volley.v1.GangNode
+	(*GetBlockRequest)(nil),  // 27: volley.v1.GetBlockRequest
+	(*GetBlockResponse)(nil), // 28: volley.v1.GetBlockResponse
+	(*ExecRequest)(nil),      // 29: volley.v1.ExecRequest
+	(*ExecStart)(nil),        // 30: volley.v1.ExecStart
+	(*ExecResponse)(nil),     // 31: volley.v1.ExecResponse
+	(*ExecEnd)(nil),          // 32: volley.v1.ExecEnd
+	(*GossipSettings)(nil),   // 33: volley.v1.GossipSettings
+	(*Welcome)(nil),          // 34: volley.v1.Welcome
+	(*WorkerJob)(nil),        // 35: volley.v1.WorkerJob
+	(*Grant)(nil),            // 36: volley.v1.Grant
+	(*Gang)(nil),             // 37: volley.v1.Gang
+	(*Revoke)(nil),           // 38: volley.v1.Revoke
+	(*LogRequest)(nil),       // 39: volley.v1.LogRequest
+	(*TaskOutput)(nil),       // 40: volley.v1.TaskOutput
+	(*LogChunk)(nil),         // 41: volley.v1.LogChunk
+	(*PermitRequest)(nil),    // 42: volley.v1.PermitRequest
+	(*DiskShortage)(nil),     // 43: volley.v1.DiskShortage
+	(*NodeImages)(nil),       // 44: volley.v1.NodeImages
+	(*HistoryUpdate)(nil),    // 45: volley.v1.HistoryUpdate
+	(*TaskWaits)(nil),        // 46: volley.v1.TaskWaits
+	(*Resources)(nil),        // 47: volley.v1.Resources
+	(*Label)(nil),            // 48: volley.v1.Label
+	(*ImageSupport)(nil),     // 49: volley.v1.ImageSupport
+	(*NodeLogin)(nil),        // 50: volley.v1.NodeLogin
+	(*BillReport)(nil),       // 51: volley.v1.BillReport
+	(*PostponedTasks)(nil),   // 52: volley.v1.PostponedTasks
+	(*Reads)(nil),            // 53: volley.v1.Reads
+	(*StageTimes)(nil),       // 54: volley.v1.StageTimes
+	(*PermitResponse)(nil),   // 55: volley.v1.PermitResponse
+	(*ImageSource)(nil),      // 56: volley.v1.ImageSource
+	(*ImagePull)(nil),        // 57: volley.v1.ImagePull
+	(*Pauses)(nil),           // 58: volley.v1.Pauses
+	(*Limit)(nil),            // 59: volley.v1.Limit
+	(*EnvVar)(nil),           // 60: volley.v1.EnvVar
+	(*JobSpec)(nil),          // 61: volley.v1.JobSpec
+	(*AddedRecord)(nil),      // 62: volley.v1.AddedRecord
+	(LogStream)(0),           // 63: volley.v1.LogStream
+	(*LogQuery)(nil),         // 64: volley.v1.LogQuery
+	(*RereadRequest)(nil),    // 65: volley.v1.RereadRequest
+	(*LeftFilesQuery)(nil),   // 66: volley.v1.LeftFilesQuery
+	(RefusalReason)(0),       // 67: volley.v1.RefusalReason
 }
 var file_volley_v1_worker_proto_depIdxs = []int32{
 	15, // 0: volley.v1.ConnectRequest.hello:type_name -> volley.v1.Hello
 	17, // 1: volley.v1.ConnectRequest.report:type_name -> volley.v1.Report
-	40, // 2: volley.v1.ConnectRequest.logs:type_name -> volley.v1.LogChunk
+	41, // 2: volley.v1.ConnectRequest.logs:type_name -> volley.v1.LogChunk
 	10, // 3: volley.v1.ConnectRequest.samples:type_name -> volley.v1.DeviceSamples
 	9,  // 4: volley.v1.ConnectRequest.device_events:type_name -> volley.v1.DeviceEvent
 	14, // 5: volley.v1.ConnectRequest.gang_ready:type_name -> volley.v1.GangReady
 	12, // 6: volley.v1.ConnectRequest.task_samples:type_name -> volley.v1.TaskSamples
-	41, // 7: volley.v1.ConnectRequest.permits:type_name -> volley.v1.PermitRequest
+	42, // 7: volley.v1.ConnectRequest.permits:type_name -> volley.v1.PermitRequest
 	5,  // 8: volley.v1.ConnectRequest.lease_uses:type_name -> volley.v1.LeaseUse
 	4,  // 9: volley.v1.ConnectRequest.machine:type_name -> volley.v1.Machine
-	42, // 10: volley.v1.ConnectRequest.disk:type_name -> volley.v1.DiskShortage
+	43, // 10: volley.v1.ConnectRequest.disk:type_name -> volley.v1.DiskShortage
 	3,  // 11: volley.v1.ConnectRequest.left_jobs:type_name -> volley.v1.JobList
-	43, // 12: volley.v1.ConnectRequest.images:type_name -> volley.v1.NodeImages
-	44, // 13: volley.v1.ConnectRequest.live_histories:type_name -> volley.v1.HistoryUpdate
-	45, // 14: volley.v1.ConnectRequest.waits:type_name -> volley.v1.TaskWaits
+	44, // 12: volley.v1.ConnectRequest.images:type_name -> volley.v1.NodeImages
+	45, // 13: volley.v1.ConnectRequest.live_histories:type_name -> volley.v1.HistoryUpdate
+	46, // 14: volley.v1.ConnectRequest.waits:type_name -> volley.v1.TaskWaits
 	6,  // 15: volley.v1.ConnectRequest.cpu_loans:type_name -> volley.v1.CpuLoan
 	8,  // 16: volley.v1.ConnectRequest.foreign_uses:type_name -> volley.v1.ForeignUse
 	0,  // 17: volley.v1.Device.health:type_name -> volley.v1.DeviceHealth
 	0,  // 18: volley.v1.DeviceEvent.health:type_name -> volley.v1.DeviceHealth
 	11, // 19: volley.v1.DeviceSamples.idle:type_name -> volley.v1.IdleTask
 	13, // 20: volley.v1.TaskSamples.interim_result:type_name -> volley.v1.InterimResult
-	24, // 21: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
-	46, // 22: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
-	47, // 23: volley.v1.Hello.labels:type_name -> volley.v1.Label
+	25, // 21: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
+	47, // 22: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
+	48, // 23: volley.v1.Hello.labels:type_name -> volley.v1.Label
 	16, // 24: volley.v1.Hello.held:type_name -> volley.v1.HeldLease
 	7,  // 25: volley.v1.Hello.devices:type_name -> volley.v1.Device
 	4,  // 26: volley.v1.Hello.machine:type_name -> volley.v1.Machine
-	48, // 27: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
-	49, // 28: volley.v1.Hello.login:type_name -> volley.v1.NodeLogin
+	49, // 27: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
+	50, // 28: volley.v1.Hello.login:type_name -> volley.v1.NodeLogin
 	18, // 29: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
-	50, // 30: volley.v1.Report.bills:type_name -> volley.v1.BillReport
+	51, // 30: volley.v1.Report.bills:type_name -> volley.v1.BillReport
 	19, // 31: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
-	44, // 32: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
-	51, // 33: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
-	52, // 34: volley.v1.LeaseReport.reads:type_name -> volley.v1.Reads
-	53, // 35: volley.v1.LeaseReport.stage_times:type_name -> volley.v1.StageTimes
-	33, // 36: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
-	34, // 37: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
-	35, // 38: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
-	37, // 39: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
-	38, // 40: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
-	32, // 41: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
-	24, // 42: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
-	22, // 43: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
-	54, // 44: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
-	21, // 45: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
+	45, // 32: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
+	52, // 33: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
+	53, // 34: volley.v1.LeaseReport.reads:type_name -> volley.v1.Reads
+	54, // 35: volley.v1.LeaseReport.stage_times:type_name -> volley.v1.StageTimes
+	34, // 36: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
+	35, // 37: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
+	36, // 38: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
+	38, // 39: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
+	39, // 40: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
+	33, // 41: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
+	25, // 42: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
+	23, // 43: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
+	55, // 44: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
+	22, // 45: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
 	3,  // 46: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
-	55, // 47: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
-	56, // 48: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
-	57, // 49: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
-	23, // 50: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
-	25, // 51: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
-	29, // 52: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
-	58, // 53: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
-	31, // 54: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
-	59, // 55: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
-	58, // 56: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
-	36, // 57: volley.v1.Grant.gang:type_name -> volley.v1.Gang
-	19, // 58: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
-	60, // 59: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
-	61, // 60: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
-	61, // 61: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
-	62, // 62: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
-	63, // 63: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
-	64, // 64: volley.v1.LogRequest.left_files:type_name -> volley.v1.LeftFilesQuery
-	61, // 65: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
-	65, // 66: volley.v1.LogChunk.error_reason:type_name -> volley.v1.RefusalReason
-	2,  // 67: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
-	28, // 68: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
-	26, // 69: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
-	20, // 70: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
-	30, // 71: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
-	27, // 72: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
-	70, // [70:73] is the sub-list for method output_type
-	67, // [67:70] is the sub-list for method input_type
-	67, // [67:67] is the sub-list for extension type_name
-	67, // [67:67] is the sub-list for extension extendee
-	0,  // [0:67] is the sub-list for field type_name
+	56, // 47: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
+	57, // 48: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
+	58, // 49: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
+	21, // 50: volley.v1.ConnectResponse.limits:type_name -> volley.v1.LimitList
+	59, // 51: volley.v1.LimitList.limits:type_name -> volley.v1.Limit
+	24, // 52: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
+	26, // 53: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
+	30, // 54: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
+	60, // 55: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
+	32, // 56: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
+	61, // 57: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
+	60, // 58: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
+	37, // 59: volley.v1.Grant.gang:type_name -> volley.v1.Gang
+	19, // 60: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
+	62, // 61: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
+	63, // 62: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
+	63, // 63: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
+	64, // 64: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
+	65, // 65: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
+	66, // 66: volley.v1.LogRequest.left_files:type_name -> volley.v1.LeftFilesQuery
+	63, // 67: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
+	67, // 68: volley.v1.LogChunk.error_reason:type_name -> volley.v1.RefusalReason
+	2,  // 69: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
+	29, // 70: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
+	27, // 71: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
+	20, // 72: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
+	31, // 73: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
+	28, // 74: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
+	72, // [72:75] is the sub-list for method output_type
+	69, // [69:72] is the sub-list for method input_type
+	69, // [69:69] is the sub-list for extension type_name
+	69, // [69:69] is the sub-list for extension extendee
+	0,  // [0:69] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_worker_proto_init() }
@@ -4781,14 +4842,14 @@ func file_volley_v1_worker_proto_init() {
 	file_volley_v1_worker_proto_msgTypes[11].OneofWrappers = []any{}
 	file_volley_v1_worker_proto_msgTypes[13].OneofWrappers = []any{}
 	file_volley_v1_worker_proto_msgTypes[18].OneofWrappers = []any{}
-	file_volley_v1_worker_proto_msgTypes[32].OneofWrappers = []any{}
+	file_volley_v1_worker_proto_msgTypes[33].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_worker_proto_rawDesc), len(file_volley_v1_worker_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   39,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   2,
 		},
