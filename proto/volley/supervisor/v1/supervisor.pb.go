@@ -1363,7 +1363,10 @@ type TaskRecord struct {
 	// The encoded volley.v1.WorkerJob, without secrets. Empty: it is in a file.
 	EncodedJob []byte `protobuf:"bytes,24,opt,name=encoded_job,json=encodedJob" json:"encoded_job,omitempty"`
 	// Its point, as a JSON object, in a sweep with SAMPLER_TPE.
-	DrawnPoint    string `protobuf:"bytes,151,opt,name=drawn_point,json=drawnPoint" json:"drawn_point,omitempty"`
+	DrawnPoint string `protobuf:"bytes,151,opt,name=drawn_point,json=drawnPoint" json:"drawn_point,omitempty"`
+	// What the agent needs to serve JobSpec.proxy for the running process, in its
+	// own encoding. It has a private key, and so is never written to the spool.
+	ProxyState    []byte `protobuf:"bytes,740,opt,name=proxy_state,json=proxyState" json:"proxy_state,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1571,6 +1574,13 @@ func (x *TaskRecord) GetDrawnPoint() string {
 		return x.DrawnPoint
 	}
 	return ""
+}
+
+func (x *TaskRecord) GetProxyState() []byte {
+	if x != nil {
+		return x.ProxyState
+	}
+	return nil
 }
 
 // TaskResult is the part of a result that an agent has measured, or has read
@@ -1853,7 +1863,7 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\x04args\x18\x05 \x03(\tR\x04args\x12\x10\n" +
 	"\x03env\x18\x06 \x03(\tR\x03env\" \n" +
 	"\x06Signal\x12\x16\n" +
-	"\x06number\x18\x01 \x01(\rR\x06number\"\xe7\x06\n" +
+	"\x06number\x18\x01 \x01(\rR\x06number\"\x89\a\n" +
 	"\n" +
 	"TaskRecord\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x14\n" +
@@ -1886,7 +1896,9 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\vencoded_job\x18\x18 \x01(\fR\n" +
 	"encodedJob\x12 \n" +
 	"\vdrawn_point\x18\x97\x01 \x01(\tR\n" +
-	"drawnPoint\"\xd6\x03\n" +
+	"drawnPoint\x12 \n" +
+	"\vproxy_state\x18\xe4\x05 \x01(\fR\n" +
+	"proxyState\"\xd6\x03\n" +
 	"\n" +
 	"TaskResult\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x16\n" +
