@@ -28,7 +28,7 @@ var publicFields = map[protoreflect.Name][]protoreflect.Name{
 	"JobDetail": {"job", "child", "spec", "depends_on", "spot_advice", "reused", "point_jobs"},
 	"Job": {
 		"id", "name", "queue", "state", "status_reason", "size", "array", "deferred", "counts", "summary", "created_at", "started_at", "stopped_at",
-		"priority", "stale_results", "lost_attempts", "labels", "task_ms", "cancelled", "finished_attempts", "nodes",
+		"priority", "successor", "stale_results", "lost_attempts", "labels", "task_ms", "cancelled", "finished_attempts", "nodes",
 		"ranks_per_node", "gang_attempt", "multi_node", "multi_node_sweep", "sweep_task", "user", "interruptions", "cost", "kept_done", "records", "image_wait", "waits",
 		"group", "hidden", "read_only", "cancelled_by", "terminated", "flow", "flow_id", "pinned", "ages_at", "has_unpublished_parts", "stage_times",
 	},
@@ -44,7 +44,7 @@ var publicFields = map[protoreflect.Name][]protoreflect.Name{
 
 	"Counts": everyField, "GpuUsage": everyField, "ImageWait": everyField, "Interruptions": everyField, "Money": everyField,
 	"NodeImage": everyField, "RecordCounts": everyField, "ReusedTasks": everyField, "Saving": everyField, "SpotAdvice": everyField,
-	"StageTimes": everyField, "WorkCounts": everyField,
+	"StageTimes": everyField, "Successor": everyField, "WorkCounts": everyField,
 }
 
 func isPublic(f protoreflect.FieldDescriptor) bool {

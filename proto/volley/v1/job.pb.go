@@ -6006,6 +6006,59 @@ func (x *Counts) GetStopped() uint64 {
 	return 0
 }
 
+// Successor is the job that has taken the place of a failed one.
+type Successor struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	State         JobState               `protobuf:"varint,2,opt,name=state,proto3,enum=volley.v1.JobState" json:"state,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Successor) Reset() {
+	*x = Successor{}
+	mi := &file_volley_v1_job_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Successor) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Successor) ProtoMessage() {}
+
+func (x *Successor) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Successor.ProtoReflect.Descriptor instead.
+func (*Successor) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *Successor) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
+func (x *Successor) GetState() JobState {
+	if x != nil {
+		return x.State
+	}
+	return JobState_JOB_STATE_UNSPECIFIED
+}
+
 // Job is the state of a job as a whole.
 type Job struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -6107,6 +6160,9 @@ type Job struct {
 	// not ended, or does not age by time. It stays longer while an unfinished job
 	// depends on it. Not set with `brief`, in GetFlow, or in the runs of a schedule.
 	AgesAt int64 `protobuf:"varint,1021,opt,name=ages_at,json=agesAt,proto3" json:"ages_at,omitempty"`
+	// Of a failed flow or run of a schedule that other jobs have continued: the last
+	// of those. Not set with `brief`, in GetFlow, or in the runs of a schedule.
+	Successor *Successor `protobuf:"bytes,760,opt,name=successor,proto3" json:"successor,omitempty"`
 	// Its tasks have written parts, and PartService.ReleaseParts has not been
 	// called since: the table is not complete.
 	HasUnpublishedParts bool `protobuf:"varint,560,opt,name=has_unpublished_parts,json=hasUnpublishedParts,proto3" json:"has_unpublished_parts,omitempty"`
@@ -6120,7 +6176,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_volley_v1_job_proto_msgTypes[50]
+	mi := &file_volley_v1_job_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6132,7 +6188,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[50]
+	mi := &file_volley_v1_job_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6145,7 +6201,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{50}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Job) GetId() string {
@@ -6498,6 +6554,13 @@ func (x *Job) GetAgesAt() int64 {
 	return 0
 }
 
+func (x *Job) GetSuccessor() *Successor {
+	if x != nil {
+		return x.Successor
+	}
+	return nil
+}
+
 func (x *Job) GetHasUnpublishedParts() bool {
 	if x != nil {
 		return x.HasUnpublishedParts
@@ -6542,7 +6605,7 @@ type RecordCounts struct {
 
 func (x *RecordCounts) Reset() {
 	*x = RecordCounts{}
-	mi := &file_volley_v1_job_proto_msgTypes[51]
+	mi := &file_volley_v1_job_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6554,7 +6617,7 @@ func (x *RecordCounts) String() string {
 func (*RecordCounts) ProtoMessage() {}
 
 func (x *RecordCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[51]
+	mi := &file_volley_v1_job_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6567,7 +6630,7 @@ func (x *RecordCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordCounts.ProtoReflect.Descriptor instead.
 func (*RecordCounts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{51}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RecordCounts) GetTotal() uint64 {
@@ -6642,7 +6705,7 @@ type Money struct {
 
 func (x *Money) Reset() {
 	*x = Money{}
-	mi := &file_volley_v1_job_proto_msgTypes[52]
+	mi := &file_volley_v1_job_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6654,7 +6717,7 @@ func (x *Money) String() string {
 func (*Money) ProtoMessage() {}
 
 func (x *Money) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[52]
+	mi := &file_volley_v1_job_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6667,7 +6730,7 @@ func (x *Money) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Money.ProtoReflect.Descriptor instead.
 func (*Money) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{52}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Money) GetTotal() float64 {
@@ -6726,7 +6789,7 @@ type Interruptions struct {
 
 func (x *Interruptions) Reset() {
 	*x = Interruptions{}
-	mi := &file_volley_v1_job_proto_msgTypes[53]
+	mi := &file_volley_v1_job_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6738,7 +6801,7 @@ func (x *Interruptions) String() string {
 func (*Interruptions) ProtoMessage() {}
 
 func (x *Interruptions) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[53]
+	mi := &file_volley_v1_job_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6751,7 +6814,7 @@ func (x *Interruptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Interruptions.ProtoReflect.Descriptor instead.
 func (*Interruptions) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{53}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Interruptions) GetCount() uint64 {
@@ -6794,7 +6857,7 @@ type Best struct {
 
 func (x *Best) Reset() {
 	*x = Best{}
-	mi := &file_volley_v1_job_proto_msgTypes[54]
+	mi := &file_volley_v1_job_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6806,7 +6869,7 @@ func (x *Best) String() string {
 func (*Best) ProtoMessage() {}
 
 func (x *Best) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[54]
+	mi := &file_volley_v1_job_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6819,7 +6882,7 @@ func (x *Best) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Best.ProtoReflect.Descriptor instead.
 func (*Best) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{54}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Best) GetIndex() uint64 {
@@ -6876,7 +6939,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_volley_v1_job_proto_msgTypes[55]
+	mi := &file_volley_v1_job_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6888,7 +6951,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[55]
+	mi := &file_volley_v1_job_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6901,7 +6964,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{55}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Attempt) GetAttempt() uint32 {
@@ -7031,7 +7094,7 @@ type GpuUsage struct {
 
 func (x *GpuUsage) Reset() {
 	*x = GpuUsage{}
-	mi := &file_volley_v1_job_proto_msgTypes[56]
+	mi := &file_volley_v1_job_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7043,7 +7106,7 @@ func (x *GpuUsage) String() string {
 func (*GpuUsage) ProtoMessage() {}
 
 func (x *GpuUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[56]
+	mi := &file_volley_v1_job_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7056,7 +7119,7 @@ func (x *GpuUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuUsage.ProtoReflect.Descriptor instead.
 func (*GpuUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{56}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *GpuUsage) GetDevices() []string {
@@ -7196,7 +7259,7 @@ type Child struct {
 
 func (x *Child) Reset() {
 	*x = Child{}
-	mi := &file_volley_v1_job_proto_msgTypes[57]
+	mi := &file_volley_v1_job_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7208,7 +7271,7 @@ func (x *Child) String() string {
 func (*Child) ProtoMessage() {}
 
 func (x *Child) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[57]
+	mi := &file_volley_v1_job_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7221,7 +7284,7 @@ func (x *Child) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Child.ProtoReflect.Descriptor instead.
 func (*Child) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{57}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Child) GetIndex() uint64 {
@@ -7399,7 +7462,7 @@ type Saved struct {
 
 func (x *Saved) Reset() {
 	*x = Saved{}
-	mi := &file_volley_v1_job_proto_msgTypes[58]
+	mi := &file_volley_v1_job_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7411,7 +7474,7 @@ func (x *Saved) String() string {
 func (*Saved) ProtoMessage() {}
 
 func (x *Saved) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[58]
+	mi := &file_volley_v1_job_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7424,7 +7487,7 @@ func (x *Saved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saved.ProtoReflect.Descriptor instead.
 func (*Saved) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{58}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Saved) GetNumber() uint64 {
@@ -7466,7 +7529,7 @@ type Saving struct {
 
 func (x *Saving) Reset() {
 	*x = Saving{}
-	mi := &file_volley_v1_job_proto_msgTypes[59]
+	mi := &file_volley_v1_job_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7478,7 +7541,7 @@ func (x *Saving) String() string {
 func (*Saving) ProtoMessage() {}
 
 func (x *Saving) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[59]
+	mi := &file_volley_v1_job_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7491,7 +7554,7 @@ func (x *Saving) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saving.ProtoReflect.Descriptor instead.
 func (*Saving) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{59}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Saving) GetSavedAt() int64 {
@@ -7537,7 +7600,7 @@ type Overrides struct {
 
 func (x *Overrides) Reset() {
 	*x = Overrides{}
-	mi := &file_volley_v1_job_proto_msgTypes[60]
+	mi := &file_volley_v1_job_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7549,7 +7612,7 @@ func (x *Overrides) String() string {
 func (*Overrides) ProtoMessage() {}
 
 func (x *Overrides) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[60]
+	mi := &file_volley_v1_job_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7562,7 +7625,7 @@ func (x *Overrides) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overrides.ProtoReflect.Descriptor instead.
 func (*Overrides) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{60}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Overrides) GetParams() []string {
@@ -7611,7 +7674,7 @@ type RunLink struct {
 
 func (x *RunLink) Reset() {
 	*x = RunLink{}
-	mi := &file_volley_v1_job_proto_msgTypes[61]
+	mi := &file_volley_v1_job_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7623,7 +7686,7 @@ func (x *RunLink) String() string {
 func (*RunLink) ProtoMessage() {}
 
 func (x *RunLink) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[61]
+	mi := &file_volley_v1_job_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7636,7 +7699,7 @@ func (x *RunLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunLink.ProtoReflect.Descriptor instead.
 func (*RunLink) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{61}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RunLink) GetAttemptOf() *Firing {
@@ -7684,7 +7747,7 @@ type BundleIndex_File struct {
 
 func (x *BundleIndex_File) Reset() {
 	*x = BundleIndex_File{}
-	mi := &file_volley_v1_job_proto_msgTypes[62]
+	mi := &file_volley_v1_job_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7696,7 +7759,7 @@ func (x *BundleIndex_File) String() string {
 func (*BundleIndex_File) ProtoMessage() {}
 
 func (x *BundleIndex_File) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[62]
+	mi := &file_volley_v1_job_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7765,7 +7828,7 @@ type BundleIndex_Chunk struct {
 
 func (x *BundleIndex_Chunk) Reset() {
 	*x = BundleIndex_Chunk{}
-	mi := &file_volley_v1_job_proto_msgTypes[63]
+	mi := &file_volley_v1_job_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7777,7 +7840,7 @@ func (x *BundleIndex_Chunk) String() string {
 func (*BundleIndex_Chunk) ProtoMessage() {}
 
 func (x *BundleIndex_Chunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[63]
+	mi := &file_volley_v1_job_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8322,7 +8385,10 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\tsucceeded\x18\x06 \x01(\x04R\tsucceeded\x12\x16\n" +
 	"\x06failed\x18\a \x01(\x04R\x06failed\x12\x18\n" +
 	"\askipped\x18\b \x01(\x04R\askipped\x12\x19\n" +
-	"\astopped\x18\x82\x01 \x01(\x04R\astopped\"\xc8\x0e\n" +
+	"\astopped\x18\x82\x01 \x01(\x04R\astopped\"M\n" +
+	"\tSuccessor\x12\x15\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12)\n" +
+	"\x05state\x18\x02 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\"\xfd\x0e\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -8386,6 +8452,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"terminated\x12\x17\n" +
 	"\x06pinned\x18\xd4\x02 \x01(\bR\x06pinned\x12\x18\n" +
 	"\aages_at\x18\xfd\a \x01(\x03R\x06agesAt\x123\n" +
+	"\tsuccessor\x18\xf8\x05 \x01(\v2\x14.volley.v1.SuccessorR\tsuccessor\x123\n" +
 	"\x15has_unpublished_parts\x18\xb0\x04 \x01(\bR\x13hasUnpublishedParts\x12)\n" +
 	"\x10share_identifier\x18& \x01(\tR\x0fshareIdentifier\x12&\n" +
 	"\x05waits\x18\xfe\x03 \x03(\v2\x0f.volley.v1.WaitR\x05waits\"\xc0\x01\n" +
@@ -8596,7 +8663,7 @@ func file_volley_v1_job_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
-var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
+var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
 var file_volley_v1_job_proto_goTypes = []any{
 	(JobState)(0),             // 0: volley.v1.JobState
 	(PlacementStrategy)(0),    // 1: volley.v1.PlacementStrategy
@@ -8659,53 +8726,54 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*BundleIndex)(nil),       // 58: volley.v1.BundleIndex
 	(*ProjectLayout)(nil),     // 59: volley.v1.ProjectLayout
 	(*Counts)(nil),            // 60: volley.v1.Counts
-	(*Job)(nil),               // 61: volley.v1.Job
-	(*RecordCounts)(nil),      // 62: volley.v1.RecordCounts
-	(*Money)(nil),             // 63: volley.v1.Money
-	(*Interruptions)(nil),     // 64: volley.v1.Interruptions
-	(*Best)(nil),              // 65: volley.v1.Best
-	(*Attempt)(nil),           // 66: volley.v1.Attempt
-	(*GpuUsage)(nil),          // 67: volley.v1.GpuUsage
-	(*Child)(nil),             // 68: volley.v1.Child
-	(*Saved)(nil),             // 69: volley.v1.Saved
-	(*Saving)(nil),            // 70: volley.v1.Saving
-	(*Overrides)(nil),         // 71: volley.v1.Overrides
-	(*RunLink)(nil),           // 72: volley.v1.RunLink
-	(*BundleIndex_File)(nil),  // 73: volley.v1.BundleIndex.File
-	(*BundleIndex_Chunk)(nil), // 74: volley.v1.BundleIndex.Chunk
-	(*Budget)(nil),            // 75: volley.v1.Budget
-	(*ResultTable)(nil),       // 76: volley.v1.ResultTable
-	(*Companion)(nil),         // 77: volley.v1.Companion
-	(*Sbatch)(nil),            // 78: volley.v1.Sbatch
-	(*JobInputs)(nil),         // 79: volley.v1.JobInputs
-	(*Outputs)(nil),           // 80: volley.v1.Outputs
-	(*LimitUse)(nil),          // 81: volley.v1.LimitUse
-	(*Container)(nil),         // 82: volley.v1.Container
-	(*Environment)(nil),       // 83: volley.v1.Environment
-	(*SourceRecord)(nil),      // 84: volley.v1.SourceRecord
-	(*Tag)(nil),               // 85: volley.v1.Tag
-	(*Provenance)(nil),        // 86: volley.v1.Provenance
-	(*StopRule)(nil),          // 87: volley.v1.StopRule
-	(*Firing)(nil),            // 88: volley.v1.Firing
-	(*Notify)(nil),            // 89: volley.v1.Notify
-	(*NamedJob)(nil),          // 90: volley.v1.NamedJob
-	(*BusinessCalendar)(nil),  // 91: volley.v1.BusinessCalendar
-	(*Submitter)(nil),         // 92: volley.v1.Submitter
-	(*Grow)(nil),              // 93: volley.v1.Grow
-	(*NodeProbe)(nil),         // 94: volley.v1.NodeProbe
-	(Score)(0),                // 95: volley.v1.Score
-	(InputRole)(0),            // 96: volley.v1.InputRole
-	(*Cause)(nil),             // 97: volley.v1.Cause
-	(*WorkSummary)(nil),       // 98: volley.v1.WorkSummary
-	(*StageTimes)(nil),        // 99: volley.v1.StageTimes
-	(*JobBill)(nil),           // 100: volley.v1.JobBill
-	(*ImageWait)(nil),         // 101: volley.v1.ImageWait
-	(*Wait)(nil),              // 102: volley.v1.Wait
-	(*OutputFile)(nil),        // 103: volley.v1.OutputFile
-	(*ScoreGroup)(nil),        // 104: volley.v1.ScoreGroup
-	(*ScoreStep)(nil),         // 105: volley.v1.ScoreStep
-	(*EarlyStop)(nil),         // 106: volley.v1.EarlyStop
-	(*PartRows)(nil),          // 107: volley.v1.PartRows
+	(*Successor)(nil),         // 61: volley.v1.Successor
+	(*Job)(nil),               // 62: volley.v1.Job
+	(*RecordCounts)(nil),      // 63: volley.v1.RecordCounts
+	(*Money)(nil),             // 64: volley.v1.Money
+	(*Interruptions)(nil),     // 65: volley.v1.Interruptions
+	(*Best)(nil),              // 66: volley.v1.Best
+	(*Attempt)(nil),           // 67: volley.v1.Attempt
+	(*GpuUsage)(nil),          // 68: volley.v1.GpuUsage
+	(*Child)(nil),             // 69: volley.v1.Child
+	(*Saved)(nil),             // 70: volley.v1.Saved
+	(*Saving)(nil),            // 71: volley.v1.Saving
+	(*Overrides)(nil),         // 72: volley.v1.Overrides
+	(*RunLink)(nil),           // 73: volley.v1.RunLink
+	(*BundleIndex_File)(nil),  // 74: volley.v1.BundleIndex.File
+	(*BundleIndex_Chunk)(nil), // 75: volley.v1.BundleIndex.Chunk
+	(*Budget)(nil),            // 76: volley.v1.Budget
+	(*ResultTable)(nil),       // 77: volley.v1.ResultTable
+	(*Companion)(nil),         // 78: volley.v1.Companion
+	(*Sbatch)(nil),            // 79: volley.v1.Sbatch
+	(*JobInputs)(nil),         // 80: volley.v1.JobInputs
+	(*Outputs)(nil),           // 81: volley.v1.Outputs
+	(*LimitUse)(nil),          // 82: volley.v1.LimitUse
+	(*Container)(nil),         // 83: volley.v1.Container
+	(*Environment)(nil),       // 84: volley.v1.Environment
+	(*SourceRecord)(nil),      // 85: volley.v1.SourceRecord
+	(*Tag)(nil),               // 86: volley.v1.Tag
+	(*Provenance)(nil),        // 87: volley.v1.Provenance
+	(*StopRule)(nil),          // 88: volley.v1.StopRule
+	(*Firing)(nil),            // 89: volley.v1.Firing
+	(*Notify)(nil),            // 90: volley.v1.Notify
+	(*NamedJob)(nil),          // 91: volley.v1.NamedJob
+	(*BusinessCalendar)(nil),  // 92: volley.v1.BusinessCalendar
+	(*Submitter)(nil),         // 93: volley.v1.Submitter
+	(*Grow)(nil),              // 94: volley.v1.Grow
+	(*NodeProbe)(nil),         // 95: volley.v1.NodeProbe
+	(Score)(0),                // 96: volley.v1.Score
+	(InputRole)(0),            // 97: volley.v1.InputRole
+	(*Cause)(nil),             // 98: volley.v1.Cause
+	(*WorkSummary)(nil),       // 99: volley.v1.WorkSummary
+	(*StageTimes)(nil),        // 100: volley.v1.StageTimes
+	(*JobBill)(nil),           // 101: volley.v1.JobBill
+	(*ImageWait)(nil),         // 102: volley.v1.ImageWait
+	(*Wait)(nil),              // 103: volley.v1.Wait
+	(*OutputFile)(nil),        // 104: volley.v1.OutputFile
+	(*ScoreGroup)(nil),        // 105: volley.v1.ScoreGroup
+	(*ScoreStep)(nil),         // 106: volley.v1.ScoreStep
+	(*EarlyStop)(nil),         // 107: volley.v1.EarlyStop
+	(*PartRows)(nil),          // 108: volley.v1.PartRows
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	27,  // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
@@ -8713,46 +8781,46 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	44,  // 2: volley.v1.JobSpec.resources:type_name -> volley.v1.Resources
 	46,  // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
 	48,  // 4: volley.v1.JobSpec.max_failures:type_name -> volley.v1.MaxFailures
-	75,  // 5: volley.v1.JobSpec.budget:type_name -> volley.v1.Budget
+	76,  // 5: volley.v1.JobSpec.budget:type_name -> volley.v1.Budget
 	50,  // 6: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
 	51,  // 7: volley.v1.JobSpec.deferred:type_name -> volley.v1.Deferred
 	54,  // 8: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
-	76,  // 9: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
-	77,  // 10: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
-	78,  // 11: volley.v1.JobSpec.sbatch:type_name -> volley.v1.Sbatch
+	77,  // 9: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
+	78,  // 10: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
+	79,  // 11: volley.v1.JobSpec.sbatch:type_name -> volley.v1.Sbatch
 	59,  // 12: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
 	55,  // 13: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
-	79,  // 14: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
-	80,  // 15: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
+	80,  // 14: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
+	81,  // 15: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
 	28,  // 16: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
 	22,  // 17: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
 	23,  // 18: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
 	24,  // 19: volley.v1.JobSpec.sweep_point:type_name -> volley.v1.SweepPoint
 	47,  // 20: volley.v1.JobSpec.deadline:type_name -> volley.v1.Deadline
-	81,  // 21: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
+	82,  // 21: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
 	26,  // 22: volley.v1.JobSpec.proxy:type_name -> volley.v1.ProxiedHost
 	20,  // 23: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
 	18,  // 24: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
 	19,  // 25: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
-	82,  // 26: volley.v1.JobSpec.container:type_name -> volley.v1.Container
-	83,  // 27: volley.v1.JobSpec.environment:type_name -> volley.v1.Environment
-	84,  // 28: volley.v1.JobSpec.source_record:type_name -> volley.v1.SourceRecord
+	83,  // 26: volley.v1.JobSpec.container:type_name -> volley.v1.Container
+	84,  // 27: volley.v1.JobSpec.environment:type_name -> volley.v1.Environment
+	85,  // 28: volley.v1.JobSpec.source_record:type_name -> volley.v1.SourceRecord
 	15,  // 29: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
-	85,  // 30: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
+	86,  // 30: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
 	16,  // 31: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
-	86,  // 32: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
-	87,  // 33: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
+	87,  // 32: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
+	88,  // 33: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
 	57,  // 34: volley.v1.JobSpec.bundles:type_name -> volley.v1.Bundle
 	12,  // 35: volley.v1.JobSpec.flow:type_name -> volley.v1.Flow
 	14,  // 36: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
-	71,  // 37: volley.v1.JobSpec.overrides:type_name -> volley.v1.Overrides
-	72,  // 38: volley.v1.JobSpec.run_link:type_name -> volley.v1.RunLink
-	88,  // 39: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
-	89,  // 40: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
-	90,  // 41: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
+	72,  // 37: volley.v1.JobSpec.overrides:type_name -> volley.v1.Overrides
+	73,  // 38: volley.v1.JobSpec.run_link:type_name -> volley.v1.RunLink
+	89,  // 39: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
+	90,  // 40: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
+	91,  // 41: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
 	13,  // 42: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
-	91,  // 43: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
-	92,  // 44: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
+	92,  // 43: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
+	93,  // 44: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
 	11,  // 45: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
 	28,  // 46: volley.v1.Origin.parameters:type_name -> volley.v1.Label
 	28,  // 47: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
@@ -8784,7 +8852,7 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	43,  // 73: volley.v1.Map.shard:type_name -> volley.v1.Shard
 	40,  // 74: volley.v1.Map.data:type_name -> volley.v1.DataSet
 	6,   // 75: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	93,  // 76: volley.v1.Map.grow:type_name -> volley.v1.Grow
+	94,  // 76: volley.v1.Map.grow:type_name -> volley.v1.Grow
 	41,  // 77: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
 	41,  // 78: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
 	42,  // 79: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
@@ -8795,49 +8863,51 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	7,   // 84: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
 	8,   // 85: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
 	52,  // 86: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
-	94,  // 87: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
+	95,  // 87: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
 	5,   // 88: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
 	53,  // 89: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
 	28,  // 90: volley.v1.LateValues.values:type_name -> volley.v1.Label
 	9,   // 91: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	95,  // 92: volley.v1.Metric.score:type_name -> volley.v1.Score
-	96,  // 93: volley.v1.Input.role:type_name -> volley.v1.InputRole
+	96,  // 92: volley.v1.Metric.score:type_name -> volley.v1.Score
+	97,  // 93: volley.v1.Input.role:type_name -> volley.v1.InputRole
 	55,  // 94: volley.v1.InputNode.inputs:type_name -> volley.v1.Input
-	73,  // 95: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
-	74,  // 96: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
-	0,   // 97: volley.v1.Job.state:type_name -> volley.v1.JobState
-	97,  // 98: volley.v1.Job.failure:type_name -> volley.v1.Cause
-	60,  // 99: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	98,  // 100: volley.v1.Job.summary:type_name -> volley.v1.WorkSummary
-	28,  // 101: volley.v1.Job.labels:type_name -> volley.v1.Label
-	65,  // 102: volley.v1.Job.best:type_name -> volley.v1.Best
-	65,  // 103: volley.v1.Job.best_per_value:type_name -> volley.v1.Best
-	54,  // 104: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	99,  // 105: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
-	64,  // 106: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	63,  // 107: volley.v1.Job.cost:type_name -> volley.v1.Money
-	100, // 108: volley.v1.Job.bill:type_name -> volley.v1.JobBill
-	62,  // 109: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	101, // 110: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	85,  // 111: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	102, // 112: volley.v1.Job.waits:type_name -> volley.v1.Wait
-	67,  // 113: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,   // 114: volley.v1.Child.state:type_name -> volley.v1.JobState
-	66,  // 115: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	103, // 116: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	104, // 117: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
-	105, // 118: volley.v1.Child.score_step:type_name -> volley.v1.ScoreStep
-	70,  // 119: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	69,  // 120: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	106, // 121: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	107, // 122: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
-	10,  // 123: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	88,  // 124: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
-	125, // [125:125] is the sub-list for method output_type
-	125, // [125:125] is the sub-list for method input_type
-	125, // [125:125] is the sub-list for extension type_name
-	125, // [125:125] is the sub-list for extension extendee
-	0,   // [0:125] is the sub-list for field type_name
+	74,  // 95: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
+	75,  // 96: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
+	0,   // 97: volley.v1.Successor.state:type_name -> volley.v1.JobState
+	0,   // 98: volley.v1.Job.state:type_name -> volley.v1.JobState
+	98,  // 99: volley.v1.Job.failure:type_name -> volley.v1.Cause
+	60,  // 100: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	99,  // 101: volley.v1.Job.summary:type_name -> volley.v1.WorkSummary
+	28,  // 102: volley.v1.Job.labels:type_name -> volley.v1.Label
+	66,  // 103: volley.v1.Job.best:type_name -> volley.v1.Best
+	66,  // 104: volley.v1.Job.best_per_value:type_name -> volley.v1.Best
+	54,  // 105: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	100, // 106: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
+	65,  // 107: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	64,  // 108: volley.v1.Job.cost:type_name -> volley.v1.Money
+	101, // 109: volley.v1.Job.bill:type_name -> volley.v1.JobBill
+	63,  // 110: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	102, // 111: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	86,  // 112: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	61,  // 113: volley.v1.Job.successor:type_name -> volley.v1.Successor
+	103, // 114: volley.v1.Job.waits:type_name -> volley.v1.Wait
+	68,  // 115: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,   // 116: volley.v1.Child.state:type_name -> volley.v1.JobState
+	67,  // 117: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	104, // 118: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	105, // 119: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
+	106, // 120: volley.v1.Child.score_step:type_name -> volley.v1.ScoreStep
+	71,  // 121: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	70,  // 122: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	107, // 123: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	108, // 124: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
+	10,  // 125: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	89,  // 126: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
+	127, // [127:127] is the sub-list for method output_type
+	127, // [127:127] is the sub-list for method input_type
+	127, // [127:127] is the sub-list for extension type_name
+	127, // [127:127] is the sub-list for extension extendee
+	0,   // [0:127] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -8892,18 +8962,18 @@ func file_volley_v1_job_proto_init() {
 		(*Shard_TargetMs)(nil),
 	}
 	file_volley_v1_job_proto_msgTypes[41].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[54].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[55].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[56].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[57].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[59].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[58].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[60].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_job_proto_rawDesc), len(file_volley_v1_job_proto_rawDesc)),
 			NumEnums:      11,
-			NumMessages:   64,
+			NumMessages:   65,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
