@@ -6161,7 +6161,9 @@ type Job struct {
 	// depends on it. Not set with `brief`, in GetFlow, or in the runs of a schedule.
 	AgesAt int64 `protobuf:"varint,1021,opt,name=ages_at,json=agesAt,proto3" json:"ages_at,omitempty"`
 	// Of a failed flow or run of a schedule that other jobs have continued: the last
-	// of those. Not set with `brief`, in GetFlow, or in the runs of a schedule.
+	// of those. A step has that of its flow. Of a job that a task has submitted: the
+	// one that a later attempt of that task has submitted in its place. Not set with
+	// `brief`, in GetFlow, or in the runs of a schedule.
 	Successor *Successor `protobuf:"bytes,760,opt,name=successor,proto3" json:"successor,omitempty"`
 	// Its tasks have written parts, and PartService.ReleaseParts has not been
 	// called since: the table is not complete.

@@ -1128,7 +1128,10 @@ type ScheduleRunDetail struct {
 	Job *Job `protobuf:"bytes,2,opt,name=job,proto3" json:"job,omitempty"`
 	// Of a flow that the caller may read. Only name, state, reason, failure, kept, late,
 	// tolerated, mark, the times and the id of the job are set.
-	Steps         []*StepStatus `protobuf:"bytes,3,rep,name=steps,proto3" json:"steps,omitempty"`
+	Steps []*StepStatus `protobuf:"bytes,3,rep,name=steps,proto3" json:"steps,omitempty"`
+	// With `with_steps`: the sum over all its attempts, and over the jobs that their
+	// tasks have submitted. Unset: it has used no limit, or is hidden.
+	Bill          *Bill `protobuf:"bytes,760,opt,name=bill,proto3" json:"bill,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1180,6 +1183,13 @@ func (x *ScheduleRunDetail) GetJob() *Job {
 func (x *ScheduleRunDetail) GetSteps() []*StepStatus {
 	if x != nil {
 		return x.Steps
+	}
+	return nil
+}
+
+func (x *ScheduleRunDetail) GetBill() *Bill {
+	if x != nil {
+		return x.Bill
 	}
 	return nil
 }
@@ -1518,7 +1528,7 @@ var File_volley_v1_schedule_proto protoreflect.FileDescriptor
 
 const file_volley_v1_schedule_proto_rawDesc = "" +
 	"\n" +
-	"\x18volley/v1/schedule.proto\x12\tvolley.v1\x1a\x18volley/v1/aws_rule.proto\x1a\x18volley/v1/calendar.proto\x1a\x14volley/v1/flow.proto\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\x1a\x19volley/v1/submitter.proto\"\xb9\x03\n" +
+	"\x18volley/v1/schedule.proto\x12\tvolley.v1\x1a\x18volley/v1/aws_rule.proto\x1a\x14volley/v1/bill.proto\x1a\x18volley/v1/calendar.proto\x1a\x14volley/v1/flow.proto\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\x1a\x19volley/v1/submitter.proto\"\xb9\x03\n" +
 	"\bSchedule\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x04name\x128\n" +
 	"\ttimetable\x18\x02 \x01(\v2\x14.volley.v1.TimetableB\x04\x80\xd3\x18\bR\ttimetable\x122\n" +
@@ -1591,11 +1601,12 @@ const file_volley_v1_schedule_proto_rawDesc = "" +
 	"with_steps\x18\x06 \x01(\bR\twithSteps\"b\n" +
 	"\x18ListScheduleRunsResponse\x120\n" +
 	"\x04runs\x18\x01 \x03(\v2\x1c.volley.v1.ScheduleRunDetailR\x04runs\x12\x14\n" +
-	"\x05total\x18\x02 \x01(\rR\x05total\"\x8c\x01\n" +
+	"\x05total\x18\x02 \x01(\rR\x05total\"\xb2\x01\n" +
 	"\x11ScheduleRunDetail\x12(\n" +
 	"\x03run\x18\x01 \x01(\v2\x16.volley.v1.ScheduleRunR\x03run\x12 \n" +
 	"\x03job\x18\x02 \x01(\v2\x0e.volley.v1.JobR\x03job\x12+\n" +
-	"\x05steps\x18\x03 \x03(\v2\x15.volley.v1.StepStatusR\x05steps\"B\n" +
+	"\x05steps\x18\x03 \x03(\v2\x15.volley.v1.StepStatusR\x05steps\x12$\n" +
+	"\x04bill\x18\xf8\x05 \x01(\v2\x0f.volley.v1.BillR\x04bill\"B\n" +
 	"\x14PauseScheduleRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06paused\x18\x02 \x01(\bR\x06paused\"J\n" +
@@ -1691,6 +1702,7 @@ var file_volley_v1_schedule_proto_goTypes = []any{
 	(JobState)(0),                    // 26: volley.v1.JobState
 	(*Job)(nil),                      // 27: volley.v1.Job
 	(*StepStatus)(nil),               // 28: volley.v1.StepStatus
+	(*Bill)(nil),                     // 29: volley.v1.Bill
 }
 var file_volley_v1_schedule_proto_depIdxs = []int32{
 	22, // 0: volley.v1.Schedule.timetable:type_name -> volley.v1.Timetable
@@ -1714,27 +1726,28 @@ var file_volley_v1_schedule_proto_depIdxs = []int32{
 	6,  // 18: volley.v1.ScheduleRunDetail.run:type_name -> volley.v1.ScheduleRun
 	27, // 19: volley.v1.ScheduleRunDetail.job:type_name -> volley.v1.Job
 	28, // 20: volley.v1.ScheduleRunDetail.steps:type_name -> volley.v1.StepStatus
-	5,  // 21: volley.v1.PauseScheduleResponse.status:type_name -> volley.v1.ScheduleStatus
-	6,  // 22: volley.v1.RunScheduleResponse.runs:type_name -> volley.v1.ScheduleRun
-	7,  // 23: volley.v1.ScheduleService.PutSchedule:input_type -> volley.v1.PutScheduleRequest
-	9,  // 24: volley.v1.ScheduleService.GetSchedule:input_type -> volley.v1.GetScheduleRequest
-	11, // 25: volley.v1.ScheduleService.ListSchedules:input_type -> volley.v1.ListSchedulesRequest
-	13, // 26: volley.v1.ScheduleService.ListScheduleRuns:input_type -> volley.v1.ListScheduleRunsRequest
-	16, // 27: volley.v1.ScheduleService.PauseSchedule:input_type -> volley.v1.PauseScheduleRequest
-	18, // 28: volley.v1.ScheduleService.RunSchedule:input_type -> volley.v1.RunScheduleRequest
-	20, // 29: volley.v1.ScheduleService.DeleteSchedule:input_type -> volley.v1.DeleteScheduleRequest
-	8,  // 30: volley.v1.ScheduleService.PutSchedule:output_type -> volley.v1.PutScheduleResponse
-	10, // 31: volley.v1.ScheduleService.GetSchedule:output_type -> volley.v1.GetScheduleResponse
-	12, // 32: volley.v1.ScheduleService.ListSchedules:output_type -> volley.v1.ListSchedulesResponse
-	14, // 33: volley.v1.ScheduleService.ListScheduleRuns:output_type -> volley.v1.ListScheduleRunsResponse
-	17, // 34: volley.v1.ScheduleService.PauseSchedule:output_type -> volley.v1.PauseScheduleResponse
-	19, // 35: volley.v1.ScheduleService.RunSchedule:output_type -> volley.v1.RunScheduleResponse
-	21, // 36: volley.v1.ScheduleService.DeleteSchedule:output_type -> volley.v1.DeleteScheduleResponse
-	30, // [30:37] is the sub-list for method output_type
-	23, // [23:30] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	29, // 21: volley.v1.ScheduleRunDetail.bill:type_name -> volley.v1.Bill
+	5,  // 22: volley.v1.PauseScheduleResponse.status:type_name -> volley.v1.ScheduleStatus
+	6,  // 23: volley.v1.RunScheduleResponse.runs:type_name -> volley.v1.ScheduleRun
+	7,  // 24: volley.v1.ScheduleService.PutSchedule:input_type -> volley.v1.PutScheduleRequest
+	9,  // 25: volley.v1.ScheduleService.GetSchedule:input_type -> volley.v1.GetScheduleRequest
+	11, // 26: volley.v1.ScheduleService.ListSchedules:input_type -> volley.v1.ListSchedulesRequest
+	13, // 27: volley.v1.ScheduleService.ListScheduleRuns:input_type -> volley.v1.ListScheduleRunsRequest
+	16, // 28: volley.v1.ScheduleService.PauseSchedule:input_type -> volley.v1.PauseScheduleRequest
+	18, // 29: volley.v1.ScheduleService.RunSchedule:input_type -> volley.v1.RunScheduleRequest
+	20, // 30: volley.v1.ScheduleService.DeleteSchedule:input_type -> volley.v1.DeleteScheduleRequest
+	8,  // 31: volley.v1.ScheduleService.PutSchedule:output_type -> volley.v1.PutScheduleResponse
+	10, // 32: volley.v1.ScheduleService.GetSchedule:output_type -> volley.v1.GetScheduleResponse
+	12, // 33: volley.v1.ScheduleService.ListSchedules:output_type -> volley.v1.ListSchedulesResponse
+	14, // 34: volley.v1.ScheduleService.ListScheduleRuns:output_type -> volley.v1.ListScheduleRunsResponse
+	17, // 35: volley.v1.ScheduleService.PauseSchedule:output_type -> volley.v1.PauseScheduleResponse
+	19, // 36: volley.v1.ScheduleService.RunSchedule:output_type -> volley.v1.RunScheduleResponse
+	21, // 37: volley.v1.ScheduleService.DeleteSchedule:output_type -> volley.v1.DeleteScheduleResponse
+	31, // [31:38] is the sub-list for method output_type
+	24, // [24:31] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_schedule_proto_init() }
@@ -1743,6 +1756,7 @@ func file_volley_v1_schedule_proto_init() {
 		return
 	}
 	file_volley_v1_aws_rule_proto_init()
+	file_volley_v1_bill_proto_init()
 	file_volley_v1_calendar_proto_init()
 	file_volley_v1_flow_proto_init()
 	file_volley_v1_format_proto_init()
