@@ -573,7 +573,10 @@ type LeaseUse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	LeaseId uint64                 `protobuf:"varint,1,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
 	// The recent maximum of its tasks running at once.
-	Slots         uint32 `protobuf:"varint,2,opt,name=slots,proto3" json:"slots,omitempty"`
+	Slots uint32 `protobuf:"varint,2,opt,name=slots,proto3" json:"slots,omitempty"`
+	// Its other tasks wait long for a budget. No room is kept for the next one, as
+	// it otherwise is even if `slots` is 0.
+	AwaitsBudget  bool `protobuf:"varint,730,opt,name=awaits_budget,json=awaitsBudget,proto3" json:"awaits_budget,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -620,6 +623,13 @@ func (x *LeaseUse) GetSlots() uint32 {
 		return x.Slots
 	}
 	return 0
+}
+
+func (x *LeaseUse) GetAwaitsBudget() bool {
+	if x != nil {
+		return x.AwaitsBudget
+	}
+	return false
 }
 
 // CpuLoan says how many started tasks of a lease leave their CPUs to other work,
@@ -4286,10 +4296,12 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\aleft_ms\x18\x05 \x01(\x03R\x06leftMs\x12\x14\n" +
 	"\x05going\x18\x06 \x01(\bR\x05going\x12\x1f\n" +
 	"\vstopping_ms\x18\a \x01(\x03R\n" +
-	"stoppingMs\";\n" +
+	"stoppingMs\"g\n" +
 	"\bLeaseUse\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x14\n" +
-	"\x05slots\x18\x02 \x01(\rR\x05slots\"`\n" +
+	"\x05slots\x18\x02 \x01(\rR\x05slots\x12*\n" +
+	"\rawaits_budget\x18\xda\x05 \x01(\bB\x04\x80\xd3\x18\n" +
+	"R\fawaitsBudget\"`\n" +
 	"\aCpuLoan\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x14\n" +
 	"\x05tasks\x18\x02 \x01(\rR\x05tasks\x12$\n" +

@@ -6934,8 +6934,10 @@ type SnapshotLease struct {
 	// As in Grant.
 	Pool string `protobuf:"bytes,60,opt,name=pool,proto3" json:"pool,omitempty"`
 	// As in CpuLoan. Not set: no task of it has ever lent its CPU.
-	Lending       *uint32 `protobuf:"varint,510,opt,name=lending,proto3,oneof" json:"lending,omitempty"`
-	HoldsJobBack  bool    `protobuf:"varint,511,opt,name=holds_job_back,json=holdsJobBack,proto3" json:"holds_job_back,omitempty"`
+	Lending      *uint32 `protobuf:"varint,510,opt,name=lending,proto3,oneof" json:"lending,omitempty"`
+	HoldsJobBack bool    `protobuf:"varint,511,opt,name=holds_job_back,json=holdsJobBack,proto3" json:"holds_job_back,omitempty"`
+	// As in volley.v1.LeaseUse.
+	AwaitsBudget  bool `protobuf:"varint,730,opt,name=awaits_budget,json=awaitsBudget,proto3" json:"awaits_budget,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7092,6 +7094,13 @@ func (x *SnapshotLease) GetLending() uint32 {
 func (x *SnapshotLease) GetHoldsJobBack() bool {
 	if x != nil {
 		return x.HoldsJobBack
+	}
+	return false
+}
+
+func (x *SnapshotLease) GetAwaitsBudget() bool {
+	if x != nil {
+		return x.AwaitsBudget
 	}
 	return false
 }
@@ -7964,7 +7973,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\ftask_metrics\x18\x82\x01 \x03(\v2&.volley.journal.v1.SnapshotTaskMetricsB\x04\x80\xd3\x18\bR\vtaskMetrics\"G\n" +
 	"\x0fSnapshotHistory\x12\x1a\n" +
 	"\bposition\x18\x01 \x01(\rR\bposition\x12\x18\n" +
-	"\arecords\x18\x02 \x01(\fR\arecords\"\xae\x04\n" +
+	"\arecords\x18\x02 \x01(\fR\arecords\"\xda\x04\n" +
 	"\rSnapshotLease\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\x04R\x03job\x12\x16\n" +
@@ -7985,7 +7994,9 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x04slot\x18\x1e \x01(\x04B\x04\x80\xd3\x18\aR\x04slot\x12\x18\n" +
 	"\x04pool\x18< \x01(\tB\x04\x80\xd3\x18\aR\x04pool\x12$\n" +
 	"\alending\x18\xfe\x03 \x01(\rB\x04\x80\xd3\x18\tH\x00R\alending\x88\x01\x01\x12+\n" +
-	"\x0eholds_job_back\x18\xff\x03 \x01(\bB\x04\x80\xd3\x18\tR\fholdsJobBackB\n" +
+	"\x0eholds_job_back\x18\xff\x03 \x01(\bB\x04\x80\xd3\x18\tR\fholdsJobBack\x12*\n" +
+	"\rawaits_budget\x18\xda\x05 \x01(\bB\x04\x80\xd3\x18\n" +
+	"R\fawaitsBudgetB\n" +
 	"\n" +
 	"\b_lending\"\xb0\x01\n" +
 	"\fSnapshotHalt\x12\x14\n" +
