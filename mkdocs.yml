@@ -77,6 +77,7 @@ nav:
           - Steering: steering.md
           - Checkpoints: checkpoints.md
           - Limits: limits.md
+          - Costs and budgets: costs.md
           - Waiting tasks: waiting.md
       - Results:
           - Results: results.md

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/volley-batch/volley/internal/job/bill"
 	"github.com/volley-batch/volley/internal/text/render"
 )
 
@@ -36,6 +37,10 @@ func templateFuncs(l *language) template.FuncMap {
 		"enum":     render.Enum,
 		"params":   render.Params,
 		"money":    render.Money,
+		"nanos":    bill.Money,
+		"tokens":   bill.Tokens,
+		"requests": bill.Requests,
+		"hasBill":  bill.IsWorthShowing,
 		"names":    render.FirstNames,
 		"spent":    timeSpent,
 		"units":    func(milli any) float64 { return toFloat(milli) / 1000 },

@@ -4,8 +4,10 @@ package console
 
 import (
 	"cmp"
+	"strconv"
 	"time"
 
+	"github.com/volley-batch/volley/internal/job/bill"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -23,6 +25,8 @@ type limitCard struct {
 	Paused []string
 	// TodayCount includes the rows that are cut from Today.
 	TodayCount int
+	// Bills has what the jobs of Today have paid under this limit, on all days.
+	Bills map[uint64]*volleyv1.Bill
 }
 
 // limitGauge is a rate or the concurrency of a limit.
@@ -36,10 +40,36 @@ func readLimits(r *request) (*page, error) {
 	limits, err := r.client.Limits(r.Context())
 	cards := make([]limitCard, len(limits))
 	for i, l := range limits {
-		cards[i] = limitCard{l, render.LimitState(l), render.LimitModes(l.GetLimit()), listGauges(r, l), render.PausedKeys(l, limitUsageRows, time.Now()), len(l.Today)}
+		cards[i] = limitCard{l, render.LimitState(l), render.LimitModes(l.GetLimit()), listGauges(r, l), render.PausedKeys(l, limitUsageRows, time.Now()), len(l.Today), map[uint64]*volleyv1.Bill{}}
 		l.Today = firstRows(l.Today, limitUsageRows)
 	}
-	return &page{Template: "limits.html", Title: r.T("Limits"), Data: newListPage(r, cards, limitsPerPage)}, err
+	list := newListPage(r, cards, limitsPerPage)
+	return &page{Template: "limits.html", Title: r.T("Limits"), Data: list}, cmp.Or(err, readBills(r, list.Rows))
+}
+
+// readBills fills in limitCard.Bills, with one call. Deleted and private jobs have none.
+func readBills(r *request, cards []limitCard) error {
+	var ids []string
+	for _, card := range cards {
+		for _, usage := range card.Today {
+			if usage.GetJob() != 0 {
+				ids = append(ids, strconv.FormatUint(usage.GetJob(), 10))
+			}
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	details, err := r.client.Describe(r.Context(), false, ids...)
+	for _, d := range details {
+		id, _ := strconv.ParseUint(d.GetJob().GetId(), 10, 64) // it is one of ids
+		for _, card := range cards {
+			if b := bill.Under(d.GetJob().GetBill().GetLimits(), card.GetLimit().GetName()); bill.IsPaid(b) {
+				card.Bills[id] = b
+			}
+		}
+	}
+	return err
 }
 
 func listGauges(r *request, l *volleyv1.LimitInfo) (gauges []limitGauge) {

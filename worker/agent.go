@@ -190,6 +190,8 @@ func (a *Agent) wireParts() {
 	sched.multiNode = &multiNodeJobs{mu: mu, log: log, core: a.core, link: link, mayStart: sched.mayStartRanks, onEnd: sched.forgetMultiNode}
 	a.permits = newPermits(mu, log, a.core, link, sched)
 	sched.permits, sched.waits.sched = a.permits, sched
+	a.reports.bills = &a.permits.client.Bills
+	a.reports.bills.Wake = a.reports.wake
 	a.sched, a.reports.sched, a.reports.core = sched, sched, a.core
 
 	a.sampler = tasksample.New(tasksample.Config{AppendTasks: sched.appendSampledTasks, GPUs: a.devs.Monitor(), Wake: link.wakeWriter})

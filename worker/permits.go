@@ -128,7 +128,7 @@ func (pm *permits) request(l *lease, free resources, freeSlots int) {
 	}
 	g.hadRoom = time.Now()
 	n := min(uint64(l.Parallel()-l.Running()), l.Unstarted(), uint64(max(0, freeSlots)), free.count(l.need))
-	r := limit.Request{Limits: l.job.Spec.GetLimits(), Job: l.job.Number, Priority: l.Priority()}
+	r := limit.Request{Limits: l.job.Spec.GetLimits(), Job: l.job.Number, Priority: l.Priority(), StartsTask: true}
 	for ; uint64(g.requested) < n; g.requested++ {
 		pm.wg.Go(func() { pm.awaitPermit(l, g, r) })
 	}

@@ -13,6 +13,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/core"
 	"github.com/volley-batch/volley/worker/executor"
+	"github.com/volley-batch/volley/worker/limit"
 )
 
 // maxReportsInMemory keeps a long outage from filling the memory. Later reports are read back from the spool.
@@ -25,6 +26,7 @@ type reporter struct {
 	core  workerCore
 	link  *link
 	sched *scheduler
+	bills *limit.Bills
 	procs *executor.Processes // nil with Config.Executor
 
 	wakeup chan struct{} // wakes flushLoop
@@ -74,6 +76,9 @@ func (rp *reporter) flushLoop(ctx context.Context) {
 		rp.mu.Lock()
 		wait := rp.core.ReportDue(time.Now(), rp.sched.starts.Pending.Load())
 		rp.mu.Unlock()
+		if at, hasCharges := rp.bills.DueAt(); hasCharges {
+			wait = min(wait, time.Until(at))
+		}
 		if wait <= 0 {
 			rp.flush()
 		}
@@ -112,7 +117,7 @@ func (rp *reporter) cutReports() {
 	rp.mu.Lock()
 	rp.sched.noteStartedTasks()
 	hadRoom := rp.core.HasRoomForRecords()
-	reports := rp.core.Cut()
+	reports := rp.core.CutWithBills(rp.bills.TakeReport()) // under mu, so that no result is ahead of its charges
 	rp.core.NoteCut(time.Now(), len(rp.sched.slots)-rp.sched.guests)
 	acks, afterSpooled := rp.sched.takeSupervisorAcks(), rp.sched.takeAfterSpooled()
 	inFlight := rp.core.Pending()

@@ -382,7 +382,7 @@ func (r *runner) followToEnd(ctx context.Context, started launch.Started) (resub
 	case !mine:
 		fmt.Fprintf(r.err, "--keep-going=false is ignored: another command has started job %s\n", id)
 	default:
-		f.stop = func(j *volleyv1.Job) bool { return j.GetCounts().GetFailed() > 0 }
+		f.stop = func(j *volleyv1.Job) bool { return j.GetCounts().GetFailed() > 0 && !j.GetBill().GetStoppedAtBudget() }
 	}
 	job, err := followJob(ctx, r.app.err, r.session, id, f)
 	switch {
@@ -440,14 +440,27 @@ func (r *runner) fetchCompletedSpec(ctx context.Context, id string) {
 	}
 }
 
+// forecastBill asks only for a dry run. A real one soon has a forecast from its own bill.
+func (r *runner) forecastBill(ctx context.Context, plan *launch.Plan) (launch.Forecast, error) {
+	if !r.options.from.DryRun {
+		return launch.Forecast{}, nil
+	}
+	return launch.ForecastBill(ctx, r.session.Client, r.job.Spec, plan)
+}
+
 // printPlan says what will run, and why earlier results are not reused.
 func (r *runner) printPlan(ctx context.Context, plan *launch.Plan) error {
 	l := r.job.Loaded
 	p := plan.Details
+	forecast, err := r.forecastBill(ctx, plan)
+	if err != nil {
+		return err
+	}
 	if p == nil {
 		if r.output == nil || l.Size > 1 {
 			fmt.Fprintln(r.messages, sizeText(l.Spec, l.Size))
 		}
+		printForecast(r.messages, forecast, r.job.Spec.GetBudget())
 		if r.listsDetails() {
 			printContainer(r.messages, r.style(r.messages), l.Spec)
 			printEnvironment(r.messages, l.Spec.GetEnvironment())
@@ -459,16 +472,17 @@ func (r *runner) printPlan(ctx context.Context, plan *launch.Plan) error {
 		if c := l.Spec.GetContainer(); c != nil {
 			o = append(o, render.Field{Name: "container", Value: render.Message(c)})
 		}
-		return render.One(r.out, r.format, o)
+		return render.One(r.out, r.format, append(o, forecastFields(forecast)...))
 	}
 	if p.GetFlow() != nil {
-		return r.printFlowPlan(p)
+		return r.printFlowPlan(p, forecast)
 	}
 	if p.GetDeferred() != nil {
 		fmt.Fprintln(r.messages, sizeText(l.Spec, l.Size))
 	} else {
 		fmt.Fprintln(r.messages, planText(plan, progress.Noun(l.Spec)))
 	}
+	printForecast(r.messages, forecast, r.job.Spec.GetBudget())
 	printPlanHints(r.messages, l, p)
 	if r.script != nil {
 		r.script.warnOfDoubleWork(p)
@@ -511,8 +525,9 @@ func printEnvironment(w io.Writer, env *volleyv1.Environment) {
 }
 
 // printFlowPlan says how much is done, and for a dry run what becomes of each step and which files it gets.
-func (r *runner) printFlowPlan(p *volleyv1.PlanJobResponse) error {
+func (r *runner) printFlowPlan(p *volleyv1.PlanJobResponse, forecast launch.Forecast) error {
 	fmt.Fprintln(r.messages, flowPlanText(p))
+	printForecast(r.messages, forecast, r.job.Spec.GetBudget())
 	printPlanHints(r.messages, r.job.Loaded, p)
 	if !r.listsDetails() {
 		printFlowReasons(r.messages, p)
@@ -624,6 +639,7 @@ func (r *runner) printInterrupted(job *volleyv1.Job) error {
 		for _, remark := range remarkOnDroppedRows(context.Background(), job, r.job.Spec) {
 			fmt.Fprintln(r.messages, "warning:", remark.GetReason())
 		}
+		printBillLines(r.messages, progress.BillLines(job.GetBill()), progress.BillWarnings(r.style(r.messages), job.GetBill()))
 		fmt.Fprintf(r.messages, "interrupted: %s; %s\n", doneText(job), how)
 	} else if err := r.printResult(context.Background(), job); err != nil {
 		return err
@@ -633,6 +649,9 @@ func (r *runner) printInterrupted(job *volleyv1.Job) error {
 
 // printResult prints the outcome of the job.
 func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
+	if r.format != render.FormatTable && r.format != render.FormatWide {
+		printBillLines(r.err, progress.BillWarnings(r.style(r.err), job.GetBill()))
+	}
 	switch r.format {
 	case render.FormatName:
 		_, err := fmt.Fprintln(r.out, job.Id)
@@ -668,6 +687,7 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 		r.script.sendFinished(&report)
 	}
 	report.Style, report.Width = r.style(r.messages), r.width(r.messages)
+	report.StartsOver = !r.job.Reuses()
 	if err := progress.Summary(r.messages, report); err != nil {
 		return err
 	}
@@ -737,6 +757,9 @@ func outcomeObject(j *volleyv1.Job) render.Object {
 		o = append(o, render.Field{Name: "nodes", Value: j.Nodes}, render.Field{Name: "ranksPerNode", Value: max(j.RanksPerNode, 1)}, render.Field{Name: "attempt", Value: j.GangAttempt})
 	}
 	o = append(o, costFields(j.Cost)...)
+	if j.Bill != nil {
+		o = append(o, render.Field{Name: "bill", Value: render.Message(j.Bill)})
+	}
 	if j.Best != nil {
 		o = append(o, render.Field{Name: "best", Value: render.Message(j.Best)})
 	}

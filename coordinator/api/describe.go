@@ -182,6 +182,7 @@ func liveJob(st *state.State, j *state.Job, images *dispatch.Images, waits *task
 	p := j.Proto()
 	p.ImageWait, p.Waits = images.Wait(st, j), waits.OfJob(st, j, nil)
 	p.Summary = state.Summarize(st, j)
+	state.AddStepsToBill(st, j, p)
 	p.AgesAt = ages.AgesAt(j)
 	p.Successor = findSuccessor(st, j)
 	return p

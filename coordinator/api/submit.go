@@ -345,7 +345,9 @@ func (s *submitter) checkForCaller(ctx context.Context, who request.Caller, p *p
 	}
 	if spec.GetFlow() != nil {
 		spec.Flow.Submitter = submitterOf(ctx, who)
-		return s.checkSteps(ctx, who, spec.GetFlow().GetSteps())
+		if err := s.checkSteps(ctx, who, spec.GetFlow().GetSteps()); err != nil {
+			return err
+		}
 	}
 	return s.checkRequestLimits(ctx, spec)
 }
@@ -609,7 +611,7 @@ func (s *submitter) planWork(ctx context.Context, req *volleyv1.PlanJobRequest) 
 // it must accept entries from coordinators that did not check.
 func (s *submitter) checkRequestLimits(ctx context.Context, spec *volleyv1.JobSpec) error {
 	list := requestLimits(spec)
-	if len(list) == 0 {
+	if len(list) == 0 && spec.GetBudget() == nil {
 		return nil
 	}
 	if err := createDefaultWebLimit(ctx, s.engine, spec); err != nil {
@@ -617,12 +619,12 @@ func (s *submitter) checkRequestLimits(ctx context.Context, spec *volleyv1.JobSp
 	}
 	var refused error
 	err := s.engine.View(ctx, func(st *state.State) {
-		refused = nil
 		for _, u := range list {
 			if refused = u.check(st.Limits().Get(u.name)); refused != nil {
 				return
 			}
 		}
+		refused = checkMoneyBudget(st, spec)
 	})
 	if err != nil {
 		return request.ToStatus(err)

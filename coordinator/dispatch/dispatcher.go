@@ -256,6 +256,7 @@ func (d *Dispatcher) Release(st *state.State, effects []state.Effect) {
 				s.close(errLost)
 			}
 		case state.JobEffect:
+			d.permits.updateBudget(st.Job(e.Job), e.Terminal)
 			if e.Terminal {
 				d.multiNodeJobs.drop(e.Job)
 			}

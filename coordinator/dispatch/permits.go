@@ -191,6 +191,7 @@ func (p *permitService) ensureAuthority(ctx context.Context) error {
 		if p.authority == nil && p.changes == changes {
 			p.authority, p.epoch = permit.New(p.clock, p.now(), stored), rand.Uint64()|1
 			p.authority.Requester = p.requester
+			clear(p.users) // their budgets are loaded with them
 			p.authority.SetSharing(sharing)
 			for _, pause := range awaited {
 				p.authority.RestorePause(p.now(), time.Now().UnixMilli(), pause)
@@ -221,6 +222,38 @@ func (p *permitService) updateLimit(e state.LimitEffect) {
 		p.authority.Set(e.Limit)
 	}
 	p.grantPermits()
+}
+
+// updateBudget applies a change of a job, which may be nil, if it has a budget.
+func (p *permitService) updateBudget(j *state.Job, hasEnded bool) {
+	if j == nil || j.Spec.GetBudget() == nil {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.authority == nil {
+		return
+	}
+	if hasEnded {
+		p.authority.Budgets.End(j.ID)
+	}
+	if !j.Terminal() { // it may have been rerun since
+		p.authority.Budgets.Set(p.now(), runOf(j))
+	}
+}
+
+func runOf(j *state.Job) permit.Run {
+	run := permit.Run{Job: j.ID, Budget: j.Spec.GetBudget()}
+	run.Bill, run.Earlier = state.BillOfRun(j)
+	return run
+}
+
+// stopAtBudget ends a job. If that fails, the authority asks again.
+func (p *permitService) stopAtBudget(stop permit.Stop) {
+	cancel := &journalv1.Cancel{Job: stop.Job, Reason: stop.Reason, Terminate: stop.Terminate, KeepReasons: true}
+	if _, err := p.engine.Do(context.Background(), &journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: cancel}}); err != nil {
+		p.log.Warn("cannot stop a job at its budget; it gets no permits", "job", stop.Job, "error", err)
+	}
 }
 
 // updateSharing applies a change of weights or tiers.
@@ -258,6 +291,9 @@ func (p *permitService) grantPermits() {
 		if peer := p.peers[src]; peer != nil {
 			p.answer(peer, now, r)
 		}
+	}
+	for _, stop := range p.authority.Budgets.TakeStops() {
+		go p.stopAtBudget(stop)
 	}
 	for _, n := range p.authority.NearlyUsedUp() {
 		p.log.Warn("a limit is nearly used up", "limit", n.Limit, "counts", n.Rate.GetDimension(), "used", n.Used, "amount", n.Rate.GetAmount(), "window", rateWindow(n.Rate))
@@ -523,17 +559,23 @@ func (u jobUsers) unknown(m *volleyv1.PermitRequest) (jobs []uint64) {
 	for _, s := range m.GetSignals() {
 		look(s.GetJob())
 	}
+	for _, job := range m.GetUnsettledJobs() {
+		look(job)
+	}
 	return jobs
 }
 
-// loadUsers reads the users of jobs from the state. Called without mu.
+// loadUsers reads the users and budgets of jobs from the state. Called without mu.
 func (p *permitService) loadUsers(ctx context.Context, jobs []uint64) error {
 	found := jobUsers{}
+	var runs []permit.Run
 	err := p.engine.View(ctx, func(st *state.State) {
 		for _, id := range jobs {
 			found[id] = permit.Requester{} // a purged job has no user
 			if j := st.Job(id); j != nil {
-				found[id] = permit.Requester{User: j.User, Group: j.Spec.GetGroup(), Queue: j.Spec.GetQueue()}
+				owners, live := budgetsOf(st, j)
+				found[id] = permit.Requester{User: j.User, Group: j.Spec.GetGroup(), Queue: j.Spec.GetQueue(), BudgetOwners: owners}
+				runs = append(runs, live...)
 			}
 		}
 	})
@@ -546,7 +588,25 @@ func (p *permitService) loadUsers(ctx context.Context, jobs []uint64) error {
 		clear(p.users)
 	}
 	maps.Copy(p.users, found)
+	if p.authority != nil {
+		for _, run := range runs {
+			p.authority.Budgets.Set(p.now(), run)
+		}
+	}
 	return nil
+}
+
+// budgetsOf returns the jobs whose budgets hold for j, and the runs of those that have not ended.
+func budgetsOf(st *state.State, j *state.Job) (owners permit.BudgetOwners, live []permit.Run) {
+	var ids []uint64
+	for _, owner := range state.BudgetOwners(st, j) {
+		ids = append(ids, owner.ID)
+		if !owner.Terminal() {
+			live = append(live, runOf(owner))
+		}
+	}
+	copy(owners[:], ids)
+	return owners, live
 }
 
 // requester returns whom a job's permits are charged to. A program's are

@@ -62,6 +62,9 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 	if state.HasReads(e.GetWorkerReport()) && mayWrite(j, state.FormatReads) != nil {
 		state.DropReads(e.GetWorkerReport())
 	}
+	if state.HasBills(e.GetWorkerReport()) && mayWrite(j, state.FormatBills) != nil {
+		state.DropBills(e.GetWorkerReport())
+	}
 	if state.HasStageTimes(e.GetWorkerReport()) && mayWrite(j, state.FormatStageTimes) != nil {
 		state.DropStageTimes(e.GetWorkerReport())
 	}

@@ -8,7 +8,8 @@ type Requester struct {
 	// User is empty if it is not known, Group if there is none.
 	User, Group string
 	// Queue is that of the job; empty for a program outside jobs.
-	Queue string
+	Queue        string
+	BudgetOwners BudgetOwners
 }
 
 // Sharing says how limits are divided between requesters. With the zero value all are equal.

@@ -41,6 +41,8 @@ type Authority struct {
 	// charged to. It must not call the authority. If it is nil, there is only one
 	// user.
 	Requester func(src Source, job uint64) Requester
+	// Budgets are set by the caller, who carries out their stops after each Grant.
+	Budgets RunBudgets
 
 	accounts accountTable
 	clockID  string
@@ -153,7 +155,7 @@ func (a *Authority) recheckRequests(l *limit) {
 	l.eachWithKeys(take) // l may no longer be in a.limits
 	slices.SortFunc(waits, func(v, w *request) int { return cmp.Or(cmp.Compare(v.source, w.source), cmp.Compare(v.id, w.id)) })
 	for _, w := range waits {
-		a.enqueue(w.source, w.account, w.jobQueue, &volleyv1.PermitWant{Id: w.id, Limits: w.requestedUses, Count: w.remaining, Job: w.job, Priority: w.priority, Named: w.named, Guessed: w.guessed})
+		a.enqueue(w.source, w.account, w.jobQueue, &volleyv1.PermitWant{Id: w.id, Limits: w.requestedUses, Count: w.remaining, Job: w.job, Priority: w.priority, Named: w.named, Guessed: w.guessed, StartsTask: w.startsTask})
 	}
 }
 
@@ -184,9 +186,11 @@ func (a *Authority) Request(now clock.Moment, unix int64, src Source, m *volleyv
 			if len(s.GetMore())+len(s.GetLess()) > 0 {
 				l.tally.rollOver(unix)
 				l.tallySignal(a.requester(src, s.GetJob()).User, s)
+				a.Budgets.correct(now, a.requester(src, s.GetJob()).BudgetOwners, l.spec, s)
 			}
 		}
 	}
+	a.Budgets.noteUnsettled(now, src, clock.Moment(m.GetHeard()), a.budgetOwnersOf(src, m.GetUnsettledJobs()))
 	known := 0
 	for name, l := range a.limits {
 		list := heldSlotsOf(m.GetHeld(), name)
@@ -232,6 +236,14 @@ func (a *Authority) requester(src Source, job uint64) Requester {
 	return a.Requester(src, job)
 }
 
+func (a *Authority) budgetOwnersOf(src Source, jobs []uint64) (all []uint64) {
+	for _, job := range jobs {
+		owners := a.requester(src, job).BudgetOwners
+		all = append(all, owners[:]...)
+	}
+	return all
+}
+
 // Leave drops a source's requests when its stream ends. It keeps its slots
 // until they expire.
 func (a *Authority) Leave(src Source) {
@@ -241,6 +253,7 @@ func (a *Authority) Leave(src Source) {
 		}
 	})
 	delete(a.answers, src)
+	a.Budgets.leave(src)
 }
 
 func (a *Authority) cancel(src Source, ids []uint64) {
@@ -258,6 +271,8 @@ func (a *Authority) cancel(src Source, ids []uint64) {
 // enqueue adds a request for permits to its queue. It returns nil if the request is refused.
 func (a *Authority) enqueue(src Source, charged *account, jobQueue string, m *volleyv1.PermitWant) *request {
 	w := &request{source: src, id: m.GetId(), remaining: max(m.GetCount(), 1), job: m.GetJob(), account: charged, jobQueue: jobQueue, priority: m.GetPriority(), requestedUses: m.GetLimits(), named: m.GetNamed(), guessed: m.GetGuessed()}
+	w.startsTask = m.GetStartsTask()
+	w.budgetOwners = a.requester(src, w.job).BudgetOwners
 	refuse := func(reason string) {
 		r := a.responseFor(src)
 		r.Refused = append(r.Refused, &volleyv1.PermitRefusal{Id: m.GetId(), Reason: reason})
@@ -375,6 +390,11 @@ func (a *Authority) serveQueue(now clock.Moment, l *limit) (again clock.Moment) 
 			l.queue.park(&path)
 			continue
 		}
+		w.affordable = a.Budgets.admit(now, w)
+		if w.affordable == 0 {
+			l.queue.park(&path)
+			continue
+		}
 		if i := a.scarcerLimit(w, wasScarce); i >= 0 {
 			a.moveRequest(w, &path, i)
 			continue
@@ -456,6 +476,7 @@ func (a *Authority) grantBlock(now clock.Moment, w *request) grantResult {
 		// The next reservation is being written, or is about to be.
 		return grantResult{next: now.Add(refillBelow), obstacle: w.queuedAt, waitsForLedger: true}
 	}
+	a.Budgets.charge(now, w, b)
 	took := w.recordGrant(now, b)
 	r := a.responseFor(w.source)
 	r.Blocks = append(r.Blocks, b)

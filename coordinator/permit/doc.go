@@ -60,6 +60,13 @@
 // several are scarce at once, it has its turn at one, and yields to higher tiers at the others. It holds nothing
 // while it waits, so with slots of two full limits it may wait long.
 //
+// # Budgets of runs
+//
+// A permit is granted only if its estimate fits into the budgets of its job and flow (admit in run_budgets.go). One that
+// does not fit waits aside, since the permits under way usually cost less than their estimates. Once the workers have
+// settled all of those, the run is stopped. It is never refused, which would fail its record. A new leader begins with
+// the job's bill.
+//
 // # Blocking
 //
 // Nothing here blocks, reads a clock or starts a goroutine: the caller passes the

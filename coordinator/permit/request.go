@@ -25,6 +25,9 @@ type request struct {
 	priority      int32
 	named         bool // see PermitWant
 	guessed       bool
+	startsTask    bool
+	budgetOwners  BudgetOwners
+	affordable    uint32 // how many of remaining the budgets allow at its present turn
 }
 
 // requiredAmount returns how much of a rate must be left for one permit. For a guessed cost
@@ -98,6 +101,7 @@ const minValidity = 20 * time.Millisecond
 // not cover them.
 func (w *request) planBlock(at clock.Moment) *volleyv1.PermitBlock {
 	n, every, good, wrong := w.remaining, int64(0), maxGuard, maxGuard
+	n = min(n, w.affordable)
 	if len(w.uses) > 1 {
 		n = 1
 	}

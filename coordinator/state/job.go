@@ -1142,6 +1142,7 @@ func (j *Job) Proto() *volleyv1.Job {
 	}
 	p.SweepTask, p.MultiNodeSweep = j.SweepTask(), j.points != nil
 	p.Interruptions, p.Cost = j.interruptionsProto(), j.cost.proto()
+	p.Bill = describeBill(j, p)
 	p.CompanionError, p.HasUnpublishedParts = j.companionError, j.HasUnpublishedParts()
 	if j.cancel {
 		p.CancelledBy = j.cancelledBy
@@ -1273,7 +1274,7 @@ func (j *Job) snapshot() *journalv1.SnapshotJob {
 		Cancel: j.cancel, Terminate: j.terminate, CancelReason: j.cancelReason, CancelledBy: j.cancelledBy, Preempted: j.preempted, PreemptedFor: j.preemptedFor,
 		Depends: j.depends, Satisfied: j.satisfied, Dependents: j.dependents,
 		HasBest: j.best.OK, BestIndex: j.best.Index, BestValue: j.best.Value,
-		TaskUs: j.taskUS, StageTimes: j.stageTimes, Attempts: j.attempts, Reads: j.reads, NodeFacts: j.nodeFacts, Stale: j.stale, LostRuns: j.lostRuns, Fence: j.fence, Stopping: j.stopping.AppendPacked(nil),
+		TaskUs: j.taskUS, StageTimes: j.stageTimes, Bill: j.bill, Attempts: j.attempts, Reads: j.reads, NodeFacts: j.nodeFacts, Stale: j.stale, LostRuns: j.lostRuns, Fence: j.fence, Stopping: j.stopping.AppendPacked(nil),
 		Gang: j.multiNode.snapshot(), Tally: j.countInterruptions, ShownReasons: j.shownReasons, ReusesDetails: j.reusesDetails, KeptDone: j.KeptDone, Pinned: j.Pinned, Interrupted: j.interruptions, RepeatedUs: j.repeatedUS,
 		CostOnDemand: j.cost.onDemand, CostIdleGpus: j.cost.idleGPUs,
 		Cost: j.cost.total, CostAgain: j.cost.repeated, PricedUs: j.cost.pricedUS, TimedSaves: j.timedSaves, SavingMs: j.savingMS, Taken: packOrigins(j.origins),
@@ -1307,7 +1308,7 @@ func readJob(m *journalv1.SnapshotJob, epoch uint64) (*Job, error) {
 		Started: m.GetStarted(), Stopped: m.GetStopped(), cancelReason: m.GetCancelReason(), cancelledBy: m.GetCancelledBy(), fence: m.GetFence(), reads: m.GetReads(), nodeFacts: m.GetNodeFacts(),
 		best: Best{OK: m.GetHasBest(), Index: m.GetBestIndex(), Value: m.GetBestValue()}, partsReleased: m.GetPartsReleased(), heldByOverlap: m.GetHeldByOverlap(),
 		jobStats: jobStats{
-			taskUS: m.GetTaskUs(), stageTimes: m.GetStageTimes(), attempts: m.GetAttempts(), stale: m.GetStale(), lostRuns: m.GetLostRuns(),
+			taskUS: m.GetTaskUs(), stageTimes: m.GetStageTimes(), bill: m.GetBill(), attempts: m.GetAttempts(), stale: m.GetStale(), lostRuns: m.GetLostRuns(),
 			countInterruptions: m.GetTally(), interruptions: m.GetInterrupted(), repeatedUS: m.GetRepeatedUs(),
 			preempted: m.GetPreempted(), preemptedFor: m.GetPreemptedFor(),
 			cost: money{m.GetCost(), m.GetCostAgain(), m.GetCostOnDemand(), m.GetCostIdleGpus(), m.GetPricedUs()}, timedSaves: m.GetTimedSaves(), savingMS: m.GetSavingMs(),

@@ -607,6 +607,7 @@ func (lc *jobLifecycle) reopen(j *Job) {
 	}
 	j.terminal, j.cancel, j.terminate = false, false, false
 	j.Stopped, j.otherReasons, j.partsReleased = 0, nil, false
+	renewBudget(j)
 	companions := j.companions
 	j.jobLinks = j.withCompanions(nil, "")
 	lc.purgeCompanions(companions)
@@ -969,6 +970,9 @@ func (lc *jobLifecycle) dependentFailed(d, j *Job, hit *sharding.Set) {
 func (lc *jobLifecycle) restore(m *journalv1.SnapshotJob) (*Job, error) {
 	if lc.jobs.byID[m.GetId()] != nil {
 		return nil, fmt.Errorf("job %d is there twice", m.GetId())
+	}
+	if b := m.GetBill(); len(b.GetSources()) != len(b.GetSerials()) {
+		return nil, fmt.Errorf("the bill of job %d has %d sources and %d serials", m.GetId(), len(b.GetSources()), len(b.GetSerials()))
 	}
 	if err := restorePointSpec(lc.jobs, m); err != nil {
 		return nil, err

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -32,6 +33,8 @@ type jobStats struct {
 
 	// stageTimes is replaced and never changed, since copies of the job share it.
 	stageTimes *volleyv1.StageTimes
+	// bill is replaced likewise; nil: it has used no limit.
+	bill *journalv1.SnapshotBill
 }
 
 // Saves returns the number of checkpoints with a known duration, and their mean duration.

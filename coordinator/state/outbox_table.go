@@ -200,6 +200,8 @@ func changeOf(e *Event, j *Job) string {
 		return "succeeded"
 	case e.To() != stateFailed:
 		return "changed"
+	case e.Cancelled && e.Tasks.Count == 0 && wasStoppedAtBudget(j): // nobody has asked for it, so somebody must hear of it
+		return "failed"
 	case e.Cancelled && (e.Tasks.Count > 0 || !wasEndedByMaxFailures(j) && !hasFlowTimedOut(j, e.Time)):
 		return "cancelled"
 	}

@@ -71,6 +71,7 @@ func pointSpec(sweep *Job, i uint64) *volleyv1.JobSpec {
 	spec.SweepPoint = &volleyv1.SweepPoint{Job: sweep.ID, Index: i, Sweep: spec.GetSpace().GetSweep(), DrawnPoint: sweep.addedRecord(i)}
 	spec.Space, spec.Concurrency, spec.DependsOn = nil, 0, nil // these and the next are about the sweep as a whole
 	spec.MaxFailures, spec.Results, spec.Deferred = nil, nil, nil
+	spec.Budget = nil
 	spec.StepOf, spec.NextInScoreGroup = nil, nil
 	return spec
 }

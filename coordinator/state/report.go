@@ -223,7 +223,7 @@ func CheckReport(r *volleyv1.Report) error {
 // malformed part are reported as failed at nowMS (Unix milliseconds) with the given reason. The
 // other parts are unchanged.
 func ReplaceMalformed(r *volleyv1.Report, nowMS int64, reason string) *volleyv1.Report {
-	out := &volleyv1.Report{Seq: r.GetSeq()}
+	out := &volleyv1.Report{Seq: r.GetSeq(), Bills: r.GetBills()}
 	for _, lr := range r.GetLeases() {
 		if checkColumns(lr) != nil {
 			lr = failedReport(lr, nowMS, reason)

@@ -50,6 +50,7 @@ func (rr *resultRecorder) recordReport(op *journalv1.WorkerReport) (Result, erro
 	// is newer on what the worker holds, and what it returned may have been granted
 	// again since.
 	repeated := op.GetReport().GetSeq() <= w.Hello.GetLastSeq()
+	recordBills(rr.jobs, rr.step, op.GetReport().GetBills())
 	for _, lr := range op.GetReport().GetLeases() {
 		l := rr.leases.byID[lr.GetLeaseId()]
 		if l == nil || l.Worker != w.Num {

@@ -212,6 +212,9 @@ func (s *State) Replay(e *journalv1.Entry, stamp uint32) error {
 	if h := e.GetWorkerHello().GetHello(); h != nil && stamp < FormatLogins {
 		h.Login = nil
 	}
+	if stamp < FormatBills {
+		DropBills(e.GetWorkerReport())
+	}
 	if stamp < FormatStageTimes {
 		DropStageTimes(e.GetWorkerReport())
 	}

@@ -24,11 +24,15 @@ func Summarize(st *State, j *Job) *volleyv1.WorkSummary { return summarizeWork(s
 func SummarizeWithRemarks(st *State, j *Job) *volleyv1.WorkSummary { return summarizeWork(st, j, true) }
 
 func summarizeWork(st *State, j *Job, withRemarks bool) *volleyv1.WorkSummary {
-	if !j.Array && len(j.Spec.GetWarnings()) == 0 && !withRemarks {
+	ofBill := append(billWarnings(j), flowBypassWarnings(st, j)...)
+	if !j.Array && len(j.Spec.GetWarnings())+len(ofBill) == 0 && !withRemarks {
 		return nil // lists have many of these
 	}
 	s := summaryBuilder{WorkSummary: &volleyv1.WorkSummary{}}
 	s.addWarningsOf("", j)
+	for _, text := range ofBill {
+		s.addWarning("", text, 0)
+	}
 	if j.IsFlow() {
 		s.addSteps(st, j)
 	} else {

@@ -110,7 +110,8 @@ func (c *Core[T]) ReportInterval() time.Duration { return c.pace.interval }
 // The report goes through DropStarted and gets a new number, since numbers belong to an epoch. Restore
 // returns nil if nothing is left of it.
 func (c *Core[T]) Restore(m *volleyv1.Report) (*Report, error) {
-	if DropStarted(m); len(m.GetLeases()) == 0 {
+	DropStarted(m)
+	if len(m.GetLeases()) == 0 && m.GetBills() == nil {
 		return nil, nil
 	}
 	r := &Report{seq: c.lastSeq + 1, message: m}
@@ -586,6 +587,20 @@ func (c *Core[T]) Cut() []*Report {
 		reports = append(reports, &Report{seq: c.lastSeq, news: news[:n:n]})
 		news = news[n:]
 	}
+	return reports
+}
+
+// CutWithBills is Cut with bills, which may be nil, in the first report.
+func (c *Core[T]) CutWithBills(bills *volleyv1.BillReport) []*Report {
+	reports := c.Cut()
+	if bills == nil {
+		return reports
+	}
+	if len(reports) == 0 {
+		c.lastSeq++
+		reports = []*Report{{seq: c.lastSeq}}
+	}
+	reports[0].bills = bills
 	return reports
 }
 

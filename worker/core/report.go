@@ -19,6 +19,7 @@ type Report struct {
 	message *volleyv1.Report // nil: evicted
 	news    []*leaseNews     // whose memory the message uses
 	ends    []leaseEnds
+	bills   *volleyv1.BillReport
 	// recordBytes is the rough size of its record reports.
 	recordBytes int
 	// firstSent is when it was first sent, in any session, since an acknowledgement may answer that send;
@@ -47,7 +48,7 @@ func (r *Report) Message() *volleyv1.Report { return r.message }
 // Seal completes a report that Cut has returned. It touches only the report, so the driver can call it
 // without its lock.
 func (r *Report) Seal() {
-	r.message = &volleyv1.Report{Seq: r.seq, Leases: make([]*volleyv1.LeaseReport, len(r.news))}
+	r.message = &volleyv1.Report{Seq: r.seq, Bills: r.bills, Leases: make([]*volleyv1.LeaseReport, len(r.news))}
 	for i, n := range r.news {
 		n.seal()
 		r.message.Leases[i] = n.report
@@ -87,7 +88,7 @@ const noExitCode = 1<<16 - 1
 // AsFailed returns the message to send for an evicted report that cannot be read back: its finished tasks
 // fail with reason, and the others are queued again.
 func (r *Report) AsFailed(reason string, now time.Time) *volleyv1.Report {
-	m := &volleyv1.Report{Seq: r.seq}
+	m := &volleyv1.Report{Seq: r.seq, Bills: r.bills}
 	failure := &Result{Outcome: volleyv1.Outcome_OUTCOME_FAILED, ExitCode: noExitCode, StartedAt: now, Reason: reason}
 	for i := range r.ends {
 		e := &r.ends[i]

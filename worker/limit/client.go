@@ -37,6 +37,9 @@ var ErrClosed = errors.New("limit: the worker is shutting down")
 // Client is a Taker that gets its permits from the coordinator. Its owner carries the messages, see
 // NextRequest and Handle. It is safe for concurrent use.
 type Client struct {
+	// Bills has what jobs have used. The owner reports it.
+	Bills Bills
+
 	notify func()
 	now    func() clock.Moment
 	// pending is set if NextRequest may have a message.
@@ -64,6 +67,7 @@ type Client struct {
 	slots        []*slot
 	slotsChanged bool // slots were released or adopted since the last message
 	signals      signalQueue
+	unsettled    unsettledPermits
 
 	newStream      bool         // the next message repeats the whole state
 	lastSent       clock.Moment // when the last message was sent
@@ -267,7 +271,7 @@ func (c *Client) requestKindOf(r *Request) *requestKind {
 		}
 		c.sweepAt = 2*len(c.kinds) + 64
 	}
-	k := &requestKind{key: string(key), job: r.Job, priority: r.Priority, named: r.Named, guessed: r.Guessed}
+	k := &requestKind{key: string(key), job: r.Job, priority: r.Priority, named: r.Named, guessed: r.Guessed, startsTask: r.StartsTask}
 	for _, l := range r.Limits {
 		k.limits = append(k.limits, proto.CloneOf(l)) // the caller's may change
 	}
@@ -299,6 +303,22 @@ func (c *Client) assignPermits(k *requestKind, now clock.Moment) {
 
 // discardPermits gives up permits that nobody has used or can use any more, and has their costs refunded.
 func (c *Client) discardPermits(k *requestKind, b *permitBlock) {
+	c.settlePermits(k, b)
+	c.refundPermits(k, b)
+}
+
+// settlePermits notes that the costs of permits will not be corrected any more.
+func (c *Client) settlePermits(k *requestKind, b *permitBlock) {
+	if !b.isBudgeted {
+		return
+	}
+	c.unsettled.add(k.job, -b.count)
+	if c.unsettled.hasNews {
+		c.wakeSender()
+	}
+}
+
+func (c *Client) refundPermits(k *requestKind, b *permitBlock) {
 	c.releaseSlot(b.slot)
 	if b.epoch != c.clock.epoch { // all permits of an earlier coordinator count as used
 		return
@@ -428,6 +448,8 @@ func (c *Client) NextRequest() *volleyv1.PermitRequest {
 	m.Cancelled, c.cancelled = c.cancelled, nil
 	m.Signals = c.signals.popUnsent(now)
 	due := c.needsHeartbeat() && (c.needsClock || c.newStream || now.Sub(c.lastSent) >= heartbeatEvery)
+	due = due || c.unsettled.hasNews
+	m.UnsettledJobs = c.unsettled.takeJobs()
 	if !due && !c.slotsChanged && len(m.GetWants()) == 0 && len(m.GetCancelled()) == 0 && len(m.GetSignals()) == 0 {
 		return nil
 	}
@@ -544,7 +566,7 @@ func (c *Client) receiveBlock(m *volleyv1.PermitBlock, now clock.Moment) {
 	k := w.kind
 	b := permitBlock{
 		at: m.GetAt(), every: m.GetEvery(), validFor: time.Duration(m.GetGood()), maxClockError: time.Duration(m.GetError()),
-		epoch: c.clock.epoch, count: int(m.GetCount()), wantsLatency: m.GetTimed(),
+		epoch: c.clock.epoch, count: int(m.GetCount()), wantsLatency: m.GetTimed(), isBudgeted: m.GetBudgeted(),
 	}
 	k.form = formPlain
 	if slices.ContainsFunc(m.GetTokens(), func(t uint64) bool { return t != 0 }) {
@@ -556,6 +578,10 @@ func (c *Client) receiveBlock(m *volleyv1.PermitBlock, now clock.Moment) {
 		}
 		c.slots = append(c.slots, b.slot)
 	}
+	if b.isBudgeted {
+		k.isBudgeted = true
+		c.unsettled.add(k.job, b.count)
+	}
 	if b.count >= w.remaining || b.slot != nil { // a want gets one slot, whatever its count
 		c.removeWant(w)
 	} else {
@@ -563,7 +589,7 @@ func (c *Client) receiveBlock(m *volleyv1.PermitBlock, now clock.Moment) {
 		k.requested -= b.count
 	}
 	for c.clock.known && b.count > 0 && c.clock.toLocal(b.at) < k.heldUntil {
-		c.discardPermits(k, &permitBlock{at: b.at, count: 1, epoch: b.epoch, slot: b.slot})
+		c.discardPermits(k, &permitBlock{at: b.at, count: 1, epoch: b.epoch, slot: b.slot, isBudgeted: b.isBudgeted})
 		b.at += b.every
 		b.count--
 	}
@@ -633,6 +659,11 @@ func (c *Client) Signal(limit string, s Signal) {
 		c.dropPermitsForHold(limit, s.Key, now, min(s.Hold, holdPropagation))
 	}
 	c.queueSignal(x)
+}
+
+// AddToBill adds to the bill of a job under a limit. It does not block, and does not keep delta.
+func (c *Client) AddToBill(job uint64, limit string, delta *volleyv1.Bill) {
+	c.Bills.add(job, limit, delta)
 }
 
 // queueSignal adds s to the next request.

@@ -6,9 +6,12 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/volley-batch/volley/internal/job/bill"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -44,6 +47,7 @@ type heldPermit struct {
 	uses         []*volleyv1.LimitUse
 	done         chan struct{}
 	costReported bool // its actual cost was reported
+	settled      sync.Once
 }
 
 // NewLineServer returns a server that sends each response as one line through write. write is called from
@@ -132,6 +136,9 @@ func (s *LineServer) sendPermit(p Permit, req lineRequest) {
 		refundPermit(p)
 		return
 	}
+	if r, ok := p.(*Reservation); ok {
+		r.outlivesRelease = true
+	}
 	s.lastPermit++
 	a.Permit = s.lastPermit
 	s.permits[a.Permit] = g
@@ -163,6 +170,7 @@ func (s *LineServer) endPermit(n uint64) {
 	if len(s.ended) < maxEndedPermits {
 		s.ended = append(s.ended, n)
 	} else {
+		defer s.settle(s.permits[s.ended[s.oldestEnded]], &permitReport{})
 		delete(s.permits, s.ended[s.oldestEnded])
 		s.ended[s.oldestEnded] = n
 		s.oldestEnded = (s.oldestEnded + 1) % maxEndedPermits
@@ -174,12 +182,34 @@ func (s *LineServer) endPermit(n uint64) {
 func (s *LineServer) release(n uint64) error {
 	s.mu.Lock()
 	known := n <= s.lastPermit
+	g := s.permits[n]
 	s.mu.Unlock()
 	if !known {
 		return fmt.Errorf("release: this connection has no permit %d", n)
 	}
 	s.endPermit(n)
+	if g != nil {
+		s.settle(g, &permitReport{})
+	}
 	return nil
+}
+
+// settle puts a permit on the job's bill, once, with the costs that it was taken for unless r corrects them.
+func (s *LineServer) settle(g *heldPermit, r *permitReport) {
+	g.settled.Do(func() {
+		for _, u := range g.uses {
+			switch {
+			case r.isUnused:
+			case r.signal.Refused:
+				s.requester.addToBill(u.GetName(), bill.Stated(r.used))
+			default:
+				s.requester.addToBill(u.GetName(), bill.Stated(slices.Concat(u.GetCosts(), r.used)))
+			}
+		}
+		if p, ok := g.original.(*Reservation); ok {
+			p.settle()
+		}
+	})
 }
 
 func (s *LineServer) report(r *permitReport) error {
@@ -205,6 +235,7 @@ func (s *LineServer) report(r *permitReport) error {
 		return fmt.Errorf("report: the usage of permit %d was already reported", r.permit)
 	case r.isUnused:
 		refundPermit(g.original)
+		s.settle(g, r)
 		s.endPermit(r.permit)
 		return nil
 	}
@@ -218,6 +249,9 @@ func (s *LineServer) report(r *permitReport) error {
 			s.requester.sendSignal(u.GetName(), signal)
 		}
 	}
+	if r.used != nil || refund {
+		s.settle(g, r)
+	}
 	return nil
 }
 
@@ -227,6 +261,7 @@ func (s *LineServer) Close() {
 	s.mu.Lock()
 	s.closed = true
 	var held []uint64
+	all := slices.Collect(maps.Values(s.permits))
 	for n, g := range s.permits {
 		if g.permit != nil {
 			held = append(held, n)
@@ -235,6 +270,9 @@ func (s *LineServer) Close() {
 	s.mu.Unlock()
 	for _, n := range held {
 		s.endPermit(n)
+	}
+	for _, g := range all {
+		s.settle(g, &permitReport{})
 	}
 	s.wg.Wait()
 }

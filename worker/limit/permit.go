@@ -21,6 +21,8 @@ type Request struct {
 	// Named is set if the user has stated the costs; a dimension that the limit lacks is then an error.
 	// Guessed is set if the costs are only a guess.
 	Named, Guessed bool
+	// StartsTask is set for the permit with which a task starts. Its use puts its costs on the job's bill.
+	StartsTask bool
 }
 
 // Taker gives permits. It is safe for concurrent use.

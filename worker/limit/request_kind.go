@@ -32,6 +32,7 @@ type permitBlock struct {
 	count         int
 	slot          *slot // nil: none. With one, count is 1
 	wantsLatency  bool  // see Reservation.WantsLatency
+	isBudgeted    bool  // see PermitBlock.budgeted
 	isVoid        bool  // a hold has ended it before its time
 }
 
@@ -52,6 +53,10 @@ type requestKind struct {
 	priority int32
 	named    bool
 	guessed  bool
+
+	startsTask bool
+	// isBudgeted ends prefetching: a permit that nobody needs must not stop a run.
+	isBudgeted bool
 
 	queue     []*waiter     // waiters without a permit, oldest first
 	assigned  int           // waiters that have one whose time has not come
@@ -78,13 +83,13 @@ type want struct {
 
 func (w *want) toProto() *volleyv1.PermitWant {
 	k := w.kind
-	return &volleyv1.PermitWant{Id: w.id, Limits: k.limits, Count: uint32(w.remaining), Job: k.job, Priority: k.priority, Named: k.named, Guessed: k.guessed}
+	return &volleyv1.PermitWant{Id: w.id, Limits: k.limits, Count: uint32(w.remaining), Job: k.job, Priority: k.priority, Named: k.named, Guessed: k.guessed, StartsTask: k.startsTask}
 }
 
 func appendKey(b []byte, r *Request) []byte {
 	b = binary.AppendUvarint(b, r.Job)
 	b = binary.AppendVarint(b, int64(r.Priority))
-	b = append(b, bit(r.Named)|bit(r.Guessed)<<1)
+	b = append(b, bit(r.Named)|bit(r.Guessed)<<1|bit(r.StartsTask)<<2)
 	for _, l := range r.Limits {
 		b = binary.AppendUvarint(b, uint64(len(l.GetName())))
 		b = append(b, l.GetName()...)
@@ -136,7 +141,7 @@ func (k *requestKind) rateAt(now clock.Moment) float64 {
 
 // prefetchCount is how many permits should be available or requested for future requests.
 func (k *requestKind) prefetchCount(now clock.Moment) int {
-	if k.form != formPlain {
+	if k.form != formPlain || k.isBudgeted {
 		return 0
 	}
 	rate := k.rateAt(now)

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/volley-batch/volley/internal/job/bill"
 	"github.com/volley-batch/volley/internal/sys/clock"
 )
 
@@ -20,6 +21,9 @@ type Reservation struct {
 	used     atomic.Bool
 	released atomic.Bool
 	refunded atomic.Bool
+	settled  atomic.Bool
+	// outlivesRelease is set if its cost may be corrected after Release. Its holder then calls settle.
+	outlivesRelease bool
 	// onRelease is called when its slot is released; nil: nothing is. The pointer keeps the type comparable.
 	onRelease *func()
 }
@@ -58,6 +62,9 @@ func (p *Reservation) Use() error {
 		if s := p.block.slot; s != nil && !c.useSlot(s) {
 			return ErrLate
 		}
+		if p.kind.startsTask {
+			p.billStatedCosts()
+		}
 		return nil
 	}
 	c.mu.Lock()
@@ -66,6 +73,23 @@ func (p *Reservation) Use() error {
 		c.queueSignal(&pendingSignal{limit: l.GetName(), key: l.GetKey(), late: 1})
 	}
 	return ErrLate
+}
+
+func (p *Reservation) billStatedCosts() {
+	for _, l := range p.kind.limits {
+		p.client.AddToBill(p.kind.job, l.GetName(), bill.Stated(l.GetCosts()))
+	}
+	p.settle()
+}
+
+// settle says that all corrections of its cost have been signalled. Further calls do nothing.
+func (p *Reservation) settle() {
+	if p.settled.Swap(true) || !p.block.isBudgeted {
+		return
+	}
+	p.client.mu.Lock()
+	defer p.client.unlockAndNotify()
+	p.client.settlePermits(p.kind, &p.block)
 }
 
 // Remaining returns how long the permit stays valid.
@@ -96,6 +120,9 @@ func (p *Reservation) Lost() <-chan struct{} {
 
 // Release gives the permit back. It does not block.
 func (p *Reservation) Release() {
+	if !p.outlivesRelease {
+		p.settle()
+	}
 	if p.released.Swap(true) || p.block.slot == nil {
 		return
 	}
@@ -119,7 +146,7 @@ func (p *Reservation) Refund() {
 	if s := p.block.slot; s != nil {
 		s.used = false
 	}
-	p.client.discardPermits(p.kind, &p.block)
+	p.client.refundPermits(p.kind, &p.block)
 }
 
 // refundPermit is Reservation.Refund for any Permit. Others can only be released.

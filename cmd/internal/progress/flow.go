@@ -48,7 +48,7 @@ func (p FlowPicture) Summary(now time.Time) string {
 	if cost := FlowCost(p.Flow); cost.GetTotal() > 0 {
 		text += "\n  cost " + Cost(&volleyv1.Job{Cost: cost})
 	}
-	text += "\n\n" + p.table(now)
+	text += "\n" + indentLines(BillLines(p.Flow.GetJob().GetBill()), BudgetStopLines(p.Flow.GetJob(), false)) + "\n" + p.table(now)
 	if summary.GetWarningCount() > 0 {
 		text += "\n" + warningLines(p.Style, summary)
 	}
@@ -208,6 +208,7 @@ func stepDetails(s *volleyv1.StepStatus) string {
 	addIf(work.GetSkipped() > 0, render.Count(work.GetSkipped())+" skipped")
 	addIf(job.GetArray() && s.GetState() == stepRunning && job.GetCounts().GetFailed() > 0, render.Count(job.GetCounts().GetFailed())+" failed")
 	addIf(job.GetBest() != nil, "best "+job.GetMetric().GetName()+" "+render.Number(job.GetBest().GetValue()))
+	addIf(!s.GetKept(), job.GetBill().GetText())
 	parts = append(parts, s.GetReason())
 	addIf(s.GetTolerated(), "tolerated")
 	return joinDetails(parts...)

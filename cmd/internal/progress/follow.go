@@ -132,6 +132,7 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 				f.View.Note(f.Style.Yellow("warning: ") + render.Clean(failure) + "; the tasks run on, and their results are kept\n")
 			}
 			job = e.job
+			f.Stopping = f.Stopping || job.GetBill().GetStoppedAtBudget()
 			if f.StopWhen != nil && !client.Terminal(job.State) && f.StopWhen(job) {
 				f.fetchDetails(ctx, job, time.Now(), true)
 				return job, ErrStopped
@@ -222,6 +223,7 @@ func (f *Follower) fetchDetails(ctx context.Context, job *volleyv1.Job, now time
 	f.seenFailed = min(f.seenFailed, job.GetCounts().GetFailed()) // a retry of ranks lowers the count
 	best := job.Best != nil && (f.best == nil || f.best.Index != job.Best.Index || f.best.GetMetric() != job.Best.Value)
 	failed := job.GetCounts().GetFailed() > f.seenFailed && !f.Stopping && !job.GetFlow()
+	failed = failed && !job.GetBill().GetStoppedAtBudget()
 	if f.seenAttempt == 0 {
 		f.seenAttempt = job.GetGangAttempt()
 		if c := job.GetCounts(); c.GetStarting()+c.GetRunning() == 0 {

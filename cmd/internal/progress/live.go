@@ -44,6 +44,7 @@ func (l *Live) Update(s State, now time.Time) {
 	}
 	l.writeBar(&b, s, width)
 	l.writeLine(&b, fitSegments(append([]segment{{text: "  "}}, statusLine(s, &l.meter)...), width), width)
+	l.writeBill(&b, s.Job, width)
 	if w := s.Job.GetImageWait(); w != nil && !s.Stopping {
 		for _, line := range wrap(render.ImageWait(w, now), width-2) {
 			l.writeLine(&b, []segment{{text: "  " + line, paint: l.Style.Cyan}}, width)
@@ -75,10 +76,18 @@ func (l *Live) Update(s State, now time.Time) {
 // Frame returns the lines that were drawn last.
 func (l *Live) Frame() string { return l.frame }
 
+// writeBill gives the bill a line of its own, where a narrow terminal does not cut it off.
+func (l *Live) writeBill(b *strings.Builder, j *volleyv1.Job, width int) {
+	if text := j.GetBill().GetText(); text != "" {
+		l.writeLine(b, []segment{{text: "  " + render.Clean(text)}}, width)
+	}
+}
+
 // writeFlow draws no more than a terminal of 20 lines shows: what has scrolled away cannot be erased.
 func (l *Live) writeFlow(b *strings.Builder, flow *volleyv1.GetFlowResponse, now time.Time, width int) {
 	const mostRows, mostNotes = 12, 4
 	l.writeLine(b, []segment{{text: "  " + stepCountsText(flow)}}, width)
+	l.writeBill(b, flow.GetJob(), width)
 	b.WriteString(FlowPicture{Flow: flow, Style: l.Style, Width: width, ASCII: l.ASCII, maxRows: mostRows}.table(now))
 	notes := eventHints(flow)
 	for _, s := range flow.GetSteps() { // the table may cut these

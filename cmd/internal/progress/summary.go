@@ -62,6 +62,8 @@ type Report struct {
 	Ranked uint64
 	// Reported lists the metrics that tasks did report, if none reported the job's metric.
 	Reported []string
+	// StartsOver is set if running the same command again would reuse no results.
+	StartsOver bool
 	// All lists every kind of failure and every remark, not only the first.
 	All   bool
 	Style render.Style
@@ -95,6 +97,8 @@ func titleLine(style render.Style, j *volleyv1.Job, now time.Time) string {
 // to type next.
 func Summary(w io.Writer, r Report) error {
 	j, c := r.Job, r.Job.GetCounts()
+	var notDone uint64
+	r.Failures, notDone = withoutBudgetStops(r.Failures)
 	var b strings.Builder
 	b.WriteString(titleLine(r.Style, j, time.Now()) + "\n")
 	if j.GetDeferred() { // its counts are provisional
@@ -108,7 +112,7 @@ func Summary(w io.Writer, r Report) error {
 	if j.Size == 0 && j.StatusReason != "" {
 		fmt.Fprintf(&b, "  %s\n", render.Clean(j.StatusReason))
 	} else if !j.GetDeferred() {
-		fmt.Fprintf(&b, "  %s: %s\n", render.Plural(j.Size, r.Noun), countsText(c))
+		fmt.Fprintf(&b, "  %s: %s\n", render.Plural(j.Size, r.Noun), countsText(c, notDone))
 	}
 	if text := GrowthText(j); text != "" {
 		fmt.Fprintf(&b, "  %s\n", r.Style.Yellow(text))
@@ -132,6 +136,7 @@ func Summary(w io.Writer, r Report) error {
 	if text := Cost(j); text != "" {
 		fmt.Fprintf(&b, "  cost %s\n", text)
 	}
+	b.WriteString(indentLines(BillLines(j.GetBill()), BillWarnings(r.Style, j.GetBill())))
 	if text := Interruptions(j); text != "" {
 		fmt.Fprintf(&b, "  %s\n", text)
 	}
@@ -160,7 +165,9 @@ func Summary(w io.Writer, r Report) error {
 		fmt.Fprintf(&b, "  table in %s/*.%s\n", render.Clean(r.Table.GetTo()), r.Table.GetFormat())
 	}
 	// The table of failures says more than the reason of the whole job.
-	if j.State == volleyv1.JobState_JOB_STATE_FAILED && j.StatusReason != "" && len(r.Failures) == 0 {
+	if stop := BudgetStopLines(j, r.StartsOver); stop != nil && j.CompanionError == "" {
+		b.WriteString(indentLines(stop))
+	} else if j.State == volleyv1.JobState_JOB_STATE_FAILED && j.StatusReason != "" && len(r.Failures) == 0 {
 		fmt.Fprintf(&b, "  %s\n", render.Clean(why.Plain(j.StatusReason)))
 	} else if j.CompanionError != "" && !slices.ContainsFunc(r.Failures, func(g *volleyv1.FailureGroup) bool { return g.GetStatusReason() == j.CompanionError }) {
 		fmt.Fprintf(&b, "  %s\n", render.Clean(j.CompanionError))
@@ -245,7 +252,8 @@ func Cost(j *volleyv1.Job) string {
 	return text
 }
 
-func countsText(c *volleyv1.Counts) string {
+// countsText tells apart notDone of the failed tasks, which a budget has stopped.
+func countsText(c *volleyv1.Counts, notDone uint64) string {
 	var parts []string
 	add := func(n uint64, what string) {
 		if n > 0 {
@@ -260,7 +268,8 @@ func countsText(c *volleyv1.Counts) string {
 		ok += fmt.Sprintf(" (%s done before)", render.Count(c.GetSkipped()))
 	}
 	parts = append(parts, ok)
-	add(c.GetFailed(), "failed")
+	add(c.GetFailed()-min(c.GetFailed(), notDone), "failed")
+	add(notDone, "not done")
 	add(c.GetRunning(), "running")
 	add(c.GetSubmitted()+c.GetPending()+c.GetRunnable()+c.GetStarting(), "waiting")
 	return strings.Join(parts, ", ")

@@ -212,6 +212,9 @@ func (p *Plain) printCounts(s State, now time.Time, tenth, done uint64) {
 	for _, seg := range statusLine(s, &p.meter) {
 		b.WriteString(seg.text)
 	}
+	if text := s.Job.GetBill().GetText(); text != "" {
+		b.WriteString("  " + render.Clean(text))
+	}
 	if s.Best != nil && s.Best.Metric != nil {
 		fmt.Fprintf(&b, "  best %s %s (%d)", render.Clean(s.Job.GetMetric().GetName()), render.Number(*s.Best.Metric), s.Best.Index)
 	}

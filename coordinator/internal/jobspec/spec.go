@@ -213,6 +213,9 @@ func checkBounds(spec *volleyv1.JobSpec) error {
 	if d := spec.GetDeadline(); d != nil && (d.GetAfterMs() == 0) == (d.GetAt() == 0) {
 		return request.Invalid("deadline must have either after_ms or at")
 	}
+	if b := spec.GetBudget(); b != nil && max(b.GetCostNanos(), b.GetTokens(), b.GetRequests()) == 0 {
+		return request.Invalid("budget must have cost_nanos, tokens or requests")
+	}
 	switch most := spec.GetMaxFailures(); {
 	case most == nil:
 	case math.IsNaN(most.Percent), most.Percent < 0, most.Percent > 100, most.Percent > 0 && most.Count > 0:

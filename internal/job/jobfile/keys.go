@@ -128,6 +128,10 @@ var jobFields = []field[jobSpec]{
 		doc: "How many tasks, or records of a map, may fail their last attempt. One more terminates the job; what is done stays done. Without it the job runs on.",
 	},
 	{
+		key: "budget", typ: "number | mapping", example: "budget: 5", read: readBudget,
+		doc: "What one run may use under limits: money by their prices, or a mapping with `cost`, `tokens` or `requests`. The run stops there, and the next one continues with a fresh budget. At the top of a flow it holds for all steps together.",
+	},
+	{
 		key: "timeout", typ: "duration", doc: "Longest time of one attempt, from the start of its process, without its waits for permits.", example: "timeout: 10m",
 		read: func(d *decoder, n *node, path string, s jobSpec) { s.TimeoutMs, _ = d.duration(n, path) },
 	},

@@ -34,6 +34,7 @@ func sections() []section {
 		{"placement", "", rowsOf(placementFields)},
 		{"multiNode", "Rank r runs on node r / ranksPerNode (rounded down).", rowsOf(multiNodeFields)},
 		{"multiNode.groups[]", "If several groups name a node, the last one applies.", rowsOf(groupFields)},
+		{"budget", "", rowsOf(budgetFields)},
 		{"retry", "", rowsOf(retryFields)},
 		{"retry.rules[]", "All conditions of a rule must match. A pattern may end with `*`.", rowsOf(ruleFields)},
 		{"inputs[]", "", rowsOf(jobInputFields)},

@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package progress
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/job/bill"
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// BillLines say what a job has used, what all of its work would use, and how to pay less. The Python package finds them
+// by their first words.
+func BillLines(b *volleyv1.JobBill) (lines []string) {
+	if bill.IsWorthShowing(b) {
+		total := "bill: " + bill.DetailedText(b.GetTotal())
+		if b.GetBudget() != nil {
+			total += "; budget " + bill.BudgetText(b.GetBudget())
+		}
+		lines = append(lines, total)
+		if len(b.GetLimits()) > 1 {
+			for _, l := range b.GetLimits() {
+				lines = append(lines, "bill of "+render.Clean(l.GetLimit())+": "+bill.DetailedText(l.GetBill()))
+			}
+		}
+		if b.GetForecast() != nil {
+			lines = append(lines, "forecast: about "+bill.Text(b.GetForecast())+" in all")
+		}
+	}
+	for _, hint := range b.GetHints() {
+		lines = append(lines, "hint: "+render.Clean(hint))
+	}
+	return lines
+}
+
+// BillWarnings say what has escaped a limit or the meter.
+func BillWarnings(style render.Style, b *volleyv1.JobBill) (lines []string) {
+	for _, warning := range b.GetWarnings() {
+		lines = append(lines, style.Yellow("warning:")+" "+render.Clean(warning))
+	}
+	return lines
+}
+
+// BudgetStopLines say why a job has ended at a budget, and how to go on. There are none for any other job. With
+// startsOver, the command that has started the job reuses no results.
+func BudgetStopLines(j *volleyv1.Job, startsOver bool) []string {
+	if !j.GetBill().GetStoppedAtBudget() || j.GetStoppedAt() == 0 {
+		return nil
+	}
+	tried, _ := bill.Work(j)
+	remedy := "what is done stays done: run it again to continue with a fresh budget, or raise `budget`"
+	switch {
+	case bill.Requests(j.GetBill().GetTotal()) == 0, tried == 0 && !j.GetFlow():
+		remedy = "nothing could be finished within it: raise `budget`"
+	case startsOver && j.GetFlowId() == "":
+		remedy = "what is done stays done: `volley rerun " + j.GetId() + " && volley wait " + j.GetId() + "` continues with a fresh budget"
+	}
+	return []string{render.Clean(j.GetStatusReason()), remedy}
+}
+
+// withoutBudgetStops takes the tasks that a budget has stopped out of the failures, and counts them.
+func withoutBudgetStops(failures []*volleyv1.FailureGroup) (others []*volleyv1.FailureGroup, stopped uint64) {
+	for _, g := range failures {
+		if bill.IsStopReason(g.GetStatusReason()) {
+			stopped += g.GetCount()
+		} else {
+			others = append(others, g)
+		}
+	}
+	return others, stopped
+}
+
+// indentLines returns the lines of all lists as a part of a summary.
+func indentLines(lists ...[]string) string {
+	var b strings.Builder
+	for _, line := range slices.Concat(lists...) {
+		b.WriteString("  " + line + "\n")
+	}
+	return b.String()
+}

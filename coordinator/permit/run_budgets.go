@@ -1,0 +1,145 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package permit
+
+import (
+	"slices"
+
+	"github.com/volley-batch/volley/internal/sys/clock"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// BudgetOwners are the jobs whose budgets hold for a job's permits: the job or its sweep, and its flow. 0: none.
+type BudgetOwners [2]uint64
+
+// Run is a live job with a budget, as it is in the state.
+type Run struct {
+	Job    uint64
+	Budget *volleyv1.Budget
+	// Bill is that of this run, and Earlier that of the job's runs before.
+	Bill, Earlier *volleyv1.Bill
+}
+
+// RunBudgets keeps the budgets of all live jobs. Its zero value is ready for use.
+type RunBudgets struct {
+	byJob map[uint64]*runBudget
+	stops []Stop
+}
+
+// Set begins to keep the budget of a run, or updates its bill.
+func (r *RunBudgets) Set(now clock.Moment, run Run) {
+	if r.byJob == nil {
+		r.byJob = map[uint64]*runBudget{}
+	}
+	b := r.byJob[run.Job]
+	if b == nil || b.earlier != spendingOf(run.Earlier) {
+		b = &runBudget{job: run.Job, earlier: spendingOf(run.Earlier), counted: spendingOf(run.Bill), unsettled: map[Source]clock.Moment{}, changedAt: now}
+		r.byJob[run.Job] = b
+	}
+	b.bounds = spending{run.Budget.GetCostNanos(), run.Budget.GetTokens(), run.Budget.GetRequests()}
+	b.billed = spendingOf(run.Bill)
+}
+
+// End forgets the budget of a job that has ended.
+func (r *RunBudgets) End(job uint64) { delete(r.byJob, job) }
+
+// TakeStops returns the stops that have become due since the last call.
+func (r *RunBudgets) TakeStops() []Stop {
+	stops := r.stops
+	r.stops = nil
+	return stops
+}
+
+func (r *RunBudgets) of(owners BudgetOwners) (list []*runBudget) {
+	for _, job := range owners {
+		if b := r.byJob[job]; b != nil {
+			list = append(list, b)
+		}
+	}
+	return list
+}
+
+// priceOf returns what one permit of a request takes of a budget.
+func priceOf(w *request) (price spending) {
+	for i, u := range w.requestedUses {
+		price[spentRequests]++
+		for _, c := range u.GetCosts() {
+			price.add(w.uses[i].limit.ledgerOwner().spec, c.GetDimension(), c.GetAmount())
+		}
+	}
+	return price
+}
+
+// admit returns how many of a request's permits its budgets allow now. If none, a stop may become due.
+func (r *RunBudgets) admit(now clock.Moment, w *request) uint32 {
+	most := uint64(w.remaining)
+	for _, b := range r.of(w.budgetOwners) {
+		price := priceOf(w)
+		n, _ := b.affords(price)
+		most = min(most, n)
+		if n > 0 {
+			continue
+		}
+		if stop := b.stopFor(now, price, w.startsTask); stop != nil {
+			r.stops = append(r.stops, *stop)
+		}
+	}
+	return uint32(most)
+}
+
+// charge counts a block that admit has allowed, and marks it.
+func (r *RunBudgets) charge(now clock.Moment, w *request, block *volleyv1.PermitBlock) {
+	for _, b := range r.of(w.budgetOwners) {
+		price := priceOf(w)
+		if !b.isCharged(price) {
+			continue
+		}
+		for i, amount := range price {
+			b.counted[i] += amount * uint64(block.GetCount())
+		}
+		b.unsettled[w.source] = now
+		b.changedAt = now
+		block.Budgeted = true
+	}
+}
+
+// correct applies what permits have cost more or less than their estimates.
+func (r *RunBudgets) correct(now clock.Moment, owners BudgetOwners, l *volleyv1.Limit, s *volleyv1.LimitSignal) {
+	for _, b := range r.of(owners) {
+		var more, less spending
+		for _, c := range s.GetMore() {
+			more.add(l, c.GetDimension(), c.GetAmount())
+		}
+		for _, c := range s.GetLess() {
+			less.add(l, c.GetDimension(), c.GetAmount())
+		}
+		for i := range b.counted {
+			sum := min(b.counted[i], maxSpending) + more[i]
+			b.counted[i] = sum - min(sum, less[i])
+		}
+		if b.isCharged(more) || b.isCharged(less) {
+			b.changedAt = now
+		}
+	}
+}
+
+// noteUnsettled takes the budgets under which a source has unsettled permits, of those granted up to heard.
+func (r *RunBudgets) noteUnsettled(now clock.Moment, src Source, heard clock.Moment, owners []uint64) {
+	for job, b := range r.byJob {
+		grantedAt, wasUnsettled := b.unsettled[src]
+		switch {
+		case slices.Contains(owners, job):
+			b.unsettled[src] = grantedAt // an earlier leader may have granted them
+		case wasUnsettled && heard >= grantedAt:
+			delete(b.unsettled, src)
+			b.changedAt = now
+		}
+	}
+}
+
+// leave expects no more corrections from a source. Its estimates stay counted, since its requests may have been paid.
+func (r *RunBudgets) leave(src Source) {
+	for _, b := range r.byJob {
+		delete(b.unsettled, src)
+	}
+}

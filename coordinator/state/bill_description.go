@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package state
+
+import (
+	"github.com/volley-batch/volley/internal/job/bill"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// describeBill returns Job.bill, given the rest of the job's description.
+func describeBill(j *Job, described *volleyv1.Job) *volleyv1.JobBill {
+	warnings := billWarnings(j)
+	isBlank := j.bill == nil && j.Spec.GetBudget() == nil && len(warnings) == 0
+	if isBlank && !wasStoppedAtBudget(j) {
+		return nil
+	}
+	limits := j.bill.GetLimits()
+	b := &volleyv1.JobBill{
+		Total: bill.Total(limits), Limits: limits, Budget: j.Spec.GetBudget(), StoppedAtBudget: wasStoppedAtBudget(j),
+		Warnings: warnings, Hints: bill.Hints(limits),
+	}
+	if rest := forecastRest(j, described); rest != nil {
+		b.Forecast = bill.Sum(b.Total, rest)
+	}
+	b.Text = bill.ProgressText(b)
+	return b
+}
+
+// minEndedPerRunning is how many tasks must have ended for each that runs, before there is a forecast. What the running
+// ones have used is on the bill, and would be taken for the use of the ended ones.
+const minEndedPerRunning = 4
+
+// forecastRest returns what the rest of a job's work will use, or nil if there is none or that is not known.
+func forecastRest(j *Job, described *volleyv1.Job) *volleyv1.Bill {
+	tried, left := bill.Work(described)
+	tried -= min(tried, j.bill.GetDoneBeforeRun())
+	ended := j.attempts
+	if j.Spec.GetSpace().GetMap().GetServe() { // such a task reports each record by itself
+		ended = tried
+	}
+	hasUnequalTasks := j.IsFlow() || j.multiNode != nil
+	isTooEarly := ended < minEndedPerRunning*j.running || described.GetRecords().GetGrowing()
+	if left == 0 || hasUnequalTasks || isTooEarly {
+		return nil
+	}
+	sample, _ := BillOfRun(j)
+	return bill.Extrapolate(sample, tried, left)
+}
+
+// AddStepsToBill completes the described bill of a flow with the forecasts of the steps that have begun.
+// It does nothing for another job.
+func AddStepsToBill(st *State, flow *Job, described *volleyv1.Job) {
+	b := described.GetBill()
+	if b == nil {
+		return
+	}
+	var rests []*volleyv1.Bill
+	for _, step := range stepJobsOfRun(st, flow) {
+		if rest := forecastRest(step, step.Proto()); rest != nil {
+			rests = append(rests, rest)
+		}
+	}
+	if len(rests) > 0 {
+		b.Forecast = bill.Sum(append(rests, b.Total)...)
+		b.Text = bill.ProgressText(b)
+	}
+}
+
+// stepJobsOfRun returns the jobs that a flow has started itself.
+func stepJobsOfRun(st *State, flow *Job) (jobs []*Job) {
+	for _, step := range flow.FlowRun().GetSteps() {
+		if j := st.Job(step.GetJob()); j != nil && j.Spec.GetStepOf().GetJob() == flow.ID {
+			jobs = append(jobs, j)
+		}
+	}
+	return jobs
+}
+
+// billWarnings returns JobBill.warnings.
+func billWarnings(j *Job) []string {
+	limits := j.bill.GetLimits()
+	if j.Spec.GetStepOf() != nil { // see flowBypassWarnings
+		return bill.Warnings(limits)
+	}
+	return append(bill.Warnings(limits), bill.BypassWarnings(expectedHosts(j), limits)...)
+}
+
+// expectedHosts returns the hosts of `proxy` to which an ended job should have sent requests. A task that has failed
+// may not have come that far.
+func expectedHosts(j *Job) []*volleyv1.ProxiedHost {
+	hasWorked := j.succeeded > j.skipped
+	if !j.terminal || !hasWorked {
+		return nil
+	}
+	return j.Spec.GetProxy()
+}
+
+// flowBypassWarnings judges the steps of an ended flow together, since all inherit a `proxy` that few of them need. If a
+// step did not succeed in this run, that may be the one.
+func flowBypassWarnings(st *State, flow *Job) []string {
+	var hosts []*volleyv1.ProxiedHost
+	for i, step := range flow.FlowRun().GetSteps() {
+		if len(flow.Spec.GetFlow().GetSteps()[i].GetSpec().GetProxy()) == 0 {
+			continue
+		}
+		j := st.Job(step.GetJob())
+		isOfRun := j != nil && j.Spec.GetStepOf().GetJob() == flow.ID
+		if !isOfRun || len(expectedHosts(j)) == 0 {
+			return nil
+		}
+		hosts = append(hosts, expectedHosts(j)...)
+	}
+	return bill.BypassWarnings(hosts, flow.bill.GetLimits())
+}

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package bill
+
+import (
+	"math"
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+func TestEveryCounterIsAdded(t *testing.T) {
+	t.Parallel()
+	fields := blank.ProtoReflect().Descriptor().Fields()
+	for i := range fields.Len() {
+		for n, want := range map[uint64]uint64{2: 4, math.MaxUint64: math.MaxUint64} {
+			b := &volleyv1.Bill{}
+			b.ProtoReflect().Set(fields.Get(i), protoreflect.ValueOfUint64(n))
+			if got := Sum(b, nil, b).ProtoReflect().Get(fields.Get(i)).Uint(); got != want {
+				t.Errorf("twice %d of %s are %d", n, fields.Get(i).Name(), got)
+			}
+		}
+	}
+}
+
+func TestForecast(t *testing.T) {
+	t.Parallel()
+	paid := &volleyv1.Bill{Requests: 10, CostNanos: 100, GaveUp: 1}
+	want := &volleyv1.Bill{Requests: 30, CostNanos: 300}
+	for _, tt := range []struct {
+		name         string
+		job          *volleyv1.Job
+		sample, want *volleyv1.Bill
+	}{
+		{"reused records", &volleyv1.Job{Records: &volleyv1.RecordCounts{Total: 100, Reused: 60, Done: 8, Failed: 2}}, paid, want},
+		{"reused tasks", &volleyv1.Job{Size: 100, Counts: &volleyv1.Counts{Succeeded: 68, Skipped: 60, Failed: 2}}, paid, want},
+		{"cancelled tasks", &volleyv1.Job{Size: 40, Cancelled: true, Counts: &volleyv1.Counts{Succeeded: 10, Failed: 30}}, paid, want},
+		{"replayed answers", &volleyv1.Job{Records: &volleyv1.RecordCounts{Total: 100, Done: 70}}, Sum(paid, &volleyv1.Bill{Replayed: 60}), want},
+		{"only replayed answers", &volleyv1.Job{Records: &volleyv1.RecordCounts{Total: 100, Done: 70}}, &volleyv1.Bill{Replayed: 70}, nil},
+		{"nothing done", &volleyv1.Job{Size: 3}, paid, nil},
+	} {
+		tried, left := Work(tt.job)
+		if got := Extrapolate(tt.sample, tried, left); !proto.Equal(got, tt.want) {
+			t.Errorf("%s: the rest uses %v, want %v", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestProgressText(t *testing.T) {
+	t.Parallel()
+	for want, b := range map[string]*volleyv1.JobBill{
+		"":                        {Total: &volleyv1.Bill{Permits: 3}},
+		"0 requests, 3 replayed":  {Total: &volleyv1.Bill{Replayed: 3}},
+		"5 tokens of about 5,000": {Total: &volleyv1.Bill{InputTokens: 2, OutputTokens: 3}, Forecast: &volleyv1.Bill{InputTokens: 5000}},
+		"2 tokens, cost 0.42 of about 4.20, budget 0.125 or 9 requests": {
+			Total: &volleyv1.Bill{CachedTokens: 2, CostNanos: 42e7}, Forecast: &volleyv1.Bill{CostNanos: 42e8}, Budget: &volleyv1.Budget{CostNanos: 125e6, Requests: 9},
+		},
+	} {
+		if got := ProgressText(b); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestEachIncidentIsToldOnce(t *testing.T) {
+	t.Parallel()
+	hosts := []*volleyv1.ProxiedHost{{Host: "a", Limit: "llm"}, {Host: "b", Limit: "llm"}}
+	for want, b := range map[string]*volleyv1.Bill{
+		"HTTPS through the proxy escaped the limit llm, which counted 2 connections": {Tunnels: 2},
+		"broke off 1 HTTPS connection": {Distrusted: 1},
+		"3 requests gave up":           {GaveUp: 3},
+		"reported no usage":            {Requests: 1, Estimated: 1},
+		"limit set llm --price":        {Requests: 1, Unpriced: 1},
+		"could not be kept":            {Requests: 1, NotKept: 1},
+		"limit set llm --keep-answers": {Requests: 1, Keepable: 1},
+		"no request went through":      {Permits: 1},
+	} {
+		limits := []*volleyv1.LimitBill{{Limit: "llm", Bill: b}}
+		got := append(append(Warnings(limits), BypassWarnings(hosts, limits)...), Hints(limits)...)
+		if len(got) != 1 || !strings.Contains(got[0], want) || strings.Contains(got[0], "%!") {
+			t.Errorf("%v: got %q, want one line with %q", b, got, want)
+		}
+	}
+}

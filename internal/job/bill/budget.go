@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package bill
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// stopPrefix is in stored jobs, and must not change.
+const stopPrefix = "Stopped at the run's budget of "
+
+// StopReason is the status reason of a job whose next permit needs more than is left of a bound of its budget.
+func StopReason(bound, needed *volleyv1.Budget) string {
+	reason := stopPrefix + BudgetText(bound)
+	if needed.GetCostNanos() > 0 || needed.GetTokens() > 0 {
+		reason += ": the next request may need " + BudgetText(needed)
+	}
+	return reason
+}
+
+// IsStopReason reports whether a status reason is from StopReason.
+func IsStopReason(reason string) bool { return strings.HasPrefix(reason, stopPrefix) }
+
+// Exceeds reports whether a bill is above a bound of a budget, which may be nil.
+func Exceeds(b *volleyv1.Bill, budget *volleyv1.Budget) bool {
+	isAbove := func(used, bound uint64) bool { return bound > 0 && used > bound }
+	return isAbove(b.GetCostNanos(), budget.GetCostNanos()) || isAbove(Tokens(b), budget.GetTokens()) || isAbove(Requests(b), budget.GetRequests())
+}
+
+// BudgetText is "5.00", or "5.00 or 2,000 requests". It does not round.
+func BudgetText(b *volleyv1.Budget) string {
+	var bounds []string
+	if nanos := b.GetCostNanos(); nanos > 0 {
+		digits := -1
+		if nanos%(NanosPerUnit/100) == 0 {
+			digits = 2
+		}
+		bounds = append(bounds, strconv.FormatFloat(float64(nanos)/NanosPerUnit, 'f', digits, 64))
+	}
+	if b.GetTokens() > 0 {
+		bounds = append(bounds, render.Plural(b.GetTokens(), "token"))
+	}
+	if b.GetRequests() > 0 {
+		bounds = append(bounds, render.Plural(b.GetRequests(), "request"))
+	}
+	return strings.Join(bounds, " or ")
+}
