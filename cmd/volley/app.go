@@ -33,6 +33,8 @@ type app struct {
 	in       io.Reader
 	out, err io.Writer
 	getenv   func(string) string
+	// proxiedEnv is the environment of the task that runs this command, if its job has `proxy`; otherwise nil.
+	proxiedEnv []string
 
 	coordinator string
 	context     string

@@ -146,9 +146,10 @@ func acquirePermit(ctx context.Context, a *app, name string, o *permitFlags) (_ 
 func runPermitted(a *app, name string, args []string, p *taskclient.Permit) error {
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.in, unwrapStream(a.out), unwrapStream(a.err)
+	cmd.Env = a.proxiedEnv
 	token, slot := p.Answer.Tokens[name]
 	if slot {
-		cmd.Env = append(os.Environ(), "VOLLEY_LIMIT_TOKEN="+strconv.FormatUint(token, 10))
+		cmd.Env = append(cmd.Environ(), "VOLLEY_LIMIT_TOKEN="+strconv.FormatUint(token, 10))
 	}
 	// Forward signals to the command from here on; otherwise a second one would end this process.
 	passed := []os.Signal{syscall.SIGTERM, syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2}

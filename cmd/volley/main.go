@@ -12,6 +12,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/internal/job/visit"
 	_ "github.com/volley-batch/volley/internal/sys/firstgc" // short commands end before they collect garbage
+	"github.com/volley-batch/volley/internal/sys/proxyenv"
 	tasks "github.com/volley-batch/volley/worker/runner"
 )
 
@@ -45,7 +46,9 @@ func mainExit() int {
 	if len(os.Args) > 1 && os.Args[1] == companion.Command {
 		return companion.Main(os.Args[2:], companionPrograms)
 	}
+	proxiedEnv := proxyenv.UndoInProcess()
 	a := newApp()
+	a.proxiedEnv = proxiedEnv
 	if restarted() {
 		a.signals.enableRestartOnHangup()
 	}

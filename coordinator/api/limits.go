@@ -22,6 +22,7 @@ import (
 	"github.com/volley-batch/volley/internal/cluster/refusal"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/job/tags"
+	"github.com/volley-batch/volley/internal/text/hostpattern"
 	"github.com/volley-batch/volley/internal/text/render"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -370,6 +371,9 @@ func requestLimits(spec *volleyv1.JobSpec) []requestLimit {
 	list := limitsOfEnv(nil, "", spec.GetEnv())
 	for n, g := range spec.GetMultiNode().GetGroups() {
 		list = limitsOfEnv(list, sharding.GroupField(n), g.GetEnv())
+	}
+	for _, h := range spec.GetProxy() {
+		list = append(list, requestLimit{"proxy", h.GetLimit(), h.GetHost() == hostpattern.Any})
 	}
 	if name := dataset.WebLimitOf(spec); name == dataset.DefaultWebLimit {
 		list = append(list, requestLimit{"map.files", name, true})

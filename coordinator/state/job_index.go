@@ -259,7 +259,7 @@ func (x *JobIndex) check(jobs map[uint64]*Job) error {
 // may set route requests through limits.
 func mayUseLimits(spec *volleyv1.JobSpec) bool {
 	routes := func(e *volleyv1.EnvVar) bool { return strings.HasPrefix(e.GetName(), "VOLLEY_") }
-	namesLimits := len(spec.GetLimits()) > 0 || len(spec.GetSpace().GetMap().GetFileColumns()) > 0
+	namesLimits := len(spec.GetLimits()) > 0 || len(spec.GetProxy()) > 0 || len(spec.GetSpace().GetMap().GetFileColumns()) > 0
 	return namesLimits || slices.ContainsFunc(spec.GetEnv(), routes) ||
 		slices.ContainsFunc(spec.GetMultiNode().GetGroups(), func(g *volleyv1.NodeGroup) bool { return slices.ContainsFunc(g.GetEnv(), routes) })
 }

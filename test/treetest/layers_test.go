@@ -303,6 +303,7 @@ var layers = []layer{
 		reason: "it runs inside a task, and knows only the worker's line protocol",
 	},
 	{folder: "worker/selfreport", allow: []string{"proto", "internal", "worker/taskfile"}, apart: true, reason: "one concern each: the agent wires them"},
+	{folder: "worker/internal/taskproxy", allow: []string{"proto", "internal", "worker/limit"}, reason: "it prepares files and variables, and starts no task"},
 	{folder: "worker/internal/taskreads", allow: []string{"proto", "sharding", "internal"}, reason: "it observes what tasks read, and starts none"},
 	{folder: "worker/inputcheck", allow: []string{"proto", "sharding", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/fetch", allow: []string{"sharding", "internal/data/dataset/remote", "worker/stage"}, tests: []string{"internal"}, reason: "it downloads the objects of records; which task has them, it is told"},
@@ -356,7 +357,7 @@ var layers = []layer{
 		folder: "worker/executor",
 		allow: []string{
 			"proto", "sharding", "internal", "internal/job/resumeargs", "internal/data/destination", "internal/job/outputpaths", "internal/job/configfile", "internal/job/wandb", "worker/internal/outputfiles", "internal/data/dataset", "internal/data/dataset/remote", "worker/fetch",
-			"worker/runner", "worker/sandbox", "worker/supervisor", "worker/proctree", "worker/output", "worker/logs", "worker/stage", "worker/workdir", "worker/script", "worker/internal/taskreads", "worker/internal/taskdir",
+			"worker/runner", "worker/sandbox", "worker/supervisor", "worker/proctree", "worker/output", "worker/logs", "worker/stage", "worker/workdir", "worker/script", "worker/internal/taskproxy", "worker/internal/taskreads", "worker/internal/taskdir",
 			"worker/selfreport", "worker/inputcheck", "worker/retention", "worker/diskspace", "worker/tasksocket", "worker/tasksample", "worker/limit", "worker/internal/taskmetrics",
 			"worker/internal/metricfiles", "worker/warm", "worker/saver", "worker/checkpoint", "worker/multinode", "worker/peer", "worker/devices", "worker/gpu", "worker/core", "worker/records",
 			"worker/imagestore", "worker/taskfile", "worker/uvproject", "internal/job/envbuild", "internal/job/pyenv",

@@ -40,6 +40,8 @@ type execution struct {
 	hasPartsDir   bool             // see partsDir
 	needsPID      bool             // the agent needs the pid, which costs a message under a supervisor
 
+	proxyState []byte // see taskproxy.Job.Connect; nil: its job has no `proxy`
+
 	metricFiles  *metricfiles.Reader // nil: they are not read
 	workdirVisit *workdirVisit       // nil: it has its own directory, or was adopted
 

@@ -19,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/sbatch"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
+	"github.com/volley-batch/volley/worker/internal/taskproxy"
 	"github.com/volley-batch/volley/worker/internal/taskreads"
 	"github.com/volley-batch/volley/worker/limit"
 	"github.com/volley-batch/volley/worker/runner"
@@ -50,7 +51,8 @@ type Job struct {
 	stopBuild   atomic.Pointer[context.CancelCauseFunc] // of its latest environment
 	downloads   transfers                               // of its inputs
 	partUploads transfers                               // a part may be that of several tasks
-	// crawlLimit is the value of crawlVariable. shardIsOneResult: a part of a shard has printed or reported one result
+	proxy       *taskproxy.Job                          // nil: it has no `proxy`
+	// crawlLimit is the limit of its pages. shardIsOneResult: a part of a shard has printed or reported one result
 	// for all its records, so shards are postponed whole.
 	crawlLimit        string
 	shardIsOneResult  atomic.Bool
@@ -71,7 +73,8 @@ type Job struct {
 func NewJob(m *volleyv1.WorkerJob) *Job {
 	j := &Job{
 		Number: m.GetJob(), ID: m.GetJobId(), Spec: m.GetSpec(), Size: m.GetSize(), user: m.User,
-		isArray: m.GetSpec().GetSpace() != nil, secretsKnown: make(chan struct{}), crawlLimit: variableOf(m.GetSpec(), crawlVariable),
+		isArray: m.GetSpec().GetSpace() != nil, secretsKnown: make(chan struct{}), crawlLimit: crawlLimitOf(m.GetSpec()),
+		proxy: taskproxy.NewJob(m.GetJobId(), m.GetSpec().GetProxy()),
 	}
 	if j.hasSecret(remote.CredentialsSecret) {
 		j.s3 = remote.NewClient(j.s3Credentials)

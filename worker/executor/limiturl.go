@@ -12,7 +12,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/data/dataset"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/internal/taskproxy"
 	"github.com/volley-batch/volley/worker/limit"
 	"github.com/volley-batch/volley/worker/runner"
 	"github.com/volley-batch/volley/worker/sandbox"
@@ -35,14 +37,17 @@ const (
 // limitURLs are the proxy routes on which the current task of a slot makes requests under limits.
 type limitURLs struct {
 	proxy   *limit.Proxy
+	work    string // has the working directories; every task sees it
 	version string // of the program
 	log     *slog.Logger
 	file    string // holds the routes for an agent that adopts the task; empty: none can
 	end     func() // closes the routes; nil: the task has none
 }
 
-// open opens a route for each of the variables in upstreams, and adds the URLs to env.
-func (u *limitURLs) open(t *Task, asker limit.Requester, upstreams []string, env *runner.EnvBuilder) error {
+// open opens a route for each of the variables in upstreams, and adds the URLs to env. If the job has `proxy`, it
+// also leads the task's clients there.
+func (u *limitURLs) open(c *execution, view taskView, asker limit.Requester, upstreams []string, env *runner.EnvBuilder) error {
+	t := c.task
 	var routes []*limit.ProxyRoute
 	items := env.Env()
 	value := func(variable string) string {
@@ -64,11 +69,25 @@ func (u *limitURLs) open(t *Task, asker limit.Requester, upstreams []string, env
 		name := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(variable, upstreamVariable), "_", "-"))
 		routes = append(routes, &limit.ProxyRoute{Limit: name, Upstream: value(variable)})
 	}
-	forward, end, err := u.proxy.Open(asker, routes)
-	if err != nil {
-		return fmt.Errorf("env %s…: %w", upstreamVariable, err)
+	serve := func(in *limit.Interception) (string, error) {
+		forward, end, err := u.proxy.OpenWith(asker, routes, in)
+		if err != nil {
+			return "", fmt.Errorf("env %s…: %w", upstreamVariable, err)
+		}
+		u.end = end
+		env.Set("VOLLEY_LIMIT_PROXY", forward)
+		return forward, nil
 	}
-	u.end = end
+	var err error
+	if t.job.proxy == nil {
+		_, err = serve(nil)
+	} else {
+		task := &taskproxy.Task{Env: env, Open: view.open, InImage: t.Image != nil, Agent: crawlUserAgent(u.version, value(contactVariable))}
+		c.proxyState, err = t.job.proxy.Connect(u.proxy, u.work, task, serve)
+	}
+	if err != nil {
+		return err
+	}
 	for i, variable := range upstreams {
 		if variable == crawlVariable {
 			env.Set(crawlURLVariable, routes[i].URL)
@@ -76,7 +95,6 @@ func (u *limitURLs) open(t *Task, asker limit.Requester, upstreams []string, env
 		}
 		env.Set(limitURLVariable+strings.TrimPrefix(variable, upstreamVariable), routes[i].URL)
 	}
-	env.Set("VOLLEY_LIMIT_PROXY", forward)
 	if u.file != "" {
 		b, err := json.Marshal(routes)
 		if err == nil {
@@ -90,14 +108,22 @@ func (u *limitURLs) open(t *Task, asker limit.Requester, upstreams []string, env
 }
 
 // reopen is open for an adopted task.
-func (u *limitURLs) reopen(t *Task, asker limit.Requester) {
+func (u *limitURLs) reopen(t *Task, proxyState []byte, asker limit.Requester) {
 	b, err := os.ReadFile(u.file)
-	if err != nil {
+	if err != nil && len(proxyState) == 0 {
 		return // it has none
 	}
+	if err != nil {
+		b = []byte("[]") // `proxy` needs no routes
+	}
 	var routes []*limit.ProxyRoute
-	if err = json.Unmarshal(b, &routes); err == nil {
-		_, u.end, err = u.proxy.Open(asker, routes)
+	var in *limit.Interception
+	err = json.Unmarshal(b, &routes)
+	if err == nil && len(proxyState) > 0 && len(t.Spec.GetProxy()) > 0 {
+		in, err = t.job.proxy.Restore(u.proxy, proxyState)
+	}
+	if err == nil {
+		_, u.end, err = u.proxy.OpenWith(asker, routes, in)
 	}
 	if err != nil {
 		u.log.Error("cannot reopen the limit URLs of an adopted task", "job", t.JobID, "error", err)
@@ -131,6 +157,11 @@ func crawlUserAgent(version, contact string) string {
 		agent += " (+" + contact + ")"
 	}
 	return agent
+}
+
+// crawlLimitOf returns the limit under which a job fetches pages; empty: it is no crawl.
+func crawlLimitOf(spec *volleyv1.JobSpec) string {
+	return cmp.Or(variableOf(spec, crawlVariable), dataset.ProxyCrawlLimit(spec))
 }
 
 // variableOf returns the value of a variable in a job's env; empty: it has none.

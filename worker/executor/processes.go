@@ -30,6 +30,7 @@ import (
 	"github.com/volley-batch/volley/worker/diskspace"
 	"github.com/volley-batch/volley/worker/fetch"
 	"github.com/volley-batch/volley/worker/imagestore"
+	"github.com/volley-batch/volley/worker/internal/taskproxy"
 	"github.com/volley-batch/volley/worker/internal/taskreads"
 	"github.com/volley-batch/volley/worker/limit"
 	"github.com/volley-batch/volley/worker/logs"
@@ -189,6 +190,7 @@ func Open(cfg Config) (p *Processes, err error) {
 			p.sockets.Reserve(x.socket)
 			running = append(running, strconv.FormatUint(x.Job, 10))
 		}
+		taskproxy.RemoveLeftovers(p.work, running)
 		err = errors.Join(workdir.RemoveSpares(p.work), uvproject.RemoveLeftovers(p.work, running))
 	}
 	if err == nil {
@@ -332,6 +334,7 @@ func (p *Processes) Close() error {
 		p.log.Warn("cannot remove fetched objects", "error", err)
 	}
 	if p.Supervisor == nil || !p.Supervisor.IsDetached() {
+		taskproxy.RemoveLeftovers(p.work, nil)
 		if err := uvproject.RemoveLeftovers(p.work, nil); err != nil {
 			p.log.Warn("cannot remove the environments of uv", "error", err)
 		}
@@ -524,6 +527,7 @@ func (p *Processes) Forget(jobs map[*Job]*Prepared) {
 				p.specs.remove(j.Number)
 			}
 			p.fused.forget(j.Number)
+			j.proxy.Close()
 		}
 	})
 }
@@ -624,6 +628,7 @@ func (p *Processes) openDownloader(j *Job) (*limit.Downloader, error) {
 // asker identifies the task in its requests for permits.
 func (p *Processes) asker(t *Task, waits *limit.Waits) limit.Requester {
 	t.permitWaits.Store(waits)
+	waits.SetTask(t)
 	return limit.Requester{Taker: p.Permits, Settings: &p.Limits, Waits: waits, Job: t.Job, Priority: t.Spec.GetPriority()}
 }
 

@@ -102,7 +102,7 @@ func newSlot(p *Processes, number int, sock *tasksocket.Socket, waits *limit.Wai
 		out:       p.Output.Slot(number),
 		workdir:   workdir.NewSlot(p.work, number, &p.watcher, p.cfg.Agent.HasBacklog),
 		command:   commandBuilder{env: new(runner.EnvBuilder)},
-		limitURLs: limitURLs{proxy: p.proxy, version: p.cfg.Version, log: p.log},
+		limitURLs: limitURLs{proxy: p.proxy, work: p.work, version: p.cfg.Version, log: p.log},
 	}
 	if sock != nil && p.Supervisor != nil {
 		s.limitURLs.file = sock.Path + routesSuffix
@@ -578,8 +578,8 @@ func (s *Slot) buildCommand(c *execution) error {
 		return err
 	}
 	b.addToolsDir(rank != nil)
-	if len(p.upstreams) > 0 {
-		if err := s.limitURLs.open(t, s.p.asker(t, s.waits), p.upstreams, b.env); err != nil {
+	if len(p.upstreams) > 0 || len(t.Spec.GetProxy()) > 0 {
+		if err := s.limitURLs.open(c, newTaskView(s, c), s.p.asker(t, s.waits), p.upstreams, b.env); err != nil {
 			return err
 		}
 	}
@@ -1468,7 +1468,7 @@ func (s *Slot) adoptExecution(t *Task, x *Adopted) *execution {
 	s.current.hasShellFile, s.current.hasPartsDir = t.Spec.GetRun() != "", writesParts(t.Spec)
 	s.current.metricFiles = metricFilesOfAdopted(s.p, t, x)
 	if s.sock != nil {
-		s.limitURLs.reopen(t, s.p.asker(t, s.waits))
+		s.limitURLs.reopen(t, x.proxyState, s.p.asker(t, s.waits))
 	}
 	return &s.current
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/job/visit"
+	"github.com/volley-batch/volley/internal/sys/proxyenv"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -72,7 +73,7 @@ func (n *slotNotes) noteRunning() {
 
 func (n *slotNotes) write(path string) error {
 	note := n.note
-	note.Env = slices.DeleteFunc(slices.Clone(note.Env), func(variable string) bool {
+	note.Env = slices.DeleteFunc(proxyenv.Undo(note.Env), func(variable string) bool {
 		name, _, _ := strings.Cut(variable, "=")
 		isSecret := n.job.hasSecret(name) || credentialName.MatchString(name) && !strings.HasPrefix(name, "VOLLEY_") &&
 			!slices.ContainsFunc(n.job.Spec.GetEnv(), func(v *volleyv1.EnvVar) bool { return v.GetName() == name })

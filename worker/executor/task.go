@@ -205,7 +205,13 @@ func (t *Task) CurrentWait(pauses *limit.Pauses) *volleyv1.Wait {
 }
 
 // HasSeveralUpstreams reports whether its job makes requests under several limits.
-func (t *Task) HasSeveralUpstreams() bool { return t.Prepared != nil && len(t.Prepared.upstreams) > 1 }
+func (t *Task) HasSeveralUpstreams() bool {
+	proxied := map[string]bool{}
+	for _, h := range t.Spec.GetProxy() {
+		proxied[h.GetLimit()] = true
+	}
+	return t.Prepared != nil && len(t.Prepared.upstreams)+len(proxied) > 1
+}
 
 const (
 	// maxRepeatedWork is the most work that StopForPause throws away.

@@ -45,6 +45,7 @@ type taskRecord struct {
 	encodedJob []byte
 	// DrawnPoint is Task.AddedRecord in an adaptive sweep.
 	DrawnPoint string
+	proxyState []byte
 }
 
 // fillTaskRecord overwrites m with the record of an execution whose output begins at place. uuids are
@@ -54,7 +55,7 @@ func fillTaskRecord(m *supervisorv1.TaskRecord, c *execution, place output.Posit
 	*m = supervisorv1.TaskRecord{
 		Job: t.Job, Lease: t.Lease, Attempt: t.Attempt, Index: c.index, Count: c.count, TaskIndex: t.Index, TaskCount: t.Count,
 		OutputSegment: place.Segment, StdoutOffset: place.Start[0], StderrOffset: place.Start[1],
-		Dir: c.pathAtHome(c.dir), OwnDir: c.ownDir, RecordsPath: c.pathAtHome(c.recordsPath), SocketPath: c.socket,
+		Dir: c.pathAtHome(c.dir), OwnDir: c.ownDir, RecordsPath: c.pathAtHome(c.recordsPath), SocketPath: c.socket, ProxyState: c.proxyState,
 		StaleResultsInode: c.staleResults.Inode, StaleResultsSize: c.staleResults.Size, StaleResultsModifiedUnixNs: c.staleResults.Modified,
 		Devices: uuids, DeviceShareMilli: t.Devices.ShareMilli, DeviceMemoryBytes: t.Devices.MemoryBytes,
 	}
@@ -79,7 +80,7 @@ func parseTaskRecord(m *supervisorv1.TaskRecord) (taskRecord, error) {
 		staleResults: selfreport.Stamp{Inode: m.GetStaleResultsInode(), Size: m.GetStaleResultsSize(), Modified: m.GetStaleResultsModifiedUnixNs()},
 		devices:      m.GetDevices(), share: min(m.GetDeviceShareMilli(), devices.Whole), memory: max(m.GetDeviceMemoryBytes(), 0),
 		tokens: m.GetPermitTokens(), ttl: time.Duration(m.GetPermitTtlNs()), renewed: clock.Moment(m.GetPermitsRenewed()),
-		encodedJob: m.GetEncodedJob(), DrawnPoint: m.GetDrawnPoint(),
+		encodedJob: m.GetEncodedJob(), DrawnPoint: m.GetDrawnPoint(), proxyState: m.GetProxyState(),
 	}
 	switch {
 	case k.place.Start[0] < 0, k.place.Start[1] < 0,

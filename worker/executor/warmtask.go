@@ -34,6 +34,7 @@ func newWarmTask(s *Slot, task *Task, r *Result) *warmTask {
 	}
 	task.noteWorkSaved()
 	task.permitWaits.Store(s.waits)
+	s.waits.SetTask(task)
 	history := &task.job.warmHistory
 	done, _ := t.tracker.Counts()
 	isLaterRun := len(t.spec.GetData().GetEarlierRows()) > 0

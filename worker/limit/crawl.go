@@ -48,7 +48,8 @@ type crawler struct {
 	requester Requester
 	limit     string
 	agent     string // user agent for requests that have none
-	base      string
+	egress    *Egress
+	base      string // empty: the task uses real URLs, and so keeps its cookies itself
 	cookies   cookieStore
 	// foreignHosts are those that only a redirect has led to, and ownHosts those that the program has named before
 	// that. A foreign one may not ask for credentials: the client would answer with those of the first.
@@ -69,31 +70,13 @@ func (c *crawler) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	w.Header().Set(urlHeader, page.String())
 	sessions, ownCookies := splitCookies(req.Header)
 	hasCredentials := len(ownCookies) > 0 || req.Header.Get("Authorization") != ""
-	agent := req.UserAgent()
-	if agent == "" || libraryRE.MatchString(agent) {
-		agent = c.agent
-	}
-	r, first := c.routeTo(page), cmp.Or(c.firstPages.get(hashPage(page)), hashPage(page))
-	c.firstPages.put(hashPage(page), 0)
-	defer c.requester.Waits.noteOpenPage(openPage{first, r.key})()
-	if page.Path != robotsPath {
-		name := robots.CrawlerName(agent)
-		rules, err := c.rulesFor(req.Context(), page, agent)
-		if noRules, ok := errors.AsType[*noRulesError](err); ok {
-			w.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(noRules.left.Seconds()))))
-			writeError(w, http.StatusServiceUnavailable, err.Error())
-			return
-		}
-		if err != nil {
-			r.serveError(w, req, err)
-			return
-		}
-		v := rules.Check(name, page.RequestURI())
-		if !v.Allowed {
-			writeError(w, http.StatusForbidden, fmt.Sprintf("%s does not allow %s to fetch %s: %s", robotsOf(page), name, page.RequestURI(), v.Rule))
-			return
-		}
-		r.spacing = min(v.Delay, maxSpacing)
+	agent := c.agentOf(req)
+	r := c.routeTo(page)
+	first, closePage := c.openPage(r)
+	defer closePage()
+	isAllowed := c.applyRules(w, req, r)
+	if !isAllowed {
+		return
 	}
 	_, basePath, _ := strings.Cut(strings.TrimPrefix(c.base, "http://"), "/")
 	r.cookies.basePath, r.cookies.sessions, r.cookies.own = "/"+basePath, sessions, c.cookies.admitOwnCookies(ownCookies, page, bare)
@@ -118,6 +101,71 @@ func (c *crawler) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	}).ServeHTTP(w, req)
 }
 
+// serveRealURL serves the page of a route for a client that knows where it is, so links and cookies stay as they are.
+func (c *crawler) serveRealURL(w http.ResponseWriter, req *http.Request, r *route) {
+	first, closePage := c.openPage(r)
+	defer closePage()
+	isAllowed := c.applyRules(w, req, r)
+	if !isAllowed {
+		return
+	}
+	r.completeProxy(&httputil.ReverseProxy{
+		Rewrite: func(pr *httputil.ProxyRequest) {
+			keepRequest(pr)
+			pr.Out.Header.Set("User-Agent", c.agentOf(req))
+		},
+		ModifyResponse: func(resp *http.Response) error {
+			location := resp.Header.Get("Location")
+			if link, err := parseLenientURL(location); err == nil && location != "" && resp.StatusCode/100 == 3 {
+				c.firstPages.put(hashPage(r.target.ResolveReference(link)), first)
+			}
+			return nil
+		},
+	}).ServeHTTP(w, req)
+}
+
+func (c *crawler) agentOf(req *http.Request) string {
+	if agent := req.UserAgent(); agent != "" && !libraryRE.MatchString(agent) {
+		return agent
+	}
+	return c.agent
+}
+
+// openPage notes that the task fetches the page of a route, and returns the page at which its redirects began.
+func (c *crawler) openPage(r *route) (first textHash, closePage func()) {
+	page := hashPage(r.target)
+	first = cmp.Or(c.firstPages.get(page), page)
+	c.firstPages.put(page, 0)
+	return first, c.requester.Waits.noteOpenPage(openPage{first, r.key})
+}
+
+// applyRules gives a route the spacing that robots.txt asks for. If its page may not be fetched, it answers the request.
+func (c *crawler) applyRules(w http.ResponseWriter, req *http.Request, r *route) (isAllowed bool) {
+	page := r.target
+	if page.Path == robotsPath {
+		return true
+	}
+	agent := c.agentOf(req)
+	rules, err := c.rulesFor(req.Context(), page, agent)
+	if noRules, ok := errors.AsType[*noRulesError](err); ok {
+		w.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(noRules.left.Seconds()))))
+		writeError(w, http.StatusServiceUnavailable, err.Error())
+		return false
+	}
+	if err != nil {
+		r.serveError(w, req, err)
+		return false
+	}
+	name := robots.CrawlerName(agent)
+	v := rules.Check(name, page.RequestURI())
+	if !v.Allowed {
+		writeError(w, http.StatusForbidden, fmt.Sprintf("%s does not allow %s to fetch %s: %s", robotsOf(page), name, page.RequestURI(), v.Rule))
+		return false
+	}
+	r.spacing = min(v.Delay, maxSpacing)
+	return true
+}
+
 // pageOf extracts the page's URL from a URL of the crawler. bare reports that it has noCredentialsPart.
 func pageOf(u *url.URL) (page *url.URL, bare bool, err error) {
 	_, text, _ := strings.Cut(u.EscapedPath(), "/"+crawlPart+"/")
@@ -135,10 +183,11 @@ func pageOf(u *url.URL) (page *url.URL, bare bool, err error) {
 }
 
 func (c *crawler) routeTo(page *url.URL) *route {
-	return &route{
-		proxy: c.proxy, requester: c.requester, limit: c.limit, target: page, key: siteOf(page), transport: c.proxy.crawlTransport,
-		cookies: &requestCookies{store: &c.cookies, page: page},
+	r := &route{proxy: c.proxy, requester: c.requester, limit: c.limit, target: page, key: siteOf(page), transport: c.egress.crawlTransport}
+	if c.base != "" {
+		r.cookies = &requestCookies{store: &c.cookies, page: page}
 	}
+	return r
 }
 
 // rewriteLinks makes redirects, and headers that link to other pages, lead through the proxy again.
@@ -188,7 +237,8 @@ func siteOf(page *url.URL) string {
 // rulesFor returns the rules of the page's origin. The first caller fetches them and others wait for
 // it. It returns a *noRulesError if they cannot be read.
 func (c *crawler) rulesFor(ctx context.Context, page *url.URL, agent string) (*robots.Rules, error) {
-	o, at := &c.proxy.robots, robotsOf(page)
+	o := c.egress.robots
+	at := robotsOf(page)
 	for {
 		x, busy, rules, err := o.lookup(at)
 		switch {
@@ -202,6 +252,7 @@ func (c *crawler) rulesFor(ctx context.Context, page *url.URL, agent string) (*r
 				continue
 			case <-ctx.Done():
 				endWait()
+				countIfGivenUp(ctx, c.requester, c.limit)
 				return nil, ctx.Err()
 			}
 		}

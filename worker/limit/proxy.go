@@ -22,6 +22,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"golang.org/x/net/http/httpproxy"
 )
 
 // Proxy forwards the HTTP requests of tasks, each with a permit. It listens on loopback, from the first
@@ -43,13 +45,19 @@ type Proxy struct {
 	tasks  map[string]*proxiedTask // by their keys
 }
 
+// forwardURLStart precedes the key of a task in the URL of its forward proxy.
+const forwardURLStart = "http://task:"
+
 // proxiedTask is a task that uses the proxy.
 type proxiedTask struct {
-	routes []*route
-	crawl  *crawler        // nil: it fetches no pages
-	ctx    context.Context // ends with the task
-	stop   context.CancelFunc
-	warned atomic.Bool // that HTTPS tunnels are not paced by request
+	routes    []*route
+	crawl     *crawler        // nil: it fetches no pages
+	intercept *interceptor    // nil: its job has no `proxy`
+	egress    *Egress         // of its forward proxy
+	host      string          // at which it reaches the proxy
+	ctx       context.Context // ends with the task
+	stop      context.CancelFunc
+	warned    atomic.Bool // that HTTPS tunnels are not paced by request
 }
 
 // ProxyRoute is an upstream that a task reaches under a limit, and the URL for that.
@@ -106,15 +114,26 @@ func NewProxy(log *slog.Logger, forbidden func(netip.AddrPort) bool) *Proxy {
 // Open serves the routes of a task, and returns the URL of its forward proxy (see serveForward). end
 // removes the routes and cancels their requests.
 func (p *Proxy) Open(requester Requester, routes []*ProxyRoute) (forward string, end func(), err error) {
-	t := &proxiedTask{}
+	return p.OpenWith(requester, routes, nil)
+}
+
+// OpenWith is Open for a task whose forward proxy also has an interception, unless that is nil.
+func (p *Proxy) OpenWith(requester Requester, routes []*ProxyRoute, in *Interception) (forward string, end func(), err error) {
+	direct := NewEgress(p, nil, httpproxy.Config{})
+	t := &proxiedTask{egress: direct}
 	var host, key string
+	if in != nil {
+		t.intercept = newInterceptor(p, requester, in)
+		t.egress = in.Egress
+		key, host, _ = strings.Cut(strings.TrimPrefix(in.EarlierURL, forwardURLStart), "@")
+	}
 	for _, w := range routes {
 		if w.URL != "" { // all routes of a task share one key
 			host, key, _ = strings.Cut(strings.TrimPrefix(w.URL, "http://"), "/")
 			key, _, _ = strings.Cut(key, "/")
 		}
 		if w.Agent != "" {
-			t.crawl = &crawler{proxy: p, requester: requester, limit: w.Limit, agent: w.Agent}
+			t.crawl = &crawler{proxy: p, requester: requester, limit: w.Limit, agent: w.Agent, egress: direct}
 			continue
 		}
 		target, err := url.Parse(w.Upstream)
@@ -142,8 +161,9 @@ func (p *Proxy) Open(requester Requester, routes []*ProxyRoute) (forward string,
 		}
 	}
 	t.ctx, t.stop = context.WithCancel(context.Background())
+	t.host = host
 	p.tasks[key] = t
-	return "http://task:" + key + "@" + host, func() {
+	return forwardURLStart + key + "@" + host, func() {
 		p.mu.Lock()
 		delete(p.tasks, key)
 		p.mu.Unlock()
@@ -271,29 +291,34 @@ func proxyKey(req *http.Request) string {
 	return key
 }
 
-// serveForward is a forward proxy, for programs that accept a proxy but no base URL. Requests to the host
-// of a limit's upstream are limited, and all others are passed on. Of HTTPS it sees only connections:
-// each takes one permit, however many requests it carries.
+// serveForward is a forward proxy. Requests to intercepted hosts and to the host of a limit's upstream are limited,
+// and all others are passed on. Of HTTPS to an upstream it sees only connections: each takes one permit, however
+// many requests it carries.
 func (p *Proxy) serveForward(w http.ResponseWriter, req *http.Request, t *proxiedTask) {
 	host := hostPort(req.URL)
 	if req.Method == http.MethodConnect {
 		host = req.Host
 	}
 	i := slices.IndexFunc(t.routes, func(r *route) bool { return strings.EqualFold(hostPort(r.target), host) })
+	isForProxy := host == t.host // a base URL or a crawl prefix, which takes its own permit
+	if !isForProxy && t.intercept.handles(host, i >= 0) {
+		t.intercept.ServeHTTP(w, req)
+		return
+	}
 	r := &route{proxy: p, target: req.URL} // under no limit
 	if i >= 0 {
 		r = t.routes[i]
 	}
 	if req.Method == http.MethodConnect {
 		if i >= 0 && t.warned.CompareAndSwap(false, true) {
-			p.log.Warn("HTTPS through VOLLEY_LIMIT_PROXY is not paced by requests: only its connections are; use VOLLEY_LIMIT_URL_…", "job", r.requester.Job, "limit", r.limit, "host", host)
+			p.log.Warn("HTTPS through VOLLEY_LIMIT_PROXY is not paced by requests: only its connections are; name the host in the job's `proxy`", "job", r.requester.Job, "limit", r.limit, "host", host)
 		}
-		r.serveConnect(w, req, host)
+		r.serveConnect(w, req, t.egress.dial)
 		return
 	}
-	h := r.completeProxy(&httputil.ReverseProxy{Rewrite: func(*httputil.ProxyRequest) {}})
+	h := r.completeProxy(&httputil.ReverseProxy{Rewrite: keepRequest})
 	if i < 0 {
-		h.Transport = p.transport
+		h.Transport = t.egress.transport
 	}
 	h.ServeHTTP(w, req)
 }

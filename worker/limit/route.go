@@ -5,12 +5,11 @@ package limit
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"math/bits"
-	"net"
 	"net/http"
 	"net/http/httptrace"
 	"net/http/httputil"
@@ -111,6 +110,9 @@ func (r *route) serveError(w http.ResponseWriter, req *http.Request, err error) 
 			level = slog.LevelDebug // of many sites some are always down
 		}
 		r.proxy.log.Log(req.Context(), level, "proxied request failed", "limit", r.limit, "upstream", r.target.Host, "error", err)
+	}
+	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		err = fmt.Errorf("%w; a job with `proxy` can name a private authority in SSL_CERT_FILE, in a file that its tasks may read", err)
 	}
 	writeError(w, status, err.Error())
 }
@@ -301,55 +303,43 @@ func (r *route) sleep(ctx context.Context, d time.Duration) error {
 	case <-time.After(d):
 		return nil
 	case <-ctx.Done():
+		countIfGivenUp(ctx, r.requester, r.limit)
 		return ctx.Err()
 	}
 }
 
-// serveConnect tunnels a connection for the client, and holds a permit until it ends.
-func (r *route) serveConnect(w http.ResponseWriter, req *http.Request, host string) {
-	c := &upstreamCall{route: r, request: Request{Limits: []*volleyv1.LimitUse{{Name: r.limit}}}}
-	c.ctx, c.cancel = context.WithCancelCause(req.Context())
-	var err error
-	if c.permit, err = c.takePermit(); err != nil {
-		c.cancel(nil)
+// serveConnect answers a CONNECT with a tunnel.
+func (r *route) serveConnect(w http.ResponseWriter, req *http.Request, dial dialFunc) {
+	if err := r.tunnel(req.Context(), dial, req.Host, func() (*bufferedConn, error) { return acceptTunnel(w) }); err != nil {
 		r.serveError(w, req, err)
-		return
 	}
-	defer c.end()
-	up, err := r.proxy.dial(c.ctx, "tcp", host)
-	if err == nil {
-		defer func() { _ = up.Close() }()
-		err = c.usePermit()
-	}
-	if err != nil {
-		r.serveError(w, req, err)
-		return
-	}
-	down, in, err := http.NewResponseController(w).Hijack()
-	if err != nil {
-		r.serveError(w, req, err)
-		return
-	}
-	defer func() { _ = down.Close() }()
-	defer context.AfterFunc(c.ctx, func() {
-		_ = up.Close() // ends both copy loops
-		_ = down.Close()
-	})()
-	if _, err := io.WriteString(down, "HTTP/1.1 200 Connection established\r\n\r\n"); err != nil {
-		return
-	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		copyAndCloseWrite(up, in)
-	}()
-	copyAndCloseWrite(down, up)
-	<-done
 }
 
-func copyAndCloseWrite(to net.Conn, from io.Reader) {
-	_, _ = io.Copy(to, from) // the other side sees an end, as without a proxy
-	if t, ok := to.(*net.TCPConn); ok {
-		_ = t.CloseWrite()
+// tunnel connects a host to the client that accept returns, and holds a permit until the connection ends.
+func (r *route) tunnel(ctx context.Context, dial dialFunc, host string, accept func() (*bufferedConn, error)) error {
+	c := &upstreamCall{route: r, request: Request{Limits: []*volleyv1.LimitUse{{Name: r.limit, Key: r.key}}}}
+	c.ctx, c.cancel = context.WithCancelCause(ctx)
+	permit, err := c.takePermit()
+	if err != nil {
+		c.cancel(nil)
+		return err
 	}
+	c.permit = permit
+	defer c.end()
+	up, err := dial(c.ctx, "tcp", host)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = up.Close() }()
+	if err := c.usePermit(); err != nil {
+		return err
+	}
+	down, err := accept()
+	if err != nil {
+		return err
+	}
+	defer func() { _ = down.Close() }()
+	r.requester.addToBill(r.limit, &volleyv1.Bill{Tunnels: 1})
+	splice(c.ctx, up, down)
+	return nil
 }

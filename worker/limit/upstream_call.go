@@ -38,7 +38,10 @@ func (c *upstreamCall) takePermit() (Permit, error) {
 		// The guess exceeds what the limit allows, so lower it to that.
 		c.cost.capTokens(e.MaxGuess)
 		c.request.Limits[0].Costs = c.cost.costs
-		return c.route.requester.takePermit(c.ctx, c.request)
+		p, err = c.route.requester.takePermit(c.ctx, c.request)
+	}
+	if err != nil {
+		countIfGivenUp(c.ctx, c.route.requester, c.route.limit)
 	}
 	return p, err
 }

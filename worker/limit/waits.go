@@ -21,6 +21,7 @@ type Waits struct {
 	asked   [][]*volleyv1.LimitUse // by each request that waits
 	wroteAt clock.Moment           // see WroteSince
 	pages   []openPage
+	task    Stoppable // nil: not known
 	paused  bool
 	forward func(paused bool) // nil: none
 }
@@ -29,6 +30,29 @@ type Waits struct {
 type limitWaits struct {
 	name          string
 	waiting, held int
+}
+
+// Stoppable is a task that the worker may stop.
+type Stoppable interface{ IsStopped() bool }
+
+// SetTask names the task that waits from now on.
+func (w *Waits) SetTask(t Stoppable) {
+	if w != nil {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.task = t
+	}
+}
+
+// isTaskGoingOn reports whether these are the waits of a task, and the worker is not stopping it.
+func (w *Waits) isTaskGoingOn() bool {
+	if w == nil {
+		return false
+	}
+	w.mu.Lock()
+	task := w.task
+	w.mu.Unlock()
+	return task == nil || !task.IsStopped()
 }
 
 // ForwardPauses has f repeat the pauses of Clock, for a clock in another process. nil ends that, and its pause.

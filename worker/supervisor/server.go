@@ -396,7 +396,12 @@ func (s *server) spoolExit(e *taskEntry) {
 		return
 	}
 	var rec spool.Record
-	b, err := marshalSpoolEntry(&e.task)
+	task := e.task
+	if len(task.Record.GetProxyState()) > 0 { // it has a private key, and an ended task needs no proxy
+		task.Record = proto.CloneOf(task.Record)
+		task.Record.ProxyState = nil
+	}
+	b, err := marshalSpoolEntry(&task)
 	if err == nil {
 		rec, err = s.spool.Append(b)
 	}

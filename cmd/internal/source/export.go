@@ -429,6 +429,9 @@ func (e *exporter) warnOfResult() {
 	if len(spec.GetLimits()) > 0 {
 		e.addWarning("the job file has no `limits`, since they belong to a coordinator")
 	}
+	if len(spec.GetProxy()) > 0 {
+		e.addWarning("the job file has no `proxy`, since its limits belong to a coordinator")
+	}
 	if spec.GetSpace().GetMap() != nil && e.task.Job.GetKeptDone() {
 		e.addWarning("the job has kept records that an earlier program may have done")
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/text/hostpattern"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -83,3 +84,23 @@ const (
 	// maxSpacingMS is an hour.
 	maxSpacingMS = 3600 * 1000
 )
+
+// checkProxy validates the proxy field of a spec. The API checks that the limits exist.
+func checkProxy(spec *volleyv1.JobSpec) error {
+	if n := len(spec.GetProxy()); n > hostpattern.MaxPerJob {
+		return request.Invalid("proxy has %d entries, at most %d are allowed", n, hostpattern.MaxPerJob)
+	}
+	for n, h := range spec.GetProxy() {
+		switch host, err := hostpattern.Parse(h.GetHost()); {
+		case err != nil:
+			return request.Invalid("proxy[%d]: %q: %v", n, request.Clip(h.GetHost()), err)
+		case host != h.GetHost():
+			return request.Invalid("proxy[%d]: write %q as %q", n, request.Clip(h.GetHost()), host)
+		case slices.ContainsFunc(spec.GetProxy()[:n], func(o *volleyv1.ProxiedHost) bool { return o.GetHost() == host }):
+			return request.Invalid("proxy[%d]: %s is there twice", n, host)
+		case !LimitRE.MatchString(h.GetLimit()):
+			return request.Invalid("proxy[%d]: %q is not the name of a limit: %s", n, request.Clip(h.GetLimit()), LimitNames)
+		}
+	}
+	return nil
+}

@@ -3,8 +3,10 @@
 package dataset
 
 import (
+	"cmp"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/text/hostpattern"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -23,5 +25,15 @@ func WebLimitOf(spec *volleyv1.JobSpec) string {
 			return v.GetValue()
 		}
 	}
-	return DefaultWebLimit
+	return cmp.Or(ProxyCrawlLimit(spec), DefaultWebLimit)
+}
+
+// ProxyCrawlLimit returns the limit that a job's `proxy` has for all other hosts; empty: none.
+func ProxyCrawlLimit(spec *volleyv1.JobSpec) string {
+	for _, h := range spec.GetProxy() {
+		if h.GetHost() == hostpattern.Any {
+			return h.GetLimit()
+		}
+	}
+	return ""
 }

@@ -115,6 +115,11 @@ var jobFields = []field[jobSpec]{
 		example: "limits: [hub-api, {name: llm, tokens: 1800}, {name: web, key: example.com}]", read: readLimits,
 	},
 	{
+		key: "proxy", typ: "mapping",
+		doc:     "Up to 64 hosts, each with the limit under which a task's requests to it are sent. Programs keep their URLs. A host may have a port, or be a URL. `\"*\"` crawls all other hosts, under a limit per key. See docs/limits.md.",
+		example: `proxy: {api.openai.com: llm, "*": web}`, read: readProxy,
+	},
+	{
 		key: "retry", typ: "mapping", doc: "When and how often a failed task runs again.", example: "retry: {attempts: 3}",
 		read: func(d *decoder, n *node, path string, s jobSpec) {
 			s.Retry = &volleyv1.Retry{}

@@ -43,7 +43,7 @@ func warnOfNamedFiles(ctx context.Context, inputs *inputSet, data *mapData, m *v
 	if m.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_FILES || data.set.HasSamples() {
 		return
 	}
-	search := namedFileSearch{inputs: inputs, set: data.set, fetchesItself: root.get("env").get("VOLLEY_CRAWL") != nil}
+	search := namedFileSearch{inputs: inputs, set: data.set, fetchesItself: isCrawler(root)}
 	columns, example := search.findColumns(ctx, len(m.GetData().GetCopies()) > 0)
 	if len(columns) == 0 {
 		return

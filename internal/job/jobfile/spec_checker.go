@@ -170,7 +170,7 @@ func (c *specChecker) checkServe() {
 		c.errorf(e.key, "checkpoint", "remove it: each finished record is kept anyway", "checkpoint cannot be used with map.serve: it belongs to one task, and a warm program works for many")
 	}
 	if e := c.root.entry("limits"); e != nil && len(c.spec.GetLimits()) > 0 {
-		c.errorf(e.key, "limits", `limit each request instead: set VOLLEY_UPSTREAM_<NAME> in env, or write {"acquire": {"limit": "NAME"}} to VOLLEY_SOCKET`,
+		c.errorf(e.key, "limits", `limit each request instead: name its host in proxy, or write {"acquire": {"limit": "NAME"}} to VOLLEY_SOCKET`,
 			"limits cannot be used with map.serve: a permit is for one task, and a task of a warm program has many records")
 	}
 	if e := c.root.get("map").get("shard").entry("target"); e != nil {

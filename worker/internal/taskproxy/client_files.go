@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package taskproxy
+
+import (
+	"cmp"
+	_ "embed"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+const (
+	// wgetVariable names the settings that wget reads before the user's. With GnuTLS it heeds none of bundleVariables.
+	wgetVariable = "SYSTEM_WGETRC"
+	nodeVariable = "NODE_OPTIONS"
+)
+
+//go:embed node_proxy.cjs
+var nodeScript []byte
+
+// ownVariables returns the values of the task's variables on which its files depend.
+func ownVariables(t *Task) (values []string) {
+	for _, name := range append([]string{rootDirsVariable, wgetVariable, nodeVariable}, bundleVariables...) {
+		values = append(values, t.getenv(name))
+	}
+	return values
+}
+
+// writeClientFiles returns the variables by which clients trust their former roots and the authority, and by which
+// Node heeds a proxy.
+func writeClientFiles(f folder, t *Task, former roots, authority []byte) (map[string]string, error) {
+	common, err := f.write(".pem", slices.Concat(former.all, authority))
+	if err != nil {
+		return nil, err
+	}
+	wgetSettings, err := f.write(".wgetrc", fmt.Appendf(readFile(t, cmp.Or(t.getenv(wgetVariable), "/etc/wgetrc")), "\nca_certificate = %s\n", common))
+	if err != nil {
+		return nil, err
+	}
+	script, err := f.write(".cjs", nodeScript)
+	if err != nil {
+		return nil, err
+	}
+	script = strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(script)
+	variables := map[string]string{
+		wgetVariable: wgetSettings,
+		nodeVariable: strings.TrimSpace(`--require "` + script + `" ` + t.getenv(nodeVariable)),
+	}
+	for _, name := range bundleVariables {
+		variables[name] = common
+	}
+	for name, certificates := range former.named {
+		path, err := f.write(".pem", slices.Concat(certificates, authority))
+		if err != nil {
+			return nil, err
+		}
+		variables[name] = path
+	}
+	return variables, nil
+}

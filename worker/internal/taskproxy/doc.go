@@ -1,0 +1,14 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package taskproxy leads the HTTP clients of a task to the worker's proxy, for a job with the key `proxy`. It makes
+// the job's authority, the files by which clients trust it, and the variables that name proxy and files.
+//
+// The files are in one folder for each job, which tasks can read. In a sandbox they cannot change it, nor find that of
+// another job. The authority's key is in no file. To outlast a restart of the worker it goes into the task's record, which the
+// supervisor holds in memory. The next worker serves running tasks with that key, and makes another for new ones.
+//
+// A task's own bundles are read once for all tasks of the job that have the same variables. Only their certificates
+// are copied. Whether the task may read them is for the caller to decide, see [Task].
+//
+// A [Job] is safe for concurrent use. Its methods block on the disk.
+package taskproxy

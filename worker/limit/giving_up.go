@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package limit
+
+import (
+	"context"
+	"errors"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// countIfGivenUp is for a request that has waited for a limit in vain. It counts one whose client has left by itself,
+// mostly at its timeout.
+func countIfGivenUp(ctx context.Context, q Requester, limit string) {
+	if errors.Is(context.Cause(ctx), context.Canceled) && q.Waits.isTaskGoingOn() {
+		q.addToBill(limit, &volleyv1.Bill{GaveUp: 1})
+	}
+}
