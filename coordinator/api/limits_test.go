@@ -282,6 +282,23 @@ func TestSubmitUnderLimits(t *testing.T) {
 	}
 	_, err = volleyv1.NewLimitServiceClient(c.Conn).DeleteLimit(c.Ctx, &volleyv1.DeleteLimitRequest{Name: "web"})
 	wantStatus(t, err, codes.FailedPrecondition, `limit "web": 1 job that has not ended makes requests under it`)
+	for _, tc := range []struct{ host, limit, want string }{
+		{"a.test", "shop", `proxy: there is no limit "shop"`},
+		{"a.test", "web", `limit "web" has its rates for each key`},
+		{"*", "llm", `limit "llm" is shared by all sites`},
+		{"A.test", "llm", `write "A.test" as "a.test"`},
+		{"", "llm", "want a host"},
+		{"a.test", "", "not the name of a limit"},
+		{"a.test", "llm", ""},
+	} {
+		spec := single("a")
+		spec.Proxy = []*volleyv1.ProxiedHost{{Host: tc.host, Limit: tc.limit}}
+		if _, err := c.SubmitJob(c.Ctx, &volleyv1.SubmitJobRequest{Spec: spec}); tc.want != "" {
+			wantStatus(t, err, codes.InvalidArgument, tc.want)
+		}
+	}
+	_, err = volleyv1.NewLimitServiceClient(c.Conn).DeleteLimit(c.Ctx, &volleyv1.DeleteLimitRequest{Name: "llm"})
+	wantStatus(t, err, codes.FailedPrecondition, `limit "llm": 2 jobs`)
 	ranks := single("a")
 	ranks.Limits, ranks.MultiNode = cost("tokens", 1), &volleyv1.MultiNode{Nodes: 2}
 	_, err = c.SubmitJob(c.Ctx, &volleyv1.SubmitJobRequest{Spec: ranks})

@@ -1,0 +1,2 @@
+command: [/bin/true]
+proxy: {*: web}

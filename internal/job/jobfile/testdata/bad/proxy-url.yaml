@@ -1,0 +1,2 @@
+command: [/bin/true]
+proxy: http://proxy.example.com:3128
