@@ -77,7 +77,11 @@ nav:
           - Steering: steering.md
           - Checkpoints: checkpoints.md
           - Limits: limits.md
+          - The worker's proxy: proxy.md
+          - Other ways to take permits: permits.md
+          - Kept answers: answers.md
           - Costs and budgets: costs.md
+          - Tokens: tokens.md
           - Waiting tasks: waiting.md
       - Results:
           - Results: results.md

@@ -42,6 +42,12 @@
 // A running task takes all permits through its Requester, whose Waits pauses the clock of its timeout meanwhile.
 // With the Pauses that the coordinator announces, Waits also tells whether the task waits for one.
 //
+// # Real URLs
+//
+// With an Interception, the forward proxy of a task answers a CONNECT to one of the job's hosts itself, with a certificate
+// of the job's Authority, and gives each request inside to a route. It connects to the server only when a request has its
+// permit, so a server that is down or not trusted shows as a status, and not as a failed handshake.
+//
 // # Retry times
 //
 // When an API refuses a request, the length of the pause is read from Retry-After,
