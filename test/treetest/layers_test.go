@@ -34,6 +34,7 @@ var layers = []layer{
 	{folder: "internal/data/chunkstream", reason: "it moves bytes, and knows no service or message"},
 	{folder: "internal", allow: []string{"proto", "internal/data/chunkstream"}, reason: "plumbing that every layer may use cannot know a layer"},
 	{folder: "worker/internal/robots", allow: []string{"internal"}, reason: "it reads robots.txt, and makes no request"},
+	{folder: "worker/internal/tokenmeter", allow: []string{"proto", "internal"}, reason: "it reads calls of language models, and makes none"},
 	{folder: "coordinator/internal/livehistory", allow: []string{"proto", "internal"}, reason: "values of running tasks must not reach the engine"},
 	{folder: "coordinator/internal/spacing", reason: "pure arithmetic"},
 	{folder: "sharding", allow: []string{"proto"}, reason: "pure arithmetic, used by worker, coordinator and CLI alike"},
@@ -296,7 +297,7 @@ var layers = []layer{
 	{folder: "worker/gpu", allow: []string{"proto", "internal", "worker/proctree"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/checkpoint", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/spot", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
-	{folder: "worker/limit", allow: []string{"proto", "internal", "worker/internal/robots"}, apart: true, reason: "one concern each: the agent wires them"},
+	{folder: "worker/limit", allow: []string{"proto", "internal", "worker/internal/robots", "worker/internal/tokenmeter"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "cmd/internal/packagediff", allow: []string{"proto", "sharding", "internal", "internal/job/pyenv"}, reason: "a spec and the disk in, changes out; it makes no call"},
 	{
 		folder: "cmd/internal/taskclient", allow: []string{"internal", "client", "worker/limit"},
