@@ -23,6 +23,7 @@ type limitCard struct {
 	Modes  []string
 	Gauges []limitGauge
 	Paused []string
+	Spent  []string
 	// TodayCount includes the rows that are cut from Today.
 	TodayCount int
 	// Bills has what the jobs of Today have paid under this limit, on all days.
@@ -40,7 +41,7 @@ func readLimits(r *request) (*page, error) {
 	limits, err := r.client.Limits(r.Context())
 	cards := make([]limitCard, len(limits))
 	for i, l := range limits {
-		cards[i] = limitCard{l, render.LimitState(l), render.LimitModes(l.GetLimit()), listGauges(r, l), render.PausedKeys(l, limitUsageRows, time.Now()), len(l.Today), map[uint64]*volleyv1.Bill{}}
+		cards[i] = limitCard{l, render.LimitState(l), render.LimitModes(l.GetLimit()), listGauges(r, l), render.PausedKeys(l, limitUsageRows, time.Now()), render.SpentBudgets(l, time.Now()), len(l.Today), map[uint64]*volleyv1.Bill{}}
 		l.Today = firstRows(l.Today, limitUsageRows)
 	}
 	list := newListPage(r, cards, limitsPerPage)

@@ -46,6 +46,7 @@ func (o *overlap) Draw() (*Task, time.Duration) {
 	}
 	o.endStarving()
 	guest := sc.newSlot()
+	guest.host = o.host
 	sc.core.StartOverlapping(l.Lease, &guest.held)
 	sc.setUpTask(guest, l)
 	guest.task.Devices = o.host.task.Devices

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -49,6 +50,8 @@ type leaseUse struct {
 	// for the lease's full parallelism.
 	reported bool
 	slots    int
+	// awaitsBudget is as in volleyv1.LeaseUse.
+	awaitsBudget bool
 	// unreported: the next message has to contain the use of this lease.
 	unreported bool
 }
@@ -143,7 +146,7 @@ func (pm *permits) checkRoom(l *lease, g *permitQueue) {
 		return
 	}
 	pm.reportUnusedSlots(l)
-	room := pm.sched.hasRoomFor(l)
+	room := l.usage.awaitsBudget || pm.sched.hasRoomFor(l) // the budget counts as spent only while its request waits
 	if room || len(g.granted) > 0 || g.denied != nil || time.Since(g.hadRoom) < roomTimeout {
 		g.timer.Reset(roomTimeout)
 		return
@@ -260,6 +263,20 @@ func (pm *permits) noteTaskStarted(l *lease) {
 	}
 }
 
+// setAwaitsBudget tells the coordinator when a lease begins or ceases to wait for a budget. Called under mu.
+func (pm *permits) setAwaitsBudget(l *lease, awaits bool) {
+	isCurrent := l.usage.reported && l.usage.slots == l.Running()
+	if awaits == l.usage.awaitsBudget && (!awaits || isCurrent) {
+		return
+	}
+	l.usage.awaitsBudget = awaits
+	if awaits || l.job.limited {
+		pm.reportUse(l, l.Running())
+		return
+	}
+	pm.reportUse(l, math.MaxInt32) // it needs no permits, so it uses all its slots again
+}
+
 func (pm *permits) reportUse(l *lease, slots int) {
 	l.usage.reported, l.usage.slots, l.usage.unreported = true, slots, true
 	pm.usesUnreported = true
@@ -285,7 +302,7 @@ func (pm *permits) takeUseReports() (list []*volleyv1.LeaseUse) {
 	for l := range pm.core.allLeases {
 		if l.usage.unreported {
 			l.usage.unreported = false
-			list = append(list, &volleyv1.LeaseUse{LeaseId: l.ID(), Slots: uint32(l.usage.slots)})
+			list = append(list, &volleyv1.LeaseUse{LeaseId: l.ID(), Slots: uint32(l.usage.slots), AwaitsBudget: l.usage.awaitsBudget})
 		}
 	}
 	return list

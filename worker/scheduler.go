@@ -463,7 +463,7 @@ func (sc *scheduler) pickLease() *lease {
 	free := sc.free
 	for _, ready := range sc.core.Ready() {
 		l := ready.Data
-		if !ready.HasFreeSlot() || !l.job.canStart() {
+		if !ready.HasFreeSlot() || !l.job.canStart() || sc.waits.crowdedWaitOf(l) != nil {
 			continue
 		}
 		n := l.nextNeed()

@@ -31,6 +31,8 @@ type slot struct {
 	hasAllTime bool
 	// overlap is set while it runs tasks of a warm program. It is then busy even without a lease.
 	overlap *overlap
+	// host is the slot whose warm program runs the task of this guest; nil: it is no guest.
+	host *slot
 	// permitReleased ends the goroutine that watches the task's permit; nil: there is none.
 	permitReleased chan struct{}
 	// number is the slot's number at the supervisor. recordedSeq is the last exit whose result is
@@ -147,11 +149,21 @@ func (s *slot) setWait(w *volleyv1.Wait, now time.Time) {
 // mayLendCPU is false for the tasks whose loans the coordinator would not count, and for those that lend already.
 func (s *slot) mayLendCPU() bool {
 	t := &s.task
-	return s.wait.lentCPU == 0 && s.reserved.cpu > 0 && t.HasStarted() && t.MultiNode == nil && t.Spec.GetResources().GetGpu() == 0 && !t.Spec.GetResources().GetExclusive()
+	sharesNode := t.MultiNode == nil && t.Spec.GetResources().GetGpu() == 0 && !t.Spec.GetResources().GetExclusive()
+	hasCPU := s.wait.lentCPU == 0 && s.lendableCPU() > 0
+	return sharesNode && hasCPU && t.HasStarted()
+}
+
+// lendableCPU is in thousandths. The oldest open task of a warm program lends for it, since the host's may have ended.
+func (s *slot) lendableCPU() int64 {
+	if s.host != nil && s.host.overlap.open[0] == s {
+		return s.host.reserved.cpu
+	}
+	return s.reserved.cpu
 }
 
 func (s *slot) lendCPU() {
-	s.wait.lentCPU = s.reserved.cpu
+	s.wait.lentCPU = s.lendableCPU()
 	s.sched.free.cpu += s.wait.lentCPU
 }
 

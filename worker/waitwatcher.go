@@ -3,12 +3,15 @@
 package worker
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/executor"
 	"github.com/volley-batch/volley/worker/limit"
 )
 
@@ -18,7 +21,7 @@ const (
 	waitCheckEvery, pausedCheckEvery = 500 * time.Millisecond, 100 * time.Millisecond
 	// minWait is how long a wait lasts before it is reported, and its task lends its CPU.
 	minWait = time.Second
-	// A node has at most lendersPerCPU tasks for each CPU that lend theirs, but minLenders in any case. Each may be a
+	// A node lends each CPU at most lendersPerCPU times, but has minLenders tasks that lend in any case. Each may be a
 	// process whose memory nobody has declared. One job gets no more room once it has a quarter of them.
 	lendersPerCPU, minLenders = 4, 32
 )
@@ -35,6 +38,24 @@ type cpuLoan struct {
 	holdsJobBack bool
 }
 
+// lenders sums up tasks that lend their CPUs.
+type lenders struct {
+	tasks int
+	cpu   int64 // thousandths
+}
+
+func (l lenders) plus(s *slot) lenders {
+	if s.wait.lentCPU == 0 {
+		return l
+	}
+	return lenders{l.tasks + 1, l.cpu + s.wait.lentCPU}
+}
+
+// reach reports whether they are one of so many parts of a bound.
+func (l lenders) reach(bound lenders, parts int) bool {
+	return l.tasks >= bound.tasks/parts && l.cpu >= bound.cpu/int64(parts)
+}
+
 // waitWatcher finds the tasks that wait for a store or a pause, reports them, and lends their CPUs to others.
 // Guarded by the state lock.
 type waitWatcher struct {
@@ -43,6 +64,8 @@ type waitWatcher struct {
 	// What the last check has found, and what of it the current session was sent. Loans are by lease.
 	waits, sentWaits *volleyv1.TaskWaits
 	loans, sentLoans map[uint64]cpuLoan
+	// crowded is the result of findCrowded.
+	crowded []*volleyv1.Wait
 }
 
 // run checks the tasks until ctx ends. It takes the lock.
@@ -102,6 +125,7 @@ func (ww *waitWatcher) checkTasks(now time.Time) {
 			}
 		}
 	}
+	found = append(found, ww.checkLeases(pauses, waiting)...)
 	if len(found)+len(ww.waits.GetTasks()) == 0 {
 		return
 	}
@@ -112,28 +136,79 @@ func (ww *waitWatcher) checkTasks(now time.Time) {
 	}
 }
 
+// checkLeases finds the leases that start no task because of a budget, so that they keep no room. It returns the waits
+// of those that have asked for no permit, of which the coordinator would otherwise know nothing.
+func (ww *waitWatcher) checkLeases(pauses *limit.Pauses, waiting []*slot) (found []*volleyv1.TaskWait) {
+	ww.crowded = ww.findCrowded(waiting)
+	for l := range ww.sched.core.allLeases {
+		if l.job == nil {
+			continue
+		}
+		wait := ww.crowdedWaitOf(l)
+		awaits := l.Unstarted() > 0 && (wait != nil || pauses.KeepsFromStarting(l.job.Number, l.job.Spec.GetLimits()))
+		ww.sched.permits.setAwaitsBudget(l, awaits)
+		if awaits && wait != nil {
+			found = append(found, &volleyv1.TaskWait{LeaseId: l.ID(), Job: l.job.Number, Wait: wait})
+		}
+	}
+	slices.SortFunc(found, func(a, b *volleyv1.TaskWait) int { return cmp.Compare(a.GetLeaseId(), b.GetLeaseId()) })
+	return found
+}
+
+// findCrowded returns a wait for each limit whose rates hold up half of the tasks that may lend. Further jobs under
+// such a limit would use up the bound, and then keep the CPUs.
+func (ww *waitWatcher) findCrowded(waiting []*slot) (crowded []*volleyv1.Wait) {
+	byLimit := map[string]lenders{}
+	bound := ww.mostLenders()
+	for _, s := range waiting {
+		name := s.wait.GetLimit()
+		if s.wait.GetRate() == "" || s.wait.GetKey() != "" || byLimit[name].reach(bound, 2) {
+			continue
+		}
+		byLimit[name] = byLimit[name].plus(s)
+		if byLimit[name].reach(bound, 2) {
+			crowded = append(crowded, s.wait.Wait)
+		}
+	}
+	return crowded
+}
+
+// crowdedWaitOf returns the wait for which no task of a lease starts, see findCrowded; nil: they may.
+func (ww *waitWatcher) crowdedWaitOf(l *lease) *volleyv1.Wait {
+	for _, w := range ww.crowded {
+		if l.multiNode == nil && executor.MakesRequestsUnder(l.job.Spec, w.GetLimit()) {
+			return w
+		}
+	}
+	return nil
+}
+
+func (ww *waitWatcher) mostLenders() lenders {
+	cpu := ww.sched.total.cpu
+	return lenders{max(int(cpu/defaultCPU)*lendersPerCPU, minLenders), cpu * lendersPerCPU}
+}
+
 // lendCPUs frees the CPUs of waiting tasks, within the node's bound, and returns all loans.
 func (ww *waitWatcher) lendCPUs(waiting []*slot) map[uint64]cpuLoan {
-	most, lenders := max(int(ww.sched.total.cpu/defaultCPU)*lendersPerCPU, minLenders), 0
+	most := ww.mostLenders()
+	var all lenders
 	ofJob := map[*job]int{}
 	for _, s := range waiting {
 		ofJob[s.lease.job]++
-		if s.wait.lentCPU > 0 {
-			lenders++
-		}
+		all = all.plus(s)
 	}
 	loans := map[uint64]cpuLoan{}
 	for _, s := range waiting {
-		if lenders < most && s.mayLendCPU() {
+		if !all.reach(most, 1) && s.mayLendCPU() {
 			s.lendCPU()
-			lenders++
+			all = all.plus(s)
 		}
 		if s.wait.lentCPU == 0 {
 			continue
 		}
 		othersMayWork := s.wait.GetKey() != "" || s.wait.GetLimit() != "" && s.task.HasSeveralUpstreams()
 		loan := loans[s.lease.ID()]
-		loans[s.lease.ID()] = cpuLoan{loan.tasks + 1, loan.holdsJobBack || !othersMayWork || ofJob[s.lease.job] >= most/4}
+		loans[s.lease.ID()] = cpuLoan{loan.tasks + 1, loan.holdsJobBack || !othersMayWork || ofJob[s.lease.job] >= most.tasks/4}
 	}
 	return loans
 }

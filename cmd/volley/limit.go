@@ -36,8 +36,12 @@ with volley limit run and acquire, or as described in docs/limits.md.`,
 
 // limitFlags are the settings of a limit.
 type limitFlags struct {
-	rates       ratespec.Changes
-	burst       uint64
+	rates ratespec.Changes
+	burst uint64
+	zone  string
+
+	pausePerCredential bool
+
 	concurrency uint32
 	shadow      bool
 	adaptive    bool
@@ -49,13 +53,18 @@ type limitFlags struct {
 
 const limitFlagHelp = `--rate         at most this many permits in any interval of that length:
                600/1m, 5/s, 10000/day. All rates apply together. 1000/calendar-day
-               and 100000/calendar-month reset each day or month (UTC).
+               and 100000/calendar-month reset each day or month.
+--zone         the time zone in which those days and months begin, such as
+               America/Los_Angeles. Default: UTC.
 --burst        permits given at once after an idle period; the rest are evenly
                spaced. At most the amount of a rate.
 --concurrency  slots held at once, from the start of a permit until its release. A
                task holds one, or as in limits: [{name: matlab, slotsPerTask: 2}].
 --dimension    a rate of another cost: tokens=90000/1m. A job states the cost of
                each task: limits: [{name: llm, tokens: 1800}].
+--pause-per-credential
+               a refusal pauses only the requests with the same API key, and only
+               those for the same resource if the server names one.
 --shadow       delay nothing for the rates, and only count what would have waited:
                to try out a limit.
 --adaptive     treat the rates as a maximum: start at a tenth, speed up while the
@@ -78,6 +87,8 @@ func (o *limitFlags) register(c *cobra.Command) {
 	f.Var(rateFlag{&o.rates, true}, "dimension", "rate of another cost, `NAME=AMOUNT/WINDOW`, as in tokens=90000/1m (repeatable)")
 	f.Uint64Var(&o.burst, "burst", 0, "number of permits given at once after a pause (default 1)")
 	f.Uint32Var(&o.concurrency, "concurrency", 0, "number of slots held at once; 0: no limit")
+	f.StringVar(&o.zone, "zone", "", "time `zone` of calendar windows, as in America/Los_Angeles (default UTC)")
+	f.BoolVar(&o.pausePerCredential, "pause-per-credential", false, "pause only the credential and the resource that the server has refused")
 	f.BoolVar(&o.shadow, "shadow", false, "do not enforce the rates; count the permits that would have waited")
 	f.BoolVar(&o.adaptive, "adaptive", false, "adapt to the rate that the server accepts, up to --rate")
 	f.Uint32Var(&o.target, "target", 0, "with --adaptive, requests to keep in flight (default: 1 with --per-key, else no target)")
@@ -87,6 +98,12 @@ func (o *limitFlags) register(c *cobra.Command) {
 // apply changes only the settings that were given on the command line.
 func (o *limitFlags) apply(c *cobra.Command, l *volleyv1.Limit) error {
 	o.rates.Apply(l)
+	if c.Flags().Changed("zone") || !render.HasCalendarWindow(l) { // a zone goes with the last calendar window
+		l.Zone = o.zone
+	}
+	if c.Flags().Changed("pause-per-credential") {
+		l.PausePerCredential = o.pausePerCredential
+	}
 	if c.Flags().Changed("shadow") {
 		l.Shadow = o.shadow
 	}
@@ -121,6 +138,9 @@ func limitSettingsText(l *volleyv1.Limit) string {
 	var words []string
 	for _, r := range l.GetRates() {
 		words = append(words, render.Rate(r))
+	}
+	if l.GetZone() != "" {
+		words = append(words, "zone "+l.GetZone())
 	}
 	if n := ratespec.Burst(l); n > 1 {
 		words = append(words, fmt.Sprintf("burst %d", n))
@@ -296,8 +316,8 @@ func newLimitLsCommand(a *app) *cobra.Command {
 		Use:   "ls",
 		Short: "List the limits",
 		Long: `List the limits and their usage. USED refers to the rate with the least left. A
-calendar budget, or a rate over an hour or more, is NEARLY USED at 80 % and USED UP
-at 100 %.
+calendar budget, or a rate over an hour or more, is NEARLY USED at 80 %. It is USED UP
+when nothing is left, or too little for a request that waits.
 
 These columns appear when they apply: MODE, PACE (the current fraction of the rates),
 KEYS (keys in use) and WOULD WAIT (permits that a shadow limit would have delayed).`,

@@ -27,7 +27,7 @@ next permit, who waits for or holds permits, and today's usage per user and job.
 
   refusals  responses in which the server reported too many requests (429, 503).
             The last one is quoted. The server can also ask for a pause.
-  paused    the sites, or other keys, that have asked for a pause: until when, and why.
+  paused    the sites, other keys or credentials that are paused: until when, and why.
   late      permits that were used after their validity. Each window has room for
             a few.
   pace      the current fraction of the rates: lower after refusals, or what an
@@ -90,6 +90,9 @@ func (p limitPage) write(w io.Writer, l *volleyv1.LimitInfo, now time.Time) erro
 	if l.GetLimit().GetKeyed() {
 		t.Add("keys", render.Count(uint64(l.GetKeys()))+" in use")
 	}
+	if l.GetLimit().GetPausePerCredential() {
+		t.Add("pauses", "for each credential and resource")
+	}
 	switch pace := paceText(l); {
 	case pace != "" && l.GetLimit().GetAdaptive():
 		t.Add("pace", pace+" of the rates: adaptive, rises while no request is refused")
@@ -115,6 +118,9 @@ func (p limitPage) write(w io.Writer, l *volleyv1.LimitInfo, now time.Time) erro
 		return err
 	}
 	text := strings.TrimLeft(b.String(), "\n")
+	if lines := render.SpentBudgets(l, now); len(lines) > 0 {
+		text += "\n" + strings.Join(lines, "\n") + "\n"
+	}
 	if reason := l.GetLastRefusal().GetReason(); reason != "" { // the table would cut it
 		text += "\nlast refusal: " + render.Clean(reason) + "\n"
 	}
@@ -143,7 +149,7 @@ func (p limitPage) write(w io.Writer, l *volleyv1.LimitInfo, now time.Time) erro
 // rateBar renders the usage of rate i as a bar followed by the numbers.
 func (p limitPage) rateBar(l *volleyv1.LimitInfo, i int) string {
 	r := l.GetLimit().GetRates()[i]
-	of := fmt.Sprintf("%s in %s", render.Count(r.GetAmount()), windowText(r))
+	of := fmt.Sprintf("%s in %s", render.Count(r.GetAmount()), windowText(r, cmp.Or(l.GetLimit().GetZone(), "UTC")))
 	if l.GetLimit().GetKeyed() {
 		of += " for each key"
 	}
@@ -171,12 +177,12 @@ func (p limitPage) rateBar(l *volleyv1.LimitInfo, i int) string {
 }
 
 // windowText describes the window of a rate.
-func windowText(r *volleyv1.Rate) string {
+func windowText(r *volleyv1.Rate, zone string) string {
 	switch r.GetCalendar() {
 	case volleyv1.Calendar_CALENDAR_DAY:
-		return "this day (UTC)"
+		return "this day (" + zone + ")"
 	case volleyv1.Calendar_CALENDAR_MONTH:
-		return "this month (UTC)"
+		return "this month (" + zone + ")"
 	}
 	return render.Window(r)
 }

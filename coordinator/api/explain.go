@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
@@ -360,6 +361,19 @@ func explainImageWait(out *volleyv1.ExplainJobResponse, what string, wait *volle
 	}
 }
 
+// readLimitFor returns a limit as one job meets it: with only that job's rate pause, which then decides the next permit.
+func (e *explainer) readLimitFor(ctx context.Context, job, name string) *volleyv1.LimitInfo {
+	l := readLimitInfo(ctx, e.engine, e.permits, name)
+	if l == nil {
+		return nil
+	}
+	l.RatePauses = slices.DeleteFunc(l.GetRatePauses(), func(p *volleyv1.Pause) bool { return strconv.FormatUint(p.GetJob(), 10) != job })
+	for _, p := range l.GetRatePauses() {
+		l.NextMs = max(l.GetNextMs(), time.Until(time.UnixMilli(p.GetUntil())).Milliseconds())
+	}
+	return l
+}
+
 // limitWait describes the job's limit that delays its tasks the longest, or
 // returns nil if they wait for none.
 func (e *explainer) limitWait(ctx context.Context, job string, uses []*volleyv1.LimitUse) *scheduler.LimitWait {
@@ -369,7 +383,7 @@ func (e *explainer) limitWait(ctx context.Context, job string, uses []*volleyv1.
 	var worst *volleyv1.LimitInfo
 	var worstQuantity uint32
 	for _, u := range uses {
-		l := readLimitInfo(ctx, e.engine, e.permits, u.GetName())
+		l := e.readLimitFor(ctx, job, u.GetName())
 		if l.GetLimit() == nil || !waitsFor(l, job) {
 			continue
 		}
@@ -396,7 +410,7 @@ func (e *explainer) requestWait(ctx context.Context, job string, limits []string
 	}
 	var worst, slow *volleyv1.LimitInfo
 	for _, name := range limits {
-		l := readLimitInfo(ctx, e.engine, e.permits, name)
+		l := e.readLimitFor(ctx, job, name)
 		switch {
 		case l.GetLimit() == nil:
 		case waitsFor(l, job):
@@ -478,12 +492,18 @@ func describeWait(l *volleyv1.LimitInfo, quantity uint32, now time.Time) *schedu
 	name := l.GetLimit().GetName()
 	ms := func(n int64) string { return render.Until(time.Duration(n)*time.Millisecond, now) }
 	w := &scheduler.LimitWait{What: "limit " + name, Remedy: fmt.Sprintf("see who uses it with `volley limit show %s`, or allow more with `volley limit set %s`", name, name)}
-	spent := false
 	waiting := render.Plural(l.GetWaiting(), "permit") + " waiting"
 	switch {
 	case l.GetLimit().GetPaused():
 		w.What += ", which is paused"
 		w.Remedy = fmt.Sprintf("resume it with `volley limit resume %s`", name)
+	case len(l.GetRatePauses()) > 0:
+		pause := l.GetRatePauses()[0]
+		w.What += ": " + pause.GetRate()
+		if pause.GetSpent() {
+			w.What += " is used up"
+		}
+		w.What += ", " + waiting + ", next " + ms(l.GetNextMs())
 	case lacksSlots(l, quantity):
 		w.What += ": " + describeSlots(l, quantity) + ", " + waiting
 	case l.GetHoldMs() > 0:
@@ -495,9 +515,6 @@ func describeWait(l *volleyv1.LimitInfo, quantity uint32, now time.Time) *schedu
 			if l.GetLimit().GetKeyed() {
 				w.What += " for each key"
 			}
-			if spent = render.UsedUp(l, i); spent {
-				w.What += " is used up"
-			}
 			w.What += ", " + waiting
 		} else {
 			w.What += ": " + waiting
@@ -505,7 +522,7 @@ func describeWait(l *volleyv1.LimitInfo, quantity uint32, now time.Time) *schedu
 		if l.GetNextMs() > 0 {
 			w.What += ", next " + ms(l.GetNextMs())
 		}
-		if isSlowedDown(l) && !spent {
+		if isSlowedDown(l) {
 			w.What += "; it " + describePace(l)
 			w.Remedy = paceRemedy(l)
 		}

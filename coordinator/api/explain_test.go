@@ -6,6 +6,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
@@ -60,6 +61,11 @@ func TestExplainLimits(t *testing.T) {
 		return i
 	}
 	slow := func(i *volleyv1.LimitInfo) { i.Used, i.NextMs = []uint64{600, 40}, 3000 }
+	spentFor := func(job uint64) func(*volleyv1.LimitInfo) {
+		return func(i *volleyv1.LimitInfo) {
+			i.RatePauses = []*volleyv1.Pause{{Job: job, Rate: "tokens=5000/calendar-day", Spent: true, Until: time.Now().Add(150 * time.Minute).UnixMilli()}}
+		}
+	}
 	check := func(name, id string, known knownPermits, tier volleyv1.WaitTier, want string) {
 		t.Helper()
 		c.api.jobs.explainer.permits = known
@@ -83,7 +89,8 @@ func TestExplainLimits(t *testing.T) {
 			i.Clients = []*volleyv1.LimitClient{{JobId: "2", Waiting: 9}, {JobId: "1", Granted: 4}}
 		})}, dispatching, "assigned to a worker"},
 		{"rate", knownPermits{"hub": info(hub, slow), "few": info(few, nil)}, limit, "job 1 waits for limit hub: 600/1m, 42 permits waiting, next in 3s / see who uses it with `volley limit show hub`"},
-		{"budget", knownPermits{"hub": info(hub, func(i *volleyv1.LimitInfo) { i.Used = []uint64{6, 5000} })}, limit, "limit hub: tokens=5000/calendar-day is used up, 42 permits waiting /"},
+		{"budget", knownPermits{"hub": info(hub, spentFor(1))}, limit, "limit hub: tokens=5000/calendar-day is used up, 42 permits waiting, next in "},
+		{"too little only for another job", knownPermits{"hub": info(hub, spentFor(2))}, limit, "limit hub: 600/1m, 42 permits waiting /"},
 		{"held", knownPermits{"hub": info(hub, slow), "few": info(few, func(i *volleyv1.LimitInfo) { i.Held = 3 })}, limit, "limit few: 3 of 3 are held, 42 permits waiting /"},
 		{"pause of the other side", knownPermits{"hub": info(hub, func(i *volleyv1.LimitInfo) { i.HoldMs = 12_000 })}, limit, "limit hub: the server has asked for a pause, which ends in 12s"},
 		{"paused", knownPermits{"hub": info(hub, func(i *volleyv1.LimitInfo) { i.Limit.Paused = true }), "few": info(few, func(i *volleyv1.LimitInfo) { i.Held = 3 })}, limit, "job 1 waits for limit hub, which is paused / resume it with `volley limit resume hub`"},
@@ -96,9 +103,9 @@ func TestExplainLimits(t *testing.T) {
 	w.Start()
 	c.running("1", 4)
 	const none = volleyv1.WaitTier_WAIT_TIER_NONE
-	spent := info(hub, func(i *volleyv1.LimitInfo) { i.Used, i.NextMs = []uint64{6, 5000}, 7_200_000 })
+	spent := info(hub, spentFor(1))
 	check("running", "polite:0", knownPermits{}, none, "is running /")
-	check("requests", "polite:0", knownPermits{"hub": spent}, limit, "is running; its requests wait for limit hub: tokens=5000/calendar-day is used up, 42 permits waiting, next in 2h00m, at ")
+	check("requests", "polite:0", knownPermits{"hub": spent}, limit, "is running; its requests wait for limit hub: tokens=5000/calendar-day is used up, 42 permits waiting, next in 2h")
 	check("refused", "polite:0", knownPermits{"hub": info(hub, func(i *volleyv1.LimitInfo) {
 		i.HoldMs, i.LastRefusal = 2000, &volleyv1.UpstreamRefusal{Reason: "429: no credit\x1b", Backoff: true}
 	})}, limit, `without a retry time has caused a pause, which ends in 2s, 42 permits waiting; the server said "429: no credit\x1b"`)

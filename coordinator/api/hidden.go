@@ -38,7 +38,7 @@ var publicFields = map[protoreflect.Name][]protoreflect.Name{
 	},
 	"Child":        {"index", "state", "attempts", "reused_from", "reused_index", "point_job", "point_rank", "status_reason", "saving", "terminated"},
 	"Attempt":      {"attempt", "started_at", "duration_us", "exit_code", "status_reason", "node", "peak_memory_bytes", "cpu_ms", "gpu"},
-	"Wait":         {"kind", "limit", "since", "until", "node", "tasks"},
+	"Wait":         {"kind", "limit", "rate", "spent", "since", "until", "node", "tasks"},
 	"FailureGroup": {"count", "status_reason", "exit_code", "examples"},
 	"WorkSummary":  {"steps", "tasks", "records", "warning_count"},
 

@@ -21,6 +21,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/refusal"
 	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/job/calendar"
 	"github.com/volley-batch/volley/internal/job/tags"
 	"github.com/volley-batch/volley/internal/text/hostpattern"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -192,6 +193,7 @@ func readLimitInfo(ctx context.Context, engine Engine, permits Permits, name str
 		for _, p := range info.GetPausedKeys() {
 			if isHidden(p.GetJob()) {
 				p.Key, p.Reason = "", ""
+				p.Scope = nil
 			}
 		}
 	})
@@ -249,7 +251,7 @@ func checkLimit(l *volleyv1.Limit) (*volleyv1.Limit, error) {
 		Name: l.GetName(), Concurrency: l.GetConcurrency(), Paused: l.GetPaused(),
 		Shadow: l.GetShadow(), Adaptive: l.GetAdaptive(), Keyed: l.GetKeyed(), Credit: l.GetCredit(), Target: l.GetTarget(),
 		ZeroConcurrency: l.GetZeroConcurrency() && l.GetConcurrency() == 0, NonReplenishable: l.GetNonReplenishable(),
-		Tags: tags.Sorted(l.GetTags()), AwsJson: l.GetAwsJson(),
+		Tags: tags.Sorted(l.GetTags()), AwsJson: l.GetAwsJson(), PausePerCredential: l.GetPausePerCredential(),
 	}
 	if err := tags.Check(out.GetTags()); err != nil {
 		return nil, request.Invalid("limit: %v", err)
@@ -272,17 +274,35 @@ func checkLimit(l *volleyv1.Limit) (*volleyv1.Limit, error) {
 		}
 		out.Rates = append(out.Rates, r)
 	}
+	if err := setLimitZone(out, l.GetZone()); err != nil {
+		return nil, err
+	}
 	if err := checkModes(out); err != nil {
 		return nil, err
 	}
 	return out, nil
 }
 
+// setLimitZone gives a limit that has its rates a time zone, in its usual spelling.
+func setLimitZone(l *volleyv1.Limit, zone string) error {
+	days, err := calendar.New(&volleyv1.BusinessCalendar{Zone: zone})
+	switch {
+	case err != nil:
+		return request.Invalid("limit.%v", err)
+	case days.Location().String() == "UTC":
+		return nil
+	case !render.HasCalendarWindow(l):
+		return request.Invalid("limit.zone: limit %s has no calendar window that could begin in %s: give it one, as 1000/calendar-day", l.GetName(), zone)
+	}
+	l.Zone = days.Location().String()
+	return nil
+}
+
 // checkModes rejects a mode that would have no effect or conflicts with the
 // other settings.
 func checkModes(l *volleyv1.Limit) error {
 	burst := slices.IndexFunc(l.GetRates(), func(r *volleyv1.Rate) bool { return r.GetBurst() > 1 })
-	calendar := slices.IndexFunc(l.GetRates(), func(r *volleyv1.Rate) bool { return r.GetCalendar() != 0 })
+	budget := slices.IndexFunc(l.GetRates(), func(r *volleyv1.Rate) bool { return r.GetCalendar() != 0 })
 	windows := slices.ContainsFunc(l.GetRates(), func(r *volleyv1.Rate) bool { return r.GetCalendar() == 0 })
 	switch {
 	case l.GetShadow() && len(l.GetRates()) == 0:
@@ -295,10 +315,12 @@ func checkModes(l *volleyv1.Limit) error {
 		return request.Invalid("limit.credit: every request of limit %s costs what it asked for, so there is nothing to credit: give it a rate of something else with a window, as 90000 tokens in a minute", l.GetName())
 	case !l.GetKeyed():
 		return nil
+	case l.GetPausePerCredential():
+		return request.Invalid("limit.pause_per_credential: limit %s is per key, so a refusal pauses its key: leave one of the two out", l.GetName())
 	case render.HasConcurrency(l):
 		return request.Invalid("limit.keyed: limit %s has a concurrency of %d, which cannot be enforced per key: create a separate limit for it", l.GetName(), l.GetConcurrency())
-	case calendar >= 0:
-		return request.Invalid("limit.keyed: limit.rates[%d] is of %s, which cannot be enforced per key: create a separate limit for it", calendar, formatWindow(l.GetRates()[calendar]))
+	case budget >= 0:
+		return request.Invalid("limit.keyed: limit.rates[%d] is of %s, which cannot be enforced per key: create a separate limit for it", budget, formatWindow(l.GetRates()[budget]))
 	case burst >= 0:
 		return request.Invalid("limit.keyed: limit.rates[%d] has a burst of %d, and permits of a key are spread evenly: leave the burst out", burst, l.GetRates()[burst].GetBurst())
 	}

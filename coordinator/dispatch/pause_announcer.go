@@ -7,6 +7,8 @@ import (
 	"maps"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/volley-batch/volley/coordinator/internal/taskwaits"
 	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -93,7 +95,7 @@ func (a *pauseAnnouncer) announce(pauses []*volleyv1.Pause) {
 	for _, p := range pauses[:min(len(pauses), maxAnnouncedPauses)] {
 		id, end := taskwaits.IDOf(p), time.UnixMilli(p.GetUntil())
 		switch old := a.announced[id]; {
-		case old != nil && end.Sub(time.UnixMilli(old.GetUntil())).Abs() < time.Second: // two clocks are never read at once
+		case old != nil && isUnchanged(old, p):
 			current[id] = old
 		case p.GetUntil() == 0 || time.Until(end) >= minAnnouncedPause:
 			current[id] = p
@@ -110,11 +112,20 @@ func (a *pauseAnnouncer) announce(pauses []*volleyv1.Pause) {
 	}
 }
 
+// isUnchanged reports whether two pauses with the same ID mean the same to a worker.
+func isUnchanged(old, p *volleyv1.Pause) bool {
+	shift := time.Duration(p.GetUntil()-old.GetUntil()) * time.Millisecond // two clocks are never read at once
+	return shift.Abs() < time.Second && old.GetSpent() == p.GetSpent() && proto.Equal(old.GetScope(), p.GetScope())
+}
+
 // message returns ConnectResponse.pauses. Called under Dispatcher.mu.
 func (a *pauseAnnouncer) message() *volleyv1.Pauses {
 	m := &volleyv1.Pauses{Now: time.Now().UnixMilli(), MayPostpone: a.mayPostpone}
 	for id, p := range a.announced {
-		m.Pauses = append(m.Pauses, &volleyv1.Pause{Limit: id.Limit, Key: id.Key, Until: p.GetUntil()})
+		m.Pauses = append(m.Pauses, &volleyv1.Pause{
+			Limit: id.Limit, Key: p.GetKey(), Until: p.GetUntil(), Scope: p.GetScope(),
+			Job: id.Job, Rate: id.Rate, RateKey: p.GetRateKey(), Spent: p.GetSpent(),
+		})
 	}
 	return m
 }

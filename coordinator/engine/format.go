@@ -80,6 +80,9 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 	if u := e.GetLeaseUses(); len(u.GetCpuLoans()) > 0 && mayWrite(j, state.FormatWaits) != nil {
 		u.CpuLoans = nil // waiting tasks keep their CPUs
 	}
+	for _, u := range e.GetLeaseUses().GetLeases() {
+		u.AwaitsBudget = u.GetAwaitsBudget() && mayWrite(j, state.FormatBudgetWaits) == nil
+	}
 	if h := e.GetWorkerHello().GetHello(); state.HasCountedDevices(h) && mayWrite(j, state.FormatCountedDevices) != nil {
 		h.Devices = nil // its capacity has their number
 	}

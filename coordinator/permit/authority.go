@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/internal/job/pausescope"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -81,6 +82,8 @@ func New(clockID string, now clock.Moment, limits []Stored) *Authority {
 // Set creates a limit or changes its settings.
 func (a *Authority) Set(set *volleyv1.Limit) {
 	if l := a.limits[set.GetName()]; l != nil {
+		changesLedger := set.GetZone() != l.spec.GetZone() || set.GetPausePerCredential() != l.spec.GetPausePerCredential()
+		l.unsettled = l.unsettled || changesLedger
 		l.configure(set)
 		a.recheckRequests(l)
 		return
@@ -116,19 +119,21 @@ func (a *Authority) Resume(name string) {
 	}
 }
 
-// maxPausedKeys bounds LimitInfo.paused_keys.
+// maxPausedKeys bounds LimitInfo.paused_keys and rate_pauses.
 const maxPausedKeys = 1000
 
-// Pauses returns the current pauses: first those of whole limits, then those of keys. unix is the wall-clock time in milliseconds.
+// Pauses returns the current pauses: first those of whole limits, then those of keys and credentials, then those of jobs
+// that wait for a rate. unix is the wall-clock time in milliseconds.
 func (a *Authority) Pauses(now clock.Moment, unix int64) []*volleyv1.Pause {
-	var whole, ofKeys []*volleyv1.Pause
+	var whole, ofKeys, ofJobs []*volleyv1.Pause
 	for _, name := range slices.Sorted(maps.Keys(a.limits)) {
 		if p := a.limits[name].wholePause(now, unix); p != nil {
 			whole = append(whole, p)
 		}
 		ofKeys = append(ofKeys, a.limits[name].pausedKeys(now, unix)...)
+		a.limits[name].eachWithKeys(func(l *limit) { ofJobs = append(ofJobs, describeRateWaits(now, unix, listRateWaits(now, l))...) })
 	}
-	return append(whole, ofKeys...)
+	return slices.Concat(whole, ofKeys, ofJobs)
 }
 
 // RestorePause continues the pause of a key that an earlier leader knew. Ledgers do not have those.
@@ -155,7 +160,7 @@ func (a *Authority) recheckRequests(l *limit) {
 	l.eachWithKeys(take) // l may no longer be in a.limits
 	slices.SortFunc(waits, func(v, w *request) int { return cmp.Or(cmp.Compare(v.source, w.source), cmp.Compare(v.id, w.id)) })
 	for _, w := range waits {
-		a.enqueue(w.source, w.account, w.jobQueue, &volleyv1.PermitWant{Id: w.id, Limits: w.requestedUses, Count: w.remaining, Job: w.job, Priority: w.priority, Named: w.named, Guessed: w.guessed, StartsTask: w.startsTask})
+		a.enqueue(w.source, w.account, w.jobQueue, &volleyv1.PermitWant{Id: w.id, Limits: w.requestedUses, Count: w.remaining, Job: w.job, Priority: w.priority, Scope: w.scope, Named: w.named, Guessed: w.guessed, StartsTask: w.startsTask})
 	}
 }
 
@@ -271,6 +276,7 @@ func (a *Authority) cancel(src Source, ids []uint64) {
 // enqueue adds a request for permits to its queue. It returns nil if the request is refused.
 func (a *Authority) enqueue(src Source, charged *account, jobQueue string, m *volleyv1.PermitWant) *request {
 	w := &request{source: src, id: m.GetId(), remaining: max(m.GetCount(), 1), job: m.GetJob(), account: charged, jobQueue: jobQueue, priority: m.GetPriority(), requestedUses: m.GetLimits(), named: m.GetNamed(), guessed: m.GetGuessed()}
+	w.scope = m.GetScope()
 	w.startsTask = m.GetStartsTask()
 	w.budgetOwners = a.requester(src, w.job).BudgetOwners
 	refuse := func(reason string) {
@@ -377,12 +383,20 @@ func (a *Authority) serveQueue(now clock.Moment, l *limit) (again clock.Moment) 
 	defer l.queue.unpark()
 	wasScarce := l.queue.blocked
 	l.queue.blocked = false
+	l.queue.stalled = true
+	if now >= l.credentialPauses.recheckAt {
+		l.queue.requeueAside(a.accounts.sharing.Tiers)
+	}
 	var path sharePath
 	for {
 		w := l.queue.next(&path)
 		if w == nil {
 			return again
 		}
+		if a.skipLongWait(now, w, &path) {
+			continue
+		}
+		l.queue.stalled = false
 		if w.exceedsCapacity() { // no release helps it, so it must not hold up others
 			for _, u := range w.uses {
 				u.limit.lacksSlots = true
@@ -420,6 +434,27 @@ func (a *Authority) serveQueue(now clock.Moment, l *limit) (again clock.Moment) 
 			a.moveRequest(w, &path, g.obstacle)
 		}
 	}
+}
+
+// skipLongWait gets the request at the head of its queue out of the way if it waits for a paused credential or long for
+// a rate, and reports whether it did.
+func (a *Authority) skipLongWait(now clock.Moment, w *request, path *sharePath) bool {
+	l := w.uses[w.queuedAt].limit
+	if l.credentialPauses.hold(now, w.scope) {
+		l.queue.setNextAside(path)
+		return true
+	}
+	wait := findRateWait(now, w)
+	switch {
+	case wait.request == nil:
+		return false
+	case wait.use != w.queuedAt:
+		a.moveRequest(w, path, wait.use)
+	default:
+		l.rates[wait.rate].claimRoom(now, wait)
+		l.queue.park(path)
+	}
+	return true
 }
 
 // scarcerLimit returns the position in w.uses of a limit in whose queue the request should wait instead; -1: there
@@ -664,6 +699,9 @@ func (a *Authority) Info(now clock.Moment, unix int64, name string) (*volleyv1.L
 	m.SpacingUs = l.delay.Microseconds()
 	m.PausedKeys = l.pausedKeys(now, unix)
 	m.PausedKeys = m.PausedKeys[:min(len(m.PausedKeys), maxPausedKeys)]
+	for _, p := range m.GetPausedKeys() {
+		p.Key = pausescope.KeyOf(p)
+	}
 	for _, r := range l.rates {
 		if r.budget != nil {
 			m.Used = append(m.Used, r.budget.spent)
@@ -672,6 +710,9 @@ func (a *Authority) Info(now clock.Moment, unix int64, name string) (*volleyv1.L
 		}
 	}
 	m.NextMs = l.nextPermitAt(now).Sub(now).Milliseconds()
+	if !l.spec.GetKeyed() {
+		addRateStates(m, now, unix, l)
+	}
 
 	all := map[client]*Client{}
 	of := func(k client) *Client {

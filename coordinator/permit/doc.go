@@ -60,6 +60,15 @@
 // several are scarce at once, it has its turn at one, and yields to higher tiers at the others. It holds nothing
 // while it waits, so with slots of two full limits it may wait long.
 //
+// # Spent budgets
+//
+// Only this package decides that a budget is spent: when nothing is left of it, or too little for the next request of a
+// job for more than a minute (findRateWait in spent.go). Info and Pauses say so, with the time, and all others read that.
+//
+// Such a job lets the others pass. In a sliding window they get only what does not delay it (yieldsUntil in rate.go).
+// The request of a paused credential also lets those of its own job pass. A limit whose requests all wait in these ways
+// writes no ledgers.
+//
 // # Budgets of runs
 //
 // A permit is granted only if its estimate fits into the budgets of its job and flow (admit in run_budgets.go). One that

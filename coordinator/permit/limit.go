@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/sys/clock"
-	"github.com/volley-batch/volley/internal/text"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -23,11 +22,6 @@ const (
 	// clockDriftDivisor bounds how much the speeds of two clocks differ: by one part in this
 	// many.
 	clockDriftDivisor = 100
-
-	// initialBackoff is the pause after a refusal that names no time. It doubles, up to
-	// maxBackoff, with each refusal soon after a pause.
-	initialBackoff = time.Second
-	maxBackoff     = time.Minute
 )
 
 // slotLife is SlotTTL by the slowest clock.
@@ -41,13 +35,8 @@ type limit struct {
 
 	// grantsFrom is the end of the previous leader's ledger. Nothing is granted before it.
 	grantsFrom clock.Moment
-	// pausedUntil is the end of the pause that the remote service has asked for.
-	pausedUntil clock.Moment
-	// pauseReason and pauseJob are those of the refusal that has set pausedUntil.
-	pauseReason string
-	pauseJob    uint64
-	// backoff is the length of the last pause after a refusal that named no time.
-	backoff time.Duration
+	serverPause
+	credentialPauses credentialPauses
 
 	// slots has the permits that hold slots, by token. heldSlots is the sum of their quantities.
 	slots     map[uint64]*slot
@@ -136,7 +125,13 @@ func (l *limit) configure(set *volleyv1.Limit) {
 				n.pause(l.pausedUntil)
 			}
 		}
+		if n.budget != nil {
+			n.budget.setZone(set.GetZone())
+		}
 		l.rates = append(l.rates, n)
+	}
+	if !set.GetPausePerCredential() {
+		l.credentialPauses = credentialPauses{}
 	}
 	if old != nil {
 		l.setPace(l.pace)
@@ -322,26 +317,7 @@ func (l *limit) renewSlots(now clock.Moment, src Source, list map[uint64]*volley
 // applySignal applies what a worker reports about the remote service: refusals, pauses,
 // response times and corrected costs.
 func (l *limit) applySignal(now clock.Moment, s *volleyv1.LimitSignal) {
-	hold := time.Duration(min(max(s.GetHoldMs(), 0), 366*24*3600*1000)) * time.Millisecond
-	if s.GetRefusals() > 0 {
-		if now >= l.pausedUntil {
-			l.decreasePace(now)
-		}
-		if hold == 0 {
-			switch {
-			case now < l.pausedUntil: // these requests were in flight when the pause began
-			case l.backoff > 0 && now.Sub(l.pausedUntil) < 4*l.backoff:
-				l.backoff = clock.NextPause(l.backoff, initialBackoff, maxBackoff)
-			default:
-				l.backoff = initialBackoff
-			}
-			hold = l.backoff
-		}
-	}
-	if t := now.Add(hold); hold > 0 && t > l.pausedUntil {
-		l.pause(t)
-		l.pauseReason, l.pauseJob = text.Clip(s.GetReason(), maxPauseReason), s.GetJob()
-	}
+	l.applyRefusals(now, s)
 	l.adaptToLatency(s)
 	if len(s.GetMore())+len(s.GetLess()) > 0 {
 		l.ledgerOwner().unsettled = true // write a ledger even if nothing more is granted
@@ -358,6 +334,25 @@ func (l *limit) applySignal(now clock.Moment, s *volleyv1.LimitSignal) {
 	}
 }
 
+// applyRefusals pauses what the server has refused. One exhausted credential is no sign that the rates are too high
+// for the others, so it slows down only a limit that is to find its rate by refusals.
+func (l *limit) applyRefusals(now clock.Moment, s *volleyv1.LimitSignal) {
+	if l.spec.GetPausePerCredential() {
+		if isNew, ok := l.credentialPauses.apply(now, s); ok {
+			if isNew && l.spec.GetAdaptive() {
+				l.decreasePace(now)
+			}
+			return
+		}
+	}
+	if s.GetRefusals() > 0 && now >= l.pausedUntil {
+		l.decreasePace(now)
+	}
+	if l.extendPause(now, s) {
+		l.pause(l.pausedUntil)
+	}
+}
+
 // pause grants nothing before t, and no burst at t, when everybody is waiting.
 func (l *limit) pause(t clock.Moment) {
 	l.pausedUntil = t
@@ -365,13 +360,6 @@ func (l *limit) pause(t clock.Moment) {
 		r.pause(t)
 	}
 }
-
-const (
-	// maxPauseReason is in bytes.
-	maxPauseReason = 300
-	// longRefill is the wait for a used-up rate from which it counts as a pause.
-	longRefill = time.Minute
-)
 
 // nextPermitAt returns when the cheapest permit can be granted.
 func (l *limit) nextPermitAt(now clock.Moment) clock.Moment {
@@ -392,18 +380,17 @@ func (l *limit) wholePause(now clock.Moment, unix int64) *volleyv1.Pause {
 	case l.spec.GetPaused():
 		return &volleyv1.Pause{Limit: l.spec.GetName()}
 	case l.pausedUntil > now:
-		return l.askedPause(now, unix, "")
-	case l.waitingRequests > 0 && !l.spec.GetShadow() && !l.spec.GetKeyed() && l.nextPermitAt(now).Sub(now) >= longRefill:
-		return &volleyv1.Pause{Limit: l.spec.GetName(), Until: unix + l.nextPermitAt(now).Sub(now).Milliseconds()}
+		return l.describePause(now, unix, l.spec.GetName(), "")
 	}
 	return nil
 }
 
-// pausedKeys returns the pauses of single keys, the longest first.
+// pausedKeys returns the pauses of single keys and credentials, the longest first.
 func (l *limit) pausedKeys(now clock.Moment, unix int64) (list []*volleyv1.Pause) {
+	list = l.credentialPauses.describe(now, unix, l.spec.GetName())
 	for key, k := range l.keys {
 		if k.pausedUntil > now {
-			list = append(list, k.askedPause(now, unix, key))
+			list = append(list, k.describePause(now, unix, l.spec.GetName(), key))
 		}
 	}
 	slices.SortFunc(list, func(a, b *volleyv1.Pause) int {
@@ -412,15 +399,11 @@ func (l *limit) pausedKeys(now clock.Moment, unix int64) (list []*volleyv1.Pause
 	return list
 }
 
-// askedPause describes pausedUntil.
-func (l *limit) askedPause(now clock.Moment, unix int64, key string) *volleyv1.Pause {
-	return &volleyv1.Pause{Limit: l.spec.GetName(), Key: key, Until: unix + l.pausedUntil.Sub(now).Milliseconds(), Reason: l.pauseReason, Job: l.pauseJob}
-}
-
 // resume ends a pause and the slow-down after refusals. An adaptive limit keeps
 // its pace and goes on adapting.
 func (l *limit) resume() {
-	l.pausedUntil, l.backoff = 0, 0
+	l.serverPause = serverPause{}
+	l.credentialPauses = credentialPauses{}
 	for _, r := range l.rates {
 		r.pausedUntil = 0
 	}
@@ -440,6 +423,9 @@ func (l *limit) eachWithKeys(f func(*limit)) {
 // update brings the limit up to the present time.
 func (l *limit) update(now clock.Moment, unix int64) {
 	l.starved = false
+	if l.queue.n == 0 {
+		l.queue.stalled = false
+	}
 	l.tally.rollOver(unix)
 	l.increasePace(now)
 	if l.nextToken == 0 {
@@ -708,7 +694,7 @@ func (l *limit) willGrantSoon(now clock.Moment) bool {
 	if l.waitingRequests == 0 || l.spec.GetPaused() || l.pausedUntil.Sub(now) > ledgerTerm {
 		return false
 	}
-	if slices.ContainsFunc(l.rates, func(r *rate) bool { return r.budget != nil && r.earliest(now, 1).Sub(now) > ledgerTerm }) && !l.spec.GetShadow() {
+	if l.queue.stalled && !l.starved {
 		return false
 	}
 	return !l.hasConcurrency() || l.freeSlots(now) > 0 && (l.starved || !l.lacksSlots) || l.nextToken != l.tokenAtLedger
@@ -720,6 +706,7 @@ func (l *limit) writeLedger(clockID string, now, end clock.Moment) *journalv1.Li
 	if l.pausedUntil > now {
 		m.Hold = int64(l.pausedUntil)
 	}
+	m.CredentialPauses = l.credentialPauses.writeLedger(now)
 	// Once this ledger is durable, which may be long before this leader learns of
 	// it, a successor counts from its end and not from that of the previous one.
 	l.renewsUntil = min(l.renewsUntil, end)
@@ -771,6 +758,9 @@ func (l *limit) restore(clockID string, now clock.Moment, m *journalv1.LimitLedg
 	l.nextToken, l.tokenCeiling = m.GetNextToken(), m.GetNextToken()
 	l.inheritedSlots, l.usedUp = m.GetHeld(), usedUpOf(m)
 	l.inheritedUntil = max(end, now) + clock.Moment(slotLife)
+	if l.spec.GetPausePerCredential() {
+		l.credentialPauses.restore(m.GetCredentialPauses(), shift)
+	}
 	if m.GetHold() != 0 {
 		l.pause(clock.Moment(m.GetHold() + shift))
 	}
@@ -784,7 +774,7 @@ func (l *limit) restore(clockID string, now clock.Moment, m *journalv1.LimitLedg
 		}
 		o := m.GetRates()[i]
 		if r.budget != nil {
-			r.budget.begin, r.budget.spent = o.GetPeriod(), o.GetSpent()
+			r.budget.restore(o)
 			continue
 		}
 		r.nextEvenSlot = clock.Moment(o.GetNext() + shift)

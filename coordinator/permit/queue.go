@@ -16,8 +16,12 @@ type queue struct {
 	n     int
 	// blocked: its last turn ended because the limit had nothing left.
 	blocked bool
-	// parked are jobs that were skipped because they wait for another limit.
+	// stalled: in its last turn, all requests had to wait long.
+	stalled bool
+	// parked are jobs that were skipped because they wait for another limit, or long for this one.
 	parked []sharePath
+	// aside are the requests of paused credentials. They count in n, but have no turn.
+	aside []*request
 }
 
 // maxTiers is the number of tiers above which idle ones are dropped.
@@ -44,6 +48,7 @@ const (
 type sharePath [workerLevel + 1]*share
 
 func (q *queue) add(w *request, rank int32) {
+	w.tier = rank
 	q.n++
 	w.addToDemand(1)
 	user := q.tierFor(rank).activateChild(w.account.groupNumber).activateChild(w.account.number)
@@ -89,6 +94,25 @@ func (q *queue) removeNext(p *sharePath) {
 	for i := workerLevel; i > tierLevel && p[i].idle(); i-- {
 		heap.Pop(p[i-1])
 	}
+}
+
+// setNextAside takes the request that next has returned out of turn, so that others of its job are served.
+func (q *queue) setNextAside(p *sharePath) {
+	w := p[workerLevel].requests[0]
+	q.removeNext(p)
+	q.n++
+	w.addToDemand(1)
+	q.aside = append(q.aside, w)
+}
+
+// requeueAside undoes setNextAside. tiers is as in Sharing.
+func (q *queue) requeueAside(tiers map[string]int32) {
+	for _, w := range q.aside {
+		q.n--
+		w.addToDemand(-1)
+		q.add(w, tiers[w.jobQueue])
+	}
+	q.aside = nil
 }
 
 // hasTierAbove reports whether requests of a higher tier wait.
@@ -140,7 +164,7 @@ func divideByWeight(took int64, weight uint64) int64 {
 	return int64(min(float64(took)*unitWeight/float64(weight), maxCharge))
 }
 
-// park skips a job whose next request waits for another limit, so that others
+// park skips a job whose next request cannot be served now, so that others
 // are served.
 func (q *queue) park(p *sharePath) {
 	q.parked = append(q.parked, *p)
@@ -163,19 +187,31 @@ func (q *queue) unpark() {
 
 // remove drops the requests for which the condition holds.
 func (q *queue) remove(cond func(*request) bool) {
+	drop := func(w *request) bool {
+		if !cond(w) {
+			return false
+		}
+		q.n--
+		w.addToDemand(-1)
+		return true
+	}
 	for _, t := range q.tiers {
-		t.remove(func(w *request) bool {
-			if !cond(w) {
-				return false
-			}
-			q.n--
-			w.addToDemand(-1)
-			return true
-		})
+		t.remove(drop)
+	}
+	q.aside = slices.DeleteFunc(q.aside, drop)
+}
+
+// eachNextOfJob calls f with the request of each job that would be served first.
+func (q *queue) eachNextOfJob(f func(*request)) {
+	for _, t := range q.tiers {
+		t.eachActiveBelow(jobLevel, func(job *share) { f(job.active[0].requests[0]) })
 	}
 }
 
 func (q *queue) each(f func(*request)) {
+	for _, w := range q.aside {
+		f(w)
+	}
 	for _, t := range q.tiers {
 		t.each(f)
 	}

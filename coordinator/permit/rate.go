@@ -52,6 +52,8 @@ type rate struct {
 	// booked are uses after nextEvenSlot, of permits that had to wait for another
 	// limit. Evenly spread permits avoid them.
 	booked []use
+	// claim is the wait of the request for which room is kept, see yieldsUntil.
+	claim rateWait
 
 	// allowance is the amount that the durable ledger still covers, pendingAllowance that of the
 	// ledger being written.
@@ -160,6 +162,54 @@ func (r *rate) earliest(t clock.Moment, cost uint64) clock.Moment {
 	}
 }
 
+// roomAt is earliest without regard to spacing and pauses: when enough of the amount is left. Even a permit without
+// a cost needs some, since it may be charged later.
+func (r *rate) roomAt(now clock.Moment, cost uint64) clock.Moment {
+	cost = max(cost, 1)
+	switch {
+	case r.budget == nil:
+		return r.used.earliestRoom(now, r.window, r.amount, cost)
+	case cost > r.budget.remaining(r.amount):
+		return r.budget.end
+	}
+	return now
+}
+
+// claimRoom keeps room for a request that lacks it, unless another was first. Cheap requests would otherwise take all
+// that a sliding window frees. A calendar window frees everything at once.
+func (r *rate) claimRoom(now clock.Moment, wait rateWait) {
+	isFirst := r.claim.until <= now || r.claim.request == wait.request || wait.request.outranks(r.claim.request)
+	if isFirst && wait.lacksRoom && r.budget == nil {
+		r.claim = wait
+	}
+}
+
+// yieldsUntil returns until when a request must wait so that it does not delay the rate's claim, or 0.
+func (r *rate) yieldsUntil(w *request, cost uint64) clock.Moment {
+	owner := r.claim.request
+	if owner == nil || w.outranks(owner) {
+		return 0
+	}
+	isSameJob := w.job == owner.job && w.account == owner.account // the owner may wait behind it
+	if !isSameJob && r.used.usedInWindow(r.claim.until, r.window)+r.claim.cost+max(cost, 1) > r.amount {
+		return r.claim.until
+	}
+	return 0
+}
+
+// availableAt returns the highest cost that the rate allows at t, which is at least longWait ahead.
+func (r *rate) availableAt(t clock.Moment) uint64 {
+	switch {
+	case r.budget != nil && r.budget.end > t:
+		return r.budget.remaining(r.amount)
+	case r.budget != nil || r.length <= longWait:
+		return r.amount
+	case r.earliest(t, 1) > t:
+		return 0
+	}
+	return r.amount - min(r.amount, r.used.usedInWindow(t, r.window))
+}
+
 // evenSlot returns the time of the next evenly spread permit, allowing for a pause.
 func (r *rate) evenSlot() clock.Moment { return max(r.nextEvenSlot, r.pausedUntil) }
 
@@ -198,6 +248,9 @@ func (r *rate) planRun(at clock.Moment, n uint32, cost uint64) (uint32, int64) {
 	}
 	if r.budget != nil {
 		return uint32(min(uint64(n), r.budget.remaining(r.amount)/cost)), 0
+	}
+	if r.claim.until > at {
+		n = min(n, 1) // each is checked against the claim
 	}
 	if r.needsWindowCheck() {
 		in := r.used.usedInWindow(at, r.window) + r.bookedAmount()
@@ -365,7 +418,7 @@ func (r *rate) writeLedger(now, end clock.Moment) *journalv1.RateLedger {
 	may := r.expectedUse(now, end)
 	r.pendingAllowance = may
 	if r.budget != nil {
-		return &journalv1.RateLedger{Dimension: r.dimension, WindowMs: r.id(), Period: r.budget.begin, Spent: r.budget.spent + may}
+		return &journalv1.RateLedger{Dimension: r.dimension, WindowMs: r.id(), Period: r.budget.begin, PeriodEnd: r.budget.ledgerEnd(), Spent: r.budget.spent + may}
 	}
 	next := r.nextEvenSlot
 	if may > 0 {

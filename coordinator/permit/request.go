@@ -22,12 +22,14 @@ type request struct {
 	job           uint64
 	account       *account
 	jobQueue      string // Requester.Queue
+	tier          int32  // of jobQueue
 	priority      int32
 	named         bool // see PermitWant
 	guessed       bool
 	startsTask    bool
 	budgetOwners  BudgetOwners
 	affordable    uint32 // how many of remaining the budgets allow at its present turn
+	scope         *volleyv1.PauseScope
 }
 
 // requiredAmount returns how much of a rate must be left for one permit. For a guessed cost
@@ -65,8 +67,26 @@ func (w *request) exceedsCapacity() bool {
 	return slices.ContainsFunc(w.uses, func(u limitUse) bool { return u.limit.hasConcurrency() && u.quantity > u.limit.slotsWhenIdle() })
 }
 
-// addToDemand adds n to waitingRequests of each limit that the request names.
+// outranks reports whether the request is served before another however long that has waited.
+func (w *request) outranks(other *request) bool {
+	if w.tier != other.tier {
+		return w.tier > other.tier
+	}
+	return w.account == other.account && w.priority > other.priority
+}
+
+// dropClaims gives up the room that is kept for the request.
+func (w *request) dropClaims() {
+	for _, r := range w.uses[w.queuedAt].limit.rates {
+		if r.claim.request == w {
+			r.claim = rateWait{}
+		}
+	}
+}
+
+// addToDemand adds n to waitingRequests of each limit that the request names, when it enters or leaves a queue.
 func (w *request) addToDemand(n int) {
+	w.dropClaims()
 	for _, u := range w.uses {
 		u.limit.waitingRequests += n
 		if p := u.limit.parent; p != nil {
@@ -191,6 +211,7 @@ func (w *request) recordGrant(now clock.Moment, b *volleyv1.PermitBlock) (took i
 		c.granted += uint64(n)
 		f.tallyGrant(c, &u, w.account.user, w.job, n)
 	}
+	w.dropClaims()
 	w.remaining -= n
 	return took
 }

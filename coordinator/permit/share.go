@@ -185,6 +185,17 @@ func (s *share) each(f func(*request)) {
 	}
 }
 
+// eachActiveBelow calls f for the shares with requests that are so many levels below s.
+func (s *share) eachActiveBelow(levels int, f func(*share)) {
+	if levels == 0 {
+		f(s)
+		return
+	}
+	for _, p := range s.active {
+		p.eachActiveBelow(levels-1, f)
+	}
+}
+
 // heap.Interface, over the active children.
 
 func (s *share) Len() int           { return len(s.active) }

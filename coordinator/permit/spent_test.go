@@ -192,3 +192,100 @@ func TestTotalsOutliveTheLeaderAndTheDay(t *testing.T) {
 		t.Errorf("the next leader knows %v", m)
 	}
 }
+
+// skip lets time pass in one step.
+func (o *one) skip(d time.Duration) {
+	o.now = o.now.Add(d)
+	o.unix += d.Milliseconds()
+	o.pass(time.Second)
+}
+
+func (o *one) infoOf(name string) *volleyv1.LimitInfo {
+	m, _ := o.a.Info(o.now, o.unix, name)
+	return m
+}
+
+func TestWhatCountsAsSpent(t *testing.T) {
+	t.Parallel()
+	const month, dayMs = volleyv1.Calendar_CALENDAR_MONTH, 86_400_000
+	for name, tt := range map[string]struct {
+		rate       *volleyv1.Rate
+		used, next uint64
+		spent      bool
+		hours      int64 // of the wait; it is noon of the month's last day
+	}{
+		"too little of a month":          {&volleyv1.Rate{Calendar: month}, 220, 110, true, 12},
+		"too little of a window":         {&volleyv1.Rate{WindowMs: dayMs, Burst: 250}, 220, 110, true, 24},
+		"enough":                         {&volleyv1.Rate{Calendar: month}, 220, 29, false, 0},
+		"nothing left, and nobody waits": {&volleyv1.Rate{Calendar: month}, 220, 30, true, 0},
+		"even spacing":                   {&volleyv1.Rate{WindowMs: dayMs}, 125, 110, false, 12},
+		"a short window":                 {&volleyv1.Rate{WindowMs: 60_000, Burst: 250}, 250, 110, false, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			tt.rate.Dimension = "tokens"
+			tt.rate.Amount = 250
+			o := newOne(t, perSecond("other", 100), &volleyv1.Limit{Name: "llm", Rates: []*volleyv1.Rate{tt.rate}})
+			o.want(1, 7, 1, tokens(tt.used))
+			o.want(1, 7, 1, of("other"), tokens(tt.next))
+			m := o.infoOf("llm")
+			if spent := m.GetRateStates()[0].GetSpentUntil() > 0; spent != tt.spent {
+				t.Errorf("spent is %t: %v", spent, m)
+			}
+			var want []*volleyv1.Pause
+			if tt.hours > 0 {
+				want = append(want, &volleyv1.Pause{Limit: "llm", Job: 7, Spent: tt.spent, Until: o.unix + m.GetNextMs()})
+				if m.GetNextMs()/3_600_000 != tt.hours {
+					t.Errorf("the next permit is in %d ms", m.GetNextMs())
+				}
+			}
+			if diff := cmp.Diff(want, o.a.Pauses(o.now, o.unix), protocmp.Transform(), protocmp.IgnoreFields(&volleyv1.Pause{}, "rate")); diff != "" {
+				t.Error(diff)
+			}
+			if o.given(o.want(1, 7, 1, of("other"))) != 1 {
+				t.Error("a request under another limit waits too")
+			}
+		})
+	}
+}
+
+func TestCheapRequestsUseTheRest(t *testing.T) {
+	t.Parallel()
+	o := newOne(t, dailyTokens(250, ""))
+	dear := o.want(1, 1, 3, tokens(110))
+	o.pass(3 * time.Second)
+	cut := o.ledger["llm"].GetCut()
+	o.pass(3 * time.Second)
+	if o.ledger["llm"].GetCut() != cut {
+		t.Error("ledgers are written although nothing can be granted")
+	}
+	cheap := o.want(1, 2, 4, tokens(10))
+	if o.given(dear) != 2 || o.given(cheap) != 3 {
+		t.Errorf("%d dear and %d cheap permits, want 2 and 3", o.given(dear), o.given(cheap))
+	}
+	o.a.Set(dailyTokens(999, ""))
+	o.pass(time.Second)
+	if o.given(dear)+o.given(cheap) != 7 || len(o.a.Pauses(o.now, o.unix)) > 0 {
+		t.Errorf("after the budget was raised: %v", o.infoOf("llm"))
+	}
+}
+
+func TestCheapRequestsDoNotDelayADearOne(t *testing.T) {
+	t.Parallel()
+	o := newOne(t, &volleyv1.Limit{Name: "llm", Rates: []*volleyv1.Rate{{Dimension: "tokens", Amount: 250, Burst: 250, WindowMs: 36_000_000}}})
+	for range 4 { // 50 come free after 10, 11, 12 and 13 hours
+		o.want(1, 1, 1, tokens(50))
+		o.skip(time.Hour)
+	}
+	dear := o.want(1, 2, 1, tokens(130))
+	cheap := o.want(1, 3, 100, tokens(10))
+	o.skip(6*time.Hour + 30*time.Minute)
+	if o.given(cheap) != 2 || len(o.a.Pauses(o.now, o.unix)) != 2 {
+		t.Errorf("%d cheap permits, want the 2 that the dear one leaves: %v", o.given(cheap), o.infoOf("llm"))
+	}
+	o.skip(29 * time.Minute)
+	o.pass(time.Minute)
+	if o.given(dear) != 1 {
+		t.Error("the dear request still waits after 11 hours")
+	}
+}

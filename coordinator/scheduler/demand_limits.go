@@ -3,6 +3,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"math"
 
 	"github.com/volley-batch/volley/coordinator/state"
@@ -41,18 +42,24 @@ func permitsFor(use *volleyv1.LimitUse, info *volleyv1.LimitInfo, takenSlots uin
 	return (slots - min(slots, info.GetUsedUp()+takenSlots)) / uint64(max(use.GetQuantity(), 1))
 }
 
-// isRateUsedUp also looks at costs, since LimitInfo.next_ms is for a permit without any.
+// isRateUsedUp reports whether the permit authority has too little for a task, which may not have asked yet.
 func isRateUsedUp(use *volleyv1.LimitUse, info *volleyv1.LimitInfo) bool {
-	for i, used := range info.GetUsed() {
-		rate := info.GetLimit().GetRates()[i]
-		isLong := rate.GetWindowMs() == 0 || rate.GetWindowMs() > permitLeadMs
-		for _, cost := range use.GetCosts() {
-			if isLong && cost.GetDimension() == rate.GetDimension() && used+cost.GetAmount() > rate.GetAmount() {
-				return true
+	for i, rate := range info.GetRateStates() {
+		dimension := cmp.Or(info.GetLimit().GetRates()[i].GetDimension(), state.Requests)
+		var cost uint64
+		if dimension == state.Requests || rate.GetSpentUntil() > 0 {
+			cost = 1
+		}
+		for _, c := range use.GetCosts() {
+			if c.GetDimension() == dimension {
+				cost = max(cost, c.GetAmount())
 			}
 		}
+		if cost > rate.GetAvailable() {
+			return true
+		}
 	}
-	return info.GetNextMs() > permitLeadMs
+	return info.GetHoldMs() > permitLeadMs
 }
 
 // heldSlots returns the slots of each limit that will come free again.

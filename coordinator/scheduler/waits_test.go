@@ -13,7 +13,7 @@ import (
 )
 
 // restartFromSnapshot replaces the state with what its snapshot has, and checks both.
-func restartFromSnapshot(t *testing.T, c *cluster) {
+func restartFromSnapshot(t *testing.T, c *cluster, format uint32) {
 	t.Helper()
 	var b bytes.Buffer
 	if err := c.st.Freeze().Write(&b); err != nil {
@@ -24,7 +24,7 @@ func restartFromSnapshot(t *testing.T, c *cluster) {
 		t.Fatal(err)
 	}
 	for _, st := range []*state.State{c.st, restored} {
-		if err := st.CheckInvariants(); err != nil || st.Format() != state.FormatWaits {
+		if err := st.CheckInvariants(); err != nil || st.Format() != format {
 			t.Fatalf("format %d: %v", st.Format(), err)
 		}
 	}
@@ -38,7 +38,7 @@ func TestWaitingTasksLendOnlyTheirCPUs(t *testing.T) {
 		c.must(&journalv1.Entry{Op: &journalv1.Entry_LeaseUses{LeaseUses: &journalv1.LeaseUses{
 			NodeId: "a", Epoch: 1, Session: c.st.WorkerByNode("a").Session, CpuLoans: []*volleyv1.CpuLoan{{LeaseId: lease, Tasks: tasks, HoldsJobBack: holdsJobBack}},
 		}}})
-		restartFromSnapshot(t, c)
+		restartFromSnapshot(t, c, state.FormatWaits)
 	}
 	c.node("a", 2)
 	c.job(100, &volleyv1.JobSpec{Resources: &volleyv1.Resources{CpuMilli: 1000, MemoryBytes: 10}})
@@ -77,7 +77,7 @@ func TestPostponedTasksWaitWithoutANode(t *testing.T) {
 	c.must(&journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: &journalv1.Cancel{Job: job, Index: new(uint64(2))}}})
 	resume := func(p *volleyv1.Pause) {
 		c.must(&journalv1.Entry{Op: &journalv1.Entry_ResumePostponed{ResumePostponed: &journalv1.ResumePostponed{Job: job, Pauses: []*volleyv1.Pause{p}}}})
-		restartFromSnapshot(t, c)
+		restartFromSnapshot(t, c, state.FormatWaits)
 	}
 	resume(&volleyv1.Pause{Limit: "web", Key: "example.org"})
 	c.want(true, "a: job 1 attempt 1 lease 2 parallel 1 [3 1]")
@@ -87,4 +87,25 @@ func TestPostponedTasksWaitWithoutANode(t *testing.T) {
 	resume(pause)
 	c.report("a", report) // repeated
 	c.want(true, "a: job 1 attempt 2 lease 3 parallel 1 [0 1]", "a: job 1 attempt 1 lease 2 parallel 2 [1 1]")
+}
+
+func TestLeaseThatAwaitsABudgetKeepsNoRoom(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, Options{})
+	report := func(awaitsBudget bool) {
+		c.must(&journalv1.Entry{Op: &journalv1.Entry_LeaseUses{LeaseUses: &journalv1.LeaseUses{
+			NodeId: "a", Epoch: 1, Session: c.st.WorkerByNode("a").Session, Leases: []*volleyv1.LeaseUse{{LeaseId: 1, AwaitsBudget: awaitsBudget}},
+		}}})
+		restartFromSnapshot(t, c, state.FormatBudgetWaits)
+	}
+	c.node("a", 1)
+	c.job(9, nil)
+	c.want(false, "a: job 1 attempt 1 lease 1 parallel 1 [0 1]")
+	report(true)
+	c.job(2, nil)
+	c.want(true, "a: job 2 attempt 1 lease 2 parallel 1 [0 1]")
+	report(false)
+	if got := c.st.Lease(1).Charged(); got != 1 {
+		t.Errorf("after the wait, it has room for %d tasks", got)
+	}
 }

@@ -413,6 +413,7 @@ func (j *Job) setParallel(l *Lease, n uint64) {
 func (j *Job) setWaitingForPermits(l *Lease, n uint64) {
 	j.leasesWaitingForPermits += b2i(n > 0) - b2i(l.waitingForPermits > 0)
 	l.waitingForPermits = n
+	l.awaitsBudget = l.awaitsBudget && n > 0
 }
 
 // setLoan replaces what the waiting tasks of a lease lend. Call leaseTable.changed after it.

@@ -49,7 +49,12 @@ type Lease struct {
 	// account is that of the job's owner. It is charged with held, and with countedRunning tasks.
 	account              *Account
 	held, countedRunning uint64
+	// awaitsBudget is as in volleyv1.LeaseUse. It is set only with waitingForPermits.
+	awaitsBudget bool
 }
+
+// FormatBudgetWaits adds leases that keep no room while their tasks wait for a budget.
+const FormatBudgetWaits = 10
 
 // cpuLoan is the tasks of a lease that wait and leave their CPUs to others. They are not among its charged slots.
 // They keep their memory, and count under the job's concurrency and quotas.
@@ -172,11 +177,14 @@ func (l *Lease) mayLendSlots() bool {
 	return len(l.Numbers) == 0 && l.need.GPU == 0 && !l.need.Exclusive
 }
 
-// chargedSlots is the number of tasks for which the worker keeps room. Without a loan it is at least one:
-// a task must start as soon as it has a permit, or the permit expires unused.
+// chargedSlots is the number of tasks for which the worker keeps room. Without a loan or a spent budget it is
+// at least one: a task must start as soon as it has a permit, or the permit expires unused.
 func (l *Lease) chargedSlots() uint64 {
 	if l.waitingForPermits == 0 {
 		return l.runnable() - l.Lending()
+	}
+	if l.awaitsBudget {
+		return min(l.runnable()-l.Lending(), l.Parallel-l.waitingForPermits)
 	}
 	return min(l.runnable()-l.Lending(), max(l.Parallel-l.waitingForPermits, 1))
 }

@@ -260,7 +260,7 @@ func (t *leaseTable) snapshot() (list []*journalv1.SnapshotLease) {
 	for _, id := range slices.Sorted(maps.Keys(t.byID)) {
 		l := t.byID[id]
 		m := &journalv1.SnapshotLease{
-			Id: l.ID, Job: l.Job, Worker: l.Worker, Attempt: l.Attempt, Parallel: l.Parallel,
+			Id: l.ID, Job: l.Job, Worker: l.Worker, Attempt: l.Attempt, Parallel: l.Parallel, AwaitsBudget: l.awaitsBudget,
 			Remaining: l.remaining.AppendPacked(nil), Running: l.running.AppendPacked(nil), Asked: l.returnRequested.AppendPacked(nil),
 		}
 		m.GangNumbers, m.Spare, m.Slot = l.Numbers, l.waitingForPermits, l.slotID()
@@ -311,6 +311,7 @@ func (t *leaseTable) restore(m *journalv1.SnapshotLease) error {
 	t.add(j, l)
 	j.leased += l.remaining.Len()
 	j.running += l.running.Len()
+	l.awaitsBudget = m.GetAwaitsBudget()
 	j.setWaitingForPermits(l, min(m.GetSpare(), l.Parallel))
 	l.loan.hasLent = m.Lending != nil
 	j.setLoan(l, m.GetLending(), m.GetHoldsJobBack())

@@ -569,6 +569,7 @@ func (s *State) leaseUses(op *journalv1.LeaseUses) (Result, error) {
 			continue
 		}
 		j := s.jobs.writable(l.Job)
+		l.awaitsBudget = u.GetAwaitsBudget()
 		j.setWaitingForPermits(l, l.Parallel-min(uint64(u.GetSlots()), l.Parallel))
 		s.leases.changed(j, l)
 		s.lifecycle.jobChanged(j)

@@ -123,3 +123,55 @@ func TestRedirectsToAPausedSite(t *testing.T) {
 		t.Errorf("the sites have served %d and %d pages, want 9 and 1", busy.served.Load(), well.served.Load())
 	}
 }
+
+//test:system
+func TestSpentBudgetHoldsUpNothingElse(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.startCoordinator()
+	c.client(t.Context())
+	c.startWorker("w", "--cpus", "1")
+	awaitOutput(t, c, "llm", "limit", "create", "llm", "--dimension", "tokens=9999/1s", "--dimension", "tokens=250/30d")
+	jobs := []struct{ name, file, reason string }{
+		{"starts", "array: 4\nlimits: [{name: llm, tokens: 110}]\nrun: echo", "tokens=250/30d is used up"},
+		{"cheap", "limits: [{name: llm, tokens: 10}]\nrun: echo", "has succeeded"},
+		{"asks", "env: {VOLLEY_UPSTREAM_LLM: '" + newPausingSite(t).url + "'}\nrun: curl -f -H Volley-Cost:tokens=50 $VOLLEY_LIMIT_URL_LLM", "is used up"},
+		{"other", "run: echo", "has succeeded"},
+	}
+	for _, j := range jobs {
+		awaitOutput(t, c, "", "submit", c.write(j.name+".yaml", j.file))
+		awaitOutput(t, c, j.reason, "why", j.name)
+	}
+	awaitOutput(t, c, "with 20 left", "limit", "show", "llm")
+	awaitOutput(t, c, "llm", "limit", "set", "llm", "--dimension", "tokens=9999/1s")
+	for _, j := range jobs {
+		awaitOutput(t, c, "has succeeded", "why", j.name)
+	}
+}
+
+//test:system
+func TestPauseHoldsOneQuotaOfOneCredential(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.startCoordinator()
+	c.client(t.Context())
+	c.startWorker("w", "--cpus", "1")
+	var hasRefused atomic.Bool
+	hub := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("X-RateLimit-Resource", r.URL.Path[1:])
+		if !hasRefused.Swap(true) {
+			w.Header().Set("Retry-After", "3600")
+			http.Error(w, "old-token is exhausted", http.StatusTooManyRequests)
+		}
+	}))
+	t.Cleanup(hub.Close)
+	awaitOutput(t, c, "pause per credential", "limit", "create", "hub", "--rate", "100/1s", "--pause-per-credential")
+	job := "env: {VOLLEY_UPSTREAM_HUB: '" + hub.URL + "'}\nrun: get() { curl -f -H Authorization:$1 $VOLLEY_LIMIT_URL_HUB/$2; }; "
+	awaitOutput(t, c, "", "submit", c.write("held.yaml", job+"get old-token search"))
+	awaitOutput(t, c, "for the search quota of credential", "why", "held")
+	awaitOutput(t, c, "", "submit", c.write("free.yaml", job+"get old-token core; get new-token search"))
+	awaitOutput(t, c, "has succeeded", "why", "free")
+	awaitOutput(t, c, "left): 429 Too Many Requests: *** is exhausted", "limit", "show", "hub")
+	awaitOutput(t, c, "hub", "limit", "resume", "hub")
+	awaitOutput(t, c, "has succeeded", "why", "held")
+}

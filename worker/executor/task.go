@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/volley-batch/volley/internal/job/pausescope"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -199,7 +200,7 @@ func (t *Task) CurrentWait(pauses *limit.Pauses) *volleyv1.Wait {
 		return t.job.InputWait()
 	}
 	if p := t.permitWaits.Load().AwaitedPause(pauses); p != nil {
-		return &volleyv1.Wait{Kind: volleyv1.WaitKind_WAIT_KIND_PAUSE, Limit: p.GetLimit(), Key: p.GetKey(), Until: p.GetUntil()}
+		return &volleyv1.Wait{Kind: volleyv1.WaitKind_WAIT_KIND_PAUSE, Limit: p.GetLimit(), Key: pausescope.KeyOf(p), Until: p.GetUntil(), Rate: p.GetRate(), Spent: p.GetSpent()}
 	}
 	return nil
 }

@@ -271,7 +271,7 @@ func (c *Client) requestKindOf(r *Request) *requestKind {
 		}
 		c.sweepAt = 2*len(c.kinds) + 64
 	}
-	k := &requestKind{key: string(key), job: r.Job, priority: r.Priority, named: r.Named, guessed: r.Guessed, startsTask: r.StartsTask}
+	k := &requestKind{key: string(key), scope: r.Scope, job: r.Job, priority: r.Priority, named: r.Named, guessed: r.Guessed, startsTask: r.StartsTask}
 	for _, l := range r.Limits {
 		k.limits = append(k.limits, proto.CloneOf(l)) // the caller's may change
 	}
@@ -637,7 +637,7 @@ func (c *Client) Signal(limit string, s Signal) {
 		return
 	}
 	now := c.now()
-	x := &pendingSignal{limit: limit, key: s.Key, job: s.Job, more: s.More}
+	x := &pendingSignal{limit: limit, key: s.Key, scope: s.Scope, job: s.Job, more: s.More}
 	if s.Refused {
 		x.refusals, x.reason = 1, s.Reason
 	}
@@ -656,7 +656,7 @@ func (c *Client) Signal(limit string, s Signal) {
 	}
 	if s.Hold > 0 {
 		x.hold = now.Add(s.Hold)
-		c.dropPermitsForHold(limit, s.Key, now, min(s.Hold, holdPropagation))
+		c.dropPermitsForHold(x, now, min(s.Hold, holdPropagation))
 	}
 	c.queueSignal(x)
 }
@@ -674,18 +674,18 @@ func (c *Client) queueSignal(s *pendingSignal) {
 	}
 }
 
-// dropPermitsForHold drops the unused permits of a limit, or of one key of it, and those that begin
+// dropPermitsForHold drops the unused permits that a signal holds, and those that begin
 // within d.
-func (c *Client) dropPermitsForHold(limit, key string, now clock.Moment, d time.Duration) {
+func (c *Client) dropPermitsForHold(s *pendingSignal, now clock.Moment, d time.Duration) {
 	for _, k := range c.kinds {
-		if !k.usesLimit(limit, key) {
+		if !k.isHeldBy(s) {
 			continue
 		}
 		k.heldUntil = max(k.heldUntil, now.Add(d))
 		c.discardUnassigned(k)
 	}
 	for w := range c.waiters {
-		if w.hasPermit && w.kind.usesLimit(limit, key) {
+		if w.hasPermit && w.kind.isHeldBy(s) {
 			w.block.isVoid = true
 			w.wake()
 		}

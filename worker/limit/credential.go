@@ -98,3 +98,21 @@ func digestCredentials(list []credential) string {
 	sum := sha256.Sum256(text)
 	return hex.EncodeToString(sum[:])
 }
+
+// minSecretBytes keeps words such as "Bearer" from being taken for secrets.
+const minSecretBytes = 7
+
+// hideCredentials removes the credentials of a request, which may be nil, from a text in which its server quotes them.
+func hideCredentials(text string, req *http.Request) string {
+	if req == nil {
+		return text
+	}
+	for _, c := range listCredentials(req) {
+		for word := range strings.FieldsFuncSeq(c.value, func(r rune) bool { return strings.ContainsRune(" \n;,=\"", r) }) {
+			if len(word) >= minSecretBytes {
+				text = strings.NewReplacer(word, "***", url.QueryEscape(word), "***").Replace(text)
+			}
+		}
+	}
+	return text
+}

@@ -15,6 +15,8 @@ import (
 type Request struct {
 	// Limits must all allow the permit at the same time.
 	Limits []*volleyv1.LimitUse
+	// Scope is set for an HTTP request under a limit that pauses per credential. It must not change later.
+	Scope *volleyv1.PauseScope
 	// The number of the job that asks, and its priority; 0: none.
 	Job      uint64
 	Priority int32
@@ -71,6 +73,8 @@ type Signal struct {
 	Failed bool
 	// Key restricts the signal to one key of a keyed limit.
 	Key string
+	// Scope restricts the pause to one credential and resource; nil: it is for all.
+	Scope *volleyv1.PauseScope
 }
 
 // addActualCost adds what a permit has really cost under one of its limits.

@@ -34,6 +34,7 @@ type Proxy struct {
 	transport      *http.Transport // ignores the worker's HTTP proxy, whose credentials tasks must not use
 	crawlTransport *http.Transport // the same for crawlers
 	robots         robotsCache
+	resources      resourceGuesser
 	answerSizes    answerSizes
 	jitter         func(time.Duration) time.Duration // returns a random duration below its argument
 	retryBackoff   time.Duration                     // first pause before a retry, if the upstream has named none

@@ -216,5 +216,5 @@ const refusalReadTimeout = 2 * time.Second
 // describeRefusal returns the status of a response and the server's own words.
 func describeRefusal(resp *http.Response) string {
 	defer closeBodyAfter(resp.Body, refusalReadTimeout).Stop()
-	return formatReason(resp.Status, string(peekText(resp)))
+	return formatReason(resp.Status, hideCredentials(string(peekText(resp)), resp.Request))
 }

@@ -4,10 +4,12 @@ package limit
 
 import (
 	"encoding/binary"
+	"fmt"
 	"math"
 	"slices"
 	"time"
 
+	"github.com/volley-batch/volley/internal/job/pausescope"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -49,6 +51,7 @@ const (
 type requestKind struct {
 	key      string
 	limits   []*volleyv1.LimitUse
+	scope    *volleyv1.PauseScope
 	job      uint64
 	priority int32
 	named    bool
@@ -83,13 +86,16 @@ type want struct {
 
 func (w *want) toProto() *volleyv1.PermitWant {
 	k := w.kind
-	return &volleyv1.PermitWant{Id: w.id, Limits: k.limits, Count: uint32(w.remaining), Job: k.job, Priority: k.priority, Named: k.named, Guessed: k.guessed, StartsTask: k.startsTask}
+	return &volleyv1.PermitWant{Id: w.id, Limits: k.limits, Scope: k.scope, Count: uint32(w.remaining), Job: k.job, Priority: k.priority, Named: k.named, Guessed: k.guessed, StartsTask: k.startsTask}
 }
 
 func appendKey(b []byte, r *Request) []byte {
 	b = binary.AppendUvarint(b, r.Job)
 	b = binary.AppendVarint(b, int64(r.Priority))
-	b = append(b, bit(r.Named)|bit(r.Guessed)<<1|bit(r.StartsTask)<<2)
+	b = append(b, bit(r.Named)|bit(r.Guessed)<<1|bit(r.StartsTask)<<2|bit(r.Scope != nil)<<3)
+	if r.Scope != nil {
+		b = fmt.Appendf(b, "%q%q%d", r.Scope.GetCredential(), r.Scope.GetResource(), r.Scope.GetAreas())
+	}
 	for _, l := range r.Limits {
 		b = binary.AppendUvarint(b, uint64(len(l.GetName())))
 		b = append(b, l.GetName()...)
@@ -119,10 +125,13 @@ func (k *requestKind) isIdle() bool {
 	return len(k.queue) == 0 && k.assigned == 0 && len(k.wants) == 0 && len(k.blocks) == 0 && !k.dirty
 }
 
-// usesLimit reports whether it is under a limit, with the key if there is one.
-func (k *requestKind) usesLimit(limit, key string) bool {
+// isHeldBy reports whether it is under the limit of a signal, with the key and the scope if there are any.
+func (k *requestKind) isHeldBy(s *pendingSignal) bool {
+	if s.scope != nil && !pausescope.Covers(s.scope, k.scope) {
+		return false
+	}
 	return slices.ContainsFunc(k.limits, func(l *volleyv1.LimitUse) bool {
-		return l.GetName() == limit && (key == "" || l.GetKey() == key)
+		return l.GetName() == s.limit && (s.key == "" || l.GetKey() == s.key)
 	})
 }
 

@@ -31,7 +31,7 @@ func (q Requester) takePermit(ctx context.Context, r Request) (Permit, error) {
 		return nil, errNoLimits
 	}
 	r.Job, r.Priority = q.Job, q.Priority
-	defer q.Waits.noteWait(r.Limits...)()
+	defer q.Waits.noteRequest(r)()
 	p, err := q.Taker.Take(ctx, r)
 	if held, ok := p.(*Reservation); ok {
 		held.onRelease = new(q.Waits.NoteSlots(held))

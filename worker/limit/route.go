@@ -167,8 +167,15 @@ func (r *route) reportResponse(req *http.Request, resp *http.Response, err error
 		_, wrong := errors.AsType[*requestError](err)
 		return !refused && !wrong && isIdempotent(req), 0
 	}
+	if r.pausesPerCredential() {
+		r.proxy.resources.learn(req, resp)
+	}
 	if refused, hold := parseRefusal(resp, time.Now()); refused {
-		r.requester.sendSignal(r.limit, Signal{Refused: true, Reason: describeRefusal(resp), Hold: hold, Key: r.key})
+		scope := r.scopeOf(req)
+		if scope != nil {
+			scope.Resource = refusedResourceOf(resp)
+		}
+		r.requester.sendSignal(r.limit, Signal{Refused: true, Reason: describeRefusal(resp), Hold: hold, Key: r.key, Scope: scope})
 		return shouldRetry(resp.Header) != "false", hold // it was not served
 	}
 	if should := shouldRetry(resp.Header); should != "" {
@@ -179,6 +186,18 @@ func (r *route) reportResponse(req *http.Request, resp *http.Response, err error
 		return isIdempotent(req), 0
 	}
 	return false, 0
+}
+
+func (r *route) pausesPerCredential() bool {
+	return r.requester.settingsOf(r.limit).GetPausePerCredential()
+}
+
+// scopeOf returns Request.Scope.
+func (r *route) scopeOf(req *http.Request) *volleyv1.PauseScope {
+	if !r.pausesPerCredential() {
+		return nil
+	}
+	return r.proxy.resources.guessScope(req)
 }
 
 // isIdempotent reports whether a request that may have been served can be sent again.
@@ -196,7 +215,7 @@ func (r *route) sendOnce(req *http.Request, b *requestBody, cost *requestCost) (
 	if err := r.sleepJitter(req.Context()); err != nil {
 		return nil, err
 	}
-	c := &upstreamCall{route: r, cost: cost, request: Request{Named: cost.named, Guessed: cost.guessed, Limits: []*volleyv1.LimitUse{
+	c := &upstreamCall{route: r, cost: cost, request: Request{Scope: r.scopeOf(req), Named: cost.named, Guessed: cost.guessed, Limits: []*volleyv1.LimitUse{
 		{Name: r.limit, Costs: cost.costs, Key: r.key, SpacingMs: r.spacing.Milliseconds()},
 	}}}
 	c.ctx, c.cancel = context.WithCancelCause(req.Context())

@@ -22,6 +22,7 @@ type pendingSignal struct {
 	limit    string
 	key      string // empty: all keys, or the limit is not keyed
 	job      uint64 // of reason, more and less; 0: none
+	scope    *volleyv1.PauseScope
 	refusals uint32
 	reason   string // of the last refusal
 	late     uint32
@@ -82,7 +83,7 @@ func (s *pendingSignal) isUrgent() bool {
 }
 
 func (s *pendingSignal) toProto(now clock.Moment) *volleyv1.LimitSignal {
-	m := &volleyv1.LimitSignal{Limit: s.limit, Key: s.key, Job: s.job, Refusals: s.refusals, Reason: s.reason, Late: s.late, More: s.more, Less: s.less, Answers: s.answers.toProto(), Errors: s.errors.toProto()}
+	m := &volleyv1.LimitSignal{Limit: s.limit, Key: s.key, Scope: s.scope, Job: s.job, Refusals: s.refusals, Reason: s.reason, Late: s.late, More: s.more, Less: s.less, Answers: s.answers.toProto(), Errors: s.errors.toProto()}
 	if s.hold > now {
 		m.HoldMs = int64((s.hold.Sub(now) + time.Millisecond - 1) / time.Millisecond)
 	}
@@ -94,11 +95,14 @@ type signalQueue struct {
 	unsent, unanswered []*pendingSignal
 }
 
-// add merges s into the unsent signal for the same limit, key and job.
+// add merges s into the unsent signal for the same limit, key, scope and job.
 func (q *signalQueue) add(s *pendingSignal) {
-	i := slices.IndexFunc(q.unsent, func(o *pendingSignal) bool { return o.limit == s.limit && o.key == s.key && o.job == s.job })
+	i := slices.IndexFunc(q.unsent, func(o *pendingSignal) bool {
+		isSamePart := o.key == s.key && proto.Equal(o.scope, s.scope)
+		return o.limit == s.limit && o.job == s.job && isSamePart
+	})
 	if i < 0 {
-		q.unsent = append(q.unsent, &pendingSignal{limit: s.limit, key: s.key, job: s.job})
+		q.unsent = append(q.unsent, &pendingSignal{limit: s.limit, key: s.key, scope: s.scope, job: s.job})
 		i = len(q.unsent) - 1
 	}
 	q.unsent[i].merge(s)

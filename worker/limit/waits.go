@@ -17,9 +17,9 @@ type Waits struct {
 	Clock clock.Pausable
 
 	mu      sync.Mutex
-	limits  []limitWaits           // with waits or slots
-	asked   [][]*volleyv1.LimitUse // by each request that waits
-	wroteAt clock.Moment           // see WroteSince
+	limits  []limitWaits // with waits or slots
+	asked   []*Request   // those that wait
+	wroteAt clock.Moment // see WroteSince
 	pages   []openPage
 	task    Stoppable // nil: not known
 	paused  bool
@@ -76,8 +76,9 @@ func (w *Waits) NoteSlots(p *Reservation) (end func()) {
 			uses = append(uses, u)
 		}
 	}
-	w.addCounts(uses, 0, 1)
-	return func() { w.addCounts(uses, 0, -1) }
+	held := &Request{Limits: uses}
+	w.addCounts(held, 0, 1)
+	return func() { w.addCounts(held, 0, -1) }
 }
 
 // AwaitedPause returns the pause that the task waits for. It is nil if any request waits for something else, since the
@@ -88,7 +89,7 @@ func (w *Waits) AwaitedPause(pauses *Pauses) *volleyv1.Pause {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.asked) == 0 || slices.ContainsFunc(w.asked, func(uses []*volleyv1.LimitUse) bool { return pauses.ofRequest(uses) == nil }) {
+	if len(w.asked) == 0 || slices.ContainsFunc(w.asked, func(r *Request) bool { return pauses.ofRequest(r) == nil }) {
 		return nil
 	}
 	return pauses.ofRequest(w.asked[0])
@@ -133,25 +134,30 @@ func (w *Waits) listOpenPages() []openPage {
 
 // noteWait counts a wait for the limits until end is called.
 func (w *Waits) noteWait(uses ...*volleyv1.LimitUse) (end func()) {
-	w.addCounts(uses, 1, 0)
-	return func() { w.addCounts(uses, -1, 0) }
+	return w.noteRequest(Request{Limits: uses})
 }
 
-func (w *Waits) addCounts(uses []*volleyv1.LimitUse, waiting, held int) {
+// noteRequest is noteWait for a permit.
+func (w *Waits) noteRequest(r Request) (end func()) {
+	w.addCounts(&r, 1, 0)
+	return func() { w.addCounts(&r, -1, 0) }
+}
+
+func (w *Waits) addCounts(r *Request, waiting, held int) {
 	if w == nil {
 		return
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
-	case len(uses) == 0:
+	case len(r.Limits) == 0:
 	case waiting > 0:
-		w.asked = append(w.asked, uses)
+		w.asked = append(w.asked, r)
 	case waiting < 0:
-		at := slices.IndexFunc(w.asked, func(other []*volleyv1.LimitUse) bool { return slices.Equal(other, uses) })
+		at := slices.Index(w.asked, r)
 		w.asked = slices.Delete(w.asked, at, at+1)
 	}
-	for _, u := range uses {
+	for _, u := range r.Limits {
 		i := slices.IndexFunc(w.limits, func(l limitWaits) bool { return l.name == u.GetName() })
 		if i < 0 {
 			i, w.limits = len(w.limits), append(w.limits, limitWaits{name: u.GetName()})

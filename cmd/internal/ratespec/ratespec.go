@@ -90,7 +90,7 @@ var windows = map[string]time.Duration{
 	"h": time.Hour, "hour": time.Hour, "d": 24 * time.Hour, "day": 24 * time.Hour, "week": 7 * 24 * time.Hour,
 }
 
-// calendars are windows that begin with a day or a month in UTC.
+// calendars are windows that begin with a day or a month in the limit's time zone.
 var calendars = map[string]volleyv1.Calendar{
 	"calendar-day": volleyv1.Calendar_CALENDAR_DAY, "calendar-month": volleyv1.Calendar_CALENDAR_MONTH,
 }

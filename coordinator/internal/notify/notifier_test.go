@@ -200,9 +200,9 @@ func TestNodesAndLimits(t *testing.T) {
 	withLeader(t, func(l *leader) {
 		l.putReceiver(newReceiver("ops", "node", "limit"))
 		limit := &volleyv1.Limit{Name: "api", Rates: []*volleyv1.Rate{{Amount: 10, WindowMs: time.Hour.Milliseconds()}}}
-		for _, used := range []uint64{9, 10, 10, 0, 10} {
+		for _, until := range []int64{0, 1, 1, 0, 1} {
 			l.mu.Lock()
-			l.limits = []*volleyv1.LimitInfo{{Limit: limit, Used: []uint64{used}}}
+			l.limits = []*volleyv1.LimitInfo{{Limit: limit, RateStates: []*volleyv1.RateState{{SpentUntil: until}}}}
 			l.mu.Unlock()
 			time.Sleep(time.Minute)
 		}

@@ -154,10 +154,8 @@ func (w *watcher) scanLimits(ctx context.Context) error {
 		if limit.GetNonReplenishable() && render.FreeSlots(info) == 0 {
 			exhausted[limit.GetName()] = &journalv1.Occurrence{Text: "its stock is used up"}
 		}
-		for i, rate := range limit.GetRates() {
-			if render.UsedUp(info, i) {
-				exhausted[limit.GetName()] = &journalv1.Occurrence{Text: "its budget of " + render.Rate(rate) + " is used up"}
-			}
+		if spent := render.SpentBudgets(info, time.Now()); len(spent) > 0 {
+			exhausted[limit.GetName()] = &journalv1.Occurrence{Text: "its budget of " + spent[len(spent)-1]}
 		}
 	}
 	_, err = w.viewAndJournal(ctx, func(st *state.State) { w.setConditions(st, limitExhausted, exhausted) })

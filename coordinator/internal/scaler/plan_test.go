@@ -143,15 +143,15 @@ func TestPlanStartsOnlyWhatLimitsPermit(t *testing.T) {
 	t.Parallel()
 	const budget = `rates {dimension: "tokens" amount: 100 calendar: CALENDAR_DAY}`
 	for usage, want := range map[string]string{
-		`concurrency: 9 paused: true}`:                               "",
-		`concurrency: 9} held: 8`:                                    "",
-		`concurrency: 9} held: 3`:                                    "cpu:3/0/0",
-		`concurrency: 9 non_replenishable: true} held: 2 used_up: 6`: "cpu:1/0/0",
-		`zero_concurrency: true}`:                                    "",
-		`concurrency: 9} next_ms: 3600000`:                           "",
-		`concurrency: 9} next_ms: 5000 used: 90`:                     "cpu:4/0/0",
-		`concurrency: 9} used: 91`:                                   "",
-		`concurrency: 9 shadow: true} used: 91`:                      "cpu:4/0/0",
+		`concurrency: 9 paused: true}`:                                             "",
+		`concurrency: 9} held: 8`:                                                  "",
+		`concurrency: 9} held: 3`:                                                  "cpu:3/0/0",
+		`concurrency: 9 non_replenishable: true} held: 2 used_up: 6`:               "cpu:1/0/0",
+		`zero_concurrency: true}`:                                                  "",
+		`concurrency: 9} hold_ms: 3600000`:                                         "",
+		`concurrency: 9} next_ms: 5000 rate_states {available: 10 spent_until: 1}`: "cpu:4/0/0",
+		`concurrency: 9} rate_states {available: 9}`:                               "",
+		`concurrency: 9 shadow: true} rate_states {available: 9}`:                  "cpu:4/0/0",
 	} {
 		w := newPlanWorld(t, nil, slurmOffers()...)
 		w.putLimit("limit {" + budget + usage)

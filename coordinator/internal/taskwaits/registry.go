@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/job/pausescope"
 	"github.com/volley-batch/volley/internal/text"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -22,11 +23,22 @@ const (
 	maxDetail = 300
 )
 
-// PauseID names a limit, or one key of it.
-type PauseID struct{ Limit, Key string }
+// PauseID names a limit, or a part of it as Wait.key does.
+type PauseID struct {
+	Limit, Key string
+	// Rate and Job are set if the pause is only that job's wait for a rate.
+	Rate string
+	Job  uint64
+}
 
 // IDOf returns what a pause applies to.
-func IDOf(p *volleyv1.Pause) PauseID { return PauseID{p.GetLimit(), p.GetKey()} }
+func IDOf(p *volleyv1.Pause) PauseID {
+	id := PauseID{Limit: p.GetLimit(), Key: pausescope.KeyOf(p), Rate: p.GetRate()}
+	if id.Rate != "" {
+		id.Job = p.GetJob()
+	}
+	return id
+}
 
 // Registry has the waits of all workers, by their numbers.
 type Registry struct {
@@ -128,7 +140,10 @@ func (r *Registry) OfJob(st *state.State, j *state.Job, task *uint64) []*volleyv
 	}
 	all = mergeByCause(all)
 	for _, w := range all {
-		p := r.pauses[PauseID{w.GetLimit(), w.GetKey()}]
+		if w.GetRate() != "" {
+			continue
+		}
+		p := r.pauses[PauseID{Limit: w.GetLimit(), Key: w.GetKey()}]
 		w.Until = cmp.Or(p.GetUntil(), w.GetUntil())
 		if p.GetJob() == j.ID { // the answer to another job's request is as private as that job
 			w.Detail = p.GetReason()

@@ -4,6 +4,7 @@ package render
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -29,10 +30,31 @@ func LongWindow(r *volleyv1.Rate) bool {
 	return r.GetCalendar() != volleyv1.Calendar_CALENDAR_UNSPECIFIED || r.GetWindowMs() >= time.Hour.Milliseconds()
 }
 
-// UsedUp reports whether a rate with a long window has been used up.
+// HasCalendarWindow reports whether a limit's time zone means anything.
+func HasCalendarWindow(l *volleyv1.Limit) bool {
+	return slices.ContainsFunc(l.GetRates(), func(r *volleyv1.Rate) bool { return r.GetCalendar() != volleyv1.Calendar_CALENDAR_UNSPECIFIED })
+}
+
+// UsedUp reports whether the permit authority calls a rate a spent budget.
 func UsedUp(l *volleyv1.LimitInfo, rate int) bool {
-	rates := l.GetLimit().GetRates()
-	return len(l.GetUsed()) == len(rates) && !l.GetLimit().GetKeyed() && LongWindow(rates[rate]) && l.GetUsed()[rate] >= rates[rate].GetAmount()
+	states := l.GetRateStates()
+	return len(states) == len(l.GetLimit().GetRates()) && states[rate].GetSpentUntil() > 0
+}
+
+// SpentBudgets has a line for each rate that is UsedUp: "tokens=250/calendar-month is used up until 00:00 UTC on 1 May".
+func SpentBudgets(l *volleyv1.LimitInfo, now time.Time) (lines []string) {
+	for i, r := range l.GetLimit().GetRates() {
+		if !UsedUp(l, i) {
+			continue
+		}
+		state := l.GetRateStates()[i]
+		line := Rate(r) + " is used up until " + timeOfDay(state.GetSpentUntil(), now)
+		if state.GetAvailable() > 0 && state.GetUnmetCost() > state.GetAvailable() {
+			line += fmt.Sprintf(": the next request needs %s, with %s left", Count(state.GetUnmetCost()), Count(state.GetAvailable()))
+		}
+		lines = append(lines, line)
+	}
+	return lines
 }
 
 // Rate writes a rate of a limit as the flags of volley limit take it: 600/1m, or

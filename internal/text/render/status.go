@@ -35,7 +35,7 @@ func LimitModes(l *volleyv1.Limit) (words []string) {
 	for _, m := range []struct {
 		on   bool
 		name string
-	}{{l.GetShadow(), "shadow"}, {l.GetAdaptive(), "adaptive"}, {l.GetKeyed(), "per key"}, {l.GetCredit(), "credit"}} {
+	}{{l.GetShadow(), "shadow"}, {l.GetAdaptive(), "adaptive"}, {l.GetKeyed(), "per key"}, {l.GetCredit(), "credit"}, {l.GetPausePerCredential(), "pause per credential"}} {
 		if m.on {
 			words = append(words, m.name)
 		}

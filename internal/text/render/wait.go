@@ -40,10 +40,7 @@ func WaitCause(w *volleyv1.Wait, now time.Time) string {
 	case volleyv1.WaitKind_WAIT_KIND_DISK:
 		text = "for disk space " + text
 	case volleyv1.WaitKind_WAIT_KIND_PAUSE:
-		text = "for a pause under limit " + w.GetLimit()
-		if w.GetKey() != "" {
-			text = "for " + w.GetKey() + ", which has asked for a pause"
-		}
+		text = "for " + describePause(w)
 	default: // a kind of a newer version
 	}
 	if w.GetUntil() > 0 {
@@ -55,6 +52,23 @@ func WaitCause(w *volleyv1.Wait, now time.Time) string {
 		text += ": " + w.GetDetail()
 	}
 	return Clean(text)
+}
+
+// describePause names the cause of a wait of WAIT_KIND_PAUSE.
+func describePause(w *volleyv1.Wait) string {
+	limit := "limit " + w.GetLimit()
+	if w.GetKey() != "" {
+		limit += " (" + w.GetKey() + ")"
+	}
+	switch {
+	case w.GetSpent():
+		return limit + ", whose budget of " + w.GetRate() + " is used up"
+	case w.GetRate() != "":
+		return "the rate " + w.GetRate() + " of " + limit
+	case w.GetKey() != "":
+		return w.GetKey() + ", which has asked for a pause"
+	}
+	return "a pause under " + limit
 }
 
 // Preparation describes a wait of WAIT_KIND_PREPARATION: "node a: fetching input files, 512 MiB of 2 GiB".
@@ -88,6 +102,9 @@ func WaitRemedy(w *volleyv1.Wait) string {
 		}
 		return "free some space there (`volley rm` deletes jobs that have ended); the tasks then start by themselves"
 	case volleyv1.WaitKind_WAIT_KIND_PAUSE:
+		if w.GetRate() != "" {
+			return fmt.Sprintf("the tasks go on by themselves then; `volley limit set %s` can allow more", Clean(w.GetLimit()))
+		}
 		return fmt.Sprintf("the tasks go on by themselves; `volley limit show %s` has the details, and `volley limit resume %[1]s` ends a pause", Clean(w.GetLimit()))
 	case volleyv1.WaitKind_WAIT_KIND_OUTPUT_STORE:
 		return "repair the store, or free space in it or on the coordinator's disk (`volley rm` deletes jobs that have ended); the worker keeps the files and tries again"
