@@ -393,6 +393,11 @@ func (a *Authority) serveQueue(now clock.Moment, l *limit) (again clock.Moment) 
 		if w == nil {
 			return again
 		}
+		w.affordable = a.Budgets.admit(now, w)
+		if w.affordable == 0 {
+			l.queue.park(&path)
+			continue
+		}
 		if a.skipLongWait(now, w, &path) {
 			continue
 		}
@@ -401,11 +406,6 @@ func (a *Authority) serveQueue(now clock.Moment, l *limit) (again clock.Moment) 
 			for _, u := range w.uses {
 				u.limit.lacksSlots = true
 			}
-			l.queue.park(&path)
-			continue
-		}
-		w.affordable = a.Budgets.admit(now, w)
-		if w.affordable == 0 {
 			l.queue.park(&path)
 			continue
 		}

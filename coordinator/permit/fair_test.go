@@ -203,7 +203,9 @@ func TestSharing(t *testing.T) {
 		percent       int
 	}
 	ann, bob, cy := Requester{User: "ann"}, Requester{User: "bob"}, Requester{User: "cy"}
-	in := func(r Requester, group, queue string) Requester { return Requester{User: r.User, Group: group, Queue: queue} }
+	in := func(r Requester, group, queue string) Requester {
+		return Requester{User: r.User, Group: group, Queue: queue}
+	}
 	weight := func(name string) uint64 {
 		return cmp.Or(map[string]uint64{"cy": 3 * unitWeight, "large": 4 * unitWeight}[name], unitWeight)
 	}

@@ -77,9 +77,11 @@ func (w *request) outranks(other *request) bool {
 
 // dropClaims gives up the room that is kept for the request.
 func (w *request) dropClaims() {
-	for _, r := range w.uses[w.queuedAt].limit.rates {
-		if r.claim.request == w {
-			r.claim = rateWait{}
+	for _, u := range w.uses {
+		for _, r := range u.limit.rates {
+			if r.claim.request == w {
+				r.claim = rateWait{}
+			}
 		}
 	}
 }
