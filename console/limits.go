@@ -35,7 +35,11 @@ type limitGauge struct {
 	Label      string
 	Used, Most uint64
 	IsMeasured bool
+	rate       *volleyv1.Rate // nil for the concurrency
 }
+
+// Amount formats Used or Most.
+func (g limitGauge) Amount(n uint64) string { return render.RateAmount(g.rate, n) }
 
 func readLimits(r *request) (*page, error) {
 	limits, err := r.client.Limits(r.Context())
@@ -75,14 +79,14 @@ func readBills(r *request, cards []limitCard) error {
 
 func listGauges(r *request, l *volleyv1.LimitInfo) (gauges []limitGauge) {
 	for i, rate := range l.GetLimit().GetRates() {
-		g := limitGauge{Label: cmp.Or(rate.GetDimension(), "requests") + " / " + render.Window(rate), Most: rate.GetAmount()}
+		g := limitGauge{Label: cmp.Or(rate.GetDimension(), "requests") + " / " + render.Window(rate), Most: rate.GetAmount(), rate: rate}
 		if _, ok := render.UsedFraction(l, i); ok {
 			g.Used, g.IsMeasured = l.GetUsed()[i], true
 		}
 		gauges = append(gauges, g)
 	}
 	if render.HasConcurrency(l.GetLimit()) {
-		gauges = append(gauges, limitGauge{r.T("slots"), render.TakenSlots(l), uint64(l.GetLimit().GetConcurrency()), true})
+		gauges = append(gauges, limitGauge{r.T("slots"), render.TakenSlots(l), uint64(l.GetLimit().GetConcurrency()), true, nil})
 	}
 	return gauges
 }

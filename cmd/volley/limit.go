@@ -36,9 +36,10 @@ with volley limit run and acquire, or as described in docs/limits.md.`,
 
 // limitFlags are the settings of a limit.
 type limitFlags struct {
-	rates ratespec.Changes
-	burst uint64
-	zone  string
+	rates  ratespec.Changes
+	prices ratespec.PriceChanges
+	burst  uint64
+	zone   string
 
 	pausePerCredential bool
 
@@ -62,6 +63,13 @@ const limitFlagHelp = `--rate         at most this many permits in any interval 
                task holds one, or as in limits: [{name: matlab, slotsPerTask: 2}].
 --dimension    a rate of another cost: tokens=90000/1m. A job states the cost of
                each task: limits: [{name: llm, tokens: 1800}].
+               Model calls also count as tokens.input, tokens.cached and tokens.output.
+--price        what the API charges per million tokens, in your currency:
+               input=2.5,output=10. cached= and cache-write= default to the input's
+               price, and request= is per request. With model=NAME or model=PREFIX*
+               it holds for those models only. See docs/tokens.md.
+--budget       money that all jobs together may spend at those prices:
+               2.50/calendar-day or 50/calendar-month.
 --pause-per-credential
                a refusal pauses only the requests with the same API key, and only
                those for the same resource if the server names one.
@@ -85,6 +93,8 @@ func (o *limitFlags) register(c *cobra.Command) {
 	f := c.Flags()
 	f.Var(rateFlag{&o.rates, false}, "rate", "permits per interval, `AMOUNT/WINDOW`, as in 600/1m (repeatable)")
 	f.Var(rateFlag{&o.rates, true}, "dimension", "rate of another cost, `NAME=AMOUNT/WINDOW`, as in tokens=90000/1m (repeatable)")
+	f.Func("price", "`PRICES` per million tokens or per request, as in input=2.5,output=10 (repeatable)", o.prices.Add)
+	f.Func("budget", "money per day or month, `AMOUNT/WINDOW`, as in 50/calendar-month (repeatable)", o.rates.AddBudget)
 	f.Uint64Var(&o.burst, "burst", 0, "number of permits given at once after a pause (default 1)")
 	f.Uint32Var(&o.concurrency, "concurrency", 0, "number of slots held at once; 0: no limit")
 	f.StringVar(&o.zone, "zone", "", "time `zone` of calendar windows, as in America/Los_Angeles (default UTC)")
@@ -98,6 +108,7 @@ func (o *limitFlags) register(c *cobra.Command) {
 // apply changes only the settings that were given on the command line.
 func (o *limitFlags) apply(c *cobra.Command, l *volleyv1.Limit) error {
 	o.rates.Apply(l)
+	o.prices.Apply(l)
 	if c.Flags().Changed("zone") || !render.HasCalendarWindow(l) { // a zone goes with the last calendar window
 		l.Zone = o.zone
 	}
@@ -154,6 +165,9 @@ func limitSettingsText(l *volleyv1.Limit) string {
 	if n := l.GetTarget(); n > 0 {
 		words = append(words, fmt.Sprintf("target %d", n))
 	}
+	if n := len(l.GetPrices()); n > 0 {
+		words = append(words, render.Plural(n, "price"))
+	}
 	if l.GetPaused() {
 		words = append(words, "paused")
 	}
@@ -183,8 +197,12 @@ func newLimitCreateCommand(a *app) *cobra.Command {
 				return err
 			}
 			defer s.CloseWithError(&err)
+			sent := l
 			if l, err = s.CreateLimit(cmd.Context(), l); err != nil {
 				return err
+			}
+			if err := checkPricesArrived(sent, l); err != nil {
+				return errors.Join(err, s.DeleteLimit(cmd.Context(), l.GetName(), false))
 			}
 			if o.usedUp && !l.GetNonReplenishable() {
 				return errors.Join(fmt.Errorf("limit %s: the coordinator is too old for --non-replenishable: upgrade it", l.GetName()), s.DeleteLimit(cmd.Context(), l.GetName(), false))
@@ -197,6 +215,14 @@ func newLimitCreateCommand(a *app) *cobra.Command {
 	c.Flags().BoolVar(&o.usedUp, "non-replenishable", false, "slots are used up, and do not come back")
 	c.ValidArgsFunction = cobra.NoFileCompletions
 	return c
+}
+
+// checkPricesArrived notices a coordinator that has dropped the prices, with which a budget would count nothing.
+func checkPricesArrived(sent, stored *volleyv1.Limit) error {
+	if len(stored.GetPrices()) < len(sent.GetPrices()) {
+		return fmt.Errorf("limit %s: the coordinator is too old for --price and --budget: upgrade it", sent.GetName())
+	}
+	return nil
 }
 
 func printLimitSettings(stdout io.Writer, l *volleyv1.Limit) error {
@@ -213,13 +239,14 @@ func newLimitSetCommand(a *app) *cobra.Command {
 that are not given stay as they are. --rate replaces all request rates, --dimension
 those of its name, and the value none removes them. --shadow=false, --adaptive=false
 and --credit=false switch those modes off. --per-key cannot be changed.
+--price replaces the price of its model; model=NAME,none removes that, and none all.
 
 ` + limitFlagHelp,
 		Example: "  volley limit set hub-api --rate 300/1m\n  volley limit set llm --dimension tokens=none --concurrency 8\n  volley limit set hub-api --shadow=false",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().NFlag() == cmd.InheritedFlags().NFlag() {
-				return usagef("limit set %s: nothing to set: give --rate, --burst, --concurrency, --dimension, --shadow, --adaptive, --target or --credit", args[0])
+				return usagef("limit set %s: nothing to set: give --rate, --burst, --concurrency, --dimension, --price, --budget, --shadow, --adaptive, --target or --credit", args[0])
 			}
 			return changeLimit(cmd.Context(), a, args[0], func(l *volleyv1.Limit) error { return o.apply(cmd, l) })
 		},
@@ -243,7 +270,11 @@ func putLimit(ctx context.Context, a *app, name string, put func(*client.Client,
 		if err := change(l); err != nil {
 			return err
 		}
+		sent := l
 		if l, err = put(s.Client, ctx, l); err != nil {
+			return err
+		}
+		if err := checkPricesArrived(sent, l); err != nil {
 			return err
 		}
 		return printLimitSettings(a.out, l)

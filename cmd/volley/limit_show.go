@@ -76,6 +76,9 @@ func (p limitPage) write(w io.Writer, l *volleyv1.LimitInfo, now time.Time) erro
 			t.Paint(1, p.style.Yellow)
 		}
 	}
+	for _, price := range l.GetLimit().GetPrices() {
+		t.Add("price", render.LimitPrice(price))
+	}
 	if n := ratespec.Burst(l.GetLimit()); n > 1 {
 		t.Add("burst", fmt.Sprintf("%s at once after a pause", render.Count(n)))
 	}
@@ -149,7 +152,7 @@ func (p limitPage) write(w io.Writer, l *volleyv1.LimitInfo, now time.Time) erro
 // rateBar renders the usage of rate i as a bar followed by the numbers.
 func (p limitPage) rateBar(l *volleyv1.LimitInfo, i int) string {
 	r := l.GetLimit().GetRates()[i]
-	of := fmt.Sprintf("%s in %s", render.Count(r.GetAmount()), windowText(r, cmp.Or(l.GetLimit().GetZone(), "UTC")))
+	of := fmt.Sprintf("%s in %s", render.RateAmount(r, r.GetAmount()), windowText(r, cmp.Or(l.GetLimit().GetZone(), "UTC")))
 	if l.GetLimit().GetKeyed() {
 		of += " for each key"
 	}
@@ -166,7 +169,7 @@ func (p limitPage) rateBar(l *volleyv1.LimitInfo, i int) string {
 	if n == 0 && share > 0 {
 		n = 1 // any usage must be visible
 	}
-	text := fmt.Sprintf("%s%s %s of %s", strings.Repeat(full, n), strings.Repeat(none, cells-n), render.Count(l.GetUsed()[i]), of)
+	text := fmt.Sprintf("%s%s %s of %s", strings.Repeat(full, n), strings.Repeat(none, cells-n), render.RateAmount(r, l.GetUsed()[i]), of)
 	switch {
 	case render.UsedUp(l, i):
 		text += "  USED UP"
@@ -217,9 +220,11 @@ func (p limitPage) writeClients(w io.Writer, clients []*volleyv1.LimitClient) er
 func (p limitPage) writeUsageToday(w io.Writer, l *volleyv1.LimitInfo) error {
 	const most = 30
 	var counts []string
+	isMoney := map[string]bool{}
 	for _, r := range l.GetLimit().GetRates() {
 		if d := r.GetDimension(); d != ratespec.Requests && !slices.Contains(counts, d) {
 			counts = append(counts, d)
+			isMoney[d] = r.GetMoney()
 		}
 	}
 	t := render.Table{Header: []string{"USER", "JOB", "PERMITS"}, Right: []bool{false, false, true}, Style: p.style, MaxWidth: p.width}
@@ -240,7 +245,11 @@ func (p limitPage) writeUsageToday(w io.Writer, l *volleyv1.LimitInfo) error {
 					n = c.GetAmount()
 				}
 			}
-			cells = append(cells, strconv.FormatUint(n, 10))
+			cell := strconv.FormatUint(n, 10)
+			if isMoney[d] {
+				cell = render.Millionths(n)
+			}
+			cells = append(cells, cell)
 		}
 		t.Add(cells...)
 	}

@@ -260,7 +260,7 @@ func checkLimit(l *volleyv1.Limit) (*volleyv1.Limit, error) {
 		return nil, err
 	}
 	for n, r := range l.GetRates() {
-		r = &volleyv1.Rate{Dimension: r.GetDimension(), Amount: r.GetAmount(), WindowMs: r.GetWindowMs(), Burst: r.GetBurst(), Calendar: r.GetCalendar()}
+		r = &volleyv1.Rate{Dimension: r.GetDimension(), Amount: r.GetAmount(), Money: r.GetMoney(), WindowMs: r.GetWindowMs(), Burst: r.GetBurst(), Calendar: r.GetCalendar()}
 		if r.Dimension == "" {
 			r.Dimension = state.Requests
 		}
@@ -275,6 +275,9 @@ func checkLimit(l *volleyv1.Limit) (*volleyv1.Limit, error) {
 		out.Rates = append(out.Rates, r)
 	}
 	if err := setLimitZone(out, l.GetZone()); err != nil {
+		return nil, err
+	}
+	if err := copyPrices(out, l.GetPrices()); err != nil {
 		return nil, err
 	}
 	if err := checkModes(out); err != nil {
@@ -330,11 +333,11 @@ func checkModes(l *volleyv1.Limit) error {
 func checkRate(n int, r *volleyv1.Rate) error {
 	switch ms, amount := r.GetWindowMs(), r.GetAmount(); {
 	case !jobspec.DimensionRE.MatchString(r.GetDimension()) || r.GetDimension() == "name" || r.GetDimension() == "key":
-		return request.Invalid("limit.rates[%d].dimension %q: 1 to 63 lower-case letters, digits, '-' and '_', beginning with a letter, and neither \"name\" nor \"key\"", n, request.Clip(r.GetDimension()))
+		return request.Invalid("limit.rates[%d].dimension %q: 1 to 63 lower-case letters, digits, '-' and '_', beginning with a letter, and neither \"name\" nor \"key\"; or tokens.input, tokens.cached or tokens.output", n, request.Clip(r.GetDimension()))
 	case amount == 0:
 		return request.Invalid("limit.rates[%d].amount is 0: to stop all use, pause the limit", n)
-	case amount > maxAmount:
-		return request.Invalid("limit.rates[%d].amount %d is more than %d: leave the rate out if nothing is to be limited", n, amount, uint64(maxAmount))
+	case amount > maxAmountOf(r):
+		return request.Invalid("limit.rates[%d].amount %d is more than %d: leave the rate out if nothing is to be limited", n, amount, maxAmountOf(r))
 	case r.GetCalendar() != 0:
 		return checkCalendar(n, r)
 	case ms < minWindowMS || ms > maxWindowMS:

@@ -179,7 +179,11 @@ func (l *limit) costs(u *volleyv1.LimitUse) ([]uint64, error) {
 			}
 		}
 		if costs[i] > r.amount {
-			return nil, &exceedsLimitError{fmt.Errorf("it costs %d %s, but limit %s allows only %d in %s: it would never start", costs[i], r.dimension, l.spec.GetName(), r.amount, r.length), r.amount}
+			unit := r.dimension
+			if l.spec.GetRates()[i].GetMoney() {
+				unit = "millionths of the currency"
+			}
+			return nil, &exceedsLimitError{fmt.Errorf("it costs %d %s, but limit %s allows only %d in %s: it would never start", costs[i], unit, l.spec.GetName(), r.amount, r.length), r.amount}
 		}
 	}
 	return costs, nil
@@ -196,7 +200,8 @@ type exceedsLimitError struct {
 // whether or not they are limited.
 func (l *limit) checkNames(u *volleyv1.LimitUse) error {
 	for _, c := range u.GetCosts() {
-		if c.GetDimension() == modelTokens || slices.ContainsFunc(l.rates, func(r *rate) bool { return r.dimension == c.GetDimension() }) {
+		isPriced := c.GetDimension() == "cost" && len(l.spec.GetPrices()) > 0 // the worker adds it to stated costs
+		if c.GetDimension() == modelTokens || isPriced || slices.ContainsFunc(l.rates, func(r *rate) bool { return r.dimension == c.GetDimension() }) {
 			continue
 		}
 		var counts []string

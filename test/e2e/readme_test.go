@@ -42,6 +42,7 @@ func TestDocuments(t *testing.T) {
 		{"docs/schedules.md", 1, 4},
 		{"docs/repairs.md", 1, 4},
 		{"docs/sharing.md", 0, 8},
+		{"docs/tokens.md", 0, 4},
 		{"docs/troubleshooting.md", 1, 7},
 		{"docs/checkpoints.md", 1, 2},
 		{"docs/projects.md", 4, 4},

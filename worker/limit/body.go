@@ -4,7 +4,6 @@ package limit
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,8 +13,8 @@ import (
 
 const (
 	// maxBufferedBody is how much of a request's body is kept, to send it again and to
-	// estimate what it costs.
-	maxBufferedBody = 1 << 20
+	// estimate what it costs. That is enough for several photos.
+	maxBufferedBody = 32 << 20
 )
 
 // requestBody is the body of a request, buffered as far as maxBufferedBody allows.
@@ -103,97 +102,4 @@ func (p *bodyPeeker) Read(b []byte) (int, error) {
 		return 0, bytes.ErrTooLarge
 	}
 	return io.TeeReader(p.body, p.seen).Read(b)
-}
-
-// countJSONCharacters counts the characters of all strings in a valid JSON value. It includes the
-// names of members, since an estimate may be a little high, and leaves out data: URLs.
-func countJSONCharacters(v []byte) (n int) {
-	for len(v) > 0 {
-		start := bytes.IndexByte(v, '"')
-		if start < 0 {
-			return n
-		}
-		v = v[start+1:]
-		end, count := 0, 0
-		for ; end < len(v) && v[end] != '"'; end++ {
-			if v[end] == '\\' {
-				end++
-			}
-			if end < len(v) && v[end]&0xC0 != 0x80 {
-				count++
-			}
-		}
-		if !bytes.HasPrefix(v, []byte("data:")) {
-			n += count
-		}
-		v = v[min(end+1, len(v)):]
-	}
-	return n
-}
-
-// usageTail is how many bytes at the end of a response are searched for its token usage.
-const usageTail = 16 << 10
-
-// tailBuffer keeps the end of what is written to it.
-type tailBuffer struct{ b []byte }
-
-func (t *tailBuffer) write(p []byte) {
-	if len(p) >= usageTail {
-		t.b = append(t.b[:0], p[len(p)-usageTail:]...)
-		return
-	}
-	if len(t.b)+len(p) > 2*usageTail {
-		t.b = append(t.b[:0], t.b[len(t.b)-usageTail:]...)
-	}
-	t.b = append(t.b, p...)
-}
-
-// tokenUsage is the token usage that a response reports. A stream reports running totals in several
-// events.
-type tokenUsage struct {
-	Total         uint64 `json:"total_tokens"`
-	Input         uint64 `json:"input_tokens"`
-	CacheCreation uint64 `json:"cache_creation_input_tokens"` // not included in Input
-	Cached        uint64 `json:"cache_read_input_tokens"`     // not included in Input
-	Output        uint64 `json:"output_tokens"`
-	Prompt        uint64 `json:"prompt_tokens"`
-	Completion    uint64 `json:"completion_tokens"`
-	Google        uint64 `json:"totalTokenCount"` // in usageMetadata
-}
-
-// tokens returns the total; 0: none was reported.
-func (u *tokenUsage) tokens() uint64 {
-	return max(u.Total, u.Google, u.Input+u.CacheCreation+u.Cached+u.Output, u.Prompt+u.Completion)
-}
-
-// isComplete reports whether it covers both input and output tokens.
-func (u *tokenUsage) isComplete() bool {
-	return u.Total > 0 || u.Google > 0 || u.Input > 0 && u.Output > 0 || u.Prompt > 0 && u.Completion > 0
-}
-
-// parseUsage reads every "usage" and "usageMetadata" object. These words do not match inside a JSON
-// string, where quotes are escaped.
-func (t *tailBuffer) parseUsage() (u tokenUsage) {
-	for rest := t.b; ; {
-		_, after, ok := bytes.Cut(rest, []byte(`"usage`))
-		if !ok {
-			return u
-		}
-		rest = after
-		if after, ok = bytes.CutPrefix(rest, []byte(`"`)); !ok {
-			if after, ok = bytes.CutPrefix(rest, []byte(`Metadata"`)); !ok {
-				continue
-			}
-		}
-		rest = after
-		value, ok := bytes.CutPrefix(bytes.TrimSpace(rest), []byte(":"))
-		var x tokenUsage
-		if !ok || json.NewDecoder(bytes.NewReader(value)).Decode(&x) != nil {
-			continue
-		}
-		u = tokenUsage{
-			Total: max(u.Total, x.Total), Input: max(u.Input, x.Input), CacheCreation: max(u.CacheCreation, x.CacheCreation), Cached: max(u.Cached, x.Cached),
-			Output: max(u.Output, x.Output), Prompt: max(u.Prompt, x.Prompt), Completion: max(u.Completion, x.Completion), Google: max(u.Google, x.Google),
-		}
-	}
 }

@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -26,6 +25,11 @@ import (
 // newProxy is a proxy whose task knows the base URL.
 func newProxy(t testing.TB, f Taker, upstream *httptest.Server, path string) (base string, end func()) {
 	t.Helper()
+	return newProxyOf(t, Requester{Taker: f, Job: 3}, upstream, path)
+}
+
+func newProxyOf(t testing.TB, requester Requester, upstream *httptest.Server, path string) (base string, end func()) {
+	t.Helper()
 	p := NewProxy(slog.New(slog.DiscardHandler), nil)
 	p.retryBackoff = time.Microsecond
 	p.transport.Proxy = nil
@@ -33,7 +37,7 @@ func newProxy(t testing.TB, f Taker, upstream *httptest.Server, path string) (ba
 		p.transport.TLSClientConfig = tr.TLSClientConfig
 	}
 	w := &ProxyRoute{Limit: "llm", Upstream: upstream.URL + path}
-	_, end, err := p.Open(Requester{Taker: f, Job: 3}, []*ProxyRoute{w})
+	_, end, err := p.Open(requester, []*ProxyRoute{w})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -460,19 +464,5 @@ func TestProxyForbidden(t *testing.T) {
 	}
 	if err := p.Close(); err != nil {
 		t.Error(err)
-	}
-}
-
-func TestTail(t *testing.T) {
-	t.Parallel()
-	for _, size := range []int{1, 100, 5000, usageTail, 3 * usageTail} {
-		var tl tailBuffer
-		text := []byte(strings.Repeat("x", 4*usageTail) + `{"text": "\"usage\": {}", "usage" : {"input_tokens": 5, "output_tokens": 6}, "user": "` + strings.Repeat("y", 9000) + `"}`)
-		for chunk := range slices.Chunk(text, size) {
-			tl.write(chunk)
-		}
-		if u := tl.parseUsage(); u.tokens() != 11 || !u.isComplete() {
-			t.Errorf("chunks of %d: usage %+v, want 11 tokens", size, u)
-		}
 	}
 }

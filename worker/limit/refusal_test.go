@@ -181,40 +181,6 @@ func TestRefusalsOfServers(t *testing.T) {
 	}
 }
 
-func TestEstimate(t *testing.T) {
-	t.Parallel()
-	for text, want := range map[string]uint64{
-		`{"max_tokens": 100}`: 100,
-		`{"max_completion_tokens": 100, "prompt": "12345678"}`:    102,
-		`{"input": ["1234", "ä漢字x"]}`:                             2,
-		`{"input": "a\"b\\"}`:                                     1,
-		`{"messages": [{"image": "data:image/png;base64,AAAA"}]}`: 2, // the name of the member
-		`{"max_tokens": -5}`:                                      0,
-		`{"max_tokens": 1e99}`:                                    0,
-		`{"name": "no model is asked"}`:                           0,
-		`[1]`:                                                     0,
-		``:                                                        0,
-	} {
-		if asked, most, _ := estimateTokens([]byte(text)); asked+most != want {
-			t.Errorf("%s: %d and %d, want %d", text, asked, most, want)
-		}
-	}
-}
-
-func FuzzEstimate(f *testing.F) {
-	f.Add([]byte(`{"max_tokens": 100, "messages": [{"content": "a\\\"ä"}], "usage": {"total_tokens": 5}}`))
-	f.Add([]byte(`{"prompt": "\u0041`))
-	f.Fuzz(func(t *testing.T, text []byte) {
-		estimateTokens(text)
-		if n := countJSONCharacters(text); n < 0 || n > len(text) {
-			t.Errorf("%q has %d characters", text, n)
-		}
-		tl := &tailBuffer{}
-		tl.write(text)
-		tl.parseUsage()
-	})
-}
-
 func TestRefusalByErrorCode(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/bits"
 	"net/http"
 	"net/http/httptrace"
 	"net/http/httputil"
@@ -20,6 +19,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/sys/clock"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/internal/tokenmeter"
 )
 
 // route forwards the requests of one task to the upstream of one limit.
@@ -130,7 +130,7 @@ func (r *route) RoundTrip(req *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	req.Header.Del(costHeader)
-	if len(cost.costs) > 0 {
+	if cost.expectsUsage() {
 		req.Header.Set("Accept-Encoding", "identity") // the actual cost is read from the response
 	}
 	for try := 1; ; try++ {
@@ -253,57 +253,22 @@ func (r *route) sendOnce(req *http.Request, b *requestBody, cost *requestCost) (
 // maxTries is how often a request is sent.
 const maxTries = 5
 
-// costOf returns the cost that a request states in costHeader, or else an estimate from its body.
+// costOf returns the cost that a request states in costHeader, and estimates the rest from its body.
 func (r *route) costOf(req *http.Request, b *requestBody) (*requestCost, error) {
-	c := &requestCost{path: r.limit + " " + path.Base(req.URL.Path)}
-	if text := req.Header.Get(costHeader); text != "" {
-		c.named = true
-		for item := range strings.SplitSeq(text, ",") {
-			name, amount, _ := strings.Cut(strings.TrimSpace(item), "=")
-			x, err := NewCost(name, amount)
-			if err != nil {
-				return nil, &requestError{fmt.Errorf("header %s: %w; want tokens=1800", costHeader, err)}
-			}
-			c.costs = append(c.costs, x)
-		}
-		return c, nil
+	stated, err := parseCostHeader(req.Header.Get(costHeader))
+	if err != nil {
+		return nil, err
 	}
-	if b.none || r.limit == "" {
-		return c, nil
+	c := &requestCost{
+		costs: stated, named: len(stated) > 0, settings: r.requester.settingsOf(r.limit), path: r.limit + " " + path.Base(req.URL.Path),
+		hasBody: !b.none, isLookup: r.limit == "" || tokenmeter.IsLookup(req.Method, req.URL.Path),
 	}
-	input, maxOutput, model := estimateTokens(b.buffered) // whatever its Content-Type is: curl -d says that it is a form
-	c.inputTokens = input
-	n := input + maxOutput
-	if c.guessed = maxOutput == 0; c.guessed {
-		answer, known := r.proxy.answerSizes.average(c.path)
-		if !known && model {
-			answer = defaultAnswerTokens
-		}
-		if answer > 0 {
-			n = roundUpCoarsely(n + answer)
-		} else {
-			c.guessed = false // no output tokens are expected
-		}
+	if c.hasBody && !c.isLookup {
+		// Its Content-Type does not matter: curl -d says that it is a form.
+		c.estimateTokens(tokenmeter.ParseRequest(req.URL.Path, b.buffered), &r.proxy.answerSizes)
 	}
-	if n > 0 {
-		c.costs = []*volleyv1.Cost{{Dimension: tokensDimension, Amount: n}}
-	}
+	c.addDerivedCosts()
 	return c, nil
-}
-
-// roundUpCoarsely rounds up to three binary digits: permits for equal costs can be asked for together.
-func roundUpCoarsely(n uint64) uint64 {
-	if shift := bits.Len64(n) - 3; shift > 0 {
-		return (n + 1<<shift - 1) >> shift << shift
-	}
-	return n
-}
-
-// noteAnswerSize updates the average size of answers with the tokens that a request has used.
-func (r *route) noteAnswerSize(c *requestCost, used uint64) {
-	if !c.named {
-		r.proxy.answerSizes.add(c.path, used-min(used, c.inputTokens))
-	}
 }
 
 // sleepJitter waits up to a tenth of the spacing, so that requests do not come at exact intervals. It

@@ -9,7 +9,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptrace"
-	"strings"
 	"time"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -36,7 +35,7 @@ func (c *upstreamCall) takePermit() (Permit, error) {
 	p, err := c.route.requester.takePermit(c.ctx, c.request)
 	if e, ok := errors.AsType[*RefusedError](err); ok && e.MaxGuess > 0 && c.request.Guessed {
 		// The guess exceeds what the limit allows, so lower it to that.
-		c.cost.capTokens(e.MaxGuess)
+		c.cost.capGuess(e.MaxGuess)
 		c.request.Limits[0].Costs = c.cost.costs
 		p, err = c.route.requester.takePermit(c.ctx, c.request)
 	}
@@ -121,20 +120,49 @@ func (c *upstreamCall) end() {
 // has cost.
 func (c *upstreamCall) wrapResponseBody(resp *http.Response) {
 	if rw, ok := resp.Body.(io.ReadWriteCloser); ok && resp.StatusCode == http.StatusSwitchingProtocols {
+		c.settle(outcome{})
 		resp.Body = &upgradedConn{rw, c}
 		return
 	}
-	if resp.StatusCode >= http.StatusBadRequest {
-		c.reportUnused(false) // failed requests are not billed
-		resp.Body = &responseBody{ReadCloser: resp.Body, call: c}
-		return
+	if c.isBilled(resp.StatusCode) {
+		meterResponse(resp, c.cost, c.settle)
+	} else {
+		c.settleUnbilled()
 	}
-	kind := resp.Header.Get("Content-Type")
-	f := &responseBody{ReadCloser: resp.Body, call: c, stream: strings.HasPrefix(kind, "text/event-stream")}
-	if resp.Header.Get("Content-Encoding") == "" && (strings.Contains(kind, "json") || f.stream) {
-		f.tail = &tailBuffer{}
+	resp.Body = &responseBody{resp.Body, c}
+}
+
+// isBilled reports whether a response with this status costs anything but a request.
+func (c *upstreamCall) isBilled(status int) bool {
+	switch status {
+	case http.StatusNotModified:
+		return false
+	case http.StatusMovedPermanently, http.StatusTemporaryRedirect, http.StatusPermanentRedirect:
+		return c.cost.named // the client asks again elsewhere
 	}
-	resp.Body = f
+	return status < http.StatusBadRequest
+}
+
+// settle bills a successful request, and corrects what its permit was taken for.
+func (c *upstreamCall) settle(o outcome) {
+	c.cost.fillInOutput(&o)
+	if o.isWhole && !c.cost.named && c.cost.isMeasuredBy(o) {
+		total := o.usage.Total() // with input that the server has added, which the next request will have too
+		c.route.proxy.answerSizes.add(c.cost.path, max(o.usage.Output, total-min(total, c.cost.estimate.Input)))
+	}
+	for _, s := range c.cost.correctionsFor(o, c.permit) {
+		s.Key = c.route.key
+		c.route.requester.sendSignal(c.route.limit, s)
+	}
+	c.route.requester.addToBill(c.route.limit, c.cost.billFor(o))
+}
+
+// settleUnbilled credits the whole estimated cost of a request.
+func (c *upstreamCall) settleUnbilled() {
+	if len(c.cost.costs) > 0 {
+		c.route.requester.sendSignal(c.route.limit, Signal{Key: c.route.key, Less: c.cost.costs, Permit: c.permit})
+	}
+	c.route.requester.addToBill(c.route.limit, &volleyv1.Bill{Requests: 1})
 }
 
 // upgradedConn holds the permit of a connection that has switched protocols.
@@ -148,60 +176,13 @@ func (u *upgradedConn) Close() error {
 	return u.ReadWriteCloser.Close()
 }
 
-// responseBody holds the permit until it is closed, and collects the token usage.
+// responseBody holds the permit until it is closed.
 type responseBody struct {
 	io.ReadCloser
-	call   *upstreamCall
-	tail   *tailBuffer // nil: it has no usage
-	stream bool        // of server-sent events
-	whole  bool        // all of it was read
-}
-
-func (b *responseBody) Read(p []byte) (int, error) {
-	n, err := b.ReadCloser.Read(p)
-	if b.tail != nil {
-		b.tail.write(p[:n])
-	}
-	b.whole = b.whole || errors.Is(err, io.EOF)
-	return n, err
+	call *upstreamCall
 }
 
 func (b *responseBody) Close() error {
 	defer b.call.end()
-	if b.tail != nil {
-		u := b.tail.parseUsage()
-		b.tail = nil
-		if b.call.cost != nil && b.call.cost.guessed && b.whole && !b.stream && u.tokens() == 0 {
-			b.call.route.noteAnswerSize(b.call.cost, 0)
-			b.call.reportUnused(true) // the upstream is not a language model
-		} else {
-			b.call.reportTokens(u, b.whole)
-		}
-	}
 	return b.ReadCloser.Close()
-}
-
-// reportTokens signals the difference between actual and estimated tokens. It gives a credit only for a
-// response that was read to its end, since a partial one may understate the cost.
-func (c *upstreamCall) reportTokens(u tokenUsage, whole bool) {
-	cost := u.tokens()
-	if cost == 0 {
-		return
-	}
-	s := Signal{Key: c.route.key, Guess: c.request.Guessed}
-	s.addActualCost(c.request.Limits[0], c.permit, []*volleyv1.Cost{{Dimension: tokensDimension, Amount: cost}})
-	if whole && u.isComplete() && c.cost != nil {
-		c.route.noteAnswerSize(c.cost, cost)
-	}
-	if len(s.More) > 0 || len(s.Less) > 0 && whole && u.isComplete() {
-		c.route.requester.sendSignal(c.route.limit, s)
-	}
-}
-
-// reportUnused credits the whole estimated cost of a request.
-func (c *upstreamCall) reportUnused(guess bool) {
-	if c.cost == nil || len(c.cost.costs) == 0 {
-		return
-	}
-	c.route.requester.sendSignal(c.route.limit, Signal{Key: c.route.key, Less: c.cost.costs, Permit: c.permit, Guess: guess})
 }

@@ -25,9 +25,14 @@ type Changes struct {
 }
 
 // Add parses a rate of a dimension, or "none".
-func (r *Changes) Add(dimension, text string) error {
+func (r *Changes) Add(dimension, text string) error { return r.add(dimension, text, Parse) }
+
+// AddBudget parses a budget of money, such as 2.50/calendar-day, or "none".
+func (r *Changes) AddBudget(text string) error { return r.add(moneyDimension, text, parseBudget) }
+
+func (r *Changes) add(dimension, text string, parse func(string) (*volleyv1.Rate, error)) error {
 	if text != "none" {
-		rate, err := Parse(text)
+		rate, err := parse(text)
 		if err != nil {
 			return err
 		}

@@ -17,7 +17,7 @@ import (
 // The names of limits, and of the dimensions of their costs.
 var (
 	LimitRE     = lazyregexp.New(`^[a-z][a-z0-9-]{0,62}$`)
-	DimensionRE = lazyregexp.New(`^[a-z][a-z0-9_-]{0,62}$`)
+	DimensionRE = lazyregexp.New(`^([a-z][a-z0-9_-]{0,62}|tokens\.(input|cached|output))$`)
 )
 
 // LimitNames says in an error what LimitRE matches.

@@ -14,7 +14,7 @@ import (
 
 var (
 	limitRE     = lazyregexp.New(`^[a-z][a-z0-9-]{0,62}$`)
-	dimensionRE = lazyregexp.New(`^[a-z][a-z0-9_-]{0,62}$`)
+	dimensionRE = lazyregexp.New(`^([a-z][a-z0-9_-]{0,62}|tokens\.(input|cached|output))$`)
 )
 
 const (

@@ -60,6 +60,9 @@ func SpentBudgets(l *volleyv1.LimitInfo, now time.Time) (lines []string) {
 // Rate writes a rate of a limit as the flags of volley limit take it: 600/1m, or
 // tokens=90000/1m where it counts something else than requests.
 func Rate(r *volleyv1.Rate) string {
+	if r.GetMoney() {
+		return r.GetDimension() + "=" + Millionths(r.GetAmount()) + "/" + Window(r)
+	}
 	text := fmt.Sprintf("%d/%s", r.GetAmount(), Window(r))
 	if r.GetDimension() != "requests" {
 		text = r.GetDimension() + "=" + text
