@@ -201,7 +201,7 @@ func newLimitCreateCommand(a *app) *cobra.Command {
 			if l, err = s.CreateLimit(cmd.Context(), l); err != nil {
 				return err
 			}
-			if err := checkPricesArrived(sent, l); err != nil {
+			if err := checkSettingsArrived(sent, l); err != nil {
 				return errors.Join(err, s.DeleteLimit(cmd.Context(), l.GetName(), false))
 			}
 			if o.usedUp && !l.GetNonReplenishable() {
@@ -217,10 +217,14 @@ func newLimitCreateCommand(a *app) *cobra.Command {
 	return c
 }
 
-// checkPricesArrived notices a coordinator that has dropped the prices, with which a budget would count nothing.
-func checkPricesArrived(sent, stored *volleyv1.Limit) error {
+// checkSettingsArrived notices a coordinator that has dropped settings that it does not know.
+func checkSettingsArrived(sent, stored *volleyv1.Limit) error {
 	if len(stored.GetPrices()) < len(sent.GetPrices()) {
 		return fmt.Errorf("limit %s: the coordinator is too old for --price and --budget: upgrade it", sent.GetName())
+	}
+	lacksZone := stored.GetZone() == "" && sent.GetZone() != "" && !strings.EqualFold(sent.GetZone(), "UTC")
+	if lacksZone || stored.GetPausePerCredential() != sent.GetPausePerCredential() {
+		return fmt.Errorf("limit %s: the coordinator is too old for --zone and --pause-per-credential: upgrade it", sent.GetName())
 	}
 	return nil
 }
@@ -246,7 +250,7 @@ and --credit=false switch those modes off. --per-key cannot be changed.
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().NFlag() == cmd.InheritedFlags().NFlag() {
-				return usagef("limit set %s: nothing to set: give --rate, --burst, --concurrency, --dimension, --price, --budget, --shadow, --adaptive, --target or --credit", args[0])
+				return usagef("limit set %s: nothing to set: give --rate, --burst, --concurrency, --dimension, --price, --budget, --zone, --pause-per-credential, --shadow, --adaptive, --target or --credit", args[0])
 			}
 			return changeLimit(cmd.Context(), a, args[0], func(l *volleyv1.Limit) error { return o.apply(cmd, l) })
 		},
@@ -274,7 +278,7 @@ func putLimit(ctx context.Context, a *app, name string, put func(*client.Client,
 		if l, err = put(s.Client, ctx, l); err != nil {
 			return err
 		}
-		if err := checkPricesArrived(sent, l); err != nil {
+		if err := checkSettingsArrived(sent, l); err != nil {
 			return err
 		}
 		return printLimitSettings(a.out, l)

@@ -50,7 +50,7 @@ func TestWaitsOfAJob(t *testing.T) {
 	r.ForgetWorker(1)
 	r.SetTasks(1, []*volleyv1.TaskWait{{LeaseId: 1, Count: 1, Wait: &volleyv1.Wait{Kind: volleyv1.WaitKind_WAIT_KIND_PAUSE, Limit: "web", Key: "example.com", Since: 1}}})
 	for refusedJob, words := range map[uint64]string{1: ": slow down", 2: ""} {
-		r.SetPauses(map[PauseID]*volleyv1.Pause{{"web", "example.com"}: {Until: 60_000, Reason: "slow down", Job: refusedJob}})
+		r.SetPauses(map[PauseID]*volleyv1.Pause{{Limit: "web", Key: "example.com"}: {Until: 60_000, Reason: "slow down", Job: refusedJob}})
 		want(nil, 0, "1 task waits for example.com, which has asked for a pause until 00:01:00 UTC"+words)
 	}
 }

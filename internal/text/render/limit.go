@@ -50,7 +50,7 @@ func SpentBudgets(l *volleyv1.LimitInfo, now time.Time) (lines []string) {
 		state := l.GetRateStates()[i]
 		line := Rate(r) + " is used up until " + timeOfDay(state.GetSpentUntil(), now)
 		if state.GetAvailable() > 0 && state.GetUnmetCost() > state.GetAvailable() {
-			line += fmt.Sprintf(": the next request needs %s, with %s left", Count(state.GetUnmetCost()), Count(state.GetAvailable()))
+			line += fmt.Sprintf(": the next request needs %s, with %s left", RateAmount(r, state.GetUnmetCost()), RateAmount(r, state.GetAvailable()))
 		}
 		lines = append(lines, line)
 	}
