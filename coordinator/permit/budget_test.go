@@ -15,7 +15,10 @@ func dailyTokens(amount uint64, zone string) *volleyv1.Limit {
 
 func TestPeriodsOfZones(t *testing.T) {
 	t.Parallel()
-	const day, month = volleyv1.Calendar_CALENDAR_DAY, volleyv1.Calendar_CALENDAR_MONTH
+	const (
+		day   = volleyv1.Calendar_CALENDAR_DAY
+		month = volleyv1.Calendar_CALENDAR_MONTH
+	)
 	for _, tt := range []struct {
 		window          volleyv1.Calendar
 		zone, at, begin string // in UTC

@@ -12,7 +12,10 @@ import (
 )
 
 // Each ledger has all pauses of its limit, so they and their areas are bounded.
-const maxCredentialPauses, maxAreas = 256, 32
+const (
+	maxCredentialPauses = 256
+	maxAreas            = 32
+)
 
 // credentialPause is the pause of one resource of one credential.
 type credentialPause struct {

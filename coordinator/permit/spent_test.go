@@ -207,7 +207,10 @@ func (o *one) infoOf(name string) *volleyv1.LimitInfo {
 
 func TestWhatCountsAsSpent(t *testing.T) {
 	t.Parallel()
-	const month, dayMs = volleyv1.Calendar_CALENDAR_MONTH, 86_400_000
+	const (
+		month = volleyv1.Calendar_CALENDAR_MONTH
+		dayMs = 86_400_000
+	)
 	for name, tt := range map[string]struct {
 		rate       *volleyv1.Rate
 		used, next uint64
