@@ -30,6 +30,10 @@ func readProxy(d *decoder, n *node, path string, s jobSpec) {
 			d.errorf(e.key, at, "", "%s: %q: %v", path, clip(e.key.text, 60), err)
 			continue
 		}
+		if e.val.kind == kindNull {
+			d.errorf(e.val, at, proxyHint, "%s: %s has no limit", path, host)
+			continue
+		}
 		name, ok := d.text(e.val, at)
 		switch earlier := limits[host]; {
 		case !ok:

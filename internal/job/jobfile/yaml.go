@@ -130,6 +130,9 @@ func (d *nesting) add(t *token.Token) string {
 // starValueRE matches an unquoted cron expression, which YAML takes for an alias.
 var starValueRE = lazyregexp.New(`\w: +\*[ /]`)
 
+// starKeyRE matches the unquoted host `*` of `proxy`, likewise.
+var starKeyRE = lazyregexp.New(`(^|[{,]) *\*:`)
+
 // syntaxError translates an error of the YAML library, which is phrased in
 // terms of its grammar, into what the user should change.
 func syntaxError(src *source, toks token.Tokens, err error) Diagnostic {
@@ -144,6 +147,8 @@ func syntaxError(src *source, toks token.Tokens, err error) Diagnostic {
 	line, col := tok.Position.Line, tok.Position.Column
 	open := openBracket(toks, tok)
 	switch {
+	case starKeyRE.MatchString(src.line(line)):
+		return src.diag(line, col, 1, "", "the key `*` needs quotes", `write "*"`)
 	case starValueRE.MatchString(src.line(line)):
 		return src.diag(line, col, 1, "", "a value must not begin with `*`", "put it in quotes")
 	case tok.Type == token.MappingStartType && tok.Prev != nil && tok.Prev.Type == token.StringType && tok.Prev.Position.Line == line:
