@@ -3,6 +3,7 @@
 package guides
 
 import (
+	"encoding/json"
 	"encoding/pem"
 	"fmt"
 	"net/http"
@@ -14,12 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/encoding/protojson"
-
 	"github.com/volley-batch/volley/internal/testing/arrivals"
 	"github.com/volley-batch/volley/internal/testing/buildtest"
 	"github.com/volley-batch/volley/internal/testing/guidetest"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const (
@@ -76,6 +74,11 @@ func (s endlessSite) servePages(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+type requestBill struct {
+	Total    struct{ Requests int }
+	Warnings []string
+}
+
 // TestUnchangedClients runs examples/api-clients, with nothing changed but the hosts and the rates.
 func TestUnchangedClients(t *testing.T) {
 	python := guidetest.Python(t, "../../examples/api-clients/requirements.txt")
@@ -110,15 +113,15 @@ func TestUnchangedClients(t *testing.T) {
 			w.run(fmt.Sprintf("volley limit create %s --rate %d/%s", tt.limit, pagesPerWindow, pageWindow))
 			w.run("volley run " + tt.job + ".yaml --env REQUESTS_CA_BUNDLE=ca.pem")
 
-			var job volleyv1.Job
-			w.must(protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal([]byte(w.run("volley show -o json "+tt.job)), &job))
-			billed := int(job.GetBill().GetTotal().GetRequests())
+			var shown struct{ Job struct{ Bill requestBill } }
+			w.must(json.Unmarshal([]byte(w.run("volley show -o json "+tt.job)), &shown))
+			billed := shown.Job.Bill.Total.Requests
 			served := site.log.Len()
 			t.Logf("%d requests were served and %d billed; the fullest window had %d of %d", served, billed, site.log.MaxInWindow(pageWindow), pagesPerWindow)
 			if site.log.MaxInWindow(pageWindow-pageLateness) > pagesPerWindow || site.log.MaxInWindow(pageWindow) < enoughPages {
 				t.Error("want the limit never exceeded, and 95 % of it used")
 			}
-			if warnings := job.GetBill().GetWarnings(); max(billed-served, served-billed)*100 > 2*served || len(warnings) > 0 {
+			if warnings := shown.Job.Bill.Warnings; max(billed-served, served-billed)*100 > 2*served || len(warnings) > 0 {
 				t.Errorf("want a bill within 2 %% of the server's, without warnings: %q", warnings)
 			}
 		})

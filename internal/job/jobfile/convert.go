@@ -20,7 +20,9 @@ type converter struct {
 	// aliases is the current depth of alias expansion; expanded counts the
 	// values that all aliases have produced.
 	aliases, expanded int
-	diags             []Diagnostic
+	// parentKey is the key whose value is being converted.
+	parentKey string
+	diags     []Diagnostic
 }
 
 func (c *converter) fail(p *token.Position, length int, msg, hint string) *node {
@@ -113,16 +115,27 @@ func (c *converter) mapping(n *node, values []*ast.MappingValueNode) {
 			c.diags = append(c.diags, number.diag("", "a comma ends the value here", writeHint(meant)))
 			continue
 		}
+		value := c.valueOf(key, v.Value)
+		if c.parentKey == "proxy" {
+			rejoinPort(key, value)
+		}
 		if first := seen[key.text]; first != nil {
 			c.diags = append(c.diags, key.diag("", fmt.Sprintf("duplicate key %q, first defined on line %d", clip(key.text, 60), first.line), "remove one of them"))
 			continue
 		}
 		seen[key.text] = key
-		n.entries = append(n.entries, entry{key, c.node(v.Value)})
+		n.entries = append(n.entries, entry{key, value})
 	}
 	for _, m := range merges {
 		c.merge(n, seen, m)
 	}
+}
+
+func (c *converter) valueOf(key *node, value ast.Node) *node {
+	outer := c.parentKey
+	defer func() { c.parentKey = outer }()
+	c.parentKey = key.text
+	return c.node(value)
 }
 
 // isFractionOf reports whether YAML has split a value at its decimal comma: {memory: 2,5GB} has the key 5GB.

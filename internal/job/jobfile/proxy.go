@@ -5,8 +5,10 @@ package jobfile
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/volley-batch/volley/internal/text/hostpattern"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -47,6 +49,18 @@ func readProxy(d *decoder, n *node, path string, s jobSpec) {
 	}
 	for _, host := range slices.Sorted(maps.Keys(limits)) {
 		s.Proxy = append(s.Proxy, &volleyv1.ProxiedHost{Host: host, Limit: limits[host]})
+	}
+}
+
+// portAndLimitRE matches what follows the first colon of `localhost:8000/v1: llm`.
+var portAndLimitRE = lazyregexp.New(`^(\d\S*): +["']?(.*?)["']?$`)
+
+// rejoinPort mends an entry of {localhost:8000: llm}, whose key the YAML library ends at the first colon.
+func rejoinPort(host, limit *node) {
+	if m := portAndLimitRE.FindStringSubmatch(limit.text); m != nil && limit.style == stylePlain {
+		host.text += ":" + m[1]
+		limit.col += strings.LastIndex(limit.text, m[2])
+		limit.text = m[2]
 	}
 }
 
