@@ -861,7 +861,8 @@ func (c *Client) UsedInPlace(ctx context.Context, spec *volleyv1.JobSpec) (paths
 
 // EarlierReads is UsedInPlace with the whole answer, which is nil from an older coordinator.
 func (c *Client) EarlierReads(ctx context.Context, spec *volleyv1.JobSpec) (*volleyv1.PlanJobResponse, error) {
-	brief := &volleyv1.JobSpec{Name: spec.GetName(), SubmitDir: spec.GetSubmitDir(), Provenance: &volleyv1.Provenance{Project: spec.GetProvenance().GetProject()}}
+	project := &volleyv1.Provenance{Project: spec.GetProvenance().GetProject(), WatchedAt: spec.GetProvenance().GetWatchedAt()}
+	brief := &volleyv1.JobSpec{Name: spec.GetName(), SubmitDir: spec.GetSubmitDir(), Provenance: project}
 	r, err := call(ctx, c, "plan job", c.jobs.PlanJob, &volleyv1.PlanJobRequest{Spec: brief, ReadsOnly: true})
 	if err != nil && Kind(err) == Invalid { // an older coordinator misses the command
 		return nil, nil

@@ -4,7 +4,8 @@
 //
 // The directory of an attempt is ROOT/JOB/INDEX.ATTEMPT. Large arrays have a level of INDEX/1000
 // before it, and an attempt that runs a second time gets a number after it. The directory is
-// removed when the task leaves nothing in it, and so are its parents when they are empty.
+// removed when the task leaves nothing in it, and so are its parents when they are empty. Package provenance
+// reads these paths, and the stable ones, to find the project of a job that a task submits.
 //
 // Each slot of the worker has a [Slot], which only the slot's goroutine calls. Slots share a
 // root. A Slot passes one directory, with the job's files in it, from task to task by

@@ -18,6 +18,7 @@ func setTableOwner(ctx context.Context, t Task, o *tablefolder.Options) error {
 		return err
 	}
 	o.Owner = tableOwner(info.GetClusterId(), t.User, t.Spec)
+	setTableHome(o, t.Spec, newJobFinder(ctx, t.Client))
 	runs := &runSource{client: t.Client}
 	o.ReadBlob = runs.readBlob
 	o.DescribeJob = runs.describeJob

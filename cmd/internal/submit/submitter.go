@@ -90,6 +90,9 @@ func (s *Submitter) Prepare(ctx context.Context, j *Job) (warnings []string, err
 			return warnings, err
 		}
 		warnings = slices.Concat(warnings, more, ofTables, s.warnOfMistakes(ctx, j))
+		if j.Reuses() {
+			warnings = append(warnings, warnOfResultsInTaskFolder(j.Spec, j.options.StateDir)...)
+		}
 	}
 	for _, part := range j.withSteps() {
 		more, err := s.prepareForNodes(ctx, part, j.options)

@@ -138,6 +138,8 @@ type earlierJob struct {
 	changes string
 	// drawnPoints are those of an adaptive sweep.
 	drawnPoints []string
+	// sharesProject is what provenance.HomeFinder says of it and the new job.
+	sharesProject bool
 	// keptDone is set if it was submitted with keep_done.
 	keptDone bool
 	counts   *volleyv1.Counts

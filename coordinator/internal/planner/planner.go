@@ -17,6 +17,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/stoprule"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -288,6 +289,7 @@ func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 		var facts []*reuse.Job
 		attempts, isOnlySource := findOwnAttempts(st, now.Spec)
 		now.takesOnlyOwnAttempts = isOnlySource
+		homes := request.HomesOf(st, who)
 		for _, id := range comparableJobs(st, who, now.Spec.GetName()) {
 			j := st.Job(id)
 			if !sourceRules.Decide(sourceCase{now.Spec, id, j.Spec, isOnlySource && !attempts[id]}).Then {
@@ -300,7 +302,7 @@ func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 					OtherStopRule: stoprule.Of(j.Spec) != stoprule.Of(now.Spec),
 				},
 				facts: factsOf(st, j), counts: j.Counts(), keptDone: j.KeptDone, hasFailedRecords: j.RecordCounts().GetFailed() > 0,
-				mayHaveFiles: jobresults.MayHaveFiles(j),
+				mayHaveFiles: jobresults.MayHaveFiles(j), sharesProject: homes.ShareProject(j.Spec, now.Spec),
 			}
 			e.facts.IsKeptDespiteEdits = attempts[id]
 			if sharding.IsAdaptive(j.Spec) {
@@ -332,7 +334,11 @@ func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 		return nil, nil
 	}
 	out.response.PreviousJobId = request.FormatID(jobs[0].ID)
-	if i := slices.IndexFunc(jobs, func(j *earlierJob) bool { return j.Live }); i >= 0 {
+	i := slices.IndexFunc(jobs, func(j *earlierJob) bool { return j.Live && !provenance.InDifferentCopies(j.Spec, now.Spec) })
+	if i < 0 {
+		i = slices.IndexFunc(jobs, func(j *earlierJob) bool { return j.Live })
+	}
+	if i >= 0 {
 		j := jobs[i]
 		out.response.LiveJobId = request.FormatID(j.ID)
 		out.response.SameWork = joinRules.Decide(joinCase{now, j}).Then

@@ -213,7 +213,7 @@ func judgeAll(now *comparison, jobs []*earlierJob, facts []*reuse.Job, out *plan
 		return verdicts
 	}
 	p.AcceptedJobs = reuse.JobsToAccept(facts, verdicts, func(j *reuse.Job) bool {
-		return now.earlier[j.ID].InputsChanged || !now.earlier[j.ID].hasPairsOf(now) || !provenance.SameProject(j.Spec, now.Spec)
+		return now.earlier[j.ID].InputsChanged || !now.earlier[j.ID].hasPairsOf(now) || !now.earlier[j.ID].sharesProject
 	})
 	if len(p.GetAcceptedJobs()) == 0 {
 		return verdicts
@@ -233,7 +233,9 @@ func jobsOfProject(now *comparison, jobs []*earlierJob) []*earlierJob {
 	programs := sync.OnceValue(func() []sharding.ID {
 		return []sharding.ID{sharding.JobIdentity(now.Spec), reuse.IdentityBeforeMove(now.Spec)}
 	})
-	own := slices.DeleteFunc(slices.Clone(jobs), func(j *earlierJob) bool { return !projectRules.Decide(projectCase{now.Spec, j.Spec, programs}).Then })
+	own := slices.DeleteFunc(slices.Clone(jobs), func(j *earlierJob) bool {
+		return !projectRules.Decide(projectCase{now.Spec, j.Spec, j.sharesProject, programs}).Then
+	})
 	if len(own) == 0 && now.Spec.GetProvenance().GetAccept() {
 		return jobs[:1]
 	}

@@ -33,8 +33,11 @@ type removedFiles struct {
 // findLastRecords returns the caller's newest job of a map's name and project that had records, or nil.
 func findLastRecords(ctx context.Context, eng request.Engine, spec *volleyv1.JobSpec) (last *jobresults.Progress, err error) {
 	err = eng.View(ctx, func(st *state.State) {
+		homes := request.HomesOf(st, request.RightsOf(ctx))
 		for _, id := range comparableJobs(st, request.RightsOf(ctx), spec.GetName()) {
-			if j := st.Job(id); points.DataOf(j.Spec) != nil && provenance.SameProject(j.Spec, spec) {
+			j := st.Job(id)
+			isOfOtherTask := provenance.HaveOtherIndexes(j.Spec.GetSubmitDir(), spec.GetSubmitDir())
+			if points.DataOf(j.Spec) != nil && !isOfOtherTask && homes.ShareProject(j.Spec, spec) {
 				last = &jobresults.Progress{ID: id, Size: j.Size, Spec: j.Spec, Blocks: j.Blocks(), Live: j.Live(), Succeeded: j.State() == succeeded}
 				return
 			}

@@ -45,6 +45,8 @@ func (c sourceCase) isOfOtherSeries() bool {
 
 type projectCase struct {
 	now, earlier *volleyv1.JobSpec
+	// sharesProject is as in earlierJob.
+	sharesProject bool
 	// programs returns the identities of the new job: as it is, and where its environments were made.
 	programs func() []sharding.ID
 }
@@ -53,8 +55,8 @@ type projectCase struct {
 var projectRules = reuse.Rules[projectCase, bool]{
 	// An older client does not say what its project is.
 	{Name: "new-job-without-project", When: func(c projectCase) bool { return len(c.now.GetProvenance().GetProject()) == 0 }, Then: true},
-	// It is the same folder, which may have been moved, or a clone of it.
-	{Name: "same-project", When: func(c projectCase) bool { return provenance.SameProject(c.earlier, c.now) }, Then: true},
+	// It is the same folder, which may have been moved, a clone of it, or a task's copy of it.
+	{Name: "same-project", When: func(c projectCase) bool { return c.sharesProject }, Then: true},
 	// Both clients have said what their projects are.
 	{Name: "other-project", When: func(c projectCase) bool { return len(c.earlier.GetProvenance().GetProject()) > 0 }, Then: false},
 	// The job of an older client, from another folder, counts if nothing else differs.
@@ -112,6 +114,8 @@ type joinCase struct {
 
 // joinRules say whether that job does all the work of the new one, so that a run may wait for it instead.
 var joinRules = reuse.Rules[joinCase, bool]{
+	// It ends with the task or the command that has submitted it, and delivers its files to another folder.
+	{Name: "live-job-of-other-copy", When: func(c joinCase) bool { return provenance.InDifferentCopies(c.live.Spec, c.now.Spec) }, Then: false},
 	// Its results do not count, or those of some tasks or nodes do not.
 	{Name: "live-job-is-stale", When: joinCase.isStale, Then: false},
 	// Its unfinished tasks may yet read a file that has changed.

@@ -8,6 +8,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/reuse"
+	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/testing/ruletest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -29,7 +30,7 @@ func decideSource(now, earlier *volleyv1.JobSpec) decision {
 }
 
 func decideProject(now, earlier *volleyv1.JobSpec) decision {
-	return decide(projectRules, projectCase{now, earlier, func() []sharding.ID { return []sharding.ID{sharding.JobIdentity(now)} }})
+	return decide(projectRules, projectCase{now, earlier, provenance.SameProject(earlier, now), func() []sharding.ID { return []sharding.ID{sharding.JobIdentity(now)} }})
 }
 
 // newTwins returns a new job, and an earlier one like it that has succeeded, after a change to the latter.
@@ -99,6 +100,7 @@ func TestRules(t *testing.T) {
 		{decision{"newest-lacks-results", false}, decideNewest(t, func(j *earlierJob) { j.Foreign = true })},
 		{decision{"newest-has-all-results", true}, decideNewest(t, unchanged, &earlierJob{})},
 
+		{decision{"live-job-of-other-copy", false}, decideJoin(t, func(j *earlierJob) { j.Spec.SubmitDir = "/node/work/1/0.1" })},
 		{decision{"live-job-is-stale", false}, decideJoin(t, func(j *earlierJob) { j.verdict.Same = false })},
 		{decision{"live-job-is-stale", false}, decideJoin(t, func(j *earlierJob) { j.verdict.NodeChange = "one node had another package" })},
 		{decision{"live-job-may-differ", false}, decideJoin(t, func(j *earlierJob) { j.verdict.MayYetDiffer = true })},

@@ -14,7 +14,6 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	"github.com/volley-batch/volley/coordinator/state"
-	"github.com/volley-batch/volley/internal/job/provenance"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -135,7 +134,8 @@ func dependencyWarnings(st *state.State, who request.Caller, now *reuse.Job) (wa
 	for _, d := range now.Dependencies {
 		open = append(open, d.ID)
 		isNamed := slices.ContainsFunc(now.Spec.GetDependsOn(), func(named *volleyv1.Dependency) bool { return named.GetJobId() == d.Spec.GetName() })
-		if isNamed && now.Spec.GetProvenance() != nil && who.Owns(st.Job(d.ID)) && !provenance.SameProject(d.Spec, now.Spec) {
+		isComparable := isNamed && now.Spec.GetProvenance() != nil && who.Owns(st.Job(d.ID))
+		if isComparable && !request.HomesOf(st, who).ShareProject(d.Spec, now.Spec) {
 			warnings = append(warnings, fmt.Sprintf("%s is job %d, from the folder %s", d.Spec.GetName(), d.ID, d.Spec.GetSubmitDir()))
 		}
 	}

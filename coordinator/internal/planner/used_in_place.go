@@ -8,7 +8,6 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/job/nodefacts"
-	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/reads"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -19,8 +18,9 @@ func ListUsedInPlace(ctx context.Context, eng request.Engine, spec *volleyv1.Job
 	var facts []*volleyv1.NodeFact
 	out := &volleyv1.PlanJobResponse{KnowsReads: state.MaxFormat() >= state.FormatReads}
 	if err := eng.View(ctx, func(st *state.State) {
+		homes := request.HomesOf(st, request.RightsOf(ctx))
 		for _, id := range comparableJobs(st, request.RightsOf(ctx), spec.GetName()) {
-			if provenance.SameProject(st.Job(id).Spec, spec) {
+			if homes.ShareProject(st.Job(id).Spec, spec) {
 				records = append(records, state.ReadsOf(st.Job(id))...)
 				check := st.Job(id).Spec.GetProvenance().GetNodeCheck()
 				facts = append(append(facts, state.NodeFactsOf(st.Job(id))...), check.GetInherited()...)

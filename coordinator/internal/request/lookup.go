@@ -91,9 +91,12 @@ func lookupNewestInProject(st *state.State, who Caller, id string, spec *volleyv
 	if _, _, _, isNumber := parseJobID(st, id); !ok || isNumber || spec.GetProvenance() == nil {
 		return job, index, task, ok
 	}
-	for _, named := range slices.Backward(st.JobsNamed(st.Job(job).Name())) {
-		if j := st.Job(named); who.Owns(j) && provenance.SameProject(j.Spec, spec) {
-			return named, index, task, true
+	// A task means the job that it has submitted itself, before that of another task.
+	for _, isNear := range []func(a, b *volleyv1.JobSpec) bool{provenance.SameProject, HomesOf(st, who).ShareProject} {
+		for _, named := range slices.Backward(st.JobsNamed(st.Job(job).Name())) {
+			if j := st.Job(named); who.Owns(j) && isNear(j.Spec, spec) {
+				return named, index, task, true
+			}
 		}
 	}
 	return job, index, task, true

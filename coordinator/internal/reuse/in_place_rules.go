@@ -35,6 +35,8 @@ const (
 var inPlaceRules = Rules[inPlaceCase, inPlaceOutcome]{
 	// It was other jobs that used it.
 	{"not-used-in-place", func(c inPlaceCase) bool { return c.use.GetStamp() == 0 }, inPlaceIsSame},
+	// Two tasks may well write different files of one size at the same instant.
+	{"read-in-other-copy", inPlaceCase.isReadInOtherCopy, inPlaceIsChanged},
 	// It has the size and the time that tasks have seen.
 	{"same-stamp", func(c inPlaceCase) bool { return c.use.GetStamp() == c.state.GetStamp() }, inPlaceIsSame},
 	// Only litter has come or gone in a listed folder, which gives the folder a new time.
@@ -74,6 +76,10 @@ func (c inPlaceCase) isUsed(uses uint32) bool { return c.use.GetUses()&uses != 0
 func (c inPlaceCase) isDoubtful() bool { return !c.isUsed(reads.Read | reads.Missed | reads.Listed) }
 
 func (c inPlaceCase) isGone() bool { return c.state.GetStamp() == reads.NoFile }
+
+func (c inPlaceCase) isReadInOtherCopy() bool {
+	return c.isUsed(reads.Read|reads.Crowded) && meansOtherFile(c.state.GetPath(), c.job, c.now) && !c.isNamed()
+}
 
 func (c inPlaceCase) hasSameEntries() bool {
 	return c.state.GetEntriesStamp() != 0 && c.state.GetEntriesStamp() == c.use.GetEntriesStamp()

@@ -9,6 +9,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/binding"
 	"github.com/volley-batch/volley/internal/job/flow"
 	"github.com/volley-batch/volley/internal/job/ownfiles"
+	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -25,6 +26,8 @@ var settingRules = Rules[*pair, func(*pair) string]{
 	{"other-upstream-results", hasOtherUpstreamResults, describeUpstreamChange},
 	// The outputs that a job takes from another count by their content.
 	{"other-job-inputs", hasOtherJobInputs, func(p *pair) string { return jobInputsChange(p.job.ID) }},
+	// Whoever has submitted the new job would miss that file in their own folder.
+	{"written-in-other-copy", func(p *pair) bool { return findWrittenInOtherCopy(p) != "" }, describeWritingInOtherCopy},
 	// The command, variables, image, workdir and outputs say what a task does. The caller words which of them differs.
 	{"other-command", hasOtherCommand, nil},
 }
@@ -46,7 +49,13 @@ func compareSettings(p *pair, v *Verdict) {
 }
 
 func hasOtherVersion(p *pair) bool {
-	return !p.acceptsEdits() && p.now.Spec.GetProvenance().GetVersion() != p.job.Spec.GetProvenance().GetVersion()
+	is := p.now.Spec.GetProvenance()
+	was := p.job.Spec.GetProvenance()
+	if p.acceptsEdits() || is.GetVersion() == was.GetVersion() {
+		return false
+	}
+	// A path from __file__ differs from one task's copy to the next.
+	return !provenance.InDifferentCopies(p.now.Spec, p.job.Spec) || provenance.PortableVersion(is) != provenance.PortableVersion(was)
 }
 
 func hasOtherEnvironmentFile(p *pair) bool {
@@ -103,6 +112,9 @@ func acceptJob(p *pair, _ Verdict) Verdict {
 }
 
 func isWorkOfSameDay(p *pair) bool {
+	if provenance.InDifferentCopies(p.now.Spec, p.job.Spec) { // each task may have its own data for the day
+		return false
+	}
 	if !p.now.Spec.GetProvenance().GetContinuesDay() || binding.DayOf(p.now.Spec) != binding.DayOf(p.job.Spec) {
 		return false
 	}

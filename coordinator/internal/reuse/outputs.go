@@ -4,9 +4,11 @@ package reuse
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strconv"
 
+	"github.com/volley-batch/volley/internal/job/provenance"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -55,13 +57,17 @@ func (c outputCase) isLeftAsItWas() bool {
 // its name and project, the newest first.
 func FindOutputs(now *Job, earlier []*Job) (outputs []string) {
 	relateJobs(now, earlier)
+	ofSameCopy := slices.DeleteFunc(slices.Clone(earlier), func(j *Job) bool { return provenance.InDifferentCopies(j.Spec, now.Spec) })
 	for _, w := range now.Spec.GetProvenance().GetWatched() {
-		c := outputCase{path: now.withoutLitter(w), earlier: earlier}
-		if i := slices.IndexFunc(earlier, func(j *Job) bool {
+		c := outputCase{path: now.withoutLitter(w), earlier: ofSameCopy}
+		if filepath.IsAbs(w.GetPath()) {
+			c.earlier = earlier
+		}
+		if i := slices.IndexFunc(c.earlier, func(j *Job) bool {
 			return j.Spec.GetProvenance() != nil && len(j.recordedPath(w.GetPath()).GetDigest()) > 0
 		}); i >= 0 {
-			c.last = earlier[i]
-			c.since = earlier[:i+1]
+			c.last = c.earlier[i]
+			c.since = c.earlier[:i+1]
 		}
 		if decide(now, outputRules, c) {
 			outputs = append(outputs, w.GetPath())

@@ -53,6 +53,8 @@ const (
 var evidenceRules = Rules[*pathCase, evidence]{
 	// Tasks get a copy of such an input, or there is no file.
 	{"path-without-times", func(c *pathCase) bool { return c.is.GetChangedAt() == 0 }, byContent},
+	// The times of a file in one task's copy of the project say nothing about that in another.
+	{"path-in-other-copy", func(c *pathCase) bool { return meansOtherFile(c.name, c.job, c.now) }, byContent},
 	// Clients without provenance recorded fewer paths, but all that tasks got copies of.
 	{"recorded-by-older-client", func(c *pathCase) bool { return c.hasOlderClient() && (c.was != nil || c.is.GetCopied()) }, byHistory},
 	// They knew nothing of the others.

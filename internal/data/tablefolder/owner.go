@@ -17,6 +17,9 @@ type Owner struct {
 	// Folder has marks of that very folder, and Project also those that its clones and copies have.
 	Folder  []string `json:"folder"`
 	Project []string `json:"project"`
+	// HomeDir and HomeProject are set if Dir is a task's copy of a project. They are Dir and Project of the original.
+	HomeDir     string   `json:"homeDir,omitempty"`
+	HomeProject []string `json:"homeProject,omitempty"`
 }
 
 // mayContinue reports whether jobs of o continue the table that a job of earlier has written under the same name.

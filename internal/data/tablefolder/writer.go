@@ -42,6 +42,9 @@ type Options struct {
 	// FindOwner is for a receipt without an owner. It returns that of the job with this number, or nil if no such job is
 	// known to have written here; then the name alone counts.
 	FindOwner func(ctx context.Context, jobID string) (*Owner, error)
+	// SharesHome reports whether an owner is of the job's project, although a task has submitted one of their jobs from
+	// its own folder. It may be nil, and is called concurrently.
+	SharesHome func(earlier *Owner) bool
 	// IsSlotUser is that of destination.MakeSharedFolder.
 	IsSlotUser bool
 	// CheckLease is called just before a part appears or is deleted, and fails if another writer may have taken over.
@@ -107,7 +110,14 @@ func (o *Options) mayContinue(jobName string, owner *Owner) bool {
 }
 
 func (o *Options) isOwner(jobName string, owner *Owner) bool {
-	return jobName == o.JobName && (owner == nil || o.Owner.mayContinue(owner))
+	switch {
+	case jobName != o.JobName:
+		return false
+	case owner == nil, o.Owner.mayContinue(owner):
+		return true
+	default:
+		return o.SharesHome != nil && !o.Owner.isOtherUser(owner) && o.SharesHome(owner)
+	}
 }
 
 // Writer writes one table. After an error it can only be closed.

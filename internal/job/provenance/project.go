@@ -18,13 +18,21 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// SameProject reports whether two jobs come from one project, or from clones of it.
+// SameProject reports whether two jobs come from one project, or from clones of it. The folder of a task stands for
+// itself here, so that no task takes over another's job. For results, see HomeFinder.ShareProject.
 func SameProject(a, b *volleyv1.JobSpec) bool {
-	return a.GetSubmitDir() == b.GetSubmitDir() || shareMark(a.GetProvenance().GetProject(), b.GetProvenance().GetProject())
+	marks := a.GetProvenance().GetProject()
+	if InDifferentCopies(a, b) { // a slot hands its directory on from task to task
+		marks = slices.DeleteFunc(slices.Clone(marks), func(mark string) bool { return slices.Contains(a.GetProvenance().GetFolder(), mark) })
+	}
+	return a.GetSubmitDir() == b.GetSubmitDir() || shareMark(marks, b.GetProvenance().GetProject())
 }
 
 // SameFolder reports whether two jobs come from one folder, which may have been moved between them.
 func SameFolder(a, b *volleyv1.JobSpec) bool {
+	if InDifferentCopies(a, b) {
+		return false
+	}
 	return a.GetSubmitDir() == b.GetSubmitDir() || shareMark(a.GetProvenance().GetFolder(), b.GetProvenance().GetFolder())
 }
 

@@ -141,7 +141,7 @@ class Shipment:
         if workdir is not None:
             workdir = os.path.abspath(workdir)
         parts = VersionParts()
-        for_table: list[dict[str, str]] = []
+        portable: list[dict[str, str]] = []
         if keys.get("reuse") is not False:
             reuse = keys["reuse"] = dict(keys["reuse"]) if isinstance(keys.get("reuse"), dict) else {}
             of_items = list(self.survey.classes.values())[self._class_count :]
@@ -153,7 +153,9 @@ class Shipment:
             parts.add_value("the version of Python", _VERSION)
             parts.add_arguments({"version": repr(version), "workdir": workdir, 'reuse["version"]': reuse.get("version")} | self.options)
             if operation == "run-batches":
-                for_table = self._describe_in_any_folder([self.function, settings] if version is None else repr(version), workdir, reuse)
+                portable = self._describe_in_any_folder([self.function, settings] if version is None else repr(version), workdir, reuse)
+            elif version is None and workdir is None:
+                portable = self._describe_in_any_folder([self.function, settings, of_items], workdir, reuse)
             reuse["version"] = self.survey.digest([code, repr([_VERSION, workdir, reuse.get("version")]).encode()]).hex()[:32]
             reuse["ignore"] = [*reuse.get("ignore", ()), _FOLDER]
         if operation in ("run-map", "run-sweep"):
@@ -167,12 +169,12 @@ class Shipment:
         if self._may_fork:
             files["preload"] = "\n".join(list_preloads(program, self.survey.modules)).encode()
         keys["inputs"] = [*keys.get("inputs", ()), *(f"{_FOLDER}/{name}" for name in files)]
-        listed = parts.list_parts() + for_table
+        listed = parts.list_parts() + portable
         with _staged(files):
             yield {"job": keys, "fresh": bool(fresh), "on": on, "flags": self.flags, "operation": operation, "version_parts": listed}
 
     def _describe_in_any_folder(self, code: object, workdir: str | None, reuse: dict[str, Any]) -> list[dict[str, str]]:
-        """Return a part by which a table knows the function in a project elsewhere, if the version has the project's path."""
+        """Return a part by which the function is known in another copy of its project, if the version has the project's path."""
         project = os.getcwd()
         if not any(is_path_in(project, text) for text in [workdir, *self.survey.texts]):
             return []

@@ -219,6 +219,9 @@ func (o *Observer) nameOf(abs string, at *places) (name string, isCopy bool) {
 	if name, ok := relativeTo(abs, at.task[:]...); ok && hasCopy {
 		return name, true
 	}
+	if name, ok := relativeTo(abs, at.project[:]...); ok && provenance.IsInTaskFolder(at.project[0]) { // it lies among the worker's files
+		return name, false
+	}
 	for i, data := range at.data {
 		if _, ok := relativeTo(abs, data, at.cache[i], o.monitor.Dir); ok {
 			if hasCopy { // such as ../data/x.csv
@@ -256,6 +259,9 @@ func (o *Observer) addPathRecord(record hookRecord, at *places) {
 	switch record.kind {
 	case recordWritten:
 		job.addWritten(name)
+		if !isCopy && !path.IsAbs(name) && provenance.IsInTaskFolder(at.project[0]) { // the next task that submits the job lacks the file
+			job.addUse(name, reads.Written, reads.Varies)
+		}
 	case recordSearched, recordFound:
 		if job.inputs[name] && record.kind == recordSearched {
 			job.addUse(name, reads.Searched, 0)

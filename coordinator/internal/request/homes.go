@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package request
+
+import (
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/job/provenance"
+)
+
+// HomesOf finds the projects of the jobs that a caller's tasks have submitted. It is valid while st may be read.
+func HomesOf(st *state.State, who Caller) provenance.HomeFinder {
+	return provenance.HomeFinder{FindJob: func(id uint64) provenance.OuterJob {
+		j := st.Job(id)
+		if j == nil || !who.Owns(j) {
+			return provenance.OuterJob{}
+		}
+		return provenance.OuterJob{Spec: j.Spec, CreatedAt: j.Created, StoppedAt: j.Stopped}
+	}}
+}
