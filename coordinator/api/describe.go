@@ -17,6 +17,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/internal/causes"
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/internal/livehistory"
 	"github.com/volley-batch/volley/coordinator/internal/points"
@@ -92,6 +93,7 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 			if len(req.GetJobIds()) == 1 && !task {
 				d.Job.Summary = state.SummarizeWithRemarks(st, j)
 			}
+			d.Job.Failure = causes.Finder{State: st, Caller: who, Secrets: jd.secrets, WalksAllTasks: len(req.GetJobIds()) == 1 && !task}.OfJob(j)
 			if task || !j.Array && j.MultiNode() == nil {
 				d.Child = st.Task(j, index)
 				stored.Add(j, d.Child)

@@ -88,13 +88,14 @@ func (e *explainer) explainOne(ctx context.Context, req *volleyv1.ExplainJobRequ
 			}
 			if !req.GetBrief() {
 				out.NodeFacts = visibleNodeFacts(ctx, st, j, task)
+				out.Failure = explainFailure(causesOfOneJob(ctx, st, e.secrets), j, task, out.GetRemedy())
 			}
 			if req.GetBrief() {
 				out.Failures, out.Turn = nil, nil
 			} else if point != nil {
 				out.Failures = nil // its ranks would be taken for tasks of the sweep
 			} else if task == nil {
-				out.Remarks, out.Reads = append(state.FailingHostRemarks(st, j), j.Remarks()...), reads.MergeAll(state.ReadsOf(j))
+				out.Remarks, out.Reads = append(state.FailingHostRemarks(st, j), state.CurrentRemarks(j, false)...), reads.MergeAll(state.ReadsOf(j))
 				if j.Counts().GetFailed() > 0 || j.RecordCounts().GetFailed() > 0 {
 					refusing = limitNames(st)
 				}

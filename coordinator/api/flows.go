@@ -33,11 +33,16 @@ type flowService struct {
 func (s *flowService) viewFlow(ctx context.Context, need request.Access, id string) (view *flows.View, jobID string, err error) {
 	err = request.ViewWholeJobFor(ctx, s.engine, need, id, func(st *state.State, j *state.Job) {
 		if jobID = j.IDString(); j.IsFlow() {
+			finder := causesOfOneJob(ctx, st, s.secrets)
 			view = flows.ViewWithJobs(st, j, func(j *state.Job) *volleyv1.Job {
 				job := j.Proto()
 				job.Summary = state.SummarizeWithRemarks(st, j)
+				job.Failure = finder.OfJob(j)
 				return presentJob(request.RightsOf(ctx).AccessTo(st, j), job)
 			})
+			for i := range j.FlowRun().GetSteps() {
+				view.StepFailures = append(view.StepFailures, finder.OfStep(j, i))
+			}
 		}
 	})
 	if err == nil && view == nil {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/internal/causes"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/internal/taskwaits"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -116,6 +117,7 @@ func (l *jobLister) listNextToStart(ctx context.Context, who request.Caller, req
 func (l *jobLister) presentListedJob(st *state.State, who request.Caller, j *state.Job, ages *engine.AgeForecast) *volleyv1.Job {
 	job := presentJob(who.AccessTo(st, j), liveJob(st, j, l.images, l.waits, ages))
 	maskOfSpec(l.secrets, j.Spec).maskJob(job)
+	job.Failure = causes.Finder{State: st, Caller: who, Secrets: l.secrets}.OfJob(j)
 	return job
 }
 

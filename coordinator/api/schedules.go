@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/internal/causes"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/internal/schedules"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -187,8 +188,9 @@ func (s *scheduleService) ListScheduleRuns(ctx context.Context, req *volleyv1.Li
 	runs = runs[:min(uint32(len(runs)), cmp.Or(req.GetLimit(), state.ShortHistoryLen), state.MaxHistoryLen)]
 	specs := map[*volleyv1.ScheduleRunDetail]*volleyv1.JobSpec{}
 	err = s.engine.View(ctx, func(st *state.State) {
+		finder := causes.Finder{State: st, Caller: request.RightsOf(ctx), Secrets: s.submitter.secrets}
 		for steps := 0; len(out.Runs) < len(runs) && steps < maxStepsOfRuns; {
-			detail := describeScheduleRun(st, request.RightsOf(ctx), runs[len(out.Runs)], req.GetWithSteps())
+			detail := describeScheduleRun(st, finder, runs[len(out.Runs)], req.GetWithSteps())
 			out.Runs, steps = append(out.Runs, detail), steps+len(detail.Steps)
 			if detail.Job != nil && !detail.Job.GetHidden() {
 				specs[detail] = st.Job(detail.Run.GetJob()).Spec
@@ -204,14 +206,15 @@ func (s *scheduleService) ListScheduleRuns(ctx context.Context, req *volleyv1.Li
 	return out, nil
 }
 
-func describeScheduleRun(st *state.State, who request.Caller, run *volleyv1.ScheduleRun, withSteps bool) *volleyv1.ScheduleRunDetail {
+func describeScheduleRun(st *state.State, finder causes.Finder, run *volleyv1.ScheduleRun, withSteps bool) *volleyv1.ScheduleRunDetail {
 	detail, j := &volleyv1.ScheduleRunDetail{Run: run}, st.Job(run.GetJob())
 	if j == nil {
 		return detail
 	}
 	job := j.Proto()
 	job.Summary = state.Summarize(st, j)
-	detail.Job = presentJob(who.AccessTo(st, j), job)
+	job.Failure = finder.OfJob(j)
+	detail.Job = presentJob(finder.Caller.AccessTo(st, j), job)
 	if !withSteps || detail.Job.GetHidden() {
 		return detail
 	}
@@ -219,7 +222,7 @@ func describeScheduleRun(st *state.State, who request.Caller, run *volleyv1.Sche
 	for i, s := range progress.State.GetSteps() {
 		step := &volleyv1.StepStatus{
 			Name: j.Spec.GetFlow().GetSteps()[i].GetName(), State: s.GetState(), Reason: s.GetReason(), Kept: s.GetKept(), Late: s.GetLate(),
-			Tolerated: progress.IsTolerated(i), Mark: s.GetMark(), StartedAt: s.GetStartedAt(), StoppedAt: s.GetStoppedAt(),
+			Tolerated: progress.IsTolerated(i), Mark: s.GetMark(), StartedAt: s.GetStartedAt(), StoppedAt: s.GetStoppedAt(), Failure: finder.OfStep(j, i),
 		}
 		if s.GetJob() != 0 {
 			step.Job = &volleyv1.Job{Id: request.FormatID(s.GetJob())}

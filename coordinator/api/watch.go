@@ -71,7 +71,7 @@ func (s *WatchService) WatchJob(req *volleyv1.WatchJobRequest, stream grpc.Serve
 		return err
 	}
 	for {
-		job := presentJob(access, r.job)
+		job := withFailure(ctx, s.engine, s.secrets, presentJob(access, r.job))
 		if len(mask()) > 0 {
 			job = proto.CloneOf(job) // all watchers share a reading
 			mask.maskJob(job)

@@ -413,11 +413,18 @@ func (t *taskRecords) AppendRanked(list []Best, block uint64) []Best {
 // Remarks groups the succeeded tasks for which a worker gave a reason, by that reason, most first. Those with
 // a reused result count too.
 func (t *taskRecords) Remarks() []*volleyv1.FailureGroup {
+	return t.editedRemarks(func(remark string, _ bool) string { return remark })
+}
+
+// editedRemarks is Remarks with what edit leaves of each.
+func (t *taskRecords) editedRemarks(edit func(remark string, isReused bool) string) []*volleyv1.FailureGroup {
 	remark := func(r reason) reason {
-		if strings.HasPrefix(r.status, reasonReused) {
+		isReused := strings.HasPrefix(r.status, reasonReused)
+		if isReused {
 			_, r.detail = splitReusedDetail(r.detail)
 			r.status = reasonExited
 		}
+		r.detail = edit(r.detail, isReused)
 		return r
 	}
 	if !slices.ContainsFunc(t.reasons, func(r reason) bool { return remark(r).detail != "" }) {

@@ -118,19 +118,19 @@ func (s summaryBuilder) addWarningsOf(step string, j *Job) {
 }
 
 func (s summaryBuilder) addRemarks(st *State, j *Job) {
-	s.addRemarksOf("", j)
+	s.addRemarksOf("", j, false)
 	for i, step := range j.FlowRun().GetSteps() {
 		if step.GetState() != stepSkipped {
-			s.addRemarksOf(j.Spec.GetFlow().GetSteps()[i].GetName(), st.Job(step.GetJob()))
+			s.addRemarksOf(j.Spec.GetFlow().GetSteps()[i].GetName(), st.Job(step.GetJob()), step.GetKept())
 		}
 	}
 }
 
-func (s summaryBuilder) addRemarksOf(step string, j *Job) {
+func (s summaryBuilder) addRemarksOf(step string, j *Job, isKept bool) {
 	if j == nil || !j.terminal {
 		return
 	}
-	for _, remark := range j.Remarks() {
+	for _, remark := range CurrentRemarks(j, isKept) {
 		s.addWarning(step, remark.GetReason(), remark.GetCount())
 	}
 }

@@ -243,6 +243,10 @@ var layers = []layer{
 		reason: "it completes a submit that was checked, and serves no call",
 	},
 	{
+		folder: "coordinator/internal/causes", allow: []string{"proto", "internal", "internal/job/flow", "coordinator/state", "coordinator/internal/request"},
+		reason: "it only reads the state",
+	},
+	{
 		folder: "coordinator/internal/flows",
 		allow: []string{
 			"proto", "sharding", "internal", "internal/job/binding", "internal/job/flow", "coordinator/state", "coordinator/internal/reconcile", "coordinator/internal/planner",
@@ -275,7 +279,7 @@ var layers = []layer{
 			"proto", "internal/data/chunkstream", "internal/data/inventory", "sharding", "internal", "internal/job/flow", "internal/job/binding", "internal/data/dataset", "internal/data/dataset/remote", "internal/job/definition", "coordinator/blob",
 			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/rpccode", "coordinator/dispatch",
 			"coordinator/forward", "coordinator/internal/outputloss", "coordinator/internal/filesweep", "coordinator/starttime", "coordinator/eventlog", "coordinator/internal/notify", "coordinator/internal/notify/channel", "coordinator/internal/spacing", "coordinator/internal/grower", "coordinator/internal/flows", "coordinator/internal/schedules", "coordinator/internal/scaler",
-			"coordinator/internal/livehistory", "coordinator/internal/taskusage", "coordinator/internal/taskwaits",
+			"coordinator/internal/livehistory", "coordinator/internal/taskusage", "coordinator/internal/taskwaits", "coordinator/internal/causes",
 			"coordinator/auth", "internal/job/fields", "coordinator/internal/reuse", "internal/job/workerneed",
 		},
 		tests:  []string{"coordinator/journal", "client"},

@@ -29,6 +29,8 @@ type View struct {
 	// These are set by ViewWithJobs.
 	summary  *volleyv1.Job
 	stepJobs []*volleyv1.Job
+	// StepFailures may be set for Describe, with an element for each step.
+	StepFailures []*volleyv1.Cause
 }
 
 // NewView copies a job that is a flow.
@@ -78,6 +80,9 @@ func (v *View) Describe() (*volleyv1.GetFlowResponse, error) {
 	out.Job = v.summary
 	for i, job := range v.stepJobs {
 		out.Steps[i].Job = job
+	}
+	for i, cause := range v.StepFailures {
+		out.Steps[i].Failure = cause
 	}
 	return out, nil
 }

@@ -7,15 +7,30 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Kind describes what the failures of a group have in common.
+// Kind describes what the failures of a group have in common. Of failed records it has the first error, and then the name.
 func Kind(g *volleyv1.FailureGroup) string {
-	return render.Clean(why.Full(g.ExitCode, g.Reason, g.StatusReason))
+	list, ok := why.ParseRecordList(g.GetReason())
+	if !ok || list.IsSkipped {
+		return render.Clean(why.Full(g.ExitCode, g.Reason, g.StatusReason))
+	}
+	names := list.Name
+	if list.Count > 1 {
+		names += ", the first of " + render.Plural(list.Count, "failed record")
+	}
+	return render.Clean(joinParts("; ", withAside(list.Error, names), otherRemarks(list)))
+}
+
+// otherRemarks returns what a reason says beside its records, unless their error says it too.
+func otherRemarks(list why.RecordList) string {
+	if rest := why.Short(nil, list.Rest, ""); !strings.Contains(list.Error, rest) {
+		return rest
+	}
+	return ""
 }
 
 // MergeKinds merges groups with the same text.
@@ -63,30 +78,9 @@ func IsSecondary(j *volleyv1.Job, statusReason string) bool {
 // IsStoppedRank reports whether a status reason is that of a rank that was stopped with its attempt.
 func IsStoppedRank(statusReason string) bool { return strings.HasPrefix(statusReason, "Stopped: ") }
 
-// failedRemark matches a worker's reason for a shard with failed records, up to the error of the first.
-var failedRemark = lazyregexp.New(`(^|; )\d+ of \d+ records failed: (.*? \(exit code|.*? \()`)
-
 // FirstRecordError returns the error of the first failed record that the reason of a task names. false: it
 // names none.
 func FirstRecordError(reason string) (string, bool) {
-	if !strings.Contains(reason, " records failed: ") {
-		return "", false
-	}
-	at := failedRemark.FindStringIndex(reason)
-	if at == nil {
-		return "", false
-	}
-	message, depth := reason[strings.LastIndexByte(reason[:at[1]], '(')+1:], 1
-	for i, r := range message {
-		switch r {
-		case '(':
-			depth++
-		case ')':
-			depth--
-		}
-		if depth == 0 {
-			return message[:i], true
-		}
-	}
-	return message, true // it was cut short
+	list, ok := why.ParseRecordList(reason)
+	return list.Error, ok && !list.IsSkipped
 }

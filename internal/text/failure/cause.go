@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package failure
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/why"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// brokenProgram matches a worker's verdict on the program of a map, and the program's last line after it.
+var brokenProgram = lazyregexp.New(`^(the program (?:seems broken.*? failed alone(?: \(.*?\))?|ended before it took a record)): (.+)$`)
+
+// SetError sets the fields of a cause that the end of a task tells: the error, the ending and the record.
+func SetError(c *volleyv1.Cause, task *volleyv1.FailureGroup) {
+	list, namesRecords := why.ParseRecordList(task.GetReason())
+	c.ExampleRecord = list.Name
+	c.OutputUnread = false
+	c.Ending = ""
+	switch verdict := brokenProgram.FindStringSubmatch(task.GetReason()); {
+	case verdict != nil:
+		c.Error = verdict[2]
+		c.Ending = why.Full(task.ExitCode, verdict[1], task.GetStatusReason())
+	case namesRecords:
+		ending, words := why.SplitEnding(list.Error)
+		c.Error = cmp.Or(words, "the record has failed")
+		c.Ending = joinParts("; ", ending, otherRemarks(list))
+	default:
+		c.Error = why.Full(task.ExitCode, task.GetReason(), task.GetStatusReason())
+		c.OutputUnread = hasExitedByItself(task)
+	}
+}
+
+// hasExitedByItself is false for a process that Volley has ended for a reason that it knows.
+func hasExitedByItself(task *volleyv1.FailureGroup) bool {
+	return task.GetExitCode() != 0 && task.GetStatusReason() == why.Exited && !strings.HasPrefix(task.GetReason(), "OutOfMemoryError")
+}
+
+// AddOutput completes a cause with the last TailBytes of its example's output, in which secrets must be masked. A line
+// becomes the error if it reads like one, or if it is the last on stderr of a program that no signal has ended.
+func AddOutput(c *volleyv1.Cause, stdout, stderr []byte) {
+	if !c.GetOutputUnread() || len(stdout)+len(stderr) == 0 {
+		return
+	}
+	c.OutputUnread = false
+	found := findReason(splitLines(stderr))
+	if other := findReason(splitLines(stdout)); other.rank > max(found.rank, rankPlain) {
+		found = other
+	}
+	wasSignalled := strings.Contains(c.GetError(), " (SIG")
+	if found.rank > rankPlain || (found.rank == rankPlain && !wasSignalled) {
+		c.Ending = strings.Replace(c.GetError(), ": "+found.text, "", 1)
+		c.Error = found.text
+	}
+}
+
+// OfJob returns the cause of a failed job, or else nil. A job that has none, because it is cancelled, hidden or from an
+// older coordinator, gets one from its status reason.
+func OfJob(j *volleyv1.Job) *volleyv1.Cause {
+	if j.GetFailure() != nil || j.GetState() != volleyv1.JobState_JOB_STATE_FAILED {
+		return j.GetFailure()
+	}
+	return &volleyv1.Cause{Error: cmp.Or(why.Plain(j.GetStatusReason()), "the job has failed"), JobId: j.GetId(), JobName: j.GetName()}
+}
+
+// OfStep is OfJob for a step of a flow.
+func OfStep(s *volleyv1.StepStatus) *volleyv1.Cause {
+	if s.GetFailure() != nil || s.GetState() != volleyv1.StepState_STEP_STATE_FAILED {
+		return s.GetFailure()
+	}
+	job := s.GetJob()
+	c := &volleyv1.Cause{Error: cmp.Or(s.GetReason(), "the step has failed"), Step: s.GetName(), JobId: job.GetId(), JobName: job.GetName()}
+	if job.GetSize() == 1 && job.GetStartedAt() > 0 && !job.GetHidden() {
+		c.ExampleTask = job.GetId()
+	}
+	return c
+}
+
+// Pattern is the same for tasks that have failed alike, although their reasons name different records.
+func Pattern(g *volleyv1.FailureGroup) string {
+	if list, ok := why.ParseRecordList(g.GetReason()); ok {
+		return list.Pattern()
+	}
+	return why.Full(g.ExitCode, g.GetReason(), g.GetStatusReason())
+}
+
+// OwnKinds merges the groups with the same Pattern, most tasks first. It leaves out tasks that have failed only because
+// of others.
+func OwnKinds(j *volleyv1.Job, groups []*volleyv1.FailureGroup) (kinds []*volleyv1.FailureGroup) {
+	byPattern := map[string]*volleyv1.FailureGroup{}
+	for _, g := range groups {
+		switch pattern := Pattern(g); {
+		case IsSecondary(j, g.GetStatusReason()), g.GetStatusReason() == why.Dependency:
+		case byPattern[pattern] != nil:
+			byPattern[pattern].Count += g.GetCount()
+		default:
+			byPattern[pattern] = proto.CloneOf(g)
+			kinds = append(kinds, byPattern[pattern])
+		}
+	}
+	slices.SortStableFunc(kinds, func(a, b *volleyv1.FailureGroup) int { return cmp.Compare(b.GetCount(), a.GetCount()) })
+	return kinds
+}
