@@ -15,7 +15,6 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/progress"
-	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -31,9 +30,8 @@ func newFlowPicture(a *app, w io.Writer, flow *volleyv1.GetFlowResponse) progres
 	return progress.FlowPicture{Flow: flow, Style: a.style(w), Width: a.width(w), ASCII: a.ascii()}
 }
 
-// printFlow draws a flow, and quotes the first few steps that fail it.
+// printFlow tells why steps of a flow have failed, and draws it.
 func printFlow(ctx context.Context, a *app, s *session, w io.Writer, id string, edits ...func(*volleyv1.WorkSummary)) (*volleyv1.GetFlowResponse, error) {
-	const mostQuoted = 5
 	flow, err := s.Flow(ctx, id)
 	if err != nil {
 		return nil, err
@@ -41,47 +39,24 @@ func printFlow(ctx context.Context, a *app, s *session, w io.Writer, id string, 
 	for _, edit := range edits {
 		edit(flow.GetJob().GetSummary())
 	}
-	parts, failed := []string{newFlowPicture(a, w, flow).Summary(time.Now())}, failedSteps(flow)
-	for _, step := range failed[:min(len(failed), mostQuoted)] {
-		parts = append(parts, quoteFailure(ctx, a, s, a.style(w), client.Ref{ID: step.GetJob().GetId()}, step.GetReason()))
-	}
-	if len(failed) > mostQuoted {
-		parts = append(parts, fmt.Sprintf("these are %d of %d failed steps: volley logs %s --failed\n", mostQuoted, len(failed), id))
-	}
-	_, err = io.WriteString(w, strings.Join(parts, "\n"))
+	failed := failedSteps(flow)
+	picture := newFlowPicture(a, w, flow)
+	picture.Causes = tellFailedSteps(ctx, a, s, picture.Style, id, failed)
+	picture.ToldSteps = failed[:min(len(failed), maxToldSteps)]
+	_, err = io.WriteString(w, picture.Summary(time.Now()))
 	return flow, err
 }
 
-// failedSteps returns those that have run and that fail the flow.
-func failedSteps(flow *volleyv1.GetFlowResponse) []*volleyv1.StepStatus {
-	return slices.DeleteFunc(slices.Clone(flow.GetSteps()), func(s *volleyv1.StepStatus) bool {
-		return s.GetState() != volleyv1.StepState_STEP_STATE_FAILED || s.GetTolerated() || s.GetJob().GetStartedAt() == 0 && s.GetJob().GetFinishedAttempts() == 0
-	})
-}
-
-// quoteFailure gives the last lines of a failed task, or of one of a job, and a hint. It leaves out what cannot be read at once.
-func quoteFailure(ctx context.Context, a *app, s *session, style render.Style, ref client.Ref, reason string) string {
-	const tailBytes, patience = 4 << 10, 10 * time.Second
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	detail, err := s.Job(ctx, ref)
-	if err != nil || detail.GetJob().GetHidden() || detail.GetJob().GetFlow() {
-		return ""
+// failedSteps returns those that fail the flow, unless they are hidden or were cancelled before they ran.
+func failedSteps(flow *volleyv1.GetFlowResponse) (failed []*volleyv1.StepStatus) {
+	for _, s := range flow.GetSteps() {
+		failsFlow := s.GetState() == volleyv1.StepState_STEP_STATE_FAILED && !s.GetTolerated()
+		hasOutput := !s.GetJob().GetHidden() && (s.GetJob().GetStartedAt() > 0 || s.GetJob().GetFinishedAttempts() > 0)
+		if failsFlow && (s.GetFailure() != nil || hasOutput) {
+			failed = append(failed, s)
+		}
 	}
-	job, kind := detail.GetJob(), render.Clean(reason)
-	explanation, _ := s.Explain(ctx, ref)
-	failures := explanation.GetFailures()
-	if len(failures) > 0 && len(failures[0].GetExamples()) > 0 {
-		ref, kind = client.ChildRef(job, failures[0].GetExamples()[0]), failure.Kind(failures[0])
-	}
-	var stdout, stderr strings.Builder
-	_ = writeLogs(s.ReadLogs(ctx, ref, &volleyv1.ReadLogsRequest{TailBytes: tailBytes, MaskSecrets: true}), &stdout, &stderr)
-	ref.ID = render.Clean(job.GetName())
-	text := progress.FailureNotice(style, ref, kind, []byte(strings.TrimRight(stdout.String(), "\n")+"\n"+stderr.String()))
-	if hint := failureHint(ctx, a.getenv, s, job, detail.GetSpec(), failures); hint != "" {
-		text += "  hint: " + render.Clean(hint) + "\n"
-	}
-	return text
+	return failed
 }
 
 // nextFlowCommands suggests what to type after a flow has ended. isContinued says that the same command continues it.

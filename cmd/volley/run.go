@@ -719,6 +719,7 @@ func (r *runner) outcome(ctx context.Context, j *volleyv1.Job) render.Object {
 			j.BestPerValue = d.GetJob().GetBestPerValue()
 		}
 	}
+	completeCauses(ctx, r.session, j.GetFailure())
 	c := j.GetRecords()
 	if c == nil {
 		return outcomeObject(j)
@@ -752,6 +753,9 @@ func outcomeObject(j *volleyv1.Job) render.Object {
 		{Name: "skipped", Value: c.GetSkipped()},
 		{Name: "durationMs", Value: progress.Elapsed(j, time.Now()).Milliseconds()},
 		{Name: "taskMs", Value: j.TaskMs},
+	}
+	if j.Failure != nil {
+		o = append(o, render.Field{Name: "failure", Value: render.Message(j.Failure)})
 	}
 	if j.MultiNode {
 		o = append(o, render.Field{Name: "nodes", Value: j.Nodes}, render.Field{Name: "ranksPerNode", Value: max(j.RanksPerNode, 1)}, render.Field{Name: "attempt", Value: j.GangAttempt})

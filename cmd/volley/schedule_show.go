@@ -18,6 +18,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/binding"
 	"github.com/volley-batch/volley/internal/job/calendar"
 	"github.com/volley-batch/volley/internal/job/overrides"
+	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -100,6 +101,7 @@ func newScheduleShowCommand(a *app) *cobra.Command {
 			return nil, err
 		}
 		recent, _ = s.ScheduleRuns(ctx, &volleyv1.ListScheduleRunsRequest{Name: args[0], Limit: state.MaxHistoryLen}) // an older coordinator has none
+		completeCauses(ctx, s, latestCauses(recent.GetRuns())...)
 		warnOfMissingReceivers(ctx, a, s, found)
 		return found, warnIfSchedulesHeld(ctx, a, s)
 	}
@@ -129,9 +131,29 @@ func newScheduleShowCommand(a *app) *cobra.Command {
 			return nil
 		}
 		fmt.Fprintln(a.out)
+		addCausesToHistory(s, recent.GetRuns())
 		addWarningsToHistory(s, recent.GetRuns())
 		return printList(a, render.FormatTable, "runs", scheduleRunListing(s), render.Slice(s.GetHistory()))
 	})
+}
+
+// latestCauses returns those of as many runs as a history shows.
+func latestCauses(details []*volleyv1.ScheduleRunDetail) (causes []*volleyv1.Cause) {
+	for _, detail := range details[:min(len(details), state.ShortHistoryLen)] {
+		causes = append(causes, detail.GetJob().GetFailure())
+	}
+	return causes
+}
+
+// addCausesToHistory begins the reason of each failed run's row with its error.
+func addCausesToHistory(s *volleyv1.ScheduleStatus, details []*volleyv1.ScheduleRunDetail) {
+	for _, detail := range details {
+		row := state.FindRun(s, detail.GetRun())
+		if cause := detail.GetJob().GetFailure(); cause != nil && row.GetJob() == detail.GetRun().GetJob() {
+			cause.Error = render.Truncate(render.Clean(cause.GetError()), 80)
+			row.Reason = strings.TrimSuffix(failure.Line(cause)+"; "+describeAttempts(s, row), "; ")
+		}
+	}
 }
 
 // addWarningsToHistory puts the first warning of each run's job into the reason of its row.

@@ -73,6 +73,11 @@ func runShow(ctx context.Context, a *app, names []string) error {
 
 // printDetails prints JSON or YAML.
 func printDetails(ctx context.Context, a *app, s *session, format render.Format, details []*volleyv1.JobDetail) (err error) {
+	var causes []*volleyv1.Cause
+	for _, d := range details {
+		causes = append(causes, d.GetJob().GetFailure())
+	}
+	completeCauses(ctx, s, causes...)
 	objects := make([]render.Object, len(details))
 	for i, d := range details {
 		if objects[i], err = withSteps(ctx, s, d.GetJob(), render.Message(d)); err != nil {

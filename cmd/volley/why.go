@@ -13,6 +13,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/progress"
+	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -53,6 +54,7 @@ func runWhy(ctx context.Context, a *app, name string) error {
 		}
 		switch format {
 		case render.FormatJSON, render.FormatYAML:
+			completeCauses(ctx, s, e.GetFailure(), e.GetCause().GetExplanation().GetFailure())
 			return render.One(a.out, format, render.Message(e))
 		case render.FormatName:
 			_, err = fmt.Fprintln(a.out, render.Enum(e.Tier))
@@ -60,30 +62,31 @@ func runWhy(ctx context.Context, a *app, name string) error {
 		}
 		if step != nil {
 			fmt.Fprintf(a.out, "step %s  %s\n", render.Clean(name), render.Enum(step.GetState()))
-			printIndented(a.out, e.GetReason(), e.GetRemedy())
-			printRootCause(ctx, a, s, e.GetCause())
+			printReason(ctx, a, s, e)
+			printRootCause(a.out, e)
 			return nil
 		}
 		d, err := s.Job(ctx, ref)
 		if err != nil {
 			return err
 		}
-		r := progress.Report{Job: d.Job, Table: d.Spec.GetResults(), Noun: progress.Noun(d.Spec), Hint: failureHint(ctx, a.getenv, s, d.Job, d.Spec, e.Failures)}
+		r := progress.Report{Job: d.Job, Table: d.Spec.GetResults(), Noun: progress.Noun(d.Spec)}
+		r.Told, _ = failure.Leading(e)
+		if r.Told == nil {
+			r.Hint = failureHint(ctx, a.getenv, s, d.Job, d.Spec, e.Failures)
+		}
 		if ref.String() == ref.ID { // the whole job
 			e.Remarks = append(readsRemarks(d.Spec, e), e.Remarks...)
 			r.LastLines = readLastLines(ctx, s, d.Job, e.Failures)
 			addFailedRecords(ctx, s, &r, d.Spec)
 		}
-		if err := printExplanation(a, ref, e, r, d.GetChild().GetStopped()); err != nil {
+		if err := printExplanation(ctx, a, s, ref, e, r, d.GetChild().GetStopped()); err != nil {
 			return err
 		}
-		printRootCause(ctx, a, s, e.GetCause())
+		printRootCause(a.out, e)
 		f := facts{style: a.outStyle()}
 		if !ref.Child {
 			addSummaryFacts(&f, d)
-		}
-		if firing := d.GetSpec().GetFiring(); firing != nil && d.GetSpec().GetSubmitDir() != "" && e.GetState() == volleyv1.JobState_JOB_STATE_FAILED {
-			f.add("schedule", "%s runs a snapshot: after a fix, run `volley schedule create FILE` again, then `volley rerun %s --newest`", render.Clean(firing.GetSchedule()), ref.ID)
 		}
 		if addDefinitionFacts(&f, d); len(f.rows) > 0 {
 			_, err = fmt.Fprintf(a.out, "\n%s", f.String())
@@ -117,19 +120,58 @@ func resolveStepOrJob(ctx context.Context, a *app, s *session, name string) (cli
 	}
 }
 
-// printRootCause prints the end of a chain, which may be nil, and the last output of a task that has failed there.
-func printRootCause(ctx context.Context, a *app, s *session, cause *volleyv1.RootCause) {
-	if cause == nil {
+// printReason begins an explanation: with the error if something has failed. more are facts about that.
+func printReason(ctx context.Context, a *app, s *session, e *volleyv1.ExplainJobResponse, more ...[2]string) {
+	c, isOfOther := failure.Leading(e)
+	if c == nil {
+		printIndented(a.out, e.GetReason(), progress.StartText(e), e.GetRemedy())
 		return
 	}
-	e := cause.GetExplanation()
-	fmt.Fprintf(a.out, "\nthe cause is %s\n", render.Cause(cause))
-	if e.GetState() != volleyv1.JobState_JOB_STATE_FAILED {
-		printIndented(a.out, progress.StartText(e), e.GetRemedy())
-	} else if ref, err := s.Resolve(ctx, cause.GetJobId()); err == nil {
-		_, lastOutput, _ := strings.Cut(quoteFailure(ctx, a, s, a.outStyle(), ref, ""), "\n") // its heading repeats the cause
-		fmt.Fprint(a.out, lastOutput)
+	if isOfOther {
+		c.Remedy = e.GetRemedy()
+		more = [][2]string{{"effect", e.GetReason()}}
 	}
+	fmt.Fprint(a.out, tellCause(ctx, a, s, a.outStyle(), c, more...))
+}
+
+// printFlowReason is printReason for a whole flow, several steps of which may have failed, also while it runs.
+func printFlowReason(ctx context.Context, a *app, s *session, id string, e *volleyv1.ExplainJobResponse) {
+	flow, _ := s.Flow(ctx, id) // the explanation is of use without it
+	others := slices.DeleteFunc(failedSteps(flow), func(step *volleyv1.StepStatus) bool {
+		return step.GetFailure() == nil || step.GetName() == e.GetFailure().GetStep()
+	})
+	for _, step := range others {
+		e.Reason = strings.Replace(e.GetReason(), " failed: "+step.GetReason(), " failed", 1)
+	}
+	printReason(ctx, a, s, e)
+	if len(others) > 0 {
+		fmt.Fprint(a.out, "\n", tellFailedSteps(ctx, a, s, a.outStyle(), id, others))
+	}
+}
+
+// chooseExample is progress.ChooseExample for a job's own failure. It returns the facts that the cause lacks.
+func chooseExample(r progress.Report, e *volleyv1.ExplainJobResponse) [][2]string {
+	if r.Told == nil || r.Told != e.GetFailure() {
+		return nil
+	}
+	var f facts
+	if tasks := progress.ChooseExample(r); tasks > 0 {
+		f.add("count", "%s with this error; the table has the others", render.Plural(tasks, "task"))
+	}
+	if r.Job.GetCancelled() && r.Job.GetCompanionError() == "" {
+		f.add("effect", "%s", r.Job.GetStatusReason())
+	}
+	return f.rows
+}
+
+// printRootCause prints the end of the explanation's chain, unless it has none or printReason has told of it.
+func printRootCause(w io.Writer, e *volleyv1.ExplainJobResponse) {
+	if told, _ := failure.Leading(e); told != nil || e.GetCause() == nil {
+		return
+	}
+	fmt.Fprintf(w, "\nthe cause is %s\n", render.Cause(e.GetCause()))
+	root := e.GetCause().GetExplanation()
+	printIndented(w, progress.StartText(root), root.GetRemedy())
 }
 
 // printIndented leaves out empty lines.
@@ -142,21 +184,25 @@ func printIndented(w io.Writer, lines ...string) {
 }
 
 // printExplanation prints e, and what r has of the job beside it.
-func printExplanation(a *app, ref client.Ref, e *volleyv1.ExplainJobResponse, r progress.Report, stopped *volleyv1.EarlyStop) error {
+func printExplanation(ctx context.Context, a *app, s *session, ref client.Ref, e *volleyv1.ExplainJobResponse, r progress.Report, stopped *volleyv1.EarlyStop) error {
 	st := a.outStyle()
 	head := fmt.Sprintf("job %s  %s", ref, st.TaskState(&volleyv1.Child{State: e.State, Stopped: stopped}))
 	if e.Tier != volleyv1.WaitTier_WAIT_TIER_UNSPECIFIED && e.Tier != volleyv1.WaitTier_WAIT_TIER_NONE {
 		head += "  " + st.Yellow(render.Enum(e.Tier))
 	}
 	fmt.Fprintln(a.out, head)
-	printIndented(a.out, e.Reason, progress.StartText(e), e.Remedy)
+	r.Failures, r.Remarks, r.All, r.Style = e.Failures, e.Remarks, true, st
+	if r.Job.GetFlow() && !ref.Child {
+		printFlowReason(ctx, a, s, ref.ID, e)
+	} else {
+		printReason(ctx, a, s, e, chooseExample(r, e)...)
+	}
 	if text := progress.RecordsText(r); text != "" && ref.String() == ref.ID {
 		fmt.Fprintf(a.out, "  %s\n", text)
 	}
 	if text := progress.GrowthText(r.Job); text != "" && ref.String() == ref.ID {
 		fmt.Fprintf(a.out, "  %s\n", text)
 	}
-	r.Failures, r.Remarks, r.All, r.Style = e.Failures, e.Remarks, true, st
 	if ref.String() == ref.ID && !r.Table.GetWrittenByTasks() { // good records may be in an open part
 		fmt.Fprint(a.out, progress.Alarm(r))
 	}

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -31,6 +32,9 @@ func explainFailure(finder causes.Finder, j *state.Job, task *uint64, remedy str
 	}
 	if c == nil {
 		return nil
+	}
+	if look, rest, _ := strings.Cut(remedy, "`; then "); c.GetExampleTask() != "" && strings.HasPrefix(look, "look at ") {
+		remedy = rest // the cause has a field for its example
 	}
 	run := cmp.Or(finder.State.Job(j.Spec.GetStepOf().GetJob()), j)
 	if c.GetSchedule() != "" && run.Spec.GetSubmitDir() != "" && !j.FailedByDependency(task) {

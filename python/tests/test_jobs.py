@@ -89,8 +89,10 @@ def test_rerun_goes_to_the_last_attempt():
 
 
 def test_failure_and_rerun():
-    with pytest.raises(volley.JobFailed, match="No such file") as raised:
+    with pytest.raises(volley.JobFailed, match=r"^cat: .*No such file") as raised:
         volley.run({"run": "cat mended", "workdir": "."})
+    assert str(raised.value).count("No such file") == 1
+    assert raised.value.failure["ending"] == "exit code 1"
     job = raised.value.job
     assert "FAILED" in job.why()
     Path("mended").write_text("yes")

@@ -35,7 +35,7 @@ def test_failed_record_is_named_and_the_others_are_reused():
     os.mkdir("id")  # source and table are named like columns
     pq.write_table(pa.table({"id": [2, 0, 3]}), "id/a.parquet")
     run = functools.partial(volley.map_batches, functools.partial(Model, 12), "id", to="out", concurrency=1)
-    with pytest.raises(volley.JobFailed, match=r"record 1 \(id=0\): ZeroDivisionError") as raised:
+    with pytest.raises(volley.JobFailed, match=r"^ZeroDivisionError: .*, in record 1 \(id=0\)") as raised:
         run()
     assert isinstance(raised.value.__cause__, ZeroDivisionError)
     assert sorted(pq.read_table("out")["out"].to_pylist()) == [4, 6]

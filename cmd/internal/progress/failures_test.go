@@ -76,7 +76,7 @@ func TestShardsAreGroupedByTheErrorOfTheirRecords(t *testing.T) {
 	want := `
 FAILED  REASON                                                 EXAMPLE
      2  records failed: exit code 1: bad range (3, *), want 2  volley logs 7:1
-     1  1 of 5 records failed: d.csv:3 (no such city)          volley logs 7:0
+     1  no such city (d.csv:3)                                 volley logs 7:0
 `
 	if diff := cmp.Diff(want, b.String()); diff != "" {
 		t.Error(diff)

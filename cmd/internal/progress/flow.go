@@ -31,13 +31,20 @@ type FlowPicture struct {
 	// Width is that of the terminal. 0: no limit.
 	Width int
 	ASCII bool
+	// Causes follows the title of a summary. It tells why ToldSteps have failed, so their rows do not.
+	Causes    string
+	ToldSteps []*volleyv1.StepStatus
 	// maxRows leaves out the rows that are far from the running steps, and cuts details. 0: no limit.
 	maxRows int
 }
 
 // Summary is the state of the flow, its graph, and the commands that send the events that it waits for.
 func (p FlowPicture) Summary(now time.Time) string {
-	text := titleLine(p.Style, p.Flow.GetJob(), now) + "\n  " + stepCountsText(p.Flow)
+	text := titleLine(p.Style, p.Flow.GetJob(), now) + "\n"
+	if p.Causes != "" {
+		text += p.Causes + "\n"
+	}
+	text += "  " + stepCountsText(p.Flow)
 	summary := p.Flow.GetJob().GetSummary()
 	if summary.GetTasks() != nil {
 		text += "\n  " + render.Plural(summary.GetTasks().GetTotal(), "task") + ": " + render.WorkCounts(summary.GetTasks())
@@ -80,7 +87,7 @@ func (p FlowPicture) table(now time.Time) string {
 				started = at.Format("Jan _2 15:04")
 			}
 		}
-		return []string{stepStateText(s), s.GetJob().GetId(), started, took, cmp.Or(stepDetails(s), conditionText(s))}
+		return []string{stepStateText(s), s.GetJob().GetId(), started, took, cmp.Or(stepDetails(s, slices.Contains(p.ToldSteps, s)), conditionText(s))}
 	})
 }
 
@@ -191,7 +198,7 @@ func conditionText(s *volleyv1.StepStatus) string {
 	return ""
 }
 
-func stepDetails(s *volleyv1.StepStatus) string {
+func stepDetails(s *volleyv1.StepStatus, isTold bool) string {
 	var parts []string
 	addIf := func(applies bool, text string) {
 		if applies {
@@ -209,7 +216,11 @@ func stepDetails(s *volleyv1.StepStatus) string {
 	addIf(job.GetArray() && s.GetState() == stepRunning && job.GetCounts().GetFailed() > 0, render.Count(job.GetCounts().GetFailed())+" failed")
 	addIf(job.GetBest() != nil, "best "+job.GetMetric().GetName()+" "+render.Number(job.GetBest().GetValue()))
 	addIf(!s.GetKept(), job.GetBill().GetText())
-	parts = append(parts, s.GetReason())
+	if s.GetState() == stepFailed {
+		parts = slices.Insert(parts, 0, stepReason(s, isTold))
+	} else {
+		parts = append(parts, s.GetReason())
+	}
 	addIf(s.GetTolerated(), "tolerated")
 	return joinDetails(parts...)
 }
@@ -258,13 +269,13 @@ func stepLine(s *volleyv1.StepStatus, now time.Time) string {
 		return ""
 	}
 	if s.GetState() == stepWaiting { // its reason says so
-		return render.Clean(s.GetName()) + ": " + stepDetails(s)
+		return render.Clean(s.GetName()) + ": " + stepDetails(s, false)
 	}
 	line := render.Clean(s.GetName()) + " " + stepStateText(s)
 	if s.GetStartedAt() > 0 && s.GetStoppedAt() > 0 && s.GetState() != stepSkipped {
 		line += " in " + stepTime(s, now)
 	}
-	return strings.TrimSuffix(line+": "+stepDetails(s), ": ")
+	return strings.TrimSuffix(line+": "+stepDetails(s, false), ": ")
 }
 
 // FlowCost adds up the cost of the steps that were not done before.

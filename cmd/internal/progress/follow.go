@@ -13,8 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/charmbracelet/x/ansi"
-
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -266,7 +264,7 @@ func (f *Follower) reportRestart(ctx context.Context, job *volleyv1.Job) {
 	}
 	rank, cause, neverCommitted := restartCause(ranks, f.seenAttempt-1)
 	if cause != nil {
-		f.reportFailure(ctx, job, rank, cause.GetAttempt(), FailureText(cause.ExitCode, cause.GetReason(), cause.GetStatusReason()))
+		f.reportFailure(ctx, job, rank, cause.GetAttempt(), &volleyv1.FailureGroup{ExitCode: cause.ExitCode, Reason: cause.GetReason(), StatusReason: cause.GetStatusReason()})
 	}
 	if neverCommitted && !f.warnedOfCommits {
 		f.warnedOfCommits = true
@@ -309,21 +307,23 @@ func (f *Follower) reportNewFailures(ctx context.Context, job *volleyv1.Job) {
 			continue // report the rank that caused it instead
 		}
 		if len(g.Examples) > 0 {
-			f.reportFailure(ctx, job, g.Examples[0], 0, failure.Kind(g))
+			f.reportFailure(ctx, job, g.Examples[0], 0, g)
 		}
 	}
 }
 
 // reportFailure prints the failure of an attempt (0: the last) of a task, unless its kind was printed
 // before.
-func (f *Follower) reportFailure(ctx context.Context, job *volleyv1.Job, index uint64, attempt uint32, kind string) {
-	if f.reportedKinds[kind] || len(f.reportedKinds) >= maxKinds {
+func (f *Follower) reportFailure(ctx context.Context, job *volleyv1.Job, index uint64, attempt uint32, end *volleyv1.FailureGroup) {
+	pattern := failure.Pattern(end)
+	if f.reportedKinds[pattern] || len(f.reportedKinds) >= maxKinds {
 		return
 	}
 	if f.reportedKinds == nil {
 		f.reportedKinds = map[string]bool{}
 	}
-	f.reportedKinds[kind] = true
+	f.reportedKinds[pattern] = true
+	kind := failure.Kind(end)
 	f.warnedOfCommits = f.warnedOfCommits || strings.Contains(kind, why.NeverCommitted)
 	ref := client.ChildRef(job, index)
 	f.View.Note(FailureNotice(f.Style, ref, kind, withoutTaskDirs(f.stderrTail(ctx, ref, attempt), f.WorkRoot, job.Id)))
@@ -356,15 +356,7 @@ func withoutTaskDirs(output []byte, workRoot, job string) []byte {
 
 // FailureNotice is the text about a first failure.
 func FailureNotice(s render.Style, ref client.Ref, kind string, stderr []byte) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "%s %s: %s\n", s.Red("failed"), ref, kind)
-	lines := strings.Split(strings.TrimRight(string(failure.WithoutLauncherReport(stderr)), "\n"), "\n")
-	for _, l := range lines[max(0, len(lines)-tailLines):] {
-		if l = strings.TrimRight(render.Clean(ansi.Strip(l)), " "); l != "" {
-			fmt.Fprintf(&b, "  %s\n", s.Dim("| ")+l)
-		}
-	}
-	return b.String()
+	return fmt.Sprintf("%s %s: %s\n", s.Red("failed"), ref, kind) + QuoteOutput(s, stderr, kind)
 }
 
 // explainWait asks why nothing runs. A terminal that shows "0 of 40 done" and

@@ -227,12 +227,13 @@ func TestSummary(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := `digits-sweep  job 3  FAILED in 12s
-  24 points: 22 succeeded (20 done before), 2 failed
-  task time 1m20s, 2 attempts repeated, 1 lost with a node
 
 FAILED  REASON                                                                                EXAMPLE
      1  out of memory, exit code 137 (SIGKILL)                                                volley logs 3:17
      1  ran longer than its timeout                                                 volley show 3:3
+
+  24 points: 22 succeeded (20 done before), 2 failed
+  task time 1m20s, 2 attempts repeated, 1 lost with a node
 
 ranked by val_loss, lowest first
 RANK  INDEX  val_loss    lr  depth    opt

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -96,7 +95,7 @@ func failedWord(r Report) string {
 	return "failed"
 }
 
-// FailedRecords names the first records that failed or were skipped, with their errors.
+// FailedRecords names the first records that failed or were skipped, with the errors that were not just told.
 func FailedRecords(w io.Writer, r Report) error {
 	if len(r.FailedRecords) == 0 {
 		return nil
@@ -104,9 +103,15 @@ func FailedRecords(w io.Writer, r Report) error {
 	total := max(r.Job.GetRecords().GetFailed(), uint64(len(r.FailedRecords)))
 	var b strings.Builder
 	fmt.Fprintf(&b, "\n%s\n", r.Style.Red(render.Plural(total, "record")+" "+failedWord(r)+":"))
-	for _, c := range r.FailedRecords {
+	errorOf := func(c *volleyv1.Child) string { return render.Clean(why.RecordSummary(c.GetStatusReason())) }
+	for i, c := range r.FailedRecords {
+		text := errorOf(c)
+		isInTable := i == 0 && text != "" && strings.Contains(onlyFailure(r), text)
+		if isInTable || (i > 0 && text == errorOf(r.FailedRecords[i-1])) {
+			text = "the same error"
+		}
 		const most = 200 // cells; `volley results -o jsonl` has all of it
-		fmt.Fprintf(&b, "  %s: %s %s\n", render.Clean(c.GetRecordName()), render.Truncate(render.Clean(why.RecordSummary(c.GetStatusReason())), most),
+		fmt.Fprintf(&b, "  %s: %s %s\n", render.Clean(c.GetRecordName()), render.Truncate(text, most),
 			r.Style.Dim("(task "+client.ChildRef(r.Job, c.GetRecordTask()).String()+")"))
 	}
 	more := "as a table"
@@ -118,15 +123,6 @@ func FailedRecords(w io.Writer, r Report) error {
 	return err
 }
 
-// A worker's remark on a task begins with skippedRemark if records were skipped, and nextRemark ends their list.
-var (
-	skippedRemark = lazyregexp.New(`^(\d+ of \d+ records )?skipped: `)
-	nextRemark    = lazyregexp.New(`\)( and \d+ more)?; `)
-)
-
-// restartRemark begins a worker's remark on a warm program that has ended, as it does over a bad record.
-const restartRemark = "the warm program was started again"
-
 // currentRemarks returns the remarks without what they say of skipped records. That is as old as the task,
 // which may be reused: FailedRecords names the records that are still skipped.
 func currentRemarks(r Report) (list []*volleyv1.FailureGroup) {
@@ -135,7 +131,7 @@ func currentRemarks(r Report) (list []*volleyv1.FailureGroup) {
 	}
 	byReason := map[string]*volleyv1.FailureGroup{}
 	for _, g := range r.Remarks {
-		reason := withoutSkippedRecords(g.GetReason())
+		reason := why.WithoutSkippedRecords(g.GetReason())
 		if same := byReason[reason]; same != nil {
 			same.Count += g.GetCount()
 		} else if reason != "" {
@@ -145,20 +141,4 @@ func currentRemarks(r Report) (list []*volleyv1.FailureGroup) {
 	}
 	slices.SortStableFunc(list, func(a, b *volleyv1.FailureGroup) int { return cmp.Compare(b.GetCount(), a.GetCount()) })
 	return list
-}
-
-// withoutSkippedRecords removes from a task's remarks the list of skipped records, and the restarts they caused.
-func withoutSkippedRecords(reason string) string {
-	if !skippedRemark.MatchString(reason) {
-		return reason
-	}
-	isClosed := func(s string) bool { return strings.Count(s, "(") <= strings.Count(s, ")") }
-	for _, at := range nextRemark.FindAllStringIndex(reason, -1) {
-		// An error may have "); " in it, or have been cut short within brackets.
-		if isClosed(reason[:at[1]]) || !isClosed(reason) {
-			rest := strings.Split(reason[at[1]:], "; ")
-			return strings.Join(slices.DeleteFunc(rest, func(s string) bool { return strings.HasPrefix(s, restartRemark) }), "; ")
-		}
-	}
-	return ""
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -48,10 +49,10 @@ func TestRecordsOfInterruptedProcess(t *testing.T) {
 // TestRemarksLeaveOutSkippedRecords: a reused shard still names a record that has run again since.
 func TestRemarksLeaveOutSkippedRecords(t *testing.T) {
 	t.Parallel()
-	const others = "  warning: 3 tasks: a value is left out\n  warning: 2 tasks: " + restartRemark + ": exit code 9\n"
+	const others = "  warning: 3 tasks: a value is left out\n  warning: 2 tasks: " + why.Restarted + "exit code 9\n"
 	r := Report{All: true, Remarks: []*volleyv1.FailureGroup{
-		{Count: 2, Reason: restartRemark + ": exit code 9"},
-		{Count: 1, Reason: "1 of 4 records skipped: d (final).csv:7 (no len()); " + restartRemark + ": exit code 1"},
+		{Count: 2, Reason: why.Restarted + "exit code 9"},
+		{Count: 1, Reason: "1 of 4 records skipped: d (final).csv:7 (no len()); " + why.Restarted + "exit code 1"},
 		{Count: 1, Reason: "skipped: d.csv:7 (in f(x); giving up)"},
 		{Count: 1, Reason: "skipped: d.csv:8 (bad shape (3, …); a value is left out"},
 		{Count: 1, Reason: "5 of 9 records skipped: d.csv:9 (why) and 4 more; a value is left out"},

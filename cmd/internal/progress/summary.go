@@ -32,6 +32,8 @@ type Report struct {
 	Shared bool
 	// Failures, most first.
 	Failures []*volleyv1.FailureGroup
+	// Told is a cause that was printed before, whose row the table of failures leaves out. It may be nil.
+	Told *volleyv1.Cause
 	// LastLines divides Failures by what their tasks have printed.
 	LastLines failure.LastLines
 	// FailedRecords are the first records of a map that failed by themselves. SkipsRecords is set if the
@@ -93,14 +95,14 @@ func titleLine(style render.Style, j *volleyv1.Job, now time.Time) string {
 	return title + ", started " + render.Duration(Elapsed(j, now)) + " ago"
 }
 
-// Summary writes the end of a run: counts, times, failures, ranking, and what
+// Summary writes the end of a run: failures, counts, times, ranking, and what
 // to type next.
 func Summary(w io.Writer, r Report) error {
 	j, c := r.Job, r.Job.GetCounts()
 	var notDone uint64
 	r.Failures, notDone = withoutBudgetStops(r.Failures)
 	var b strings.Builder
-	b.WriteString(titleLine(r.Style, j, time.Now()) + "\n")
+	b.WriteString(titleLine(r.Style, j, time.Now()) + "\n" + failureParagraphs(r))
 	if j.GetDeferred() { // its counts are provisional
 		b.WriteString("  no tasks: they are made from what its dependencies leave, or its nodes have\n")
 	}
@@ -164,13 +166,8 @@ func Summary(w io.Writer, r Report) error {
 	if hasTable && j.CompanionError == "" {
 		fmt.Fprintf(&b, "  table in %s/*.%s\n", render.Clean(r.Table.GetTo()), r.Table.GetFormat())
 	}
-	// The table of failures says more than the reason of the whole job.
-	if stop := BudgetStopLines(j, r.StartsOver); stop != nil && j.CompanionError == "" {
-		b.WriteString(indentLines(stop))
-	} else if j.State == volleyv1.JobState_JOB_STATE_FAILED && j.StatusReason != "" && len(r.Failures) == 0 {
-		fmt.Fprintf(&b, "  %s\n", render.Clean(why.Plain(j.StatusReason)))
-	} else if j.CompanionError != "" && !slices.ContainsFunc(r.Failures, func(g *volleyv1.FailureGroup) bool { return g.GetStatusReason() == j.CompanionError }) {
-		fmt.Fprintf(&b, "  %s\n", render.Clean(j.CompanionError))
+	if j.CompanionError == "" {
+		b.WriteString(indentLines(BudgetStopLines(j, r.StartsOver)))
 	}
 	if text := missingMetricHint(r); text != "" {
 		fmt.Fprintf(&b, "  %s\n", text)
@@ -181,13 +178,28 @@ func Summary(w io.Writer, r Report) error {
 	if err := Remarks(w, r); err != nil {
 		return err
 	}
-	if err := Failures(w, r); err != nil {
-		return err
-	}
-	if err := FailedRecords(w, r); err != nil {
-		return err
-	}
 	return Ranking(w, r)
+}
+
+// failureParagraphs returns what a summary says of failures. It comes first, so that the error need not be looked for.
+func failureParagraphs(r Report) string {
+	var b strings.Builder
+	// A Builder does not fail.
+	_ = Failures(&b, r)
+	_ = FailedRecords(&b, r)
+	if b.Len() > 0 {
+		b.WriteByte('\n')
+	}
+	if BudgetStopLines(r.Job, r.StartsOver) != nil && r.Job.CompanionError == "" {
+		return b.String() // that is no error, and follows the bill
+	}
+	// The table of failures says more than the reason of the whole job.
+	if j := r.Job; j.State == volleyv1.JobState_JOB_STATE_FAILED && j.StatusReason != "" && len(r.Failures) == 0 {
+		fmt.Fprintf(&b, "  %s\n", render.Clean(why.Plain(j.StatusReason)))
+	} else if j.CompanionError != "" && !slices.ContainsFunc(r.Failures, func(g *volleyv1.FailureGroup) bool { return g.GetStatusReason() == j.CompanionError }) {
+		fmt.Fprintf(&b, "  %s\n", render.Clean(j.CompanionError))
+	}
+	return b.String()
 }
 
 // Nodes describes the current or last attempt of a multi-node job: "attempt 2, 4 nodes with 8 ranks
@@ -332,12 +344,12 @@ func Remarks(w io.Writer, r Report) error {
 
 // Failures writes the groups of failures with the command that shows one.
 func Failures(w io.Writer, r Report) error {
-	if len(r.Failures) == 0 {
+	groups := untoldRows(r)
+	if len(groups) == 0 {
 		return nil
 	}
 	t := render.Table{Header: []string{"FAILED", "REASON", "EXAMPLE"}, Right: []bool{true}, Style: r.Style}
 	const most = 10
-	groups := r.LastLines.Groups(r.Job, r.Failures)
 	for i, row := range groups {
 		g := row.Tasks
 		if i == most && !r.All {

@@ -17,7 +17,6 @@ import (
 	"github.com/volley-batch/volley/internal/cluster/secret"
 	"github.com/volley-batch/volley/internal/job/calendar"
 	"github.com/volley-batch/volley/internal/text"
-	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -28,8 +27,6 @@ const maxFailureGroups = 3
 
 // maxWarningBytes keeps the warnings of a report from filling its message.
 const maxWarningBytes = 300
-
-var terminalCodeRE = lazyregexp.New(`\x1b\[[0-9;?]*[A-Za-z]`)
 
 // markWarnings finds the jobs that have succeeded with warnings, so that a digest shows them before other good news.
 func markWarnings(ctx context.Context, cfg *Config, reports []*report) {
@@ -84,7 +81,7 @@ func addDetails(ctx context.Context, cfg *Config, r *report) {
 	if !r.isGoodNews() {
 		explanation, _ = cfg.ExplainJob(ctx, &volleyv1.ExplainJobRequest{JobId: target})
 	}
-	mask, err := newMask(ctx, cfg, spec, explanation.GetCause())
+	mask, err := newMask(ctx, cfg, spec, explanation.GetCause().GetJobId(), explanation.GetFailure().GetJobId())
 	if err != nil {
 		return
 	}
@@ -93,8 +90,12 @@ func addDetails(ctx context.Context, cfg *Config, r *report) {
 		w.Text = text.Clip(cleanLine(mask.Replace(w.GetText())), maxWarningBytes)
 	}
 	target = addExplanation(r, target, explanation, job, mask)
+	tails := &tailReader{cfg: cfg, mask: mask}
 	if r.change() == "failed" || hasEnded && (!r.isGoodNews() || job.GetSize() == 1 || r.Count == 1) {
-		r.LastOutput = readLastLine(ctx, cfg, target, r.isGoodNews(), mask)
+		r.LastOutput = tails.readLastLine(ctx, target, r.isGoodNews())
+	}
+	if r.change() == "failed" {
+		addFailure(ctx, tails, r, explanation, job)
 	}
 }
 
@@ -169,27 +170,15 @@ func addExplanation(r *report, target string, x *volleyv1.ExplainJobResponse, jo
 	return target
 }
 
-// readLastLine prefers the standard error of a task that has failed, and the standard output of another.
-func readLastLine(ctx context.Context, cfg *Config, task string, succeeded bool, mask secret.Mask) string {
-	streams := []volleyv1.LogStream{volleyv1.LogStream_LOG_STREAM_STDERR, volleyv1.LogStream_LOG_STREAM_STDOUT}
-	if succeeded {
-		slices.Reverse(streams)
-	}
-	for _, stream := range streams {
-		tail := strings.TrimSpace(mask.Replace(terminalCodeRE.ReplaceAllString(string(cfg.ReadTail(ctx, task, stream)), "")))
-		if tail != "" {
-			return cleanLine(tail[strings.LastIndexAny(tail, "\r\n")+1:])
-		}
-	}
-	return ""
-}
-
-// newMask returns the mask for the secrets of a job, of its steps, and of its cause, which may be nil. Messages leave
-// the cluster, so even the shortest are masked.
-func newMask(ctx context.Context, cfg *Config, spec *volleyv1.JobSpec, cause *volleyv1.RootCause) (secret.Mask, error) {
+// newMask returns the mask for the secrets of a job, of its steps, and of the jobs that are its causes, whose ids may be empty.
+// Messages leave the cluster, so even the shortest are masked.
+func newMask(ctx context.Context, cfg *Config, spec *volleyv1.JobSpec, causes ...string) (secret.Mask, error) {
 	specs := []*volleyv1.JobSpec{spec}
-	if cause != nil {
-		err := request.ViewJob(ctx, cfg.Engine, cause.GetJobId(), func(_ *state.State, j *state.Job, _ *uint64) { specs = append(specs, j.Spec) })
+	for _, id := range causes {
+		if id == "" {
+			continue
+		}
+		err := request.ViewJob(ctx, cfg.Engine, id, func(_ *state.State, j *state.Job, _ *uint64) { specs = append(specs, j.Spec) })
 		if err != nil {
 			return nil, err
 		}

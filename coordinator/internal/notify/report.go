@@ -26,6 +26,9 @@ type report struct {
 	// hasWarnings is set for a job that has succeeded with warnings.
 	hasWarnings bool
 	runTime     string
+	// With Failure: the other kinds of failure, and what it has done to a job that has not failed in the same way.
+	otherErrors []string
+	effect      string
 
 	ID      string    `json:"id"`
 	Type    string    `json:"type"`
@@ -62,6 +65,8 @@ type report struct {
 	Cause        string                 `json:"cause,omitempty"`
 	Remedy       string                 `json:"remedy,omitempty"`
 	LastOutput   string                 `json:"last_output,omitempty"`
+	// Failure takes the place of Reason, and of the fields from Failures on, in the text.
+	Failure *volleyv1.Cause `json:"failure,omitempty"`
 }
 
 type bestTask struct {
@@ -189,8 +194,15 @@ func (r *report) describe() string {
 			lines = append(lines, label+": "+render.Clean(value))
 		}
 	}
+	addLines := func(labelled [][2]string) {
+		for _, line := range labelled {
+			addLine(line[0], line[1])
+		}
+	}
 	isExplained := r.change() == "failed" && (len(r.Failures) > 0 || r.Why != "")
-	if !isExplained || r.occurrence.GetEvent().GetCancelled() {
+	if r.Failure != nil {
+		addLines(causeLines(r))
+	} else if !isExplained || r.occurrence.GetEvent().GetCancelled() {
 		addLine("Reason", r.Reason)
 	}
 	addLine("Cancelled by", r.CancelledBy)
@@ -206,19 +218,9 @@ func (r *report) describe() string {
 	} else if reused := r.Summary.GetTasks().GetReused() + r.Summary.GetRecords().GetReused(); reused > 0 {
 		addLine("Reused", render.Count(reused))
 	}
-	for _, failure := range r.Failures {
-		addLine("Failed", failure)
+	if r.Failure == nil {
+		addLines(explanationLines(r))
 	}
-	if r.FailureKinds > len(r.Failures) {
-		addLine("Failed", fmt.Sprintf("these are the first %d of %d kinds of failure", len(r.Failures), r.FailureKinds))
-	}
-	if r.Attempt > 1 {
-		addLine("Attempts", render.Count(int(r.Attempt)))
-	}
-	addLine("Why", r.Why)
-	addLine("Cause", r.Cause)
-	addLine("Remedy", r.Remedy)
-	addLine("Last output", r.LastOutput)
 	for _, warning := range render.SummaryWarnings(r.Summary) {
 		addLine("Warning", warning)
 	}

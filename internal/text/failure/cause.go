@@ -82,6 +82,17 @@ func OfStep(s *volleyv1.StepStatus) *volleyv1.Cause {
 	return c
 }
 
+// Leading returns the cause with which an explanation begins, or nil. isOfOther: it is that of a dependency, or of the
+// step because of which another one waits or was skipped.
+func Leading(e *volleyv1.ExplainJobResponse) (c *volleyv1.Cause, isOfOther bool) {
+	own := e.GetFailure()
+	if own != nil && own.GetError() != why.Plain(why.Dependency) {
+		return own, false
+	}
+	root := e.GetCause().GetExplanation().GetFailure()
+	return root, root != nil
+}
+
 // Pattern is the same for tasks that have failed alike, although their reasons name different records.
 func Pattern(g *volleyv1.FailureGroup) string {
 	if list, ok := why.ParseRecordList(g.GetReason()); ok {

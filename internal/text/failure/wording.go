@@ -22,7 +22,8 @@ func Line(c *volleyv1.Cause) string {
 
 // Facts returns the labels and texts that follow the Headline: "where", "example" and "remedy", as far as they apply.
 func Facts(c *volleyv1.Cause) [][2]string {
-	facts := [][2]string{{"where", describePlace(c)}, {"example", describeExample(c)}, {"remedy", render.Clean(c.GetRemedy())}}
+	example := withAside(c.GetExampleRecord(), labelled("volley logs ", c.GetExampleTask()))
+	facts := [][2]string{{"where", describePlace(c)}, {"example", example}, {"remedy", render.Clean(c.GetRemedy())}}
 	return slices.DeleteFunc(facts, func(fact [2]string) bool { return fact[1] == "" })
 }
 
@@ -51,15 +52,6 @@ func describePlace(c *volleyv1.Cause) string {
 		place += "; " + render.FirstNames(c.GetOtherSteps()) + " failed too"
 	}
 	return render.Clean(place)
-}
-
-// describeExample leaves out a command that the remedy has.
-func describeExample(c *volleyv1.Cause) string {
-	command := labelled("volley logs ", c.GetExampleTask())
-	if strings.Contains(c.GetRemedy(), command) {
-		command = ""
-	}
-	return withAside(c.GetExampleRecord(), command)
 }
 
 // withAside returns "text (aside)", or the one that is not empty.

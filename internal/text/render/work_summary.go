@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -37,8 +38,17 @@ func SummaryLines(s *volleyv1.WorkSummary) [][2]string {
 }
 
 // SummaryWarnings returns a line for each warning, and one with their total if the summary has only the first.
+// Of the tasks of a step that have skipped records for the same error, only the first has a line.
 func SummaryWarnings(s *volleyv1.WorkSummary) (lines []string) {
+	told := map[[3]string]bool{}
 	for _, w := range s.GetWarnings() {
+		if list, ok := why.ParseRecordList(w.GetText()); ok {
+			key := [3]string{w.GetStep(), list.Pattern(), list.Rest}
+			if told[key] {
+				continue
+			}
+			told[key] = true
+		}
 		line := w.GetText()
 		if w.GetCount() > 1 {
 			line = Plural(w.GetCount(), "task") + ": " + line
@@ -48,7 +58,7 @@ func SummaryWarnings(s *volleyv1.WorkSummary) (lines []string) {
 		}
 		lines = append(lines, Clean(line))
 	}
-	if s.GetWarningCount() > uint64(len(lines)) {
+	if s.GetWarningCount() > uint64(len(s.GetWarnings())) {
 		lines = append(lines, fmt.Sprintf("these are the first %d of %s", len(lines), Plural(s.GetWarningCount(), "warning")))
 	}
 	return lines

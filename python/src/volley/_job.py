@@ -27,10 +27,14 @@ _MAX_EAGER_RECORDS = 100
 
 
 class JobFailed(VolleyError):
-    """A job has ended without success. `job` has its results and logs."""
+    """A job has ended without success. `job` has its results and logs.
+
+    `failure` has the fields of the cause, as in `volley why -o json`. It is None for a job that was cancelled.
+    """
 
     status = 1
     job: Job
+    failure: dict[str, Any] | None = None
 
 
 class Job:
@@ -92,9 +96,7 @@ class Job:
                 if not is_over:
                     display.update(now)
         if check and self.state != "SUCCEEDED":
-            error = JobFailed(f"job {self.id} ({self.name}) has failed\n{self.summary or self.why()}".rstrip())
-            error.job = self
-            raise error
+            raise self._make_error()
         follower = self._follower
         if follower and follower.own_failure and follower is not self._warned_of:
             self._warned_of = follower
@@ -148,6 +150,23 @@ class Job:
         attempt = re.match(r"job (\d+):", answer.decode())
         self._seen, self._follower = _describe_job(attempt[1] if attempt else self.id, self._cwd), None
         return self
+
+    def _make_error(self, message: str = "") -> JobFailed:
+        """Return the exception for the failed job. Unless it is given, its message begins with the error."""
+        failure = None
+        verdict = f"job {self.id} ({self.name}) has failed"
+        with contextlib.suppress(VolleyError):  # the job has failed even if nobody can say why
+            failure = json.loads(call("why", self.id, "--output=json", cwd=self._cwd)).get("failure")
+            if failure and not message:
+                message = f"{self._tell_failure()}\n{verdict}"
+        error = JobFailed(message or f"{verdict}\n{self.summary or self.why()}".rstrip())
+        error.job = self
+        error.failure = failure
+        return error
+
+    def _tell_failure(self) -> str:
+        _title, _, told = self.why().partition("\n")
+        return told.strip()
 
     def _raise_own_failure(self) -> None:
         """Raise what no failed record of the ended job explains, such as a table that was not written."""

@@ -18,7 +18,7 @@ from .._connection import StrPath, call
 from .._failure import Failure
 from .._file_columns import FileColumns
 from .._foreign_arguments import refuse_foreign_arguments
-from .._job import Job, JobFailed
+from .._job import Job
 from .._map import _to_limits
 from .._pickling import Classes
 from .._plan import Plan, returns_plan_for_dry_run, to_reuse_flags
@@ -240,16 +240,23 @@ def _report_failures(job: Job, classes: Classes, prepared_at_once: int) -> None:
         job.wait(check=True)
         return
     lines = [f"{progress.failed:,} of {progress.total:,} records of job {job.id} ({job.name}) have failed, and {progress.done:,} are done"]
-    lines += [f"  {_name_record(record)}: {Failure.parse(record['error']).summary}" for record in records]
     lines.append(f"`volley results {job.id} --failed` lists them, and the next run tries them again")
     if progress.done and progress.failed * prepared_at_once > progress.total * _REPEATED_SHARE:
         lines.append("a bad record makes prepare= repeat its work for the whole batch; prepare_each= takes one record, and saves that")
     if progress.state == "SUCCEEDED":
-        warnings.warn("\n".join(lines), stacklevel=3)
+        # Filters of warnings match the beginning, so the counts stay there.
+        warnings.warn("\n".join([lines[0], *_tell_errors(records), *lines[1:]]), stacklevel=3)
         return
-    error = JobFailed("\n".join(lines))
-    error.job = job
+    error = job._make_error("\n".join([*_tell_errors(records), *lines]))
     raise error from Failure.parse(records[0]["error"]).to_exception(f"{_name_record(records[0])} of job {job.id}", classes)
+
+
+def _tell_errors(records: list[dict[str, Any]]) -> list[str]:
+    """Return a line for each different error, with the records that have it."""
+    names: dict[str, list[str]] = {}
+    for record in records:
+        names.setdefault(Failure.parse(record["error"]).summary, []).append(_name_record(record))
+    return [f"{error}, in {', '.join(alike)}" for error, alike in names.items()]
 
 
 def _name_record(record: dict[str, Any]) -> str:

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package progress
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/charmbracelet/x/ansi"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/text/failure"
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// QuoteOutput returns the last lines of a task's output, without an error that the heading above them has.
+func QuoteOutput(s render.Style, output []byte, heading string) string {
+	var b strings.Builder
+	errorLine := render.Clean(failure.LastLine(nil, output))
+	isTold := strings.Contains(heading, errorLine)
+	lines := strings.Split(strings.TrimRight(string(failure.WithoutLauncherReport(output)), "\n"), "\n")
+	for _, l := range lines[max(0, len(lines)-tailLines):] {
+		l = strings.TrimRight(render.Clean(ansi.Strip(l)), " ")
+		if isRepeat := isTold && l == errorLine; l != "" && !isRepeat {
+			fmt.Fprintf(&b, "  %s\n", s.Dim("| ")+l)
+		}
+	}
+	return b.String()
+}
+
+// ChooseExample gives Report.Told an example of the most frequent error: the coordinator has chosen one without reading
+// any output. It returns how many tasks have that error, or 0 if no others have failed.
+func ChooseExample(r Report) (tasks uint64) {
+	rows := r.LastLines.Groups(r.Job, r.Failures)
+	if len(rows) < 2 || r.Job.GetMultiNode() || r.Told.GetExampleTask() == "" {
+		return 0
+	}
+	if first := rows[0].Tasks; first.ExitCode != nil && len(first.GetExamples()) > 0 {
+		failure.SetError(r.Told, first)
+		r.Told.ExampleTask = client.ChildRef(r.Job, first.GetExamples()[0]).String()
+		return first.GetCount()
+	}
+	return 0
+}
+
+// untoldRows returns the rows of the table of failures, without that of Report.Told.
+func untoldRows(r Report) []*failure.Group {
+	isExample := func(index uint64) bool { return client.ChildRef(r.Job, index).String() == r.Told.GetExampleTask() }
+	return slices.DeleteFunc(r.LastLines.Groups(r.Job, r.Failures), func(row *failure.Group) bool {
+		if r.Told.GetExampleTask() == "" {
+			return r.Told != nil && row.Kind == failure.Headline(r.Told)
+		}
+		return slices.ContainsFunc(row.Tasks.GetExamples(), isExample)
+	})
+}
+
+// onlyFailure returns the text of the one way in which a job's tasks have failed; "" if there are several.
+func onlyFailure(r Report) string {
+	rows := r.LastLines.Groups(r.Job, r.Failures)
+	if len(rows) != 1 {
+		return ""
+	}
+	return strings.Join(reasonLines(rows[0]), " ")
+}
+
+// stepReason is what the row of a failed step says of its cause. isTold: its cause stands above the table.
+func stepReason(s *volleyv1.StepStatus, isTold bool) string {
+	switch {
+	case s.GetFailure() == nil, s.GetJob().GetCancelled(): // maxFailures has stopped it, which only the reason says
+		return s.GetReason()
+	case isTold:
+		return ""
+	}
+	return failure.Headline(s.GetFailure())
+}

@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package state
+
+import (
+	"testing"
+
+	"github.com/volley-batch/volley/internal/text/why"
+)
+
+func TestCurrentPartOfRemark(t *testing.T) {
+	t.Parallel()
+	const crash = why.Restarted + "killed by SIGKILL"
+	const skipped = "skipped: d.csv:7 (bad)"
+	repaired := remarkRules{endings: map[string]bool{"exit code 1": true}}
+	failing := remarkRules{endings: repaired.endings, hasFailedRecords: true}
+	for name, tt := range map[string]struct {
+		rules          remarkRules
+		isOfEarlierRun bool
+		remark, want   string
+	}{
+		"crash without a failure":      {remark: crash, want: crash},
+		"crash of an earlier run":      {isOfEarlierRun: true, remark: "a value is left out; " + crash, want: "a value is left out"},
+		"restart for a failed record":  {rules: failing, remark: why.Restarted + "exit code 1"},
+		"crash beside a failure":       {rules: failing, remark: crash, want: crash},
+		"restart before a rerun":       {rules: repaired, remark: crash},
+		"record that is still skipped": {rules: failing, remark: skipped, want: skipped},
+		"record that is done since":    {remark: skipped},
+	} {
+		if got := tt.rules.currentPart(tt.remark, tt.isOfEarlierRun); got != tt.want {
+			t.Errorf("%s: %q, want %q", name, got, tt.want)
+		}
+	}
+}
