@@ -74,9 +74,9 @@ func TestShardsAreGroupedByTheErrorOfTheirRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := `
-FAILED  REASON                                                 EXAMPLE
-     2  records failed: exit code 1: bad range (3, *), want 2  volley logs 7:1
-     1  no such city (d.csv:3)                                 volley logs 7:0
+FAILED  REASON                                 EXAMPLE
+     2  exit code 1: bad range (3, *), want 2  volley logs 7:1
+     1  no such city (d.csv:3)                 volley logs 7:0
 `
 	if diff := cmp.Diff(want, b.String()); diff != "" {
 		t.Error(diff)

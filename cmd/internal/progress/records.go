@@ -106,8 +106,8 @@ func FailedRecords(w io.Writer, r Report) error {
 	errorOf := func(c *volleyv1.Child) string { return render.Clean(why.RecordSummary(c.GetStatusReason())) }
 	for i, c := range r.FailedRecords {
 		text := errorOf(c)
-		isInTable := i == 0 && text != "" && strings.Contains(onlyFailure(r), text)
-		if isInTable || (i > 0 && text == errorOf(r.FailedRecords[i-1])) {
+		isTold := i == 0 && wasToldLast(r, text)
+		if isTold || (i > 0 && text == errorOf(r.FailedRecords[i-1])) {
 			text = "the same error"
 		}
 		const most = 200 // cells; `volley results -o jsonl` has all of it

@@ -12,6 +12,7 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -56,13 +57,17 @@ func untoldRows(r Report) []*failure.Group {
 	})
 }
 
-// onlyFailure returns the text of the one way in which a job's tasks have failed; "" if there are several.
-func onlyFailure(r Report) string {
-	rows := r.LastLines.Groups(r.Job, r.Failures)
-	if len(rows) != 1 {
-		return ""
+// wasToldLast reports whether the error of a record is the only one that stands above the list of records.
+func wasToldLast(r Report, recordError string) bool {
+	_, words := why.SplitEnding(recordError)
+	switch rows := untoldRows(r); {
+	case words == "":
+		return false
+	case r.Told != nil:
+		return len(rows) == 0 && words == r.Told.GetError()
+	default:
+		return len(rows) == 1 && strings.Contains(strings.Join(reasonLines(rows[0]), " "), recordError)
 	}
-	return strings.Join(reasonLines(rows[0]), " ")
 }
 
 // stepReason is what the row of a failed step says of its cause. isTold: its cause stands above the table.

@@ -3,6 +3,7 @@
 package failure
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -182,7 +184,8 @@ func (l *LastLines) split(groups []*volleyv1.FailureGroup) (rows []*Group) {
 	var shards LastLines
 	for _, g := range groups {
 		if line, ok := FirstRecordError(g.GetReason()); ok {
-			shards.addGroup(g, "records failed", line)
+			ending, words := why.SplitEnding(line)
+			shards.addGroup(g, cmp.Or(ending, "error of a record"), words)
 			continue
 		}
 		kind := Kind(g)
