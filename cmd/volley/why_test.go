@@ -53,7 +53,7 @@ func TestWhyInDocs(t *testing.T) {
 	}
 	var out strings.Builder
 	a := &app{out: &out, getenv: func(string) string { return "" }}
-	if err := printExplanation(a, client.Ref{ID: j.IDString()}, e, progress.Report{Job: j.Proto()}, nil); err != nil {
+	if err := printExplanation(t.Context(), a, nil, client.Ref{ID: j.IDString()}, e, progress.Report{Job: j.Proto()}, nil); err != nil {
 		t.Fatal(err)
 	}
 	page, err := os.ReadFile("../../docs/sharing.md")
