@@ -37,6 +37,8 @@ type comparer struct {
 	day     calendar.Day
 	// keepsFacts says that the flow is the work of a day, and isSameDay that the earlier run was for that day too.
 	keepsFacts, isSameDay bool
+	// isOfOtherCopy says that earlier is from findFlowOfOtherCopy.
+	isOfOtherCopy bool
 	// repairs caches findRepairs.
 	repairs map[string]bool
 
@@ -55,6 +57,10 @@ func (c *comparer) continueEarlier(ctx context.Context, b *flow.Beginning, out *
 			today.Flow.Day = b.Day.String()
 			j = findEarlierFlow(st, request.RightsOf(ctx), today)
 		}
+		if j == nil {
+			j = findFlowOfOtherCopy(st, request.RightsOf(ctx), spec)
+			c.isOfOtherCopy = j != nil
+		}
 		if j != nil {
 			c.earlier, c.hasFoundChange = NewView(st, j), namesOtherResults(st, spec, j.Spec)
 		}
@@ -66,8 +72,12 @@ func (c *comparer) continueEarlier(ctx context.Context, b *flow.Beginning, out *
 		return // another version has accepted it; the flow starts anew
 	}
 	run := &c.earlier.run
-	out.Hints = chooseDay(b, spec.GetFlow(), run, c.keepsFacts)
-	c.isSameDay = b.Day == run.Day
+	if c.isOfOtherCopy {
+		b.IsNewDay = c.keepsFacts // that run may have had other data for the day, so its steps are no facts
+	} else {
+		out.Hints = chooseDay(b, spec.GetFlow(), run, c.keepsFacts)
+		c.isSameDay = b.Day == run.Day
+	}
 	if c.isSameDay && !isForDay(spec) { // what is run again after its success, without a day, is a computation
 		c.keepsFacts = b.Resumes && (c.keepsFacts || run.Graph.KeepsFacts)
 	}
@@ -147,6 +157,20 @@ func findEarlierFlow(st *state.State, who request.Caller, spec *volleyv1.JobSpec
 		newest = cmp.Or(newest, j)
 	}
 	return newest
+}
+
+// findFlowOfOtherCopy returns the caller's newest ended flow of a spec's name and project, where a task has submitted
+// one of the two. Its results may count, but its run is not resumed.
+func findFlowOfOtherCopy(st *state.State, who request.Caller, spec *volleyv1.JobSpec) *state.Job {
+	homes := request.HomesOf(st, who)
+	for _, id := range slices.Backward(st.JobsNamed(spec.GetName())) {
+		j := st.Job(id)
+		isEndedFlow := j.IsFlow() && j.Terminal() && who.Owns(j)
+		if isEndedFlow && !provenance.HaveOtherIndexes(j.Spec.GetSubmitDir(), spec.GetSubmitDir()) && homes.ShareProject(j.Spec, spec) {
+			return j
+		}
+	}
+	return nil
 }
 
 // hasSameRules reports whether a flow asks for nothing that a live one does not do, apart from the jobs of its steps.

@@ -46,7 +46,9 @@ func Plan(ctx context.Context, c Config, req *volleyv1.SubmitJobRequest) (*journ
 	if spec.GetRunLink().GetKeepsEditedSteps() {
 		beginning.Compare = nil
 	}
-	out.Hints = append(out.Hints, linkToEarlierFlow(spec, comparison.earlier, beginning.Day)...)
+	if !comparison.isOfOtherCopy {
+		out.Hints = append(out.Hints, linkToEarlierFlow(spec, comparison.earlier, beginning.Day)...)
+	}
 	if comparison.keepsFacts {
 		spec.Provenance = cmp.Or(spec.Provenance, &volleyv1.Provenance{})
 		spec.Provenance.DayCounts, graph.KeepsFacts = true, true
