@@ -11,11 +11,16 @@ import (
 	"strings"
 	"time"
 
+	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-const stepsPerPage = 100
+const (
+	stepsPerPage = 100
+	// maxStepLogs bounds the failed steps whose logs a page reads.
+	maxStepLogs = 3
+)
 
 type flowPage struct {
 	*jobHeader
@@ -23,6 +28,8 @@ type flowPage struct {
 	Steps         paged[*volleyv1.StepStatus]
 	Graph         flowGraph
 	AwaitedEvents paged[string]
+	// Failures are those of the first steps that fail the flow.
+	Failures []*shownCause
 	// Start (Unix milliseconds) and Span cover the steps that were not kept from an earlier run.
 	Start int64
 	Span  time.Duration
@@ -40,6 +47,7 @@ func readFlow(r *request) (*page, error) {
 	header.Job.Summary = flow.GetJob().GetSummary() // which has the remarks on tasks too
 	p := flowPage{jobHeader: header, Flow: flow, Steps: cutPage(r, "page", flow.GetSteps(), stepsPerPage)}
 	p.Graph = layOutSteps(p.Steps.Rows)
+	p.Failures = readStepFailures(header, flow.GetSteps())
 	var end int64
 	var events []string
 	for _, s := range flow.GetSteps() {
@@ -52,6 +60,18 @@ func readFlow(r *request) (*page, error) {
 	slices.Sort(events)
 	p.AwaitedEvents = cutPage(r, "events", slices.Compact(events), pagedRows)
 	return &page{Template: "flow.html", Title: flow.GetJob().GetName(), Data: p}, nil
+}
+
+func readStepFailures(h *jobHeader, steps []*volleyv1.StepStatus) (causes []*shownCause) {
+	if h.Job.GetHidden() || isCancelledByUser(h.Job) {
+		return nil
+	}
+	for _, s := range steps {
+		if cause := failure.OfStep(s); cause != nil && !s.GetTolerated() && len(causes) < maxStepLogs {
+			causes = append(causes, readCause(h.request, cause))
+		}
+	}
+	return causes
 }
 
 // DrawTime shows when a step ran within its flow. The shortest step is still visible.

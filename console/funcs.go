@@ -29,6 +29,7 @@ func templateFuncs(l *language) template.FuncMap {
 		"time":     formatTime,
 		"done":     render.StepsDone,
 		"outcome":  stepOutcome,
+		"repaired": isRepaired,
 		"zone":     localZone,
 		"exact":    formatExact,
 		"reason":   func(s string) template.HTML { return isolateText(translateReason(reasons, s)) },

@@ -35,7 +35,9 @@ var categoryNames = []string{"", "failed", "running", "cancelled", "waiting", "s
 
 type jobPage struct {
 	*jobHeader
-	Why     *volleyv1.ExplainJobResponse
+	Why *volleyv1.ExplainJobResponse
+	// Failure is set for a failed job whose Failures do not tell the cause.
+	Failure *shownCause
 	HeatMap heatMap
 	// Tasks are one page of those of Category in HeatMap. The skips of its neighbours are empty if there are none.
 	Tasks                            []*volleyv1.Child
@@ -57,6 +59,9 @@ func readJob(r *request) (*page, error) {
 		if err := read(); err != nil {
 			return nil, err
 		}
+	}
+	if p.HasOwnCause() && !p.hasFailedByDependency() {
+		p.Failure = readCause(r, p.Why.GetFailure())
 	}
 	return &page{Template: "job.html", Title: p.Job.GetName(), Data: p}, nil
 }
@@ -157,6 +162,16 @@ func (p *jobPage) RankedBy() string { return score.Describe(p.Job.GetMetric()) }
 func (p *jobPage) RankedValue(task *volleyv1.Child) float64 { return score.RankedValue(task) }
 
 func (p *jobPage) IsWaiting() bool { return p.Why.GetTier() > volleyv1.WaitTier_WAIT_TIER_NONE }
+
+// HasOwnCause reports whether the job has failed, and its groups of failed tasks do not say why.
+func (p *jobPage) HasOwnCause() bool {
+	failsAsWhole := p.Job.GetMultiNode() || p.Job.GetCompanionError() != "" || len(p.Failures) == 0
+	return failsAsWhole && p.Job.GetState() == volleyv1.JobState_JOB_STATE_FAILED
+}
+
+func (p *jobPage) hasFailedByDependency() bool {
+	return p.Why.GetCause() != nil && p.Why.GetFailure().GetStep() == ""
+}
 
 func (p *jobPage) Cause() string { return render.Cause(p.Why.GetCause()) }
 

@@ -132,18 +132,35 @@ func readTail(ctx context.Context, h *jobHeader, c *volleyv1.Child) failedTask {
 	if h.Job.GetHidden() || lastAttemptOf(c).ExitCode == nil {
 		return failedTask{task: c}
 	}
+	output, err := readOutputEnd(ctx, h.request, client.ChildRef(h.Job, c.GetIndex()))
+	if err != nil {
+		return failedTask{task: c}
+	}
+	line, tail := output.lastLines()
+	return failedTask{c, line, tail, true}
+}
+
+// outputEnd has the last bytes of a task's streams, in UTF-8.
+type outputEnd struct{ stdout, stderr []byte }
+
+func readOutputEnd(ctx context.Context, r *request, task client.Ref) (outputEnd, error) {
 	streams := map[volleyv1.LogStream][]byte{}
-	for part, err := range h.session.Logs(ctx, client.ChildRef(h.Job, c.GetIndex()), &volleyv1.ReadLogsRequest{TailBytes: failure.TailBytes}) {
+	for part, err := range r.session.Logs(ctx, task, &volleyv1.ReadLogsRequest{TailBytes: failure.TailBytes}) {
 		if err != nil {
-			return failedTask{task: c}
+			return outputEnd{}, err
 		}
 		streams[part.GetStream()] = append(streams[part.GetStream()], part.GetData()...)
 	}
-	stdout, stderr := decodeLog(streams[volleyv1.LogStream_LOG_STREAM_STDOUT]), decodeLog(streams[volleyv1.LogStream_LOG_STREAM_STDERR])
-	line, source := failure.LastLine(stdout, stderr), stderr
-	if line != failure.LastLine(nil, stderr) {
-		source = stdout
+	return outputEnd{decodeLog(streams[volleyv1.LogStream_LOG_STREAM_STDOUT]), decodeLog(streams[volleyv1.LogStream_LOG_STREAM_STDERR])}, nil
+}
+
+// lastLines returns the line that tells most about a failure, and the end of the stream that has it.
+func (o outputEnd) lastLines() (line, tail string) {
+	line = failure.LastLine(o.stdout, o.stderr)
+	source := o.stderr
+	if line != failure.LastLine(nil, o.stderr) {
+		source = o.stdout
 	}
 	lines := strings.FieldsFunc(string(failure.WithoutLauncherReport(source)), func(r rune) bool { return r == '\n' || r == '\r' })
-	return failedTask{c, line, stripCodes(strings.Join(lines[max(0, len(lines)-maxTailLines):], "\n")), true}
+	return line, stripCodes(strings.Join(lines[max(0, len(lines)-maxTailLines):], "\n"))
 }

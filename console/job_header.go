@@ -62,6 +62,9 @@ func (h *jobHeader) Actions() (actions []jobAction) {
 			actions = append(actions, jobAction{label, class, "jobs/" + id + path, command, question})
 		}
 	}
+	if j.GetSuccessor() != nil { // a rerun would act on that job, to which the page leads
+		return nil
+	}
 	counts := j.GetCounts()
 	canRerun, hasFailed := h.HasEnded() && h.ParentID() == "", j.GetState() == volleyv1.JobState_JOB_STATE_FAILED
 	offer(!h.HasEnded() && !j.GetCancelled() && counts.GetRunning()+counts.GetSucceeded()+counts.GetFailed() < j.GetSize(),

@@ -6,8 +6,10 @@ import (
 	"cmp"
 	"html/template"
 	"slices"
+	"sync"
 	"time"
 
+	"github.com/volley-batch/volley/internal/text/failure"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -23,26 +25,31 @@ type overviewPage struct {
 	Capacity                         capacity
 	GPUs                             gpuCounts
 	Jobs, RunningTasks, WaitingTasks uint64
-	Running, Succeeded               paged[*volleyv1.Job]
-	Waiting, Failing                 paged[explainedJob]
+	Schedules                        paged[recentRuns]
+	IsHeld                           bool
+	Running, Waiting, Failing        paged[overviewJob]
+	Succeeded                        paged[*volleyv1.Job]
 	Users                            paged[*volleyv1.ShareInfo]
 	Charts                           []template.HTML
 	QueueCount                       int
 }
 
-type explainedJob struct {
-	*volleyv1.Job
-	Why *volleyv1.ExplainJobResponse
-}
-
 func readOverview(r *request) (*page, error) {
 	p := &overviewPage{request: r}
-	for _, read := range []func() error{p.readQueues, p.readUse, p.readJobs, p.readSucceeded} {
+	for _, read := range []func() error{p.readSchedules, p.readQueues, p.readUse, p.readJobs, p.readSucceeded} {
 		if err := read(); err != nil {
 			return nil, err
 		}
 	}
 	return &page{Template: "overview.html", Title: r.T("Overview"), Data: p}, nil
+}
+
+func (p *overviewPage) readSchedules() (err error) {
+	p.Schedules, err = readRecentRuns(p.request)
+	if err == nil && p.Schedules.Total > 0 {
+		p.IsHeld, err = p.client.HoldsSchedules(p.Context())
+	}
+	return err
 }
 
 func (p *overviewPage) readQueues() error {
@@ -88,23 +95,11 @@ func (p *overviewPage) readJobs() error {
 		PageSize: overviewScan, States: []volleyv1.JobState{volleyv1.JobState_JOB_STATE_FAILED},
 		Sort: volleyv1.JobSort_JOB_SORT_STOPPED, Since: time.Now().Add(-24 * time.Hour).UnixMilli(),
 	})
-	var running, failing, partlyWaiting []*volleyv1.Job
-	for _, j := range started {
-		if j.GetCounts().GetRunning()+j.GetCounts().GetStarting() == 0 {
-			waiting = append(waiting, j)
-		} else {
-			running = append(running, j)
-			if j.GetCounts().GetRunnable() > 0 || len(j.GetWaits()) > 0 {
-				partlyWaiting = append(partlyWaiting, j)
-			}
-		}
-		if j.GetCounts().GetFailed() > 0 && !j.GetFlow() {
-			failing = append(failing, j)
-		}
-	}
-	failing = withoutListedSteps(slices.DeleteFunc(append(failing, failed...), isCancelledByUser))
-	p.Running = cutPage(p.request, "running", running, overviewRows)
-	p.Waiting, p.Failing = p.explainPage("waiting", append(waiting, partlyWaiting...)), p.explainPage("failing", failing)
+	runningRows, waitingRows, failingRows := sortIntoLists(slices.Concat(waiting, started), failed)
+	p.Running = cutPage(p.request, "running", runningRows, overviewRows)
+	p.Waiting = cutPage(p.request, "waiting", waitingRows, overviewRows)
+	p.Failing = cutPage(p.request, "failing", failingRows, overviewRows)
+	p.readReasons()
 	p.Running.HasMore, p.Waiting.HasMore = len(started) == overviewScan, len(started) == overviewScan || len(waiting) >= overviewScan
 	p.Failing.HasMore = len(started) == overviewScan || len(failed) == overviewScan
 	return cmp.Or(startedErr, waitingErr, failedErr)
@@ -115,34 +110,25 @@ func isCancelledByUser(j *volleyv1.Job) bool {
 	return j.GetCancelled() && (!j.GetFlow() || j.GetCancelledBy() != "")
 }
 
-// withoutListedSteps leaves out the jobs of steps whose flow is among the jobs, and speaks for them.
-func withoutListedSteps(jobs []*volleyv1.Job) []*volleyv1.Job {
-	isListed := map[string]bool{}
-	for _, j := range jobs {
-		isListed[j.GetId()] = true
-	}
-	return slices.DeleteFunc(jobs, func(j *volleyv1.Job) bool { return isListed[j.GetFlowId()] })
-}
-
 func (p *overviewPage) readSucceeded() error {
 	jobs, err := listJobPage(p.request, &volleyv1.ListJobsRequest{
 		PageSize: pagedRows, States: []volleyv1.JobState{volleyv1.JobState_JOB_STATE_SUCCEEDED}, Sort: volleyv1.JobSort_JOB_SORT_STOPPED,
 	})
-	p.Succeeded = cutPage(p.request, "succeeded", withoutListedSteps(jobs), overviewRows)
+	isStep := func(j *volleyv1.Job) bool { return j.GetFlowId() != "" }
+	p.Succeeded = cutPage(p.request, "succeeded", slices.DeleteFunc(jobs, isStep), overviewRows)
 	p.Succeeded.HasMore = len(jobs) == pagedRows
 	return err
 }
 
-func (p *overviewPage) explainPage(parameter string, jobs []*volleyv1.Job) paged[explainedJob] {
-	rows := make([]explainedJob, len(jobs))
-	for i, j := range jobs {
-		rows[i].Job = j
+func (p *overviewPage) readReasons() {
+	var readers sync.WaitGroup
+	for i, row := range p.Failing.Rows {
+		readers.Go(func() { p.Failing.Rows[i].Cause = readCause(p.request, failure.OfJob(row.Part)) })
 	}
-	shown := cutPage(p.request, parameter, rows, overviewRows)
-	for i, row := range shown.Rows {
-		shown.Rows[i].Why, _ = p.client.ExplainBriefly(p.Context(), row.GetId()) // a job that was just deleted has no reason
+	for i, row := range p.Waiting.Rows {
+		p.Waiting.Rows[i].Why, _ = p.client.ExplainBriefly(p.Context(), row.Part.GetId()) // a job that was just deleted has no reason
 	}
-	return shown
+	readers.Wait()
 }
 
 // listJobPage returns one page of jobs, and leaves the token of the next in req.

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/job/bill"
 	"github.com/volley-batch/volley/internal/job/calendar"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -56,7 +57,7 @@ func readRunGrid(r *request, schedule scheduleRow, timetable *calendar.Timetable
 	}
 	const maxPages = 1 << 20
 	offset := int(min(max(number, 1), maxPages)-1) * runsPerPage
-	runs, total, err := listRuns(r, schedule, offset, runsPerPage+1) // one more, for the gap before it
+	runs, total, err := listRuns(r, schedule, offset, runsPerPage+1, true) // one more, for the gap before it
 	if err != nil {
 		return g, err
 	}
@@ -75,10 +76,10 @@ func readRunGrid(r *request, schedule scheduleRow, timetable *calendar.Timetable
 }
 
 // listRuns asks again where runs with many steps make the API's pages shorter.
-func listRuns(r *request, schedule scheduleRow, offset, most int) (runs []*volleyv1.ScheduleRunDetail, total int, _ error) {
+func listRuns(r *request, schedule scheduleRow, offset, most int, withSteps bool) (runs []*volleyv1.ScheduleRunDetail, total int, _ error) {
 	for {
 		answer, err := r.client.ScheduleRuns(r.Context(), &volleyv1.ListScheduleRunsRequest{
-			Name: r.Query("name"), Offset: uint32(offset + len(runs)), Limit: uint32(most - len(runs)), WithSteps: true,
+			Name: schedule.FullName(), Offset: uint32(offset + len(runs)), Limit: uint32(most - len(runs)), WithSteps: withSteps,
 		})
 		if status.Code(err) == codes.Unimplemented {
 			runs = listHistory(schedule)
@@ -172,6 +173,50 @@ func findGap(timetable *calendar.Timetable, after, before string) (gap dayGap) {
 func (g runGrid) HasUprightHeadings() bool {
 	const roomCells = 56
 	return render.Width(strings.Join(g.Steps.Rows, "  ")) > roomCells
+}
+
+// HasBills reports whether a run of the page has paid for something.
+func (g runGrid) HasBills() bool {
+	return slices.ContainsFunc(g.Runs.Rows, func(r runRow) bool { return bill.IsPaid(r.GetBill()) })
+}
+
+// Address leads to the run's job. It is empty if there is none.
+func (r runRow) Address() string {
+	switch job := r.GetJob(); {
+	case job == nil:
+		return ""
+	case job.GetFlow():
+		return "jobs/" + job.GetId() + "/flow"
+	default:
+		return "jobs/" + job.GetId()
+	}
+}
+
+// Outcome is one word for the run. It is also a colour class.
+func (r runRow) Outcome() string {
+	run := r.GetRun()
+	switch state := cmp.Or(r.GetJob().GetState(), run.GetJobState()); {
+	case run.GetOutcome() != volleyv1.RunOutcome_RUN_OUTCOME_SUBMITTED:
+		return strings.ToLower(render.Enum(run.GetOutcome()))
+	case state == volleyv1.JobState_JOB_STATE_UNSPECIFIED:
+		return "deleted"
+	case state == volleyv1.JobState_JOB_STATE_SUCCEEDED:
+		return "succeeded"
+	case isCancelledByUser(r.GetJob()):
+		return "cancelled"
+	case state == volleyv1.JobState_JOB_STATE_FAILED:
+		return "failed"
+	case state == volleyv1.JobState_JOB_STATE_RUNNING:
+		return "running"
+	default:
+		return "waiting"
+	}
+}
+
+// DayOfMonth labels the run's cell.
+func (r runRow) DayOfMonth() string {
+	day := r.GetRun().GetDay()
+	return strings.TrimPrefix(day[strings.LastIndexByte(day, '-')+1:], "0")
 }
 
 func (r runRow) CanContinue() bool {

@@ -46,7 +46,7 @@ steps:
 	u.get(job+"/flow", steps, warnings, "3 succeeded", "<bdi>check</bdi></b>: 3 × ", "This overrides its days (last)", "sales-of-west</text>", `class="on-failure"`)
 	u.get("flows?name=ledger", "1 / 5", warnings)
 	u.get("jobs?name=ledger", "1 / 5")
-	for path, want := range map[string]string{job: "が失敗: 終了コード 4", job + "/flow": "load-the-sales-of-east が失敗しました"} {
+	for path, want := range map[string]string{job: "<h2><bdi>終了コード 4", job + "/flow": "load-the-sales-of-east が失敗しました"} {
 		if got := u.send(http.MethodGet, path, nil, "Accept-Language", "ja").Body.String(); !strings.Contains(got, want) {
 			t.Errorf("%s lacks %q:\n%s", path, want, got)
 		}

@@ -190,18 +190,6 @@ func liveJob(st *state.State, j *state.Job, images *dispatch.Images, waits *task
 	return p
 }
 
-// findSuccessor returns Job.successor.
-func findSuccessor(st *state.State, j *state.Job) *volleyv1.Successor {
-	if j.State() != volleyv1.JobState_JOB_STATE_FAILED {
-		return nil
-	}
-	last := st.Job(state.LastAttempt(st, j.ID))
-	if last == nil || last.ID == j.ID {
-		return nil
-	}
-	return &volleyv1.Successor{JobId: last.IDString(), State: last.State()}
-}
-
 // allRowChunks returns the rows of a map, and those that it has from earlier jobs.
 func allRowChunks(j *state.Job) []state.RowChunk {
 	chunks := j.RowChunks()

@@ -218,6 +218,7 @@ func describeScheduleRun(st *state.State, finder causes.Finder, run *volleyv1.Sc
 	if !withSteps || detail.Job.GetHidden() {
 		return detail
 	}
+	detail.Bill = billOfRun(st, finder.Caller, run)
 	progress := flow.Run{State: j.FlowRun()}
 	for i, s := range progress.State.GetSteps() {
 		step := &volleyv1.StepStatus{

@@ -55,6 +55,13 @@ func HaveOtherIndexes(a, b string) bool {
 	return cmp.Or(TaskFolderAround(a).index, "0") != cmp.Or(TaskFolderAround(b).index, "0")
 }
 
+// AreAttemptsOfOneTask reports whether two paths lie in different folders of the same task.
+func AreAttemptsOfOneTask(a, b string) bool {
+	x := TaskFolderAround(a)
+	y := TaskFolderAround(b)
+	return x.Path != y.Path && x.job == y.job && x.index == y.index
+}
+
 // InDifferentCopies reports whether a task has submitted one of two jobs from its folder, and the other comes from
 // elsewhere. A relative path then means another file to each, even at the same time.
 func InDifferentCopies(a, b *volleyv1.JobSpec) bool {

@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package console
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/volley-batch/volley/internal/cluster/pki"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker"
+)
+
+func TestOverviewFollowsANightToItsRepair(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	defer c.startWorker(worker.Config{Name: "node-2"})()
+	s := newTestSchedule(c.signIn(t, pki.Submitter, "ann"), "0 2 * * *")
+	s.get("", "It has not run yet.", "badge paused")
+	s.put("0 2 * * *", `echo "dialling <bank>" >&2; echo "OSError: no line" >&2; `+failOnSecond)
+	failed := findGroups(s.runDays("day=2025-10-01&until=2025-10-02"), `action="(jobs/\d+)/rerun`)
+
+	page := s.get("", "2025-10-02: failed", "<p><bdi>OSError: no line</bdi>", "step 送信")
+	if got := findCells(page); got != "su fa" || strings.Contains(page, s.name+".") {
+		t.Errorf("the nights are %q, and no step should be listed:\n%s", got, page)
+	}
+	colleague := c.signIn(t, pki.Submitter, "bob")
+	for _, path := range []string{failed, failed + "/flow"} {
+		s.get(path, "<h2><bdi>OSError: no line", "dialling &lt;bank&gt;", "Rerun failed")
+		if got := findGroups(colleague.get("")+colleague.get(path), `(OSError|dialling)`); got != "" {
+			t.Errorf("a colleague sees %q", got)
+		}
+	}
+
+	s.put("0 2 * * *", "true")
+	s.post(failed+"/rerun?newest=1", nil)
+	s.awaitRuns()
+	if got := findCells(s.get("", "Nothing has failed.", "repairs: 1")); got != "su su" {
+		t.Errorf("after the repair, the nights are %q", got)
+	}
+	for _, path := range []string{failed, failed + "/flow"} {
+		if got := findGroups(s.get(path, "badge repaired", "has repaired this failure"), `(Rerun failed|cause bad)`); got != "" {
+			t.Errorf("%s still has %q", path, got)
+		}
+	}
+}
+
+func TestFlowStandsInForItsSteps(t *testing.T) {
+	t.Parallel()
+	flow := &volleyv1.Job{Id: "1", Flow: true, Counts: &volleyv1.Counts{Running: 3}, Summary: &volleyv1.WorkSummary{Steps: &volleyv1.WorkCounts{Failed: 1}}}
+	running, waiting, failing := sortIntoLists([]*volleyv1.Job{
+		flow,
+		{Id: "2", FlowId: "1", Counts: &volleyv1.Counts{Running: 1}},
+		{Id: "3", FlowId: "1", Counts: &volleyv1.Counts{Running: 1}},
+		{Id: "4", FlowId: "1", Counts: &volleyv1.Counts{Runnable: 1}},
+	}, []*volleyv1.Job{{Id: "5", FlowId: "1"}, {Id: "7", FlowId: "6"}, {Id: "8", Successor: &volleyv1.Successor{JobId: "1"}}})
+	for step, rows := range map[string][]overviewJob{"2": running, "4": waiting, "5": failing} {
+		if len(rows) != 1 || rows[0].Job != flow || rows[0].Part.GetId() != step {
+			t.Errorf("want only the flow with job %s, got %v", step, rows)
+		}
+	}
+}
