@@ -87,11 +87,11 @@ func TestUnchangedClients(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, tt := range []struct {
-		client, job, host, limit string
-		serve                    func(endlessSite, http.ResponseWriter, *http.Request)
+		client, job, program, host, limit string
+		serve                             func(endlessSite, http.ResponseWriter, *http.Request)
 	}{
-		{"PyGithub", "issues", "api.github.com", "github", endlessSite.serveHub},
-		{"Scrapy", "spider", "quotes.toscrape.com", "web --per-key", endlessSite.servePages},
+		{"PyGithub", "api-clients/issues.yaml", "api-clients/issues.py", "api.github.com", "github", endlessSite.serveHub},
+		{"Scrapy", "api-clients/spider.yaml", "api-clients/spider.py", "quotes.toscrape.com", "web --per-key", endlessSite.servePages},
 	} {
 		t.Run(tt.client, func(t *testing.T) {
 			t.Parallel()
@@ -105,16 +105,16 @@ func TestUnchangedClients(t *testing.T) {
 			}))
 			defer server.Close()
 			w := newWorkspace(t, "api-clients", "PATH="+bin+":"+python+":"+os.Getenv("PATH"), "GITHUB_TOKEN=made-up")
-			for _, name := range []string{tt.job + ".py", tt.job + ".yaml"} {
-				text := strings.ReplaceAll(readFromTree(t, "examples/api-clients/"+name), tt.host, server.Listener.Addr().String())
-				w.must(os.WriteFile(filepath.Join(w.project, name), []byte(text), 0o644))
+			for _, name := range []string{tt.job, tt.program} {
+				text := strings.ReplaceAll(readFromTree(t, "examples/"+name), tt.host, server.Listener.Addr().String())
+				w.must(os.WriteFile(filepath.Join(w.project, filepath.Base(name)), []byte(text), 0o644))
 			}
 			w.must(os.WriteFile(filepath.Join(w.project, "ca.pem"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o644))
 			w.run(fmt.Sprintf("volley limit create %s --rate %d/%s", tt.limit, pagesPerWindow, pageWindow))
-			w.run("volley run " + tt.job + ".yaml --env REQUESTS_CA_BUNDLE=ca.pem")
+			w.run("volley run " + filepath.Base(tt.job) + " --env REQUESTS_CA_BUNDLE=ca.pem")
 
 			var shown struct{ Job struct{ Bill requestBill } }
-			w.must(json.Unmarshal([]byte(w.run("volley show -o json "+tt.job)), &shown))
+			w.must(json.Unmarshal([]byte(w.run("volley show -o json 1")), &shown))
 			billed := shown.Job.Bill.Total.Requests
 			served := site.log.Len()
 			t.Logf("%d requests were served and %d billed; the fullest window had %d of %d", served, billed, site.log.MaxInWindow(pageWindow), pagesPerWindow)
