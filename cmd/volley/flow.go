@@ -51,6 +51,9 @@ func printFlow(ctx context.Context, a *app, s *session, w io.Writer, id string, 
 func failedSteps(flow *volleyv1.GetFlowResponse) (failed []*volleyv1.StepStatus) {
 	for _, s := range flow.GetSteps() {
 		failsFlow := s.GetState() == volleyv1.StepState_STEP_STATE_FAILED && !s.GetTolerated()
+		if flow.GetJob().GetBill().GetStoppedAtBudget() && s.GetJob().GetBill().GetStoppedAtBudget() {
+			continue // the summary tells that of the whole flow
+		}
 		hasOutput := !s.GetJob().GetHidden() && (s.GetJob().GetStartedAt() > 0 || s.GetJob().GetFinishedAttempts() > 0)
 		if failsFlow && (s.GetFailure() != nil || hasOutput) {
 			failed = append(failed, s)

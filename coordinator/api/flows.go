@@ -37,6 +37,7 @@ func (s *flowService) viewFlow(ctx context.Context, need request.Access, id stri
 			view = flows.ViewWithJobs(st, j, func(j *state.Job) *volleyv1.Job {
 				job := j.Proto()
 				job.Summary = state.SummarizeWithRemarks(st, j)
+				state.AddStepsToBill(st, j, job)
 				job.Failure = finder.OfJob(j)
 				return presentJob(request.RightsOf(ctx).AccessTo(st, j), job)
 			})

@@ -101,3 +101,11 @@ func BudgetOwners(st *State, j *Job) (owners []*Job) {
 func wasStoppedAtBudget(j *Job) bool {
 	return j.cancel && bill.IsStopReason(j.cancelReason) && !j.allSucceeded()
 }
+
+// countStoppedAtBudget counts the failed tasks that a budget has kept from starting or finishing.
+func countStoppedAtBudget(j *Job) uint64 {
+	if !wasStoppedAtBudget(j) {
+		return 0
+	}
+	return min(j.failed, j.cancelled.Len()+countStoppedOnRequest(j))
+}

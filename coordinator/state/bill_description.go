@@ -82,14 +82,25 @@ func billWarnings(j *Job) []string {
 	if j.Spec.GetStepOf() != nil { // see flowBypassWarnings
 		return bill.Warnings(limits)
 	}
-	return append(bill.Warnings(limits), bill.BypassWarnings(expectedHosts(j), limits)...)
+	warnings := append(bill.Warnings(limits), bill.BypassWarnings(expectedHosts(j), limits)...)
+	if len(warnings) == 0 && hasIdleBudget(j) {
+		return []string{bill.IdleBudgetWarning}
+	}
+	return warnings
 }
+
+// hasIdleBudget reports whether a job with a budget has done its work under no limit. A flow may have had nothing new to ask.
+func hasIdleBudget(j *Job) bool {
+	isUnused := j.Spec.GetBudget() != nil && j.bill == nil
+	return isUnused && !j.IsFlow() && hasEndedWithOwnWork(j)
+}
+
+func hasEndedWithOwnWork(j *Job) bool { return j.terminal && j.succeeded > j.skipped }
 
 // expectedHosts returns the hosts of `proxy` to which an ended job should have sent requests. A task that has failed
 // may not have come that far.
 func expectedHosts(j *Job) []*volleyv1.ProxiedHost {
-	hasWorked := j.succeeded > j.skipped
-	if !j.terminal || !hasWorked {
+	if !hasEndedWithOwnWork(j) {
 		return nil
 	}
 	return j.Spec.GetProxy()

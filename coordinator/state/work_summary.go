@@ -81,7 +81,7 @@ func (s summaryBuilder) addCountsOf(j *Job, isKept bool) {
 		s.Records = addWorkCounts(s.Records, records, isKept)
 		return
 	}
-	s.Tasks = addWorkCounts(s.Tasks, &volleyv1.WorkCounts{Total: j.Size, Run: j.succeeded - j.skipped, Reused: j.skipped, Failed: j.failed}, isKept)
+	s.Tasks = addWorkCounts(s.Tasks, &volleyv1.WorkCounts{Total: j.Size, Run: j.succeeded - j.skipped, Reused: j.skipped, Failed: j.failed - countStoppedAtBudget(j)}, isKept)
 }
 
 // addWorkCounts writes the sum into c. before may be nil.

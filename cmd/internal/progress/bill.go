@@ -44,7 +44,7 @@ func BillWarnings(style render.Style, b *volleyv1.JobBill) (lines []string) {
 }
 
 // BudgetStopLines say why a job has ended at a budget, and how to go on. There are none for any other job. With
-// startsOver, the command that has started the job reuses no results.
+// startsOver, the command that has started the job may reuse no results.
 func BudgetStopLines(j *volleyv1.Job, startsOver bool) []string {
 	if !j.GetBill().GetStoppedAtBudget() || j.GetStoppedAt() == 0 {
 		return nil
@@ -60,13 +60,16 @@ func BudgetStopLines(j *volleyv1.Job, startsOver bool) []string {
 	return []string{render.Clean(j.GetStatusReason()), remedy}
 }
 
-// withoutBudgetStops takes the tasks that a budget has stopped out of the failures, and counts them.
-func withoutBudgetStops(failures []*volleyv1.FailureGroup) (others []*volleyv1.FailureGroup, stopped uint64) {
+// withoutBudgetStops takes the tasks that a budget has stopped out of a job's failures, and counts them.
+func withoutBudgetStops(j *volleyv1.Job, failures []*volleyv1.FailureGroup) (others []*volleyv1.FailureGroup, stopped uint64) {
+	if !j.GetBill().GetStoppedAtBudget() {
+		return failures, 0
+	}
+	stopped = j.GetCounts().GetFailed() // failures may not list them
 	for _, g := range failures {
-		if bill.IsStopReason(g.GetStatusReason()) {
-			stopped += g.GetCount()
-		} else {
+		if !bill.IsStopReason(g.GetStatusReason()) {
 			others = append(others, g)
+			stopped -= min(stopped, g.GetCount())
 		}
 	}
 	return others, stopped

@@ -55,7 +55,7 @@ func (p FlowPicture) Summary(now time.Time) string {
 	if cost := FlowCost(p.Flow); cost.GetTotal() > 0 {
 		text += "\n  cost " + Cost(&volleyv1.Job{Cost: cost})
 	}
-	text += "\n" + indentLines(BillLines(p.Flow.GetJob().GetBill()), BudgetStopLines(p.Flow.GetJob(), false)) + "\n" + p.table(now)
+	text += "\n" + indentLines(BillLines(p.Flow.GetJob().GetBill()), BudgetStopLines(p.Flow.GetJob(), true)) + "\n" + p.table(now)
 	if summary.GetWarningCount() > 0 {
 		text += "\n" + warningLines(p.Style, summary)
 	}

@@ -20,6 +20,9 @@ import (
 // of them fail if it is interrupted.
 func CountsRecords(j *volleyv1.Job) bool {
 	r, tasks := j.GetRecords(), j.GetCounts()
+	if r != nil && j.GetBill().GetStoppedAtBudget() {
+		return true // its stopped tasks count as failed, and their records do not
+	}
 	// While tasks run, their records are reported a moment before them.
 	moreDone := r.GetReused() > tasks.GetSkipped() || j.GetStoppedAt() != 0 && r.GetReused()+r.GetDone() > tasks.GetSucceeded()
 	return r != nil && (r.GetTotal() != j.GetSize() || r.GetFailed() > tasks.GetFailed() || moreDone)

@@ -100,7 +100,7 @@ func titleLine(style render.Style, j *volleyv1.Job, now time.Time) string {
 func Summary(w io.Writer, r Report) error {
 	j, c := r.Job, r.Job.GetCounts()
 	var notDone uint64
-	r.Failures, notDone = withoutBudgetStops(r.Failures)
+	r.Failures, notDone = withoutBudgetStops(j, r.Failures)
 	var b strings.Builder
 	b.WriteString(titleLine(r.Style, j, time.Now()) + "\n" + failureParagraphs(r))
 	if j.GetDeferred() { // its counts are provisional

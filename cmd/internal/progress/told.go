@@ -73,6 +73,8 @@ func wasToldLast(r Report, recordError string) bool {
 // stepReason is what the row of a failed step says of its cause. isTold: its cause stands above the table.
 func stepReason(s *volleyv1.StepStatus, isTold bool) string {
 	switch {
+	case s.GetJob().GetBill().GetStoppedAtBudget() && s.GetJob().GetBill().GetBudget() == nil:
+		return "stopped at the flow's budget"
 	case s.GetFailure() == nil, s.GetJob().GetCancelled(): // maxFailures has stopped it, which only the reason says
 		return s.GetReason()
 	case isTold:

@@ -10,6 +10,9 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
+// IdleBudgetWarning is for a job that has a budget and no bill.
+const IdleBudgetWarning = "the budget has bounded nothing, because the tasks have used no limit: name the API's host in `proxy`"
+
 // incidents are the counters that are worth a warning. A format takes the count with its noun, and the limit's name.
 var incidents = []struct {
 	count        func(*volleyv1.Bill) uint64

@@ -72,6 +72,10 @@ class Follower:
         if self._on_event:
             self._on_event(event)
 
+    def unprinted_output(self) -> str:
+        """Return the output without the lines that the script has printed already."""
+        return self.output if self._quiet else _SHOWN_LINES.sub("", self.output)
+
     def _show_plan(self, plan: Plan, is_routine: bool) -> None:
         self.plan = plan
         self.output += plan.text

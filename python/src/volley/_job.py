@@ -159,7 +159,8 @@ class Job:
             failure = json.loads(call("why", self.id, "--output=json", cwd=self._cwd)).get("failure")
             if failure and not message:
                 message = f"{self._tell_failure()}\n{verdict}"
-        error = JobFailed(message or f"{verdict}\n{self.summary or self.why()}".rstrip())
+        summary = self._follower.unprinted_output() if self._follower else ""
+        error = JobFailed(message or f"{verdict}\n{summary or self.why()}".rstrip())
         error.job = self
         error.failure = failure
         return error
