@@ -33,7 +33,8 @@ func explainFailure(finder causes.Finder, j *state.Job, task *uint64, remedy str
 	if c == nil {
 		return nil
 	}
-	if look, rest, _ := strings.Cut(remedy, "`; then "); c.GetExampleTask() != "" && strings.HasPrefix(look, "look at ") {
+	hasExample := c.GetExampleTask() != "" && j.SweepTask() == "" // only the remedy names a rank by the task of its sweep
+	if look, rest, _ := strings.Cut(remedy, "`; then "); hasExample && strings.HasPrefix(look, "look at ") {
 		remedy = rest // the cause has a field for its example
 	}
 	run := cmp.Or(finder.State.Job(j.Spec.GetStepOf().GetJob()), j)
