@@ -106,7 +106,8 @@ func (a *Answer) visitWord(path, word []byte) {
 	if !endsWithAny(path, "_tokens", "_count") { // spares the numbers of embeddings the search
 		return
 	}
-	if name, n := countName(path), parseCount(word); name != nil && n > 0 {
+	name := countName(path)
+	if n := parseCount(word); name != nil && n > 0 {
 		a.report.addCount(name, n)
 		a.lastCount = a.document
 	}

@@ -68,7 +68,8 @@ func TestBedrockStream(t *testing.T) {
 	for _, last := range []string{usage, `{"bytes": "` + base64.StdEncoding.EncodeToString([]byte(usage)) + `"}`} {
 		a := NewAnswer(Request{}, framesType)
 		for _, payload := range []string{`{"delta": {"text": "a"}}`, last} {
-			const checksum, headers = `{"{"`, `{"h`
+			const checksum = `{"{"`
+			const headers = `{"h`
 			rest := checksum + headers + payload + checksum
 			_, _ = a.Write(binary.BigEndian.AppendUint32(nil, uint32(8+len(rest))))
 			_, _ = a.Write(binary.BigEndian.AppendUint32(nil, uint32(len(headers))))
