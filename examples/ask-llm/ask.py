@@ -8,7 +8,7 @@ import volley
 
 class Ask:
     def __init__(self) -> None:  # once in each process
-        self.client = openai.AsyncOpenAI(base_url=os.environ["VOLLEY_LIMIT_URL_LLM"], timeout=3600)
+        self.client = openai.AsyncOpenAI()
 
     async def __call__(self, prompt: str) -> str | None:
         messages = [{"role": "user", "content": prompt}]
@@ -16,7 +16,8 @@ class Ask:
         return reply.choices[0].message.content
 
 
-MODEL, server = os.environ["MODEL"], {"VOLLEY_UPSTREAM_LLM": os.environ["SERVER_URL"]}
+MODEL = os.environ["MODEL"]
 prompts = Path("prompts.txt").read_text().splitlines()
-for answer in volley.map(Ask, prompts, batch=32, concurrency=1, env=server, secrets=["OPENAI_API_KEY"], errors="return"):
+proxy = {"api.openai.com": "llm"}  # requests to this host count for the limit llm
+for answer in volley.map(Ask, prompts, batch=32, concurrency=1, proxy=proxy, secrets=["OPENAI_API_KEY"], errors="return"):
     print(answer)

@@ -4,20 +4,23 @@ package guides
 
 import (
 	"encoding/json"
+	"encoding/pem"
 	"fmt"
-	"net/http"
+	"math"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/encoding/protojson"
+
 	"github.com/volley-batch/volley/internal/testing/buildtest"
 	"github.com/volley-batch/volley/internal/testing/guidetest"
 	"github.com/volley-batch/volley/internal/testing/waittest"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const (
@@ -28,71 +31,44 @@ const (
 	promptCount = 160
 	// callsInFlight is the guide's batch.
 	callsInFlight = 32
-	badPrompt     = "prompt 7"
-	apiKey        = "made-up-key"
 )
 
-// chatServer answers prompts in upper case, and refuses those beyond tokensPerMinute.
-type chatServer struct {
-	mu       sync.Mutex
-	charges  []tokenCharge
-	refusals int
+// newModelWorkspace has the clients of both makers talk to a local server with HTTPS.
+func newModelWorkspace(t *testing.T) (*workspace, *modelServer) {
+	python := guidetest.Python(t, "../../examples/ask-llm/requirements.txt")
+	bin := t.TempDir()
+	models := &modelServer{}
+	server := httptest.NewUnstartedServer(models)
+	server.EnableHTTP2 = true
+	server.StartTLS()
+	models.url = server.URL
+	t.Cleanup(server.Close)
+	roots := filepath.Join(bin, "roots.pem")
+	source, err := filepath.Abs("../../python/src")
+	w := newWorkspace(t, "ask-llm", "PATH="+bin+":"+python+":"+os.Getenv("PATH"), "PYTHONPATH="+source, "SSL_CERT_FILE="+roots, "MODEL=small",
+		"SERVER_URL="+server.URL, "OPENAI_API_KEY="+apiKey, "ANTHROPIC_API_KEY="+apiKey)
+	w.must(err)
+	w.must(os.WriteFile(roots, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o644))
+	w.must(buildtest.Build(t.Context(), filepath.Join(bin, "volley"), "cmd/volley"))
+	return w, models
 }
 
-type tokenCharge struct {
-	at     time.Time
-	tokens int
+func writeAskScript(w *workspace, script string) {
+	w.must(os.WriteFile(filepath.Join(w.project, "ask.py"), []byte(script), 0o644))
 }
 
-func (s *chatServer) admit(tokens int) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	inWindow := tokens
-	for _, c := range s.charges {
-		if time.Since(c.at) < countedWindow {
-			inWindow += c.tokens
+// peakUse returns the largest sum of amounts in any window.
+func peakUse(calls []modelCall, window time.Duration, amountOf func(modelCall) int) (peak int) {
+	for _, first := range calls {
+		sum := 0
+		for _, c := range calls {
+			if since := c.at.Sub(first.at); since >= 0 && since < window {
+				sum += amountOf(c)
+			}
 		}
+		peak = max(peak, sum)
 	}
-	if inWindow > tokensPerMinute {
-		s.refusals++
-		return false
-	}
-	s.charges = append(s.charges, tokenCharge{time.Now(), tokens})
-	return true
-}
-
-func (s *chatServer) countCalls() (paid, refused int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.charges), s.refusals
-}
-
-func (s *chatServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	var request struct {
-		Messages  []struct{ Content string }
-		MaxTokens int `json:"max_completion_tokens"`
-	}
-	w.Header().Set("Content-Type", "application/json")
-	refuse := func(status int, code string) {
-		w.WriteHeader(status)
-		fmt.Fprintf(w, `{"error": {"message": "The request was not accepted.", "code": %q}}`, code)
-	}
-	err := json.NewDecoder(r.Body).Decode(&request)
-	if err != nil || len(request.Messages) != 1 || r.URL.Path != "/v1/chat/completions" || r.Header.Get("Authorization") != "Bearer "+apiKey {
-		refuse(http.StatusNotFound, "unexpected_request")
-		return
-	}
-	prompt := request.Messages[0].Content
-	if prompt == badPrompt {
-		refuse(http.StatusBadRequest, "context_length_exceeded")
-		return
-	}
-	isAdmitted := s.admit(len(prompt)/4 + request.MaxTokens)
-	if !isAdmitted {
-		refuse(http.StatusTooManyRequests, "rate_limit_exceeded")
-		return
-	}
-	fmt.Fprintf(w, `{"choices": [{"message": {"role": "assistant", "content": %q}}], "usage": {"total_tokens": %d}}`, strings.ToUpper(prompt), len(prompt)/2)
+	return peak
 }
 
 // checkError continues the loop at the end of the guide's script.
@@ -103,37 +79,27 @@ const checkError = `    if isinstance(answer, volley.ItemError):
 
 // TestAskLLM kills the script of docs/language-models.md halfway, together with its coordinator and worker.
 func TestAskLLM(t *testing.T) {
-	python, bin := guidetest.Python(t, "../../examples/ask-llm/requirements.txt"), t.TempDir()
-	chat := &chatServer{}
-	server := httptest.NewServer(chat)
-	t.Cleanup(server.Close)
-	source, err := filepath.Abs("../../python/src")
-	w := newWorkspace(t, "ask-llm", "PATH="+bin+":"+python+":"+os.Getenv("PATH"), "PYTHONPATH="+source,
-		"SERVER_URL="+server.URL+"/v1", "OPENAI_API_KEY="+apiKey, "MODEL=small")
-	w.must(err)
-	w.must(buildtest.Build(t.Context(), filepath.Join(bin, "volley"), "cmd/volley"))
-	page, err := os.ReadFile("../../docs/language-models.md")
-	w.must(err)
-	file, err := os.ReadFile("../../examples/ask-llm/ask.py")
-	w.must(err)
-	_, script, _ := strings.Cut(string(file), "\n") // the manual leaves the licence out
-	createLimit := fmt.Sprintf("volley limit create llm --rate 500/1m --dimension tokens=%d/1m", tokensPerMinute)
-	if !strings.Contains(string(page), script) || !strings.Contains(string(page), createLimit) {
+	w, server := newModelWorkspace(t)
+	_, script, _ := strings.Cut(readFromTree(t, "examples/ask-llm/ask.py"), "\n") // the manual leaves the licence out
+	createLimit := fmt.Sprintf("volley limit create llm --rate 500/1m --dimension tokens=%d/1m --keep-answers", tokensPerMinute)
+	const setPrices = "volley limit set llm --price " + modelPrices + " --budget 50/calendar-month"
+	if page := readFromTree(t, "docs/language-models.md"); !strings.Contains(page, script) || !strings.Contains(page, createLimit+"\n"+setPrices) {
 		t.Error("the manual has another script or limit")
 	}
 	var prompts []string
 	for i := range promptCount {
 		prompts = append(prompts, fmt.Sprint("prompt ", i))
 	}
+	prompts[7] = badPrompt
 	w.must(os.WriteFile(filepath.Join(w.project, "prompts.txt"), []byte(strings.Join(prompts, "\n")), 0o644))
-	w.must(os.WriteFile(filepath.Join(w.project, "ask.py"), []byte(script+checkError), 0o644))
+	toLocalServer := strings.NewReplacer("api.openai.com", "127.0.0.1", "AsyncOpenAI(", fmt.Sprintf("AsyncOpenAI(base_url=%q, ", server.url+"/v1"))
+	script = toLocalServer.Replace(script) + checkError
+	writeAskScript(w, script)
 	w.run(createLimit)
+	w.run(setPrices)
 
 	first := w.start("python ask.py > ../first-answers")
-	waittest.Until(t, "half of the answers", func() bool {
-		paid, _ := chat.countCalls()
-		return paid >= promptCount/2
-	})
+	waittest.Until(t, "half of the answers", func() bool { return len(server.readLog()) >= promptCount/2 })
 	var owner struct{ PID int }
 	w.must(json.Unmarshal([]byte(w.run("cat .volley/endpoint.json")), &owner))
 	if owner.PID <= 0 {
@@ -142,23 +108,104 @@ func TestAskLLM(t *testing.T) {
 	w.must(syscall.Kill(owner.PID, syscall.SIGKILL))
 	w.stop(first, syscall.SIGKILL)
 
-	output := w.run("python ask.py")
+	checkAnswers(t, w.run("python ask.py"), prompts, strings.ToUpper)
+	calls := server.readLog()
+	peak := peakUse(calls, countedWindow, func(c modelCall) int { return c.input + c.maxOutput })
+	t.Logf("%d calls were paid for %d answers, with at most %d tokens in %v", len(calls), promptCount-1, peak, countedWindow)
+	if peak > tokensPerMinute || len(calls) > promptCount+callsInFlight/2 {
+		t.Error("want the limit kept, and nearly no call twice")
+	}
+
+	writeAskScript(w, strings.Replace(script, "message.content", "message.content.lower()", 1))
+	checkAnswers(t, w.run("python ask.py"), prompts, strings.ToLower)
+	if more := len(server.readLog()) - len(calls); more > 0 {
+		t.Errorf("an edit of the parser has paid for %d calls", more)
+	}
+}
+
+func checkAnswers(t *testing.T, output string, prompts []string, answerTo func(string) string) {
+	t.Helper()
 	answers := strings.Split(output, "\n")
-	if len(answers) != promptCount {
-		t.Fatalf("%d answers to %d prompts:\n%s", len(answers), promptCount, output)
+	if len(answers) != len(prompts) {
+		t.Fatalf("%d answers to %d prompts:\n%s", len(answers), len(prompts), output)
 	}
 	for i, prompt := range prompts {
-		if prompt == badPrompt && !strings.Contains(answers[i], "BadRequestError") || prompt != badPrompt && answers[i] != strings.ToUpper(prompt) {
+		isRight := strings.TrimSpace(answers[i]) == answerTo(prompt)
+		if prompt == badPrompt {
+			isRight = strings.Contains(answers[i], "BadRequestError")
+		}
+		if !isRight {
 			t.Errorf("%s: %s", prompt, answers[i])
 		}
 	}
-	paid, refused := chat.countCalls()
-	t.Logf("%d calls were paid for %d answers, and %d refused", paid, promptCount-1, refused)
-	if refused > 0 || paid > promptCount+callsInFlight/2 {
-		t.Error("want no refusal, and nearly no call twice")
+}
+
+// TestModelClientsAreMetered compares the limit and the bill with the server's log, for streams, photos and cached prompts.
+func TestModelClientsAreMetered(t *testing.T) {
+	const (
+		rate   = 60
+		window = 10 * time.Second
+		// delay allows for a busy server, which logs some requests later than others.
+		delay = time.Second
+	)
+	var prompts []string
+	for i := range 3 * rate {
+		prompts = append(prompts, fmt.Sprint("prompt ", i))
 	}
-	again := w.run("python ask.py")
-	if total, _ := chat.countCalls(); total != paid || again != output {
-		t.Errorf("a third run has paid for %d calls, and printed:\n%s", total-paid, again)
+	for _, client := range []string{"openai", "anthropic"} {
+		t.Run(client, func(t *testing.T) {
+			w, server := newModelWorkspace(t)
+			w.run(fmt.Sprintf("volley limit create llm --rate %d/%v --keep-answers --price %s", rate, window, modelPrices))
+			script := readFromTree(t, "test/guides/testdata/ask_in_all_forms.py")
+			writeAskScript(w, script)
+			ask := fmt.Sprint("python ask.py ", client, " ", len(prompts))
+			checkAnswers(t, w.run(ask), prompts, strings.ToUpper)
+
+			calls := server.readLog()
+			one := func(modelCall) int { return 1 }
+			t.Logf("the busiest %v have %d requests of %d", window, peakUse(calls, window, one), rate)
+			isExceeded := peakUse(calls, window-delay, one) > rate || peakUse(calls, 2*window-delay, one) > 2*rate
+			if isExceeded || peakUse(calls, window, one) < rate*95/100 {
+				t.Error("want the limit kept, and at least 95 % of it used")
+			}
+			compareBills(w, calls)
+
+			writeAskScript(w, strings.Replace(script, "text.strip()", "text.strip().lower()", 1))
+			checkAnswers(t, w.run(ask), prompts, strings.ToLower)
+			if paid := len(server.readLog()); paid != len(prompts) {
+				t.Errorf("after an edit of the parser, %d calls were paid for %d prompts", paid, len(prompts))
+			}
+		})
 	}
+}
+
+// compareBills wants each item of the first job's bill within 2 % of the server's.
+func compareBills(w *workspace, calls []modelCall) {
+	var sum modelCall
+	for _, c := range calls {
+		sum.input += c.input
+		sum.cached += c.cached
+		sum.written += c.written
+		sum.output += c.output
+	}
+	var shown struct {
+		Job struct {
+			Bill struct{ Total json.RawMessage }
+		}
+	}
+	w.must(json.Unmarshal([]byte(w.run("volley show 1 -o json")), &shown))
+	bill := &volleyv1.Bill{}
+	w.must(protojson.Unmarshal(shown.Job.Bill.Total, bill))
+	compare := func(item string, got uint64, want int) {
+		w.t.Logf("%s: %d in the bill, %d at the server", item, got, want)
+		if math.Abs(float64(got)/float64(want)-1) > 0.02 {
+			w.t.Errorf("%s: they differ by more than 2 %%", item)
+		}
+	}
+	compare("requests", bill.GetRequests(), len(calls))
+	compare("input", bill.GetInputTokens(), sum.input)
+	compare("cached", bill.GetCachedTokens(), sum.cached)
+	compare("written to the cache", bill.GetCacheWriteTokens(), sum.written)
+	compare("output", bill.GetOutputTokens(), sum.output)
+	compare("cost", bill.GetCostNanos(), int(sum.cost()*1e9))
 }
