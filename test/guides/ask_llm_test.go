@@ -15,12 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/encoding/protojson"
-
 	"github.com/volley-batch/volley/internal/testing/buildtest"
 	"github.com/volley-batch/volley/internal/testing/guidetest"
 	"github.com/volley-batch/volley/internal/testing/waittest"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const (
@@ -190,22 +187,21 @@ func compareBills(w *workspace, calls []modelCall) {
 	}
 	var shown struct {
 		Job struct {
-			Bill struct{ Total json.RawMessage }
+			Bill struct{ Total map[string]uint64 }
 		}
 	}
 	w.must(json.Unmarshal([]byte(w.run("volley show 1 -o json")), &shown))
-	bill := &volleyv1.Bill{}
-	w.must(protojson.Unmarshal(shown.Job.Bill.Total, bill))
+	bill := shown.Job.Bill.Total
 	compare := func(item string, got uint64, want int) {
 		w.t.Logf("%s: %d in the bill, %d at the server", item, got, want)
 		if math.Abs(float64(got)/float64(want)-1) > 0.02 {
 			w.t.Errorf("%s: they differ by more than 2 %%", item)
 		}
 	}
-	compare("requests", bill.GetRequests(), len(calls))
-	compare("input", bill.GetInputTokens(), sum.input)
-	compare("cached", bill.GetCachedTokens(), sum.cached)
-	compare("written to the cache", bill.GetCacheWriteTokens(), sum.written)
-	compare("output", bill.GetOutputTokens(), sum.output)
-	compare("cost", bill.GetCostNanos(), int(sum.cost()*1e9))
+	compare("requests", bill["requests"], len(calls))
+	compare("input", bill["inputTokens"], sum.input)
+	compare("cached", bill["cachedTokens"], sum.cached)
+	compare("written to the cache", bill["cacheWriteTokens"], sum.written)
+	compare("output", bill["outputTokens"], sum.output)
+	compare("cost", bill["costNanos"], int(sum.cost()*1e9))
 }
