@@ -95,7 +95,8 @@ func (e *explainer) explainOne(ctx context.Context, req *volleyv1.ExplainJobRequ
 			} else if point != nil {
 				out.Failures = nil // its ranks would be taken for tasks of the sweep
 			} else if task == nil {
-				out.Remarks, out.Reads = append(state.FailingHostRemarks(st, j), state.CurrentRemarks(j, false)...), reads.MergeAll(state.ReadsOf(j))
+				out.Remarks = append(state.FailingHostRemarks(st, j), state.CurrentRemarks(j, false)...)
+				out.Reads = reads.MergeAll(state.ReadsOf(j))
 				if j.Counts().GetFailed() > 0 || j.RecordCounts().GetFailed() > 0 {
 					refusing = limitNames(st)
 				}
