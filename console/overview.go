@@ -107,6 +107,9 @@ func (p *overviewPage) readJobs() error {
 
 // isCancelledByUser is false for a flow that nobody is known to have cancelled, since its timeout cancels it too.
 func isCancelledByUser(j *volleyv1.Job) bool {
+	if j.GetBill().GetStoppedAtBudget() {
+		return false
+	}
 	return j.GetCancelled() && (!j.GetFlow() || j.GetCancelledBy() != "")
 }
 

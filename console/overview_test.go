@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
@@ -43,6 +44,33 @@ func TestOverviewFollowsANightToItsRepair(t *testing.T) {
 			t.Errorf("%s still has %q", path, got)
 		}
 	}
+}
+
+func TestJobsOfTasksCountForTheirNight(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	defer c.startWorker(worker.Config{Name: "node-2"})()
+	s := newTestSchedule(c.signIn(t, pki.Admin, "ann"), "0 2 * * *")
+	must(s.client.CreateLimit(t.Context(), &volleyv1.Limit{Name: "llm", Rates: []*volleyv1.Rate{{Dimension: "tokens", Amount: 1e6, WindowMs: 1000}}}))
+	s.runDays("day=2025-10-02")
+	flow := must(s.client.Resolve(t.Context(), s.name)).ID
+	step := must(s.client.Resolve(t.Context(), s.name+".送信")).ID
+	submitFrom := func(attempt, command string) string {
+		limits := []*volleyv1.LimitUse{{Name: "llm", Costs: []*volleyv1.Cost{{Dimension: "tokens", Amount: 1234}}}}
+		spec := &volleyv1.JobSpec{Name: "ask", Run: command, Limits: limits, SubmitDir: "/node/work/" + step + "/0." + attempt}
+		return s.await(must(s.client.Submit(t.Context(), client.Submission{Spec: spec})).GetJobId()).GetId()
+	}
+	failed := submitFrom("1", "exit 1")
+	s.get("", `id="failing-`+failed)
+	s.get("jobs/"+failed, "Job "+submitFrom("2", "true")+" has repaired")
+
+	s.post("jobs/"+flow+"/rerun", nil) // so that both jobs lie within the flow's time
+	s.awaitRuns()
+	s.put("0 2 * * *", "true")
+	s.post("jobs/"+flow+"/rerun?newest=1", nil)
+	s.awaitRuns()
+	s.get("", "Nothing has failed.")
+	s.get(scheduleAddress(s.name), ">2,468<")
 }
 
 func TestFlowStandsInForItsSteps(t *testing.T) {

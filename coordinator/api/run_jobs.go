@@ -19,10 +19,15 @@ const (
 	maxJobsDuringRun  = 10_000
 )
 
+// outerJobOf returns the outermost job whose task has led to j, or else j.
+func outerJobOf(st *state.State, j *state.Job) *state.Job {
+	owner := request.Caller{User: j.User, Certified: true}
+	return cmp.Or(st.Job(request.HomesOf(st, owner).HomeOf(j.Spec).OuterJob), j)
+}
+
 // runOf returns the flow or job that a job works for, as a step or because a task has submitted it. Any other job works for itself.
 func runOf(st *state.State, j *state.Job) *state.Job {
-	owner := request.Caller{User: j.User, Certified: true}
-	outer := cmp.Or(st.Job(request.HomesOf(st, owner).HomeOf(j.Spec).OuterJob), j)
+	outer := outerJobOf(st, j)
 	return cmp.Or(st.Job(outer.Spec.GetStepOf().GetJob()), outer)
 }
 
@@ -33,7 +38,8 @@ func findSuccessor(st *state.State, j *state.Job) *volleyv1.Successor {
 	}
 	run := runOf(st, j)
 	last := st.Job(state.LastAttempt(st, run.ID))
-	if last == nil || last.ID == run.ID {
+	isKept := outerJobOf(st, j).State() == volleyv1.JobState_JOB_STATE_SUCCEEDED // a repair does not repeat such a step
+	if last == nil || last.ID == run.ID || isKept {
 		last = findResubmission(st, j, run)
 	}
 	if last == nil {
