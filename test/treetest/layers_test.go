@@ -137,7 +137,7 @@ var layers = []layer{
 	},
 	{folder: "client", allow: []string{"proto", "internal/job/fields", "internal/data/chunkstream", "internal"}, reason: "others import the client; it must not bring a server"},
 	{
-		folder: "cmd/internal/companion", allow: []string{"proto", "internal/...", "client"},
+		folder: "cmd/internal/companion", allow: []string{"proto", "sharding", "internal/...", "client"},
 		reason: "a companion is a client like any other, and knows nothing of its worker but the socket",
 	},
 	{folder: "cmd/internal/taskshell", allow: []string{"proto", "sharding", "internal", "client"}, reason: "it starts programs with the user's login, and knows no worker"},

@@ -11,6 +11,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/tablefolder"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // setTableHome lets a job that a task has submitted continue the tables of that task's project. o.Owner must be set.
@@ -47,7 +48,9 @@ func newJobFinder(ctx context.Context, c *client.Client) func(uint64) provenance
 		defer mu.Unlock()
 		if _, isKnown := known[id]; !isKnown {
 			d, _ := c.Job(ctx, client.Ref{ID: strconv.FormatUint(id, 10)}) // it may have aged, or be private
-			known[id] = provenance.OuterJob{Spec: d.GetSpec(), CreatedAt: d.GetJob().GetCreatedAt(), StoppedAt: d.GetJob().GetStoppedAt()}
+			known[id] = provenance.OuterJob{
+				Spec: d.GetSpec(), StartSubdir: sharding.StartSubdir(d.GetSpec()), CreatedAt: d.GetJob().GetCreatedAt(), StoppedAt: d.GetJob().GetStoppedAt(),
+			}
 		}
 		return known[id]
 	}

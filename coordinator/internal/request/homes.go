@@ -5,6 +5,7 @@ package request
 import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // HomesOf finds the projects of the jobs that a caller's tasks have submitted. It is valid while st may be read.
@@ -14,6 +15,6 @@ func HomesOf(st *state.State, who Caller) provenance.HomeFinder {
 		if j == nil || !who.Owns(j) {
 			return provenance.OuterJob{}
 		}
-		return provenance.OuterJob{Spec: j.Spec, CreatedAt: j.Created, StoppedAt: j.Stopped}
+		return provenance.OuterJob{Spec: j.Spec, StartSubdir: sharding.StartSubdir(j.Spec), CreatedAt: j.Created, StoppedAt: j.Stopped}
 	}}
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/sharding"
 )
 
 // Home is the user's folder that a job belongs to. For a job from a task's folder, it is what that folder is a copy of.
@@ -46,6 +45,8 @@ func (h Home) mayBeCopyOf(other Home) bool {
 // OuterJob is a job whose tasks may have submitted others. The zero value is none.
 type OuterJob struct {
 	Spec *volleyv1.JobSpec
+	// StartSubdir is sharding.StartSubdir of the spec.
+	StartSubdir string
 	// CreatedAt and StoppedAt are in Unix milliseconds. StoppedAt is 0 until it ends.
 	CreatedAt, StoppedAt int64
 }
@@ -81,7 +82,7 @@ func (f HomeFinder) HomeOf(spec *volleyv1.JobSpec) Home {
 		}
 		home.OuterJob = folder.job
 		spec = outer.Spec
-		original := strings.TrimSuffix(sharding.StartDir(spec), sharding.StartSubdir(spec))
+		original := strings.TrimSuffix(AbsolutePath(spec, "."), outer.StartSubdir)
 		home.Dir = filepath.Join(original, strings.TrimPrefix(home.Dir, folder.Path))
 	}
 	home.Marks = f.marksOf(spec, home.Dir)

@@ -14,15 +14,12 @@ func submittedIn(dir string, marks ...string) *volleyv1.JobSpec {
 
 func TestJobsOfTasksShareTheirProject(t *testing.T) {
 	t.Parallel()
-	withInputAbove := submittedIn("/p/jobs", "jobs")
-	withInputAbove.Layout = &volleyv1.ProjectLayout{StartDir: "/p/jobs"}
-	withInputAbove.Inputs = []*volleyv1.Input{{Path: "../lib.py"}}
 	outer := map[uint64]OuterJob{
 		1: {Spec: submittedIn("/p", "p")},
 		2: {Spec: submittedIn("/moved", "p"), CreatedAt: 100, StoppedAt: 200},
 		3: {Spec: submittedIn("/q", "q")},
 		4: {Spec: submittedIn("/n/work/1/0.1/sub")},
-		5: {Spec: withInputAbove},
+		5: {Spec: submittedIn("/p/jobs", "jobs"), StartSubdir: "jobs"},
 		6: {Spec: submittedIn("/p", "p"), CreatedAt: 10, StoppedAt: 20},
 		7: {Spec: submittedIn("/n/work/7/0.1")},
 	}
