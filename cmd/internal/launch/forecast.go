@@ -11,7 +11,6 @@ import (
 	"github.com/volley-batch/volley/internal/job/bill"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/sharding"
 )
 
 // Forecast is what is known of a run's bill before it starts.
@@ -53,15 +52,21 @@ func ForecastBill(ctx context.Context, c *client.Client, spec *volleyv1.JobSpec,
 	return f, err
 }
 
-// workToRun counts the tasks that are not reused, and the same in the unit of bill.Work.
+// workToRun counts the tasks that are not reused, and their units: the records of a map, or else those tasks.
 func workToRun(spec *volleyv1.JobSpec, plan *Plan) (tasks, units uint64) {
-	switch {
-	case plan.Details != nil:
-		return plan.Details.GetTotal() - plan.Details.GetReused(), plan.Total - plan.Reused
-	case sharding.TracksRecords(spec):
-		return plan.Total, spec.GetSpace().GetMap().GetData().GetRecords()
+	all := plan.Total
+	if plan.Details != nil {
+		all = plan.Details.GetTotal()
 	}
-	return plan.Total, plan.Total
+	tasks = all - plan.Details.GetReused()
+	records := spec.GetSpace().GetMap().GetData().GetRecords()
+	switch {
+	case plan.CountsRecords:
+		return tasks, plan.Total - plan.Reused
+	case records > 0 && all > 0:
+		return tasks, uint64(float64(records) * float64(tasks) / float64(all))
+	}
+	return tasks, tasks
 }
 
 // findBilledJob returns the newest job of a name that has finished work under a limit, or nil.
@@ -94,6 +99,9 @@ func forecastByLimit(spec *volleyv1.JobSpec, sample *volleyv1.Job, tasks, units 
 			byLimit = append(byLimit, &volleyv1.LimitBill{Limit: u.GetName(), Bill: bill.Extrapolate(bill.Stated(u.GetCosts()), 1, tasks)})
 		}
 		return bill.Merge(nil, byLimit), "by the costs in `limits`"
+	}
+	if sample.GetRecords() == nil {
+		units = tasks
 	}
 	tried, _ := bill.Work(sample)
 	for _, l := range sample.GetBill().GetLimits() {

@@ -10,8 +10,9 @@ import (
 )
 
 const (
-	minBudgetCost, maxBudgetCost = 1e-6, 1e9
-	maxBudgetCount               = 1e15
+	minBudgetCost  = 1e-6
+	maxBudgetCost  = 1e9
+	maxBudgetCount = 1e15
 )
 
 var budgetFields = []field[*volleyv1.Budget]{
