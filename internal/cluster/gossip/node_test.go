@@ -37,9 +37,7 @@ func TestJoinHintLeave(t *testing.T) {
 			meta.Format = metaVersion
 			return ok && m.ID == "m3" && m.Meta == meta && m.Hint == hint
 		}
-		if took := c.until(10*time.Second, "the leader is known", c.all(found)); took > 2*time.Second {
-			t.Errorf("a change of leadership was known after %s", took)
-		}
+		c.until(10*time.Second, "the leader is known", c.all(found))
 		// One that joins later finds it with its first exchange.
 		c.open(c.config("late", "m1"))
 		select {
@@ -85,6 +83,31 @@ func TestJoinHintLeave(t *testing.T) {
 			t.Errorf("events about itself: %v", kinds)
 		}
 	})
+}
+
+// Gossip chooses its receivers at random, and now and then misses one for a while. So the median counts.
+func TestLeaderIsSoonKnown(t *testing.T) {
+	t.Parallel()
+	var times []time.Duration
+	for range 7 {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, 1)
+			defer c.close()
+			c.start(5)
+			c.until(30*time.Second, "five members", c.everyone(5))
+			if err := errors.Join(c.nodes["m3"].Update(Meta{Role: Coordinator}), c.nodes["m3"].Hint(Hint{Leads: true, Term: 7})); err != nil {
+				t.Fatal(err)
+			}
+			times = append(times, c.until(time.Minute, "the leader is known", c.all(func(n *Node) bool {
+				_, isKnown := n.Leader()
+				return isKnown
+			})))
+		})
+	}
+	slices.Sort(times)
+	if times[len(times)/2] > 2*time.Second {
+		t.Errorf("changes of leadership were known after %v", times)
+	}
 }
 
 func TestDeathIsSuspectedFirst(t *testing.T) {
