@@ -101,6 +101,7 @@ type Client struct {
 	schedules    volleyv1.ScheduleServiceClient
 	tags         volleyv1.TagServiceClient
 	space        volleyv1.SpaceServiceClient
+	answers      volleyv1.AnswerServiceClient
 	parts        volleyv1.PartServiceClient
 	histories    volleyv1.HistoryServiceClient
 	events       volleyv1.EventServiceClient
@@ -143,6 +144,7 @@ func New(conn grpc.ClientConnInterface) *Client {
 	c.tags = volleyv1.NewTagServiceClient(conn)
 	c.parts = volleyv1.NewPartServiceClient(conn)
 	c.space = volleyv1.NewSpaceServiceClient(conn)
+	c.answers = volleyv1.NewAnswerServiceClient(conn)
 	c.histories = volleyv1.NewHistoryServiceClient(conn)
 	c.events = volleyv1.NewEventServiceClient(conn)
 	c.aws = volleyv1.NewAwsServiceClient(conn)
@@ -1634,6 +1636,11 @@ func (c *Client) ResumeLimit(ctx context.Context, l *volleyv1.Limit) (*volleyv1.
 func (c *Client) DeleteLimit(ctx context.Context, name string, force bool) error {
 	_, err := call(ctx, c, "delete limit "+name, c.limits.DeleteLimit, &volleyv1.DeleteLimitRequest{Name: name, Force: force})
 	return err
+}
+
+// ForgetAnswers deletes answers that a limit has kept.
+func (c *Client) ForgetAnswers(ctx context.Context, req *volleyv1.ForgetAnswersRequest) (*volleyv1.ForgetAnswersResponse, error) {
+	return call(credential.WithUser(ctx), c, "forget the answers of limit "+req.GetLimit(), c.answers.ForgetAnswers, req)
 }
 
 // Permits opens the stream on which a program outside any job requests permits;

@@ -31,6 +31,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/eventlog"
 	"github.com/volley-batch/volley/coordinator/forward"
+	"github.com/volley-batch/volley/coordinator/internal/answerstore"
 	"github.com/volley-batch/volley/coordinator/internal/earlystop"
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/internal/receipts"
@@ -62,6 +63,7 @@ type Server struct {
 	coordinators *coordinatorService
 	workerStore  *workerstore.Store
 	workerFiles  *workerstore.JobFiles
+	answers      *answerstore.Service
 	blobStore    *blob.Store
 	pauses       pauseDetector
 	awsKeys      *auth.AwsKeyGate
@@ -262,6 +264,8 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 		HasPeers: func() bool { r := s.peers.raft(); return r != nil && len(r.Members()) > 1 },
 	})
 	a.StoredLogs = s.workerStore
+	s.answers = &answerstore.Service{Engine: s.engine, OpenStore: s.workerStore.OpenObjects}
+	a.Answers = s.answers
 	s.workerFiles = workerstore.NewJobFiles(s.workerStore, c.LocalNode == nil)
 	a.DataDir, a.WorkerFiles, a.LocalNode = c.DataDir, s.workerFiles, c.LocalNode
 	a.Histories = s.dispatch.Histories()
@@ -529,6 +533,7 @@ func (s *Server) newGRPC(unary grpc.UnaryServerInterceptor, stream grpc.StreamSe
 	s.api.Register(g)
 	volleyv1.RegisterWorkerServiceServer(g, s.dispatch)
 	volleyv1.RegisterStoreServiceServer(g, &rpcstore.Server{StoreFor: s.workerStore.StoreFor, TempDir: s.cfg.DataDir})
+	volleyv1.RegisterAnswerServiceServer(g, s.answers)
 	volleyv1.RegisterCoordinatorServiceServer(g, s.coordinators)
 	if s.auth != nil {
 		volleyv1.RegisterAuthServiceServer(g, s.authService)

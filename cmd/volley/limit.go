@@ -31,7 +31,7 @@ with volley limit run and acquire, or as described in docs/limits.md.`,
 		Example: "  volley limit create hub-api --rate 600/1m\n  volley limit show hub-api",
 	}, newLimitCreateCommand(a), newLimitLsCommand(a), newLimitShowCommand(a), newLimitSetCommand(a),
 		newLimitPauseCommand(a, true), newLimitPauseCommand(a, false), newLimitDeleteCommand(a),
-		newLimitAcquireCommand(a), newLimitRunCommand(a))
+		newLimitForgetCommand(a), newLimitAcquireCommand(a), newLimitRunCommand(a))
 }
 
 // limitFlags are the settings of a limit.
@@ -50,6 +50,7 @@ type limitFlags struct {
 	credit      bool
 	keyed       bool
 	usedUp      bool
+	answers     answerFlags
 }
 
 const limitFlagHelp = `--rate         at most this many permits in any interval of that length:
@@ -95,6 +96,7 @@ func (o *limitFlags) register(c *cobra.Command) {
 	f.Var(rateFlag{&o.rates, true}, "dimension", "rate of another cost, `NAME=AMOUNT/WINDOW`, as in tokens=90000/1m (repeatable)")
 	f.Func("price", "`PRICES` per million tokens or per request, as in input=2.5,output=10 (repeatable)", o.prices.Add)
 	f.Func("budget", "money per day or month, `AMOUNT/WINDOW`, as in 50/calendar-month (repeatable)", o.rates.AddBudget)
+	o.answers.register(f)
 	f.Uint64Var(&o.burst, "burst", 0, "number of permits given at once after a pause (default 1)")
 	f.Uint32Var(&o.concurrency, "concurrency", 0, "number of slots held at once; 0: no limit")
 	f.StringVar(&o.zone, "zone", "", "time `zone` of calendar windows, as in America/Los_Angeles (default UTC)")
@@ -133,6 +135,9 @@ func (o *limitFlags) apply(c *cobra.Command, l *volleyv1.Limit) error {
 	if c.Flags().Changed("concurrency") {
 		l.Concurrency, l.ZeroConcurrency = o.concurrency, false
 	}
+	if err := o.answers.apply(c.Flags(), l); err != nil {
+		return err
+	}
 	if c.Flags().Changed("burst") {
 		if got := ratespec.SetBurst(l, o.burst); got < o.burst {
 			return usagef("--burst %d: it exceeds the amount of every rate of the limit: %s", o.burst, limitSettingsText(l))
@@ -162,6 +167,7 @@ func limitSettingsText(l *volleyv1.Limit) string {
 		words = append(words, fmt.Sprintf("%d held at once", n))
 	}
 	words = append(words, render.LimitModes(l)...)
+	words = append(words, render.AnswerKeepingDetails(l.GetKeepAnswers())...)
 	if n := l.GetTarget(); n > 0 {
 		words = append(words, fmt.Sprintf("target %d", n))
 	}
@@ -328,7 +334,7 @@ func newLimitDeleteCommand(a *app) *cobra.Command {
 		Use:   "delete NAME",
 		Short: "Delete a limit",
 		Long: `Delete a limit and forget its usage. This is refused while unfinished jobs name it,
-unless --force is given.`,
+unless --force is given. Its kept answers stay until volley limit forget.`,
 		Example: "  volley limit delete hub-api",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

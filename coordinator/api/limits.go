@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/internal/answerstore"
 	"github.com/volley-batch/volley/coordinator/internal/jobspec"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -279,6 +280,12 @@ func checkLimit(l *volleyv1.Limit) (*volleyv1.Limit, error) {
 	}
 	if err := copyPrices(out, l.GetPrices()); err != nil {
 		return nil, err
+	}
+	if l.GetKeepAnswers() != nil {
+		var err error
+		if out.KeepAnswers, err = answerstore.CheckKeeping(l.GetKeepAnswers()); err != nil {
+			return nil, err
+		}
 	}
 	if err := checkModes(out); err != nil {
 		return nil, err

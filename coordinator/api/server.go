@@ -15,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/eventlog"
+	"github.com/volley-batch/volley/coordinator/internal/answerstore"
 	"github.com/volley-batch/volley/coordinator/internal/filesweep"
 	"github.com/volley-batch/volley/coordinator/internal/flows"
 	"github.com/volley-batch/volley/coordinator/internal/grower"
@@ -107,9 +108,10 @@ type Config struct {
 	PeerConns func() []blob.Peer
 	// PoolStores may be nil.
 	PoolStores *poolstore.Set
-	// DataDir, WorkerFiles and LocalNode are for SpaceService. Each may be unset.
+	// DataDir, WorkerFiles, Answers and LocalNode are for SpaceService. Each may be unset.
 	DataDir     string
 	WorkerFiles WorkerFiles
+	Answers     *answerstore.Service
 	LocalNode   LocalNode
 	// Info adds the fields of GetServerInfo that only the coordinator's server
 	// knows. May be nil.
@@ -254,7 +256,7 @@ func New(c Config) *Server {
 		shares:  &shareService{engine: c.Engine},
 		events:  &eventService{secrets: c.Secrets, engine: c.Engine, log: c.Events, followers: followers, closed: hub.closed, calls: map[*eventReader]context.CancelCauseFunc{}},
 		tags:    &tagService{engine: c.Engine},
-		space:   &spaceService{engine: c.Engine, workers: c.Workers, blobs: blobs, peers: c.PeerConns, dataDir: c.DataDir, workerFiles: c.WorkerFiles, localNode: c.LocalNode},
+		space:   &spaceService{engine: c.Engine, workers: c.Workers, blobs: blobs, peers: c.PeerConns, dataDir: c.DataDir, workerFiles: c.WorkerFiles, answers: c.Answers, localNode: c.LocalNode},
 		limits:  &limitService{engine: c.Engine, permits: c.Permits},
 
 		definitions: &definitionService{engine: c.Engine, blobs: blobs},

@@ -17,6 +17,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/coordinator/forward"
+	"github.com/volley-batch/volley/coordinator/internal/answerstore"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/sys/dirsize"
@@ -54,8 +55,9 @@ type spaceService struct {
 	blobs       *BlobService
 	peers       func() []blob.Peer
 	dataDir     string
-	workerFiles WorkerFiles // may be nil
-	localNode   LocalNode   // may be nil
+	workerFiles WorkerFiles          // may be nil
+	answers     *answerstore.Service // may be nil
+	localNode   LocalNode            // may be nil
 }
 
 // PinJob implements SpaceService.
@@ -162,6 +164,9 @@ func (s *spaceService) listCentralPlaces() []*spacePlace {
 	}
 	if s.workerFiles != nil {
 		places = append(places, &spacePlace{name: "store", measure: s.workerFiles.MeasureSpace})
+	}
+	if s.answers != nil {
+		places = append(places, &spacePlace{name: "store", measure: s.answers.MeasureSpace})
 	}
 	return places
 }

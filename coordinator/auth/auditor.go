@@ -121,6 +121,8 @@ func auditObject(m any) string {
 		return fmt.Sprintf("%d jobs", len(m.GetJobs()))
 	case *volleyv1.DeleteJobsRequest:
 		return "jobs " + truncate(strings.Join(m.GetJobIds(), " "))
+	case *volleyv1.ForgetAnswersRequest:
+		return fmt.Sprintf("limit %s, all users: %t", truncate(m.GetLimit()), m.GetAllUsers())
 	case *volleyv1.PinJobRequest:
 		return fmt.Sprintf("job %s, pinned: %t", truncate(m.GetJobId()), !m.GetUnpin())
 	case *volleyv1.CreateTokenRequest:

@@ -32,6 +32,8 @@ type Options struct {
 	// Reuse reuses earlier results, unless the job file forbids it. KeepDone does so in any case, and even if the
 	// program has changed. Accept declares for good that the changes do not matter.
 	Reuse, KeepDone, Accept bool
+	// FreshAnswers has requests sent although a limit has kept their answers.
+	FreshAnswers bool
 	// Stored says that a schedule will submit the job. Otherwise a file with `schedule` runs once, for Day.
 	Stored bool
 	// Pool replaces placement.pool, also in each step. It goes with Remote.
@@ -207,6 +209,7 @@ func (l *Loader) Load(ctx context.Context, o Options) (_ *Job, err error) {
 	// A command is named after its program, and results of `python3 a.py` must not be kept for `python3 b.py`.
 	// The jobs of a definition may be unrelated too.
 	hasOwnName := o.Command == nil && o.Definition == nil || slices.ContainsFunc(o.Set, func(s string) bool { return strings.HasPrefix(s, "name=") })
+	j.Spec.FreshAnswers = o.FreshAnswers
 	j.submission = client.Submission{
 		Spec: j.Spec, FilesStored: o.Definition != nil, Key: o.Key, Reuse: o.Reuse && mayReuse || o.KeepDone, KeepDone: o.KeepDone && hasOwnName,
 	}

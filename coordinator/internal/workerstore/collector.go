@@ -43,7 +43,7 @@ func Collect(ctx context.Context, s *Store) error {
 		return err
 	}
 	slices.Sort(c.needed)
-	objects, err := s.openObjects(ctx)
+	objects, err := s.OpenObjects(ctx)
 	if err != nil {
 		return err
 	}

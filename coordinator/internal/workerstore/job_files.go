@@ -113,7 +113,7 @@ func (f *JobFiles) tryToRemoveDeleted(ctx context.Context) (err error) {
 	if err := f.store.cfg.Engine.View(ctx, func(st *state.State) { jobs = collector{st.ClusterID(), st.NeededJobs(), st.LastJob()} }); err != nil {
 		return err
 	}
-	objects, err := f.store.openObjects(ctx)
+	objects, err := f.store.OpenObjects(ctx)
 	if err != nil {
 		return err
 	}
@@ -192,7 +192,7 @@ func (f *JobFiles) MeasureSpace(ctx context.Context) (*volleyv1.PlaceSpace, erro
 	if err := f.store.cfg.Engine.View(ctx, func(st *state.State) { cluster = st.ClusterID() }); err != nil {
 		return nil, err
 	}
-	objects, err := f.store.openObjects(ctx)
+	objects, err := f.store.OpenObjects(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -62,11 +62,12 @@ type servedStore struct {
 // New returns a store that is opened at its first use.
 func New(c Config) *Store {
 	s := &Store{cfg: c, poolLogs: poolLogs{pools: c.Pools}}
-	s.logs.OpenStore = s.openObjects
+	s.logs.OpenStore = s.OpenObjects
 	return s
 }
 
-func (s *Store) openObjects(ctx context.Context) (objstore.Store, error) {
+// OpenObjects opens the whole store, for the coordinator's own use.
+func (s *Store) OpenObjects(ctx context.Context) (objstore.Store, error) {
 	if s.cfg.OpenShared != nil {
 		return s.cfg.OpenShared(ctx)
 	}
@@ -106,7 +107,7 @@ func (s *Store) openForWorkers(ctx context.Context) error {
 	if err := s.cfg.Engine.View(ctx, func(st *state.State) { cluster = st.ClusterID() }); err != nil {
 		return request.ToStatus(err)
 	}
-	objects, err := s.openObjects(ctx)
+	objects, err := s.OpenObjects(ctx)
 	if err == nil {
 		err = objstore.Probe(ctx, objects) // checkpoints are fenced by conditions
 	}

@@ -40,6 +40,9 @@ func LimitModes(l *volleyv1.Limit) (words []string) {
 			words = append(words, m.name)
 		}
 	}
+	if l.GetKeepAnswers() != nil {
+		words = append(words, "keeps answers")
+	}
 	return words
 }
 

@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// answerFlags say which answers a limit keeps.
+type answerFlags struct {
+	keeps  bool
+	paths  []string
+	maxAge time.Duration
+	space  string
+}
+
+func (o *answerFlags) register(f *pflag.FlagSet) {
+	f.BoolVar(&o.keeps, "keep-answers", false, "keep the answers to model calls and GETs, so that none is bought twice")
+	f.StringArrayVar(&o.paths, "answer-path", nil, "also keep the answers to POSTs to this `path`, which must write nothing, as in /v2/translate; none: to no path (repeatable)")
+	durationFlag(f, &o.maxAge, "answer-age", 0, "use the kept answer to a GET for this `duration` without asking its server, as in 30d (default: the server decides)")
+	f.StringVar(&o.space, "answer-space", "", "`size` up to which the answers of each user are kept (default 10GiB)")
+}
+
+// apply changes only what was given. Each of the other flags implies --keep-answers.
+func (o *answerFlags) apply(f *pflag.FlagSet, l *volleyv1.Limit) error {
+	hasDetails := slices.ContainsFunc([]string{"answer-path", "answer-age", "answer-space"}, f.Changed)
+	switchesOff := f.Changed("keep-answers") && !o.keeps
+	switch {
+	case switchesOff && hasDetails:
+		return usagef("--keep-answers=false does not go with --answer-path, --answer-age or --answer-space")
+	case switchesOff:
+		l.KeepAnswers = nil
+	case o.keeps || hasDetails:
+		l.KeepAnswers = cmp.Or(l.GetKeepAnswers(), &volleyv1.AnswerKeeping{})
+	}
+	if f.Changed("answer-path") {
+		l.KeepAnswers.Paths = slices.DeleteFunc(slices.Clone(o.paths), func(path string) bool { return path == "none" })
+	}
+	if f.Changed("answer-age") {
+		l.KeepAnswers.MaxAgeMs = new(o.maxAge.Milliseconds())
+	}
+	if f.Changed("answer-space") {
+		size, err := render.ParseBytes(o.space)
+		if err != nil || size <= 0 {
+			return usagef("--answer-space %s: want a size above 0, as in 50GiB", o.space)
+		}
+		l.KeepAnswers.MaxBytes = size
+	}
+	return nil
+}
+
+func newLimitForgetCommand(a *app) *cobra.Command {
+	var olderThan time.Duration
+	var allUsers bool
+	c := &cobra.Command{
+		Use:   "forget NAME",
+		Short: "Delete the answers that a limit has kept",
+		Long: `Delete the answers that a limit has kept for you. Their requests are paid for again
+when a task sends them. The results of jobs stay. This works for a deleted limit too.`,
+		Example: "  volley limit forget llm --older-than 30d",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.withSession(cmd.Context(), func(s *session) error {
+				gone, err := s.ForgetAnswers(cmd.Context(), &volleyv1.ForgetAnswersRequest{Limit: args[0], OlderThanMs: olderThan.Milliseconds(), AllUsers: allUsers})
+				if err == nil && gone.GetAnswers() == 0 {
+					_, err = findLimit(cmd.Context(), s, args[0]) // its name may be misspelt
+				}
+				if err != nil {
+					return err
+				}
+				_, err = fmt.Fprintf(a.out, "limit %s: forgot %s (%s)\n", args[0], render.Plural(gone.GetAnswers(), "answer"), render.Bytes(gone.GetBytes()))
+				return err
+			})
+		},
+	}
+	durationFlag(c.Flags(), &olderThan, "older-than", 0, "spare the answers that were used within this `duration`, as in 30d")
+	c.Flags().BoolVar(&allUsers, "all-users", false, "delete the answers of all users; for operators")
+	c.ValidArgsFunction = completeLimit(a, 1)
+	return c
+}

@@ -1,0 +1,22 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package answerstore keeps the answers of the servers behind limits, and decides which caller gets which.
+//
+// Each answer is an object in the store of package workerstore, and nothing is in the journal:
+//
+//	answers/CLUSTER/LIMIT/USER/XX/REQUEST.N
+//
+// USER and REQUEST are digests. N counts the answers to one request from 0, without gaps, so they are found without a
+// listing. The content is sealed by the worker, see worker/internal/answers.
+//
+// # Who gets an answer
+//
+// No two results of a job may rest on one answer, or a job that samples a model would get copies. So an object names
+// the callers that have got it, and is written again for each. The rules are in claim.go. A GET has one answer, which
+// all callers get.
+//
+// # Bound
+//
+// Answers were paid for, so none is deleted to make room: above a user's bound, new ones are refused. The sizes are
+// summed up in the background at a leader's first put, and the bound holds from then on.
+package answerstore

@@ -1,0 +1,268 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package answerstore
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/volley-batch/volley/coordinator/internal/jobspec"
+	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/data/objstore"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const (
+	defaultMaxBytes = 10 << 30
+	keysPerDelete   = 1000
+	maxCachedJobs   = 1024
+)
+
+// Engine gives access to the state while this coordinator leads.
+type Engine interface {
+	View(ctx context.Context, f func(*state.State)) error
+	LeadingSince() time.Time
+}
+
+// Service implements AnswerService.
+type Service struct {
+	volleyv1.UnimplementedAnswerServiceServer
+
+	Engine    Engine
+	OpenStore func(context.Context) (objstore.Store, error)
+
+	mu           sync.Mutex
+	shelves      map[string]*shelf // by their prefixes
+	shelvesSince time.Time         // LeadingSince when they were made: another leader may have changed the store
+	reusedJobs   map[uint64]map[uint64]bool
+}
+
+// access is what the state says about a call of a worker.
+type access struct {
+	shelf    *shelf
+	isFresh  bool
+	maxBytes int64
+}
+
+func (s *Service) openAccess(ctx context.Context, key *volleyv1.AnswerKey, job uint64) (a access, err error) {
+	if len(key.GetRequest()) != sha256.Size {
+		return a, request.Invalid("key.request has %d bytes, want %d", len(key.GetRequest()), sha256.Size)
+	}
+	var prefix string
+	err = s.Engine.View(ctx, func(st *state.State) {
+		j := st.Job(job)
+		limit := st.Limits().Get(key.GetLimit())
+		if j == nil || limit == nil {
+			return
+		}
+		prefix = formatCluster(st.ClusterID()) + key.GetLimit() + "/" + formatUser(j.User)
+		a.maxBytes = cmp.Or(limit.Limit.GetKeepAnswers().GetMaxBytes(), defaultMaxBytes)
+		for ; j != nil; j = st.Job(j.Spec.GetStepOf().GetJob()) {
+			a.isFresh = a.isFresh || j.Spec.GetFreshAnswers()
+		}
+	})
+	if err != nil {
+		return a, err
+	}
+	if prefix == "" {
+		return a, status.Errorf(codes.NotFound, "job %d or limit %q is gone", job, request.Clip(key.GetLimit()))
+	}
+	a.shelf, err = s.openShelf(ctx, prefix)
+	return a, err
+}
+
+func (s *Service) openShelf(ctx context.Context, prefix string) (*shelf, error) {
+	since := s.Engine.LeadingSince()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.shelves == nil || !since.Equal(s.shelvesSince) {
+		s.shelves = map[string]*shelf{}
+		s.shelvesSince = since
+	}
+	if s.shelves[prefix] == nil {
+		objects, err := s.OpenStore(ctx)
+		if err != nil {
+			return nil, err
+		}
+		s.shelves[prefix] = &shelf{objects: objects, prefix: prefix}
+	}
+	return s.shelves[prefix], nil
+}
+
+// TakeAnswer implements AnswerService.
+func (s *Service) TakeAnswer(ctx context.Context, req *volleyv1.TakeAnswerRequest) (*volleyv1.TakeAnswerResponse, error) {
+	a, err := s.openAccess(ctx, req.GetKey(), req.GetCaller().GetJob())
+	if err != nil {
+		return nil, request.ToStatus(err)
+	}
+	taken := &volleyv1.TakeAnswerResponse{}
+	err = a.shelf.withList(ctx, req.GetKey().GetRequest(), func(list *answerList) error {
+		position, err := s.chooseAnswer(ctx, list, req, a.isFresh)
+		if err != nil || position < 0 {
+			return err
+		}
+		answer, object, err := list.read(ctx, position)
+		if err != nil {
+			return err
+		}
+		taken.Sealed = answer.GetSealed()
+		if req.GetKey().GetIsGet() {
+			taken.AgeMs = max(0, time.Since(object.Changed).Milliseconds())
+			return nil
+		}
+		answer.Callers = withCaller(answer.GetCallers(), req.GetCaller())
+		_, err = list.write(ctx, position, answer)
+		return err
+	})
+	return taken, request.ToStatus(err)
+}
+
+func (s *Service) chooseAnswer(ctx context.Context, list *answerList, req *volleyv1.TakeAnswerRequest, isFresh bool) (position int, err error) {
+	caller := req.GetCaller()
+	if len(list.entries) == 0 || req.GetKey().GetIsGet() {
+		return list.chooseAnswer(caller, isFresh, func([]*volleyv1.Caller) claim { return unusedAnswer }), nil
+	}
+	reusedJobs, err := s.findReusedJobs(ctx, caller.GetJob())
+	if err != nil {
+		return -1, err
+	}
+	choose := func(st *state.State) {
+		isReused := func(c *volleyv1.Caller) bool { return reusedJobs[c.GetJob()] && hasSucceeded(st, c) }
+		position = list.chooseAnswer(caller, isFresh, func(earlier []*volleyv1.Caller) claim { return judgeClaim(earlier, caller, isReused) })
+	}
+	if len(reusedJobs) == 0 {
+		choose(nil)
+		return position, nil
+	}
+	err = s.Engine.View(ctx, choose)
+	return position, err
+}
+
+// findReusedJobs caches listReusedJobs, whose time grows with the job.
+func (s *Service) findReusedJobs(ctx context.Context, job uint64) (map[uint64]bool, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if jobs, isKnown := s.reusedJobs[job]; isKnown {
+		return jobs, nil
+	}
+	var jobs map[uint64]bool
+	err := s.Engine.View(ctx, func(st *state.State) {
+		if j := st.Job(job); j != nil {
+			jobs = listReusedJobs(j)
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	if s.reusedJobs == nil || len(s.reusedJobs) == maxCachedJobs {
+		s.reusedJobs = map[uint64]map[uint64]bool{}
+	}
+	s.reusedJobs[job] = jobs
+	return jobs, nil
+}
+
+// PutAnswer implements AnswerService.
+func (s *Service) PutAnswer(ctx context.Context, req *volleyv1.PutAnswerRequest) (*volleyv1.PutAnswerResponse, error) {
+	a, err := s.openAccess(ctx, req.GetKey(), req.GetCaller().GetJob())
+	if err != nil {
+		return nil, request.ToStatus(err)
+	}
+	ctx = context.WithoutCancel(ctx) // the answer is paid for, also if its worker dies now
+	hasRoom := a.shelf.measuredSize(ctx)+int64(len(req.GetSealed())) <= a.maxBytes
+	err = a.shelf.withList(ctx, req.GetKey().GetRequest(), func(list *answerList) error {
+		position := 0
+		if !req.GetKey().GetIsGet() {
+			position = list.choosePlace(req.GetCaller(), a.isFresh)
+		}
+		switch {
+		case position == maxAnswersToRequest:
+			return status.Errorf(codes.ResourceExhausted, "%d answers to this request are kept already", position)
+		case position == len(list.entries) && !hasRoom:
+			return status.Errorf(codes.ResourceExhausted, "the user's answers have reached their bound of %d bytes", a.maxBytes)
+		}
+		growth, err := list.write(ctx, position, &volleyv1.StoredAnswer{Callers: []*volleyv1.Caller{req.GetCaller()}, Sealed: req.GetSealed()})
+		a.shelf.size.Add(growth)
+		return err
+	})
+	return &volleyv1.PutAnswerResponse{}, request.ToStatus(err)
+}
+
+// ForgetAnswers implements AnswerService.
+func (s *Service) ForgetAnswers(ctx context.Context, req *volleyv1.ForgetAnswersRequest) (*volleyv1.ForgetAnswersResponse, error) {
+	who, err := request.CallerOf(ctx)
+	switch {
+	case err != nil:
+		return nil, err
+	case !jobspec.LimitRE.MatchString(req.GetLimit()):
+		return nil, request.Invalid("limit %q: %s", request.Clip(req.GetLimit()), jobspec.LimitNames)
+	case req.GetOlderThanMs() < 0:
+		return nil, request.Invalid("older_than_ms is negative")
+	case req.GetAllUsers() && !who.IsOperator():
+		return nil, status.Error(codes.PermissionDenied, "only an operator may forget the answers of other users")
+	}
+	objects, prefix, err := s.openCluster(ctx)
+	if err != nil {
+		return nil, request.ToStatus(err)
+	}
+	prefix += req.GetLimit() + "/"
+	if !req.GetAllUsers() {
+		prefix += formatUser(who.User)
+	}
+	deleted, err := deleteAnswers(ctx, objects, prefix, req.GetOlderThanMs())
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.shelves = nil
+	return deleted, request.ToStatus(err)
+}
+
+func deleteAnswers(ctx context.Context, objects objstore.Store, prefix string, olderThanMs int64) (*volleyv1.ForgetAnswersResponse, error) {
+	isRecent := func(o objstore.Object) bool { return max(0, time.Since(o.Changed).Milliseconds()) < olderThanMs }
+	deleted := &volleyv1.ForgetAnswersResponse{}
+	var keys []string
+	for answers, err := range listByRequest(ctx, objects, prefix) {
+		if err != nil {
+			return nil, err
+		}
+		if slices.ContainsFunc(answers, isRecent) {
+			continue
+		}
+		for _, o := range answers {
+			keys = append(keys, o.Key)
+			deleted.Answers++
+			deleted.Bytes += o.Size
+		}
+		if len(keys) >= keysPerDelete {
+			if err := objects.Delete(ctx, keys...); err != nil {
+				return nil, err
+			}
+			keys = nil
+		}
+	}
+	return deleted, objects.Delete(ctx, keys...)
+}
+
+// MeasureSpace returns what the answers of all users take.
+func (s *Service) MeasureSpace(ctx context.Context) (*volleyv1.PlaceSpace, error) {
+	objects, prefix, err := s.openCluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	size, err := objstore.SumBytes(ctx, objects, prefix)
+	return &volleyv1.PlaceSpace{Areas: []*volleyv1.SpaceArea{{Kind: "answers", Bytes: size}}}, err
+}
+
+func (s *Service) openCluster(ctx context.Context) (objects objstore.Store, prefix string, err error) {
+	if err := s.Engine.View(ctx, func(st *state.State) { prefix = formatCluster(st.ClusterID()) }); err != nil {
+		return nil, "", err
+	}
+	objects, err = s.OpenStore(ctx)
+	return objects, prefix, err
+}
