@@ -23,6 +23,7 @@ import (
 	"github.com/volley-batch/volley/worker/devices"
 	"github.com/volley-batch/volley/worker/executor"
 	"github.com/volley-batch/volley/worker/gpu"
+	"github.com/volley-batch/volley/worker/internal/answers"
 	"github.com/volley-batch/volley/worker/peer"
 	"github.com/volley-batch/volley/worker/saver"
 	"github.com/volley-batch/volley/worker/tasksample"
@@ -278,6 +279,7 @@ func (a *Agent) openProcesses() error {
 		return err
 	}
 	p.Permits = a.permits.client
+	p.Answers = &answers.Store{AwaitConn: a.link.awaitConn, Log: a.log}
 	a.savers.Store(p.Savers)
 	a.images.setStore(p.ImageStore())
 	if label := p.SandboxLabel(); label != nil {

@@ -371,6 +371,7 @@ func (m *mapTask) awaitAdopted(x *adoptedProcess, r *Result) {
 	s := m.slot
 	c := s.adoptExecution(m.task, x.Adopted)
 	c.mapTask, c.runs, c.resultsPath = m, m.tracker.Records(m.offsets), m.collector.Process().Path
+	s.answers.BeginProcess(describeProgram(c)) // its records are known now
 	s.outputs.addProcess(c, m.offsets)
 	m.followRows()
 	s.awaitExit(c, x.process, s.resumeSaver(c), r)
@@ -386,7 +387,7 @@ func (m *mapTask) awaitAdopted(x *adoptedProcess, r *Result) {
 	if x.Result != nil && !r.Lost { // the earlier agent had read its files
 		applyTaskResult(x.Result, r)
 	}
-	s.limitURLs.close()
+	s.endRequests()
 	s.leaveDir(c)
 }
 

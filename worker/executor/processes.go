@@ -30,6 +30,7 @@ import (
 	"github.com/volley-batch/volley/worker/diskspace"
 	"github.com/volley-batch/volley/worker/fetch"
 	"github.com/volley-batch/volley/worker/imagestore"
+	"github.com/volley-batch/volley/worker/internal/answers"
 	"github.com/volley-batch/volley/worker/internal/taskproxy"
 	"github.com/volley-batch/volley/worker/internal/taskreads"
 	"github.com/volley-batch/volley/worker/limit"
@@ -62,6 +63,8 @@ type Processes struct {
 	Disk               *diskspace.Watcher
 	// Permits serves the requests of running tasks for permits. The caller sets it before the first task runs.
 	Permits limit.Taker
+	// Answers has what limits keep. The caller sets it likewise.
+	Answers *answers.Store
 	// Pauses has the current pauses of limits. The caller keeps it up to date.
 	Pauses atomic.Pointer[limit.Pauses]
 	// Limits has their settings, likewise.
@@ -621,6 +624,8 @@ func (p *Processes) openDownloader(j *Job) (*limit.Downloader, error) {
 		return nil, nil
 	}
 	requester := limit.Requester{Taker: p.Permits, Settings: &p.Limits, Job: j.Number, Priority: j.Spec.GetPriority()}
+	requester.Answers = &answers.Keeper{Store: p.Answers}
+	requester.Answers.BeginProcess(answers.Program{})
 	agent := crawlUserAgent(p.cfg.Version, variableOf(j.Spec, contactVariable))
 	return limit.NewDownloader(p.proxy, requester, name, agent, time.Duration(j.Spec.GetTimeoutMs())*time.Millisecond)
 }

@@ -25,6 +25,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/devices"
+	"github.com/volley-batch/volley/worker/internal/answers"
 	"github.com/volley-batch/volley/worker/limit"
 	"github.com/volley-batch/volley/worker/multinode"
 	"github.com/volley-batch/volley/worker/output"
@@ -66,6 +67,7 @@ type Slot struct {
 	sock       *tasksocket.Socket // nil: none
 	limitURLs  limitURLs
 	waits      *limit.Waits // of its tasks, for permits
+	answers    answers.Keeper
 
 	// Of the last job, since tasks of one job tend to come in a row.
 	prep     *Prepared
@@ -107,9 +109,24 @@ func newSlot(p *Processes, number int, sock *tasksocket.Socket, waits *limit.Wai
 	if sock != nil && p.Supervisor != nil {
 		s.limitURLs.file = sock.Path + routesSuffix
 	}
+	s.answers.Store = p.Answers
 	p.space.addSlot(s.workdir)
 	s.onPID = func(pid int) { beginDevices(p.cfg.Devices, s.current.task, s.current.index, pid) }
 	return s
+}
+
+// asker identifies the slot's task in its requests.
+func (s *Slot) asker(t *Task) limit.Requester {
+	requester := s.p.asker(t, s.waits)
+	requester.Answers = &s.answers
+	t.answers.Store(&s.answers)
+	return requester
+}
+
+// endRequests awaits the answers that a process has left under way, and closes its routes.
+func (s *Slot) endRequests() {
+	s.answers.EndProcess()
+	s.limitURLs.close()
 }
 
 // Number identifies the slot to the supervisor.
@@ -133,6 +150,7 @@ func (s *Slot) Run(t *Task, r *Result) {
 		return
 	}
 	defer s.removeDeadLink()
+	defer s.answers.EndTasks(t.indexes())
 	s.reads.beginTask(s.p, t)
 	defer s.reads.endTask(t, r)
 	s.outputs = newTaskOutputs(s, t)
@@ -199,7 +217,7 @@ func (s *Slot) cleanUpWarm(w *WarmProgram, report *selfreport.Report, awaitFiles
 	}
 	s.sock.End(report)
 	s.sock.SetSession(nil)
-	s.limitURLs.close()
+	s.endRequests()
 	w.exec.stragglers = w.exit.Stragglers || w.waitErr != nil
 	awaitFiles()
 	s.notes.end(s, &w.exec, w.failedAttempt != 0 || w.exit.ExitCode != 0, false)
@@ -379,7 +397,7 @@ func (s *Slot) runCurrent(r *Result) {
 		}
 		s.collectResult(c, r, saved)
 	}
-	s.limitURLs.close()
+	s.endRequests()
 	s.leaveDir(c)
 }
 
@@ -579,7 +597,8 @@ func (s *Slot) buildCommand(c *execution) error {
 	}
 	b.addToolsDir(rank != nil)
 	if len(p.upstreams) > 0 || len(t.Spec.GetProxy()) > 0 {
-		if err := s.limitURLs.open(c, newTaskView(s, c), s.p.asker(t, s.waits), p.upstreams, b.env); err != nil {
+		s.answers.BeginProcess(describeProgram(c))
+		if err := s.limitURLs.open(c, newTaskView(s, c), s.asker(t), p.upstreams, b.env); err != nil {
 			return err
 		}
 	}
@@ -684,7 +703,7 @@ func (s *Slot) setDeviceEnv(t *Task, visible devices.Assignment, hasHidden bool)
 
 // setSocketTask lets the task take permits on its socket and, if it is a rank, start programs on other nodes.
 func (s *Slot) setSocketTask(t *Task) {
-	s.sock.SetTask(s.p.asker(t, s.waits), s.p.remoteShellOf(t))
+	s.sock.SetTask(s.asker(t), s.p.remoteShellOf(t))
 	t.socket.Store(s.sock)
 }
 
@@ -1439,7 +1458,7 @@ func (s *Slot) awaitAdopted(t *Task, x *Adopted, r *Result) {
 		s.command.prep = s.prep
 	}
 	s.collectResult(c, r, saved)
-	s.limitURLs.close()
+	s.endRequests()
 	s.leaveDir(c)
 	if !t.Prepared.bisectOnFailure || t.Prepared.err != nil {
 		return
@@ -1468,7 +1487,8 @@ func (s *Slot) adoptExecution(t *Task, x *Adopted) *execution {
 	s.current.hasShellFile, s.current.hasPartsDir = t.Spec.GetRun() != "", writesParts(t.Spec)
 	s.current.metricFiles = metricFilesOfAdopted(s.p, t, x)
 	if s.sock != nil {
-		s.limitURLs.reopen(t, x.proxyState, s.p.asker(t, s.waits))
+		s.answers.BeginProcess(describeProgram(&s.current))
+		s.limitURLs.reopen(t, x.proxyState, s.asker(t))
 	}
 	return &s.current
 }
@@ -1498,7 +1518,7 @@ func (s *Slot) dropAdopted(t *Task, x *Adopted, proc process, r *Result) {
 		s.sock.SetRows(nil)
 		s.sock.End(&selfreport.Report{})
 	}
-	s.limitURLs.close()
+	s.endRequests()
 }
 
 // requestsRequeue reports whether an ended task of a job with checkpoints wants to continue in another

@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/devices"
 	"github.com/volley-batch/volley/worker/fetch"
+	"github.com/volley-batch/volley/worker/internal/answers"
 	"github.com/volley-batch/volley/worker/internal/metricfiles"
 	"github.com/volley-batch/volley/worker/internal/taskmetrics"
 	"github.com/volley-batch/volley/worker/internal/taskreads"
@@ -90,7 +91,8 @@ type Task struct {
 	socket atomic.Pointer[tasksocket.Socket]
 	// permitWaits is that of its slot, likewise.
 	permitWaits atomic.Pointer[limit.Waits]
-	uploads     transfers // of its outputs
+	answers     atomic.Pointer[answers.Keeper] // likewise
+	uploads     transfers                      // of its outputs
 	// savesLast: its process has ended, and its last checkpoint is being saved.
 	savesLast atomic.Bool
 	// workSavedAt is the clock.Moment at which a task of a crawl began, or last reported records; 0: it is none.
@@ -105,6 +107,8 @@ type Task struct {
 	stopC   chan struct{}
 	// onStop is called once by Stop, and onKill by Kill. Both run under mu and must not block.
 	onStop, onKill func(reason string)
+	// stopWaitsFor is closed when the answers under way have come, and onStop is due; nil: no call is put off.
+	stopWaitsFor <-chan struct{}
 	// host runs programs beside the task's process; nil: that is not allowed, or the process is not running.
 	host peer.Rank
 	// remoteShells counts the programs that the rank runs on other nodes. shellsCut says why a worker
@@ -126,11 +130,13 @@ func (t *Task) Reset() {
 		t.stoppedFor.Store(nil)
 	}
 	t.socket.Store(nil)
+	t.answers.Store(nil)
 	t.StoppedEarly.Store(false)
 	t.PermitDenied, t.PermitMissed, t.Displaced = nil, false, nil
 	t.mu.Lock()
 	t.stopped, t.killed, t.reason, t.onStop, t.onKill, t.stopC = false, false, "", nil, nil, nil
 	t.remoteShells, t.shellsCut = 0, ""
+	t.stopWaitsFor = nil
 	t.mu.Unlock()
 }
 
@@ -249,7 +255,8 @@ func (t *Task) StopForPause(pauses *limit.Pauses) bool {
 	return true
 }
 
-// Stop asks the task to stop within the job's grace period. It does not block, and only the first call counts.
+// Stop asks the task to stop within the job's grace period, once it has the answers that are under way. It does not
+// block, and only the first call counts.
 func (t *Task) Stop(reason string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -260,8 +267,27 @@ func (t *Task) Stop(reason string) {
 	if t.stopC != nil {
 		close(t.stopC)
 	}
-	if t.onStop != nil {
+	if t.onStop == nil {
+		return
+	}
+	hasLostSlot := t.Permit != nil && isClosed(t.Permit.Lost())
+	if !hasLostSlot {
+		t.stopWaitsFor = t.answers.Load().Hold()
+	}
+	if t.stopWaitsFor == nil {
 		t.onStop(reason)
+		return
+	}
+	go t.stopAfterAnswers(t.stopWaitsFor)
+}
+
+func (t *Task) stopAfterAnswers(settled <-chan struct{}) {
+	<-settled
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.stopWaitsFor == settled {
+		t.stopWaitsFor = nil
+		t.onStop(t.reason)
 	}
 }
 
@@ -270,6 +296,11 @@ func (t *Task) Kill(reason string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.killed = true
+	t.answers.Load().GiveUp()
+	if t.stopWaitsFor != nil {
+		t.stopWaitsFor = nil
+		t.onStop(t.reason)
+	}
 	if t.onKill != nil {
 		t.onKill(reason)
 	}
@@ -302,6 +333,8 @@ func (t *Task) stopReason() string {
 	return t.reason
 }
 
+func (t *Task) indexes() sharding.Run { return sharding.Run{First: t.Index, Count: t.Count} }
+
 func (t *Task) outputRef() output.Ref {
 	return output.Ref{Job: t.Job, Index: t.Index, Attempt: t.Attempt}
 }
@@ -326,6 +359,7 @@ func (t *Task) setOnStop(stop, kill func(reason string)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.onStop, t.onKill = stop, kill
+	t.stopWaitsFor = nil
 	if t.stopped && stop != nil {
 		stop(t.reason)
 	}

@@ -16,6 +16,7 @@ import (
 // warmRecords are the records of a mapTask as package warm needs them.
 type warmRecords struct {
 	*records.Tracker
+	tasks   sharding.Run // its indexes
 	reader  *dataset.Reader
 	set     *dataset.Set
 	files   bool         // the records are files
@@ -28,7 +29,7 @@ type warmRecords struct {
 // newWarmQueue returns the queue of a task's pending records. hasWorked says that the program has done records before.
 func newWarmQueue(m *mapTask, hasWorked bool) (*warm.Queue, *warmRecords) {
 	t, data := m.task, m.slot.prep.data
-	source := &warmRecords{Tracker: m.tracker, reader: m.reader, set: data.Set, files: data.files, objects: t.Objects, stopped: t.Stopped()}
+	source := &warmRecords{Tracker: m.tracker, tasks: t.indexes(), reader: m.reader, set: data.Set, files: data.files, objects: t.Objects, stopped: t.Stopped()}
 	queue := warm.NewQueue(source, m.tracker.Pending(), 0, hasWorked)
 	queue.Fetches, queue.Worked = t.Objects != nil || data.IsInS3() || data.FetchesChunks(), &t.job.warmHistory.hasWorked
 	queue.LacksErrorColumn = !m.spec.GetData().GetOpenColumns() && !slices.Contains(m.spec.GetData().GetColumns(), "error")

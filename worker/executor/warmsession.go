@@ -14,6 +14,10 @@ import (
 // Nothing of t is kept, since the process outlives it.
 func (s *Slot) setUpSession(w *WarmProgram, t *Task) {
 	s.spec.Env = append(slices.Clip(s.spec.Env), warm.ProtocolVariable, warm.WarningsVariable)
+	if len(s.prep.upstreams) > 0 || len(t.Spec.GetProxy()) > 0 {
+		s.spec.Env = append(s.spec.Env, warm.AgainVariable)
+	}
+	s.answers.BeginProcess(describeWarmProgram(t.Spec, w.session))
 	s.sock.SetData(s.prep.data.openServer)
 	if !writesParts(t.Spec) {
 		return

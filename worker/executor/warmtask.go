@@ -56,6 +56,7 @@ func (t *warmTask) beginOn(w *WarmProgram) {
 		}
 	}
 	task.MarkStarted()
+	task.answers.Store(&s.answers)
 	t.outputs.addProcess(&w.exec, nil)
 	w.session.Begin(t.queue)
 }
@@ -116,6 +117,7 @@ func (t *warmTask) judge(r *Result, notes *warmNotes) {
 
 // close reports the last answers, and removes the outputs that are saved.
 func (t *warmTask) close(r *Result) {
+	t.slot.answers.EndTasks(t.task.indexes())
 	t.mapTask.close(r)
 	t.outputs.close(r)
 }

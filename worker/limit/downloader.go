@@ -51,7 +51,11 @@ func NewDownloader(p *Proxy, requester Requester, limit, agent string, timeout t
 	if err != nil {
 		return nil, err
 	}
-	d := &Downloader{base: route.URL + "/", end: end, backoff: p.retryBackoff, timeLimits: defaultTimeLimits, maxBytes: maxDownloadBytes}
+	endAll := func() {
+		end()
+		requester.Answers.GiveUp()
+	}
+	d := &Downloader{base: route.URL + "/", end: endAll, backoff: p.retryBackoff, timeLimits: defaultTimeLimits, maxBytes: maxDownloadBytes}
 	d.timeLimits.timeout = timeout
 	d.client = &http.Client{Transport: briefErrorTransport{&http.Transport{MaxIdleConnsPerHost: 64}}, CheckRedirect: d.checkRedirect}
 	return d, nil

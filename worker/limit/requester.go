@@ -8,6 +8,7 @@ import (
 	"time"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/internal/answers"
 )
 
 // Requester is a task, or another program, that takes permits.
@@ -17,7 +18,8 @@ type Requester struct {
 	Settings *Settings // nil: none are known
 	Job      uint64
 	Priority int32
-	Waits    *Waits // nil: it is not a task
+	Waits    *Waits          // nil: it is not a task
+	Answers  *answers.Keeper // nil: each request is sent
 }
 
 var errNoLimits = &RefusedError{Reason: "this worker has no limits"}
@@ -49,6 +51,7 @@ func (q Requester) takeAndUse(ctx context.Context, uses []*volleyv1.LimitUse) (P
 		}
 		if err = p.Use(); err == nil {
 			if t, ok := p.(expiringPermit); !ok || !t.IsExpiring() {
+				q.noteOwnCall(uses)
 				return p, nil
 			}
 			err = ErrLate
@@ -56,6 +59,15 @@ func (q Requester) takeAndUse(ctx context.Context, uses []*volleyv1.LimitUse) (P
 		refundPermit(p)
 		if !errors.Is(err, ErrLate) {
 			return nil, err
+		}
+	}
+}
+
+// noteOwnCall notes a permit for a call that does not pass the proxy. Unlike a slot, a rate stands for a paid or scarce call.
+func (q Requester) noteOwnCall(uses []*volleyv1.LimitUse) {
+	for _, use := range uses {
+		if len(q.settingsOf(use.GetName()).GetRates()) > 0 {
+			q.Answers.NotePaid()
 		}
 	}
 }

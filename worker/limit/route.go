@@ -19,6 +19,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/sys/clock"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/internal/answers"
 	"github.com/volley-batch/volley/worker/internal/tokenmeter"
 )
 
@@ -117,14 +118,36 @@ func (r *route) serveError(w http.ResponseWriter, req *http.Request, err error) 
 	writeError(w, status, err.Error())
 }
 
-// RoundTrip sends a request of the task, with a new permit for each try, until it is served or runs out
-// of tries; then the task gets the last response. It may change req, which is the reverse proxy's own
-// copy.
+// RoundTrip gives a request of the task an answer that was bought before, or else sends it. It may change req, which
+// is the reverse proxy's own copy.
 func (r *route) RoundTrip(req *http.Request) (*http.Response, error) {
 	b, err := readBody(req)
 	if err != nil {
 		return nil, err
 	}
+	keeping := r.requester.settingsOf(r.limit).GetKeepAnswers()
+	request := answers.Request{
+		Job: r.requester.Job, Limit: r.limit, Kind: classifyRequest(req, b, keeping), Keeping: keeping,
+		AddToBill: func(delta *volleyv1.Bill) { r.requester.addToBill(r.limit, delta) },
+		Digest: func() answers.Digest {
+			asSent := *req
+			if r.cookies != nil {
+				r.cookies.setCookieHeader(&asSent)
+			}
+			return digestRequest(&asSent, b.buffered)
+		},
+	}
+	if request.Kind == answers.ModelCall || request.Kind == answers.NamedPath {
+		req.Header.Set("Accept-Encoding", "identity") // only the body shows whether it is whole and a success
+	}
+	return r.requester.Answers.RoundTrip(req, request, func(req *http.Request, call *answers.Call) (*http.Response, error) {
+		return r.sendWithRetries(req, b, call)
+	})
+}
+
+// sendWithRetries sends a request, with a new permit for each try, until it is served or runs out of tries; then the
+// task gets the last response.
+func (r *route) sendWithRetries(req *http.Request, b *requestBody, call *answers.Call) (*http.Response, error) {
 	cost, err := r.costOf(req, b)
 	if err != nil {
 		return nil, err
@@ -134,7 +157,7 @@ func (r *route) RoundTrip(req *http.Request) (*http.Response, error) {
 		req.Header.Set("Accept-Encoding", "identity") // the actual cost is read from the response
 	}
 	for try := 1; ; try++ {
-		resp, err := r.sendOnce(req, b, cost)
+		resp, err := r.sendOnce(req, b, cost, call)
 		again, pause := r.reportResponse(req, resp, err)
 		if !again || !b.canResend() || try == cmp.Or(r.tries, maxTries) || req.Context().Err() != nil {
 			return resp, err
@@ -142,6 +165,7 @@ func (r *route) RoundTrip(req *http.Request) (*http.Response, error) {
 		if resp != nil {
 			discardBody(resp.Body)
 		}
+		call.EndTry()
 		if pause > 0 {
 			pause = min(pause, holdPropagation) // after that the limit itself delays the next permit, until the hold ends or is lifted
 		} else {
@@ -211,16 +235,17 @@ func isIdempotent(req *http.Request) bool {
 
 // sendOnce makes one try. The permit is taken before a connection, so that none is tied up while waiting,
 // and used right before the request is written.
-func (r *route) sendOnce(req *http.Request, b *requestBody, cost *requestCost) (*http.Response, error) {
+func (r *route) sendOnce(req *http.Request, b *requestBody, cost *requestCost, call *answers.Call) (*http.Response, error) {
 	if err := r.sleepJitter(req.Context()); err != nil {
 		return nil, err
 	}
 	c := &upstreamCall{route: r, cost: cost, request: Request{Scope: r.scopeOf(req), Named: cost.named, Guessed: cost.guessed, Limits: []*volleyv1.LimitUse{
 		{Name: r.limit, Costs: cost.costs, Key: r.key, SpacingMs: r.spacing.Milliseconds()},
 	}}}
+	c.tries = call
 	c.ctx, c.cancel = context.WithCancelCause(req.Context())
 	var err error
-	if c.permit, err = c.takePermit(); err != nil {
+	if c.permit, err = c.awaitTurn(); err != nil {
 		c.cancel(nil)
 		return nil, err
 	}

@@ -12,19 +12,35 @@ import (
 	"time"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/internal/answers"
 )
 
 // upstreamCall is a request in flight, and its permit.
 type upstreamCall struct {
 	route   *route
 	request Request
-	cost    *requestCost // nil for a CONNECT tunnel
+	tries   *answers.Call // nil: nothing follows them
+	cost    *requestCost  // nil for a CONNECT tunnel
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
 	permit  Permit
 	used    bool
 	begun   time.Time // when it was sent
 	err     error     // why it could not be sent
+}
+
+// awaitTurn returns a permit when the request may be sent, which it may not while its task is being stopped.
+func (c *upstreamCall) awaitTurn() (Permit, error) {
+	c.tries.EndTry()
+	p, err := c.takePermit()
+	if err != nil {
+		return nil, err
+	}
+	if err := c.tries.BeginTry(); err != nil {
+		refundPermit(p)
+		return nil, err
+	}
+	return p, nil
 }
 
 // takePermit waits for a permit. A request under no limit gets noPermit.
@@ -88,7 +104,7 @@ func (c *upstreamCall) usePermit() error {
 			c.permit.Release()
 		}
 		again = false
-		p, err := c.takePermit()
+		p, err := c.awaitTurn()
 		if err != nil {
 			return err
 		}

@@ -40,7 +40,13 @@
 //
 // With [WarningsVariable], a line with "computed" may have a "warning", a text for the summary of the job.
 //
-// Members may share a line, and apply in the order times, rows, done, computed, split, part, next.
+// With [AgainVariable], a program that repeats records by itself says so first, and waits for the reply. Their requests
+// then get the answers of the last try:
+//
+//	program  {"again": [17, 256]}
+//	worker   {"again": true}
+//
+// Members may share a line, and apply in the order times, rows, done, computed, split, part, again, next.
 //
 // A record is held, then computed, then being staged, and only then done. When a process ends, what it held is suspect,
 // and is handed out alone until it is computed. What it had computed is merely lost, and runs again after the suspects.
@@ -49,7 +55,8 @@
 // # Spoilt processes
 //
 // A process may fail every record after a bad one. So with [Session.Replacements], failures that follow a failure count
-// only once a later record has succeeded. If too many come first, or no record is left, a new process tries them.
+// only once a later record has succeeded. If too many come first, or no record is left, a new process tries them,
+// except for those that would pay again: see [Session.NotePaid].
 //
 // # Structure
 //

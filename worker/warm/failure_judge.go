@@ -50,6 +50,7 @@ type failureJudge struct {
 	streak       streak
 	hasSucceeded bool
 	largestAsk   uint64 // in records
+	paidBefore   uint64 // records with lower ids may have made a call that a new process would pay for again
 }
 
 // isWorthANewProcess judges fewer doubts than the limit. Records that have failed before are likely to come in a row.
@@ -57,6 +58,8 @@ func (j *failureJudge) isWorthANewProcess() bool {
 	doubts := j.streak.doubts
 	switch {
 	case j.streak.failures == 1, !slices.ContainsFunc(doubts, func(d doubt) bool { return !d.queue.IsRetry }):
+		return false
+	case !slices.ContainsFunc(doubts, func(d doubt) bool { return d.id >= j.paidBefore }):
 		return false
 	case len(doubts) >= spoiltAfter:
 		return true
@@ -152,12 +155,13 @@ func (j *failureJudge) weighSuccess(id uint64) {
 // returnDoubts gives the queues of a process that has ended the records that are in doubt. If the culprit is not
 // known, a batch of them are suspects, and so are the halves that have not run. It returns the other halves.
 func (j *failureJudge) returnDoubts(halves []*supply) []*supply {
-	k := j.streak
-	if len(k.doubts) == 0 {
+	if len(j.streak.doubts) == 0 {
 		return halves
 	}
-	j.streak.doubts = nil
 	j.session.Replacements.noteSpoilt()
+	j.countDoubtsBefore(j.paidBefore)
+	k := j.streak
+	j.streak.doubts = nil
 	again := map[*supply]*sharding.Set{}
 	add := func(to *supply, run sharding.Run) {
 		if again[to] == nil {

@@ -20,7 +20,7 @@ const ProtocolVariable = "VOLLEY_SERVE_PROTOCOL=2"
 const WarningsVariable = "VOLLEY_SERVE_WARNINGS=1"
 
 // protocolKeys are the keys of a request, for messages.
-const protocolKeys = `"next", "first", "rows", "done", "references", "values", "computed", "part", "split", "times" or "warning"`
+const protocolKeys = `"next", "first", "rows", "done", "references", "values", "computed", "part", "split", "again", "times" or "warning"`
 
 // answer is what a program says about one record.
 type answer struct {
@@ -86,7 +86,7 @@ type request struct {
 	hasRows, hasFirst  bool
 	next               uint64 // how many records the program asks for; 0: it does not ask
 	references, values bool
-	computed           []sharding.Run // ids
+	computed, again    []sharding.Run // ids
 	part               *closedPart
 	split              *split
 	times              StageTimes
@@ -103,7 +103,7 @@ type split struct {
 // isBatchKey reports whether parseBatchMember reads a key.
 func isBatchKey(key string) bool {
 	switch key {
-	case "references", "values", "computed", "part", "split", "times", "warning":
+	case "references", "values", "computed", "part", "split", "again", "times", "warning":
 		return true
 	}
 	return false
@@ -127,6 +127,8 @@ func (r *request) parseBatchMember(key string) (ok bool, err error) {
 		}
 	case key == "computed" && r.computed == nil:
 		r.computed, err = parseIDRuns(key, value)
+	case key == "again" && r.again == nil:
+		r.again, err = parseIDRuns(key, value)
 	case key == "part" && r.part == nil:
 		r.part, err = parseClosedPart(value)
 	case key == "split" && r.split == nil:
@@ -161,6 +163,7 @@ func (r *request) parse(line []byte) (ours bool, err error) {
 	r.answers, r.rows, r.hasRows, r.hasFirst, r.next = r.answers[:0], r.rows[:0], false, false, 0
 	r.references, r.values, r.computed, r.part, r.split, r.times = false, false, nil, nil, nil, StageTimes{}
 	r.warning = ""
+	r.again = nil
 	if !s.Consume('{') {
 		return false, nil
 	}

@@ -100,6 +100,7 @@ type Session struct {
 	longestWait longestWait
 
 	ids        idList
+	rounds     rounds
 	batchOrder batchOrder
 	hasSuspect bool // the program holds one suspect, and gets nothing else
 
@@ -130,7 +131,7 @@ type Session struct {
 func NewSession() *Session {
 	s := &Session{
 		changed: make(chan struct{}, 1), stagingTurns: make(chan struct{}, maxStaging),
-		queues: map[*Queue]struct{}{}, midLine: map[*Conn]time.Time{},
+		queues: map[*Queue]struct{}{}, midLine: map[*Conn]time.Time{}, rounds: rounds{},
 	}
 	s.wake.L, s.order.known = &s.mu, new(RowShapes)
 	s.judge.session = s
@@ -227,6 +228,20 @@ func (s *Session) End() {
 	s.dispatch()
 }
 
+// ListHeld returns the records that the program works on.
+func (s *Session) ListHeld() []Held {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.rounds.listHeld(&s.ids)
+}
+
+// NotePaid says that one of those has made a call which a new process would pay for again.
+func (s *Session) NotePaid() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.judge.paidBefore = s.ids.next
+}
+
 // Accept returns the connection to use in place of one that the program has opened.
 func (s *Session) Accept(conn net.Conn) *Conn { return newConn(s, conn) }
 
@@ -237,6 +252,10 @@ func (s *Session) serveRequest(c *Conn, r *request) {
 	if err := s.acceptAnswers(c, r); err != nil {
 		s.rejectLocked(c, err)
 		return
+	}
+	if r.again != nil {
+		s.rounds.beginAgain(&s.ids, r.again)
+		_, _ = c.Write(againReply) // the program may be gone
 	}
 	switch {
 	case r.next == 0:

@@ -10,7 +10,7 @@ import socket
 import sys
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any, SupportsFloat, SupportsIndex
 
@@ -99,6 +99,16 @@ def send_to_worker(purpose: str, message: object, *, has_reply: bool = False) ->
                 if time.monotonic() > deadline:
                     raise
                 time.sleep(0.1)
+
+
+def sends_requests_through_worker() -> bool:
+    return "VOLLEY_SERVE_AGAIN" in os.environ
+
+
+def announce_repeat(ids: Iterable[int]) -> None:
+    """Have the next requests of these records get the answers that were bought for their last try."""
+    if sends_requests_through_worker():
+        send_to_worker("again", {"again": [number for first in ids for number in (first, 1)]}, has_reply=True)
 
 
 def _to_report(step: SupportsIndex | None, metrics: dict[str, Any]) -> dict[str, Any]:

@@ -132,6 +132,8 @@ def _add_left_file(row: str, files: LeftFiles) -> str:
 def serve_items(function: Any, classes: Classes, *, batch: int) -> None:
     """Run the items of a map, one after the other."""
     channel, files = Channel(), LeftFiles()
+    if _task.sends_requests_through_worker():
+        batch = 1  # so the worker knows for which item each request is
     channel.send(to_json({"next": batch}))
     while "records" in (reply := channel.receive()):
         answers: list[str] = []

@@ -13,7 +13,7 @@ from .._errors import VolleyError
 from .._exit import UnusableResult
 from .._failure import Failure
 from .._pickling import Classes
-from .._task import Channel, to_json
+from .._task import Channel, announce_repeat, to_json
 from .._worker import _await_result, _log_failure, is_async
 from .cell_files import drop_hidden
 from .function import BatchOptions
@@ -147,3 +147,4 @@ class BatchPipeline:
             self._writer.fail({records.ids[0]: _log_failure(error, self._classes)})
         else:
             print(f"a batch of {len(records.ids)} records is split after {Failure.capture(error).summary}", file=sys.stderr)
+            announce_repeat(records.ids)

@@ -7,6 +7,7 @@ import math
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
+from .._task import announce_repeat
 from .._worker import _await_result, is_async
 from .function import BatchOptions
 from .rows import Records, to_batch
@@ -60,6 +61,7 @@ class Preparer:
             else:
                 survivors.update(ids)
         joined = records.take([position for position, number in enumerate(records.ids) if number in survivors])
+        announce_repeat(joined.ids)
         return (self._prepare_in_halves(joined) if survivors else []) + apart
 
     def _prepare_in_halves(self, records: Records) -> list[Prepared]:

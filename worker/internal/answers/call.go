@@ -1,0 +1,179 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package answers
+
+import (
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"net/http"
+	"time"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// source is the Store or a slot's memory.
+type source interface {
+	// take returns nil if there is no answer for the call.
+	take(ctx context.Context, c *Call) (answer *volleyv1.Answer, age time.Duration, err error)
+	put(ctx context.Context, c *Call, answer *volleyv1.Answer) error
+}
+
+// Sender sends a request to its server. It calls BeginTry when it has a permit, and EndTry before it tries again.
+type Sender func(*http.Request, *Call) (*http.Response, error)
+
+// Call is a request through all its tries.
+type Call struct {
+	process *process
+	request Request
+	source  source // nil: its answer is not kept
+	digest  Digest
+	caller  *volleyv1.Caller
+	client  context.Context // ends when the client leaves
+	cancel  context.CancelFunc
+	done    chan struct{}
+}
+
+// BeginTry notes that the request is under way. It blocks while the task is being stopped. c may be nil.
+func (c *Call) BeginTry() error {
+	if c == nil {
+		return nil
+	}
+	return c.process.admitCall(c)
+}
+
+// EndTry notes that the server has not served the request. c may be nil.
+func (c *Call) EndTry() {
+	if c != nil {
+		c.process.endTry(c)
+	}
+}
+
+func (c *Call) finish() {
+	c.process.endTry(c)
+	c.cancel()
+	close(c.done)
+}
+
+// roundTrip answers from the source if it can, and otherwise buys an answer.
+func (c *Call) roundTrip(req *http.Request, send Sender) (*http.Response, error) {
+	if c.source == nil {
+		return c.buyAnswer(req, send, nil)
+	}
+	c.process.awaitAbandoned(c)
+	wantsNews := c.process.noteGet(c)
+	answer, age, err := c.source.take(req.Context(), c)
+	if err != nil {
+		return nil, err
+	}
+	if answer == nil {
+		return c.buyAnswer(req, send, nil)
+	}
+	kept := toResponse(answer, req)
+	if c.isKeptGet() && (wantsNews || age >= lifetimeOf(kept.Header, c.request.Keeping)) {
+		makeConditional(req, kept.Header)
+		return c.buyAnswer(req, send, answer)
+	}
+	c.request.AddToBill(&volleyv1.Bill{Replayed: 1})
+	return kept, nil
+}
+
+func (c *Call) isKeptGet() bool { return c.request.Kind == Get && c.request.Keeping != nil }
+
+// buyAnswer sends the request. stale is the answer that it revalidates, or nil.
+func (c *Call) buyAnswer(req *http.Request, send Sender, stale *volleyv1.Answer) (*http.Response, error) {
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(req.Context()))
+	c.cancel = func() { cancel(context.Cause(c.client)) }
+	context.AfterFunc(c.client, func() { c.process.noteClientLeft(c) })
+	resp, err := send(req.WithContext(ctx), c)
+	if err != nil {
+		c.finish()
+		return nil, err
+	}
+	switch {
+	case stale != nil && resp.StatusCode == http.StatusNotModified:
+		defer c.finish()
+		return c.renewAnswer(stale, resp), nil
+	case resp.StatusCode/100 != 2:
+	case c.request.Kind == Write:
+		c.process.notePaid()
+	case !c.request.Kind.isKeepable() || !isWorthKeeping(c.request, resp):
+	default:
+		if c.request.Keeping == nil {
+			c.request.AddToBill(&volleyv1.Bill{Keepable: 1})
+		}
+		if c.source != nil {
+			return c.beginRecording(resp), nil
+		}
+	}
+	if c.request.Kind == Get {
+		c.process.endTry(c) // a download may take hours
+	}
+	if resp.StatusCode != http.StatusSwitchingProtocols {
+		resp.Body = newFinishingBody(resp.Body, c.finish)
+	}
+	return resp, nil
+}
+
+// renewAnswer returns a kept answer with the headers of the 304 that has confirmed it.
+func (c *Call) renewAnswer(answer *volleyv1.Answer, confirmation *http.Response) *http.Response {
+	_ = confirmation.Body.Close()
+	for _, ofBody := range []string{"Content-Length", "Content-Encoding", "Content-Type"} {
+		confirmation.Header.Del(ofBody)
+	}
+	resp := toResponse(answer, confirmation.Request)
+	maps.Copy(resp.Header, confirmation.Header)
+	if lifetimeOf(resp.Header, c.request.Keeping) > 0 {
+		answer.Header = newAnswer(resp).GetHeader()
+		_ = c.source.put(c.process.ctx, c, answer) // or else it is revalidated sooner
+	}
+	c.request.AddToBill(&volleyv1.Bill{Replayed: 1})
+	return resp
+}
+
+// beginRecording returns the client's response, whose body ends when the answer is kept.
+func (c *Call) beginRecording(resp *http.Response) *http.Response {
+	c.caller.HasLeft = c.client.Err() != nil
+	body, client := io.Pipe()
+	forClient := *resp
+	forClient.Header = resp.Header.Clone()
+	forClient.Body = body
+	go func() {
+		err := c.recordAnswer(resp, client)
+		c.finish()
+		_ = client.CloseWithError(err)
+	}()
+	return &forClient
+}
+
+func (c *Call) recordAnswer(resp *http.Response, client io.Writer) error {
+	r := &recording{resp: resp, client: client, maxBytes: maxAnswerBytes, cancel: c.cancel}
+	if c.request.Kind == Get && !c.isKeptGet() {
+		r.maxBytes = maxRememberedGetBytes
+	}
+	err := r.readAll()
+	if errors.Is(err, errTooLarge) {
+		c.countNotKept()
+		c.process.endTry(c)
+		r.passOn(len(r.body))
+		_, err = io.Copy(client, resp.Body)
+		return errors.Join(err, resp.Body.Close())
+	}
+	_ = resp.Body.Close() // which releases the permit
+	if err == nil && isSuccess(c.request.Kind, resp, r.body) {
+		answer := newAnswer(resp)
+		answer.Body = r.body
+		if err := c.source.put(c.process.ctx, c, answer); err != nil {
+			c.countNotKept()
+		}
+	}
+	r.passOn(len(r.body))
+	return err
+}
+
+func (c *Call) countNotKept() {
+	if c.request.Keeping != nil {
+		c.request.AddToBill(&volleyv1.Bill{NotKept: 1})
+	}
+}

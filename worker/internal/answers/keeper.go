@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package answers
+
+import (
+	"math/rand/v2"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"github.com/volley-batch/volley/internal/job/handout"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// Program is what a Keeper needs to know of a process.
+type Program struct {
+	// Handouts returns the records that it works on now. It may be nil.
+	Handouts func() []*volleyv1.Handout
+	// MayRepeat says that the worker may hand out a record again within one attempt.
+	MayRepeat bool
+	// NotePaid is called when it has bought something that a repetition would buy again. It may be nil.
+	NotePaid func()
+	// Patience is how long its answers under way are awaited when it is stopped, or has ended.
+	Patience time.Duration
+}
+
+// Keeper serves the processes of one slot, one after the other. It is safe for concurrent use.
+type Keeper struct {
+	Store *Store
+
+	memory  memory
+	current atomic.Pointer[process] // nil: none runs
+}
+
+// BeginProcess is called before a process can make requests.
+func (k *Keeper) BeginProcess(program Program) { k.current.Store(newProcess(program)) }
+
+// EndProcess blocks until the answers that a process has left under way are kept.
+func (k *Keeper) EndProcess() {
+	if p := k.findProcess(); p != nil {
+		p.end()
+		k.current.Store(nil)
+	}
+}
+
+// EndTasks forgets what only the attempts at these tasks could use.
+func (k *Keeper) EndTasks(tasks sharding.Run) {
+	k.memory.forgetHandouts(func(h *volleyv1.Handout) bool {
+		return handout.FirstTask(h) >= tasks.First && handout.FirstTask(h) < tasks.End()
+	})
+}
+
+// Hold prepares the stop of a process: it sends no further request, and gets the answers under way. The channel is
+// closed when it has had time to record them. It is nil if there is nothing to wait for.
+func (k *Keeper) Hold() <-chan struct{} {
+	if p := k.findProcess(); p != nil {
+		return p.hold()
+	}
+	return nil
+}
+
+// GiveUp ends all waiting for the answers of a process that is killed.
+func (k *Keeper) GiveUp() {
+	if p := k.findProcess(); p != nil {
+		p.stop()
+	}
+}
+
+// NotePaid says that the process makes a call which the keeper does not see. k may be nil.
+func (k *Keeper) NotePaid() {
+	if p := k.findProcess(); p != nil {
+		p.notePaid()
+	}
+}
+
+func (k *Keeper) findProcess() *process {
+	if k == nil {
+		return nil
+	}
+	return k.current.Load()
+}
+
+// RoundTrip answers a request, with send if it has to. It may change req. k may be nil.
+func (k *Keeper) RoundTrip(req *http.Request, r Request, send Sender) (*http.Response, error) {
+	p := k.findProcess()
+	if p == nil {
+		return send(req, nil)
+	}
+	c := &Call{process: p, request: r, client: req.Context(), caller: &volleyv1.Caller{Job: r.Job, Call: rand.Uint64()}, done: make(chan struct{})}
+	switch {
+	case !r.Kind.isKeepable():
+	case r.Keeping != nil:
+		c.source = k.Store
+	case p.MayRepeat:
+		c.source = &k.memory
+	}
+	if c.source != nil {
+		c.digest = r.Digest()
+		if p.Handouts != nil {
+			c.caller.Handouts = p.Handouts()
+		}
+	}
+	return c.roundTrip(req, send)
+}

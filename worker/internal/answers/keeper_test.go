@@ -1,0 +1,264 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package answers
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+const (
+	answerTime = 10 * time.Second
+	putTime    = 100 * time.Millisecond
+)
+
+// bench is a keeper between a slow server and a coordinator that gives its one answer to every caller.
+type bench struct {
+	grpc.ClientConnInterface
+	t       *testing.T
+	keeper  Keeper
+	request Request
+	header  http.Header
+	format  string // of a body, with the number of the request
+
+	mu      sync.Mutex
+	sent    int
+	notKept uint64
+	sealed  []byte
+	putAt   time.Time
+	putErr  error
+	try     uint64
+}
+
+func withBench(t *testing.T, kind Kind, test func(*bench)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		b := &bench{t: t, header: http.Header{"Content-Type": {"application/json"}}, format: "%d"}
+		b.request = Request{
+			Kind: kind, Keeping: &volleyv1.AnswerKeeping{}, Digest: func() Digest { return Digest{1} },
+			AddToBill: func(delta *volleyv1.Bill) {
+				b.mu.Lock()
+				defer b.mu.Unlock()
+				b.notKept += delta.GetNotKept()
+			},
+		}
+		b.keeper.Store = &Store{AwaitConn: func(context.Context) (grpc.ClientConnInterface, error) { return b, nil }, Log: slog.New(slog.DiscardHandler)}
+		b.restart()
+		defer b.keeper.EndProcess()
+		test(b)
+	})
+}
+
+func (b *bench) restart() {
+	b.keeper.EndProcess()
+	b.try++
+	handouts := []*volleyv1.Handout{{Count: 1, Id: b.try}}
+	b.keeper.BeginProcess(Program{MayRepeat: true, Patience: time.Minute, Handouts: func() []*volleyv1.Handout { return handouts }})
+}
+
+func (b *bench) Invoke(_ context.Context, _ string, request, reply any, _ ...grpc.CallOption) error {
+	<-time.After(putTime)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if taken, ok := reply.(*volleyv1.TakeAnswerResponse); ok {
+		taken.Sealed = b.sealed
+		taken.AgeMs = time.Since(b.putAt).Milliseconds()
+		return nil
+	}
+	if put, ok := request.(*volleyv1.PutAnswerRequest); ok && b.putErr == nil {
+		b.sealed = put.GetSealed()
+		b.putAt = time.Now()
+	}
+	return b.putErr
+}
+
+func (b *bench) send(req *http.Request, c *Call) (*http.Response, error) {
+	if err := c.BeginTry(); err != nil {
+		return nil, err
+	}
+	b.mu.Lock()
+	b.sent++
+	body := fmt.Sprintf(b.format, b.sent)
+	b.mu.Unlock()
+	select {
+	case <-time.After(answerTime):
+	case <-req.Context().Done():
+		return nil, req.Context().Err()
+	}
+	resp := &http.Response{StatusCode: http.StatusOK, Header: b.header.Clone(), Body: io.NopCloser(strings.NewReader(body)), ContentLength: -1}
+	if tag := b.header.Get("ETag"); tag != "" && req.Header.Get("If-None-Match") == tag {
+		resp.StatusCode = http.StatusNotModified
+	}
+	return resp, nil
+}
+
+// ask reads an answer as a client does that stops at the last event.
+func (b *bench) ask(timeout time.Duration) (text string) {
+	ctx, cancel := context.WithTimeout(b.t.Context(), timeout)
+	defer cancel()
+	resp, err := b.keeper.RoundTrip(httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil), b.request, b.send)
+	if err != nil {
+		return err.Error()
+	}
+	defer resp.Body.Close()
+	for lines := bufio.NewScanner(resp.Body); lines.Scan() && lines.Text() != "data: [DONE]"; {
+		text += lines.Text()
+	}
+	return text
+}
+
+func (b *bench) expect(want string, wantSent int) {
+	b.t.Helper()
+	got := b.ask(time.Hour)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if got != want || b.sent != wantSent {
+		b.t.Errorf("got %q after %d requests, want %q after %d", got, b.sent, want, wantSent)
+	}
+}
+
+// abandonRequest leaves a request under way.
+func (b *bench) abandonRequest() {
+	go b.ask(time.Second)
+	<-time.After(time.Second + time.Millisecond)
+}
+
+func TestStreamIsKeptBeforeItsEnd(t *testing.T) {
+	t.Parallel()
+	withBench(t, ModelCall, func(b *bench) {
+		b.header.Set("Content-Type", "text/event-stream")
+		b.format = "data: secret %d\n\ndata: [DONE]\n\n"
+		b.expect("data: secret 1", 1)
+		if len(b.sealed) == 0 || bytes.Contains(b.sealed, []byte("secret")) {
+			b.t.Fatalf("the store has %q", b.sealed)
+		}
+		b.expect("data: secret 1", 1)
+		b.sealed[20]++
+		b.expect("data: secret 2", 2)
+	})
+}
+
+func TestAnswerOutlivesItsClient(t *testing.T) {
+	t.Parallel()
+	withBench(t, ModelCall, func(b *bench) {
+		b.abandonRequest()
+		b.expect("1", 1)
+	})
+}
+
+func TestAnswerThatCannotBeKeptIsDeliveredAndCounted(t *testing.T) {
+	t.Parallel()
+	withBench(t, ModelCall, func(b *bench) {
+		b.putErr = status.Error(codes.ResourceExhausted, "full")
+		b.expect("1", 1)
+		if b.notKept != 1 {
+			b.t.Errorf("%d answers count as not kept", b.notKept)
+		}
+	})
+}
+
+func TestAttemptRemembersItsAnswers(t *testing.T) {
+	t.Parallel()
+	withBench(t, ModelCall, func(b *bench) {
+		b.request.Keeping = nil
+		b.expect("1", 1)
+		b.abandonRequest()
+		b.restart()
+		b.expect("1", 2)
+		b.expect("2", 2)
+		b.expect("3", 3)
+		b.keeper.EndTasks(sharding.Run{Count: 1})
+		b.restart()
+		b.expect("4", 4)
+	})
+}
+
+func TestGetIsRevalidated(t *testing.T) {
+	t.Parallel()
+	withBench(t, Get, func(b *bench) {
+		b.header.Set("ETag", "a")
+		b.header.Set("Cache-Control", "private, max-age=60")
+		b.expect("1", 1)
+		b.restart()
+		b.expect("1", 1)
+		b.expect("1", 2) // it may be polling
+		b.restart()
+		<-time.After(time.Minute)
+		b.header.Set("ETag", "b")
+		b.expect("3", 3)
+		b.restart()
+		<-time.After(time.Hour)
+		b.request.Keeping.MaxAgeMs = new((2 * time.Hour).Milliseconds())
+		b.expect("3", 3)
+		b.restart()
+		b.request.Kind = Write
+		b.expect("4", 4)
+		b.request.Kind = Get
+		b.expect("3", 5)
+	})
+}
+
+func TestStoppedProcessGetsItsAnswersAndSendsNothing(t *testing.T) {
+	t.Parallel()
+	withBench(t, Write, func(b *bench) {
+		if b.keeper.Hold() != nil {
+			b.t.Error("an idle process is held")
+		}
+		answers := make(chan string, 2)
+		go func() {
+			answers <- b.ask(time.Hour)
+			answers <- b.ask(time.Hour)
+		}()
+		synctest.Wait()
+		<-b.keeper.Hold()
+		if len(answers) != 1 || <-answers != "1" {
+			b.t.Error("it is stopped before its answer")
+		}
+		b.keeper.EndProcess()
+		if got := <-answers; got != context.Canceled.Error() || b.sent != 1 {
+			b.t.Errorf("the next request got %q, and %d were sent", got, b.sent)
+		}
+	})
+}
+
+func TestFailuresWithStatus200(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct {
+		kind, body string
+		isSuccess  bool
+	}{
+		{"json", `{"error": null, "errors": [], "output": "error"}`, true},
+		{"json", `{"error": {"message": "overloaded"}}`, false},
+		{"json", `{"errors": [{"type": "RATE_LIMITED"}]}`, false},
+		{"json", `{"choices": [`, false},
+		{"html", `<p>Sign in</p>`, false},
+		{"event-stream", "data: {\"type\":\"message_stop\"}\n\n", true},
+		{"event-stream", "data: {\"candidates\": [{\"finishReason\": \"STOP\"}]}\r\n\r\n", true},
+		{"event-stream", "data: {\"choices\": [{\"finish_reason\": null}]}\n\n", false},
+		{"event-stream", "data: {\"error\": {}}\n\ndata: [DONE]\n\n", false},
+		{"x-ndjson", "{\"done\":false}\n{\"done\":true}\n", true},
+	} {
+		resp := &http.Response{Header: http.Header{"Content-Type": {"text/" + tc.kind}}}
+		if got := isSuccess(ModelCall, resp, []byte(tc.body)); got != tc.isSuccess {
+			t.Errorf("%q is a success: %t", tc.body, got)
+		}
+	}
+}

@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package answers
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/volley-batch/volley/internal/job/handout"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const (
+	// maxMemoryBytes bounds the answers that a slot remembers, and maxRememberedAlike those to one request. The oldest go first.
+	maxMemoryBytes     = 64 << 20
+	maxRememberedAlike = 1024
+	// entryBytes is about what a remembered answer takes beside its content.
+	entryBytes = 512
+)
+
+// memory has the answers of a slot's open tasks. The zero value is empty. It is safe for concurrent use.
+type memory struct {
+	mu        sync.Mutex
+	entries   []*remembered // the oldest first
+	byRequest map[Digest][]*remembered
+	size      int // in bytes
+}
+
+type remembered struct {
+	request  Digest
+	handouts []*volleyv1.Handout
+	answer   *volleyv1.Answer
+}
+
+func (r *remembered) size() int {
+	return entryBytes + len(r.answer.GetHeader()) + cap(r.answer.GetBody())
+}
+
+func (m *memory) take(_ context.Context, c *Call) (*volleyv1.Answer, time.Duration, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	alike := m.byRequest[c.digest]
+	for _, r := range alike[max(0, len(alike)-maxRememberedAlike):] {
+		if handout.Repeats(r.handouts, c.caller.GetHandouts()) {
+			r.handouts = slices.Clone(c.caller.GetHandouts())
+			return r.answer, 0, nil
+		}
+	}
+	return nil, 0, nil
+}
+
+func (m *memory) put(_ context.Context, c *Call, answer *volleyv1.Answer) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.add(&remembered{c.digest, slices.Clone(c.caller.GetHandouts()), answer})
+	for m.size > maxMemoryBytes {
+		m.removeOldest()
+	}
+	return nil
+}
+
+func (m *memory) add(r *remembered) {
+	if m.byRequest == nil {
+		m.byRequest = map[Digest][]*remembered{}
+	}
+	m.entries = append(m.entries, r)
+	m.byRequest[r.request] = append(m.byRequest[r.request], r)
+	m.size += r.size()
+}
+
+func (m *memory) removeOldest() *remembered {
+	r := m.entries[0]
+	alike := m.byRequest[r.request]
+	m.entries[0] = nil
+	m.entries = m.entries[1:]
+	alike[0] = nil
+	m.byRequest[r.request] = alike[1:]
+	if len(alike) == 1 {
+		delete(m.byRequest, r.request)
+	}
+	m.size -= r.size()
+	return r
+}
+
+// forgetHandouts drops some handouts, and the answers that have no other.
+func (m *memory) forgetHandouts(isOver func(*volleyv1.Handout) bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for range len(m.entries) {
+		r := m.removeOldest()
+		r.handouts = slices.DeleteFunc(r.handouts, isOver)
+		if len(r.handouts) > 0 {
+			m.add(r)
+		}
+	}
+}

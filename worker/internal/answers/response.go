@@ -1,0 +1,138 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package answers
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/textproto"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const (
+	// maxAnswerBytes bounds the body of an answer, and maxRememberedGetBytes that of a GET which is only remembered.
+	maxAnswerBytes        = 48 << 20
+	maxRememberedGetBytes = 1 << 20
+	// defaultLifetime is that of a GET whose server gives neither a lifetime nor a way to revalidate it.
+	defaultLifetime = time.Hour
+	// keptHeader marks a response that was not bought now.
+	keptHeader = "Volley-Kept"
+)
+
+var (
+	// passingHeader matches what is true only at the time of a response. A client may wait for a quota that it sees used up.
+	passingHeader = regexp.MustCompile(`(?i)^(date|set-cookie|retry-after.*|content-length)$|rate-?limit`)
+	// lastEvent matches an event of a model's stream after which a client may stop reading.
+	lastEvent = regexp.MustCompile(`(?m)^data: ?\[DONE\]|"type": ?"(message_stop|message-end|response\.(completed|incomplete))"|` +
+		`"(finish_reason|finishReason|generated_text)": ?"[^"]|"(done|stop|is_finished)": ?true`)
+	errorEvent = regexp.MustCompile(`(?m)^event: ?(error|response\.failed)|^(data: ?)?\{\s*"error": ?[{"]|"(type|finish_reason)": ?"error"`)
+)
+
+func hasContentType(resp *http.Response, part string) bool {
+	return strings.Contains(strings.ToLower(resp.Header.Get("Content-Type")), part)
+}
+
+func isStream(resp *http.Response) bool {
+	return hasContentType(resp, "event-stream") || hasContentType(resp, "ndjson")
+}
+
+// isWorthKeeping judges a response by its head.
+func isWorthKeeping(r Request, resp *http.Response) bool {
+	switch {
+	case resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusCreated: // 202 says that the answer comes later
+		return false
+	case r.Kind != Get:
+		return true
+	case r.Keeping == nil: // pages and files are rarely paid for
+		return hasContentType(resp, "json")
+	}
+	beginsSession := hasContentType(resp, "html") && resp.Header.Get("Set-Cookie") != ""
+	return !beginsSession && !hasContentType(resp, "event-stream")
+}
+
+// isSuccess judges a whole body. A server that has sent the status 200 can report a failure only there.
+func isSuccess(kind Kind, resp *http.Response, body []byte) bool {
+	switch {
+	case resp.Header.Get("Content-Encoding") != "":
+		return true
+	case isStream(resp):
+		end := body[max(0, len(body)-4096):]
+		return !errorEvent.Match(end) && (kind != ModelCall || lastEvent.Match(end) || lastEvent.Match(body))
+	case !hasContentType(resp, "json"):
+		return kind != ModelCall || !hasContentType(resp, "html") // a gateway's page
+	case !json.Valid(body):
+		return kind != ModelCall
+	}
+	var members struct{ Error, Errors json.RawMessage }
+	_ = json.Unmarshal(body, &members) // only an object has them
+	return isEmptyJSON(members.Error) && isEmptyJSON(members.Errors)
+}
+
+func isEmptyJSON(value []byte) bool {
+	switch strings.Trim(string(value), "[]{}\" \t\r\n") {
+	case "", "null", "false", "0":
+		return true
+	}
+	return false
+}
+
+// newAnswer returns an answer without its body.
+func newAnswer(resp *http.Response) *volleyv1.Answer {
+	passing := map[string]bool{}
+	for name := range resp.Header {
+		passing[name] = passingHeader.MatchString(name)
+	}
+	var header bytes.Buffer
+	_ = resp.Header.WriteSubset(&header, passing) // a buffer has no errors
+	return &volleyv1.Answer{Status: uint32(resp.StatusCode), Header: header.Bytes()}
+}
+
+func toResponse(answer *volleyv1.Answer, req *http.Request) *http.Response {
+	header, _ := textproto.NewReader(bufio.NewReader(bytes.NewReader(answer.GetHeader()))).ReadMIMEHeader() // it ends with io.EOF
+	header.Set("Content-Length", strconv.Itoa(len(answer.GetBody())))
+	header.Set(keptHeader, "true")
+	return &http.Response{
+		StatusCode: int(answer.GetStatus()), Header: http.Header(header), Request: req,
+		Body: io.NopCloser(bytes.NewReader(answer.GetBody())), ContentLength: int64(len(answer.GetBody())),
+	}
+}
+
+// lifetimeOf returns for how long the answer to a GET is used without asking its server.
+func lifetimeOf(h http.Header, keeping *volleyv1.AnswerKeeping) time.Duration {
+	if keeping.MaxAgeMs != nil {
+		return time.Duration(keeping.GetMaxAgeMs()) * time.Millisecond
+	}
+	control := strings.ToLower(strings.Join(h.Values("Cache-Control"), ","))
+	if strings.Contains(control, "no-cache") || strings.Contains(control, "no-store") {
+		return 0
+	}
+	for directive := range strings.SplitSeq(control, ",") {
+		if text, isMaxAge := strings.CutPrefix(strings.TrimSpace(directive), "max-age="); isMaxAge {
+			seconds, _ := strconv.ParseInt(text, 10, 32) // 0 if it is no number
+			spent, _ := strconv.ParseInt(h.Get("Age"), 10, 32)
+			return time.Duration(seconds-spent) * time.Second
+		}
+	}
+	if cmp.Or(h.Get("ETag"), h.Get("Last-Modified"), h.Get("Expires")) != "" {
+		return 0
+	}
+	return defaultLifetime
+}
+
+// makeConditional asks the server for a 304 if a kept answer is still right.
+func makeConditional(req *http.Request, kept http.Header) {
+	if tag := kept.Get("ETag"); tag != "" {
+		req.Header.Set("If-None-Match", tag)
+	} else if changed := kept.Get("Last-Modified"); changed != "" {
+		req.Header.Set("If-Modified-Since", changed)
+	}
+}

@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package limit
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/internal/answers"
+)
+
+// sketchRequest reads "METHOD PATH|BODY|HEADER: VALUE".
+func sketchRequest(t *testing.T, sketch string) (*http.Request, []byte) {
+	t.Helper()
+	parts := append(strings.Split(sketch, "|"), "", "")
+	method, path, _ := strings.Cut(parts[0], " ")
+	req := httptest.NewRequestWithContext(t.Context(), method, "https://api.example"+path, nil)
+	if name, value, hasHeader := strings.Cut(parts[2], ": "); hasHeader {
+		req.Header.Set(name, value)
+	}
+	return req, []byte(parts[1])
+}
+
+func TestOnlyReadsGetEarlierAnswers(t *testing.T) {
+	t.Parallel()
+	keeping := &volleyv1.AnswerKeeping{Paths: []string{"/graphql", "/v2/*/translate"}}
+	for sketch, want := range map[string]answers.Kind{
+		`POST /v1/chat/completions|{"model": "m", "messages": []}`: answers.ModelCall,
+		`POST /v1/fine_tuning/jobs|{"model": "m"}`:                 answers.Write,
+		`POST /v2/de/translate/|text=a`:                            answers.NamedPath,
+		`PUT /v2/de/translate|text=a`:                              answers.Write,
+		`POST /graphql|{"query": "{ search(q: \"mutation\") }"}`:   answers.NamedPath,
+		`POST /graphql|{"query": "mutation { star }"}`:             answers.Write,
+		`POST /graphql|{"query":"\n  mutation Star($id: ID!) {}"}`: answers.Write,
+		`GET /issues`:                     answers.Get,
+		`GET /issues||If-None-Match: "a"`: answers.Other,
+		`GET /live||Upgrade: websocket`:   answers.Other,
+	} {
+		req, body := sketchRequest(t, sketch)
+		if got := classifyRequest(req, &requestBody{buffered: body}, keeping); got != want {
+			t.Errorf("%s is of kind %d, want %d", sketch, got, want)
+		}
+	}
+}
+
+func TestWhichRequestsAreTheSame(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct {
+		a, b   string
+		isSame bool
+	}{
+		{`POST /a|{"p": 1}`, `POST /a|{"p":1}`, true},
+		{`POST /a|{"p": "a b"}`, `POST /a|{"p": "ab"}`, false},
+		{`POST /a?key=1||Authorization: 1`, `POST /a?key=2||X-Api-Key: 2`, true},
+		{`POST /a||X-Stainless-Retry-Count: 1`, `POST /a||User-Agent: new`, true},
+		{`POST /a||Anthropic-Beta: 1`, `POST /a`, false},
+		{`POST /a?alt=sse`, `POST /a`, false},
+		{`POST /a|--b1 x|Content-Type: multipart/form-data; boundary=b1`, `POST /a|--b2 x|Content-Type: multipart/form-data; boundary=b2`, true},
+		{`GET /a||Authorization: 1`, `GET /a||Authorization: 2`, false},
+		{`GET /a?key=1`, `GET /a?key=2`, false},
+		{`GET /a||Accept-Language: de`, `GET /a`, false},
+	} {
+		if isSame := digestRequest(sketchRequest(t, tc.a)) == digestRequest(sketchRequest(t, tc.b)); isSame != tc.isSame {
+			t.Errorf("%s and %s are the same: %t", tc.a, tc.b, isSame)
+		}
+	}
+}
+
+func TestKeptAnswersAreFoundAfterAnUpgrade(t *testing.T) {
+	t.Parallel()
+	got := fmt.Sprintf("%.8x %.8x", digestRequest(sketchRequest(t, `POST /a?b=c|{"p": 1}|Accept: */*`)), digestRequest(sketchRequest(t, `GET /a||Authorization: 1`)))
+	if got != "PIN" {
+		t.Errorf("the digests have changed to %s", got)
+	}
+}
