@@ -3,18 +3,20 @@
 package tokenmeter
 
 import (
+	"bytes"
 	"cmp"
 	"strings"
 )
 
 // Answer counts the tokens of the response that is written to it.
 type Answer struct {
-	request Request
-	scanner scanner
-	frames  *frameReader // nil: the response is text
-	report  report
-	model   string
-	isOver  bool
+	request  Request
+	scanner  scanner
+	frames   *frameReader // nil: the response is text
+	report   report
+	model    string
+	isOver   bool
+	hasError bool
 
 	// characters and pieces measure the model's text. Each piece of a stream has at least one token.
 	characters, pieces uint64
@@ -58,7 +60,7 @@ func (a *Answer) Model() string { return cmp.Or(a.request.Model, a.model) }
 func (a *Answer) Usage() (u Usage, isEstimated bool) {
 	u = a.report.usage(a.request)
 	hasModelsText := a.request.MayAskModel && a.pieces > 0
-	if !a.request.IsAtModelEndpoint && !hasModelsText {
+	if (!a.request.IsAtModelEndpoint || a.hasError) && !hasModelsText {
 		return u, false
 	}
 	hasTotal := a.report.total > 0
@@ -75,7 +77,9 @@ func (a *Answer) Usage() (u Usage, isEstimated bool) {
 	return u, isEstimated
 }
 
-func (*Answer) visitName([]byte, *text) {}
+func (a *Answer) visitName(path []byte, _ *text) {
+	a.hasError = a.hasError || bytes.HasPrefix(path, []byte(".error."))
+}
 
 func (a *Answer) visitText(path []byte, value *text) {
 	switch string(path) {
@@ -83,6 +87,8 @@ func (a *Answer) visitText(path []byte, value *text) {
 		if a.model == "" {
 			a.model = string(value.head)
 		}
+	case ".error":
+		a.hasError = value.characters > 0
 	case ".type":
 		switch string(value.head) {
 		case "message_stop", "response.completed", "response.incomplete", "response.failed":

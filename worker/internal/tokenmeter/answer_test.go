@@ -97,3 +97,14 @@ func FuzzMeter(f *testing.F) {
 		}
 	})
 }
+
+func TestErrorWithStatus200UsesNoTokens(t *testing.T) {
+	t.Parallel()
+	for _, body := range []string{`{"error": {"code": 502}}`, `{"error": "busy"}`} {
+		a := NewAnswer(Request{MayAskModel: true, IsAtModelEndpoint: true, Input: 5}, "application/json")
+		_, _ = a.Write([]byte(body))
+		if u, isEstimated := a.Usage(); u.Total() > 0 || isEstimated {
+			t.Errorf("%s: %+v, estimated: %t", body, u, isEstimated)
+		}
+	}
+}

@@ -16,6 +16,8 @@ type endpoint struct {
 	// isModelOptional is set if no other kind of API has such a path. Otherwise path or body must name a model.
 	isModelOptional bool
 	hasNoOutput     bool
+	// isMedia is set for sound and pictures, whose tokens only the server can count.
+	isMedia bool
 }
 
 // endpoints is searched in order.
@@ -29,6 +31,7 @@ var endpoints = []endpoint{
 	{endings: []string{"/converse", "/converse-stream", "/invoke", "/invoke-with-response-stream"}, prompts: []string{"messages", "prompt", "input_text", "texts"}},
 	{endings: []string{":embedContent", ":batchEmbedContents"}, hasNoOutput: true},
 	{endings: []string{"/embeddings", "/embed", "/moderations"}, prompts: []string{"input", "inputs", "texts", "images", "prompt"}, hasNoOutput: true},
+	{endings: []string{"/audio/transcriptions", "/audio/translations", "/audio/speech", "/images/generations", "/images/edits"}, isMedia: true},
 	{endings: []string{"/rerank"}, prompts: []string{"query"}, isModelOptional: true, hasNoOutput: true},
 }
 
@@ -49,7 +52,7 @@ func IsModelCall(path string, body []byte) bool {
 		return false
 	}
 	r := ParseRequest(path, body)
-	return r.IsAtModelEndpoint && !r.mayWrite
+	return (r.IsAtModelEndpoint || r.isForMedia) && !r.mayWrite
 }
 
 // IsLookup reports whether a request uses no tokens even if it has a prompt, or its answer has a usage: it counts the

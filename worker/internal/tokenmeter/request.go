@@ -5,6 +5,8 @@ package tokenmeter
 import (
 	"bytes"
 	"cmp"
+	"io"
+	"mime/multipart"
 	"slices"
 )
 
@@ -31,11 +33,37 @@ type Request struct {
 	// MaxOutput is the most tokens that each of the Choices may have; 0: the request does not say.
 	MaxOutput, Choices uint64
 
-	mayWrite bool
+	mayWrite, isForMedia bool
 }
 
-// ParseRequest estimates a request from its JSON body.
+// ParseRequest estimates a request from its JSON body. Of a form with files it reads only the model.
 func ParseRequest(path string, body []byte) Request {
+	r := parseJSONRequest(path, body)
+	if bytes.HasPrefix(body, []byte("--")) {
+		r.Model = cmp.Or(modelInForm(body), modelInPath(path))
+	}
+	e := findEndpoint(path)
+	r.isForMedia = e != nil && e.isMedia && r.Model != ""
+	return r
+}
+
+func modelInForm(body []byte) string {
+	const maxModelBytes = 256
+	boundary, _, _ := bytes.Cut(body[len("--"):], []byte("\r\n"))
+	form := multipart.NewReader(bytes.NewReader(body), string(boundary))
+	for {
+		part, err := form.NextRawPart()
+		if err != nil {
+			return ""
+		}
+		if part.FormName() == "model" {
+			model, _ := io.ReadAll(io.LimitReader(part, maxModelBytes)) // the server refuses a form that is cut off
+			return string(model)
+		}
+	}
+}
+
+func parseJSONRequest(path string, body []byte) Request {
 	if !bytes.HasPrefix(bytes.TrimLeft(body, " \t\r\n"), []byte("{")) {
 		return Request{}
 	}
@@ -48,14 +76,14 @@ func ParseRequest(path string, body []byte) Request {
 	r := p.request
 	r.MayAskModel = r.MayAskModel || r.Model != ""
 	r.Model = cmp.Or(r.Model, modelInPath(path))
-	if e := p.endpoint; e != nil {
+	if e := p.endpoint; e != nil && !e.isMedia {
 		hasPrompt := e.prompts == nil || p.hasPrompt
 		r.IsAtModelEndpoint = hasPrompt && (e.isModelOptional || r.Model != "")
 		r.HasNoOutput = r.IsAtModelEndpoint && e.hasNoOutput
 	}
 	r.MayAskModel = r.MayAskModel || r.IsAtModelEndpoint
 	r.mayWrite = r.mayWrite || r.IsBackground || hasSegment(path, "threads", "conversations", "assistants", "agents", "sessions", "channels")
-	r.Choices = min(max(r.Choices, 1), maxChoices)
+	r.Choices = min(max(r.Choices, 1), maxChoices) * max(p.prompts, 1)
 	r.PlainInput = tokensOf(p.plainCharacters)
 	r.Input = r.PlainInput
 	if r.MayAskModel {
@@ -69,7 +97,8 @@ type requestParser struct {
 	endpoint  *endpoint // nil: none
 	request   Request
 	documents int
-	hasPrompt bool // one of endpoint.prompts
+	prompts   uint64 // in a list of them, each gets its own answers
+	hasPrompt bool   // one of endpoint.prompts
 
 	plainCharacters, otherCharacters, files uint64
 	// counter is the one of those characters that the current member adds to; nil: the model does not read it.
@@ -113,6 +142,9 @@ func (p *requestParser) beginMember(name string) {
 func (p *requestParser) visitText(path []byte, value *text) {
 	if string(path) == ".model" {
 		p.request.Model = string(value.head)
+	}
+	if string(path) == ".prompt" {
+		p.prompts++
 	}
 	p.readSetting(path, value.head)
 	p.request.mayWrite = p.request.mayWrite || letsServerWrite(path)

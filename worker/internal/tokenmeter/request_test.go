@@ -114,3 +114,19 @@ func TestFilesAreNotText(t *testing.T) {
 		}
 	}
 }
+
+func TestFormNamesItsModel(t *testing.T) {
+	t.Parallel()
+	const path = "/v1/audio/transcriptions"
+	form := []byte("--b\r\nContent-Disposition: form-data; name=file\r\n\r\nRIFF\r\n--b\r\nContent-Disposition: form-data; name=model\r\n\r\nears\r\n--b--\r\n")
+	if r := ParseRequest(path, form); r.Model != "ears" || !IsModelCall(path, form) || IsModelCall("/v1/files", form) {
+		t.Errorf("%+v", r)
+	}
+}
+
+func TestEachPromptOfAListGetsAnswers(t *testing.T) {
+	t.Parallel()
+	if r := ParseRequest("/v1/completions", []byte(`{"prompt": ["a", "b", "c"], "n": 2}`)); r.Choices != 6 {
+		t.Errorf("%d answers, want 6", r.Choices)
+	}
+}
