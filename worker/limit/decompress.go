@@ -4,12 +4,14 @@ package limit
 
 import (
 	"bufio"
+	"bytes"
 	"compress/flate"
 	"compress/gzip"
 	"compress/zlib"
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -76,4 +78,13 @@ func decompressOnce(body io.Reader, name string) (io.Reader, error) {
 		return z, nil
 	}
 	return nil, fmt.Errorf("unknown encoding %q", name)
+}
+
+// decompressBytes is decompress for a whole body, of which it returns up to maxBytes.
+func decompressBytes(h http.Header, body []byte, maxBytes int64) ([]byte, error) {
+	plain, err := decompress(bytes.NewReader(body), h.Values("Content-Encoding"))
+	if err != nil {
+		return nil, err
+	}
+	return io.ReadAll(io.LimitReader(plain, maxBytes))
 }

@@ -117,7 +117,7 @@ func (x *interceptor) serveTunnel(w http.ResponseWriter, req *http.Request) {
 		conn := tls.Server(down, &tls.Config{Certificates: []tls.Certificate{certificate}, NextProtos: []string{"http/1.1", "h2", "http/1.0"}, MinVersion: tls.VersionTLS12})
 		if err := conn.HandshakeContext(ctx); err == nil {
 			x.serveConnection(ctx, &singleListener{conn: conn, closed: down.closed}, "https", strings.TrimSuffix(req.Host, ":443"))
-		} else if !errors.Is(err, context.Canceled) && !errors.Is(err, net.ErrClosed) {
+		} else if !errors.Is(err, context.Canceled) && !errors.Is(err, net.ErrClosed) && !x.requester.Waits.isTaskStopped() {
 			x.requester.addToBill(r.limit, &volleyv1.Bill{Distrusted: 1})
 		}
 	case unknownContent:

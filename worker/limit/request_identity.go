@@ -24,7 +24,7 @@ import (
 // header may select the answer, as that of a tenant or of an API's version does.
 var incidentalHeader = regexp.MustCompile(`(?i)^(connection|content-length|expect|te|referer|baggage|b3|newrelic|x-goog-api-client)$|` +
 	`^(volley|x-stainless|x-fern|amz-sdk|x-b3|x-datadog|x-forwarded|sentry)-|^(x-amz-|x-ms-)?date$|` +
-	`user-?agent|request-?id|correlation|trace|idempoten|timeout|timestamp|nonce|retry`)
+	`user-?agent|request-?id|correlation|trace|idempoten|timeout|nonce|retry`)
 
 // ownCacheHeaders mark a GET whose answer depends on what its client has already.
 var ownCacheHeaders = []string{"Range", "If-None-Match", "If-Modified-Since"}
@@ -56,30 +56,58 @@ func classifyRequest(req *http.Request, b *requestBody, keeping *volleyv1.Answer
 // graphQLMutation matches a write on the one path that a GraphQL API has for reads too.
 var graphQLMutation = regexp.MustCompile(`(^|"query"\s*:\s*"|\\n|\})(\s|\\[nrt])*mutation\b[\w\s]*[({@\\]`)
 
-// digestRequest identifies a request whose body is buffered. Credentials count only for a GET: a model gives the same
-// answers for a new key. Kept answers are found by it, so a change makes users pay again.
-func digestRequest(req *http.Request, body []byte) answers.Digest {
-	isGet := req.Method == http.MethodGet
+// digestRequest identifies a request whose body is buffered. Credentials do not count for a model call, whose answers
+// are the same for a new key. Kept answers are found by it, so a change makes users pay again.
+func digestRequest(req *http.Request, body []byte, kind answers.Kind) answers.Digest {
+	isModelCall := kind == answers.ModelCall
 	query := slices.DeleteFunc(strings.Split(req.URL.RawQuery, "&"), func(pair string) bool {
-		name, _, _ := strings.Cut(pair, "=")
-		return pair == "" || (!isGet && isCredentialParameter(name))
+		return pair == "" || (isModelCall && isCredentialParameter(nameOfPair(pair)))
 	})
+	slices.SortStableFunc(query, func(a, b string) int { return strings.Compare(nameOfPair(a), nameOfPair(b)) })
 	text := fmt.Appendf(nil, "%s %q %q %q\n", req.Method, strings.ToLower(hostPort(req.URL)), req.URL.EscapedPath(), query)
-	if isGet {
-		text = append(text, credentialOf(req)...)
+	if !isModelCall {
+		text = append(text, credentialOf(withSessionCookies(req))...)
 	}
 	for _, name := range slices.Sorted(maps.Keys(req.Header)) {
 		if !incidentalHeader.MatchString(name) && !isCredentialHeader(name) {
 			text = fmt.Appendf(text, "%q%q\n", name, req.Header[name])
 		}
 	}
-	whole := bytes.NewBuffer(append(text, '\n'))
-	if err := json.Compact(whole, body); err != nil {
-		whole.Write(body)
-	}
+	text = append(append(text, '\n'), normalizeJSON(body)...)
 	_, parameters, _ := mime.ParseMediaType(req.Header.Get("Content-Type"))
 	if boundary := parameters["boundary"]; boundary != "" { // clients draw it at random
-		return sha256.Sum256(bytes.ReplaceAll(whole.Bytes(), []byte(boundary), nil))
+		text = bytes.ReplaceAll(text, []byte(boundary), nil)
 	}
-	return sha256.Sum256(whole.Bytes())
+	return sha256.Sum256(text)
+}
+
+func nameOfPair(pair string) string {
+	name, _, _ := strings.Cut(pair, "=")
+	return name
+}
+
+// withSessionCookies returns a copy without the other cookies, which a kept answer does not set.
+func withSessionCookies(req *http.Request) *http.Request {
+	var cookies []string
+	for cookie := range strings.SplitSeq(strings.Join(req.Header.Values("Cookie"), ";"), ";") {
+		if answers.IsSessionCookie(cookie) {
+			cookies = append(cookies, strings.TrimSpace(cookie))
+		}
+	}
+	req = req.Clone(req.Context())
+	req.Header.Set("Cookie", strings.Join(cookies, ";"))
+	return req
+}
+
+// normalizeJSON removes the spaces of an object, and sorts its members. Deeper down their order can matter, as in a schema.
+func normalizeJSON(body []byte) []byte {
+	var members map[string]json.RawMessage
+	if err := json.Unmarshal(body, &members); err != nil {
+		return body
+	}
+	sorted, err := json.Marshal(members)
+	if err != nil {
+		return body
+	}
+	return sorted
 }

@@ -25,6 +25,16 @@ func sketchRequest(t *testing.T, sketch string) (*http.Request, []byte) {
 	return req, []byte(parts[1])
 }
 
+// digestSketch takes a POST to /a for a model call.
+func digestSketch(t *testing.T, sketch string) answers.Digest {
+	t.Helper()
+	req, body := sketchRequest(t, sketch)
+	if strings.HasPrefix(sketch, "POST /a") {
+		return digestRequest(req, body, answers.ModelCall)
+	}
+	return digestRequest(req, body, answers.NamedPath)
+}
+
 func TestOnlyReadsGetEarlierAnswers(t *testing.T) {
 	t.Parallel()
 	keeping := &volleyv1.AnswerKeeping{Paths: []string{"/graphql", "/v2/*/translate"}}
@@ -61,10 +71,15 @@ func TestWhichRequestsAreTheSame(t *testing.T) {
 		{`POST /a?alt=sse`, `POST /a`, false},
 		{`POST /a|--b1 x|Content-Type: multipart/form-data; boundary=b1`, `POST /a|--b2 x|Content-Type: multipart/form-data; boundary=b2`, true},
 		{`GET /a||Authorization: 1`, `GET /a||Authorization: 2`, false},
+		{`POST /a|{"p": 1, "q": 2}`, `POST /a|{"q": 2, "p": 1}`, true},
+		{`POST /search?token=page1`, `POST /search?token=page3`, false},
+		{`POST /graphql||Authorization: 1`, `POST /graphql||Authorization: 2`, false},
+		{`GET /a?p=1&q=2||Cookie: __cf_bm=1; sid=1`, `GET /a?q=2&p=1||Cookie: sid=1`, true},
+		{`GET /a||Cookie: sid=1`, `GET /a||Cookie: sid=2`, false},
 		{`GET /a?key=1`, `GET /a?key=2`, false},
 		{`GET /a||Accept-Language: de`, `GET /a`, false},
 	} {
-		if isSame := digestRequest(sketchRequest(t, tc.a)) == digestRequest(sketchRequest(t, tc.b)); isSame != tc.isSame {
+		if isSame := digestSketch(t, tc.a) == digestSketch(t, tc.b); isSame != tc.isSame {
 			t.Errorf("%s and %s are the same: %t", tc.a, tc.b, isSame)
 		}
 	}
@@ -72,8 +87,8 @@ func TestWhichRequestsAreTheSame(t *testing.T) {
 
 func TestKeptAnswersAreFoundAfterAnUpgrade(t *testing.T) {
 	t.Parallel()
-	got := fmt.Sprintf("%.8x %.8x", digestRequest(sketchRequest(t, `POST /a?b=c|{"p": 1}|Accept: */*`)), digestRequest(sketchRequest(t, `GET /a||Authorization: 1`)))
-	if got != "PIN" {
+	got := fmt.Sprintf("%.8x %.8x", digestSketch(t, `POST /a?b=c|{"p": 1}|Accept: */*`), digestSketch(t, `GET /a||Authorization: 1`))
+	if got != "a1e06b909a3fb368 5ea2c1e74ed2a957" {
 		t.Errorf("the digests have changed to %s", got)
 	}
 }

@@ -126,18 +126,19 @@ func (r *route) RoundTrip(req *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	keeping := r.requester.settingsOf(r.limit).GetKeepAnswers()
+	kind := classifyRequest(req, b, keeping)
 	request := answers.Request{
-		Job: r.requester.Job, Limit: r.limit, Kind: classifyRequest(req, b, keeping), Keeping: keeping,
+		Job: r.requester.Job, Limit: r.limit, Kind: kind, Keeping: keeping, Decompress: decompressBytes,
 		AddToBill: func(delta *volleyv1.Bill) { r.requester.addToBill(r.limit, delta) },
 		Digest: func() answers.Digest {
 			asSent := *req
 			if r.cookies != nil {
 				r.cookies.setCookieHeader(&asSent)
 			}
-			return digestRequest(&asSent, b.buffered)
+			return digestRequest(&asSent, b.buffered, kind)
 		},
 	}
-	if request.Kind == answers.ModelCall || request.Kind == answers.NamedPath {
+	if kind == answers.ModelCall || kind == answers.NamedPath {
 		req.Header.Set("Accept-Encoding", "identity") // only the body shows whether it is whole and a success
 	}
 	return r.requester.Answers.RoundTrip(req, request, func(req *http.Request, call *answers.Call) (*http.Response, error) {

@@ -45,14 +45,16 @@ func (w *Waits) SetTask(t Stoppable) {
 }
 
 // isTaskGoingOn reports whether these are the waits of a task, and the worker is not stopping it.
-func (w *Waits) isTaskGoingOn() bool {
+func (w *Waits) isTaskGoingOn() bool { return w != nil && !w.isTaskStopped() }
+
+func (w *Waits) isTaskStopped() bool {
 	if w == nil {
 		return false
 	}
 	w.mu.Lock()
 	task := w.task
 	w.mu.Unlock()
-	return task == nil || !task.IsStopped()
+	return task != nil && task.IsStopped()
 }
 
 // ForwardPauses has f repeat the pauses of Clock, for a clock in another process. nil ends that, and its pause.

@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"strings"
 	"time"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -63,6 +64,7 @@ func (c *Call) roundTrip(req *http.Request, send Sender) (*http.Response, error)
 	}
 	c.process.awaitAbandoned(c)
 	wantsNews := c.process.noteGet(c)
+	wantsNews = wantsNews || strings.Contains(req.Header.Get("Cache-Control"), "no-")
 	answer, age, err := c.source.take(req.Context(), c)
 	if err != nil {
 		return nil, err
@@ -71,6 +73,9 @@ func (c *Call) roundTrip(req *http.Request, send Sender) (*http.Response, error)
 		return c.buyAnswer(req, send, nil)
 	}
 	kept := toResponse(answer, req)
+	if c.request.Kind == Get && kept.Header.Get(variantHeader) != digestVariant(kept.Header, req.Header) {
+		return c.buyAnswer(req, send, nil)
+	}
 	if c.isKeptGet() && (wantsNews || age >= lifetimeOf(kept.Header, c.request.Keeping)) {
 		makeConditional(req, kept.Header)
 		return c.buyAnswer(req, send, answer)
@@ -104,7 +109,7 @@ func (c *Call) buyAnswer(req *http.Request, send Sender, stale *volleyv1.Answer)
 			c.request.AddToBill(&volleyv1.Bill{Keepable: 1})
 		}
 		if c.source != nil {
-			return c.beginRecording(resp), nil
+			return c.beginRecording(req, resp), nil
 		}
 	}
 	if c.request.Kind == Get {
@@ -119,7 +124,7 @@ func (c *Call) buyAnswer(req *http.Request, send Sender, stale *volleyv1.Answer)
 // renewAnswer returns a kept answer with the headers of the 304 that has confirmed it.
 func (c *Call) renewAnswer(answer *volleyv1.Answer, confirmation *http.Response) *http.Response {
 	_ = confirmation.Body.Close()
-	for _, ofBody := range []string{"Content-Length", "Content-Encoding", "Content-Type"} {
+	for _, ofBody := range []string{"Content-Length", "Content-Encoding", "Content-Type", "Vary"} {
 		confirmation.Header.Del(ofBody)
 	}
 	resp := toResponse(answer, confirmation.Request)
@@ -133,12 +138,15 @@ func (c *Call) renewAnswer(answer *volleyv1.Answer, confirmation *http.Response)
 }
 
 // beginRecording returns the client's response, whose body ends when the answer is kept.
-func (c *Call) beginRecording(resp *http.Response) *http.Response {
+func (c *Call) beginRecording(req *http.Request, resp *http.Response) *http.Response {
 	c.caller.HasLeft = c.client.Err() != nil
 	body, client := io.Pipe()
 	forClient := *resp
 	forClient.Header = resp.Header.Clone()
 	forClient.Body = body
+	if c.request.Kind == Get {
+		resp.Header.Set(variantHeader, digestVariant(resp.Header, req.Header))
+	}
 	go func() {
 		err := c.recordAnswer(resp, client)
 		c.finish()
@@ -161,7 +169,7 @@ func (c *Call) recordAnswer(resp *http.Response, client io.Writer) error {
 		return errors.Join(err, resp.Body.Close())
 	}
 	_ = resp.Body.Close() // which releases the permit
-	if err == nil && isSuccess(c.request.Kind, resp, r.body) {
+	if err == nil && c.hasSucceeded(resp, r.body) {
 		answer := newAnswer(resp)
 		answer.Body = r.body
 		if err := c.source.put(c.process.ctx, c, answer); err != nil {
@@ -170,6 +178,14 @@ func (c *Call) recordAnswer(resp *http.Response, client io.Writer) error {
 	}
 	r.passOn(len(r.body))
 	return err
+}
+
+func (c *Call) hasSucceeded(resp *http.Response, body []byte) bool {
+	if resp.Header.Get("Content-Encoding") == "" {
+		return isSuccess(c.request.Kind, resp, body)
+	}
+	plain, err := c.request.Decompress(resp.Header, body, maxAnswerBytes)
+	return err != nil || isSuccess(c.request.Kind, resp, plain) // what cannot be read shows no failure
 }
 
 func (c *Call) countNotKept() {

@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -36,6 +37,7 @@ type bench struct {
 	t       *testing.T
 	keeper  Keeper
 	request Request
+	agent   string
 	header  http.Header
 	format  string // of a body, with the number of the request
 
@@ -114,7 +116,9 @@ func (b *bench) send(req *http.Request, c *Call) (*http.Response, error) {
 func (b *bench) ask(timeout time.Duration) (text string) {
 	ctx, cancel := context.WithTimeout(b.t.Context(), timeout)
 	defer cancel()
-	resp, err := b.keeper.RoundTrip(httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil), b.request, b.send)
+	req := httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil)
+	req.Header.Set("User-Agent", b.agent)
+	resp, err := b.keeper.RoundTrip(req, b.request, b.send)
 	if err != nil {
 		return err.Error()
 	}
@@ -216,6 +220,26 @@ func TestGetIsRevalidated(t *testing.T) {
 	})
 }
 
+func TestWhichHeadersLetAGetBeUsedAgain(t *testing.T) {
+	t.Parallel()
+	for line, wantSent := range map[string]int{
+		"Set-Cookie: sid=1": 2, "Set-Cookie: __cf_bm=1": 1, "Vary: *": 2, "Vary: Accept": 1, "Vary: Accept, User-Agent": 2,
+		"Expires: 0": 2, "Expires: Fri, 01 Jan 2038 00:00:00 GMT": 1, "Cache-Control: no-store": 2,
+	} {
+		t.Run(line, func(t *testing.T) {
+			t.Parallel()
+			withBench(t, Get, func(b *bench) {
+				name, value, _ := strings.Cut(line, ": ")
+				b.header.Set(name, value)
+				b.expect("1", 1)
+				b.restart()
+				b.agent = "mobile"
+				b.expect(strconv.Itoa(wantSent), wantSent)
+			})
+		})
+	}
+}
+
 func TestStoppedProcessGetsItsAnswersAndSendsNothing(t *testing.T) {
 	t.Parallel()
 	withBench(t, Write, func(b *bench) {
@@ -249,6 +273,13 @@ func TestFailuresWithStatus200(t *testing.T) {
 		{"json", `{"error": {"message": "overloaded"}}`, false},
 		{"json", `{"errors": [{"type": "RATE_LIMITED"}]}`, false},
 		{"json", `{"choices": [`, false},
+		{"json", `{"status": "OVER_QUERY_LIMIT"}`, false},
+		{"json", `{"status": "ZERO_RESULTS", "success": true}`, true},
+		{"json", `{"ok": false}`, false},
+		{"json", `{"choices": [{"finish_reason": "error"}]}`, false},
+		{"json", `[{"candidates": []}, {"error": {"code": 503}}]`, false},
+		{"plain", "", false},
+		{"vnd.amazon.eventstream", "\x0f:exception-type", false},
 		{"html", `<p>Sign in</p>`, false},
 		{"event-stream", "data: {\"type\":\"message_stop\"}\n\n", true},
 		{"event-stream", "data: {\"candidates\": [{\"finishReason\": \"STOP\"}]}\r\n\r\n", true},

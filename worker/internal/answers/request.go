@@ -4,6 +4,7 @@ package answers
 
 import (
 	"crypto/sha256"
+	"net/http"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -39,4 +40,6 @@ type Request struct {
 	// Digest is called only if the answer is kept or remembered.
 	Digest    func() Digest
 	AddToBill func(*volleyv1.Bill)
+	// Decompress undoes the Content-Encoding of a body.
+	Decompress func(h http.Header, body []byte, maxBytes int64) ([]byte, error)
 }

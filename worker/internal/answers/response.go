@@ -6,11 +6,14 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
-	"encoding/json"
+	"crypto/sha256"
+	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"net/textproto"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -26,16 +29,19 @@ const (
 	defaultLifetime = time.Hour
 	// keptHeader marks a response that was not bought now.
 	keptHeader = "Volley-Kept"
+	// variantHeader has the digestVariant of a kept GET.
+	variantHeader = "Volley-Variant"
 )
 
 var (
 	// passingHeader matches what is true only at the time of a response. A client may wait for a quota that it sees used up.
 	passingHeader = regexp.MustCompile(`(?i)^(date|set-cookie|retry-after.*|content-length)$|rate-?limit`)
-	// lastEvent matches an event of a model's stream after which a client may stop reading.
-	lastEvent = regexp.MustCompile(`(?m)^data: ?\[DONE\]|"type": ?"(message_stop|message-end|response\.(completed|incomplete))"|` +
-		`"(finish_reason|finishReason|generated_text)": ?"[^"]|"(done|stop|is_finished)": ?true`)
-	errorEvent = regexp.MustCompile(`(?m)^event: ?(error|response\.failed)|^(data: ?)?\{\s*"error": ?[{"]|"(type|finish_reason)": ?"error"`)
+	// routingCookie matches what a CDN or a load balancer sets on every response.
+	routingCookie = regexp.MustCompile(`^\s*(__cf|_cfuvid=|AWSALB|AWSELB|ARRAffinity|GCLB=|BIGipServer)`)
 )
+
+// IsSessionCookie reports whether a cookie, given as NAME=VALUE, may say who asks.
+func IsSessionCookie(cookie string) bool { return !routingCookie.MatchString(cookie) }
 
 func hasContentType(resp *http.Response, part string) bool {
 	return strings.Contains(strings.ToLower(resp.Header.Get("Content-Type")), part)
@@ -52,37 +58,23 @@ func isWorthKeeping(r Request, resp *http.Response) bool {
 		return false
 	case r.Kind != Get:
 		return true
+	case slices.ContainsFunc(resp.Header.Values("Set-Cookie"), IsSessionCookie), resp.Header.Get("Vary") == "*":
+		return false
 	case r.Keeping == nil: // pages and files are rarely paid for
 		return hasContentType(resp, "json")
 	}
-	beginsSession := hasContentType(resp, "html") && resp.Header.Get("Set-Cookie") != ""
-	return !beginsSession && !hasContentType(resp, "event-stream")
+	return !hasContentType(resp, "event-stream")
 }
 
-// isSuccess judges a whole body. A server that has sent the status 200 can report a failure only there.
-func isSuccess(kind Kind, resp *http.Response, body []byte) bool {
-	switch {
-	case resp.Header.Get("Content-Encoding") != "":
-		return true
-	case isStream(resp):
-		end := body[max(0, len(body)-4096):]
-		return !errorEvent.Match(end) && (kind != ModelCall || lastEvent.Match(end) || lastEvent.Match(body))
-	case !hasContentType(resp, "json"):
-		return kind != ModelCall || !hasContentType(resp, "html") // a gateway's page
-	case !json.Valid(body):
-		return kind != ModelCall
+// digestVariant identifies the headers of a request that its answer names in Vary. Cookies count for its Digest.
+func digestVariant(answer, request http.Header) string {
+	var values []string
+	for name := range strings.SplitSeq(strings.Join(answer.Values("Vary"), ","), ",") {
+		if name = strings.TrimSpace(name); !strings.EqualFold(name, "Cookie") {
+			values = append(values, request.Get(name))
+		}
 	}
-	var members struct{ Error, Errors json.RawMessage }
-	_ = json.Unmarshal(body, &members) // only an object has them
-	return isEmptyJSON(members.Error) && isEmptyJSON(members.Errors)
-}
-
-func isEmptyJSON(value []byte) bool {
-	switch strings.Trim(string(value), "[]{}\" \t\r\n") {
-	case "", "null", "false", "0":
-		return true
-	}
-	return false
+	return fmt.Sprintf("%.8x", sha256.Sum256(fmt.Appendf(nil, "%q", values)))
 }
 
 // newAnswer returns an answer without its body.
@@ -121,6 +113,9 @@ func lifetimeOf(h http.Header, keeping *volleyv1.AnswerKeeping) time.Duration {
 			spent, _ := strconv.ParseInt(h.Get("Age"), 10, 32)
 			return time.Duration(seconds-spent) * time.Second
 		}
+	}
+	if expires, err := http.ParseTime(h.Get("Expires")); err == nil && time.Now().Before(expires) {
+		return math.MaxInt64
 	}
 	if cmp.Or(h.Get("ETag"), h.Get("Last-Modified"), h.Get("Expires")) != "" {
 		return 0
