@@ -139,7 +139,7 @@ def run_to_end(command):
 def run_with_fault(api, command, fault, after):
     def interrupt(worker):
         script.send_signal(signal.SIGINT)
-        wait_until(lambda: b"interrupted" in call("ls", "--all", "--limit=1", "-o", "json"))
+        wait_until(lambda: b"interrupted" in call("ls", "--limit=1", "-o", "json").lower())
 
     def kill(worker):
         os.kill(worker, signal.SIGKILL)

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import os
 import re
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -102,5 +103,7 @@ class Follower:
     def close(self) -> None:
         """Interrupt the command, and wait for its last event."""
         self.connection.close()
+        if sys.is_finalizing():  # the thread no longer runs
+            return
         with self._changed:
             self._changed.wait_for(lambda: self.has_exited)

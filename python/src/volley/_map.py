@@ -7,6 +7,7 @@ import contextlib
 import functools
 import json
 import queue
+import sys
 import warnings
 from collections.abc import Callable, Generator, Iterable, Iterator
 from typing import Any, Literal
@@ -145,7 +146,7 @@ def _run_map(
                     yield _to_item_error(job, index, outcome, classes)
             list(job.watch())  # raises what the command has met last
         except GeneratorExit:
-            if job._last_seen().ended and job._running_follower():  # it may still run tasks of other jobs
+            if not sys.is_finalizing() and job._last_seen().ended and job._running_follower():  # it may still run tasks of other jobs
                 list(job.watch())
             raise
         finally:
