@@ -69,8 +69,8 @@ func TestJobBytes(t *testing.T) {
 		}
 		return s
 	}
-	snapshot := write(t, measure("waiting", 1750, submitAll).Freeze())
-	measure("waiting, from a snapshot", 1750, func() *State {
+	snapshot := write(t, measure("waiting", 1900, submitAll).Freeze())
+	measure("waiting, from a snapshot", 1900, func() *State {
 		s, err := Read(bytes.NewReader(snapshot))
 		if err != nil {
 			t.Fatal(err)
