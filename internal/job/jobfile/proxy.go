@@ -12,7 +12,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-const proxyHint = "write `proxy: {api.example.com: NAME}` with the name of a limit, or `proxy: {\"*\": NAME}` for a crawl"
+const proxyHint = "write `proxy: {api.example.com: api}` with the name of a limit, or `proxy: {\"*\": web}` for a crawl"
 
 // readProxy reads a mapping of hosts to limits. The hosts are sorted, so that their order makes no other job.
 func readProxy(d *decoder, n *node, path string, s jobSpec) {

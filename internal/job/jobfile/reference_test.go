@@ -137,8 +137,8 @@ func TestReferenceExamples(t *testing.T) {
 					more = ", at: 2:00"
 				}
 				src = fmt.Sprintf("%sschedule: {%s%s}\n", prog, r.example, more)
-			case "reuse":
-				src = fmt.Sprintf("%sreuse: {%s}\n", prog, r.example)
+			case "reuse", "budget":
+				src = fmt.Sprintf("%s%s: {%s}\n", prog, s.path, r.example)
 			case "map.shard":
 				src = fmt.Sprintf("%smap: {over: a.txt, shard: {%s}}\n", prog, r.example)
 			case "map.grow":
