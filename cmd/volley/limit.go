@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -277,6 +278,7 @@ func putLimit(ctx context.Context, a *app, name string, put func(*client.Client,
 			return err
 		}
 		l := info.GetLimit()
+		budgetsBefore := moneyWindows(l)
 		if err := change(l); err != nil {
 			return err
 		}
@@ -287,8 +289,21 @@ func putLimit(ctx context.Context, a *app, name string, put func(*client.Client,
 		if err := checkSettingsArrived(sent, l); err != nil {
 			return err
 		}
+		if slices.ContainsFunc(moneyWindows(l), func(w volleyv1.Calendar) bool { return !slices.Contains(budgetsBefore, w) }) {
+			fmt.Fprintln(a.err, "note: the new budget counts from now on, without what was spent before")
+		}
 		return printLimitSettings(a.out, l)
 	})
+}
+
+// moneyWindows returns the windows in which a limit has a budget of money.
+func moneyWindows(l *volleyv1.Limit) (windows []volleyv1.Calendar) {
+	for _, rate := range l.GetRates() {
+		if rate.GetMoney() {
+			windows = append(windows, rate.GetCalendar())
+		}
+	}
+	return windows
 }
 
 func findLimit(ctx context.Context, s *session, name string) (*volleyv1.LimitInfo, error) {

@@ -5,6 +5,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -14,12 +15,31 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// budgetSetting turns the value of --budget, such as 5 or tokens=2000,requests=10, into one of --set.
-func budgetSetting(amount string) string {
-	if !strings.Contains(amount, "=") {
-		return "budget=" + amount
+// budgetBounds collects the amounts of all --budget flags, by their keys in a job file.
+type budgetBounds map[string]string
+
+// add takes a value such as 5 or tokens=2000,requests=10. A later amount replaces an earlier one of its kind.
+func (b budgetBounds) add(value string) {
+	if !strings.Contains(value, "=") {
+		b["cost"] = value
+		return
 	}
-	return "budget={" + strings.NewReplacer("=", ": ", ",", ", ").Replace(amount) + "}"
+	for bound := range strings.SplitSeq(value, ",") {
+		key, amount, _ := strings.Cut(bound, "=")
+		b[strings.TrimSpace(key)] = amount
+	}
+}
+
+// setting returns the bounds as a value of --set.
+func (b budgetBounds) setting() string {
+	if cost, hasCost := b["cost"]; hasCost && len(b) == 1 {
+		return "budget=" + cost
+	}
+	var pairs []string
+	for _, key := range slices.Sorted(maps.Keys(b)) {
+		pairs = append(pairs, key+": "+b[key])
+	}
+	return "budget={" + strings.Join(pairs, ", ") + "}"
 }
 
 // printForecast is silent for a job that pays nothing and that no limit holds up.

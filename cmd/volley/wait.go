@@ -133,6 +133,9 @@ func printFailuresOf(ctx context.Context, a *app, s *session, jobs []*volleyv1.J
 			_, _ = printFlow(ctx, a, s, a.err, j.GetId()) // it has ended either way
 			continue
 		}
+		for _, line := range progress.BudgetStopLines(j, true) {
+			fmt.Fprintf(a.err, "job %s: %s\n", j.GetId(), line)
+		}
 		d, jobErr := s.Job(ctx, client.Ref{ID: j.GetId()})
 		e, explainErr := s.Explain(ctx, client.Ref{ID: j.GetId()})
 		if jobErr != nil || explainErr != nil {

@@ -47,11 +47,17 @@ def test_map_stops_at_its_budget_and_continues(api, capsys):
     options = {"env": {"VOLLEY_UPSTREAM_LLM": url}, "budget": 1}
     with pytest.raises(volley.JobFailed, match="run it again to continue") as stop:
         list(volley.map(ask, items, **options))
+    assert str(stop.value).startswith("Stopped at the run's budget of 1.00")
     said = capsys.readouterr().err + str(stop.value)
     assert said.count("bill: 8 requests, 800 tokens (80 input, 720 output), cost 0.80") == 1
     assert stop.value.job.progress.failed == 0
 
-    assert "forecast: about 4 requests, 400 tokens, cost 0.40" in volley.map(ask, items, dry_run=True, **options).text
+    plan = volley.map(ask, items, dry_run=True, **options).text
+    assert "forecast: about 4 requests, 400 tokens, cost 0.40" in plan
+    assert "at that job's prices" in plan
     assert list(volley.map(ask, items, **options)) == items
     assert "cost 0.40; budget 1.00" in capsys.readouterr().err
     assert sorted(prompts) == items
+
+    call("limit", "set", "llm", "--keep-answers")
+    assert "answers that the limit llm has kept lower that" in volley.map(ask, ["new"], dry_run=True, **options).text

@@ -43,7 +43,13 @@ func ForecastBill(ctx context.Context, c *client.Client, spec *volleyv1.JobSpec,
 	}
 	limits, err := c.Limits(ctx)
 	f := Forecast{Bill: total, Basis: basis}
+	if total.GetCostNanos() > 0 && total.GetRequests() > 0 { // only an earlier job has sent requests
+		f.Basis += ", at that job's prices"
+	}
 	for _, l := range limits {
+		if name := l.GetLimit().GetName(); l.GetLimit().GetKeepAnswers() != nil && bill.Under(byLimit, name).GetRequests() > 0 {
+			f.Basis += "; any answers that the limit " + name + " has kept lower that"
+		}
 		f.Notes = append(f.Notes, exceededRates(l.GetLimit(), bill.Under(byLimit, l.GetLimit().GetName()))...)
 	}
 	if bill.Exceeds(total, spec.GetBudget()) {

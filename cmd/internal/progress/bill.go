@@ -40,7 +40,18 @@ func BillWarnings(style render.Style, b *volleyv1.JobBill) (lines []string) {
 	for _, warning := range b.GetWarnings() {
 		lines = append(lines, style.Yellow("warning:")+" "+render.Clean(warning))
 	}
+	if len(lines) > 0 {
+		lines = append(lines, unusedBudgetHints(b)...)
+	}
 	return lines
+}
+
+// unusedBudgetHints follow the warnings of a job whose budget has seen no request.
+func unusedBudgetHints(b *volleyv1.JobBill) []string {
+	if b.GetBudget() == nil || b.GetStoppedAtBudget() || len(b.GetLimits()) > 0 {
+		return nil
+	}
+	return []string{"hint: a job that a task submits, as with volley.map, has its own bill and needs its own budget"}
 }
 
 // BudgetStopLines say why a job has ended at a budget, and how to go on. There are none for any other job. With

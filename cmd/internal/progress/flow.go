@@ -57,7 +57,7 @@ func (p FlowPicture) Summary(now time.Time) string {
 	}
 	text += "\n" + indentLines(BillLines(p.Flow.GetJob().GetBill()), BudgetStopLines(p.Flow.GetJob(), true)) + "\n" + p.table(now)
 	if summary.GetWarningCount() > 0 {
-		text += "\n" + warningLines(p.Style, summary)
+		text += "\n" + warningLines(p.Style, summary) + indentLines(unusedBudgetHints(p.Flow.GetJob().GetBill()))
 	}
 	if hints := eventHints(p.Flow); len(hints) > 0 {
 		text += "\n" + strings.Join(hints, "\n") + "\n"

@@ -160,7 +160,7 @@ class Job:
             if failure and not message:
                 message = f"{self._tell_failure()}\n{verdict}"
         summary = self._follower.unprinted_output() if self._follower else ""
-        error = JobFailed(message or f"{verdict}\n{summary or self.why()}".rstrip())
+        error = JobFailed(message or _put_budget_stop_first(f"{verdict}\n{summary or self.why()}").rstrip())
         error.job = self
         error.failure = failure
         return error
@@ -292,6 +292,12 @@ def _connect_run(
     if version_parts:
         connection.send(version_parts)
     return connection
+
+
+def _put_budget_stop_first(text: str) -> str:
+    """Move the line that tells of a stop at the budget to the top. A summary has it after the bill."""
+    stop = re.search(r"^(?: *|job \d+: )(Stopped at the run's budget of .*)\n?", text, re.MULTILINE)
+    return f"{stop[1]}\n{text.replace(stop[0], '', 1)}" if stop else text
 
 
 def _describe_job(name: str, cwd: str) -> Progress:
