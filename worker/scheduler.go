@@ -647,6 +647,7 @@ func (sc *scheduler) addToReport(l *lease, s *slot, r *Result) {
 	}
 	var result core.Result
 	r.ToReport(&result)
+	result.EndedBeforeStop = s.held.Stopping() && t.HasEndedBeforeStop()
 	if (r.Lost || s.held.Stopping()) && r.Duration > 0 {
 		result.EndedAgo = time.Since(r.StartedAt.Add(r.Duration))
 	}

@@ -200,6 +200,18 @@ def test_search_for_bad_records_buys_nothing_without_kept_answers(api, style, pa
     assert collections.Counter(api.bill) == dict.fromkeys(items, 2)
 
 
+@pytest.mark.parametrize("style", ["async", "command"])
+def test_ctrl_c_keeps_the_work_under_way_without_kept_answers(api, style):
+    call("limit", "create", "llm", "--rate=500/1s")
+    items = name_items(3)
+    command = write_project(api, style, items)
+    if style == "command":
+        command += ["--set", "map.shard.rows=1"]
+    run_with_fault(api, command, "interrupt", after=1)
+    assert len(run_to_end(command)) == len(items)
+    assert sorted(api.bill) == items
+
+
 def test_equal_prompts_get_answers_of_their_own(api):
     call("limit", "create", "llm", "--rate=500/1s", "--keep-answers")
     items = [f"poem/{number}" for number in range(6)]

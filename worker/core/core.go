@@ -525,7 +525,7 @@ func (c *Core[T]) Finish(l *Lease[T], t *Task, r *Result) (succeeded bool) {
 		n.report.Returned = append(n.report.Returned, t.First, t.Count)
 		c.setUrgent()
 		return false
-	case cause == Killed:
+	case cause == Killed && (!succeeded || !r.EndedBeforeStop):
 		killed := *r
 		killed.Outcome, succeeded = volleyv1.Outcome_OUTCOME_KILLED, false
 		if r.Outcome == volleyv1.Outcome_OUTCOME_NOT_STARTED || r.Outcome == volleyv1.Outcome_OUTCOME_REFUSED {

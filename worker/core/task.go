@@ -74,6 +74,8 @@ type Result struct {
 	Parts []PartResult
 	// Lost: the outcome is unknown, through no fault of the task. It is reported as preempted.
 	Lost bool
+	// EndedBeforeStop: it was to be stopped, but got no signal. So a success is a real one.
+	EndedBeforeStop bool
 	// With OUTCOME_POSTPONED, Pause is what the task has to wait for; nil: nothing. If Unstarted is set, it is
 	// handed back without an attempt.
 	Pause     *volleyv1.Pause

@@ -108,7 +108,8 @@ type Task struct {
 	// onStop is called once by Stop, and onKill by Kill. Both run under mu and must not block.
 	onStop, onKill func(reason string)
 	// stopWaitsFor is closed when the answers under way have come, and onStop is due; nil: no call is put off.
-	stopWaitsFor <-chan struct{}
+	stopWaitsFor    <-chan struct{}
+	endedBeforeStop bool // its process has ended by itself meanwhile
 	// host runs programs beside the task's process; nil: that is not allowed, or the process is not running.
 	host peer.Rank
 	// remoteShells counts the programs that the rank runs on other nodes. shellsCut says why a worker
@@ -137,6 +138,7 @@ func (t *Task) Reset() {
 	t.stopped, t.killed, t.reason, t.onStop, t.onKill, t.stopC = false, false, "", nil, nil, nil
 	t.remoteShells, t.shellsCut = 0, ""
 	t.stopWaitsFor = nil
+	t.endedBeforeStop = false
 	t.mu.Unlock()
 }
 
@@ -326,6 +328,13 @@ func (t *Task) IsStopped() bool {
 	return t.stopped
 }
 
+// HasEndedBeforeStop reports whether the task has ended by itself while Stop waited for its answers.
+func (t *Task) HasEndedBeforeStop() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.endedBeforeStop
+}
+
 // stopReason returns what Stop was given.
 func (t *Task) stopReason() string {
 	t.mu.Lock()
@@ -359,8 +368,10 @@ func (t *Task) setOnStop(stop, kill func(reason string)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.onStop, t.onKill = stop, kill
+	t.endedBeforeStop = t.endedBeforeStop || t.stopWaitsFor != nil
 	t.stopWaitsFor = nil
 	if t.stopped && stop != nil {
+		t.endedBeforeStop = false
 		stop(t.reason)
 	}
 	if t.killed && kill != nil {
