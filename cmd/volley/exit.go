@@ -69,7 +69,7 @@ var exitStatuses = func() map[string][]int {
 		"ec2": asksAWS, "ec2 show": asksAWS, "ec2 remove": asksAWS,
 		"share": ofJob, "share ls": asks, "share set": asks, "share rm": ofJob, "share import": asks,
 		"quota": ofJob, "quota ls": asks, "quota set": asks, "quota rm": ofJob, "cluster": asks, "cluster show": asks, "cluster set": asks,
-		"limit": ofJob, "limit create": asks, "limit ls": asks, "limit show": ofJob, "limit set": ofJob, "limit pause": ofJob, "limit resume": ofJob, "limit delete": ofJob,
+		"limit": ofJob, "limit create": asks, "limit ls": asks, "limit show": ofJob, "limit set": ofJob, "limit pause": ofJob, "limit resume": ofJob, "limit delete": ofJob, "limit forget": ofJob,
 		"limit acquire": {exitOK, exitUsage, exitUnreachable, exitRefused, exitInterrupted}, "limit run": {exitOK, exitUsage, exitUnreachable, exitRefused, exitInterrupted},
 		"checkpoint": ofJob, "checkpoint ls": ofJob, "checkpoint get": ofJob, "checkpoint pin": ofJob, "checkpoint rm": ofJob, "checkpoint fork": ofJob, "checkpoint gc": asks,
 		"checkpoint commit": {exitOK, exitUsage, exitUnreachable, exitRefused, exitInterrupted},
