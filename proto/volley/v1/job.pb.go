@@ -8097,10 +8097,12 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x03run\x18\x04 \x01(\tR\x03run\x12#\n" +
 	"\x03env\x18\x05 \x03(\v2\x11.volley.v1.EnvVarR\x03env\x122\n" +
 	"\tresources\x18\x06 \x01(\v2\x14.volley.v1.ResourcesR\tresources\x12\x1b\n" +
-	"\thost_only\x18\a \x01(\bR\bhostOnly\"7\n" +
-	"\vProxiedHost\x12\x12\n" +
-	"\x04host\x18\x01 \x01(\tR\x04host\x12\x14\n" +
-	"\x05limit\x18\x02 \x01(\tR\x05limit\"2\n" +
+	"\thost_only\x18\a \x01(\bR\bhostOnly\"C\n" +
+	"\vProxiedHost\x12\x18\n" +
+	"\x04host\x18\x01 \x01(\tB\x04\x80\xd3\x18\n" +
+	"R\x04host\x12\x1a\n" +
+	"\x05limit\x18\x02 \x01(\tB\x04\x80\xd3\x18\n" +
+	"R\x05limit\"2\n" +
 	"\x06EnvVar\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"/\n" +
