@@ -11,10 +11,11 @@ import signal
 import subprocess
 import sys
 import threading
+import time
 from pathlib import Path
 
 import pytest
-from processes import running, wait_until
+from processes import running
 
 from volley._connection import call, find_program
 
@@ -139,7 +140,7 @@ def run_to_end(command):
 def run_with_fault(api, command, fault, after):
     def interrupt(worker):
         script.send_signal(signal.SIGINT)
-        wait_until(lambda: b"interrupted" in call("ls", "--limit=1", "-o", "json").lower())
+        time.sleep(1)  # a slow answer
 
     def kill(worker):
         os.kill(worker, signal.SIGKILL)

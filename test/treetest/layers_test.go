@@ -243,6 +243,10 @@ var layers = []layer{
 		reason: "it completes a submit that was checked, and serves no call",
 	},
 	{
+		folder: "coordinator/internal/answerstore", allow: []string{"proto", "sharding", "internal", "coordinator/state", "coordinator/internal/request", "coordinator/internal/jobspec"},
+		tests: []string{"coordinator/engine", "coordinator/journal"}, reason: "it reads the state, and writes only to the object store",
+	},
+	{
 		folder: "coordinator/internal/causes", allow: []string{"proto", "internal", "internal/job/flow", "coordinator/state", "coordinator/internal/request"},
 		reason: "it only reads the state",
 	},
@@ -279,7 +283,7 @@ var layers = []layer{
 			"proto", "internal/data/chunkstream", "internal/data/inventory", "sharding", "internal", "internal/job/flow", "internal/job/binding", "internal/data/dataset", "internal/data/dataset/remote", "internal/job/definition", "coordinator/blob",
 			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/rpccode", "coordinator/dispatch",
 			"coordinator/forward", "coordinator/internal/outputloss", "coordinator/internal/filesweep", "coordinator/starttime", "coordinator/eventlog", "coordinator/internal/notify", "coordinator/internal/notify/channel", "coordinator/internal/spacing", "coordinator/internal/grower", "coordinator/internal/flows", "coordinator/internal/schedules", "coordinator/internal/scaler",
-			"coordinator/internal/livehistory", "coordinator/internal/taskusage", "coordinator/internal/taskwaits", "coordinator/internal/causes",
+			"coordinator/internal/livehistory", "coordinator/internal/taskusage", "coordinator/internal/taskwaits", "coordinator/internal/causes", "coordinator/internal/answerstore",
 			"coordinator/auth", "internal/job/fields", "coordinator/internal/reuse", "internal/job/workerneed",
 		},
 		tests:  []string{"coordinator/journal", "client"},
@@ -301,13 +305,14 @@ var layers = []layer{
 	{folder: "worker/gpu", allow: []string{"proto", "internal", "worker/proctree"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/checkpoint", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/spot", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
-	{folder: "worker/limit", allow: []string{"proto", "internal", "worker/internal/robots", "worker/internal/tokenmeter"}, apart: true, reason: "one concern each: the agent wires them"},
+	{folder: "worker/limit", allow: []string{"proto", "internal", "worker/internal/robots", "worker/internal/tokenmeter", "worker/internal/answers"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "cmd/internal/packagediff", allow: []string{"proto", "sharding", "internal", "internal/job/pyenv"}, reason: "a spec and the disk in, changes out; it makes no call"},
 	{
 		folder: "cmd/internal/taskclient", allow: []string{"internal", "client", "worker/limit"},
 		reason: "it runs inside a task, and knows only the worker's line protocol",
 	},
 	{folder: "worker/selfreport", allow: []string{"proto", "internal", "worker/taskfile"}, apart: true, reason: "one concern each: the agent wires them"},
+	{folder: "worker/internal/answers", allow: []string{"proto", "sharding", "internal"}, reason: "it keeps responses, and knows neither permits nor tasks"},
 	{folder: "worker/internal/taskproxy", allow: []string{"proto", "internal", "worker/limit"}, reason: "it prepares files and variables, and starts no task"},
 	{folder: "worker/internal/taskreads", allow: []string{"proto", "sharding", "internal"}, reason: "it observes what tasks read, and starts none"},
 	{folder: "worker/inputcheck", allow: []string{"proto", "sharding", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
@@ -362,7 +367,7 @@ var layers = []layer{
 		folder: "worker/executor",
 		allow: []string{
 			"proto", "sharding", "internal", "internal/job/resumeargs", "internal/data/destination", "internal/job/outputpaths", "internal/job/configfile", "internal/job/wandb", "worker/internal/outputfiles", "internal/data/dataset", "internal/data/dataset/remote", "worker/fetch",
-			"worker/runner", "worker/sandbox", "worker/supervisor", "worker/proctree", "worker/output", "worker/logs", "worker/stage", "worker/workdir", "worker/script", "worker/internal/taskproxy", "worker/internal/taskreads", "worker/internal/taskdir",
+			"worker/runner", "worker/sandbox", "worker/supervisor", "worker/proctree", "worker/output", "worker/logs", "worker/stage", "worker/workdir", "worker/script", "worker/internal/answers", "worker/internal/taskproxy", "worker/internal/taskreads", "worker/internal/taskdir",
 			"worker/selfreport", "worker/inputcheck", "worker/retention", "worker/diskspace", "worker/tasksocket", "worker/tasksample", "worker/limit", "worker/internal/taskmetrics",
 			"worker/internal/metricfiles", "worker/warm", "worker/saver", "worker/checkpoint", "worker/multinode", "worker/peer", "worker/devices", "worker/gpu", "worker/core", "worker/records",
 			"worker/imagestore", "worker/taskfile", "worker/uvproject", "internal/job/envbuild", "internal/job/pyenv",
@@ -373,7 +378,7 @@ var layers = []layer{
 		folder: "worker",
 		allow: []string{
 			"proto", "internal/data/chunkstream", "sharding", "internal",
-			"worker/runner", "worker/sandbox", "worker/output", "worker/spool", "worker/supervisor", "worker/stage", "worker/gpu", "worker/checkpoint", "worker/spot", "worker/limit",
+			"worker/runner", "worker/sandbox", "worker/output", "worker/spool", "worker/supervisor", "worker/stage", "worker/gpu", "worker/checkpoint", "worker/spot", "worker/internal/answers", "worker/limit",
 			"worker/multinode", "worker/selfreport", "worker/inputcheck", "worker/workdir", "worker/script", "worker/retention",
 			"worker/core", "worker/saver", "worker/peer", "worker/logs", "worker/devices", "worker/proctree", "worker/tasksample", "worker/internal/taskmetrics",
 			"worker/executor", "worker/tasksocket", "worker/diskspace", "worker/imagestore", "worker/internal/outputfiles", "internal/job/fields",
@@ -392,7 +397,7 @@ var layers = []layer{
 	},
 	{
 		folder: "coordinator", allow: []string{
-			"coordinator/internal/scaler", "coordinator/internal/workerstore", "coordinator/internal/provider",
+			"coordinator/internal/scaler", "coordinator/internal/answerstore", "coordinator/internal/workerstore", "coordinator/internal/provider",
 			"proto", "internal/data/chunkstream", "sharding", "internal",
 			"coordinator/blob", "coordinator/journal", "coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/eventlog",
 			"coordinator/engine", "coordinator/rpccode", "coordinator/auth", "coordinator/forward", "coordinator/dispatch", "coordinator/api", "coordinator/awsbatch",
