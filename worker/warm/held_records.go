@@ -7,6 +7,9 @@ import "github.com/volley-batch/volley/sharding"
 // AgainVariable tells a program that its requests pass the worker, and that it may send "again".
 const AgainVariable = "VOLLEY_SERVE_AGAIN=1"
 
+const paidHalvesWarning = "a failed batch ran again in halves. Model calls for single records got their earlier answers, but calls for the whole batch " +
+	"and other POSTs were sent again: catch the error, and report it for its record"
+
 var againReply = []byte(`{"again":true}` + "\n")
 
 // roundShift puts the number of a round above any difference of an id and an offset.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/rows"
 	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // maxAsks limits how often a program may ask ahead.
@@ -102,6 +103,7 @@ type Session struct {
 	ids        idList
 	rounds     rounds
 	batchOrder batchOrder
+	hasPaid    bool // see NotePaid
 	hasSuspect bool // the program holds one suspect, and gets nothing else
 
 	computing  []*Conn // have sent "computed" since their last "flush"
@@ -235,11 +237,25 @@ func (s *Session) ListHeld() []Held {
 	return s.rounds.listHeld(&s.ids)
 }
 
-// NotePaid says that one of those has made a call which a new process would pay for again.
-func (s *Session) NotePaid() {
+// NotePaid says that one of those has made a paid call. Unless its answer is replayed, a new process would pay again.
+func (s *Session) NotePaid(isReplayable bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.judge.paidBefore = s.ids.next
+	s.hasPaid = true
+	if !isReplayable {
+		s.judge.paidBefore = s.ids.next
+	}
+}
+
+// warnOfPaidHalves is called under mu, before a request is applied.
+func (s *Session) warnOfPaidHalves(r *request) {
+	switch {
+	case !s.hasPaid:
+	case len(r.again) > 0:
+		s.acceptWarning(r.again[0], paidHalvesWarning)
+	case r.split != nil && s.ids.batchSize(*r.split.First) > 1:
+		s.acceptWarning(sharding.Run{First: *r.split.First, Count: 1}, paidHalvesWarning)
+	}
 }
 
 // Accept returns the connection to use in place of one that the program has opened.
@@ -249,6 +265,7 @@ func (s *Session) Accept(conn net.Conn) *Conn { return newConn(s, conn) }
 func (s *Session) serveRequest(c *Conn, r *request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.warnOfPaidHalves(r)
 	if err := s.acceptAnswers(c, r); err != nil {
 		s.rejectLocked(c, err)
 		return

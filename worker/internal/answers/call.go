@@ -96,19 +96,22 @@ func (c *Call) buyAnswer(req *http.Request, send Sender, stale *volleyv1.Answer)
 		c.finish()
 		return nil, err
 	}
+	if resp.StatusCode/100 == 2 && c.request.Kind != Get && c.request.Kind != Other {
+		c.process.notePaid(c.source != nil)
+	}
 	switch {
 	case stale != nil && resp.StatusCode == http.StatusNotModified:
 		defer c.finish()
 		return c.renewAnswer(stale, resp), nil
-	case resp.StatusCode/100 != 2:
-	case c.request.Kind == Write:
-		c.process.notePaid()
 	case !c.request.Kind.isKeepable() || !isWorthKeeping(c.request, resp):
+	case c.request.Keeping != nil:
+		return c.beginRecording(req, resp), nil
 	default:
-		if c.request.Keeping == nil {
+		if c.process.Handouts != nil { // not for the files that the worker fetches itself
 			c.request.AddToBill(&volleyv1.Bill{Keepable: 1})
 		}
-		if c.source != nil {
+		mayBePaid := c.request.Kind != Get || hasContentType(resp, "json") // pages and files rarely are
+		if c.source != nil && mayBePaid {
 			return c.beginRecording(req, resp), nil
 		}
 	}
@@ -156,8 +159,8 @@ func (c *Call) beginRecording(req *http.Request, resp *http.Response) *http.Resp
 }
 
 func (c *Call) recordAnswer(resp *http.Response, client io.Writer) error {
-	r := &recording{resp: resp, client: client, maxBytes: maxAnswerBytes, cancel: c.cancel}
-	if c.request.Kind == Get && !c.isKeptGet() {
+	r := &recording{resp: resp, client: client, maxBytes: maxAnswerBytes, isGet: c.request.Kind == Get, cancel: c.cancel}
+	if r.isGet && !c.isKeptGet() {
 		r.maxBytes = maxRememberedGetBytes
 	}
 	err := r.readAll()

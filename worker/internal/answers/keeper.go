@@ -19,8 +19,8 @@ type Program struct {
 	Handouts func() []*volleyv1.Handout
 	// MayRepeat says that the worker may hand out a record again within one attempt.
 	MayRepeat bool
-	// NotePaid is called when it has bought something that a repetition would buy again. It may be nil.
-	NotePaid func()
+	// NotePaid is called when it may have paid for a call. It may be nil.
+	NotePaid func(isReplayable bool)
 	// Patience is how long its answers under way are awaited when it is stopped, or has ended.
 	Patience time.Duration
 }
@@ -70,7 +70,7 @@ func (k *Keeper) GiveUp() {
 // NotePaid says that the process makes a call which the keeper does not see. k may be nil.
 func (k *Keeper) NotePaid() {
 	if p := k.findProcess(); p != nil {
-		p.notePaid()
+		p.notePaid(false)
 	}
 }
 

@@ -160,6 +160,23 @@ func TestStreamIsKeptBeforeItsEnd(t *testing.T) {
 	})
 }
 
+func TestSilenceEndsOnlyAClosedStream(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		body, server := io.Pipe()
+		go func() {
+			fmt.Fprintln(server, `data: {"finish_reason": "stop"}`)
+			<-time.After(time.Minute)
+			fmt.Fprintln(server, "data: [DONE]")
+		}()
+		resp := &http.Response{Header: http.Header{"Content-Type": {"text/event-stream"}}, Body: body}
+		r := &recording{resp: resp, client: io.Discard, maxBytes: maxAnswerBytes, cancel: func() { _ = body.Close() }}
+		if err := r.readAll(); err != nil || !bytes.Contains(r.body, []byte("DONE")) || r.passed > 0 {
+			t.Errorf("read %q (%v), and passed on %d bytes", r.body, err, r.passed)
+		}
+	})
+}
+
 func TestAnswerOutlivesItsClient(t *testing.T) {
 	t.Parallel()
 	withBench(t, ModelCall, func(b *bench) {

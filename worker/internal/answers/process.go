@@ -149,9 +149,9 @@ func (p *process) noteGet(c *Call) (wantsNews bool) {
 	return p.hasWritten || (wasSent && isSameTry)
 }
 
-func (p *process) notePaid() {
+func (p *process) notePaid(isReplayable bool) {
 	if p.NotePaid != nil {
-		p.NotePaid()
+		p.NotePaid(isReplayable)
 	}
 }
 

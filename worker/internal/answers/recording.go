@@ -13,7 +13,7 @@ import (
 
 const (
 	readBytes = 4 << 10
-	// streamEndPatience is how long a stream may stay silent and open after its last event.
+	// streamEndPatience is how long a stream may stay silent and open after its closingEvent.
 	streamEndPatience = 5 * time.Second
 )
 
@@ -24,12 +24,15 @@ type recording struct {
 	resp     *http.Response
 	client   io.Writer
 	maxBytes int
+	isGet    bool
 	cancel   func() // ends the reading
 
-	body   []byte
-	passed int // how much of body the client has
-	// endTimer is set once the last event of a stream has come.
-	endTimer *time.Timer
+	body     []byte
+	passed   int // how much of body the client has
+	searched int // how much of it was searched for events
+	// isNearEnd is set once a stream has had a lastEvent, and endTimer after its closingEvent.
+	isNearEnd bool
+	endTimer  *time.Timer
 }
 
 // readAll returns nil if body is whole.
@@ -52,16 +55,22 @@ func (r *recording) readAll() error {
 
 // findSafeEnd returns how much of body a client can get without taking the answer for complete.
 func (r *recording) findSafeEnd() int {
+	if r.isGet && int64(len(r.body)) != r.resp.ContentLength { // it may be a feed, whose client waits for each line
+		return len(r.body)
+	}
 	if !isStream(r.resp) {
 		return len(r.body) - 1
 	}
-	lines := r.body[r.passed:]
+	lines := r.body[r.searched:]
 	lines = lines[:bytes.LastIndexByte(lines, '\n')+1]
-	isAtEnd := int64(len(r.body)) == r.resp.ContentLength || lastEvent.Match(lines)
-	if r.endTimer == nil && !isAtEnd {
-		return r.passed + len(lines)
+	r.searched += len(lines)
+	r.isNearEnd = r.isNearEnd || int64(len(r.body)) == r.resp.ContentLength || lastEvent.Match(lines)
+	if !r.isNearEnd {
+		return r.searched
 	}
-	r.endTimer = time.AfterFunc(streamEndPatience, r.cancel)
+	if r.endTimer != nil || closingEvent.Match(lines) {
+		r.endTimer = time.AfterFunc(streamEndPatience, r.cancel)
+	}
 	return r.passed
 }
 

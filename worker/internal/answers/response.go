@@ -60,8 +60,6 @@ func isWorthKeeping(r Request, resp *http.Response) bool {
 		return true
 	case slices.ContainsFunc(resp.Header.Values("Set-Cookie"), IsSessionCookie), resp.Header.Get("Vary") == "*":
 		return false
-	case r.Keeping == nil: // pages and files are rarely paid for
-		return hasContentType(resp, "json")
 	}
 	return !hasContentType(resp, "event-stream")
 }

@@ -15,9 +15,10 @@ import (
 const streamTail = 4096
 
 var (
-	// lastEvent matches an event of a model's stream after which a client may stop reading.
-	lastEvent = regexp.MustCompile(`(?m)^data: ?\[DONE\]|"type": ?"(message_stop|message-end|response\.(completed|incomplete))"|` +
-		`"(finish_reason|finishReason|generated_text)": ?"[^"]|"(done|stop|is_finished)": ?true`)
+	// closingEvent matches an event after which a model's stream has no other.
+	closingEvent = regexp.MustCompile(`(?m)^data: ?\[DONE\]|"type": ?"(message_stop|message-end|response\.(completed|incomplete))"`)
+	// lastEvent matches one after which a client may stop reading, although usage or other choices may follow.
+	lastEvent  = regexp.MustCompile(closingEvent.String() + `|"(finish_reason|finishReason|generated_text)": ?"[^"]|"(done|stop|is_finished)": ?true`)
 	errorEvent = regexp.MustCompile(`(?m)^event: ?(error|response\.failed)|^(data: ?)?\{\s*"error": ?[{"]|"(type|finish_reason)": ?"error"`)
 	// failedStatus matches the member "status" of an answer that may be another next time.
 	failedStatus  = regexp.MustCompile(`(?i)^"\w*(error|fail|denied|_limit|pending|queued|processing|progress|running|starting|validating|finalizing)\w*"$`)
