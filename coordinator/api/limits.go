@@ -282,10 +282,11 @@ func checkLimit(l *volleyv1.Limit) (*volleyv1.Limit, error) {
 		return nil, err
 	}
 	if l.GetKeepAnswers() != nil {
-		var err error
-		if out.KeepAnswers, err = answerstore.CheckKeeping(l.GetKeepAnswers()); err != nil {
+		keeping, err := answerstore.CheckKeeping(l.GetKeepAnswers())
+		if err != nil {
 			return nil, err
 		}
+		out.KeepAnswers = keeping
 	}
 	if err := checkModes(out); err != nil {
 		return nil, err

@@ -246,7 +246,8 @@ func (r *route) sendOnce(req *http.Request, b *requestBody, cost *requestCost, c
 	c.tries = call
 	c.ctx, c.cancel = context.WithCancelCause(req.Context())
 	var err error
-	if c.permit, err = c.awaitTurn(); err != nil {
+	c.permit, err = c.awaitTurn()
+	if err != nil {
 		c.cancel(nil)
 		return nil, err
 	}

@@ -10,7 +10,10 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-const maxPaths, maxPathBytes = 64, 1024
+const (
+	maxPaths     = 64
+	maxPathBytes = 1024
+)
 
 // CheckKeeping validates Limit.keep_answers, and returns a copy without unknown fields.
 func CheckKeeping(k *volleyv1.AnswerKeeping) (*volleyv1.AnswerKeeping, error) {

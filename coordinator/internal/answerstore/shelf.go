@@ -13,7 +13,8 @@ import (
 
 const (
 	// Each stripe caches up to maxCachedLists lists that have at least minCachedAnswers. Shorter ones are read again.
-	maxCachedLists, minCachedAnswers = 8, 4
+	maxCachedLists   = 8
+	minCachedAnswers = 4
 	// measurePatience is how long puts wait for the size of a shelf. Listing millions of objects takes minutes.
 	measurePatience = 2 * time.Second
 )

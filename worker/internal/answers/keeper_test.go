@@ -270,7 +270,9 @@ func TestStoppedProcessGetsItsAnswersAndSendsNothing(t *testing.T) {
 		}()
 		synctest.Wait()
 		<-b.keeper.Hold()
-		if len(answers) != 1 || <-answers != "1" {
+		arrived := len(answers)
+		first := <-answers
+		if arrived != 1 || first != "1" {
 			b.t.Error("it is stopped before its answer")
 		}
 		b.keeper.EndProcess()

@@ -41,7 +41,10 @@ func (r *recording) readAll() error {
 		r.body = slices.Grow(r.body, readBytes)
 		n, err := r.resp.Body.Read(r.body[len(r.body):cap(r.body)])
 		r.body = r.body[:len(r.body)+n]
-		hasGoneSilent := r.endTimer != nil && !r.endTimer.Stop()
+		hasGoneSilent := false
+		if r.endTimer != nil {
+			hasGoneSilent = !r.endTimer.Stop()
+		}
 		if hasGoneSilent || errors.Is(err, io.EOF) {
 			return nil
 		}

@@ -68,7 +68,8 @@ func isWorthKeeping(r Request, resp *http.Response) bool {
 func digestVariant(answer, request http.Header) string {
 	var values []string
 	for name := range strings.SplitSeq(strings.Join(answer.Values("Vary"), ","), ",") {
-		if name = strings.TrimSpace(name); !strings.EqualFold(name, "Cookie") {
+		name = strings.TrimSpace(name)
+		if !strings.EqualFold(name, "Cookie") {
 			values = append(values, request.Get(name))
 		}
 	}

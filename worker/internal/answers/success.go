@@ -32,7 +32,8 @@ func isSuccess(kind Kind, resp *http.Response, body []byte) bool {
 	case len(body) == 0:
 		return false
 	case isStream(resp):
-		return !errorEvent.Match(tail) && (kind != ModelCall || lastEvent.Match(tail) || lastEvent.Match(body))
+		isWhole := kind != ModelCall || lastEvent.Match(tail) || lastEvent.Match(body)
+		return isWhole && !errorEvent.Match(tail)
 	case hasContentType(resp, "amazon.eventstream"):
 		return !bytes.Contains(tail, []byte(":exception-type"))
 	case !hasContentType(resp, "json"):
