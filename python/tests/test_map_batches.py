@@ -91,7 +91,7 @@ def test_bad_photos_and_a_dead_link_leave_one_batch():
     for name, content in {"a": "1", "b": "cut off", "d": "4"}.items():
         Path(f"photos/{name}.jpg").write_text(content)
     os.symlink("gone", "photos/c.jpg")
-    with pytest.warns(UserWarning, match=r"(?s)2 of 4 records.*b.jpg.*ValueError.*c.jpg.*No such file"):
+    with pytest.warns(UserWarning, match=r"(?s)2 of 4 records.*ValueError.*b.jpg.*No such file.*c.jpg"):
         volley.map_batches(label, "photos/*.jpg", prepare_each=Decoder, keep=[], to="out", errors="skip", concurrency=1)
     assert pq.read_table("out").to_pydict() == {"sum": [2, 8], "name": ["a", "d"], "together": [2, 2]}
 
