@@ -71,7 +71,8 @@ func TestStoreRefuses(t *testing.T) {
 				t.Fatalf("exit %d\n%s%s", code, out, errs)
 			}
 			out, errs, _ := f.volley("why", "a")
-			if want := fmt.Sprintf("%d  the store for checkpoints refuses: %s", tasks, tt.want); !strings.Contains(out, want) {
+			count := fmt.Sprintf("%d of %d tasks failed", tasks, tasks)
+			if want := "the store for checkpoints refuses: " + tt.want; !strings.Contains(out, want) || !strings.Contains(out, count) {
 				t.Errorf("volley why: want %q:\n%s%s", want, out, errs)
 			}
 			if out, errs, _ := f.volley("show", "a:3"); !strings.Contains(out, tt.want) {
