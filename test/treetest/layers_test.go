@@ -305,6 +305,7 @@ var layers = []layer{
 	{folder: "worker/gpu", allow: []string{"proto", "internal", "worker/proctree"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/checkpoint", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/spot", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
+	{folder: "worker/internal/answers", allow: []string{"proto", "sharding", "internal"}, reason: "it keeps responses, and knows neither permits nor tasks"},
 	{folder: "worker/limit", allow: []string{"proto", "internal", "worker/internal/robots", "worker/internal/tokenmeter", "worker/internal/answers"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "cmd/internal/packagediff", allow: []string{"proto", "sharding", "internal", "internal/job/pyenv"}, reason: "a spec and the disk in, changes out; it makes no call"},
 	{
@@ -312,7 +313,6 @@ var layers = []layer{
 		reason: "it runs inside a task, and knows only the worker's line protocol",
 	},
 	{folder: "worker/selfreport", allow: []string{"proto", "internal", "worker/taskfile"}, apart: true, reason: "one concern each: the agent wires them"},
-	{folder: "worker/internal/answers", allow: []string{"proto", "sharding", "internal"}, reason: "it keeps responses, and knows neither permits nor tasks"},
 	{folder: "worker/internal/taskproxy", allow: []string{"proto", "internal", "worker/limit"}, reason: "it prepares files and variables, and starts no task"},
 	{folder: "worker/internal/taskreads", allow: []string{"proto", "sharding", "internal"}, reason: "it observes what tasks read, and starts none"},
 	{folder: "worker/inputcheck", allow: []string{"proto", "sharding", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
