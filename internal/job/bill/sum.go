@@ -20,11 +20,11 @@ const usageCounters = 8
 // blank stands for nil. Nothing writes to it.
 var blank = &volleyv1.Bill{}
 
-func countersOf(b *volleyv1.Bill) [16]*uint64 {
+func countersOf(b *volleyv1.Bill) [18]*uint64 {
 	b = cmp.Or(b, blank)
 	return [...]*uint64{
 		&b.Requests, &b.InputTokens, &b.CachedTokens, &b.CacheWriteTokens, &b.OutputTokens, &b.CostNanos, &b.Permits, &b.StatedTokens,
-		&b.Unpriced, &b.Estimated, &b.Replayed, &b.Keepable, &b.NotKept, &b.Tunnels, &b.GaveUp, &b.Distrusted,
+		&b.Unpriced, &b.Estimated, &b.Replayed, &b.Keepable, &b.NotKept, &b.Tunnels, &b.GaveUp, &b.Distrusted, &b.Repeated, &b.NotRepeated,
 	}
 }
 

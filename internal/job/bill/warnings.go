@@ -13,6 +13,8 @@ import (
 // IdleBudgetWarning is for a job that has a budget and no bill.
 const IdleBudgetWarning = "the budget has bounded nothing, because the tasks have used no limit: name the API's host in `proxy`"
 
+const repeatRemedy = "catch the error and report it for its record, or name a POST that only reads in the limit's --answer-path"
+
 // incidents are the counters that are worth a warning. A format takes the count with its noun, and the limit's name.
 var incidents = []struct {
 	count        func(*volleyv1.Bill) uint64
@@ -41,6 +43,14 @@ var incidents = []struct {
 	{
 		(*volleyv1.Bill).GetNotKept, "answer",
 		"%s under the limit %s could not be kept (too large, or the store was full or failed), and would be paid for again: see `volley du`",
+	},
+	{
+		(*volleyv1.Bill).GetRepeated, "call",
+		"the search for a bad record may have paid again for %s under the limit %s: " + repeatRemedy,
+	},
+	{
+		(*volleyv1.Bill).GetNotRepeated, "failed record",
+		"%s did not run again in halves or in a new process, which would pay twice under the limit %s, so some may be good: " + repeatRemedy,
 	},
 }
 

@@ -55,7 +55,12 @@ type Bill struct {
 	// that the worker does not see.
 	Permits uint64 `protobuf:"varint,15,opt,name=permits,proto3" json:"permits,omitempty"`
 	// Tokens that the job or its program has stated, of no known kind.
-	StatedTokens  uint64 `protobuf:"varint,16,opt,name=stated_tokens,json=statedTokens,proto3" json:"stated_tokens,omitempty"`
+	StatedTokens uint64 `protobuf:"varint,16,opt,name=stated_tokens,json=statedTokens,proto3" json:"stated_tokens,omitempty"`
+	// Calls for records that ran again in the search for a bad one, and whose
+	// earlier answers could not be replayed.
+	Repeated uint64 `protobuf:"varint,17,opt,name=repeated,proto3" json:"repeated,omitempty"`
+	// Failed records that were left out of that search, to save such calls.
+	NotRepeated   uint64 `protobuf:"varint,18,opt,name=not_repeated,json=notRepeated,proto3" json:"not_repeated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -198,6 +203,20 @@ func (x *Bill) GetPermits() uint64 {
 func (x *Bill) GetStatedTokens() uint64 {
 	if x != nil {
 		return x.StatedTokens
+	}
+	return 0
+}
+
+func (x *Bill) GetRepeated() uint64 {
+	if x != nil {
+		return x.Repeated
+	}
+	return 0
+}
+
+func (x *Bill) GetNotRepeated() uint64 {
+	if x != nil {
+		return x.NotRepeated
 	}
 	return 0
 }
@@ -551,7 +570,7 @@ var File_volley_v1_bill_proto protoreflect.FileDescriptor
 
 const file_volley_v1_bill_proto_rawDesc = "" +
 	"\n" +
-	"\x14volley/v1/bill.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\xdb\x04\n" +
+	"\x14volley/v1/bill.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\xa6\x05\n" +
 	"\x04Bill\x12 \n" +
 	"\brequests\x18\x01 \x01(\x04B\x04\x80\xd3\x18\n" +
 	"R\brequests\x12'\n" +
@@ -588,7 +607,11 @@ const file_volley_v1_bill_proto_rawDesc = "" +
 	"\apermits\x18\x0f \x01(\x04B\x04\x80\xd3\x18\n" +
 	"R\apermits\x12)\n" +
 	"\rstated_tokens\x18\x10 \x01(\x04B\x04\x80\xd3\x18\n" +
-	"R\fstatedTokens\"R\n" +
+	"R\fstatedTokens\x12 \n" +
+	"\brepeated\x18\x11 \x01(\x04B\x04\x80\xd3\x18\n" +
+	"R\brepeated\x12'\n" +
+	"\fnot_repeated\x18\x12 \x01(\x04B\x04\x80\xd3\x18\n" +
+	"R\vnotRepeated\"R\n" +
 	"\tLimitBill\x12\x1a\n" +
 	"\x05limit\x18\x01 \x01(\tB\x04\x80\xd3\x18\n" +
 	"R\x05limit\x12)\n" +
