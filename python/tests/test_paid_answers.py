@@ -197,7 +197,8 @@ def test_only_calls_under_way_at_a_kill_are_paid_twice(api, style, seed):
 def test_search_for_bad_records_buys_nothing_without_kept_answers(api, style, path):
     call("limit", "create", "llm", "--rate=500/1s")
     items = name_items(12 if style == "command" else 40)
-    subprocess.run(write_project(api, style, items, PATH=path, SAMPLES=2, MISREADS=items[1::7] + items[10:]), check=False)
+    command = write_project(api, style, items, PATH=path, SAMPLES=2, MISREADS=items[1::7] + items[10:])
+    assert "paid again" not in str(subprocess.run(command, check=False, capture_output=True))
     assert collections.Counter(api.bill) == dict.fromkeys(items, 2)
 
 

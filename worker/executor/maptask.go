@@ -280,7 +280,7 @@ func (m *mapTask) close(r *Result) {
 func (m *mapTask) runProcesses(adopted []sharding.Run, r *Result) {
 	t, s := m.task, m.slot
 	m.search = records.Search{
-		Tracker: m.tracker, Run: m.runProcess, MayDivide: m.mayDivide, MayLeaveOut: m.mayLeaveOut, KeepResult: m.part.keepWhole,
+		Tracker: m.tracker, Run: m.runProcess, MayDivide: m.mayDivide, SpareHalves: m.spareHalves, MayLeaveOut: m.mayLeaveOut, KeepResult: m.part.keepWhole,
 		Successive: !s.prep.tracksRecords, OneResult: t.Count == 1, Quiet: !dataset.HasShards(m.spec) && t.Attempt <= 1 && s.outputs == nil,
 		RowsRequired: m.spec.GetOnError() != volleyv1.OnError_ON_ERROR_UNSPECIFIED && !m.tracker.Task().Whole,
 		// The shards of a second run may have only the records that the first has skipped.
@@ -517,6 +517,21 @@ func (m *mapTask) mayDivide(out *records.Outcome) bool {
 		return true // it has failed before its first row
 	}
 	return !m.isPlainShard() || !out.HasResult && !m.hasPrinted() && !m.mayBeFinal(m.first.ExitCode)
+}
+
+// spareHalves is the SpareHalves of the search.
+func (m *mapTask) spareHalves(offsets []sharding.Run, message string) bool {
+	if !sparesHalves(m.task.Spec) {
+		return false
+	}
+	return m.slot.answers.SpareRepeat(m.handoutsOf(offsets, 0), message)
+}
+
+func (m *mapTask) handoutsOf(offsets []sharding.Run, id uint64) (handouts []*volleyv1.Handout) {
+	for _, run := range offsets {
+		handouts = append(handouts, newHandout(m.task.indexes(), m.tracker.Len(), run, id))
+	}
+	return handouts
 }
 
 // failUnreadableFiles is called when the search has ended early. If that was because files have changed or

@@ -596,8 +596,11 @@ func (s *Slot) buildCommand(c *execution) error {
 		return err
 	}
 	b.addToolsDir(rank != nil)
-	if len(p.upstreams) > 0 || len(t.Spec.GetProxy()) > 0 {
+	usesProxy := len(p.upstreams) > 0 || len(t.Spec.GetProxy()) > 0
+	if usesProxy || (c.mapTask != nil && c.mapTask.tracker.Len() > 1) { // the halves of a shard may take permits themselves
 		s.answers.BeginProcess(describeProgram(c))
+	}
+	if usesProxy {
 		if err := s.limitURLs.open(c, newTaskView(s, c), s.asker(t), p.upstreams, b.env); err != nil {
 			return err
 		}

@@ -25,10 +25,7 @@ func describeProgram(c *execution) answers.Program {
 	handouts := []*volleyv1.Handout{{First: c.index, Count: c.count, Id: id}}
 	mayRepeat := c.task.Count > 1
 	if m := c.mapTask; m != nil {
-		handouts = nil
-		for _, offsets := range m.offsets {
-			handouts = append(handouts, newHandout(c.task.indexes(), m.tracker.Len(), offsets, id))
-		}
+		handouts = m.handoutsOf(m.offsets, id)
 		mayRepeat = m.tracker.Len() > 1
 	}
 	return newProgram(c.task.Spec, mayRepeat, func() []*volleyv1.Handout { return handouts })
@@ -36,17 +33,21 @@ func describeProgram(c *execution) answers.Program {
 
 func describeWarmProgram(spec *volleyv1.JobSpec, session *warm.Session) answers.Program {
 	firstID := rand.Uint64()
-	program := newProgram(spec, true, func() (handouts []*volleyv1.Handout) {
-		for _, held := range session.ListHeld() {
-			if records, ok := held.Records.(*warmRecords); ok {
-				handouts = append(handouts, newHandout(records.tasks, records.Len(), held.Offsets, firstID+held.Try))
-			}
-		}
-		return handouts
-	})
-	program.NotePaid = session.NotePaid
-	return program
+	return newProgram(spec, true, func() []*volleyv1.Handout { return handoutsOfHeld(session.ListHeld(), firstID) })
 }
+
+func handoutsOfHeld(list []warm.Held, firstID uint64) (handouts []*volleyv1.Handout) {
+	for _, held := range list {
+		if records, ok := held.Records.(*warmRecords); ok {
+			handouts = append(handouts, newHandout(records.tasks, records.Len(), held.Offsets, firstID+held.Try))
+		}
+	}
+	return handouts
+}
+
+// sparesHalves reports whether good records may fail with a bad one rather than pay twice. Jobs from before the key
+// `proxy` count on the halves, and get a warning.
+func sparesHalves(spec *volleyv1.JobSpec) bool { return len(spec.GetProxy()) > 0 }
 
 func newProgram(spec *volleyv1.JobSpec, mayRepeat bool, handouts func() []*volleyv1.Handout) answers.Program {
 	program := answers.Program{Handouts: handouts, MayRepeat: mayRepeat, Patience: Grace(spec)}

@@ -13,11 +13,17 @@ import (
 // setUpSession tells a program which lines it may send, and has its parts staged. The command must have been built.
 // Nothing of t is kept, since the process outlives it.
 func (s *Slot) setUpSession(w *WarmProgram, t *Task) {
-	s.spec.Env = append(slices.Clip(s.spec.Env), warm.ProtocolVariable, warm.WarningsVariable)
+	s.spec.Env = append(slices.Clip(s.spec.Env), warm.ProtocolVariable, warm.WarningsVariable, warm.AgainVariable)
 	if len(s.prep.upstreams) > 0 || len(t.Spec.GetProxy()) > 0 {
-		s.spec.Env = append(s.spec.Env, warm.AgainVariable)
+		s.spec.Env = append(s.spec.Env, warm.ReplayVariable)
 	}
 	s.answers.BeginProcess(describeWarmProgram(t.Spec, w.session))
+	w.session.SpareNewProcess = func(failed []warm.Held, messages ...string) bool {
+		return s.answers.SpareRepeat(handoutsOfHeld(failed, 0), messages...)
+	}
+	if sparesHalves(t.Spec) {
+		w.session.SpareHalves = w.session.SpareNewProcess
+	}
 	s.sock.SetData(s.prep.data.openServer)
 	if !writesParts(t.Spec) {
 		return

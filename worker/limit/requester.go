@@ -67,7 +67,7 @@ func (q Requester) takeAndUse(ctx context.Context, uses []*volleyv1.LimitUse) (P
 func (q Requester) noteOwnCall(uses []*volleyv1.LimitUse) {
 	for _, use := range uses {
 		if len(q.settingsOf(use.GetName()).GetRates()) > 0 {
-			q.Answers.NotePaid()
+			q.Answers.NoteOwnCall(q.Job, func(delta *volleyv1.Bill) { q.addToBill(use.GetName(), delta) })
 		}
 	}
 }

@@ -128,14 +128,14 @@ func (r *route) RoundTrip(req *http.Request) (*http.Response, error) {
 	keeping := r.requester.settingsOf(r.limit).GetKeepAnswers()
 	kind := classifyRequest(req, b, keeping)
 	request := answers.Request{
-		Job: r.requester.Job, Limit: r.limit, Kind: kind, Keeping: keeping, Decompress: decompressBytes,
+		Job: r.requester.Job, Limit: r.limit, Kind: kind, Keeping: keeping, Body: b.buffered, Decompress: decompressBytes,
 		AddToBill: func(delta *volleyv1.Bill) { r.requester.addToBill(r.limit, delta) },
-		Digest: func() answers.Digest {
+		Digest: func(body []byte) answers.Digest {
 			asSent := *req
 			if r.cookies != nil {
 				r.cookies.setCookieHeader(&asSent)
 			}
-			return digestRequest(&asSent, b.buffered, kind)
+			return digestRequest(&asSent, body, kind)
 		},
 	}
 	if kind == answers.ModelCall || kind == answers.NamedPath {

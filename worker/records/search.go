@@ -58,11 +58,15 @@ type Search struct {
 	// MayDivide reports whether the records of a process that has ended may run in other processes than all
 	// together. If not, the search ends at once. Nil: they may.
 	MayDivide func(*Outcome) bool
+	// SpareHalves reports whether records that have failed together, in a process that left no file of rows, should
+	// not run again. The search then ends. It may be nil.
+	SpareHalves func(offsets []sharding.Run, message string) bool
 	// MayLeaveOut reports whether the task succeeds although records have failed.
 	MayLeaveOut func() bool
 	// KeepResult is called with the offsets that the last result speaks for, just before they are done. It may be nil.
 	KeepResult func(offsets []sharding.Run)
 
+	firstError  string        // of the first process, if it has failed without a sign that it reports rows as it goes
 	todo        []part        // a stack
 	suspects    []Failure     // have failed alone while nothing had succeeded
 	good        *sharding.Set // have succeeded in a process with a result, and are not done until the task is
@@ -110,7 +114,12 @@ func (s *Search) Do(adopted []sharding.Run) (Verdict, error) {
 func (s *Search) runParts() Verdict {
 	for len(s.todo) > 0 || s.planRest() {
 		offsets := s.nextPart()
+		isSpared := s.sparePart(offsets)
+		if isSpared {
+			return AsFirstProcess
+		}
 		out := s.Run(offsets)
+		s.noteFirstError(&out)
 		s.hasRows = s.hasRows || out.Rows > 0
 		hadFailed := s.failed
 		s.failed = s.failed || out.Ending == Failed
@@ -146,6 +155,20 @@ func (s *Search) runParts() Verdict {
 		}
 	}
 	return Answered
+}
+
+func (s *Search) noteFirstError(out *Outcome) {
+	isFirstFailure := !s.failed && out.Ending == Failed
+	if isFirstFailure && !out.HasFile && out.Rows == 0 {
+		s.firstError = out.Message
+	}
+}
+
+func (s *Search) sparePart(offsets []sharding.Run) bool {
+	if s.SpareHalves == nil || s.firstError == "" {
+		return false
+	}
+	return s.SpareHalves(offsets, s.firstError)
 }
 
 // planRest plans the records that are left: at first all, later those whose proposals were rejected.

@@ -139,3 +139,24 @@ func TestSearchFindsAnyBadRecords(t *testing.T) {
 		}
 	}
 }
+
+func TestSearchSparesHalvesOnlyWithoutAFileOfRows(t *testing.T) {
+	t.Parallel()
+	for hasFile, want := range map[bool]Verdict{false: AsFirstProcess, true: Broken} {
+		f := newFixture(t, numbered(8), Task{})
+		processes := 0
+		s := Search{
+			Tracker:     f.tracker,
+			SpareHalves: func(_ []sharding.Run, message string) bool { return message == "KeyError" },
+			Run: func([]sharding.Run) Outcome {
+				processes++
+				return Outcome{Ending: Failed, Summary: Summary{HasFile: hasFile}, Message: "KeyError"}
+			},
+		}
+		verdict, err := s.Do(nil)
+		f.tracker.Close()
+		if err != nil || verdict != want || (processes > 1) != hasFile {
+			t.Errorf("file %t: verdict %d after %d processes, %v", hasFile, verdict, processes, err)
+		}
+	}
+}

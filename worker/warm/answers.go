@@ -151,11 +151,12 @@ func (s *Session) splitBatch(first uint64, message string) error {
 		s.failRecord(held[0].idRun, message)
 		return nil
 	}
-	if s.judge.isHopeless(held[0].queue) {
+	isSpared := s.SpareHalves.judgeSpans(held, message)
+	if isSpared || s.judge.isHopeless(held[0].queue) {
 		s.judge.failWholeBatch(held, message)
 		return nil
 	}
-	s.judge.streak.extend(first, true)
+	s.judge.streak.extend(first, message, true)
 	var halves [2][]*supply
 	room := [2]uint64{records - records/2, records / 2}
 	for _, p := range held {

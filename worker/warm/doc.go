@@ -41,9 +41,9 @@
 // With [WarningsVariable], a line with "computed" may have a "warning", a text for the summary of the job.
 //
 // With [AgainVariable], a program that repeats records by itself says so first, and waits for the reply. Their requests
-// then get the answers of the last try:
+// then get the answers of the last try. If it names the error, the reply may be false, and it fails them instead:
 //
-//	program  {"again": [17, 256]}
+//	program  {"again": [17, 256], "after": "KeyError: 1"}
 //	worker   {"again": true}
 //
 // Members may share a line, and apply in the order times, rows, done, computed, split, part, again, next.
@@ -56,7 +56,7 @@
 //
 // A process may fail every record after a bad one. So with [Session.Replacements], failures that follow a failure count
 // only once a later record has succeeded. If too many come first, or no record is left, a new process tries them,
-// except for those that would pay again: see [Session.NotePaid].
+// except for those that would pay again: see [Sparer].
 //
 // # Structure
 //

@@ -23,6 +23,7 @@ type streak struct {
 	failures     int // of records
 	hasSplit     bool
 	firstID      uint64 // of the record or batch with which it began
+	firstError   string // of that
 	knowsCulprit bool   // it began with the failure of one record, which has been counted
 	doubts       []doubt
 	isSpoilt     bool // SettleFailures has found so
@@ -31,9 +32,10 @@ type streak struct {
 func (k *streak) hasBegun() bool { return k.failures > 0 || k.hasSplit }
 
 // extend adds the failure of a record, or of a batch that is split.
-func (k *streak) extend(id uint64, isSplit bool) {
+func (k *streak) extend(id uint64, message string, isSplit bool) {
 	if !k.hasBegun() {
 		k.firstID = id
+		k.firstError = message
 	}
 	if isSplit {
 		k.hasSplit = true
@@ -50,7 +52,6 @@ type failureJudge struct {
 	streak       streak
 	hasSucceeded bool
 	largestAsk   uint64 // in records
-	paidBefore   uint64 // records with lower ids may have made a call that a new process would pay for again
 }
 
 // isWorthANewProcess judges fewer doubts than the limit. Records that have failed before are likely to come in a row.
@@ -58,8 +59,6 @@ func (j *failureJudge) isWorthANewProcess() bool {
 	doubts := j.streak.doubts
 	switch {
 	case j.streak.failures == 1, !slices.ContainsFunc(doubts, func(d doubt) bool { return !d.queue.IsRetry }):
-		return false
-	case !slices.ContainsFunc(doubts, func(d doubt) bool { return d.id >= j.paidBefore }):
 		return false
 	case len(doubts) >= spoiltAfter:
 		return true
@@ -109,7 +108,7 @@ func (j *failureJudge) hasRunAlone(id uint64) bool {
 func (j *failureJudge) weighFailure(d doubt) {
 	k := &j.streak
 	isCulprit := !k.hasBegun() && j.hasRunAlone(d.id)
-	k.extend(d.id, false)
+	k.extend(d.id, d.message, false)
 	k.knowsCulprit = k.knowsCulprit || isCulprit
 	if isCulprit || !j.session.Replacements.mayHelp() {
 		j.countFailure(d)
@@ -137,6 +136,20 @@ func (j *failureJudge) countDoubtsBefore(id uint64) {
 	j.streak.doubts = later
 }
 
+// countSparedDoubts counts the failures that a new process is not to try.
+func (j *failureJudge) countSparedDoubts() {
+	left := j.streak.doubts[:0]
+	for _, d := range j.streak.doubts {
+		isSpared := j.session.SpareNewProcess.judgeSpans([]span{{d.idRun, 1}}, j.streak.firstError, d.message)
+		if isSpared {
+			j.countFailure(d)
+		} else {
+			left = append(left, d)
+		}
+	}
+	j.streak.doubts = left
+}
+
 // weighSuccess clears the process of the failures before an id. A slow call says nothing about those that began after it.
 func (j *failureJudge) weighSuccess(id uint64) {
 	if j.session.Replacements != nil {
@@ -159,7 +172,7 @@ func (j *failureJudge) returnDoubts(halves []*supply) []*supply {
 		return halves
 	}
 	j.session.Replacements.noteSpoilt()
-	j.countDoubtsBefore(j.paidBefore)
+	j.countSparedDoubts()
 	k := j.streak
 	j.streak.doubts = nil
 	again := map[*supply]*sharding.Set{}

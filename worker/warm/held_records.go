@@ -4,14 +4,6 @@ package warm
 
 import "github.com/volley-batch/volley/sharding"
 
-// AgainVariable tells a program that its requests pass the worker, and that it may send "again".
-const AgainVariable = "VOLLEY_SERVE_AGAIN=1"
-
-const paidHalvesWarning = "a failed batch ran again in halves. Model calls for single records got their earlier answers, but calls for the whole batch " +
-	"and other POSTs were sent again: catch the error, and report it for its record"
-
-var againReply = []byte(`{"again":true}` + "\n")
-
 // roundShift puts the number of a round above any difference of an id and an offset.
 const roundShift = 48
 
@@ -26,15 +18,15 @@ type Held struct {
 // rounds counts for each held id how often the program has begun it again.
 type rounds map[uint64]uint64
 
-func (r rounds) beginAgain(ids *idList, runs []sharding.Run) {
+func (r rounds) beginAgain(ids *idList, held []span) {
 	for id := range r {
 		if !ids.has(ids.held, id) {
 			delete(r, id)
 		}
 	}
-	for _, run := range runs {
-		for id := max(run.First, ids.first); id < min(run.End(), ids.next); id++ {
-			r[id]++
+	for _, p := range held {
+		for i := range p.count {
+			r[p.id+i]++
 		}
 	}
 }
@@ -44,7 +36,7 @@ func (r rounds) listHeld(ids *idList) (list []Held) {
 	for p := range ids.spans(ids.held, sharding.Run{First: oldest, Count: ids.next - oldest}) {
 		for i := range p.count {
 			if i == 0 || r[p.id+i] != r[p.id+i-1] {
-				list = append(list, Held{p.queue.records, sharding.Run{First: p.offset + i}, p.id - p.offset + r[p.id+i]<<roundShift})
+				list = append(list, Held{unwrapRecords(p.queue.records), sharding.Run{First: p.offset + i}, p.id - p.offset + r[p.id+i]<<roundShift})
 			}
 			list[len(list)-1].Offsets.Count++
 		}

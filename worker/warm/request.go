@@ -20,7 +20,7 @@ const ProtocolVariable = "VOLLEY_SERVE_PROTOCOL=2"
 const WarningsVariable = "VOLLEY_SERVE_WARNINGS=1"
 
 // protocolKeys are the keys of a request, for messages.
-const protocolKeys = `"next", "first", "rows", "done", "references", "values", "computed", "part", "split", "again", "times" or "warning"`
+const protocolKeys = `"next", "first", "rows", "done", "references", "values", "computed", "part", "split", "again", "after", "times" or "warning"`
 
 // answer is what a program says about one record.
 type answer struct {
@@ -87,6 +87,7 @@ type request struct {
 	next               uint64 // how many records the program asks for; 0: it does not ask
 	references, values bool
 	computed, again    []sharding.Run // ids
+	after              string         // the error that is the reason for again
 	part               *closedPart
 	split              *split
 	times              StageTimes
@@ -103,7 +104,7 @@ type split struct {
 // isBatchKey reports whether parseBatchMember reads a key.
 func isBatchKey(key string) bool {
 	switch key {
-	case "references", "values", "computed", "part", "split", "again", "times", "warning":
+	case "references", "values", "computed", "part", "split", "again", "after", "times", "warning":
 		return true
 	}
 	return false
@@ -124,6 +125,11 @@ func (r *request) parseBatchMember(key string) (ok bool, err error) {
 	case key == "warning":
 		if !decodeObject(value, &r.warning) {
 			err = errors.New(`want a text for "warning"`)
+		}
+	case key == "after":
+		isText := decodeObject(value, &r.after)
+		if !isText {
+			err = errors.New(`want a text for "after"`)
 		}
 	case key == "computed" && r.computed == nil:
 		r.computed, err = parseIDRuns(key, value)
@@ -164,6 +170,7 @@ func (r *request) parse(line []byte) (ours bool, err error) {
 	r.references, r.values, r.computed, r.part, r.split, r.times = false, false, nil, nil, nil, StageTimes{}
 	r.warning = ""
 	r.again = nil
+	r.after = ""
 	if !s.Consume('{') {
 		return false, nil
 	}

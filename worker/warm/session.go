@@ -13,7 +13,6 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/rows"
 	"github.com/volley-batch/volley/internal/sys/clock"
-	"github.com/volley-batch/volley/sharding"
 )
 
 // maxAsks limits how often a program may ask ahead.
@@ -76,6 +75,8 @@ type Session struct {
 	// StagePart makes a closed part with so many rows durable, and returns its Part and Digest. Calls may overlap. It
 	// is set if, and only if, the queues have Parts.
 	StagePart func(ctx context.Context, path string, numRows uint64) (rows.Receipt, error)
+	// SpareNewProcess and SpareHalves may leave failed records out of the search for a bad one. Either may be nil.
+	SpareNewProcess, SpareHalves Sparer
 
 	changed      chan struct{}
 	stagingTurns chan struct{} // has a value for each running StagePart
@@ -103,7 +104,6 @@ type Session struct {
 	ids        idList
 	rounds     rounds
 	batchOrder batchOrder
-	hasPaid    bool // see NotePaid
 	hasSuspect bool // the program holds one suspect, and gets nothing else
 
 	computing  []*Conn // have sent "computed" since their last "flush"
@@ -201,10 +201,12 @@ func (s *Session) SettleFailures() {
 	if _, why := s.nextSupplies(); len(s.judge.streak.doubts) == 0 || s.ids.holds > 0 || why != lacksRecords {
 		return
 	}
-	s.judge.streak.isSpoilt = s.judge.isWorthANewProcess()
-	if !s.judge.streak.isSpoilt {
+	if s.judge.isWorthANewProcess() {
+		s.judge.countSparedDoubts()
+	} else {
 		s.judge.countDoubtsBefore(s.ids.next)
 	}
+	s.judge.streak.isSpoilt = len(s.judge.streak.doubts) > 0
 	s.dispatch()
 }
 
@@ -237,27 +239,6 @@ func (s *Session) ListHeld() []Held {
 	return s.rounds.listHeld(&s.ids)
 }
 
-// NotePaid says that one of those has made a paid call. Unless its answer is replayed, a new process would pay again.
-func (s *Session) NotePaid(isReplayable bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.hasPaid = true
-	if !isReplayable {
-		s.judge.paidBefore = s.ids.next
-	}
-}
-
-// warnOfPaidHalves is called under mu, before a request is applied.
-func (s *Session) warnOfPaidHalves(r *request) {
-	switch {
-	case !s.hasPaid:
-	case len(r.again) > 0:
-		s.acceptWarning(r.again[0], paidHalvesWarning)
-	case r.split != nil && s.ids.batchSize(*r.split.First) > 1:
-		s.acceptWarning(sharding.Run{First: *r.split.First, Count: 1}, paidHalvesWarning)
-	}
-}
-
 // Accept returns the connection to use in place of one that the program has opened.
 func (s *Session) Accept(conn net.Conn) *Conn { return newConn(s, conn) }
 
@@ -265,14 +246,12 @@ func (s *Session) Accept(conn net.Conn) *Conn { return newConn(s, conn) }
 func (s *Session) serveRequest(c *Conn, r *request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.warnOfPaidHalves(r)
 	if err := s.acceptAnswers(c, r); err != nil {
 		s.rejectLocked(c, err)
 		return
 	}
 	if r.again != nil {
-		s.rounds.beginAgain(&s.ids, r.again)
-		_, _ = c.Write(againReply) // the program may be gone
+		s.serveAgain(c, r)
 	}
 	switch {
 	case r.next == 0:

@@ -25,3 +25,11 @@ func (w *withheld) Done(offset uint64, row []byte) {
 func (w *withheld) Fail(offset uint64, message string) {
 	w.calls, w.bytes = append(w.calls, func() { w.Records.Fail(offset, message) }), w.bytes+len(message)+callBytes
 }
+
+// unwrapRecords returns the Records that a queue was made with.
+func unwrapRecords(records Records) Records {
+	if w, ok := records.(*withheld); ok {
+		return w.Records
+	}
+	return records
+}

@@ -49,8 +49,8 @@ var incidents = []struct {
 		"the search for a bad record may have paid again for %s under the limit %s: " + repeatRemedy,
 	},
 	{
-		(*volleyv1.Bill).GetNotRepeated, "failed record",
-		"%s did not run again in halves or in a new process, which would pay twice under the limit %s, so some may be good: " + repeatRemedy,
+		(*volleyv1.Bill).GetNotRepeated, "",
+		"failed records did not run again in halves or in a new process, which would pay twice under the limit %[2]s, so some may be good: " + repeatRemedy,
 	},
 }
 

@@ -15,7 +15,7 @@ func Continues(earlier, now []*volleyv1.Handout) bool { return shareRecord(earli
 func shareRecord(earlier, now []*volleyv1.Handout, inSameTry bool) bool {
 	for _, a := range earlier {
 		for _, b := range now {
-			if overlap(a, b) && (a.GetId() == b.GetId()) == inSameTry {
+			if Overlap(a, b) && (a.GetId() == b.GetId()) == inSameTry {
 				return true
 			}
 		}
@@ -23,7 +23,8 @@ func shareRecord(earlier, now []*volleyv1.Handout, inSameTry bool) bool {
 	return false
 }
 
-func overlap(a, b *volleyv1.Handout) bool {
+// Overlap reports whether two handouts have a record in common.
+func Overlap(a, b *volleyv1.Handout) bool {
 	isSameShard := (a.Shard == nil) == (b.Shard == nil) && a.GetShard() == b.GetShard()
 	return isSameShard && a.GetFirst() < b.GetFirst()+b.GetCount() && b.GetFirst() < a.GetFirst()+a.GetCount()
 }

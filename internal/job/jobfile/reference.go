@@ -99,7 +99,8 @@ var taskVariables = []section{
 	}},
 	{intro: "With the key or resource named:", rows: []row{
 		{key: "VOLLEY_SERVE_PROTOCOL", doc: "map with serve: the version of the protocol on the socket, 2. Older workers do not set it."},
-		{key: "VOLLEY_SERVE_AGAIN", doc: "map with serve: 1 if the program's requests pass the worker, which it may tell that it repeats records."},
+		{key: "VOLLEY_SERVE_AGAIN", doc: "map with serve: 1 if the program may tell the worker that it repeats records."},
+		{key: "VOLLEY_SERVE_REPLAY", doc: "map with serve: 1 if the program's requests pass the worker, which replays their answers."},
 		{key: "VOLLEY_SERVE_WARNINGS", doc: "map with serve: 1 if the program may send a warning for the summary."},
 		{key: "VOLLEY_RECORDS", doc: "map with shard: the file with the records of the task."},
 		{key: "VOLLEY_RESULTS", doc: "map: the file to which the task writes a JSON object a line, a row for each record. In the task's own directory it is results.jsonl."},

@@ -102,13 +102,18 @@ def send_to_worker(purpose: str, message: object, *, has_reply: bool = False) ->
 
 
 def sends_requests_through_worker() -> bool:
-    return "VOLLEY_SERVE_AGAIN" in os.environ
+    return "VOLLEY_SERVE_REPLAY" in os.environ
 
 
-def announce_repeat(ids: Iterable[int]) -> None:
-    """Have the next requests of these records get the answers that were bought for their last try."""
-    if sends_requests_through_worker():
-        send_to_worker("again", {"again": [number for first in ids for number in (first, 1)]}, has_reply=True)
+def announce_repeat(ids: Iterable[int], after_error: str = "") -> bool:
+    """Have the next requests of these records get the answers that were bought for their last try.
+
+    Return False if they should fail with `after_error` instead, because they would pay again.
+    """
+    runs = [number for first in ids for number in (first, 1)]
+    if "VOLLEY_SERVE_AGAIN" not in os.environ or not runs:
+        return True
+    return bool(send_to_worker("again", {"again": runs, "after": after_error}, has_reply=True).get("again", True))
 
 
 def _to_report(step: SupportsIndex | None, metrics: dict[str, Any]) -> dict[str, Any]:

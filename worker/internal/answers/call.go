@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,9 +17,9 @@ import (
 
 // source is the Store or a slot's memory.
 type source interface {
-	// take returns nil if there is no answer for the call.
-	take(ctx context.Context, c *Call) (answer *volleyv1.Answer, age time.Duration, err error)
-	put(ctx context.Context, c *Call, answer *volleyv1.Answer) error
+	// takeAnswer returns nil if there is no answer for the call.
+	takeAnswer(ctx context.Context, c *Call) (answer *volleyv1.Answer, age time.Duration, err error)
+	putAnswer(ctx context.Context, c *Call, answer *volleyv1.Answer) error
 }
 
 // Sender sends a request to its server. It calls BeginTry when it has a permit, and EndTry before it tries again.
@@ -26,6 +27,7 @@ type Sender func(*http.Request, *Call) (*http.Response, error)
 
 // Call is a request through all its tries.
 type Call struct {
+	keeper  *Keeper
 	process *process
 	request Request
 	source  source // nil: its answer is not kept
@@ -34,6 +36,9 @@ type Call struct {
 	client  context.Context // ends when the client leaves
 	cancel  context.CancelFunc
 	done    chan struct{}
+
+	embedding     *embeddingCall // nil: it is none, or its records never run again
+	repeatsInputs bool           // some inputs of embedding have been paid for
 }
 
 // BeginTry notes that the request is under way. It blocks while the task is being stopped. c may be nil.
@@ -65,9 +70,14 @@ func (c *Call) roundTrip(req *http.Request, send Sender) (*http.Response, error)
 	c.process.awaitAbandoned(c)
 	wantsNews := c.process.noteGet(c)
 	wantsNews = wantsNews || strings.Contains(req.Header.Get("Cache-Control"), "no-")
-	answer, age, err := c.source.take(req.Context(), c)
+	answer, age, err := c.source.takeAnswer(req.Context(), c)
 	if err != nil {
 		return nil, err
+	}
+	if answer != nil {
+		c.rememberVectors(answer)
+	} else if c.embedding != nil {
+		answer, c.repeatsInputs = c.embedding.assembleAnswer(c.keeper.embeddings.listEarlier(c.embedding.options, c.caller.GetHandouts()))
 	}
 	if answer == nil {
 		return c.buyAnswer(req, send, nil)
@@ -81,7 +91,25 @@ func (c *Call) roundTrip(req *http.Request, send Sender) (*http.Response, error)
 		return c.buyAnswer(req, send, answer)
 	}
 	c.request.AddToBill(&volleyv1.Bill{Replayed: 1})
+	c.noteAnswer(replayed)
 	return kept, nil
+}
+
+// noteAnswer notes what it would cost to run the call's records again. GETs are mostly free.
+func (c *Call) noteAnswer(from origin) {
+	switch {
+	case !c.process.MayRepeat, c.request.Kind == Get, c.request.Kind == Other:
+	case c.embedding == nil:
+		c.keeper.purchases.noteAnswer(c.request, c.caller.GetHandouts(), from)
+	case c.repeatsInputs && from != replayed:
+		c.request.AddToBill(&volleyv1.Bill{Repeated: 1})
+	}
+}
+
+func (c *Call) rememberVectors(answer *volleyv1.Answer) {
+	if e := c.embedding; e != nil && len(e.inputs) > 1 {
+		c.keeper.embeddings.rememberAnswer(&remembered{e.options, slices.Clone(c.caller.GetHandouts()), answer, newEmbeddedBatch(e, answer)})
+	}
 }
 
 func (c *Call) isKeptGet() bool { return c.request.Kind == Get && c.request.Keeping != nil }
@@ -96,8 +124,12 @@ func (c *Call) buyAnswer(req *http.Request, send Sender, stale *volleyv1.Answer)
 		c.finish()
 		return nil, err
 	}
-	if resp.StatusCode/100 == 2 && c.request.Kind != Get && c.request.Kind != Other {
-		c.process.notePaid(c.source != nil)
+	if resp.StatusCode/100 == 2 {
+		from := boughtReplayable
+		if c.source == nil {
+			from = boughtUnreplayable
+		}
+		c.noteAnswer(from)
 	}
 	switch {
 	case stale != nil && resp.StatusCode == http.StatusNotModified:
@@ -134,7 +166,7 @@ func (c *Call) renewAnswer(answer *volleyv1.Answer, confirmation *http.Response)
 	maps.Copy(resp.Header, confirmation.Header)
 	if lifetimeOf(resp.Header, c.request.Keeping) > 0 {
 		answer.Header = newAnswer(resp).GetHeader()
-		_ = c.source.put(c.process.ctx, c, answer) // or else it is revalidated sooner
+		_ = c.source.putAnswer(c.process.ctx, c, answer) // or else it is revalidated sooner
 	}
 	c.request.AddToBill(&volleyv1.Bill{Replayed: 1})
 	return resp
@@ -175,7 +207,8 @@ func (c *Call) recordAnswer(resp *http.Response, client io.Writer) error {
 	if err == nil && c.hasSucceeded(resp, r.body) {
 		answer := newAnswer(resp)
 		answer.Body = r.body
-		if err := c.source.put(c.process.ctx, c, answer); err != nil {
+		c.rememberVectors(answer)
+		if err := c.source.putAnswer(c.process.ctx, c, answer); err != nil {
 			c.countNotKept()
 		}
 	}

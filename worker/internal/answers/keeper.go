@@ -5,6 +5,7 @@ package answers
 import (
 	"math/rand/v2"
 	"net/http"
+	"regexp"
 	"sync/atomic"
 	"time"
 
@@ -15,12 +16,10 @@ import (
 
 // Program is what a Keeper needs to know of a process.
 type Program struct {
-	// Handouts returns the records that it works on now. It may be nil.
+	// Handouts returns the records that it works on now. It may be nil without MayRepeat.
 	Handouts func() []*volleyv1.Handout
 	// MayRepeat says that the worker may hand out a record again within one attempt.
 	MayRepeat bool
-	// NotePaid is called when it may have paid for a call. It may be nil.
-	NotePaid func(isReplayable bool)
 	// Patience is how long its answers under way are awaited when it is stopped, or has ended.
 	Patience time.Duration
 }
@@ -29,8 +28,10 @@ type Program struct {
 type Keeper struct {
 	Store *Store
 
-	memory  memory
-	current atomic.Pointer[process] // nil: none runs
+	memory     memory
+	embeddings memory // by embeddingCall.options
+	purchases  purchases
+	current    atomic.Pointer[process] // nil: none runs
 }
 
 // BeginProcess is called before a process can make requests.
@@ -39,23 +40,26 @@ func (k *Keeper) BeginProcess(program Program) { k.current.Store(newProcess(prog
 // EndProcess blocks until the answers that a process has left under way are kept.
 func (k *Keeper) EndProcess() {
 	if p := k.findProcess(); p != nil {
-		p.end()
+		p.awaitLastAnswers()
 		k.current.Store(nil)
 	}
 }
 
 // EndTasks forgets what only the attempts at these tasks could use.
 func (k *Keeper) EndTasks(tasks sharding.Run) {
-	k.memory.forgetHandouts(func(h *volleyv1.Handout) bool {
+	isOver := func(h *volleyv1.Handout) bool {
 		return handout.FirstTask(h) >= tasks.First && handout.FirstTask(h) < tasks.End()
-	})
+	}
+	k.memory.forgetHandouts(isOver)
+	k.embeddings.forgetHandouts(isOver)
+	k.purchases.forgetHandouts(isOver)
 }
 
 // Hold prepares the stop of a process: it sends no further request, and gets the answers under way. The channel is
 // closed when it has had time to record them. It is nil if there is nothing to wait for.
 func (k *Keeper) Hold() <-chan struct{} {
 	if p := k.findProcess(); p != nil {
-		return p.hold()
+		return p.holdRequests()
 	}
 	return nil
 }
@@ -67,11 +71,26 @@ func (k *Keeper) GiveUp() {
 	}
 }
 
-// NotePaid says that the process makes a call which the keeper does not see. k may be nil.
-func (k *Keeper) NotePaid() {
-	if p := k.findProcess(); p != nil {
-		p.notePaid(false)
+// NoteOwnCall says that the process makes a paid call which the keeper does not see. k may be nil.
+func (k *Keeper) NoteOwnCall(job uint64, addToBill func(*volleyv1.Bill)) {
+	if p := k.findProcess(); p != nil && p.MayRepeat {
+		k.purchases.noteAnswer(Request{Job: job, AddToBill: addToBill}, p.Handouts(), boughtUnreplayable)
 	}
+}
+
+// parserError matches what a program raises on an answer that it does not expect. A refusal of the server, a corrupt
+// file, or a spoilt process has other errors, and these are worth another try.
+var parserError = regexp.MustCompile(`^(exit code \d+: )?([\w.]+\.)?(Key|Index|Attribute|Type|Value|Name|UnboundLocal|Reference|Syntax|JSONDecode|Validation)Error\b`)
+
+// SpareRepeat reports whether failed records should not run again: all the errors are those of a parser, and their answers
+// would be bought again. If so, it notes that in the bill.
+func (k *Keeper) SpareRepeat(records []*volleyv1.Handout, messages ...string) bool {
+	for _, message := range messages {
+		if !parserError.MatchString(message) {
+			return false
+		}
+	}
+	return k.purchases.spareRepeat(records)
 }
 
 func (k *Keeper) findProcess() *process {
@@ -87,7 +106,7 @@ func (k *Keeper) RoundTrip(req *http.Request, r Request, send Sender) (*http.Res
 	if p == nil {
 		return send(req, nil)
 	}
-	c := &Call{process: p, request: r, client: req.Context(), caller: &volleyv1.Caller{Job: r.Job, Call: rand.Uint64()}, done: make(chan struct{})}
+	c := &Call{keeper: k, process: p, request: r, client: req.Context(), caller: &volleyv1.Caller{Job: r.Job, Call: rand.Uint64()}, done: make(chan struct{})}
 	switch {
 	case !r.Kind.isKeepable():
 	case r.Keeping != nil:
@@ -96,10 +115,13 @@ func (k *Keeper) RoundTrip(req *http.Request, r Request, send Sender) (*http.Res
 		c.source = &k.memory
 	}
 	if c.source != nil {
-		c.digest = r.Digest()
-		if p.Handouts != nil {
-			c.caller.Handouts = p.Handouts()
-		}
+		c.digest = r.Digest(r.Body)
+	}
+	if p.Handouts != nil {
+		c.caller.Handouts = p.Handouts()
+	}
+	if p.MayRepeat {
+		c.embedding = parseEmbeddingCall(req.URL.Path, r)
 	}
 	return c.roundTrip(req, send)
 }

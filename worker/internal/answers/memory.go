@@ -32,17 +32,17 @@ type remembered struct {
 	request  Digest
 	handouts []*volleyv1.Handout
 	answer   *volleyv1.Answer
+	batch    *embeddedBatch // only in Keeper.embeddings
 }
 
 func (r *remembered) size() int {
 	return entryBytes + len(r.answer.GetHeader()) + cap(r.answer.GetBody())
 }
 
-func (m *memory) take(_ context.Context, c *Call) (*volleyv1.Answer, time.Duration, error) {
+func (m *memory) takeAnswer(_ context.Context, c *Call) (*volleyv1.Answer, time.Duration, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	alike := m.byRequest[c.digest]
-	for _, r := range alike[max(0, len(alike)-maxRememberedAlike):] {
+	for _, r := range m.listNewest(c.digest) {
 		if handout.Repeats(r.handouts, c.caller.GetHandouts()) {
 			r.handouts = slices.Clone(c.caller.GetHandouts())
 			return r.answer, 0, nil
@@ -51,17 +51,38 @@ func (m *memory) take(_ context.Context, c *Call) (*volleyv1.Answer, time.Durati
 	return nil, 0, nil
 }
 
-func (m *memory) put(_ context.Context, c *Call, answer *volleyv1.Answer) error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.add(&remembered{c.digest, slices.Clone(c.caller.GetHandouts()), answer})
-	for m.size > maxMemoryBytes {
-		m.removeOldest()
-	}
+func (m *memory) putAnswer(_ context.Context, c *Call, answer *volleyv1.Answer) error {
+	m.rememberAnswer(&remembered{request: c.digest, handouts: slices.Clone(c.caller.GetHandouts()), answer: answer})
 	return nil
 }
 
-func (m *memory) add(r *remembered) {
+func (m *memory) rememberAnswer(r *remembered) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.addEntry(r)
+	for m.size > maxMemoryBytes {
+		m.removeOldest()
+	}
+}
+
+// listEarlier returns the answers that these records got to a request in earlier tries.
+func (m *memory) listEarlier(request Digest, now []*volleyv1.Handout) (earlier []*remembered) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, r := range m.listNewest(request) {
+		if handout.Repeats(r.handouts, now) {
+			earlier = append(earlier, r)
+		}
+	}
+	return earlier
+}
+
+func (m *memory) listNewest(request Digest) []*remembered {
+	alike := m.byRequest[request]
+	return alike[max(0, len(alike)-maxRememberedAlike):]
+}
+
+func (m *memory) addEntry(r *remembered) {
 	if m.byRequest == nil {
 		m.byRequest = map[Digest][]*remembered{}
 	}
@@ -92,7 +113,7 @@ func (m *memory) forgetHandouts(isOver func(*volleyv1.Handout) bool) {
 		r := m.removeOldest()
 		r.handouts = slices.DeleteFunc(r.handouts, isOver)
 		if len(r.handouts) > 0 {
-			m.add(r)
+			m.addEntry(r)
 		}
 	}
 }

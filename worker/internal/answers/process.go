@@ -149,14 +149,8 @@ func (p *process) noteGet(c *Call) (wantsNews bool) {
 	return p.hasWritten || (wasSent && isSameTry)
 }
 
-func (p *process) notePaid(isReplayable bool) {
-	if p.NotePaid != nil {
-		p.NotePaid(isReplayable)
-	}
-}
-
-// hold is Keeper.Hold.
-func (p *process) hold() <-chan struct{} {
+// holdRequests is Keeper.Hold.
+func (p *process) holdRequests() <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.settled != nil || p.isQuietFor(settleTime) {
@@ -197,8 +191,8 @@ func (p *process) awaitQuiet(d time.Duration) {
 	}
 }
 
-// end is Keeper.EndProcess.
-func (p *process) end() {
+// awaitLastAnswers is Keeper.EndProcess.
+func (p *process) awaitLastAnswers() {
 	defer p.stop()
 	p.mu.Lock()
 	p.hasEnded = true

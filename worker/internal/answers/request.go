@@ -37,8 +37,9 @@ type Request struct {
 	Kind  Kind
 	// Keeping is nil if the limit keeps no answers.
 	Keeping *volleyv1.AnswerKeeping
-	// Digest is called only if the answer is kept or remembered.
-	Digest    func() Digest
+	Body    []byte
+	// Digest identifies the request as if it had this body. It is called only if the answer is kept or remembered.
+	Digest    func(body []byte) Digest
 	AddToBill func(*volleyv1.Bill)
 	// Decompress undoes the Content-Encoding of a body.
 	Decompress func(h http.Header, body []byte, maxBytes int64) ([]byte, error)

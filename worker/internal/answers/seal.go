@@ -20,7 +20,7 @@ func newCipher(request Digest) (cipher.AEAD, error) {
 	return cipher.NewGCMWithRandomNonce(block)
 }
 
-func seal(answer *volleyv1.Answer, request Digest) ([]byte, error) {
+func sealAnswer(answer *volleyv1.Answer, request Digest) ([]byte, error) {
 	aead, err := newCipher(request)
 	if err != nil {
 		return nil, err
@@ -32,7 +32,7 @@ func seal(answer *volleyv1.Answer, request Digest) ([]byte, error) {
 	return aead.Seal(nil, nil, s2.EncodeBetter(nil, plain), nil), nil
 }
 
-func unseal(sealed []byte, request Digest) (*volleyv1.Answer, error) {
+func unsealAnswer(sealed []byte, request Digest) (*volleyv1.Answer, error) {
 	aead, err := newCipher(request)
 	if err != nil {
 		return nil, err

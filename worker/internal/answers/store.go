@@ -35,7 +35,7 @@ func keyOf(c *Call) *volleyv1.AnswerKey {
 	return &volleyv1.AnswerKey{Limit: c.request.Limit, Request: name[:], IsGet: c.request.Kind == Get}
 }
 
-func (s *Store) take(ctx context.Context, c *Call) (*volleyv1.Answer, time.Duration, error) {
+func (s *Store) takeAnswer(ctx context.Context, c *Call) (*volleyv1.Answer, time.Duration, error) {
 	var taken *volleyv1.TakeAnswerResponse
 	err := s.callUntilReached(ctx, func(service volleyv1.AnswerServiceClient) (err error) {
 		taken, err = service.TakeAnswer(ctx, &volleyv1.TakeAnswerRequest{Key: keyOf(c), Caller: c.caller})
@@ -47,7 +47,7 @@ func (s *Store) take(ctx context.Context, c *Call) (*volleyv1.Answer, time.Durat
 	if len(taken.GetSealed()) == 0 {
 		return nil, 0, nil
 	}
-	answer, err := unseal(taken.GetSealed(), c.digest)
+	answer, err := unsealAnswer(taken.GetSealed(), c.digest)
 	if err != nil {
 		s.Log.Warn("a kept answer is damaged, and is asked for again", "job", c.request.Job, "limit", c.request.Limit, "error", err)
 		return nil, 0, nil
@@ -55,8 +55,8 @@ func (s *Store) take(ctx context.Context, c *Call) (*volleyv1.Answer, time.Durat
 	return answer, time.Duration(taken.GetAgeMs()) * time.Millisecond, nil
 }
 
-func (s *Store) put(ctx context.Context, c *Call, answer *volleyv1.Answer) error {
-	sealed, err := seal(answer, c.digest)
+func (s *Store) putAnswer(ctx context.Context, c *Call, answer *volleyv1.Answer) error {
+	sealed, err := sealAnswer(answer, c.digest)
 	if err != nil {
 		return err
 	}

@@ -91,8 +91,8 @@ class BatchPipeline:
                 del result  # it may be on the GPU
                 continue
             except Exception as error:
-                self._note_failure(records, error)
-            if len(records.ids) > 1:  # only now has the traceback let go of the memory that may have run out
+                is_split = self._note_failure(records, error)
+            if is_split:  # only now has the traceback let go of the memory that may have run out
                 pieces[:0] = self._prefetcher.prepare_halves(records)
 
     async def _await_pieces(self, pieces: list[Prepared]) -> None:
@@ -109,8 +109,8 @@ class BatchPipeline:
                 self._write_result(records, result)
                 continue
             except Exception as error:
-                self._note_failure(records, error)
-            if len(records.ids) > 1:
+                is_split = self._note_failure(records, error)
+            if is_split:
                 pieces[:0] = await asyncio.to_thread(self._prefetcher.prepare_halves, records)
 
     async def _run_concurrently(self) -> None:
@@ -140,11 +140,15 @@ class BatchPipeline:
             with self._clock.measure("writing"):
                 self._writer.add(self._key_watch.check_rows(records.table, keep, rows), more_follow=self._prefetcher.is_in_burst())
 
-    def _note_failure(self, records: Records, error: Exception) -> None:
+    def _note_failure(self, records: Records, error: Exception) -> bool:
+        """Return True if the records are to run again in parts. Otherwise they have failed."""
         if isinstance(error, UnusableResult):
             raise error
-        if len(records.ids) == 1:
-            self._writer.fail({records.ids[0]: _log_failure(error, self._classes)})
-        else:
-            print(f"a batch of {len(records.ids)} records is split after {Failure.capture(error).summary}", file=sys.stderr)
-            announce_repeat(records.ids)
+        if len(records.ids) > 1:
+            summary = Failure.capture(error).summary
+            is_split = announce_repeat(records.ids, summary)
+            if is_split:
+                print(f"a batch of {len(records.ids)} records is split after {summary}", file=sys.stderr)
+                return True
+        self._writer.fail(dict.fromkeys(records.ids, _log_failure(error, self._classes)))
+        return False

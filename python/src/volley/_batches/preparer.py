@@ -26,10 +26,10 @@ class Prepared(NamedTuple):
 
 
 class Preparer:
-    """Any thread may call it. `note_failure` gets each exception with its records, and fails a record that was alone."""
+    """Any thread may call it. `note_failure` gets each exception with its records, and fails them or returns True to split them."""
 
     def __init__(
-        self, prepare: Any, prepare_each: Any, options: BatchOptions, clock: StageClock, note_failure: Callable[[Records, Exception], None]
+        self, prepare: Any, prepare_each: Any, options: BatchOptions, clock: StageClock, note_failure: Callable[[Records, Exception], bool]
     ) -> None:
         self._prepare = prepare
         self._prepare_each = prepare_each
@@ -79,8 +79,8 @@ class Preparer:
                 return self._prepare_one_by_one(records, batch)
             return [Prepared(records, batch if self._prepare is None else _await_result(self._prepare(batch)))]
         except Exception as error:
-            self._note_failure(records, error)
-        return None if len(records.ids) > 1 else []
+            is_split = self._note_failure(records, error)
+        return None if is_split else []
 
     def _prepare_one_by_one(self, records: Records, batch: dict[str, Any]) -> list[Prepared]:
         given = [dict(zip(batch, values, strict=True)) for values in zip(*batch.values(), strict=True)]
