@@ -68,16 +68,27 @@ func mayTaskRead(o *Options, path string, info os.FileInfo, ownDir string) bool 
 	if o.User.First != 0 && !o.User.PerSlot() {
 		id = identity{o.User.First, o.User.GID, o.User.Groups}
 	}
+	readOnlyDir, isInReadOnlyDir := resolvedWithin(path, o.ReadOnly)
 	switch atPath, err := os.Lstat(path); {
 	case err != nil || !os.SameFile(atPath, info): // it is deleted, or in another mount namespace
 		return false
 	case filepath.IsAbs(ownDir) && liesIn(ownDir):
 		return true
-	case liesIn(o.ReadOnly...):
-		return id.permits(info, 0o4)
+	case isInReadOnlyDir: // tasks reach it although the directories above may be closed to them
+		return mayTraverse(id, readOnlyDir, path) && id.permits(info, 0o4)
 	case liesIn(o.Home, "/proc"):
 		return false
 	}
-	closed, err := firstClosedDir(path, id)
-	return err == nil && closed == "" && id.permits(info, 0o4)
+	return mayTraverse(id, "/", path) && id.permits(info, 0o4)
+}
+
+// mayTraverse reports whether a user may pass through top and all directories from there to path, which lies within it.
+func mayTraverse(id identity, top, path string) bool {
+	for len(path) > len(top) {
+		path = filepath.Dir(path)
+		if info, err := os.Stat(path); err != nil || !id.permits(info, 0o1) {
+			return false
+		}
+	}
+	return true
 }
