@@ -44,6 +44,7 @@ func meterResponse(resp *http.Response, cost *requestCost, report func(outcome))
 		return
 	}
 	b.answer = tokenmeter.NewAnswer(cost.request, kind)
+	b.answer.ReadHeader(resp.Header)
 	resp.Body = b
 }
 

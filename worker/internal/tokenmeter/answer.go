@@ -5,6 +5,7 @@ package tokenmeter
 import (
 	"bytes"
 	"cmp"
+	"net/http"
 	"strings"
 )
 
@@ -37,6 +38,15 @@ func NewAnswer(request Request, contentType string) *Answer {
 		a.frames = &frameReader{}
 	}
 	return a
+}
+
+// ReadHeader takes the counts in the header of the response. For many models, Bedrock's invoke has them nowhere else.
+func (a *Answer) ReadHeader(h http.Header) {
+	for name := range h {
+		if count, isBedrocks := strings.CutPrefix(name, "X-Amzn-Bedrock-"); isBedrocks {
+			a.report.addCount([]byte(strings.ReplaceAll(strings.ToLower(count), "-", "_")), parseCount([]byte(h.Get(name))))
+		}
+	}
 }
 
 // Write takes the next bytes of the uncompressed response. It never fails.
@@ -129,15 +139,15 @@ func (a *Answer) endDocument() {
 func isOutput(path []byte) bool {
 	member, isNested := firstName(path)
 	switch string(member) {
-	case "delta", "response", "content", "completion", "generation", "thinking":
+	case "delta", "response", "content", "completion", "generation", "thinking", "output_text":
 		if !isNested {
 			return true
 		}
 	}
 	switch string(member) {
-	case "choices", "candidates", "delta", "content", "output", "message":
+	case "choices", "candidates", "delta", "content_block_delta", "content", "output", "outputs", "message":
 		isArgument := strings.Contains(string(path), ".input.") || strings.Contains(string(path), ".args.")
-		return isArgument || endsWithAny(path, ".text", ".content", ".refusal", ".thinking", ".reasoning", ".reasoning_content", ".name", ".arguments", ".partial_json")
+		return isArgument || endsWithAny(path, ".text", ".content", ".refusal", ".thinking", ".reasoning", ".reasoning_content", ".name", ".arguments", ".partial_json", ".tool_use.input")
 	}
 	return false
 }

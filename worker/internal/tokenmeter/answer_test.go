@@ -5,6 +5,7 @@ package tokenmeter
 import (
 	"encoding/base64"
 	"encoding/binary"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -43,6 +44,12 @@ func TestAnswer(t *testing.T) {
 			{"usageMetadata": {"promptTokenCount": 9, "cachedContentTokenCount": 2, "toolUsePromptTokenCount": 1, "candidatesTokenCount": 4, "thoughtsTokenCount": 30, "totalTokenCount": 44}}]`},
 		{name: "Gemini cut off", want: Usage{9, 0, 0, 4}, isEstimated: true, body: events(candidate, candidate)},
 		{name: "Ollama", want: Usage{3, 0, 0, 4}, isOver: true, body: `{"response": "a", "done": false}` + "\n" + `{"done": true, "prompt_eval_count": 3, "eval_count": 4}`},
+		{name: "Ollama's cache", want: Usage{1, 2, 0, 4}, isOver: true, body: `{"done": true, "prompt_eval_count": 3, "prompt_eval_cached_count": 2, "eval_count": 4}`},
+		{name: "Llama on Bedrock", want: Usage{3, 0, 0, 4}, body: `{"generation": "a", "prompt_token_count": 3, "generation_token_count": 4}`},
+		{name: "Nova", want: Usage{1, 2, 3, 4}, body: `{"usage": {"inputTokens": 1, "cacheReadInputTokenCount": 2, "cacheWriteInputTokenCount": 3, "outputTokens": 4, "totalTokens": 10}}`},
+		{name: "Bedrock's last event", want: Usage{3, 0, 0, 4}, body: `{"outputText": "a", "amazon-bedrock-invocationMetrics": {"inputTokenCount": 3, "outputTokenCount": 4}}`},
+		{name: "Bedrock cut off", want: Usage{7, 0, 0, 4}, isEstimated: true, body: `{"outputText": "a"} {"outputs": [{"text": "a"}]}
+			{"contentBlockDelta": {"delta": {"text": "a"}}} {"delta": {"toolUse": {"input": "a"}}}`},
 		{name: "a gateway mixes forms", want: Usage{1, 2, 3, 4}, body: `{"usage": {"prompt_tokens": 6, "prompt_tokens_details": {"cached_tokens": 2}, "cache_read_input_tokens": 2, "cache_creation_input_tokens": 3, "completion_tokens": 4}}`},
 		{name: "reasoning only in the total", want: Usage{1, 0, 0, 9}, body: `{"usage": {"prompt_tokens": 1, "completion_tokens": 2, "total_tokens": 10}}`},
 		{name: "only a total", want: Usage{7, 0, 0, 3}, body: `{"usage": {"total_tokens": 10}}`},
@@ -77,6 +84,22 @@ func TestBedrockStream(t *testing.T) {
 		}
 		if got, _ := a.Usage(); got != (Usage{1, 2, 3, 4}) {
 			t.Errorf("%s: %+v", last, got)
+		}
+	}
+}
+
+func TestBedrockCountsInHeader(t *testing.T) {
+	t.Parallel()
+	h := http.Header{}
+	for name, value := range map[string]string{"input": "1", "cache-read-input": "2", "cache-write-input": "3", "output": "4"} {
+		h.Set("x-amzn-bedrock-"+name+"-token-count", value)
+	}
+	for _, body := range []string{`{"outputs": [{"text": "a"}]}`, `{"usage": {"input_tokens": 1, "cache_read_input_tokens": 2, "output_tokens": 4}}`} {
+		a := NewAnswer(Request{IsAtModelEndpoint: true, Input: 7}, "application/json")
+		a.ReadHeader(h)
+		_, _ = a.Write([]byte(body))
+		if got, isEstimated := a.Usage(); got != (Usage{1, 2, 3, 4}) || isEstimated {
+			t.Errorf("%s: %+v, estimated: %t", body, got, isEstimated)
 		}
 	}
 }

@@ -28,7 +28,7 @@ var endpoints = []endpoint{
 	{endings: []string{"/messages", "/chat", ":rawPredict", ":streamRawPredict"}, prompts: []string{"messages"}},
 	{endings: []string{"/generate", "/complete"}, prompts: []string{"prompt"}},
 	{endings: []string{":generateContent", ":streamGenerateContent"}, isModelOptional: true},
-	{endings: []string{"/converse", "/converse-stream", "/invoke", "/invoke-with-response-stream"}, prompts: []string{"messages", "prompt", "input_text", "texts"}},
+	{endings: []string{"/converse", "/converse-stream", "/invoke", "/invoke-with-response-stream"}, prompts: []string{"messages", "message", "prompt", "input_text", "texts"}},
 	{endings: []string{":embedContent", ":batchEmbedContents"}, hasNoOutput: true},
 	{endings: []string{"/embeddings", "/embed", "/moderations"}, prompts: []string{"input", "inputs", "texts", "images", "prompt"}, hasNoOutput: true},
 	{endings: []string{"/audio/transcriptions", "/audio/translations", "/audio/speech", "/images/generations", "/images/edits"}, isMedia: true},

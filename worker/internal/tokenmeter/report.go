@@ -36,7 +36,7 @@ func countName(path []byte) []byte {
 		}
 	}
 	switch string(path) {
-	case ".prompt_eval_count", ".eval_count", ".prompt_token_count", ".generation_token_count", ".input_text_token_count":
+	case ".prompt_eval_count", ".prompt_eval_cached_count", ".eval_count", ".prompt_token_count", ".generation_token_count", ".input_text_token_count":
 		return path[1:] // Ollama, and Bedrock's invoke
 	}
 	return nil
@@ -54,13 +54,14 @@ func (r *report) addCount(name []byte, n uint64) {
 		raise(&r.prompt)
 	case "input_tokens", "billed_units.input_tokens", "input_token_count":
 		raise(&r.input)
-	case "prompt_tokens_details.cached_tokens", "input_tokens_details.cached_tokens", "cached_content_token_count", "total_cached_tokens", "prompt_cache_hit_tokens":
+	case "prompt_tokens_details.cached_tokens", "input_tokens_details.cached_tokens", "cached_content_token_count", "total_cached_tokens",
+		"prompt_cache_hit_tokens", "prompt_eval_cached_count":
 		raise(&r.cachedWithin)
 	case "prompt_tokens_details.cache_write_tokens", "input_tokens_details.cache_write_tokens":
 		raise(&r.writtenWithin)
-	case "cache_read_input_tokens":
+	case "cache_read_input_tokens", "cache_read_input_token_count":
 		raise(&r.cachedBeside)
-	case "cache_creation_input_tokens", "cache_write_input_tokens":
+	case "cache_creation_input_tokens", "cache_write_input_tokens", "cache_write_input_token_count":
 		raise(&r.writtenBeside)
 	case "tool_use_prompt_token_count", "total_tool_use_tokens":
 		raise(&r.toolResults)

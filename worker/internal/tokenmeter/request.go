@@ -129,7 +129,7 @@ func (p *requestParser) beginMember(name string) {
 		p.counter = &p.plainCharacters
 	case "tools", "functions", "tool_config", "response_format", "output_config", "system_instruction", "suffix", "text", "images":
 		p.counter = &p.otherCharacters
-	case "content", "requests", "inputs", "input_text", "texts", "query", "documents":
+	case "content", "message", "chat_history", "requests", "inputs", "input_text", "texts", "query", "documents":
 		p.counter = nil
 		if p.endpoint != nil { // other APIs have such members too
 			p.counter = &p.otherCharacters

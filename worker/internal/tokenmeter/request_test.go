@@ -25,6 +25,7 @@ func TestIsModelCall(t *testing.T) {
 		`/v1beta/models/m:embedContent {"content": {}}`:                                         true,
 		`/model/a.b-v1:0/converse {"messages": []}`:                                             true,
 		`/model/a.b-v1:0/invoke {"inputText": "a"}`:                                             true,
+		`/model/a.b-v1:0/invoke {"message": "a"}`:                                               true,
 		`/api/generate {"model": "m", "prompt": "a"}`:                                           true,
 		`/v2/rerank {"query": "a", "documents": []}`:                                            true,
 
