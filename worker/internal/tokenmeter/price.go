@@ -13,6 +13,7 @@ import (
 // without a model. It returns nil if there is none.
 func FindPrice(prices []*volleyv1.Price, model string) (best *volleyv1.Price) {
 	model = strings.TrimPrefix(model, "models/") // as Gemini's requests may write it
+	longest := 0
 	for _, p := range prices {
 		name := strings.TrimPrefix(p.GetModel(), "models/")
 		if name == model {
@@ -20,7 +21,8 @@ func FindPrice(prices []*volleyv1.Price, model string) (best *volleyv1.Price) {
 		}
 		prefix, isPattern := strings.CutSuffix(name, "*")
 		matches := name == "" || (isPattern && strings.HasPrefix(model, prefix))
-		if matches && len(p.GetModel()) >= len(best.GetModel()) {
+		if matches && len(name) >= longest {
+			longest = len(name)
 			best = p
 		}
 	}

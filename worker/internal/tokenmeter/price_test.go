@@ -10,7 +10,7 @@ import (
 
 func TestFindPrice(t *testing.T) {
 	t.Parallel()
-	prices := []*volleyv1.Price{{Model: "big-mini*"}, {Model: "big*"}, {Model: "big"}, {Model: "small"}, {}}
+	prices := []*volleyv1.Price{{Model: "big-mini*"}, {Model: "models/big*"}, {Model: "big"}, {Model: "small"}, {}}
 	for model, want := range map[string]int{"big-mini-2": 0, "big-2": 1, "big": 2, "models/small": 3, "small-2": 4, "": 4} {
 		if got := FindPrice(prices, model); got != prices[want] {
 			t.Errorf("%q has the price %v", model, got)
