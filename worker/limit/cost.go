@@ -22,7 +22,8 @@ const (
 	cachedTokensDimension = "tokens.cached"
 	outputTokensDimension = "tokens.output"
 	// moneyDimension counts millionths of the currency, on a limit with prices.
-	moneyDimension = "cost"
+	moneyDimension    = "cost"
+	nanosPerMillionth = 1000
 	// defaultAnswerTokens is the assumed size of an answer until one has been measured.
 	defaultAnswerTokens = 1000
 )
@@ -30,8 +31,9 @@ const (
 // requestCost is the estimated cost of a request before it is sent.
 type requestCost struct {
 	costs    []*volleyv1.Cost
-	named    bool // costHeader has stated it
-	guessed  bool // the request does not bound its output tokens
+	stated   []*volleyv1.Cost // those of costs that costHeader names
+	named    bool             // costHeader has stated it
+	guessed  bool             // the request does not bound its output tokens
 	hasBody  bool
 	isLookup bool // it uses no tokens, whatever its answer says
 	request  tokenmeter.Request
@@ -87,6 +89,9 @@ func (c *requestCost) estimateTokens(r tokenmeter.Request, sizes *answerSizes) {
 
 // addDerivedCosts adds the estimates of money and of the kinds of tokens.
 func (c *requestCost) addDerivedCosts() {
+	if c.named {
+		c.stated = c.costs
+	}
 	for _, cost := range c.deriveCosts(c.estimate, c.request.Model) {
 		amount := cost.GetAmount()
 		if mayBeRefused := cost.GetDimension() == moneyDimension && !c.guessed; !mayBeRefused {
@@ -98,13 +103,13 @@ func (c *requestCost) addDerivedCosts() {
 
 // addCost keeps a cost that the request has stated.
 func (c *requestCost) addCost(dimension string, amount uint64) {
-	if amount > 0 && c.findCost(dimension) == nil {
+	if amount > 0 && findCost(c.costs, dimension) == nil {
 		c.costs = append(c.costs, &volleyv1.Cost{Dimension: dimension, Amount: amount})
 	}
 }
 
-func (c *requestCost) findCost(dimension string) *volleyv1.Cost {
-	for _, cost := range c.costs {
+func findCost(costs []*volleyv1.Cost, dimension string) *volleyv1.Cost {
+	for _, cost := range costs {
 		if cost.GetDimension() == dimension {
 			return cost
 		}
@@ -162,7 +167,6 @@ func (c *requestCost) deriveCosts(u tokenmeter.Usage, model string) (costs []*vo
 	addIfRated(cachedTokensDimension, u.Cached)
 	addIfRated(outputTokensDimension, u.Output)
 	if c.hasPrices() {
-		const nanosPerMillionth = 1000
 		nanos := tokenmeter.CostNanos(c.priceOf(model), u)
 		costs = append(costs, &volleyv1.Cost{Dimension: moneyDimension, Amount: (nanos + nanosPerMillionth - 1) / nanosPerMillionth})
 	}
@@ -198,15 +202,25 @@ func (c *requestCost) billFor(o outcome) *volleyv1.Bill {
 		CostNanos: tokenmeter.CostNanos(price, u),
 	}
 	if c.named && u.Total() == 0 {
-		bill.StatedTokens = c.findCost(tokensDimension).GetAmount()
+		bill.StatedTokens = findCost(c.costs, tokensDimension).GetAmount()
 	}
 	if o.isEstimated {
 		bill.Estimated = 1
 	}
-	if price == nil && c.hasPrices() && u.Total() > 0 {
+	switch {
+	case !c.hasPrices():
+	case c.keepsStatedCost(moneyDimension, o):
+		bill.CostNanos = min(findCost(c.stated, moneyDimension).GetAmount(), tokenmeter.MaxNanos/nanosPerMillionth) * nanosPerMillionth
+	case price == nil && u.Total() > 0:
 		bill.Unpriced = 1
 	}
 	return bill
+}
+
+// keepsStatedCost reports whether the request has stated its cost in a dimension, and the outcome knows no better.
+func (c *requestCost) keepsStatedCost(dimension string, o outcome) bool {
+	lacksPrice := dimension == moneyDimension && c.priceOf(o.model) == nil
+	return findCost(c.stated, dimension) != nil && (lacksPrice || !c.isMeasuredBy(o))
 }
 
 // correctionsFor returns the differences between actual and estimated costs. The first is about the tokens that the
@@ -215,7 +229,8 @@ func (c *requestCost) correctionsFor(o outcome, p Permit) []Signal {
 	taken := &volleyv1.LimitUse{Costs: c.costs}
 	asked := Signal{Guess: c.guessed}
 	own := Signal{Guess: true, Permit: p}
-	own.addActualCost(taken, p, c.deriveCosts(o.usage, o.model))
+	derived := slices.DeleteFunc(c.deriveCosts(o.usage, o.model), func(cost *volleyv1.Cost) bool { return c.keepsStatedCost(cost.GetDimension(), o) })
+	own.addActualCost(taken, p, derived)
 	if c.isMeasuredBy(o) {
 		excess := c.excessInput(o.usage)
 		if excess > 0 {
@@ -244,7 +259,7 @@ func (c *requestCost) excessInput(u tokenmeter.Usage) uint64 {
 	if c.named || c.guessed {
 		return 0
 	}
-	taken := c.findCost(tokensDimension).GetAmount()
+	taken := findCost(c.costs, tokensDimension).GetAmount()
 	justified := max(c.request.PlainInput, u.Total()-u.Output) + max(c.estimate.Output, u.Output)
 	return taken - min(taken, justified)
 }

@@ -29,11 +29,11 @@ func FindPrice(prices []*volleyv1.Price, model string) (best *volleyv1.Price) {
 	return best
 }
 
-// maxNanos keeps an absurd usage from overflowing.
-const maxNanos = 1e18
+// MaxNanos is the most that a request costs, so that an absurd amount does not overflow.
+const MaxNanos = 1e18
 
 // CostNanos returns the cost of one request in billionths of the currency; 0 for a nil price.
 func CostNanos(p *volleyv1.Price, u Usage) uint64 {
 	millionths := float64(u.Input)*p.GetInput() + float64(u.Cached)*p.GetCached() + float64(u.CacheWrite)*p.GetCacheWrite() + float64(u.Output)*p.GetOutput()
-	return uint64(min(math.Round(millionths*1e3+p.GetRequest()*1e9), maxNanos))
+	return uint64(min(math.Round(millionths*1e3+p.GetRequest()*1e9), MaxNanos))
 }
