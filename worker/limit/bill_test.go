@@ -30,9 +30,15 @@ func TestPermitsOfTasksAreBilledAndSettled(t *testing.T) {
 				block := s.block(m.GetWants()[0].GetId(), 0, 3)
 				block.Budgeted = true
 				s.answer(m, &volleyv1.PermitResponse{Blocks: []*volleyv1.PermitBlock{block}})
-				time.Sleep(time.Second)
-				if m := s.message(); len(m.GetUnsettledJobs()) != 1 {
+				time.Sleep(time.Second) // of the bubble's clock, in which the two spare permits expire
+				m = s.message()
+				if len(m.GetUnsettledJobs()) != 1 {
 					t.Errorf("during the call the worker says %v", m)
+				}
+				s.answer(m, &volleyv1.PermitResponse{})
+				s.client.Reset()
+				if m := s.message(); len(m.GetUnsettledJobs()) != 1 {
+					t.Errorf("on a new stream the worker says %v", m)
 				}
 				task.Serve([]byte(line))
 				if m := s.message(); m == nil || len(m.GetUnsettledJobs()) > 0 {

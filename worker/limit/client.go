@@ -619,7 +619,8 @@ func (c *Client) Reset() {
 	defer c.unlockAndNotify()
 	c.newStream = true
 	c.signals.requeueUnanswered()
-	if c.needsHeartbeat() || len(c.signals.unsent) > 0 {
+	c.unsettled.hasNews = len(c.unsettled.byJob) > 0 // the coordinator forgets them with the stream
+	if c.needsHeartbeat() || len(c.signals.unsent) > 0 || c.unsettled.hasNews {
 		c.wakeSender()
 	}
 }

@@ -11,7 +11,7 @@ import (
 // no run while there are some. Guarded by Client.mu.
 type unsettledPermits struct {
 	byJob map[uint64]int
-	// hasNews is set if a job has lost its last one since takeJobs.
+	// hasNews is set if a job has lost its last one since takeJobs, or a new stream has yet to name them.
 	hasNews bool
 }
 
