@@ -44,15 +44,15 @@ type lenders struct {
 	cpu   int64 // thousandths
 }
 
-func (l lenders) plus(s *slot) lenders {
+func (l lenders) withLoanOf(s *slot) lenders {
 	if s.wait.lentCPU == 0 {
 		return l
 	}
 	return lenders{l.tasks + 1, l.cpu + s.wait.lentCPU}
 }
 
-// reach reports whether they are one of so many parts of a bound.
-func (l lenders) reach(bound lenders, parts int) bool {
+// fillShareOf reports whether they are one of so many parts of a bound.
+func (l lenders) fillShareOf(bound lenders, parts int) bool {
 	return l.tasks >= bound.tasks/parts && l.cpu >= bound.cpu/int64(parts)
 }
 
@@ -94,10 +94,14 @@ func (ww *waitWatcher) receive(m *volleyv1.ConnectResponse) {
 	if m.GetWelcome() != nil {
 		ww.sentWaits, ww.sentLoans = nil, nil
 	}
-	if procs := ww.sched.procs; procs != nil && (m.GetWelcome() != nil || m.GetPauses() != nil) {
+	procs := ww.sched.procs
+	if procs == nil {
+		return
+	}
+	if m.GetWelcome() != nil || m.GetPauses() != nil {
 		procs.Pauses.Store(limit.NewPauses(m.GetPauses()))
 	}
-	if procs := ww.sched.procs; procs != nil && (m.GetWelcome() != nil || m.GetLimits() != nil) {
+	if m.GetWelcome() != nil || m.GetLimits() != nil {
 		procs.Limits.Replace(m.GetLimits().GetLimits())
 	}
 }
@@ -162,11 +166,11 @@ func (ww *waitWatcher) findCrowded(waiting []*slot) (crowded []*volleyv1.Wait) {
 	bound := ww.mostLenders()
 	for _, s := range waiting {
 		name := s.wait.GetLimit()
-		if s.wait.GetRate() == "" || s.wait.GetKey() != "" || byLimit[name].reach(bound, 2) {
+		if s.wait.GetRate() == "" || s.wait.GetKey() != "" || byLimit[name].fillShareOf(bound, 2) {
 			continue
 		}
-		byLimit[name] = byLimit[name].plus(s)
-		if byLimit[name].reach(bound, 2) {
+		byLimit[name] = byLimit[name].withLoanOf(s)
+		if byLimit[name].fillShareOf(bound, 2) {
 			crowded = append(crowded, s.wait.Wait)
 		}
 	}
@@ -195,13 +199,13 @@ func (ww *waitWatcher) lendCPUs(waiting []*slot) map[uint64]cpuLoan {
 	ofJob := map[*job]int{}
 	for _, s := range waiting {
 		ofJob[s.lease.job]++
-		all = all.plus(s)
+		all = all.withLoanOf(s)
 	}
 	loans := map[uint64]cpuLoan{}
 	for _, s := range waiting {
-		if !all.reach(most, 1) && s.mayLendCPU() {
+		if !all.fillShareOf(most, 1) && s.mayLendCPU() {
 			s.lendCPU()
-			all = all.plus(s)
+			all = all.withLoanOf(s)
 		}
 		if s.wait.lentCPU == 0 {
 			continue

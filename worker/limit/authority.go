@@ -87,8 +87,8 @@ func (a *Authority) CertificatePEM() []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.certificate.Raw})
 }
 
-// issue returns a certificate for a name or an IP address.
-func (a *Authority) issue(host string) (tls.Certificate, error) {
+// issueCertificate returns a certificate for a name or an IP address.
+func (a *Authority) issueCertificate(host string) (tls.Certificate, error) {
 	template := &x509.Certificate{
 		Subject:   pkix.Name{CommonName: "Volley proxy"}, // a host may be too long for it
 		NotBefore: time.Now().Add(-backdating), NotAfter: time.Now().Add(hostCertificateLifetime),

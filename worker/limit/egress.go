@@ -47,21 +47,21 @@ func NewEgress(p *Proxy, ownRoots []byte, next httpproxy.Config) *Egress {
 	}
 	roots.AppendCertsFromPEM(ownRoots)
 	e.roots = roots
-	e.transport = e.adapt(p.transport)
-	e.crawlTransport = e.adapt(p.crawlTransport)
+	e.transport = e.cloneTransport(p.transport)
+	e.crawlTransport = e.cloneTransport(p.crawlTransport)
 	e.robots = &robotsCache{now: time.Now, entries: make(map[string]*robotsEntry)}
 	return e
 }
 
-func (e *Egress) adapt(shared *http.Transport) *http.Transport {
+func (e *Egress) cloneTransport(shared *http.Transport) *http.Transport {
 	own := shared.Clone()
 	own.TLSClientConfig = &tls.Config{RootCAs: e.roots, MinVersion: tls.VersionTLS12}
 	own.Proxy = func(req *http.Request) (*url.URL, error) { return e.nextProxy(req.URL) }
 	return own
 }
 
-// dial opens the far end of a tunnel.
-func (e *Egress) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+// dialTunnel opens the far end of a tunnel.
+func (e *Egress) dialTunnel(ctx context.Context, network, addr string) (net.Conn, error) {
 	next, err := e.nextProxy(&url.URL{Scheme: "https", Host: addr})
 	if err != nil {
 		return nil, err

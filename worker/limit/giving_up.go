@@ -12,7 +12,8 @@ import (
 // countIfGivenUp is for a request that has waited for a limit in vain. It counts one whose client has left by itself,
 // mostly at its timeout.
 func countIfGivenUp(ctx context.Context, q Requester, limit string) {
-	if errors.Is(context.Cause(ctx), context.Canceled) && q.Waits.isTaskGoingOn() {
+	isTaskGoingOn := q.Waits != nil && !q.Waits.isTaskStopped()
+	if errors.Is(context.Cause(ctx), context.Canceled) && isTaskGoingOn {
 		q.addToBill(limit, &volleyv1.Bill{GaveUp: 1})
 	}
 }

@@ -44,9 +44,9 @@ func newInterceptor(p *Proxy, requester Requester, in *Interception) *intercepto
 	}}
 }
 
-// handles reports whether requests to a host and port are for x, which may be nil. A crawl leaves out a host that
+// interceptsHost reports whether requests to a host and port are for x, which may be nil. A crawl leaves out a host that
 // has another way through the proxy.
-func (x *interceptor) handles(host string, hasOtherWay bool) bool {
+func (x *interceptor) interceptsHost(host string, hasOtherWay bool) bool {
 	if x == nil {
 		return false
 	}
@@ -93,7 +93,7 @@ func keepRequest(pr *httputil.ProxyRequest) {
 func (x *interceptor) serveTunnel(w http.ResponseWriter, req *http.Request) {
 	ctx := req.Context()
 	r := x.routeTo(&url.URL{Scheme: "https", Host: req.Host})
-	certificate, err := x.Authority.issue(hostpattern.Normalize(r.target.Hostname()))
+	certificate, err := x.Authority.issueCertificate(hostpattern.Normalize(r.target.Hostname()))
 	if err != nil {
 		r.serveError(w, req, &requestError{err})
 		return
@@ -113,16 +113,24 @@ func (x *interceptor) serveTunnel(w http.ResponseWriter, req *http.Request) {
 	case httpContent:
 		x.serveConnection(ctx, &singleListener{conn: down, closed: down.closed}, "http", strings.TrimSuffix(req.Host, ":80"))
 	case tlsContent:
-		// HTTP/2 is for clients that have nothing else. It bounds the requests that can wait on a connection.
-		conn := tls.Server(down, &tls.Config{Certificates: []tls.Certificate{certificate}, NextProtos: []string{"http/1.1", "h2", "http/1.0"}, MinVersion: tls.VersionTLS12})
-		if err := conn.HandshakeContext(ctx); err == nil {
+		if conn, err := x.acceptTLS(ctx, down, certificate, r.limit); err == nil {
 			x.serveConnection(ctx, &singleListener{conn: conn, closed: down.closed}, "https", strings.TrimSuffix(req.Host, ":443"))
-		} else if !errors.Is(err, context.Canceled) && !errors.Is(err, net.ErrClosed) && !x.requester.Waits.isTaskStopped() {
-			x.requester.addToBill(r.limit, &volleyv1.Bill{Distrusted: 1})
 		}
 	case unknownContent:
-		_ = r.tunnel(ctx, x.Egress.dial, req.Host, func() (*bufferedConn, error) { return down, nil }) // the client sees it close
+		_ = r.tunnel(ctx, x.Egress.dialTunnel, req.Host, func() (*bufferedConn, error) { return down, nil }) // the client sees it close
 	}
+}
+
+// acceptTLS makes the server's handshake, and counts one that the client breaks off in the bill of a limit.
+func (x *interceptor) acceptTLS(ctx context.Context, down net.Conn, certificate tls.Certificate, limit string) (net.Conn, error) {
+	// HTTP/2 is for clients that have nothing else. It bounds the requests that can wait on a connection.
+	conn := tls.Server(down, &tls.Config{Certificates: []tls.Certificate{certificate}, NextProtos: []string{"http/1.1", "h2", "http/1.0"}, MinVersion: tls.VersionTLS12})
+	err := conn.HandshakeContext(ctx)
+	isEndedByWorker := errors.Is(err, context.Canceled) || errors.Is(err, net.ErrClosed) || x.requester.Waits.isTaskStopped()
+	if err != nil && !isEndedByWorker {
+		x.requester.addToBill(limit, &volleyv1.Bill{Distrusted: 1})
+	}
+	return conn, err
 }
 
 // serveConnection serves the requests in a tunnel. They go to the tunnel's host, whichever they name.

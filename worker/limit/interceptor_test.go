@@ -52,7 +52,7 @@ func newInterceptedTask(t *testing.T, limits map[string]string) *interceptedTask
 	plain := serve(t, false, describeRequest)
 	secure := httptest.NewUnstartedServer(plain.Config.Handler)
 	secure.TLS = &tls.Config{GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-		certificate, err := x.ofServers.issue(hello.ServerName)
+		certificate, err := x.ofServers.issueCertificate(hello.ServerName)
 		return &certificate, err
 	}}
 	secure.StartTLS()
@@ -192,7 +192,7 @@ func TestInterceptTunnelWithoutTLS(t *testing.T) {
 	for method, wantTunnels := range map[string]uint64{"GET": 0, "UNKNOWN": 1} {
 		x := newInterceptedTask(t, map[string]string{"api.test": "api"})
 		x.open()
-		conn, err := NewEgress(x.proxy, nil, httpproxy.Config{HTTPSProxy: x.url.String()}).dial(t.Context(), "tcp", "api.test:80")
+		conn, err := NewEgress(x.proxy, nil, httpproxy.Config{HTTPSProxy: x.url.String()}).dialTunnel(t.Context(), "tcp", "api.test:80")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -47,7 +47,7 @@ type heldPermit struct {
 	uses         []*volleyv1.LimitUse
 	done         chan struct{}
 	costReported bool // its actual cost was reported
-	settled      sync.Once
+	billed       sync.Once
 }
 
 // NewLineServer returns a server that sends each response as one line through write. write is called from
@@ -170,7 +170,7 @@ func (s *LineServer) endPermit(n uint64) {
 	if len(s.ended) < maxEndedPermits {
 		s.ended = append(s.ended, n)
 	} else {
-		defer s.settle(s.permits[s.ended[s.oldestEnded]], &permitReport{})
+		defer s.billPermit(s.permits[s.ended[s.oldestEnded]], &permitReport{})
 		delete(s.permits, s.ended[s.oldestEnded])
 		s.ended[s.oldestEnded] = n
 		s.oldestEnded = (s.oldestEnded + 1) % maxEndedPermits
@@ -189,14 +189,14 @@ func (s *LineServer) release(n uint64) error {
 	}
 	s.endPermit(n)
 	if g != nil {
-		s.settle(g, &permitReport{})
+		s.billPermit(g, &permitReport{})
 	}
 	return nil
 }
 
-// settle puts a permit on the job's bill, once, with the costs that it was taken for unless r corrects them.
-func (s *LineServer) settle(g *heldPermit, r *permitReport) {
-	g.settled.Do(func() {
+// billPermit puts a permit on the job's bill, once, with the costs that it was taken for unless r corrects them.
+func (s *LineServer) billPermit(g *heldPermit, r *permitReport) {
+	g.billed.Do(func() {
 		for _, u := range g.uses {
 			switch {
 			case r.isUnused:
@@ -207,7 +207,7 @@ func (s *LineServer) settle(g *heldPermit, r *permitReport) {
 			}
 		}
 		if p, ok := g.original.(*Reservation); ok {
-			p.settle()
+			p.markCostFinal()
 		}
 	})
 }
@@ -235,7 +235,7 @@ func (s *LineServer) report(r *permitReport) error {
 		return fmt.Errorf("report: the usage of permit %d was already reported", r.permit)
 	case r.isUnused:
 		refundPermit(g.original)
-		s.settle(g, r)
+		s.billPermit(g, r)
 		s.endPermit(r.permit)
 		return nil
 	}
@@ -250,7 +250,7 @@ func (s *LineServer) report(r *permitReport) error {
 		}
 	}
 	if r.used != nil || refund {
-		s.settle(g, r)
+		s.billPermit(g, r)
 	}
 	return nil
 }
@@ -272,7 +272,7 @@ func (s *LineServer) Close() {
 		s.endPermit(n)
 	}
 	for _, g := range all {
-		s.settle(g, &permitReport{})
+		s.billPermit(g, &permitReport{})
 	}
 	s.wg.Wait()
 }

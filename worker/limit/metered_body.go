@@ -63,9 +63,9 @@ func (b *meteredBody) Read(p []byte) (int, error) {
 	b.unread -= int64(n)
 	switch {
 	case errors.Is(err, io.EOF), b.unread == 0, b.answer.IsOver():
-		b.finish(true)
+		b.reportOutcome(true)
 	case len(b.compressed) > maxBufferedBody:
-		b.finish(false)
+		b.reportOutcome(false)
 	}
 	return n, err
 }
@@ -73,13 +73,13 @@ func (b *meteredBody) Read(p []byte) (int, error) {
 func (b *meteredBody) Close() error {
 	b.mu.Lock()
 	if b.answer != nil {
-		b.finish(false)
+		b.reportOutcome(false)
 	}
 	b.mu.Unlock()
 	return b.ReadCloser.Close()
 }
 
-func (b *meteredBody) finish(isWhole bool) {
+func (b *meteredBody) reportOutcome(isWhole bool) {
 	if len(b.encodings) > 0 {
 		plain, err := decompress(bytes.NewReader(b.compressed), b.encodings)
 		if err == nil {

@@ -302,7 +302,7 @@ func (p *Proxy) serveForward(w http.ResponseWriter, req *http.Request, t *proxie
 	}
 	i := slices.IndexFunc(t.routes, func(r *route) bool { return strings.EqualFold(hostPort(r.target), host) })
 	isForProxy := host == t.host // a base URL or a crawl prefix, which takes its own permit
-	if !isForProxy && t.intercept.handles(host, i >= 0) {
+	if !isForProxy && t.intercept.interceptsHost(host, i >= 0) {
 		t.intercept.ServeHTTP(w, req)
 		return
 	}
@@ -314,7 +314,7 @@ func (p *Proxy) serveForward(w http.ResponseWriter, req *http.Request, t *proxie
 		if i >= 0 && t.warned.CompareAndSwap(false, true) {
 			p.log.Warn("HTTPS through VOLLEY_LIMIT_PROXY is not paced by requests: only its connections are; name the host in the job's `proxy`", "job", r.requester.Job, "limit", r.limit, "host", host)
 		}
-		r.serveConnect(w, req, t.egress.dial)
+		r.serveConnect(w, req, t.egress.dialTunnel)
 		return
 	}
 	h := r.completeProxy(&httputil.ReverseProxy{Rewrite: keepRequest})

@@ -22,7 +22,7 @@ type Reservation struct {
 	released atomic.Bool
 	refunded atomic.Bool
 	settled  atomic.Bool
-	// outlivesRelease is set if its cost may be corrected after Release. Its holder then calls settle.
+	// outlivesRelease is set if its cost may be corrected after Release. Its holder then calls markCostFinal.
 	outlivesRelease bool
 	// onRelease is called when its slot is released; nil: nothing is. The pointer keeps the type comparable.
 	onRelease *func()
@@ -79,11 +79,11 @@ func (p *Reservation) billStatedCosts() {
 	for _, l := range p.kind.limits {
 		p.client.AddToBill(p.kind.job, l.GetName(), bill.Stated(l.GetCosts()))
 	}
-	p.settle()
+	p.markCostFinal()
 }
 
-// settle says that all corrections of its cost have been signalled. Further calls do nothing.
-func (p *Reservation) settle() {
+// markCostFinal says that all corrections of its cost have been signalled. Further calls do nothing.
+func (p *Reservation) markCostFinal() {
 	if p.settled.Swap(true) || !p.block.isBudgeted {
 		return
 	}
@@ -121,7 +121,7 @@ func (p *Reservation) Lost() <-chan struct{} {
 // Release gives the permit back. It does not block.
 func (p *Reservation) Release() {
 	if !p.outlivesRelease {
-		p.settle()
+		p.markCostFinal()
 	}
 	if p.released.Swap(true) || p.block.slot == nil {
 		return

@@ -136,12 +136,12 @@ func (c *upstreamCall) end() {
 // has cost.
 func (c *upstreamCall) wrapResponseBody(resp *http.Response) {
 	if rw, ok := resp.Body.(io.ReadWriteCloser); ok && resp.StatusCode == http.StatusSwitchingProtocols {
-		c.settle(outcome{})
+		c.settleBilled(outcome{})
 		resp.Body = &upgradedConn{rw, c}
 		return
 	}
 	if c.isBilled(resp.StatusCode) {
-		meterResponse(resp, c.cost, c.settle)
+		meterResponse(resp, c.cost, c.settleBilled)
 	} else {
 		c.settleUnbilled()
 	}
@@ -159,8 +159,8 @@ func (c *upstreamCall) isBilled(status int) bool {
 	return status < http.StatusBadRequest
 }
 
-// settle bills a successful request, and corrects what its permit was taken for.
-func (c *upstreamCall) settle(o outcome) {
+// settleBilled bills a successful request, and corrects what its permit was taken for.
+func (c *upstreamCall) settleBilled(o outcome) {
 	c.cost.fillInOutput(&o)
 	if o.isWhole && !c.cost.named && c.cost.isMeasuredBy(o) {
 		total := o.usage.Total() // with input that the server has added, which the next request will have too

@@ -44,9 +44,6 @@ func (w *Waits) SetTask(t Stoppable) {
 	}
 }
 
-// isTaskGoingOn reports whether these are the waits of a task, and the worker is not stopping it.
-func (w *Waits) isTaskGoingOn() bool { return w != nil && !w.isTaskStopped() }
-
 func (w *Waits) isTaskStopped() bool {
 	if w == nil {
 		return false

@@ -30,15 +30,15 @@ func ownVariables(t *Task) (values []string) {
 // writeClientFiles returns the variables by which clients trust their former roots and the authority, and by which
 // Node heeds a proxy.
 func writeClientFiles(f folder, t *Task, former roots, authority []byte) (map[string]string, error) {
-	common, err := f.write(".pem", slices.Concat(former.all, authority))
+	common, err := f.writeFile(".pem", slices.Concat(former.all, authority))
 	if err != nil {
 		return nil, err
 	}
-	wgetSettings, err := f.write(".wgetrc", fmt.Appendf(readFile(t, cmp.Or(t.getenv(wgetVariable), "/etc/wgetrc")), "\nca_certificate = %s\n", common))
+	wgetSettings, err := f.writeFile(".wgetrc", fmt.Appendf(readFile(t, cmp.Or(t.getenv(wgetVariable), "/etc/wgetrc")), "\nca_certificate = %s\n", common))
 	if err != nil {
 		return nil, err
 	}
-	script, err := f.write(".cjs", nodeScript)
+	script, err := f.writeFile(".cjs", nodeScript)
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +51,7 @@ func writeClientFiles(f folder, t *Task, former roots, authority []byte) (map[st
 		variables[name] = common
 	}
 	for name, certificates := range former.named {
-		path, err := f.write(".pem", slices.Concat(certificates, authority))
+		path, err := f.writeFile(".pem", slices.Concat(certificates, authority))
 		if err != nil {
 			return nil, err
 		}

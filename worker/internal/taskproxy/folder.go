@@ -22,8 +22,8 @@ func nameFolder(parent, job string) folder {
 	return folder(filepath.Join(parent, folderPrefix+job+"-"+rand.Text()))
 }
 
-// write returns the path of a file with this content. Calls must not overlap.
-func (f folder) write(ending string, content []byte) (string, error) {
+// writeFile returns the path of a file with this content. Calls must not overlap.
+func (f folder) writeFile(ending string, content []byte) (string, error) {
 	path := filepath.Join(string(f), fmt.Sprintf("%.8x%s", sha256.Sum256(content), ending))
 	if info, err := os.Stat(path); err == nil && info.Size() == int64(len(content)) {
 		return path, nil

@@ -116,7 +116,7 @@ func (j *Job) setupFor(p *limit.Proxy, parent string, t *Task) (*setup, error) {
 	if err != nil {
 		return nil, err
 	}
-	ownRootsFile, err := j.folder.write(".pem", roots.own)
+	ownRootsFile, err := j.folder.writeFile(".pem", roots.own)
 	if err != nil {
 		return nil, err
 	}

@@ -52,7 +52,7 @@ func (a *Answer) ReadHeader(h http.Header) {
 // Write takes the next bytes of the uncompressed response. It never fails.
 func (a *Answer) Write(p []byte) (int, error) {
 	if a.frames != nil {
-		a.frames.read(p, a.scanner.scan)
+		a.frames.splitFrames(p, a.scanner.scan)
 	} else {
 		a.scanner.scan(p)
 	}

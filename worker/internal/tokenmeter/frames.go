@@ -22,7 +22,7 @@ type frameReader struct {
 	isBroken bool
 }
 
-func (f *frameReader) read(p []byte, emit func(document []byte)) {
+func (f *frameReader) splitFrames(p []byte, emit func(document []byte)) {
 	if f.isBroken {
 		return
 	}
