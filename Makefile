@@ -75,7 +75,7 @@ test: ## Run the unit tests and each main kind of job; needs only Go and Python
 .PHONY: test-system
 test-system: ## Run the other tests: race detector, clusters, SSH, Slurm, browser; as root it installs packages
 	@echo 'Into .bin and the caches go gotestsum, an S3 server, the AWS CLI, uv, Playwright, pytest and the last release.'
-	@echo 'As root on Debian, apt-get installs what is missing of systemd, sshd, Slurm, Open MPI, PyTorch, scikit-learn, Chromium and small tools.'
+	@echo 'As root on Debian, apt-get installs what is missing of systemd, sshd, Slurm, Open MPI, PyTorch, scikit-learn, Chromium, Node.js and small tools.'
 	@rm -rf '$(RERUNS)'; code=0; \
 	$(MAKE) --no-print-directory -k -j $(TEST_GROUPS) test-processes test-concurrent test-python-system || code=$$?; \
 	$(MAKE) --no-print-directory flaky; exit $$code

@@ -135,7 +135,7 @@ test-programs: deps $(GOTESTSUM) .bin/tiers .bin/host/volley
 .PHONY: deps
 deps: ## Install the system packages of make test-system (Debian, root), or name the missing ones
 	@missing=; PATH=$$PATH:/usr/sbin; for c in systemd-analyze:systemd systemctl:systemd unshare:util-linux nsenter:util-linux strace:strace runuser:util-linux useradd:passwd pgrep:procps mpirun:openmpi-bin \
-		sshd:openssh-server ip:iproute2 slurmctld:slurmctld slurmd:slurmd sbatch:slurm-client munged:munge chromium:chromium curl:curl $(EXTRA_DEPS); do \
+		sshd:openssh-server ip:iproute2 slurmctld:slurmctld slurmd:slurmd sbatch:slurm-client munged:munge chromium:chromium curl:curl wget:wget node:nodejs $(EXTRA_DEPS); do \
 		command -v "$${c%:*}" >/dev/null || case " $$missing " in *" $${c#*:} "*) ;; *) missing="$$missing $${c#*:}" ;; esac; \
 	done; \
 	for m in mpi4py torch sklearn; do \

@@ -46,7 +46,7 @@ fetch(process.env.URL, o).then(r => assert(r.ok)); https.get(process.env.URL, o,
 		t.Run(program, func(t *testing.T) {
 			t.Parallel()
 			if _, err := exec.LookPath(program); err != nil {
-				t.Skip(err)
+				envtest.Missing(t, err, "; `make deps` installs it")
 			}
 			dir := t.TempDir()
 			imagetest.WriteDir(t, dir, imagetest.File("ca.pem", certificateOf(api)), imagetest.File("ask.sh", line), imagetest.File("ask.yaml", fmt.Sprintf(
