@@ -34,7 +34,7 @@ func writeClientFiles(f folder, t *Task, former roots, authority []byte) (map[st
 	if err != nil {
 		return nil, err
 	}
-	wgetSettings, err := f.writeFile(".wgetrc", fmt.Appendf(readFile(t, cmp.Or(t.getenv(wgetVariable), "/etc/wgetrc")), "\nca_certificate = %s\n", common))
+	wgetSettings, err := f.writeFile(".wgetrc", fmt.Appendf(readFile(t, "/etc/wgetrc"), "\nca_certificate = %s\n", common))
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +44,8 @@ func writeClientFiles(f folder, t *Task, former roots, authority []byte) (map[st
 	}
 	script = strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(script)
 	variables := map[string]string{
-		wgetVariable: wgetSettings,
+		// The task's own file is not copied: the worker follows links that the task could not, as to another job's input.
+		wgetVariable: cmp.Or(t.getenv(wgetVariable), wgetSettings),
 		nodeVariable: strings.TrimSpace(`--require "` + script + `" ` + t.getenv(nodeVariable)),
 	}
 	for _, name := range bundleVariables {

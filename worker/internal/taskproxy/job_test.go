@@ -55,10 +55,13 @@ func TestBundlesAreFormerRootsAndAuthority(t *testing.T) {
 	}
 	hosts := []*volleyv1.ProxiedHost{{Host: "a.test", Limit: "a"}}
 	job := NewJob("1", hosts)
-	env := mapEnv{"REQUESTS_CA_BUNDLE": "own.pem", "PIP_CERT": "missing.pem", "SSL_CERT_DIR": "roots"}
+	env := mapEnv{"REQUESTS_CA_BUNDLE": "own.pem", "PIP_CERT": "missing.pem", "SSL_CERT_DIR": "roots", wgetVariable: "own.pem"}
 	authority := connect(job, env)
 	if connect(job, mapEnv{}) != authority || connect(NewJob("2", hosts), mapEnv{}) == authority {
 		t.Error("want one authority for each job")
+	}
+	if env[wgetVariable] != "own.pem" {
+		t.Errorf("a whole file of the task's choice was copied to %s", env[wgetVariable])
 	}
 	RemoveLeftovers(work, []string{"1"})
 	for name, former := range map[string]string{"REQUESTS_CA_BUNDLE": private, "PIP_CERT": "", "SSL_CERT_FILE": system + private + inDir} {
