@@ -10,6 +10,7 @@ import (
 	"maps"
 	"mime"
 	"net/http"
+	"net/url"
 	"path"
 	"regexp"
 	"slices"
@@ -65,6 +66,9 @@ func digestRequest(req *http.Request, body []byte, kind answers.Kind) answers.Di
 	})
 	slices.SortStableFunc(query, func(a, b string) int { return strings.Compare(nameOfPair(a), nameOfPair(b)) })
 	text := fmt.Appendf(nil, "%s %q %q %q\n", req.Method, strings.ToLower(hostPort(req.URL)), req.URL.EscapedPath(), query)
+	if req.Host != "" && !strings.EqualFold((&url.URL{Host: req.Host}).Hostname(), req.URL.Hostname()) { // a virtual host
+		text = fmt.Appendf(text, "%q\n", strings.ToLower(req.Host))
+	}
 	if !isModelCall {
 		text = append(text, credentialOf(withSessionCookies(req))...)
 	}

@@ -92,3 +92,18 @@ func TestKeptAnswersAreFoundAfterAnUpgrade(t *testing.T) {
 		t.Errorf("the digests have changed to %s", got)
 	}
 }
+
+func TestVirtualHostsShareNoAnswers(t *testing.T) {
+	t.Parallel()
+	digestFor := func(host string) answers.Digest {
+		req := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://gateway.test/page", nil)
+		req.Host = host
+		return digestRequest(req, nil, answers.Get)
+	}
+	if digestFor("a.test") == digestFor("b.test") {
+		t.Error("two hosts at one address get the same answers")
+	}
+	if digestFor("") != digestFor("Gateway.test:80") {
+		t.Error("the spelling of the URL's own host counts")
+	}
+}
