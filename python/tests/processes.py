@@ -2,8 +2,14 @@
 """Processes that tests start and wait for."""
 
 import contextlib
+import socket
 import subprocess
 import time
+
+
+def free_port():
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        return str(server.getsockname()[1])
 
 
 def wait_until(condition):

@@ -10,12 +10,13 @@ import random
 import signal
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 from pathlib import Path
 
 import pytest
-from processes import running
+from processes import free_port, running, wait_until
 
 from volley._connection import call, find_program
 
@@ -182,6 +183,36 @@ def test_only_calls_under_way_at_a_kill_are_paid_twice(api, style, seed):
     assert collections.Counter(api.bill[serial] for serial in used) == dict.fromkeys(items, samples)
     assert set(range(len(api.bill))) - used <= lost
     assert 1 <= len(lost) <= IN_FLIGHT
+
+
+@pytest.mark.long
+def test_another_node_gets_the_answers_of_a_killed_one(api):
+    address = "127.0.0.1:" + free_port()
+    items = name_items(24)
+    with tempfile.TemporaryDirectory() as data, contextlib.ExitStack() as stack:
+        Path(data).chmod(0o755)  # for the user of the tasks
+        call("coordinator", "init", f"--data={data}/c", "--name=c", f"--advertise={address}", "--context=test")
+        stack.enter_context(running(find_program(), "coordinator", f"--data={data}/c", f"--listen={address}"))
+        call("limit", "create", "llm", "--rate=500/1s", "--keep-answers")
+
+        def start_worker(name):
+            token = call("token", "create", "--role=worker", "--output=name").decode().strip()
+            flags = [f"--data={data}/{name}", f"--name={name}", f"--join={address}", f"--token={token}", "--notices=none"]
+            return stack.enter_context(running(find_program(), "worker", *flags))
+
+        def replace_node(supervisor):
+            first.kill()
+            os.kill(supervisor, signal.SIGKILL)
+            first.wait()
+            start_worker("second")
+
+        first = start_worker("first")
+        wait_until(lambda: b"READY" in call("nodes"))
+        api.faults = {13: replace_node}
+        system_python = ["--set", 'command=[/usr/bin/python3, main.py, "{records}"]']  # which the user of the tasks may run
+        answers = run_to_end(write_project(api, "command", items) + system_python)
+    assert sorted(api.bill) == sorted([*items, api.bill[13]])
+    assert [api.bill[serial] for (serial,) in answers] == items
 
 
 @pytest.mark.parametrize(

@@ -2,24 +2,18 @@
 """The same calls against `volley dev`, a cluster, and SSH hosts."""
 
 import importlib
-import socket
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
 
 import pytest
-from processes import running, wait_until
+from processes import free_port, running, wait_until
 
 import volley
 from volley._connection import call, find_program
 
 pytestmark = pytest.mark.long
-
-
-def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        return str(server.getsockname()[1])
 
 
 def run_and_get_node(on=None):
