@@ -84,6 +84,7 @@ background process does (.volley/background.log).
 
 Ctrl-C terminates the job and keeps what is finished. Run the same command to resume.
 With --fresh that would start over, so run prints another command that resumes.
+Tasks first get the answers that are under way through a limit, within their grace.
 A second Ctrl-C kills the tasks that run here and exits at once.
 
 With -o json the last line on stdout is one JSON object: jobId, name, state,
