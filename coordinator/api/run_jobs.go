@@ -21,8 +21,7 @@ const (
 
 // outerJobOf returns the outermost job whose task has led to j, or else j.
 func outerJobOf(st *state.State, j *state.Job) *state.Job {
-	owner := request.Caller{User: j.User, Certified: true}
-	return cmp.Or(st.Job(request.HomesOf(st, owner).HomeOf(j.Spec).OuterJob), j)
+	return cmp.Or(st.Job(request.HomeOfJob(st, j).OuterJob), j)
 }
 
 // runOf returns the flow or job that a job works for, as a step or because a task has submitted it. Any other job works for itself.

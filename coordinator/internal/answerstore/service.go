@@ -65,9 +65,7 @@ func (s *Service) openAccess(ctx context.Context, key *volleyv1.AnswerKey, job u
 		}
 		prefix = formatCluster(st.ClusterID()) + key.GetLimit() + "/" + formatUser(j.User)
 		a.maxBytes = cmp.Or(limit.Limit.GetKeepAnswers().GetMaxBytes(), defaultMaxBytes)
-		for ; j != nil; j = st.Job(j.Spec.GetStepOf().GetJob()) {
-			a.isFresh = a.isFresh || j.Spec.GetFreshAnswers()
-		}
+		a.isFresh = state.FreshRunOf(st, j) != 0 || request.HomeOfJob(st, j).FreshRun != 0
 	})
 	if err != nil {
 		return a, err

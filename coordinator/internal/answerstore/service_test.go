@@ -113,3 +113,21 @@ func TestPathsAreChecked(t *testing.T) {
 		}
 	}
 }
+
+func TestJobOfAFreshTaskAsksAgain(t *testing.T) {
+	t.Parallel()
+	s := newService(t, "first")
+	leader, _ := s.Engine.(*engine.Engine)
+	for _, spec := range []*volleyv1.JobSpec{
+		{Name: "outer", SubmitDir: "/p", FreshAnswers: true},
+		{Name: "inner", SubmitDir: "/n/work/2/0.1"},
+		{Name: "outer", SubmitDir: "/p"},
+		{Name: "inner", SubmitDir: "/n/work/4/0.1"},
+	} {
+		_, err := leader.Do(t.Context(), &journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{User: "first", Size: 1, Spec: spec}}})
+		requireNoError(t, err)
+	}
+	requireNoError(t, putAnswer(t, s, newCaller(1, 0, 1), "old"))
+	expectAnswer(t, s, newCaller(3, 0, 1), "")
+	expectAnswer(t, s, newCaller(5, 0, 1), "old")
+}

@@ -163,7 +163,11 @@ func findEarlierFlow(st *state.State, who request.Caller, spec *volleyv1.JobSpec
 // one of the two. Its results may count, but its run is not resumed.
 func findFlowOfOtherCopy(st *state.State, who request.Caller, spec *volleyv1.JobSpec) *state.Job {
 	homes := request.HomesOf(st, who)
+	freshRun := homes.HomeOf(spec).FreshRun
 	for _, id := range slices.Backward(st.JobsNamed(spec.GetName())) {
+		if id < freshRun {
+			break
+		}
 		j := st.Job(id)
 		isEndedFlow := j.IsFlow() && j.Terminal() && who.Owns(j)
 		if isEndedFlow && !provenance.HaveOtherIndexes(j.Spec.GetSubmitDir(), spec.GetSubmitDir()) && homes.ShareProject(j.Spec, spec) {

@@ -32,6 +32,8 @@ type comparison struct {
 	byRecord bool
 	// takesOnlyOwnAttempts is set for a run of a schedule that starts anew.
 	takesOnlyOwnAttempts bool
+	// freshRun is as in provenance.Home.
+	freshRun uint64
 	// kind is how the shards of a map with Map.data are compared as a whole.
 	kind points.IdentityKind
 	// facts are those of the new job, and earlier has the jobs that it is compared with, by id.

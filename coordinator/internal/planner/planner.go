@@ -290,9 +290,10 @@ func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 		attempts, isOnlySource := findOwnAttempts(st, now.Spec)
 		now.takesOnlyOwnAttempts = isOnlySource
 		homes := request.HomesOf(st, who)
+		now.freshRun = homes.HomeOf(now.Spec).FreshRun
 		for _, id := range comparableJobs(st, who, now.Spec.GetName()) {
 			j := st.Job(id)
-			if !sourceRules.Decide(sourceCase{now.Spec, id, j.Spec, isOnlySource && !attempts[id]}).Then {
+			if !sourceRules.Decide(sourceCase{now.Spec, id, j.Spec, isOnlySource && !attempts[id], id < now.freshRun}).Then {
 				continue
 			}
 			e := &earlierJob{

@@ -20,6 +20,8 @@ type sourceCase struct {
 	earlier *volleyv1.JobSpec
 	// isOfOtherRun says that the new job takes only the results of its own run of a schedule, and this job is of none or another.
 	isOfOtherRun bool
+	// precedesFreshRun says that it is older than comparison.freshRun.
+	precedesFreshRun bool
 }
 
 // sourceRules say whether such a job is compared with the new one at all.
@@ -32,6 +34,8 @@ var sourceRules = reuse.Rules[sourceCase, bool]{
 	{Name: "records-of-other-day", When: func(c sourceCase) bool { return reuse.HasOtherDaysRecords(c.now, c.earlier) }, Then: false},
 	// Each run of a schedule starts anew, and only its later attempts continue it.
 	{Name: "other-run-of-schedule", When: func(c sourceCase) bool { return c.isOfOtherRun }, Then: false},
+	// The --fresh of a run holds for the jobs that its tasks submit. They still share the results that they make.
+	{Name: "before-fresh-outer-run", When: func(c sourceCase) bool { return c.precedesFreshRun }, Then: false},
 	// A step begins a new series when what it follows has run again, and takes only the results of that series.
 	{Name: "other-series", When: sourceCase.isOfOtherSeries, Then: false},
 	// Package reuse judges all others.

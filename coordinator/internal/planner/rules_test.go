@@ -81,6 +81,7 @@ func TestRules(t *testing.T) {
 		{decision{"other-kind-of-map", false}, decideSource(ofMap(&volleyv1.Map{}, ""), ofMap(&volleyv1.Map{Grow: &volleyv1.Grow{}}, ""))},
 		{decision{"records-of-other-day", false}, decideSource(ofMap(daily, "2026-01-02"), ofMap(daily, "2026-01-01"))},
 		{decision{"other-run-of-schedule", false}, decide(sourceRules, sourceCase{isOfOtherRun: true})},
+		{decision{"before-fresh-outer-run", false}, decide(sourceRules, sourceCase{precedesFreshRun: true})},
 		{decision{"other-series", false}, decideSource(inSeries(8), inSeries(5))},
 		{decision{"comparable-job", true}, decideSource(inSeries(7), inSeries(0))},
 		{decision{"comparable-job", true}, decideSource(inSeries(5), inSeries(5))},

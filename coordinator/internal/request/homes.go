@@ -15,6 +15,13 @@ func HomesOf(st *state.State, who Caller) provenance.HomeFinder {
 		if j == nil || !who.Owns(j) {
 			return provenance.OuterJob{}
 		}
-		return provenance.OuterJob{Spec: j.Spec, StartSubdir: sharding.StartSubdir(j.Spec), CreatedAt: j.Created, StoppedAt: j.Stopped}
+		return provenance.OuterJob{
+			Spec: j.Spec, StartSubdir: sharding.StartSubdir(j.Spec), CreatedAt: j.Created, StoppedAt: j.Stopped, FreshRun: state.FreshRunOf(st, j),
+		}
 	}}
+}
+
+// HomeOfJob returns the home of a job among the jobs of its own user.
+func HomeOfJob(st *state.State, j *state.Job) provenance.Home {
+	return HomesOf(st, Caller{User: j.User, Certified: true}).HomeOf(j.Spec)
 }

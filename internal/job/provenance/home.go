@@ -19,6 +19,8 @@ type Home struct {
 	Copy TaskFolder
 	// OuterJob is the outermost known job whose task has led to this one; 0: none.
 	OuterJob uint64
+	// FreshRun is the innermost run with --fresh whose task has led to this job; 0: none. No result of an older job counts.
+	FreshRun uint64
 }
 
 // SameHome reports whether two jobs have one home, as far as can be told.
@@ -49,6 +51,8 @@ type OuterJob struct {
 	StartSubdir string
 	// CreatedAt and StoppedAt are in Unix milliseconds. StoppedAt is 0 until it ends.
 	CreatedAt, StoppedAt int64
+	// FreshRun is the job, or its flow, if that was run with --fresh; otherwise 0.
+	FreshRun uint64
 }
 
 // mayHaveHad tells it from another coordinator's job with the same number. at is 0 if the time is not known.
@@ -81,6 +85,7 @@ func (f HomeFinder) HomeOf(spec *volleyv1.JobSpec) Home {
 			return home
 		}
 		home.OuterJob = folder.job
+		home.FreshRun = max(home.FreshRun, outer.FreshRun)
 		spec = outer.Spec
 		original := strings.TrimSuffix(AbsolutePath(spec, "."), outer.StartSubdir)
 		home.Dir = filepath.Join(original, strings.TrimPrefix(home.Dir, folder.Path))

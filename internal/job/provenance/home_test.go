@@ -67,3 +67,19 @@ func TestUsersFoldersAreNoTaskFolders(t *testing.T) {
 		}
 	}
 }
+
+func TestFreshRunReachesJobsOfItsTasks(t *testing.T) {
+	t.Parallel()
+	outer := map[uint64]OuterJob{
+		1: {Spec: submittedIn("/p")},
+		2: {Spec: submittedIn("/p"), FreshRun: 2},
+		3: {Spec: submittedIn("/n/work/2/0.1")},
+		4: {Spec: submittedIn("/n/work/2/0.1"), FreshRun: 4},
+	}
+	homes := HomeFinder{FindJob: func(id uint64) OuterJob { return outer[id] }}
+	for dir, want := range map[string]uint64{"/p": 0, "/n/work/1/0.1": 0, "/n/work/2/0.1": 2, "/n/work/3/0.1": 2, "/n/work/4/0.1": 4} {
+		if got := homes.HomeOf(submittedIn(dir)).FreshRun; got != want {
+			t.Errorf("%s: the fresh run is %d, want %d", dir, got, want)
+		}
+	}
+}
