@@ -54,7 +54,7 @@
 //
 // # What a task sees
 //
-// Of the worker's environment it gets only PATH, HOME, LANG, LC_ALL, TZ, USER, LOGNAME and TMPDIR, and those
+// Of the worker's environment it gets only PATH, HOME, LANG, LC_ALL, TZ, USER, LOGNAME, TMPDIR and VOLLEY_BINARY, and those
 // that VOLLEY_TASK_ENV names; see also
 // [Config.UseBaseEnvOfJobs]. A parameter of more than 96 KiB or with a zero byte gets no variable, since
 // that would keep the process from starting. Its working directory is the job's, or its own below the data

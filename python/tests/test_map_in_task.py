@@ -6,7 +6,6 @@ import sys
 from pathlib import Path
 
 import volley
-from volley._connection import find_program
 
 SCRIPT = """
 import os, pathlib, sys, volley
@@ -28,7 +27,7 @@ if "VOLLEY_JOB_ID" in os.environ:
 
 def run_as_task(items):
     package = str(Path(volley.__file__).parents[1])
-    command = ["env", f"VOLLEY_BINARY={find_program()}", sys.executable, "label.py", str(items)]
+    command = [sys.executable, "label.py", str(items)]
     job = volley.run({"name": "night", "command": command, "env": {"PYTHONPATH": package}, "resources": {"cpu": 0.1}})
     return [word for word in job.logs(0).split() if word.startswith("job-")]
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"os/user"
 	"path/filepath"
 	"runtime"
@@ -56,7 +57,23 @@ func BaseEnv() []string {
 			env = append(env, name+"="+value)
 		}
 	}
+	if program, err := findNamedBinary(); err == nil {
+		env = append(env, "VOLLEY_BINARY="+program)
+	}
 	return env
+}
+
+// findNamedBinary returns the program that VOLLEY_BINARY names for the Python package, by a path that holds in a task's directory too.
+func findNamedBinary() (string, error) {
+	name := os.Getenv("VOLLEY_BINARY")
+	if name == "" {
+		return "", exec.ErrNotFound
+	}
+	program, err := exec.LookPath(name)
+	if err != nil {
+		return "", err
+	}
+	return filepath.Abs(program)
 }
 
 // podEnv returns the variables of the worker's container, which are those of image and pod, with `volley` on the PATH.
