@@ -190,8 +190,9 @@ func (a *Authority) Request(now clock.Moment, unix int64, src Source, m *volleyv
 			l.routeSignal(now, unix, s)
 			if len(s.GetMore())+len(s.GetLess()) > 0 {
 				l.tally.rollOver(unix)
-				l.tallySignal(a.requester(src, s.GetJob()).User, s)
-				a.Budgets.correct(now, a.requester(src, s.GetJob()).BudgetOwners, l.spec, s)
+				requester := a.requester(src, s.GetJob())
+				l.tallySignal(src, requester.User, s)
+				a.Budgets.correct(now, requester.BudgetOwners, l.spec, s)
 			}
 		}
 	}

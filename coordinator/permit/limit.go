@@ -808,7 +808,7 @@ func (l *limit) tallyGrant(c *clientStats, u *limitUse, user string, job uint64,
 }
 
 // tallySignal counts the corrections of estimated costs, and takes unused permits off.
-func (l *limit) tallySignal(user string, s *volleyv1.LimitSignal) {
+func (l *limit) tallySignal(src Source, user string, s *volleyv1.LimitSignal) {
 	u := l.tally.usageOf(usageKey{user, s.GetJob()})
 	counts := func(dimension string) bool {
 		return dimension != requests && slices.ContainsFunc(l.rates, func(r *rate) bool { return r.dimension == dimension })
@@ -825,6 +825,9 @@ func (l *limit) tallySignal(user string, s *volleyv1.LimitSignal) {
 			unused := min(u.permits, c.GetAmount())
 			u.permits -= unused
 			l.tally.totals.Granted -= min(l.tally.totals.Granted, unused)
+			if asker := l.stats.clients[client{src, s.GetJob()}]; asker != nil {
+				asker.granted -= min(asker.granted, unused)
+			}
 		}
 	}
 	l.tally.markChanged(u)

@@ -33,6 +33,9 @@ func TestRefundFreesThePermit(t *testing.T) {
 		if info, _ := o.a.Info(o.now, o.unix, "llm"); o.given(id) != 2 || info.GetGranted() != 1 || info.GetToday()[0].GetPermits() != 1 {
 			t.Errorf("%s: %d permits, want 2 of which 1 counts: %v", name, o.given(id), info)
 		}
+		if _, clients := o.a.Info(o.now, o.unix, "llm"); clients[0].Granted != 1 {
+			t.Errorf("%s: the client was given %d permits, want 1", name, clients[0].Granted)
+		}
 	}
 }
 
