@@ -160,7 +160,13 @@ func (a *Authority) recheckRequests(l *limit) {
 	l.eachWithKeys(take) // l may no longer be in a.limits
 	slices.SortFunc(waits, func(v, w *request) int { return cmp.Or(cmp.Compare(v.source, w.source), cmp.Compare(v.id, w.id)) })
 	for _, w := range waits {
-		a.enqueue(w.source, w.account, w.jobQueue, &volleyv1.PermitWant{Id: w.id, Limits: w.requestedUses, Count: w.remaining, Job: w.job, Priority: w.priority, Scope: w.scope, Named: w.named, Guessed: w.guessed, StartsTask: w.startsTask})
+		requeued := a.enqueue(w.source, w.account, w.jobQueue, &volleyv1.PermitWant{
+			Id: w.id, Limits: w.requestedUses, Count: w.remaining, Job: w.job, Priority: w.priority,
+			Scope: w.scope, Named: w.named, Guessed: w.guessed, StartsTask: w.startsTask,
+		})
+		if requeued != nil {
+			requeued.budgetOwners = w.budgetOwners // Requester may have forgotten the job since
+		}
 	}
 }
 

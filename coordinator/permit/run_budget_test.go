@@ -43,6 +43,10 @@ func TestRunStopsOnlyWhenNoRefundIsExpected(t *testing.T) {
 		{"the permits have not arrived", func(o *one) { o.say(1, &volleyv1.PermitRequest{}) }, 0, nil},
 		{"they cost less", func(o *one) { o.say(1, &volleyv1.PermitRequest{Heard: int64(o.now), Signals: refund}) }, 2, nil},
 		{"they cost their estimate", func(o *one) { o.say(1, &volleyv1.PermitRequest{Heard: int64(o.now)}) }, 0, stop},
+		{"the limit is changed after the job was forgotten", func(o *one) {
+			o.a.Requester = nil
+			o.a.Set(o.a.limits["llm"].spec)
+		}, 0, nil},
 		{"their worker is lost", func(o *one) { o.a.Leave(1) }, 0, stop},
 		{"they are never settled", func(o *one) { o.pass(maxSettleTime) }, 0, stop},
 		{"the job is rerun", func(o *one) {
