@@ -140,6 +140,10 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 		s.Spec = proto.CloneOf(s.GetSpec())
 		s.Spec.Provenance = nil // later jobs judge it by the times of files, like one of an older client
 	}
+	if s := e.GetSubmit(); s.GetSpec().GetFreshAnswers() && mayWrite(j, state.FormatKeptAnswers) != nil {
+		s.Spec = proto.CloneOf(s.GetSpec())
+		s.Spec.FreshAnswers = false // no limit keeps any yet
+	}
 	if s := e.GetSubmit(); len(s.GetSpec().GetContainer().GetShownPaths()) > 0 && mayWrite(j, state.FormatProvenance) != nil {
 		s.Spec = proto.CloneOf(s.GetSpec())
 		s.Spec.Container.ShownPaths = nil // tasks need mounts for them
