@@ -229,6 +229,9 @@ func checkSettingsArrived(sent, stored *volleyv1.Limit) error {
 	if len(stored.GetPrices()) < len(sent.GetPrices()) {
 		return fmt.Errorf("limit %s: the coordinator is too old for --price and --budget: upgrade it", sent.GetName())
 	}
+	if sent.GetKeepAnswers() != nil && stored.GetKeepAnswers() == nil {
+		return fmt.Errorf("limit %s: the coordinator is too old for --keep-answers: upgrade it", sent.GetName())
+	}
 	lacksZone := stored.GetZone() == "" && sent.GetZone() != "" && !strings.EqualFold(sent.GetZone(), "UTC")
 	if lacksZone || stored.GetPausePerCredential() != sent.GetPausePerCredential() {
 		return fmt.Errorf("limit %s: the coordinator is too old for --zone and --pause-per-credential: upgrade it", sent.GetName())
@@ -257,7 +260,7 @@ and --credit=false switch those modes off. --per-key cannot be changed.
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().NFlag() == cmd.InheritedFlags().NFlag() {
-				return usagef("limit set %s: nothing to set: give --rate, --burst, --concurrency, --dimension, --price, --budget, --zone, --pause-per-credential, --shadow, --adaptive, --target or --credit", args[0])
+				return usagef("limit set %s: nothing to set: give --rate, --burst, --concurrency, --dimension, --price, --budget, --keep-answers, --zone, --pause-per-credential, --shadow, --adaptive, --target or --credit", args[0])
 			}
 			return changeLimit(cmd.Context(), a, args[0], func(l *volleyv1.Limit) error { return o.apply(cmd, l) })
 		},

@@ -37,12 +37,19 @@ func HasCalendarWindow(l *volleyv1.Limit) bool {
 
 // UsedUp reports whether the permit authority calls a rate a spent budget.
 func UsedUp(l *volleyv1.LimitInfo, rate int) bool {
-	states := l.GetRateStates()
-	return len(states) == len(l.GetLimit().GetRates()) && states[rate].GetSpentUntil() > 0
+	rates := l.GetLimit().GetRates()
+	if len(l.GetRateStates()) == len(rates) {
+		return l.GetRateStates()[rate].GetSpentUntil() > 0
+	}
+	share, isMeasured := UsedFraction(l, rate) // an older coordinator gives no verdict
+	return isMeasured && share >= 1 && LongWindow(rates[rate])
 }
 
 // SpentBudgets has a line for each rate that is UsedUp: "tokens=250/calendar-month is used up until 00:00 UTC on 1 May".
 func SpentBudgets(l *volleyv1.LimitInfo, now time.Time) (lines []string) {
+	if len(l.GetRateStates()) != len(l.GetLimit().GetRates()) {
+		return nil
+	}
 	for i, r := range l.GetLimit().GetRates() {
 		if !UsedUp(l, i) {
 			continue
