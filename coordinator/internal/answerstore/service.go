@@ -6,7 +6,9 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -217,7 +219,8 @@ func (s *Service) ForgetAnswers(ctx context.Context, req *volleyv1.ForgetAnswers
 	deleted, err := deleteAnswers(ctx, objects, prefix, req.GetOlderThanMs())
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.shelves = nil
+	// Other shelves stay, since their locks keep two callers from taking or replacing one answer.
+	maps.DeleteFunc(s.shelves, func(_ string, other *shelf) bool { return strings.HasPrefix(other.prefix, prefix) })
 	return deleted, request.ToStatus(err)
 }
 

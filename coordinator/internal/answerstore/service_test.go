@@ -131,3 +131,14 @@ func TestJobOfAFreshTaskAsksAgain(t *testing.T) {
 	expectAnswer(t, s, newCaller(3, 0, 1), "")
 	expectAnswer(t, s, newCaller(5, 0, 1), "old")
 }
+
+func TestForgettingLeavesOtherShelves(t *testing.T) {
+	t.Parallel()
+	s := newService(t, "first")
+	requireNoError(t, putAnswer(t, s, newCaller(1, 0, 1), "a"))
+	_, err := s.ForgetAnswers(t.Context(), &volleyv1.ForgetAnswersRequest{Limit: "ll", AllUsers: true})
+	requireNoError(t, err)
+	if len(s.shelves) != 1 {
+		t.Error("the shelf of another limit has lost its locks and its size")
+	}
+}
