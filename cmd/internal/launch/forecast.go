@@ -152,6 +152,12 @@ func amountUnder(rate *volleyv1.Rate, b *volleyv1.Bill) uint64 {
 		return bill.Requests(b)
 	case "tokens":
 		return bill.Tokens(b)
+	case "tokens.input":
+		return b.GetInputTokens() + b.GetCacheWriteTokens()
+	case "tokens.cached":
+		return b.GetCachedTokens()
+	case "tokens.output":
+		return b.GetOutputTokens()
 	}
 	return 0
 }
