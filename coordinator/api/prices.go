@@ -6,17 +6,14 @@ import (
 	"slices"
 
 	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/internal/job/bill"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const (
-	maxPrices = 100
-	// maxPrice is in units of the currency.
-	maxPrice = 1e9
-	// moneyDimension counts millionths of the currency, on a limit with prices.
-	moneyDimension = "cost"
-	maxMoneyAmount = maxPrice * 1e6
+	maxPrices      = 100
+	maxMoneyAmount = bill.MaxMoney * 1e6
 )
 
 var modelPatternRE = lazyregexp.New(`^[\w.:/@+~#-]{0,200}\*?$`)
@@ -34,8 +31,8 @@ func copyPrices(l *volleyv1.Limit, prices []*volleyv1.Price) error {
 			return request.Invalid("limit.prices[%d].model %q has a price already: keep one", n, p.GetModel())
 		}
 		for _, amount := range []float64{p.GetInput(), p.GetCached(), p.GetCacheWrite(), p.GetOutput(), p.GetRequest()} {
-			if isInRange := amount >= 0 && amount <= maxPrice; !isInRange {
-				return request.Invalid("limit.prices[%d] has the amount %g, which is not in [0, %.0f]", n, amount, maxPrice)
+			if isInRange := amount >= 0 && amount <= bill.MaxMoney; !isInRange {
+				return request.Invalid("limit.prices[%d] has the amount %g, which is not in [0, %.0f]", n, amount, bill.MaxMoney)
 			}
 		}
 		l.Prices = append(l.Prices, &volleyv1.Price{
@@ -49,14 +46,14 @@ func copyPrices(l *volleyv1.Limit, prices []*volleyv1.Price) error {
 func checkMoneyRates(l *volleyv1.Limit) error {
 	hasPrices := len(l.GetPrices()) > 0
 	for n, r := range l.GetRates() {
-		isCost := r.GetDimension() == moneyDimension
+		isCost := r.GetDimension() == bill.MoneyDimension
 		switch {
 		case r.GetMoney() && (!isCost || r.GetCalendar() == 0):
-			return request.Invalid("limit.rates[%d].money needs the dimension %q and a calendar window", n, moneyDimension)
+			return request.Invalid("limit.rates[%d].money needs the dimension %q and a calendar window", n, bill.MoneyDimension)
 		case r.GetMoney() && !hasPrices:
 			return request.Invalid("limit %s has a budget of money and no prices, so nothing would count: give it a --price, or --budget none", l.GetName())
 		case !r.GetMoney() && isCost && hasPrices:
-			return request.Invalid("limit %s has prices, so its dimension %q is money: write that rate as a budget, as in --budget 50/calendar-month", l.GetName(), moneyDimension)
+			return request.Invalid("limit %s has prices, so its dimension %q is money: write that rate as a budget, as in --budget 50/calendar-month", l.GetName(), bill.MoneyDimension)
 		}
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/volley-batch/volley/internal/job/bill"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -200,7 +201,7 @@ type exceedsLimitError struct {
 // whether or not they are limited.
 func (l *limit) checkNames(u *volleyv1.LimitUse) error {
 	for _, c := range u.GetCosts() {
-		isPriced := c.GetDimension() == "cost" && len(l.spec.GetPrices()) > 0 // the worker adds it to stated costs
+		isPriced := c.GetDimension() == bill.MoneyDimension && len(l.spec.GetPrices()) > 0 // the worker adds it to stated costs
 		if c.GetDimension() == modelTokens || isPriced || slices.ContainsFunc(l.rates, func(r *rate) bool { return r.dimension == c.GetDimension() }) {
 			continue
 		}

@@ -39,11 +39,10 @@ func spendingOf(b *volleyv1.Bill) spending {
 
 // add counts an amount in a dimension of a limit. On a limit without prices, "cost" is a unit of the user's own.
 func (s *spending) add(l *volleyv1.Limit, dimension string, amount uint64) {
-	const nanosPerMillionth = 1000
-	amount = min(amount, maxSpending/nanosPerMillionth)
+	amount = min(amount, maxSpending/bill.NanosPerMillionth)
 	switch {
-	case dimension == "cost" && len(l.GetPrices()) > 0:
-		s[spentNanos] = min(s[spentNanos]+amount*nanosPerMillionth, maxSpending)
+	case dimension == bill.MoneyDimension && len(l.GetPrices()) > 0:
+		s[spentNanos] = min(s[spentNanos]+amount*bill.NanosPerMillionth, maxSpending)
 	case dimension == modelTokens:
 		s[spentTokens] += amount
 	case dimension == requests:

@@ -145,7 +145,7 @@ func exceededRates(l *volleyv1.Limit, b *volleyv1.Bill) (notes []string) {
 // amountUnder returns what a rate counts of a bill.
 func amountUnder(rate *volleyv1.Rate, b *volleyv1.Bill) uint64 {
 	if rate.GetMoney() {
-		return b.GetCostNanos() / 1000 // in millionths
+		return b.GetCostNanos() / bill.NanosPerMillionth
 	}
 	switch rate.GetDimension() {
 	case "", "requests":

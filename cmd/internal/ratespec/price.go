@@ -10,14 +10,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/job/bill"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-)
-
-const (
-	// moneyDimension is what a budget of money counts, in millionths of the currency.
-	moneyDimension = "cost"
-	// maxMoney is in units of the currency.
-	maxMoney = 1e9
 )
 
 // PriceChanges holds the parsed --price flags.
@@ -103,8 +97,8 @@ func completePrice(p *volleyv1.Price, given map[string]bool) error {
 
 func parseMoney(text string) (float64, error) {
 	amount, err := strconv.ParseFloat(text, 64)
-	if isInRange := amount >= 0 && amount <= maxMoney; err != nil || !isInRange {
-		return 0, fmt.Errorf("%q is not an amount from 0 to %.0f: write a number without a currency, such as 2.50", text, maxMoney)
+	if isInRange := amount >= 0 && amount <= bill.MaxMoney; err != nil || !isInRange {
+		return 0, fmt.Errorf("%q is not an amount from 0 to %.0f: write a number without a currency, such as 2.50", text, bill.MaxMoney)
 	}
 	return amount, nil
 }

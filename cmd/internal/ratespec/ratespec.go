@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/volley-batch/volley/internal/job/bill"
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -25,12 +26,14 @@ type Changes struct {
 }
 
 // Add parses a rate of a dimension, or "none".
-func (r *Changes) Add(dimension, text string) error { return r.add(dimension, text, Parse) }
+func (r *Changes) Add(dimension, text string) error { return r.addParsedBy(dimension, text, Parse) }
 
 // AddBudget parses a budget of money, such as 2.50/calendar-day, or "none".
-func (r *Changes) AddBudget(text string) error { return r.add(moneyDimension, text, parseBudget) }
+func (r *Changes) AddBudget(text string) error {
+	return r.addParsedBy(bill.MoneyDimension, text, parseBudget)
+}
 
-func (r *Changes) add(dimension, text string, parse func(string) (*volleyv1.Rate, error)) error {
+func (r *Changes) addParsedBy(dimension, text string, parse func(string) (*volleyv1.Rate, error)) error {
 	if text != "none" {
 		rate, err := parse(text)
 		if err != nil {

@@ -14,6 +14,15 @@ import (
 // NanosPerUnit is how many of Bill.cost_nanos make one unit of the currency.
 const NanosPerUnit = 1e9
 
+// MoneyDimension counts millionths of the currency, on a limit with prices.
+const MoneyDimension = "cost"
+
+// NanosPerMillionth is how many of Bill.cost_nanos make one of MoneyDimension.
+const NanosPerMillionth = 1000
+
+// MaxMoney bounds prices and budgets, in units of the currency.
+const MaxMoney = 1e9
+
 // usageCounters is how many of the counters, from the first, measure use. The others count incidents.
 const usageCounters = 8
 

@@ -11,7 +11,6 @@ import (
 
 const (
 	minBudgetCost  = 1e-6
-	maxBudgetCost  = 1e9
 	maxBudgetCount = 1e15
 )
 
@@ -43,7 +42,7 @@ func readBudget(d *decoder, n *node, path string, s jobSpec) {
 
 func readBudgetCost(d *decoder, n *node, path string, b *volleyv1.Budget) {
 	cost, isNumber := n.float64()
-	if inRange := cost >= minBudgetCost && cost <= maxBudgetCost; !isNumber || !inRange {
+	if inRange := cost >= minBudgetCost && cost <= bill.MaxMoney; !isNumber || !inRange {
 		d.errorf(n, path, budgetHint, "%s must be an amount of money from 0.000001 to 1000000000, not %s", path, n.describe())
 		return
 	}
