@@ -4,15 +4,15 @@ package provenance
 
 import (
 	"cmp"
-	"regexp"
 	"strconv"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // taskFolderRE matches a path up to the end of the innermost directory that package workdir has made for a task.
-var taskFolderRE = regexp.MustCompile(`^((.*)/work/([1-9]\d{0,17})(\.stable|/\d+)?/(\d+)(?:\.\d+){1,2})(?:/|$)`)
+var taskFolderRE = lazyregexp.New(`^((.*)/work/([1-9]\d{0,17})(\.stable|/\d+)?/(\d+)(?:\.\d+){1,2})(?:/|$)`)
 
 // TaskFolder is the working directory of a task, which holds a copy of its job's project. The zero value is none.
 type TaskFolder struct {
