@@ -49,7 +49,7 @@ func completeCauses(ctx context.Context, s *session, causes ...*volleyv1.Cause) 
 func tellCause(ctx context.Context, a *app, s *session, style render.Style, c *volleyv1.Cause, more ...[2]string) string {
 	output := readExample(ctx, s, c)
 	f := facts{style: style}
-	for _, fact := range slices.Concat(failure.Facts(c), more) {
+	for _, fact := range slices.Concat(failure.CauseFacts(c), more) {
 		f.add(fact[0], "%s", render.Clean(fact[1]))
 	}
 	f.add("hint", "%s", render.Clean(hintForJob(ctx, a, s, c.GetJobId())))

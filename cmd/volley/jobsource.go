@@ -40,8 +40,8 @@ func (j *jobSource) register(cmd *cobra.Command) {
 	f.StringArrayVar(&j.Set, "set", nil, "override a `key=value` of the job file, as in sweep.points=64 (repeatable)")
 	budget := budgetBounds{}
 	f.Func("budget", "stop the run at this `amount`: money by the limits' prices, or tokens=N, or requests=N", func(amount string) error {
-		budget.add(amount)
-		return f.Set("set", budget.setting())
+		budget.addFlagValue(amount)
+		return f.Set("set", budget.asOverride())
 	})
 	f.StringArrayVar(&j.Env, "env", nil, "set an environment variable of the tasks: `NAME`=VALUE, or NAME alone for its value in this shell; in an array, sweep or map, VALUE may have placeholders (repeatable)")
 	f.StringArrayVar(&j.Secrets, "secret", nil, "pass the variable `NAME` of this shell to the tasks as a secret, like secrets: in the job file (repeatable)")

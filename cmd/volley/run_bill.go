@@ -18,8 +18,8 @@ import (
 // budgetBounds collects the amounts of all --budget flags, by their keys in a job file.
 type budgetBounds map[string]string
 
-// add takes a value such as 5 or tokens=2000,requests=10. A later amount replaces an earlier one of its kind.
-func (b budgetBounds) add(value string) {
+// addFlagValue takes a value such as 5 or tokens=2000,requests=10. A later amount replaces an earlier one of its kind.
+func (b budgetBounds) addFlagValue(value string) {
 	if !strings.Contains(value, "=") {
 		b["cost"] = value
 		return
@@ -30,8 +30,8 @@ func (b budgetBounds) add(value string) {
 	}
 }
 
-// setting returns the bounds as a value of --set.
-func (b budgetBounds) setting() string {
+// asOverride returns the bounds as a value of --set.
+func (b budgetBounds) asOverride() string {
 	if cost, hasCost := b["cost"]; hasCost && len(b) == 1 {
 		return "budget=" + cost
 	}

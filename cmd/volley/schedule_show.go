@@ -151,7 +151,7 @@ func addCausesToHistory(s *volleyv1.ScheduleStatus, details []*volleyv1.Schedule
 		row := state.FindRun(s, detail.GetRun())
 		if cause := detail.GetJob().GetFailure(); cause != nil && row.GetJob() == detail.GetRun().GetJob() {
 			cause.Error = render.Truncate(render.Clean(cause.GetError()), 80)
-			row.Reason = strings.TrimSuffix(failure.Line(cause)+"; "+describeAttempts(s, row), "; ")
+			row.Reason = strings.TrimSuffix(failure.CauseLine(cause)+"; "+describeAttempts(s, row), "; ")
 		}
 	}
 }

@@ -71,7 +71,7 @@ func runWhy(ctx context.Context, a *app, name string) error {
 			return err
 		}
 		r := progress.Report{Job: d.Job, Table: d.Spec.GetResults(), Noun: progress.Noun(d.Spec)}
-		r.Told, _ = failure.Leading(e)
+		r.Told, _ = failure.LeadingCause(e)
 		if r.Told == nil {
 			r.Hint = failureHint(ctx, a.getenv, s, d.Job, d.Spec, e.Failures)
 		}
@@ -122,7 +122,7 @@ func resolveStepOrJob(ctx context.Context, a *app, s *session, name string) (cli
 
 // printReason begins an explanation: with the error if something has failed. more are facts about that.
 func printReason(ctx context.Context, a *app, s *session, e *volleyv1.ExplainJobResponse, more ...[2]string) {
-	c, isOfOther := failure.Leading(e)
+	c, isOfOther := failure.LeadingCause(e)
 	if c == nil {
 		printIndented(a.out, e.GetReason(), progress.StartText(e), e.GetRemedy())
 		return
@@ -166,7 +166,7 @@ func chooseExample(r progress.Report, e *volleyv1.ExplainJobResponse) [][2]strin
 
 // printRootCause prints the end of the explanation's chain, unless it has none or printReason has told of it.
 func printRootCause(w io.Writer, e *volleyv1.ExplainJobResponse) {
-	if told, _ := failure.Leading(e); told != nil || e.GetCause() == nil {
+	if told, _ := failure.LeadingCause(e); told != nil || e.GetCause() == nil {
 		return
 	}
 	fmt.Fprintf(w, "\nthe cause is %s\n", render.Cause(e.GetCause()))

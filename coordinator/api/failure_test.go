@@ -40,7 +40,7 @@ func TestOnlyReadersGetTheFailure(t *testing.T) {
 			"flow": flow.GetJob().GetFailure(), "step": flow.GetSteps()[0].GetFailure(), "job of the step": flow.GetSteps()[0].GetJob().GetFailure(),
 			"watch": withFailure(ctx, c.api.jobs.explainer.engine, nil, flow.GetJob()).GetFailure(),
 		} {
-			if got := failure.Line(cause); got != want {
+			if got := failure.CauseLine(cause); got != want {
 				t.Errorf("%s for %s: %q, want %q", response, user, got, want)
 			}
 		}

@@ -198,7 +198,7 @@ func (a *Authority) Request(now clock.Moment, unix int64, src Source, m *volleyv
 				l.tally.rollOver(unix)
 				requester := a.requester(src, s.GetJob())
 				l.tallySignal(src, requester.User, s)
-				a.Budgets.correct(now, requester.BudgetOwners, l.spec, s)
+				a.Budgets.correctEstimates(now, requester.BudgetOwners, l.spec, s)
 			}
 		}
 	}
@@ -265,7 +265,7 @@ func (a *Authority) Leave(src Source) {
 		}
 	})
 	delete(a.answers, src)
-	a.Budgets.leave(src)
+	a.Budgets.forgetSource(src)
 }
 
 func (a *Authority) cancel(src Source, ids []uint64) {
@@ -400,7 +400,7 @@ func (a *Authority) serveQueue(now clock.Moment, l *limit) (again clock.Moment) 
 		if w == nil {
 			return again
 		}
-		w.affordable = a.Budgets.admit(now, w)
+		w.affordable = a.Budgets.admitPermits(now, w)
 		if w.affordable == 0 {
 			l.queue.park(&path)
 			continue
@@ -447,7 +447,7 @@ func (a *Authority) serveQueue(now clock.Moment, l *limit) (again clock.Moment) 
 // a rate, and reports whether it did.
 func (a *Authority) skipLongWait(now clock.Moment, w *request, path *sharePath) bool {
 	l := w.uses[w.queuedAt].limit
-	if l.credentialPauses.hold(now, w.scope) {
+	if l.credentialPauses.holdRequest(now, w.scope) {
 		l.queue.setNextAside(path)
 		return true
 	}
@@ -518,7 +518,7 @@ func (a *Authority) grantBlock(now clock.Moment, w *request) grantResult {
 		// The next reservation is being written, or is about to be.
 		return grantResult{next: now.Add(refillBelow), obstacle: w.queuedAt, waitsForLedger: true}
 	}
-	a.Budgets.charge(now, w, b)
+	a.Budgets.chargeBlock(now, w, b)
 	took := w.recordGrant(now, b)
 	r := a.responseFor(w.source)
 	r.Blocks = append(r.Blocks, b)

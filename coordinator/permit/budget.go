@@ -75,8 +75,8 @@ func (b *budget) ledgerEnd() int64 {
 	return b.endUnix
 }
 
-// restore continues the count of a previous leader.
-func (b *budget) restore(m *journalv1.RateLedger) {
+// restoreFromLedger continues the count of a previous leader.
+func (b *budget) restoreFromLedger(m *journalv1.RateLedger) {
 	_, endInUTC := findPeriod(b.calendar, "", m.GetPeriod())
 	b.begin = m.GetPeriod()
 	b.endUnix = cmp.Or(m.GetPeriodEnd(), endInUTC)

@@ -30,9 +30,9 @@ type credentialPauses struct {
 	recheckAt clock.Moment
 }
 
-// apply pauses the scope of a signal, and reports whether that was not paused before. ok is false if the pause cannot
+// pauseScope pauses the scope of a signal, and reports whether that was not paused before. ok is false if the pause cannot
 // be kept apart, and so must be one of the whole limit.
-func (c *credentialPauses) apply(now clock.Moment, s *volleyv1.LimitSignal) (isNew, ok bool) {
+func (c *credentialPauses) pauseScope(now clock.Moment, s *volleyv1.LimitSignal) (isNew, ok bool) {
 	scope := s.GetScope()
 	if scope == nil || max(len(scope.GetCredential()), len(scope.GetResource())) > pausescope.MaxNameBytes {
 		return false, false
@@ -58,8 +58,8 @@ func (c *credentialPauses) apply(now clock.Moment, s *volleyv1.LimitSignal) (isN
 	return isNew, true
 }
 
-// hold reports whether a request of the scope must be set aside, and notes when to look at it again.
-func (c *credentialPauses) hold(now clock.Moment, scope *volleyv1.PauseScope) bool {
+// holdRequest reports whether a request of the scope must be set aside, and notes when to look at it again.
+func (c *credentialPauses) holdRequest(now clock.Moment, scope *volleyv1.PauseScope) bool {
 	for _, p := range c.list {
 		if p.pausedUntil > now && pausescope.Covers(p.scope, scope) {
 			if c.recheckAt <= now || p.pausedUntil < c.recheckAt {
@@ -71,8 +71,8 @@ func (c *credentialPauses) hold(now clock.Moment, scope *volleyv1.PauseScope) bo
 	return false
 }
 
-// describe returns the pauses that last. unix is the wall-clock time in milliseconds.
-func (c *credentialPauses) describe(now clock.Moment, unix int64, limit string) (list []*volleyv1.Pause) {
+// describePauses returns the pauses that last. unix is the wall-clock time in milliseconds.
+func (c *credentialPauses) describePauses(now clock.Moment, unix int64, limit string) (list []*volleyv1.Pause) {
 	for _, p := range c.list {
 		if p.pausedUntil > now {
 			m := p.describePause(now, unix, limit, "")
@@ -92,8 +92,8 @@ func (c *credentialPauses) writeLedger(now clock.Moment) (list []*journalv1.Cred
 	return list
 }
 
-// restore continues the pauses of a ledger whose clock is shift nanoseconds behind.
-func (c *credentialPauses) restore(list []*journalv1.CredentialPause, shift int64) {
+// restoreFromLedger continues the pauses of a ledger whose clock is shift nanoseconds behind.
+func (c *credentialPauses) restoreFromLedger(list []*journalv1.CredentialPause, shift int64) {
 	for _, m := range list {
 		c.list = append(c.list, &credentialPause{serverPause{pausedUntil: clock.Moment(m.GetUntil() + shift), pauseJob: m.GetJob()}, m.GetScope()})
 	}

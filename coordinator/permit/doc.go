@@ -71,7 +71,7 @@
 //
 // # Budgets of runs
 //
-// A permit is granted only if its estimate fits into the budgets of its job and flow (admit in run_budgets.go). One that
+// A permit is granted only if its estimate fits into the budgets of its job and flow (admitPermits in run_budgets.go). One that
 // does not fit waits aside, since the permits under way usually cost less than their estimates. Once the workers have
 // settled all of those, the run is stopped. It is never refused, which would fail its record. A new leader begins with
 // the job's bill.

@@ -344,7 +344,7 @@ func (l *limit) applySignal(now clock.Moment, s *volleyv1.LimitSignal) {
 // for the others, so it slows down only a limit that is to find its rate by refusals.
 func (l *limit) applyRefusals(now clock.Moment, s *volleyv1.LimitSignal) {
 	if l.spec.GetPausePerCredential() {
-		if isNew, ok := l.credentialPauses.apply(now, s); ok {
+		if isNew, ok := l.credentialPauses.pauseScope(now, s); ok {
 			if isNew && l.spec.GetAdaptive() {
 				l.decreasePace(now)
 			}
@@ -393,7 +393,7 @@ func (l *limit) wholePause(now clock.Moment, unix int64) *volleyv1.Pause {
 
 // pausedKeys returns the pauses of single keys and credentials, the longest first.
 func (l *limit) pausedKeys(now clock.Moment, unix int64) (list []*volleyv1.Pause) {
-	list = l.credentialPauses.describe(now, unix, l.spec.GetName())
+	list = l.credentialPauses.describePauses(now, unix, l.spec.GetName())
 	for key, k := range l.keys {
 		if k.pausedUntil > now {
 			list = append(list, k.describePause(now, unix, l.spec.GetName(), key))
@@ -765,7 +765,7 @@ func (l *limit) restore(clockID string, now clock.Moment, m *journalv1.LimitLedg
 	l.inheritedSlots, l.usedUp = m.GetHeld(), usedUpOf(m)
 	l.inheritedUntil = max(end, now) + clock.Moment(slotLife)
 	if l.spec.GetPausePerCredential() {
-		l.credentialPauses.restore(m.GetCredentialPauses(), shift)
+		l.credentialPauses.restoreFromLedger(m.GetCredentialPauses(), shift)
 	}
 	if m.GetHold() != 0 {
 		l.pause(clock.Moment(m.GetHold() + shift))
@@ -780,7 +780,7 @@ func (l *limit) restore(clockID string, now clock.Moment, m *journalv1.LimitLedg
 		}
 		o := m.GetRates()[i]
 		if r.budget != nil {
-			r.budget.restore(o)
+			r.budget.restoreFromLedger(o)
 			continue
 		}
 		r.nextEvenSlot = clock.Moment(o.GetNext() + shift)

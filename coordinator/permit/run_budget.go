@@ -37,8 +37,8 @@ func spendingOf(b *volleyv1.Bill) spending {
 	return spending{b.GetCostNanos(), bill.Tokens(b), bill.Requests(b)}
 }
 
-// add counts an amount in a dimension of a limit. On a limit without prices, "cost" is a unit of the user's own.
-func (s *spending) add(l *volleyv1.Limit, dimension string, amount uint64) {
+// addCost counts an amount in a dimension of a limit. On a limit without prices, "cost" is a unit of the user's own.
+func (s *spending) addCost(l *volleyv1.Limit, dimension string, amount uint64) {
 	amount = min(amount, maxSpending/bill.NanosPerMillionth)
 	switch {
 	case dimension == bill.MoneyDimension && len(l.GetPrices()) > 0:
@@ -50,8 +50,8 @@ func (s *spending) add(l *volleyv1.Limit, dimension string, amount uint64) {
 	}
 }
 
-// only returns a budget with the amount at one position.
-func (s *spending) only(i int) *volleyv1.Budget {
+// asSingleBound returns a budget with the amount at one position.
+func (s *spending) asSingleBound(i int) *volleyv1.Budget {
 	var one spending
 	one[i] = s[i]
 	return &volleyv1.Budget{CostNanos: one[spentNanos], Tokens: one[spentTokens], Requests: one[spentRequests]}
@@ -81,9 +81,9 @@ type runBudget struct {
 	terminatedAt, cancelledAt clock.Moment
 }
 
-// affords returns how many permits of a price fit, and the position of the bound that allows no more. A bound that is
+// countAffordable returns how many permits of a price fit, and the position of the bound that allows no more. A bound that is
 // reached also denies permits without a price, which may be charged afterwards.
-func (b *runBudget) affords(price spending) (n uint64, tightest int) {
+func (b *runBudget) countAffordable(price spending) (n uint64, tightest int) {
 	n = math.MaxUint64
 	for i, bound := range b.bounds {
 		if bound == 0 {
@@ -130,6 +130,6 @@ func (b *runBudget) stopFor(now clock.Moment, price spending, startsTask bool) *
 		return nil
 	}
 	*askedAt = now
-	_, i := b.affords(price)
-	return &Stop{Job: b.job, Reason: bill.StopReason(b.bounds.only(i), price.only(i)), Terminate: !startsTask}
+	_, i := b.countAffordable(price)
+	return &Stop{Job: b.job, Reason: bill.StopReason(b.bounds.asSingleBound(i), price.asSingleBound(i)), Terminate: !startsTask}
 }

@@ -50,7 +50,7 @@ func (r *RunBudgets) TakeStops() []Stop {
 	return stops
 }
 
-func (r *RunBudgets) of(owners BudgetOwners) (list []*runBudget) {
+func (r *RunBudgets) budgetsOf(owners BudgetOwners) (list []*runBudget) {
 	for _, job := range owners {
 		if b := r.byJob[job]; b != nil {
 			list = append(list, b)
@@ -64,18 +64,18 @@ func priceOf(w *request) (price spending) {
 	for i, u := range w.requestedUses {
 		price[spentRequests]++
 		for _, c := range u.GetCosts() {
-			price.add(w.uses[i].limit.ledgerOwner().spec, c.GetDimension(), c.GetAmount())
+			price.addCost(w.uses[i].limit.ledgerOwner().spec, c.GetDimension(), c.GetAmount())
 		}
 	}
 	return price
 }
 
-// admit returns how many of a request's permits its budgets allow now. If none, a stop may become due.
-func (r *RunBudgets) admit(now clock.Moment, w *request) uint32 {
+// admitPermits returns how many of a request's permits its budgets allow now. If none, a stop may become due.
+func (r *RunBudgets) admitPermits(now clock.Moment, w *request) uint32 {
 	most := uint64(w.remaining)
-	for _, b := range r.of(w.budgetOwners) {
+	for _, b := range r.budgetsOf(w.budgetOwners) {
 		price := priceOf(w)
-		n, _ := b.affords(price)
+		n, _ := b.countAffordable(price)
 		most = min(most, n)
 		if n > 0 {
 			continue
@@ -87,9 +87,9 @@ func (r *RunBudgets) admit(now clock.Moment, w *request) uint32 {
 	return uint32(most)
 }
 
-// charge counts a block that admit has allowed, and marks it.
-func (r *RunBudgets) charge(now clock.Moment, w *request, block *volleyv1.PermitBlock) {
-	for _, b := range r.of(w.budgetOwners) {
+// chargeBlock counts a block that admitPermits has allowed, and marks it.
+func (r *RunBudgets) chargeBlock(now clock.Moment, w *request, block *volleyv1.PermitBlock) {
+	for _, b := range r.budgetsOf(w.budgetOwners) {
 		price := priceOf(w)
 		if !b.isCharged(price) {
 			continue
@@ -103,15 +103,15 @@ func (r *RunBudgets) charge(now clock.Moment, w *request, block *volleyv1.Permit
 	}
 }
 
-// correct applies what permits have cost more or less than their estimates.
-func (r *RunBudgets) correct(now clock.Moment, owners BudgetOwners, l *volleyv1.Limit, s *volleyv1.LimitSignal) {
-	for _, b := range r.of(owners) {
+// correctEstimates applies what permits have cost more or less than their estimates.
+func (r *RunBudgets) correctEstimates(now clock.Moment, owners BudgetOwners, l *volleyv1.Limit, s *volleyv1.LimitSignal) {
+	for _, b := range r.budgetsOf(owners) {
 		var more, less spending
 		for _, c := range s.GetMore() {
-			more.add(l, c.GetDimension(), c.GetAmount())
+			more.addCost(l, c.GetDimension(), c.GetAmount())
 		}
 		for _, c := range s.GetLess() {
-			less.add(l, c.GetDimension(), c.GetAmount())
+			less.addCost(l, c.GetDimension(), c.GetAmount())
 		}
 		for i := range b.counted {
 			sum := min(b.counted[i], maxSpending) + more[i]
@@ -137,8 +137,8 @@ func (r *RunBudgets) noteUnsettled(now clock.Moment, src Source, heard clock.Mom
 	}
 }
 
-// leave expects no more corrections from a source. Its estimates stay counted, since its requests may have been paid.
-func (r *RunBudgets) leave(src Source) {
+// forgetSource expects no more corrections from a source. Its estimates stay counted, since its requests may have been paid.
+func (r *RunBudgets) forgetSource(src Source) {
 	for _, b := range r.byJob {
 		delete(b.unsettled, src)
 	}

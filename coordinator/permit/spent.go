@@ -61,11 +61,13 @@ func listRateWaits(now clock.Moment, l *limit) (waits []rateWait) {
 	return waits
 }
 
-// spec returns the settings of the rate.
-func (w rateWait) spec() *volleyv1.Rate { return w.request.uses[w.use].limit.spec.GetRates()[w.rate] }
+// rateSettings returns the settings of the rate.
+func (w rateWait) rateSettings() *volleyv1.Rate {
+	return w.request.uses[w.use].limit.spec.GetRates()[w.rate]
+}
 
 // isForSpentBudget reports whether users are told that the rate is used up.
-func (w rateWait) isForSpentBudget() bool { return w.lacksRoom && render.LongWindow(w.spec()) }
+func (w rateWait) isForSpentBudget() bool { return w.lacksRoom && render.LongWindow(w.rateSettings()) }
 
 // describeRateWaits returns a pause for each wait. unix is the wall-clock time in milliseconds.
 func describeRateWaits(now clock.Moment, unix int64, waits []rateWait) (list []*volleyv1.Pause) {
@@ -73,7 +75,7 @@ func describeRateWaits(now clock.Moment, unix int64, waits []rateWait) (list []*
 		use := w.request.requestedUses[w.use]
 		list = append(list, &volleyv1.Pause{
 			Limit: use.GetName(), RateKey: use.GetKey(), Job: w.request.job,
-			Until: unix + w.until.Sub(now).Milliseconds(), Rate: render.Rate(w.spec()), Spent: w.isForSpentBudget(),
+			Until: unix + w.until.Sub(now).Milliseconds(), Rate: render.Rate(w.rateSettings()), Spent: w.isForSpentBudget(),
 		})
 	}
 	return list

@@ -32,7 +32,7 @@ const minEndedPerRunning = 4
 
 // forecastRest returns what the rest of a job's work will use, or nil if there is none or that is not known.
 func forecastRest(j *Job, described *volleyv1.Job) *volleyv1.Bill {
-	tried, left := bill.Work(described)
+	tried, left := bill.CountWork(described)
 	tried -= min(tried, j.bill.GetDoneBeforeRun())
 	ended := j.attempts
 	if j.Spec.GetSpace().GetMap().GetServe() { // such a task reports each record by itself

@@ -52,7 +52,7 @@ func ForecastBill(ctx context.Context, c *client.Client, spec *volleyv1.JobSpec,
 		}
 		f.Notes = append(f.Notes, exceededRates(l.GetLimit(), bill.Under(byLimit, l.GetLimit().GetName()))...)
 	}
-	if bill.Exceeds(total, spec.GetBudget()) {
+	if bill.ExceedsBudget(total, spec.GetBudget()) {
 		f.Notes = append(f.Notes, "the run would stop at its budget of "+bill.BudgetText(spec.GetBudget()))
 	}
 	return f, err
@@ -82,7 +82,7 @@ func findBilledJob(ctx context.Context, c *client.Client, name string) (*volleyv
 		if err != nil {
 			return nil, err
 		}
-		if tried, _ := bill.Work(j); tried > 0 && bill.Requests(j.GetBill().GetTotal()) > 0 {
+		if tried, _ := bill.CountWork(j); tried > 0 && bill.Requests(j.GetBill().GetTotal()) > 0 {
 			return j, nil
 		}
 		seen++
@@ -109,7 +109,7 @@ func forecastByLimit(spec *volleyv1.JobSpec, sample *volleyv1.Job, tasks, units 
 	if sample.GetRecords() == nil {
 		units = tasks
 	}
-	tried, _ := bill.Work(sample)
+	tried, _ := bill.CountWork(sample)
 	for _, l := range sample.GetBill().GetLimits() {
 		byLimit = append(byLimit, &volleyv1.LimitBill{Limit: l.GetLimit(), Bill: bill.Extrapolate(l.GetBill(), tried, units)})
 	}

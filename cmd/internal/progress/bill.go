@@ -60,7 +60,7 @@ func BudgetStopLines(j *volleyv1.Job, startsOver bool) []string {
 	if !j.GetBill().GetStoppedAtBudget() || j.GetStoppedAt() == 0 {
 		return nil
 	}
-	tried, _ := bill.Work(j)
+	tried, _ := bill.CountWork(j)
 	remedy := "what is done stays done: run it again to continue with a fresh budget, or raise `budget`"
 	switch {
 	case bill.Requests(j.GetBill().GetTotal()) == 0, tried == 0 && !j.GetFlow():

@@ -315,7 +315,7 @@ func (f *Follower) reportNewFailures(ctx context.Context, job *volleyv1.Job) {
 // reportFailure prints the failure of an attempt (0: the last) of a task, unless its kind was printed
 // before.
 func (f *Follower) reportFailure(ctx context.Context, job *volleyv1.Job, index uint64, attempt uint32, end *volleyv1.FailureGroup) {
-	pattern := failure.Pattern(end)
+	pattern := failure.ErrorPattern(end)
 	if f.reportedKinds[pattern] || len(f.reportedKinds) >= maxKinds {
 		return
 	}

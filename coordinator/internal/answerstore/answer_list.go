@@ -33,7 +33,7 @@ type listEntry struct {
 func loadAnswerList(ctx context.Context, objects objstore.Store, prefix string) (*answerList, error) {
 	l := &answerList{objects: objects, prefix: prefix}
 	for {
-		answer, object, err := l.read(ctx, len(l.entries))
+		answer, object, err := l.readAnswer(ctx, len(l.entries))
 		if errors.Is(err, objstore.ErrNotFound) {
 			return l, nil
 		}
@@ -44,8 +44,8 @@ func loadAnswerList(ctx context.Context, objects objstore.Store, prefix string) 
 	}
 }
 
-// read returns an empty answer for a damaged object.
-func (l *answerList) read(ctx context.Context, position int) (*volleyv1.StoredAnswer, objstore.Object, error) {
+// readAnswer returns an empty answer for a damaged object.
+func (l *answerList) readAnswer(ctx context.Context, position int) (*volleyv1.StoredAnswer, objstore.Object, error) {
 	body, object, err := l.objects.Get(ctx, l.prefix+strconv.Itoa(position), 0, -1)
 	if err != nil {
 		return nil, object, err
@@ -62,8 +62,8 @@ func (l *answerList) read(ctx context.Context, position int) (*volleyv1.StoredAn
 	return answer, object, nil
 }
 
-// write replaces an answer, or adds one after the last. It returns by how many bytes the list has grown.
-func (l *answerList) write(ctx context.Context, position int, answer *volleyv1.StoredAnswer) (int64, error) {
+// writeAnswer replaces an answer, or adds one after the last. It returns by how many bytes the list has grown.
+func (l *answerList) writeAnswer(ctx context.Context, position int, answer *volleyv1.StoredAnswer) (int64, error) {
 	data, err := proto.Marshal(answer)
 	if err != nil {
 		return 0, err

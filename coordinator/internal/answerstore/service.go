@@ -109,7 +109,7 @@ func (s *Service) TakeAnswer(ctx context.Context, req *volleyv1.TakeAnswerReques
 		if err != nil || position < 0 {
 			return err
 		}
-		answer, object, err := list.read(ctx, position)
+		answer, object, err := list.readAnswer(ctx, position)
 		if err != nil {
 			return err
 		}
@@ -119,7 +119,7 @@ func (s *Service) TakeAnswer(ctx context.Context, req *volleyv1.TakeAnswerReques
 			return nil
 		}
 		answer.Callers = withCaller(answer.GetCallers(), req.GetCaller())
-		_, err = list.write(ctx, position, answer)
+		_, err = list.writeAnswer(ctx, position, answer)
 		return err
 	})
 	return taken, request.ToStatus(err)
@@ -188,7 +188,7 @@ func (s *Service) PutAnswer(ctx context.Context, req *volleyv1.PutAnswerRequest)
 		case position == len(list.entries) && !hasRoom:
 			return status.Errorf(codes.ResourceExhausted, "the user's answers have reached their bound of %d bytes", a.maxBytes)
 		}
-		growth, err := list.write(ctx, position, &volleyv1.StoredAnswer{Callers: []*volleyv1.Caller{req.GetCaller()}, Sealed: req.GetSealed()})
+		growth, err := list.writeAnswer(ctx, position, &volleyv1.StoredAnswer{Callers: []*volleyv1.Caller{req.GetCaller()}, Sealed: req.GetSealed()})
 		a.shelf.size.Add(growth)
 		return err
 	})

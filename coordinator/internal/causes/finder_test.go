@@ -27,7 +27,7 @@ func TestWhatIsCounted(t *testing.T) {
 	} {
 		c := &volleyv1.Cause{ExampleRecord: tt.record}
 		addCounts(c, tt.job)
-		if got := failure.Line(c); got != tt.want {
+		if got := failure.CauseLine(c); got != tt.want {
 			t.Errorf("%s: %q, want %q", name, got, tt.want)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 
 // addFailure adds the cause from the explanation of what has failed, if that has one.
 func addFailure(ctx context.Context, tails *tailReader, r *report, x *volleyv1.ExplainJobResponse, job *volleyv1.Job) {
-	c, isOfOther := failure.Leading(x)
+	c, isOfOther := failure.LeadingCause(x)
 	if c == nil {
 		return
 	}
@@ -26,7 +26,7 @@ func addFailure(ctx context.Context, tails *tailReader, r *report, x *volleyv1.E
 		r.effect = r.Reason
 	}
 	if c.GetOutputUnread() {
-		failure.AddOutput(c, []byte(tails.read(ctx, c.GetExampleTask(), stdout)), []byte(tails.read(ctx, c.GetExampleTask(), stderr)))
+		failure.AddOutput(c, []byte(tails.readMaskedTail(ctx, c.GetExampleTask(), stdout)), []byte(tails.readMaskedTail(ctx, c.GetExampleTask(), stderr)))
 	}
 	for _, text := range []*string{&c.Error, &c.Ending, &c.ExampleRecord} {
 		*text = cleanLine(tails.mask.Replace(*text))
@@ -52,7 +52,7 @@ func describeOtherKinds(kinds []*volleyv1.FailureGroup, mask secret.Mask) (lines
 func causeLines(r *report) [][2]string {
 	c := r.Failure
 	lines := [][2]string{{"Error", failure.Headline(c)}}
-	for _, fact := range failure.Facts(c) {
+	for _, fact := range failure.CauseFacts(c) {
 		lines = append(lines, [2]string{strings.ToUpper(fact[0][:1]) + fact[0][1:], fact[1]})
 	}
 	hasProgramsWords := c.GetEnding() != "" || c.GetExampleRecord() != ""

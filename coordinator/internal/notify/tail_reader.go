@@ -25,7 +25,7 @@ type tailReader struct {
 	mask secret.Mask
 }
 
-func (t *tailReader) read(ctx context.Context, task string, stream volleyv1.LogStream) string {
+func (t *tailReader) readMaskedTail(ctx context.Context, task string, stream volleyv1.LogStream) string {
 	return t.mask.Replace(terminalCodeRE.ReplaceAllString(string(t.cfg.ReadTail(ctx, task, stream)), ""))
 }
 
@@ -36,7 +36,7 @@ func (t *tailReader) readLastLine(ctx context.Context, task string, succeeded bo
 		slices.Reverse(streams)
 	}
 	for _, stream := range streams {
-		if tail := strings.TrimSpace(t.read(ctx, task, stream)); tail != "" {
+		if tail := strings.TrimSpace(t.readMaskedTail(ctx, task, stream)); tail != "" {
 			return cleanLine(tail[strings.LastIndexAny(tail, "\r\n")+1:])
 		}
 	}

@@ -43,7 +43,7 @@ func TestForecast(t *testing.T) {
 		{"only replayed answers", &volleyv1.Job{Records: &volleyv1.RecordCounts{Total: 100, Done: 70}}, &volleyv1.Bill{Replayed: 70}, nil},
 		{"nothing done", &volleyv1.Job{Size: 3}, paid, nil},
 	} {
-		tried, left := Work(tt.job)
+		tried, left := CountWork(tt.job)
 		if got := Extrapolate(tt.sample, tried, left); !proto.Equal(got, tt.want) {
 			t.Errorf("%s: the rest uses %v, want %v", tt.name, got, tt.want)
 		}

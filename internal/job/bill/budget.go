@@ -25,8 +25,8 @@ func StopReason(bound, needed *volleyv1.Budget) string {
 // IsStopReason reports whether a status reason is from StopReason.
 func IsStopReason(reason string) bool { return strings.HasPrefix(reason, stopPrefix) }
 
-// Exceeds reports whether a bill is above a bound of a budget, which may be nil.
-func Exceeds(b *volleyv1.Bill, budget *volleyv1.Budget) bool {
+// ExceedsBudget reports whether a bill is above a bound of a budget, which may be nil.
+func ExceedsBudget(b *volleyv1.Bill, budget *volleyv1.Budget) bool {
 	isAbove := func(used, bound uint64) bool { return bound > 0 && used > bound }
 	return isAbove(b.GetCostNanos(), budget.GetCostNanos()) || isAbove(Tokens(b), budget.GetTokens()) || isAbove(Requests(b), budget.GetRequests())
 }

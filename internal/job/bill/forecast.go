@@ -8,9 +8,9 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Work returns how many records of a map, or else tasks, a job has tried itself, and how many are left. Reused ones
+// CountWork returns how many records of a map, or else tasks, a job has tried itself, and how many are left. Reused ones
 // are neither.
-func Work(j *volleyv1.Job) (tried, left uint64) {
+func CountWork(j *volleyv1.Job) (tried, left uint64) {
 	if r := j.GetRecords(); r != nil {
 		tried = r.GetDone() + r.GetFailed()
 		return tried, r.GetTotal() - min(r.GetTotal(), r.GetReused()+tried)

@@ -37,14 +37,14 @@ func countersOf(b *volleyv1.Bill) [18]*uint64 {
 	}
 }
 
-// plus stops at the largest number, since programs and servers may state any amount.
-func plus(a, b uint64) uint64 { return a + min(b, math.MaxUint64-a) }
+// addSaturating stops at the largest number, since programs and servers may state any amount.
+func addSaturating(a, b uint64) uint64 { return a + min(b, math.MaxUint64-a) }
 
 // Add changes sum, which must not be nil.
 func Add(sum, more *volleyv1.Bill) {
 	into := countersOf(sum)
 	for i, n := range countersOf(more) {
-		*into[i] = plus(*into[i], *n)
+		*into[i] = addSaturating(*into[i], *n)
 	}
 }
 
@@ -102,13 +102,13 @@ func Merge(sorted, more []*volleyv1.LimitBill) []*volleyv1.LimitBill {
 // Tokens adds up the tokens of all kinds.
 func Tokens(b *volleyv1.Bill) (sum uint64) {
 	for _, n := range [...]uint64{b.GetInputTokens(), b.GetCachedTokens(), b.GetCacheWriteTokens(), b.GetOutputTokens(), b.GetStatedTokens()} {
-		sum = plus(sum, n)
+		sum = addSaturating(sum, n)
 	}
 	return sum
 }
 
 // Requests counts a permit that a task has taken itself as one request, as a limit does.
-func Requests(b *volleyv1.Bill) uint64 { return plus(b.GetRequests(), b.GetPermits()) }
+func Requests(b *volleyv1.Bill) uint64 { return addSaturating(b.GetRequests(), b.GetPermits()) }
 
 // IsPaid reports whether a bill has tokens or a cost. Most bills that have neither are of licences or free pages.
 func IsPaid(b *volleyv1.Bill) bool { return Tokens(b) > 0 || b.GetCostNanos() > 0 }

@@ -13,7 +13,7 @@ import (
 func Money(nanos uint64) string { return render.Money(float64(nanos) / NanosPerUnit) }
 
 // Text is "100 requests, 12,000 tokens, cost 0.42".
-func Text(b *volleyv1.Bill) string { return describe(b, "") }
+func Text(b *volleyv1.Bill) string { return describeUse(b, "") }
 
 // DetailedText is Text with the kinds of tokens and the replayed answers.
 func DetailedText(b *volleyv1.Bill) string {
@@ -28,14 +28,14 @@ func DetailedText(b *volleyv1.Bill) string {
 	addKind(b.GetCacheWriteTokens(), "written to the cache")
 	addKind(b.GetOutputTokens(), "output")
 	addKind(b.GetStatedTokens(), "stated")
-	text := describe(b, " ("+strings.Join(kinds, ", ")+")")
+	text := describeUse(b, " ("+strings.Join(kinds, ", ")+")")
 	if b.GetReplayed() > 0 {
 		text += "; " + render.Plural(b.GetReplayed(), "kept answer") + " replayed at no cost"
 	}
 	return text
 }
 
-func describe(b *volleyv1.Bill, afterTokens string) string {
+func describeUse(b *volleyv1.Bill, afterTokens string) string {
 	text := render.Plural(Requests(b), "request")
 	if Tokens(b) > 0 {
 		text += ", " + render.Plural(Tokens(b), "token") + afterTokens

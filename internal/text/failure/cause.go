@@ -82,9 +82,9 @@ func OfStep(s *volleyv1.StepStatus) *volleyv1.Cause {
 	return c
 }
 
-// Leading returns the cause with which an explanation begins, or nil. isOfOther: it is that of a dependency, or of the
+// LeadingCause returns the cause with which an explanation begins, or nil. isOfOther: it is that of a dependency, or of the
 // step because of which another one waits or was skipped.
-func Leading(e *volleyv1.ExplainJobResponse) (c *volleyv1.Cause, isOfOther bool) {
+func LeadingCause(e *volleyv1.ExplainJobResponse) (c *volleyv1.Cause, isOfOther bool) {
 	own := e.GetFailure()
 	if own != nil && own.GetError() != why.Plain(why.Dependency) {
 		return own, false
@@ -93,20 +93,20 @@ func Leading(e *volleyv1.ExplainJobResponse) (c *volleyv1.Cause, isOfOther bool)
 	return root, root != nil
 }
 
-// Pattern is the same for tasks that have failed alike, although their reasons name different records.
-func Pattern(g *volleyv1.FailureGroup) string {
+// ErrorPattern is the same for tasks that have failed alike, although their reasons name different records.
+func ErrorPattern(g *volleyv1.FailureGroup) string {
 	if list, ok := why.ParseRecordList(g.GetReason()); ok {
 		return list.Pattern()
 	}
 	return why.Full(g.ExitCode, g.GetReason(), g.GetStatusReason())
 }
 
-// OwnKinds merges the groups with the same Pattern, most tasks first. It leaves out tasks that have failed only because
+// OwnKinds merges the groups with the same ErrorPattern, most tasks first. It leaves out tasks that have failed only because
 // of others.
 func OwnKinds(j *volleyv1.Job, groups []*volleyv1.FailureGroup) (kinds []*volleyv1.FailureGroup) {
 	byPattern := map[string]*volleyv1.FailureGroup{}
 	for _, g := range groups {
-		switch pattern := Pattern(g); {
+		switch pattern := ErrorPattern(g); {
 		case IsSecondary(j, g.GetStatusReason()), g.GetStatusReason() == why.Dependency:
 		case byPattern[pattern] != nil:
 			byPattern[pattern].Count += g.GetCount()

@@ -45,7 +45,7 @@ func TestWording(t *testing.T) {
 		ExampleTask: "11:3", ExampleRecord: "d.csv:4",
 	}
 	want := [][2]string{{"where", "4 of 2,000 records failed in step label (job 11), after 2 attempts; pay failed too"}, {"example", "d.csv:4 (volley logs 11:3)"}}
-	if diff := cmp.Diff(want, Facts(c)); diff != "" {
+	if diff := cmp.Diff(want, CauseFacts(c)); diff != "" {
 		t.Error(diff)
 	}
 	for want, c := range map[string]*volleyv1.Cause{
@@ -55,7 +55,7 @@ func TestWording(t *testing.T) {
 		"some tasks failed":       OfJob(&volleyv1.Job{State: volleyv1.JobState_JOB_STATE_FAILED, StatusReason: why.TasksFailed}),
 		"exit code 3 (step load)": OfStep(&volleyv1.StepStatus{State: volleyv1.StepState_STEP_STATE_FAILED, Name: "load", Reason: "exit code 3"}),
 	} {
-		if got := Line(c); got != want {
+		if got := CauseLine(c); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}

@@ -3,8 +3,8 @@
 // Package failure words failures for people. It does no I/O, so that commands, messages and the console say the same.
 //
 // A cause (volleyv1.Cause) comes from the coordinator, which stores no output. If its OutputUnread is set, whoever shows
-// it reads the example's log and calls AddOutput. A message then has the Headline, followed by the Facts; a list has the
-// Line. OfJob and OfStep also give a cause where the coordinator has sent none.
+// it reads the example's log and calls AddOutput. A message then has the Headline, followed by the CauseFacts; a list has the
+// CauseLine. OfJob and OfStep also give a cause where the coordinator has sent none.
 //
 // LastLines groups all failed tasks of a job by their reason and the last line of their output.
 package failure

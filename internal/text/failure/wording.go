@@ -15,14 +15,14 @@ import (
 // it has no control characters, and is empty for nil.
 func Headline(c *volleyv1.Cause) string { return withAside(c.GetError(), c.GetEnding()) }
 
-// Line is a cause in one line, for a list: "KeyError: 'text' (4 of 20 records in step label)".
-func Line(c *volleyv1.Cause) string {
-	return withAside(c.GetError(), joinParts(" in ", describeCount(c), labelled("step ", c.GetStep())))
+// CauseLine is a cause in one line, for a list: "KeyError: 'text' (4 of 20 records in step label)".
+func CauseLine(c *volleyv1.Cause) string {
+	return withAside(c.GetError(), joinParts(" in ", describeCount(c), withLabel("step ", c.GetStep())))
 }
 
-// Facts returns the labels and texts that follow the Headline: "where", "example" and "remedy", as far as they apply.
-func Facts(c *volleyv1.Cause) [][2]string {
-	example := withAside(c.GetExampleRecord(), labelled("volley logs ", c.GetExampleTask()))
+// CauseFacts returns the labels and texts that follow the Headline: "where", "example" and "remedy", as far as they apply.
+func CauseFacts(c *volleyv1.Cause) [][2]string {
+	example := withAside(c.GetExampleRecord(), withLabel("volley logs ", c.GetExampleTask()))
 	facts := [][2]string{{"where", describePlace(c)}, {"example", example}, {"remedy", render.Clean(c.GetRemedy())}}
 	return slices.DeleteFunc(facts, func(fact [2]string) bool { return fact[1] == "" })
 }
@@ -35,13 +35,13 @@ func describeCount(c *volleyv1.Cause) string {
 }
 
 func describePlace(c *volleyv1.Cause) string {
-	job := labelled("job ", c.GetJobId())
+	job := withLabel("job ", c.GetJobId())
 	place := withAside(job, c.GetJobName())
 	if c.GetStep() != "" {
 		place = withAside("step "+c.GetStep(), job)
 	}
 	_, rank, _ := strings.Cut(c.GetExampleTask(), "#")
-	place = joinParts(" failed in ", describeCount(c), joinParts(" of ", labelled("rank ", rank), place))
+	place = joinParts(" failed in ", describeCount(c), joinParts(" of ", withLabel("rank ", rank), place))
 	if c.GetAttempts() > 1 {
 		place += fmt.Sprintf(", after %d attempts", c.GetAttempts())
 	}
@@ -62,7 +62,7 @@ func withAside(text, aside string) string {
 	return render.Clean(text + " (" + aside + ")")
 }
 
-func labelled(label, text string) string {
+func withLabel(label, text string) string {
 	if text == "" {
 		return ""
 	}
