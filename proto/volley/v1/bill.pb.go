@@ -59,7 +59,7 @@ type Bill struct {
 	// Calls for records that ran again in the search for a bad one, and whose
 	// earlier answers could not be replayed.
 	Repeated uint64 `protobuf:"varint,17,opt,name=repeated,proto3" json:"repeated,omitempty"`
-	// Failed records that were left out of that search, to save such calls.
+	// How often failed records were left out of that search, to save such calls.
 	NotRepeated   uint64 `protobuf:"varint,18,opt,name=not_repeated,json=notRepeated,proto3" json:"not_repeated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
