@@ -20,7 +20,7 @@ from processes import free_port, running, wait_until
 
 from volley._connection import call, find_program
 
-SEEDS = int(os.environ.get("PAID_SEEDS", "1"))
+SEEDS = [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 5))]
 IN_FLIGHT = 4
 
 PROGRAM = """
@@ -157,7 +157,7 @@ def name_items(count):
     return [f"text{number}" for number in range(count)]
 
 
-@pytest.mark.parametrize("seed", range(SEEDS))
+@pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("style", ["items", "async", "batches", "command"])
 def test_only_calls_under_way_at_a_kill_are_paid_twice(api, style, seed):
     draw = random.Random(f"{style} {seed}")
