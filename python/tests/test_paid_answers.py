@@ -82,10 +82,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         api = self.server
         request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        worker = int(self.headers["Worker-Trace"])
         with api.lock:
             serial = len(api.bill)
             api.bill.append(request["messages"][0]["content"])
-        api.faults.pop(serial, lambda _: None)(int(self.headers["Worker-Trace"]))
+            api.serials_of_worker[worker].add(serial)
+        api.faults.pop(serial, lambda _: None)(worker)
         text = json.dumps({"serial": serial, "usage": {"prompt_tokens": 5, "completion_tokens": 1}})
         if request["stream"]:
             self.answer(f"data: {text}\n\ndata: [DONE]\n\n", "text/event-stream")
@@ -104,6 +106,8 @@ class Api(http.server.ThreadingHTTPServer):
         self.bill = []
         self.seen = set()  # the answers whose end a program has read
         self.faults = {}
+        self.serials_of_worker = collections.defaultdict(set)
+        self.killed_worker = None
 
 
 @pytest.fixture
@@ -144,6 +148,7 @@ def run_with_fault(api, command, fault, after):
         time.sleep(1)  # a slow answer
 
     def kill(worker):
+        api.killed_worker = worker
         os.kill(worker, signal.SIGKILL)
         script.kill()
 
@@ -163,22 +168,19 @@ def test_only_calls_under_way_at_a_kill_are_paid_twice(api, style, seed):
     draw = random.Random(f"{style} {seed}")
     call("limit", "create", "llm", "--rate=500/1s", "--keep-answers")
     samples = draw.choice([1, 2])
-    lost = set()
     edit = 0
     for step, fault in enumerate(draw.sample(["MISREADS", "CRASHES", "interrupt", "kill"], 4), 1):
         items = name_items(10 * step)
         edit += draw.choice([0, 1])
         bad = {fault: draw.sample(items, 6 if fault == "MISREADS" else 1)} if fault.isupper() else {}
         command = write_project(api, style, items, SAMPLES=samples, EDIT=edit, **bad)
-        before = len(api.bill)
         if bad:
             subprocess.run(command, check=False)
         else:
             run_with_fault(api, command, fault, after=draw.randrange(8))
-        if fault == "kill":
-            lost = set(range(before, len(api.bill))) - api.seen
     answers = run_to_end(write_project(api, style, items, SAMPLES=samples, EDIT=edit))
 
+    lost = api.serials_of_worker[api.killed_worker] - api.seen
     used = {serial for serials in answers for serial in serials}
     assert collections.Counter(api.bill[serial] for serial in used) == dict.fromkeys(items, samples)
     assert set(range(len(api.bill))) - used <= lost
