@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -25,7 +26,10 @@ func TestEnvironmentOnBareHost(t *testing.T) {
 	u.wantOutput("scorer 2 False", run...)
 
 	u.write("requirements.txt", "scorer==9\n")
-	if out, errs, code := u.run(nil, run...); code != 1 || strings.Count(out+errs, "No matching distribution found for scorer==9") != 1 {
+	out, errs, code := u.run(nil, run...)
+	// A line of progress quotes whatever the installer has printed last.
+	told := regexp.MustCompile(`: building the environment of .*`).ReplaceAllString(out+errs, "")
+	if code != 1 || strings.Count(told, "No matching distribution found for scorer==9") != 1 {
 		t.Errorf("want the installer's words once, got exit %d\n%s%s", code, out, errs)
 	}
 
@@ -45,7 +49,7 @@ func TestEnvironmentOnBareHost(t *testing.T) {
 
 	u.write("job.yaml", "environment: requirements.txt\nrun: python3 train.py\n")
 	u.wantOutput("each node builds the environment of requirements.txt", "run", "job.yaml", "--dry-run")
-	_, errs, _ := u.run(nil, "submit", "job.yaml", "--on", "ssh:gpu1"+u.workerFlags)
+	_, errs, _ = u.run(nil, "submit", "job.yaml", "--on", "ssh:gpu1"+u.workerFlags)
 	if !strings.Contains(errs, "scorer==9") && !strings.Contains(errs, "has not started yet") { // the latter on a slow machine
 		t.Errorf("the submit is silent about a build that fails:\n%s", errs)
 	}
