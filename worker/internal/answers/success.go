@@ -14,15 +14,19 @@ import (
 // streamTail is how many bytes at the end of a stream are searched for an error.
 const streamTail = 4096
 
+// failedFinish is the pattern of a reason that blames the server, and not the prompt, for the end of a model's text.
+const failedFinish = `"finish_reason": ?"(?i:\w*error|abort|insufficient_\w+)"`
+
 var (
 	// closingEvent matches an event after which a model's stream has no other.
 	closingEvent = regexp.MustCompile(`(?m)^data: ?\[DONE\]|"type": ?"(message_stop|message-end|response\.(completed|incomplete))"`)
 	// lastEvent matches one after which a client may stop reading, although usage or other choices may follow.
 	lastEvent  = regexp.MustCompile(closingEvent.String() + `|"(finish_reason|finishReason|generated_text)": ?"[^"]|"(done|stop|is_finished)": ?true`)
-	errorEvent = regexp.MustCompile(`(?m)^event: ?(error|response\.failed)|^(data: ?)?\{\s*"error": ?[{"]|"(type|finish_reason)": ?"error"`)
+	errorEvent = regexp.MustCompile(`(?m)^event: ?(error|response\.failed)|^(data: ?)?\{\s*"error": ?[{"]|"type": ?"error"|` + failedFinish)
 	// failedStatus matches the member "status" of an answer that may be another next time.
 	failedStatus  = regexp.MustCompile(`(?i)^"\w*(error|fail|denied|_limit|pending|queued|processing|progress|running|starting|validating|finalizing)\w*"$`)
-	failedChoices = regexp.MustCompile(`^(null|\[\])$|"finish_reason": ?"error"`)
+	failedChoices = regexp.MustCompile(`^(null|\[\])$|"error": ?\{\s*"(code|message)"`)
+	failedText    = regexp.MustCompile(failedFinish)
 )
 
 // isSuccess judges a whole body. A server that has sent the status 200 can report a failure only there.
@@ -33,10 +37,10 @@ func isSuccess(kind Kind, resp *http.Response, body []byte) bool {
 		return false
 	case isStream(resp):
 		isWhole := kind != ModelCall || lastEvent.Match(tail) || lastEvent.Match(body)
-		return isWhole && !errorEvent.Match(tail)
+		return isWhole && !hasErrorEvent(tail)
 	case hasContentType(resp, "amazon.eventstream"):
 		return !bytes.Contains(tail, []byte(":exception-type"))
-	case !hasContentType(resp, "json"):
+	case !hasContentType(resp, "json") && !json.Valid(body):
 		return kind != ModelCall || !hasContentType(resp, "html") // a gateway's page
 	}
 	body = bytes.TrimPrefix(body, []byte("\ufeff"))
@@ -47,6 +51,17 @@ func isSuccess(kind Kind, resp *http.Response, body []byte) bool {
 		documents = append(documents, parts...)
 	}
 	return json.Valid(body) && !slices.ContainsFunc(documents, reportsFailure)
+}
+
+func hasErrorEvent(stream []byte) bool {
+	for line := range bytes.Lines(stream) {
+		var event struct{ Error json.RawMessage }
+		_ = json.Unmarshal(bytes.TrimPrefix(line, []byte("data:")), &event) // not every line has an object
+		if !isEmptyJSON(event.Error) {
+			return true
+		}
+	}
+	return errorEvent.Match(stream)
 }
 
 func reportsFailure(document json.RawMessage) bool {
@@ -60,6 +75,7 @@ func reportsFailure(document json.RawMessage) bool {
 	case !isEmptyJSON(members.Error), !isEmptyJSON(members.Errors):
 	case string(members.Success) == "false", string(members.OK) == "false":
 	case failedStatus.Match(members.Status), failedStatus.Match(members.Processing), failedChoices.Match(members.Choices):
+	case failedText.Match(document):
 	default:
 		return false
 	}
