@@ -211,10 +211,19 @@ func (c *requestCost) billFor(o outcome) *volleyv1.Bill {
 	case !c.hasPrices():
 	case c.keepsStatedCost(moneyDimension, o):
 		bill.CostNanos = min(findCost(c.stated, moneyDimension).GetAmount(), tokenmeter.MaxNanos/nanosPerMillionth) * nanosPerMillionth
-	case price == nil && u.Total() > 0:
+	case c.lacksPriceFor(u, price):
 		bill.Unpriced = 1
 	}
 	return bill
+}
+
+// lacksPriceFor reports whether a model has done work that price, which may be nil, does not cover.
+func (c *requestCost) lacksPriceFor(u tokenmeter.Usage, price *volleyv1.Price) bool {
+	if u.Total() > 0 {
+		return price == nil
+	}
+	isOnlyForTokens := price.GetRequest() == 0 && price.GetInput()+price.GetOutput() > 0
+	return c.request.IsForMedia && (price == nil || isOnlyForTokens)
 }
 
 // keepsStatedCost reports whether the request has stated its cost in a dimension, and the outcome knows no better.

@@ -171,3 +171,22 @@ func TestClientHangsUp(t *testing.T) {
 		}
 	}
 }
+
+func TestMediaWithoutTokensNeedsPriceOfRequest(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		price    *volleyv1.Price
+		unpriced uint64
+	}{
+		{&volleyv1.Price{Model: "other", Request: 1}, 1},
+		{&volleyv1.Price{Input: 1, Output: 1}, 1},
+		{&volleyv1.Price{Request: 1}, 0},
+		{&volleyv1.Price{Model: "m"}, 0}, // it is free
+	} {
+		c := requestCost{hasBody: true, settings: &volleyv1.Limit{Prices: []*volleyv1.Price{tt.price}}}
+		c.request.IsForMedia = true
+		if bill := c.billFor(outcome{model: "m", isWhole: true}); bill.GetUnpriced() != tt.unpriced {
+			t.Errorf("with the price %v, the bill is %v", tt.price, bill)
+		}
+	}
+}

@@ -28,6 +28,8 @@ func TestAnswer(t *testing.T) {
 	}{
 		{name: "chat", want: Usage{1, 2, 3, 4}, body: `{"usage": {"prompt_tokens": 6, "completion_tokens": 4, "total_tokens": 10,
 			"prompt_tokens_details": {"cached_tokens": 2, "cache_write_tokens": 3}, "completion_tokens_details": {"reasoning_tokens": 3}}}`},
+		{name: "cached tokens without details", want: Usage{4, 2, 0, 4}, body: `{"usage": {"prompt_tokens": 6, "completion_tokens": 4, "cached_tokens": 2}}`},
+		{name: "cached tokens beside billed units", want: Usage{6, 0, 0, 4}, body: `{"usage": {"billed_units": {"input_tokens": 6, "output_tokens": 4}, "cached_tokens": 448}}`},
 		{name: "chat stream", want: Usage{6, 0, 0, 4}, isOver: true, body: chunks + events(`{"usage": {"prompt_tokens": 6, "completion_tokens": 4}}`, "[DONE]")},
 		{name: "chat stream without usage", want: Usage{7, 0, 0, 500}, isEstimated: true, isOver: true, body: chunks + events("[DONE]")},
 		{name: "tool call without usage", want: Usage{7, 0, 0, 3}, isEstimated: true, body: events(`{"choices": [{"delta": {"tool_calls": [{"id": "c", "function": {"name": "find", "arguments": "{\"a\": 1}"}}]}}]}`)},

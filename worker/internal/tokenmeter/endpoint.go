@@ -52,7 +52,7 @@ func IsModelCall(path string, body []byte) bool {
 		return false
 	}
 	r := ParseRequest(path, body)
-	return (r.IsAtModelEndpoint || r.isForMedia) && !r.mayWrite
+	return (r.IsAtModelEndpoint || r.IsForMedia) && !r.mayWrite
 }
 
 // IsLookup reports whether a request uses no tokens even if it has a prompt, or its answer has a usage: it counts the

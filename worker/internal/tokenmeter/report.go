@@ -21,6 +21,8 @@ type report struct {
 	prompt, input               uint64
 	cachedWithin, writtenWithin uint64
 	cachedBeside, writtenBeside uint64
+	// cachedOfPrompt counts only as a part of prompt. Beside billed units, the same name may include unbilled tokens.
+	cachedOfPrompt uint64
 	// toolResults and thoughts are Gemini's, which counts them in neither prompt nor output.
 	toolResults, thoughts uint64
 	output, total         uint64
@@ -57,6 +59,8 @@ func (r *report) addCount(name []byte, n uint64) {
 	case "prompt_tokens_details.cached_tokens", "input_tokens_details.cached_tokens", "cached_content_token_count", "total_cached_tokens",
 		"prompt_cache_hit_tokens", "prompt_eval_cached_count":
 		raise(&r.cachedWithin)
+	case "cached_tokens":
+		raise(&r.cachedOfPrompt)
 	case "prompt_tokens_details.cache_write_tokens", "input_tokens_details.cache_write_tokens":
 		raise(&r.writtenWithin)
 	case "cache_read_input_tokens", "cache_read_input_token_count":
@@ -93,7 +97,8 @@ func (r *report) endDocument() {
 
 // usage counts each token once. The request divides a total that comes without its parts.
 func (r *report) usage(request Request) Usage {
-	u := Usage{Cached: max(r.cachedWithin, r.cachedBeside), CacheWrite: max(r.writtenWithin, r.writtenBeside), Output: r.output + r.thoughts}
+	cached := max(r.cachedWithin, r.cachedBeside, min(r.cachedOfPrompt, r.prompt))
+	u := Usage{Cached: cached, CacheWrite: max(r.writtenWithin, r.writtenBeside), Output: r.output + r.thoughts}
 	allInput := max(r.prompt, r.input+r.cachedBeside+r.writtenBeside) + r.toolResults
 	u.Input = allInput - min(allInput, u.Cached+u.CacheWrite)
 	rest := r.total - min(r.total, u.Total())

@@ -25,6 +25,8 @@ type Request struct {
 	MayAskModel, IsAtModelEndpoint bool
 	// HasNoOutput is set for embeddings and the like.
 	HasNoOutput bool
+	// IsForMedia is set for calls about audio or images, whose answers may state no tokens.
+	IsForMedia bool
 	// IsBackground is set if the response only acknowledges the request.
 	IsBackground bool
 	// Input is the estimate of all input tokens. PlainInput is the part that is fairly certain: a quarter of the
@@ -33,7 +35,7 @@ type Request struct {
 	// MaxOutput is the most tokens that each of the Choices may have; 0: the request does not say.
 	MaxOutput, Choices uint64
 
-	mayWrite, isForMedia bool
+	mayWrite bool
 }
 
 // ParseRequest estimates a request from its JSON body. Of a form with files it reads only the model.
@@ -43,7 +45,7 @@ func ParseRequest(path string, body []byte) Request {
 		r.Model = cmp.Or(modelInForm(body), modelInPath(path))
 	}
 	e := findEndpoint(path)
-	r.isForMedia = e != nil && e.isMedia && r.Model != ""
+	r.IsForMedia = e != nil && e.isMedia && r.Model != ""
 	return r
 }
 
