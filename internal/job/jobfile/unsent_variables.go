@@ -80,8 +80,11 @@ func findUnsentVariables(o Options, spec *volleyv1.JobSpec, texts []programText)
 	readers := libraryReaders(unsent, texts)
 	for _, name := range unsent {
 		file, isSet := findVariableUse(name, texts)
+		if isFromPython {
+			file = ""
+		}
 		reader := cmp.Or(file, readers[name])
-		if reader != "" && !isSet && (!isFromPython || file == "") {
+		if reader != "" && !isSet {
 			names, described = append(names, name), append(described, fmt.Sprintf("%s (read by %s)", name, reader))
 		}
 	}

@@ -64,6 +64,7 @@ func TestUnsentVariablesAreNamed(t *testing.T) {
 		{"run: SPLIT=${SPLIT:-debug}; echo $SPLIT", "", split},
 		{"run: SPLIT=a; echo $SPLIT", "", ""},
 		{"run: python3 train.py .volley-function/", "import wandb\nos.getenv('SPLIT')", "`passEnv: [WANDB_MODE]`"},
+		{"run: python3 train.py .volley-function/", "import wandb\nos.getenv('WANDB_MODE')", "WANDB_MODE (read by wandb)"},
 		{"run: echo SPLIT datasets", "import wandb", ""},
 	} {
 		checkProgramWarnings(t, tt.job, tt.program, tt.want, o)
