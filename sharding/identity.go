@@ -215,6 +215,9 @@ func appendRanks(b []byte, m *volleyv1.MultiNode) []byte {
 		}
 		b = append(b, only)
 	}
+	if m.GetShareFiles() {
+		b = append(b, 'F')
+	}
 	return b
 }
 

@@ -397,6 +397,7 @@ var table = []message{
 		{"slurm_env", 6, nobody, public | identity, ""},
 		{"share_workers", 6, nobody, public, ""},
 		{"hold_ms", 6, nobody, public, ""},
+		{"share_files", 10, both, public | identity, "multiNode.shareFiles"},
 	}},
 	{"NodeGroup", []row{
 		{"first", 6, nobody, public | identity, ""},

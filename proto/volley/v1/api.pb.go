@@ -3677,7 +3677,9 @@ type ExplainJobRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	// Leave out `failures`, `remarks`, `turn` and `cause`.
-	Brief         bool `protobuf:"varint,2,opt,name=brief,proto3" json:"brief,omitempty"`
+	Brief bool `protobuf:"varint,2,opt,name=brief,proto3" json:"brief,omitempty"`
+	// Also ask the nodes for stacks. The caller must be allowed to read the job.
+	Stacks        bool `protobuf:"varint,1500,opt,name=stacks,proto3" json:"stacks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3726,6 +3728,13 @@ func (x *ExplainJobRequest) GetBrief() bool {
 	return false
 }
 
+func (x *ExplainJobRequest) GetStacks() bool {
+	if x != nil {
+		return x.Stacks
+	}
+	return false
+}
+
 type ExplainJobResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	State JobState               `protobuf:"varint,1,opt,name=state,proto3,enum=volley.v1.JobState" json:"state,omitempty"`
@@ -3756,6 +3765,11 @@ type ExplainJobResponse struct {
 	MachineWaits []*MachineWait `protobuf:"bytes,280,rep,name=machine_waits,json=machineWaits,proto3" json:"machine_waits,omitempty"`
 	// As in Job, for the job or the task. `reason` says it too.
 	Waits []*Wait `protobuf:"bytes,510,rep,name=waits,proto3" json:"waits,omitempty"`
+	// Set while tasks have been silent for some seconds. `reason` says it too.
+	Silence *Silence `protobuf:"bytes,1500,opt,name=silence,proto3" json:"silence,omitempty"`
+	// With ExplainJobRequest.stacks: those of the running tasks, and those kept of
+	// each task's last silent attempt. Older coordinators leave it unset.
+	Stacks *Stacks `protobuf:"bytes,1501,opt,name=stacks,proto3" json:"stacks,omitempty"`
 	// What its tasks, and those whose results it reuses, have used. Not with `brief`.
 	Reads *Reads `protobuf:"bytes,610,opt,name=reads,proto3" json:"reads,omitempty"`
 	// What the nodes of the job had, or the node of the task. Not with `brief`.
@@ -3874,6 +3888,20 @@ func (x *ExplainJobResponse) GetMachineWaits() []*MachineWait {
 func (x *ExplainJobResponse) GetWaits() []*Wait {
 	if x != nil {
 		return x.Waits
+	}
+	return nil
+}
+
+func (x *ExplainJobResponse) GetSilence() *Silence {
+	if x != nil {
+		return x.Silence
+	}
+	return nil
+}
+
+func (x *ExplainJobResponse) GetStacks() *Stacks {
+	if x != nil {
+		return x.Stacks
 	}
 	return nil
 }
@@ -5167,6 +5195,8 @@ type RunningTask struct {
 	ShareMilli uint32   `protobuf:"varint,10,opt,name=share_milli,json=shareMilli,proto3" json:"share_milli,omitempty"`
 	// How long its devices have been idle; 0: they are in use.
 	IdleMs int64 `protobuf:"varint,11,opt,name=idle_ms,json=idleMs,proto3" json:"idle_ms,omitempty"`
+	// How long it has been silent, if that is unusually long; otherwise 0.
+	SilentMs int64 `protobuf:"varint,1500,opt,name=silent_ms,json=silentMs,proto3" json:"silent_ms,omitempty"`
 	// Its current usage, as last reported by its worker: thousandths of a CPU,
 	// and the memory of its processes. Not set: not known.
 	CpuUsedMilli    *uint32 `protobuf:"varint,12,opt,name=cpu_used_milli,json=cpuUsedMilli,proto3,oneof" json:"cpu_used_milli,omitempty"`
@@ -5287,6 +5317,13 @@ func (x *RunningTask) GetShareMilli() uint32 {
 func (x *RunningTask) GetIdleMs() int64 {
 	if x != nil {
 		return x.IdleMs
+	}
+	return 0
+}
+
+func (x *RunningTask) GetSilentMs() int64 {
+	if x != nil {
+		return x.SilentMs
 	}
 	return 0
 }
@@ -6873,7 +6910,7 @@ var File_volley_v1_api_proto protoreflect.FileDescriptor
 
 const file_volley_v1_api_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/api.proto\x12\tvolley.v1\x1a\x15volley/v1/cause.proto\x1a\x14volley/v1/flow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/login.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x15volley/v1/share.proto\x1a\x14volley/v1/wait.proto\"\xbb\x01\n" +
+	"\x13volley/v1/api.proto\x12\tvolley.v1\x1a\x15volley/v1/cause.proto\x1a\x14volley/v1/flow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/login.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x15volley/v1/share.proto\x1a\x17volley/v1/silence.proto\x1a\x14volley/v1/wait.proto\"\xbb\x01\n" +
 	"\x10SubmitJobRequest\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12'\n" +
 	"\x0fidempotency_key\x18\x02 \x01(\tR\x0eidempotencyKey\x12\x14\n" +
@@ -7138,10 +7175,11 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x13ListResultsResponse\x12$\n" +
 	"\x04rows\x18\x01 \x03(\v2\x10.volley.v1.ChildR\x04rows\x12\x16\n" +
 	"\x06ranked\x18\x02 \x01(\x04R\x06ranked\x12\x1b\n" +
-	"\tcaught_up\x18x \x01(\bR\bcaughtUp\"@\n" +
+	"\tcaught_up\x18x \x01(\bR\bcaughtUp\"Y\n" +
 	"\x11ExplainJobRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
-	"\x05brief\x18\x02 \x01(\bR\x05brief\"\xfb\x04\n" +
+	"\x05brief\x18\x02 \x01(\bR\x05brief\x12\x17\n" +
+	"\x06stacks\x18\xdc\v \x01(\bR\x06stacks\"\xd6\x05\n" +
 	"\x12ExplainJobResponse\x12)\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\x12'\n" +
 	"\x04tier\x18\x02 \x01(\x0e2\x13.volley.v1.WaitTierR\x04tier\x12\x16\n" +
@@ -7155,7 +7193,9 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"blockCause\x12+\n" +
 	"\x05cause\x18\xfa\x01 \x01(\v2\x14.volley.v1.RootCauseR\x05cause\x12<\n" +
 	"\rmachine_waits\x18\x98\x02 \x03(\v2\x16.volley.v1.MachineWaitR\fmachineWaits\x12&\n" +
-	"\x05waits\x18\xfe\x03 \x03(\v2\x0f.volley.v1.WaitR\x05waits\x12'\n" +
+	"\x05waits\x18\xfe\x03 \x03(\v2\x0f.volley.v1.WaitR\x05waits\x12-\n" +
+	"\asilence\x18\xdc\v \x01(\v2\x12.volley.v1.SilenceR\asilence\x12*\n" +
+	"\x06stacks\x18\xdd\v \x01(\v2\x11.volley.v1.StacksR\x06stacks\x12'\n" +
 	"\x05reads\x18\xe2\x04 \x01(\v2\x10.volley.v1.ReadsR\x05reads\x123\n" +
 	"\n" +
 	"node_facts\x18\xe4\x05 \x03(\v2\x13.volley.v1.NodeFactR\tnodeFacts\"d\n" +
@@ -7281,7 +7321,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\"[\n" +
 	"\x11ListTasksResponse\x12,\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x16.volley.v1.RunningTaskR\x05tasks\x12\x18\n" +
-	"\arunning\x18\x02 \x01(\x04R\arunning\"\xc7\x05\n" +
+	"\arunning\x18\x02 \x01(\x04R\arunning\"\xe5\x05\n" +
 	"\vRunningTask\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x19\n" +
 	"\bjob_name\x18\x02 \x01(\tR\ajobName\x12\x14\n" +
@@ -7296,7 +7336,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\vshare_milli\x18\n" +
 	" \x01(\rR\n" +
 	"shareMilli\x12\x17\n" +
-	"\aidle_ms\x18\v \x01(\x03R\x06idleMs\x12)\n" +
+	"\aidle_ms\x18\v \x01(\x03R\x06idleMs\x12\x1c\n" +
+	"\tsilent_ms\x18\xdc\v \x01(\x03R\bsilentMs\x12)\n" +
 	"\x0ecpu_used_milli\x18\f \x01(\rH\x00R\fcpuUsedMilli\x88\x01\x01\x12/\n" +
 	"\x11memory_used_bytes\x18\r \x01(\x03H\x01R\x0fmemoryUsedBytes\x88\x01\x01\x127\n" +
 	"\x15gpu_utilization_milli\x18\x0e \x01(\rH\x02R\x13gpuUtilizationMilli\x88\x01\x01\x126\n" +
@@ -7641,12 +7682,14 @@ var file_volley_v1_api_proto_goTypes = []any{
 	(*Turn)(nil),                     // 99: volley.v1.Turn
 	(BlockCause)(0),                  // 100: volley.v1.BlockCause
 	(*Wait)(nil),                     // 101: volley.v1.Wait
-	(*Reads)(nil),                    // 102: volley.v1.Reads
-	(*NodeFact)(nil),                 // 103: volley.v1.NodeFact
-	(*Resources)(nil),                // 104: volley.v1.Resources
-	(*ImageSupport)(nil),             // 105: volley.v1.ImageSupport
-	(*Saving)(nil),                   // 106: volley.v1.Saving
-	(*MetricSeries)(nil),             // 107: volley.v1.MetricSeries
+	(*Silence)(nil),                  // 102: volley.v1.Silence
+	(*Stacks)(nil),                   // 103: volley.v1.Stacks
+	(*Reads)(nil),                    // 104: volley.v1.Reads
+	(*NodeFact)(nil),                 // 105: volley.v1.NodeFact
+	(*Resources)(nil),                // 106: volley.v1.Resources
+	(*ImageSupport)(nil),             // 107: volley.v1.ImageSupport
+	(*Saving)(nil),                   // 108: volley.v1.Saving
+	(*MetricSeries)(nil),             // 109: volley.v1.MetricSeries
 }
 var file_volley_v1_api_proto_depIdxs = []int32{
 	88,  // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
@@ -7704,91 +7747,93 @@ var file_volley_v1_api_proto_depIdxs = []int32{
 	50,  // 52: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
 	49,  // 53: volley.v1.ExplainJobResponse.machine_waits:type_name -> volley.v1.MachineWait
 	101, // 54: volley.v1.ExplainJobResponse.waits:type_name -> volley.v1.Wait
-	102, // 55: volley.v1.ExplainJobResponse.reads:type_name -> volley.v1.Reads
-	103, // 56: volley.v1.ExplainJobResponse.node_facts:type_name -> volley.v1.NodeFact
-	4,   // 57: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
-	48,  // 58: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
-	54,  // 59: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
-	54,  // 60: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
-	5,   // 61: volley.v1.Node.state:type_name -> volley.v1.NodeState
-	104, // 62: volley.v1.Node.capacity:type_name -> volley.v1.Resources
-	104, // 63: volley.v1.Node.used:type_name -> volley.v1.Resources
-	96,  // 64: volley.v1.Node.labels:type_name -> volley.v1.Label
-	65,  // 65: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
-	56,  // 66: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
-	55,  // 67: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
-	105, // 68: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
-	59,  // 69: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
-	6,   // 70: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
-	60,  // 71: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
-	64,  // 72: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
-	63,  // 73: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
-	104, // 74: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
-	106, // 75: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
-	107, // 76: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
-	7,   // 77: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
-	68,  // 78: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
-	69,  // 79: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
-	87,  // 80: volley.v1.GetBlobsResponse.blobs:type_name -> volley.v1.GetBlobsResponse.Blob
-	82,  // 81: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
-	8,   // 82: volley.v1.TaskPick.category:type_name -> volley.v1.TaskCategory
-	84,  // 83: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
-	85,  // 84: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
-	93,  // 85: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
-	48,  // 86: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
-	9,   // 87: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
-	16,  // 88: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
-	21,  // 89: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
-	23,  // 90: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
-	81,  // 91: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
-	25,  // 92: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
-	27,  // 93: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
-	29,  // 94: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
-	31,  // 95: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
-	33,  // 96: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
-	35,  // 97: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
-	42,  // 98: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
-	45,  // 99: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
-	47,  // 100: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
-	11,  // 101: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
-	52,  // 102: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
-	57,  // 103: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
-	61,  // 104: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
-	66,  // 105: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
-	71,  // 106: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
-	73,  // 107: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
-	75,  // 108: volley.v1.BlobService.PutBlobs:input_type -> volley.v1.PutBlobsRequest
-	77,  // 109: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
-	79,  // 110: volley.v1.BlobService.GetBlobs:input_type -> volley.v1.GetBlobsRequest
-	10,  // 111: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
-	17,  // 112: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
-	22,  // 113: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
-	24,  // 114: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
-	83,  // 115: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
-	26,  // 116: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
-	28,  // 117: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
-	30,  // 118: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
-	32,  // 119: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
-	34,  // 120: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
-	41,  // 121: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
-	43,  // 122: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
-	46,  // 123: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
-	48,  // 124: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
-	12,  // 125: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
-	53,  // 126: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
-	58,  // 127: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
-	62,  // 128: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
-	67,  // 129: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
-	72,  // 130: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
-	74,  // 131: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
-	76,  // 132: volley.v1.BlobService.PutBlobs:output_type -> volley.v1.PutBlobsResponse
-	78,  // 133: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
-	80,  // 134: volley.v1.BlobService.GetBlobs:output_type -> volley.v1.GetBlobsResponse
-	111, // [111:135] is the sub-list for method output_type
-	87,  // [87:111] is the sub-list for method input_type
-	87,  // [87:87] is the sub-list for extension type_name
-	87,  // [87:87] is the sub-list for extension extendee
-	0,   // [0:87] is the sub-list for field type_name
+	102, // 55: volley.v1.ExplainJobResponse.silence:type_name -> volley.v1.Silence
+	103, // 56: volley.v1.ExplainJobResponse.stacks:type_name -> volley.v1.Stacks
+	104, // 57: volley.v1.ExplainJobResponse.reads:type_name -> volley.v1.Reads
+	105, // 58: volley.v1.ExplainJobResponse.node_facts:type_name -> volley.v1.NodeFact
+	4,   // 59: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
+	48,  // 60: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
+	54,  // 61: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
+	54,  // 62: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
+	5,   // 63: volley.v1.Node.state:type_name -> volley.v1.NodeState
+	106, // 64: volley.v1.Node.capacity:type_name -> volley.v1.Resources
+	106, // 65: volley.v1.Node.used:type_name -> volley.v1.Resources
+	96,  // 66: volley.v1.Node.labels:type_name -> volley.v1.Label
+	65,  // 67: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
+	56,  // 68: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
+	55,  // 69: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
+	107, // 70: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
+	59,  // 71: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
+	6,   // 72: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
+	60,  // 73: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
+	64,  // 74: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
+	63,  // 75: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
+	106, // 76: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
+	108, // 77: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
+	109, // 78: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
+	7,   // 79: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
+	68,  // 80: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
+	69,  // 81: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
+	87,  // 82: volley.v1.GetBlobsResponse.blobs:type_name -> volley.v1.GetBlobsResponse.Blob
+	82,  // 83: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
+	8,   // 84: volley.v1.TaskPick.category:type_name -> volley.v1.TaskCategory
+	84,  // 85: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
+	85,  // 86: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
+	93,  // 87: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
+	48,  // 88: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
+	9,   // 89: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
+	16,  // 90: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
+	21,  // 91: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
+	23,  // 92: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
+	81,  // 93: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
+	25,  // 94: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
+	27,  // 95: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
+	29,  // 96: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
+	31,  // 97: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
+	33,  // 98: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
+	35,  // 99: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
+	42,  // 100: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
+	45,  // 101: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
+	47,  // 102: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
+	11,  // 103: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
+	52,  // 104: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
+	57,  // 105: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
+	61,  // 106: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
+	66,  // 107: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
+	71,  // 108: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
+	73,  // 109: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
+	75,  // 110: volley.v1.BlobService.PutBlobs:input_type -> volley.v1.PutBlobsRequest
+	77,  // 111: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
+	79,  // 112: volley.v1.BlobService.GetBlobs:input_type -> volley.v1.GetBlobsRequest
+	10,  // 113: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
+	17,  // 114: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
+	22,  // 115: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
+	24,  // 116: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
+	83,  // 117: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
+	26,  // 118: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
+	28,  // 119: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
+	30,  // 120: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
+	32,  // 121: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
+	34,  // 122: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
+	41,  // 123: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
+	43,  // 124: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
+	46,  // 125: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
+	48,  // 126: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
+	12,  // 127: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
+	53,  // 128: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
+	58,  // 129: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
+	62,  // 130: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
+	67,  // 131: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
+	72,  // 132: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
+	74,  // 133: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
+	76,  // 134: volley.v1.BlobService.PutBlobs:output_type -> volley.v1.PutBlobsResponse
+	78,  // 135: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
+	80,  // 136: volley.v1.BlobService.GetBlobs:output_type -> volley.v1.GetBlobsResponse
+	113, // [113:137] is the sub-list for method output_type
+	89,  // [89:113] is the sub-list for method input_type
+	89,  // [89:89] is the sub-list for extension type_name
+	89,  // [89:89] is the sub-list for extension extendee
+	0,   // [0:89] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_api_proto_init() }
@@ -7806,6 +7851,7 @@ func file_volley_v1_api_proto_init() {
 	file_volley_v1_queue_proto_init()
 	file_volley_v1_reads_proto_init()
 	file_volley_v1_share_proto_init()
+	file_volley_v1_silence_proto_init()
 	file_volley_v1_wait_proto_init()
 	file_volley_v1_api_proto_msgTypes[4].OneofWrappers = []any{}
 	file_volley_v1_api_proto_msgTypes[42].OneofWrappers = []any{}

@@ -42,6 +42,10 @@ type Cause struct {
 	Unit   string `protobuf:"bytes,6,opt,name=unit,proto3" json:"unit,omitempty"`
 	// Some of them are known to have failed in another way.
 	HasOtherErrors bool `protobuf:"varint,7,opt,name=has_other_errors,json=hasOtherErrors,proto3" json:"has_other_errors,omitempty"`
+	// The distinct errors of the example's other ranks, in the order in which they
+	// came, such as "ranks 0, 2: RuntimeError: Connection closed by peer". Set by
+	// whoever has read the output.
+	LaterErrors []string `protobuf:"bytes,1520,rep,name=later_errors,json=laterErrors,proto3" json:"later_errors,omitempty"`
 	// How often the example, or the step as a whole, was tried. 0: once, or never.
 	Attempts uint32 `protobuf:"varint,8,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	// A task that has run and failed: "11:3", "11#0" for a rank, or "11" for a
@@ -145,6 +149,13 @@ func (x *Cause) GetHasOtherErrors() bool {
 	return false
 }
 
+func (x *Cause) GetLaterErrors() []string {
+	if x != nil {
+		return x.LaterErrors
+	}
+	return nil
+}
+
 func (x *Cause) GetAttempts() uint32 {
 	if x != nil {
 		return x.Attempts
@@ -226,7 +237,7 @@ var File_volley_v1_cause_proto protoreflect.FileDescriptor
 
 const file_volley_v1_cause_proto_rawDesc = "" +
 	"\n" +
-	"\x15volley/v1/cause.proto\x12\tvolley.v1\"\xf2\x03\n" +
+	"\x15volley/v1/cause.proto\x12\tvolley.v1\"\x96\x04\n" +
 	"\x05Cause\x12\x14\n" +
 	"\x05error\x18\x01 \x01(\tR\x05error\x12\x16\n" +
 	"\x06ending\x18\x02 \x01(\tR\x06ending\x12#\n" +
@@ -234,7 +245,8 @@ const file_volley_v1_cause_proto_rawDesc = "" +
 	"\x06failed\x18\x04 \x01(\x04R\x06failed\x12\x14\n" +
 	"\x05total\x18\x05 \x01(\x04R\x05total\x12\x12\n" +
 	"\x04unit\x18\x06 \x01(\tR\x04unit\x12(\n" +
-	"\x10has_other_errors\x18\a \x01(\bR\x0ehasOtherErrors\x12\x1a\n" +
+	"\x10has_other_errors\x18\a \x01(\bR\x0ehasOtherErrors\x12\"\n" +
+	"\flater_errors\x18\xf0\v \x03(\tR\vlaterErrors\x12\x1a\n" +
 	"\battempts\x18\b \x01(\rR\battempts\x12!\n" +
 	"\fexample_task\x18\t \x01(\tR\vexampleTask\x12%\n" +
 	"\x0eexample_record\x18\n" +

@@ -734,6 +734,10 @@ type JobSpec struct {
 	// Longest time of one attempt, from the start of its process, in
 	// milliseconds. 0: none.
 	TimeoutMs int64 `protobuf:"varint,10,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
+	// An attempt is ended when its Silence has lasted this many milliseconds, or
+	// twice as many before its first progress. That is a failure for `retry`, whose
+	// attempts then default to 3. 0: never. Not part of the identity of a point.
+	SilenceTimeoutMs int64 `protobuf:"varint,1500,opt,name=silence_timeout_ms,json=silenceTimeoutMs,proto3" json:"silence_timeout_ms,omitempty"`
 	// Time between SIGTERM and SIGKILL in milliseconds. 0: 30 s.
 	GraceMs   int64         `protobuf:"varint,11,opt,name=grace_ms,json=graceMs,proto3" json:"grace_ms,omitempty"`
 	DependsOn []*Dependency `protobuf:"bytes,12,rep,name=depends_on,json=dependsOn,proto3" json:"depends_on,omitempty"`
@@ -835,6 +839,12 @@ type JobSpec struct {
 	// submitter's shell. Only the worker of a .volley directory uses them, in
 	// place of its own. Not part of the identity of a point. Empty: the worker's.
 	BaseEnv []string `protobuf:"bytes,33,rep,name=base_env,json=baseEnv,proto3" json:"base_env,omitempty"`
+	// CUDA_VISIBLE_DEVICES of the shell that has submitted the job through .volley.
+	// On that machine tasks keep to those GPUs, unless the job cannot fit there.
+	// Unset: Hello.visible_gpus counts. An older coordinator may ignore it.
+	VisibleGpus *string `protobuf:"bytes,1560,opt,name=visible_gpus,json=visibleGpus,proto3,oneof" json:"visible_gpus,omitempty"`
+	// That shell has CUDA_DEVICE_ORDER=PCI_BUS_ID, so its numbers are certain.
+	CountsGpusByBus bool `protobuf:"varint,1561,opt,name=counts_gpus_by_bus,json=countsGpusByBus,proto3" json:"counts_gpus_by_bus,omitempty"`
 	// Tasks run in an image. Unset: with the files of their node.
 	Container *Container `protobuf:"bytes,34,opt,name=container,proto3" json:"container,omitempty"`
 	// Not with `container`. Unset: no node builds a Python environment.
@@ -863,6 +873,11 @@ type JobSpec struct {
 	// The content of external inputs, see Input.bundle. Not part of the identity
 	// of a point.
 	Bundles []*Bundle `protobuf:"bytes,740,rep,name=bundles,proto3" json:"bundles,omitempty"`
+	// The module of a GPU library that the program's source imports, such as
+	// "torch". Empty: none was found. Only for warnings.
+	GpuLibrary string `protobuf:"bytes,1540,opt,name=gpu_library,json=gpuLibrary,proto3" json:"gpu_library,omitempty"`
+	// The job says `gpu: 0`, so nobody warns that GPUs are hidden from it.
+	DeclinesGpus bool `protobuf:"varint,1541,opt,name=declines_gpus,json=declinesGpus,proto3" json:"declines_gpus,omitempty"`
 	// The job is a flow: it has no command, and its tasks are its steps.
 	Flow *Flow `protobuf:"bytes,180,opt,name=flow,proto3" json:"flow,omitempty"`
 	// Set by the coordinator, in the job of a step.
@@ -1012,6 +1027,13 @@ func (x *JobSpec) GetBudget() *Budget {
 func (x *JobSpec) GetTimeoutMs() int64 {
 	if x != nil {
 		return x.TimeoutMs
+	}
+	return 0
+}
+
+func (x *JobSpec) GetSilenceTimeoutMs() int64 {
+	if x != nil {
+		return x.SilenceTimeoutMs
 	}
 	return 0
 }
@@ -1261,6 +1283,20 @@ func (x *JobSpec) GetBaseEnv() []string {
 	return nil
 }
 
+func (x *JobSpec) GetVisibleGpus() string {
+	if x != nil && x.VisibleGpus != nil {
+		return *x.VisibleGpus
+	}
+	return ""
+}
+
+func (x *JobSpec) GetCountsGpusByBus() bool {
+	if x != nil {
+		return x.CountsGpusByBus
+	}
+	return false
+}
+
 func (x *JobSpec) GetContainer() *Container {
 	if x != nil {
 		return x.Container
@@ -1336,6 +1372,20 @@ func (x *JobSpec) GetBundles() []*Bundle {
 		return x.Bundles
 	}
 	return nil
+}
+
+func (x *JobSpec) GetGpuLibrary() string {
+	if x != nil {
+		return x.GpuLibrary
+	}
+	return ""
+}
+
+func (x *JobSpec) GetDeclinesGpus() bool {
+	if x != nil {
+		return x.DeclinesGpus
+	}
+	return false
 }
 
 func (x *JobSpec) GetFlow() *Flow {
@@ -2523,7 +2573,12 @@ type MultiNode struct {
 	ShareWorkers bool `protobuf:"varint,8,opt,name=share_workers,json=shareWorkers,proto3" json:"share_workers,omitempty"`
 	// How long its workers may be held until all ranks are ready, in
 	// milliseconds. After that all are released and the job waits again. 0: 30 s.
-	HoldMs        int64 `protobuf:"varint,9,opt,name=hold_ms,json=holdMs,proto3" json:"hold_ms,omitempty"`
+	HoldMs int64 `protobuf:"varint,9,opt,name=hold_ms,json=holdMs,proto3" json:"hold_ms,omitempty"`
+	// The ranks of a node share one working directory, and outputs and
+	// checkpoints are the union of what all nodes wrote. The first rank of the
+	// main node lists all outputs. Part of the identity of a result. Not with
+	// JobSpec.workdir, Checkpoint.own_ranks or Checkpoint.rank0_saves.
+	ShareFiles    bool `protobuf:"varint,10,opt,name=share_files,json=shareFiles,proto3" json:"share_files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2619,6 +2674,13 @@ func (x *MultiNode) GetHoldMs() int64 {
 		return x.HoldMs
 	}
 	return 0
+}
+
+func (x *MultiNode) GetShareFiles() bool {
+	if x != nil {
+		return x.ShareFiles
+	}
+	return false
 }
 
 // SweepPoint marks a point job: the multi-node job that the coordinator makes for
@@ -6103,7 +6165,9 @@ type Job struct {
 	TaskMs uint64 `protobuf:"varint,18,opt,name=task_ms,json=taskMs,proto3" json:"task_ms,omitempty"`
 	// The sum over the recorded attempts. Unset: none has reported any.
 	StageTimes *StageTimes `protobuf:"bytes,540,opt,name=stage_times,json=stageTimes,proto3" json:"stage_times,omitempty"`
-	Cancelled  bool        `protobuf:"varint,19,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
+	// What workers warn of while it runs, each text once; at most 4.
+	TaskWarnings []*TaskWarning `protobuf:"bytes,1540,rep,name=task_warnings,json=taskWarnings,proto3" json:"task_warnings,omitempty"`
+	Cancelled    bool           `protobuf:"varint,19,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
 	// Attempts ended so far, including retries.
 	FinishedAttempts uint64 `protobuf:"varint,20,opt,name=finished_attempts,json=finishedAttempts,proto3" json:"finished_attempts,omitempty"`
 	// For a multi-node job: the nodes of its current or last attempt, the ranks
@@ -6171,7 +6235,9 @@ type Job struct {
 	// From AwsJob.share_identifier.
 	ShareIdentifier string `protobuf:"bytes,38,opt,name=share_identifier,json=shareIdentifier,proto3" json:"share_identifier,omitempty"`
 	// For what tasks wait, most tasks first; at most 8.
-	Waits         []*Wait `protobuf:"bytes,510,rep,name=waits,proto3" json:"waits,omitempty"`
+	Waits []*Wait `protobuf:"bytes,510,rep,name=waits,proto3" json:"waits,omitempty"`
+	// Set while tasks have been silent for unusually long.
+	Silence       *Silence `protobuf:"bytes,1500,opt,name=silence,proto3" json:"silence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6363,6 +6429,13 @@ func (x *Job) GetTaskMs() uint64 {
 func (x *Job) GetStageTimes() *StageTimes {
 	if x != nil {
 		return x.StageTimes
+	}
+	return nil
+}
+
+func (x *Job) GetTaskWarnings() []*TaskWarning {
+	if x != nil {
+		return x.TaskWarnings
 	}
 	return nil
 }
@@ -6580,6 +6653,13 @@ func (x *Job) GetShareIdentifier() string {
 func (x *Job) GetWaits() []*Wait {
 	if x != nil {
 		return x.Waits
+	}
+	return nil
+}
+
+func (x *Job) GetSilence() *Silence {
+	if x != nil {
+		return x.Silence
 	}
 	return nil
 }
@@ -7876,7 +7956,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x14volley/v1/bill.proto\x1a\x18volley/v1/calendar.proto\x1a\x15volley/v1/cause.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xaa\x18\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x14volley/v1/bill.proto\x1a\x18volley/v1/calendar.proto\x1a\x15volley/v1/cause.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\x9b\x1a\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\vdescription\x18\xa2\a \x01(\tB\x04\x80\xd3\x18\tR\vdescription\x123\n" +
@@ -7894,7 +7974,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"R\x06budget\x12\x1d\n" +
 	"\n" +
 	"timeout_ms\x18\n" +
-	" \x01(\x03R\ttimeoutMs\x12\x19\n" +
+	" \x01(\x03R\ttimeoutMs\x123\n" +
+	"\x12silence_timeout_ms\x18\xdc\v \x01(\x03B\x04\x80\xd3\x18\n" +
+	"R\x10silenceTimeoutMs\x12\x19\n" +
 	"\bgrace_ms\x18\v \x01(\x03R\agraceMs\x124\n" +
 	"\n" +
 	"depends_on\x18\f \x03(\v2\x15.volley.v1.DependencyR\tdependsOn\x125\n" +
@@ -7943,7 +8025,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\tplace_use\x18\x1a \x01(\v2\x13.volley.v1.PlaceUseR\bplaceUse\x12\x16\n" +
 	"\x06opened\x18\x1f \x03(\tR\x06opened\x12.\n" +
 	"\x10max_output_bytes\x18\x1c \x01(\x03B\x04\x80\xd3\x18\aR\x0emaxOutputBytes\x12\x1f\n" +
-	"\bbase_env\x18! \x03(\tB\x04\x80\xd3\x18\aR\abaseEnv\x128\n" +
+	"\bbase_env\x18! \x03(\tB\x04\x80\xd3\x18\aR\abaseEnv\x12'\n" +
+	"\fvisible_gpus\x18\x98\f \x01(\tH\x00R\vvisibleGpus\x88\x01\x01\x12,\n" +
+	"\x12counts_gpus_by_bus\x18\x99\f \x01(\bR\x0fcountsGpusByBus\x128\n" +
 	"\tcontainer\x18\" \x01(\v2\x14.volley.v1.ContainerB\x04\x80\xd3\x18\aR\tcontainer\x12?\n" +
 	"\venvironment\x18\xda\x05 \x01(\v2\x16.volley.v1.EnvironmentB\x04\x80\xd3\x18\tR\venvironment\x12C\n" +
 	"\rsource_record\x18\xfc\a \x01(\v2\x17.volley.v1.SourceRecordB\x04\x80\xd3\x18\n" +
@@ -7957,7 +8041,12 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"provenance\x12.\n" +
 	"\x04stop\x18\x82\x01 \x01(\v2\x13.volley.v1.StopRuleB\x04\x80\xd3\x18\bR\x04stop\x124\n" +
 	"\x13next_in_score_group\x18\x88\x04 \x03(\rB\x04\x80\xd3\x18\tR\x10nextInScoreGroup\x122\n" +
-	"\abundles\x18\xe4\x05 \x03(\v2\x11.volley.v1.BundleB\x04\x80\xd3\x18\tR\abundles\x12*\n" +
+	"\abundles\x18\xe4\x05 \x03(\v2\x11.volley.v1.BundleB\x04\x80\xd3\x18\tR\abundles\x12&\n" +
+	"\vgpu_library\x18\x84\f \x01(\tB\x04\x80\xd3\x18\n" +
+	"R\n" +
+	"gpuLibrary\x12*\n" +
+	"\rdeclines_gpus\x18\x85\f \x01(\bB\x04\x80\xd3\x18\n" +
+	"R\fdeclinesGpus\x12*\n" +
 	"\x04flow\x18\xb4\x01 \x01(\v2\x0f.volley.v1.FlowB\x04\x80\xd3\x18\bR\x04flow\x121\n" +
 	"\astep_of\x18\xb5\x01 \x01(\v2\x11.volley.v1.StepOfB\x04\x80\xd3\x18\bR\x06stepOf\x129\n" +
 	"\toverrides\x18\xaa\x06 \x01(\v2\x14.volley.v1.OverridesB\x04\x80\xd3\x18\tR\toverrides\x124\n" +
@@ -7968,7 +8057,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"named_jobs\x18\xb8\x01 \x03(\v2\x13.volley.v1.NamedJobB\x04\x80\xd3\x18\tR\tnamedJobs\x12*\n" +
 	"\rfresh_answers\x18\xbc\x05 \x01(\bB\x04\x80\xd3\x18\n" +
 	"R\ffreshAnswers\x12!\n" +
-	"\bwarnings\x18\x84\a \x03(\tB\x04\x80\xd3\x18\tR\bwarnings\"\xd7\x02\n" +
+	"\bwarnings\x18\x84\a \x03(\tB\x04\x80\xd3\x18\tR\bwarningsB\x0f\n" +
+	"\r_visible_gpus\"\xd7\x02\n" +
 	"\x04Flow\x12/\n" +
 	"\x05steps\x18\x01 \x03(\v2\x13.volley.v1.FlowStepB\x04\x80\xd3\x18\bR\x05steps\x12=\n" +
 	"\bcalendar\x18\x02 \x01(\v2\x1b.volley.v1.BusinessCalendarB\x04\x80\xd3\x18\bR\bcalendar\x12$\n" +
@@ -8072,7 +8162,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x04pool\x18\x01 \x01(\tR\x04pool\x12\x12\n" +
 	"\x04zone\x18\x02 \x01(\tR\x04zone\x12(\n" +
 	"\x06labels\x18\x03 \x03(\v2\x10.volley.v1.LabelR\x06labels\x128\n" +
-	"\bstrategy\x18\x04 \x01(\x0e2\x1c.volley.v1.PlacementStrategyR\bstrategy\"\xb0\x02\n" +
+	"\bstrategy\x18\x04 \x01(\x0e2\x1c.volley.v1.PlacementStrategyR\bstrategy\"\xd7\x02\n" +
 	"\tMultiNode\x12\x14\n" +
 	"\x05nodes\x18\x01 \x01(\rR\x05nodes\x12\x1b\n" +
 	"\tmin_nodes\x18\x02 \x01(\rR\bminNodes\x12$\n" +
@@ -8082,7 +8172,11 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x06groups\x18\x06 \x03(\v2\x14.volley.v1.NodeGroupR\x06groups\x12\x1b\n" +
 	"\tslurm_env\x18\a \x01(\bR\bslurmEnv\x12#\n" +
 	"\rshare_workers\x18\b \x01(\bR\fshareWorkers\x12\x17\n" +
-	"\ahold_ms\x18\t \x01(\x03R\x06holdMs\"\x95\x01\n" +
+	"\ahold_ms\x18\t \x01(\x03R\x06holdMs\x12%\n" +
+	"\vshare_files\x18\n" +
+	" \x01(\bB\x04\x80\xd3\x18\n" +
+	"R\n" +
+	"shareFiles\"\x95\x01\n" +
 	"\n" +
 	"SweepPoint\x12\x16\n" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\bR\x03job\x12\x1a\n" +
@@ -8392,7 +8486,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\astopped\x18\x82\x01 \x01(\x04R\astopped\"M\n" +
 	"\tSuccessor\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12)\n" +
-	"\x05state\x18\x02 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\"\xfd\x0e\n" +
+	"\x05state\x18\x02 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\"\xea\x0f\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -8421,7 +8515,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x06metric\x18\x11 \x01(\v2\x11.volley.v1.MetricR\x06metric\x12\x17\n" +
 	"\atask_ms\x18\x12 \x01(\x04R\x06taskMs\x127\n" +
 	"\vstage_times\x18\x9c\x04 \x01(\v2\x15.volley.v1.StageTimesR\n" +
-	"stageTimes\x12\x1c\n" +
+	"stageTimes\x12<\n" +
+	"\rtask_warnings\x18\x84\f \x03(\v2\x16.volley.v1.TaskWarningR\ftaskWarnings\x12\x1c\n" +
 	"\tcancelled\x18\x13 \x01(\bR\tcancelled\x12+\n" +
 	"\x11finished_attempts\x18\x14 \x01(\x04R\x10finishedAttempts\x12\x14\n" +
 	"\x05nodes\x18\x15 \x01(\rR\x05nodes\x12$\n" +
@@ -8459,7 +8554,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\tsuccessor\x18\xf8\x05 \x01(\v2\x14.volley.v1.SuccessorR\tsuccessor\x123\n" +
 	"\x15has_unpublished_parts\x18\xb0\x04 \x01(\bR\x13hasUnpublishedParts\x12)\n" +
 	"\x10share_identifier\x18& \x01(\tR\x0fshareIdentifier\x12&\n" +
-	"\x05waits\x18\xfe\x03 \x03(\v2\x0f.volley.v1.WaitR\x05waits\"\xc0\x01\n" +
+	"\x05waits\x18\xfe\x03 \x03(\v2\x0f.volley.v1.WaitR\x05waits\x12-\n" +
+	"\asilence\x18\xdc\v \x01(\v2\x12.volley.v1.SilenceR\asilence\"\xc0\x01\n" +
 	"\fRecordCounts\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
 	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x12\n" +
@@ -8770,14 +8866,16 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*Cause)(nil),             // 98: volley.v1.Cause
 	(*WorkSummary)(nil),       // 99: volley.v1.WorkSummary
 	(*StageTimes)(nil),        // 100: volley.v1.StageTimes
-	(*JobBill)(nil),           // 101: volley.v1.JobBill
-	(*ImageWait)(nil),         // 102: volley.v1.ImageWait
-	(*Wait)(nil),              // 103: volley.v1.Wait
-	(*OutputFile)(nil),        // 104: volley.v1.OutputFile
-	(*ScoreGroup)(nil),        // 105: volley.v1.ScoreGroup
-	(*ScoreStep)(nil),         // 106: volley.v1.ScoreStep
-	(*EarlyStop)(nil),         // 107: volley.v1.EarlyStop
-	(*PartRows)(nil),          // 108: volley.v1.PartRows
+	(*TaskWarning)(nil),       // 101: volley.v1.TaskWarning
+	(*JobBill)(nil),           // 102: volley.v1.JobBill
+	(*ImageWait)(nil),         // 103: volley.v1.ImageWait
+	(*Wait)(nil),              // 104: volley.v1.Wait
+	(*Silence)(nil),           // 105: volley.v1.Silence
+	(*OutputFile)(nil),        // 106: volley.v1.OutputFile
+	(*ScoreGroup)(nil),        // 107: volley.v1.ScoreGroup
+	(*ScoreStep)(nil),         // 108: volley.v1.ScoreStep
+	(*EarlyStop)(nil),         // 109: volley.v1.EarlyStop
+	(*PartRows)(nil),          // 110: volley.v1.PartRows
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	27,  // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
@@ -8887,31 +8985,33 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	66,  // 104: volley.v1.Job.best_per_value:type_name -> volley.v1.Best
 	54,  // 105: volley.v1.Job.metric:type_name -> volley.v1.Metric
 	100, // 106: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
-	65,  // 107: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	64,  // 108: volley.v1.Job.cost:type_name -> volley.v1.Money
-	101, // 109: volley.v1.Job.bill:type_name -> volley.v1.JobBill
-	63,  // 110: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	102, // 111: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	86,  // 112: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	61,  // 113: volley.v1.Job.successor:type_name -> volley.v1.Successor
-	103, // 114: volley.v1.Job.waits:type_name -> volley.v1.Wait
-	68,  // 115: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,   // 116: volley.v1.Child.state:type_name -> volley.v1.JobState
-	67,  // 117: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	104, // 118: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	105, // 119: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
-	106, // 120: volley.v1.Child.score_step:type_name -> volley.v1.ScoreStep
-	71,  // 121: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	70,  // 122: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	107, // 123: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	108, // 124: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
-	10,  // 125: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	89,  // 126: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
-	127, // [127:127] is the sub-list for method output_type
-	127, // [127:127] is the sub-list for method input_type
-	127, // [127:127] is the sub-list for extension type_name
-	127, // [127:127] is the sub-list for extension extendee
-	0,   // [0:127] is the sub-list for field type_name
+	101, // 107: volley.v1.Job.task_warnings:type_name -> volley.v1.TaskWarning
+	65,  // 108: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	64,  // 109: volley.v1.Job.cost:type_name -> volley.v1.Money
+	102, // 110: volley.v1.Job.bill:type_name -> volley.v1.JobBill
+	63,  // 111: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	103, // 112: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	86,  // 113: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	61,  // 114: volley.v1.Job.successor:type_name -> volley.v1.Successor
+	104, // 115: volley.v1.Job.waits:type_name -> volley.v1.Wait
+	105, // 116: volley.v1.Job.silence:type_name -> volley.v1.Silence
+	68,  // 117: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,   // 118: volley.v1.Child.state:type_name -> volley.v1.JobState
+	67,  // 119: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	106, // 120: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	107, // 121: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
+	108, // 122: volley.v1.Child.score_step:type_name -> volley.v1.ScoreStep
+	71,  // 123: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	70,  // 124: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	109, // 125: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	110, // 126: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
+	10,  // 127: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	89,  // 128: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
+	129, // [129:129] is the sub-list for method output_type
+	129, // [129:129] is the sub-list for method input_type
+	129, // [129:129] is the sub-list for extension type_name
+	129, // [129:129] is the sub-list for extension extendee
+	0,   // [0:129] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -8937,11 +9037,13 @@ func file_volley_v1_job_proto_init() {
 	file_volley_v1_provenance_proto_init()
 	file_volley_v1_reads_proto_init()
 	file_volley_v1_sbatch_proto_init()
+	file_volley_v1_silence_proto_init()
 	file_volley_v1_stage_times_proto_init()
 	file_volley_v1_submitter_proto_init()
 	file_volley_v1_summary_proto_init()
 	file_volley_v1_tag_proto_init()
 	file_volley_v1_wait_proto_init()
+	file_volley_v1_job_proto_msgTypes[0].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[18].OneofWrappers = []any{
 		(*Space_Array)(nil),
 		(*Space_Sweep)(nil),

@@ -33,8 +33,11 @@ type WorkSummary struct {
 	Records *WorkCounts `protobuf:"bytes,3,opt,name=records,proto3" json:"records,omitempty"`
 	// The first 10 of `warning_count`. Workers' remarks on the tasks of ended jobs
 	// are among them only in GetFlow, and in DescribeJobs of one job.
-	Warnings      []*JobWarning `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	WarningCount  uint64        `protobuf:"varint,5,opt,name=warning_count,json=warningCount,proto3" json:"warning_count,omitempty"`
+	Warnings     []*JobWarning `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	WarningCount uint64        `protobuf:"varint,5,opt,name=warning_count,json=warningCount,proto3" json:"warning_count,omitempty"`
+	// Only in GetFlow, and in DescribeJobs of one job. Unset: no attempt with GPUs
+	// has ended.
+	Gpu           *GpuSummary `protobuf:"bytes,1540,opt,name=gpu,proto3" json:"gpu,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -104,6 +107,167 @@ func (x *WorkSummary) GetWarningCount() uint64 {
 	return 0
 }
 
+func (x *WorkSummary) GetGpu() *GpuSummary {
+	if x != nil {
+		return x.Gpu
+	}
+	return nil
+}
+
+// GpuSummary adds up the GpuUsage of ended attempts, without those of reused
+// results.
+type GpuSummary struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Device share multiplied by time, in milliseconds.
+	GpuMs uint64 `protobuf:"varint,1,opt,name=gpu_ms,json=gpuMs,proto3" json:"gpu_ms,omitempty"`
+	// The thousandths of that time in which a kernel ran. Unset: not measured.
+	BusyMilli *uint32 `protobuf:"varint,2,opt,name=busy_milli,json=busyMilli,proto3,oneof" json:"busy_milli,omitempty"`
+	// The highest of any attempt, divided by the number of its devices.
+	PeakMemoryBytes int64 `protobuf:"varint,3,opt,name=peak_memory_bytes,json=peakMemoryBytes,proto3" json:"peak_memory_bytes,omitempty"`
+	// The job is large, and the figures are estimated from some of its tasks.
+	Estimated bool `protobuf:"varint,4,opt,name=estimated,proto3" json:"estimated,omitempty"`
+	// Unset: no rank stands out.
+	Outlier       *OutlierRank `protobuf:"bytes,5,opt,name=outlier,proto3" json:"outlier,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GpuSummary) Reset() {
+	*x = GpuSummary{}
+	mi := &file_volley_v1_summary_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GpuSummary) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GpuSummary) ProtoMessage() {}
+
+func (x *GpuSummary) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_summary_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GpuSummary.ProtoReflect.Descriptor instead.
+func (*GpuSummary) Descriptor() ([]byte, []int) {
+	return file_volley_v1_summary_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *GpuSummary) GetGpuMs() uint64 {
+	if x != nil {
+		return x.GpuMs
+	}
+	return 0
+}
+
+func (x *GpuSummary) GetBusyMilli() uint32 {
+	if x != nil && x.BusyMilli != nil {
+		return *x.BusyMilli
+	}
+	return 0
+}
+
+func (x *GpuSummary) GetPeakMemoryBytes() int64 {
+	if x != nil {
+		return x.PeakMemoryBytes
+	}
+	return 0
+}
+
+func (x *GpuSummary) GetEstimated() bool {
+	if x != nil {
+		return x.Estimated
+	}
+	return false
+}
+
+func (x *GpuSummary) GetOutlier() *OutlierRank {
+	if x != nil {
+		return x.Outlier
+	}
+	return nil
+}
+
+// OutlierRank is the rank whose GPUs were much less or much more busy than those
+// of the others, in the last attempt of a multi-node job.
+type OutlierRank struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Rank      uint64                 `protobuf:"varint,1,opt,name=rank,proto3" json:"rank,omitempty"`
+	Node      string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	BusyMilli uint32                 `protobuf:"varint,3,opt,name=busy_milli,json=busyMilli,proto3" json:"busy_milli,omitempty"`
+	// The median of the other ranks.
+	OthersBusyMilli uint32 `protobuf:"varint,4,opt,name=others_busy_milli,json=othersBusyMilli,proto3" json:"others_busy_milli,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *OutlierRank) Reset() {
+	*x = OutlierRank{}
+	mi := &file_volley_v1_summary_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OutlierRank) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OutlierRank) ProtoMessage() {}
+
+func (x *OutlierRank) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_summary_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OutlierRank.ProtoReflect.Descriptor instead.
+func (*OutlierRank) Descriptor() ([]byte, []int) {
+	return file_volley_v1_summary_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *OutlierRank) GetRank() uint64 {
+	if x != nil {
+		return x.Rank
+	}
+	return 0
+}
+
+func (x *OutlierRank) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *OutlierRank) GetBusyMilli() uint32 {
+	if x != nil {
+		return x.BusyMilli
+	}
+	return 0
+}
+
+func (x *OutlierRank) GetOthersBusyMilli() uint32 {
+	if x != nil {
+		return x.OthersBusyMilli
+	}
+	return 0
+}
+
 // WorkCounts, unlike Counts, has nothing twice. The rest of `total` has not ended.
 type WorkCounts struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -121,7 +285,7 @@ type WorkCounts struct {
 
 func (x *WorkCounts) Reset() {
 	*x = WorkCounts{}
-	mi := &file_volley_v1_summary_proto_msgTypes[1]
+	mi := &file_volley_v1_summary_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -133,7 +297,7 @@ func (x *WorkCounts) String() string {
 func (*WorkCounts) ProtoMessage() {}
 
 func (x *WorkCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_summary_proto_msgTypes[1]
+	mi := &file_volley_v1_summary_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -146,7 +310,7 @@ func (x *WorkCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkCounts.ProtoReflect.Descriptor instead.
 func (*WorkCounts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_summary_proto_rawDescGZIP(), []int{1}
+	return file_volley_v1_summary_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *WorkCounts) GetTotal() uint64 {
@@ -197,7 +361,7 @@ type JobWarning struct {
 
 func (x *JobWarning) Reset() {
 	*x = JobWarning{}
-	mi := &file_volley_v1_summary_proto_msgTypes[2]
+	mi := &file_volley_v1_summary_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -209,7 +373,7 @@ func (x *JobWarning) String() string {
 func (*JobWarning) ProtoMessage() {}
 
 func (x *JobWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_summary_proto_msgTypes[2]
+	mi := &file_volley_v1_summary_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -222,7 +386,7 @@ func (x *JobWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWarning.ProtoReflect.Descriptor instead.
 func (*JobWarning) Descriptor() ([]byte, []int) {
-	return file_volley_v1_summary_proto_rawDescGZIP(), []int{2}
+	return file_volley_v1_summary_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *JobWarning) GetStep() string {
@@ -250,13 +414,29 @@ var File_volley_v1_summary_proto protoreflect.FileDescriptor
 
 const file_volley_v1_summary_proto_rawDesc = "" +
 	"\n" +
-	"\x17volley/v1/summary.proto\x12\tvolley.v1\"\xf0\x01\n" +
+	"\x17volley/v1/summary.proto\x12\tvolley.v1\"\x9a\x02\n" +
 	"\vWorkSummary\x12+\n" +
 	"\x05steps\x18\x01 \x01(\v2\x15.volley.v1.WorkCountsR\x05steps\x12+\n" +
 	"\x05tasks\x18\x02 \x01(\v2\x15.volley.v1.WorkCountsR\x05tasks\x12/\n" +
 	"\arecords\x18\x03 \x01(\v2\x15.volley.v1.WorkCountsR\arecords\x121\n" +
 	"\bwarnings\x18\x04 \x03(\v2\x15.volley.v1.JobWarningR\bwarnings\x12#\n" +
-	"\rwarning_count\x18\x05 \x01(\x04R\fwarningCount\"~\n" +
+	"\rwarning_count\x18\x05 \x01(\x04R\fwarningCount\x12(\n" +
+	"\x03gpu\x18\x84\f \x01(\v2\x15.volley.v1.GpuSummaryR\x03gpu\"\xd2\x01\n" +
+	"\n" +
+	"GpuSummary\x12\x15\n" +
+	"\x06gpu_ms\x18\x01 \x01(\x04R\x05gpuMs\x12\"\n" +
+	"\n" +
+	"busy_milli\x18\x02 \x01(\rH\x00R\tbusyMilli\x88\x01\x01\x12*\n" +
+	"\x11peak_memory_bytes\x18\x03 \x01(\x03R\x0fpeakMemoryBytes\x12\x1c\n" +
+	"\testimated\x18\x04 \x01(\bR\testimated\x120\n" +
+	"\aoutlier\x18\x05 \x01(\v2\x16.volley.v1.OutlierRankR\aoutlierB\r\n" +
+	"\v_busy_milli\"\x80\x01\n" +
+	"\vOutlierRank\x12\x12\n" +
+	"\x04rank\x18\x01 \x01(\x04R\x04rank\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1d\n" +
+	"\n" +
+	"busy_milli\x18\x03 \x01(\rR\tbusyMilli\x12*\n" +
+	"\x11others_busy_milli\x18\x04 \x01(\rR\x0fothersBusyMilli\"~\n" +
 	"\n" +
 	"WorkCounts\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x10\n" +
@@ -282,22 +462,26 @@ func file_volley_v1_summary_proto_rawDescGZIP() []byte {
 	return file_volley_v1_summary_proto_rawDescData
 }
 
-var file_volley_v1_summary_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_volley_v1_summary_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_volley_v1_summary_proto_goTypes = []any{
 	(*WorkSummary)(nil), // 0: volley.v1.WorkSummary
-	(*WorkCounts)(nil),  // 1: volley.v1.WorkCounts
-	(*JobWarning)(nil),  // 2: volley.v1.JobWarning
+	(*GpuSummary)(nil),  // 1: volley.v1.GpuSummary
+	(*OutlierRank)(nil), // 2: volley.v1.OutlierRank
+	(*WorkCounts)(nil),  // 3: volley.v1.WorkCounts
+	(*JobWarning)(nil),  // 4: volley.v1.JobWarning
 }
 var file_volley_v1_summary_proto_depIdxs = []int32{
-	1, // 0: volley.v1.WorkSummary.steps:type_name -> volley.v1.WorkCounts
-	1, // 1: volley.v1.WorkSummary.tasks:type_name -> volley.v1.WorkCounts
-	1, // 2: volley.v1.WorkSummary.records:type_name -> volley.v1.WorkCounts
-	2, // 3: volley.v1.WorkSummary.warnings:type_name -> volley.v1.JobWarning
-	4, // [4:4] is the sub-list for method output_type
-	4, // [4:4] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	3, // 0: volley.v1.WorkSummary.steps:type_name -> volley.v1.WorkCounts
+	3, // 1: volley.v1.WorkSummary.tasks:type_name -> volley.v1.WorkCounts
+	3, // 2: volley.v1.WorkSummary.records:type_name -> volley.v1.WorkCounts
+	4, // 3: volley.v1.WorkSummary.warnings:type_name -> volley.v1.JobWarning
+	1, // 4: volley.v1.WorkSummary.gpu:type_name -> volley.v1.GpuSummary
+	2, // 5: volley.v1.GpuSummary.outlier:type_name -> volley.v1.OutlierRank
+	6, // [6:6] is the sub-list for method output_type
+	6, // [6:6] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_summary_proto_init() }
@@ -305,13 +489,14 @@ func file_volley_v1_summary_proto_init() {
 	if File_volley_v1_summary_proto != nil {
 		return
 	}
+	file_volley_v1_summary_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_summary_proto_rawDesc), len(file_volley_v1_summary_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

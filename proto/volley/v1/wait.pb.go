@@ -234,8 +234,10 @@ func (x *Wait) GetSpent() bool {
 
 // TaskWaits has the tasks of a worker that wait.
 type TaskWaits struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tasks         []*TaskWait            `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Tasks []*TaskWait            `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
+	// What the worker warns of in the jobs that it runs now.
+	Warnings      []*TaskWarning `protobuf:"bytes,1540,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -277,6 +279,94 @@ func (x *TaskWaits) GetTasks() []*TaskWait {
 	return nil
 }
 
+func (x *TaskWaits) GetWarnings() []*TaskWarning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+// TaskWarning is a worker's warning about tasks of a job that has not ended, such
+// as that they leave their GPUs unused.
+type TaskWarning struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One of the tasks.
+	Job   uint64 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
+	Index uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	// For users. It is the same for all tasks with the same trouble.
+	Text string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	// Set by the coordinator: that task as "17", "17:3" or "17#1", and its node.
+	Task          string `protobuf:"bytes,4,opt,name=task,proto3" json:"task,omitempty"`
+	Node          string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TaskWarning) Reset() {
+	*x = TaskWarning{}
+	mi := &file_volley_v1_wait_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TaskWarning) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TaskWarning) ProtoMessage() {}
+
+func (x *TaskWarning) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_wait_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TaskWarning.ProtoReflect.Descriptor instead.
+func (*TaskWarning) Descriptor() ([]byte, []int) {
+	return file_volley_v1_wait_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *TaskWarning) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
+func (x *TaskWarning) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *TaskWarning) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *TaskWarning) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *TaskWarning) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
 type TaskWait struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	LeaseId uint64                 `protobuf:"varint,1,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
@@ -291,7 +381,7 @@ type TaskWait struct {
 
 func (x *TaskWait) Reset() {
 	*x = TaskWait{}
-	mi := &file_volley_v1_wait_proto_msgTypes[2]
+	mi := &file_volley_v1_wait_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -303,7 +393,7 @@ func (x *TaskWait) String() string {
 func (*TaskWait) ProtoMessage() {}
 
 func (x *TaskWait) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_wait_proto_msgTypes[2]
+	mi := &file_volley_v1_wait_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -316,7 +406,7 @@ func (x *TaskWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskWait.ProtoReflect.Descriptor instead.
 func (*TaskWait) Descriptor() ([]byte, []int) {
-	return file_volley_v1_wait_proto_rawDescGZIP(), []int{2}
+	return file_volley_v1_wait_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *TaskWait) GetLeaseId() uint64 {
@@ -382,7 +472,7 @@ type Pause struct {
 
 func (x *Pause) Reset() {
 	*x = Pause{}
-	mi := &file_volley_v1_wait_proto_msgTypes[3]
+	mi := &file_volley_v1_wait_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -394,7 +484,7 @@ func (x *Pause) String() string {
 func (*Pause) ProtoMessage() {}
 
 func (x *Pause) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_wait_proto_msgTypes[3]
+	mi := &file_volley_v1_wait_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -407,7 +497,7 @@ func (x *Pause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pause.ProtoReflect.Descriptor instead.
 func (*Pause) Descriptor() ([]byte, []int) {
-	return file_volley_v1_wait_proto_rawDescGZIP(), []int{3}
+	return file_volley_v1_wait_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Pause) GetLimit() string {
@@ -490,7 +580,7 @@ type PauseScope struct {
 
 func (x *PauseScope) Reset() {
 	*x = PauseScope{}
-	mi := &file_volley_v1_wait_proto_msgTypes[4]
+	mi := &file_volley_v1_wait_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -502,7 +592,7 @@ func (x *PauseScope) String() string {
 func (*PauseScope) ProtoMessage() {}
 
 func (x *PauseScope) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_wait_proto_msgTypes[4]
+	mi := &file_volley_v1_wait_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -515,7 +605,7 @@ func (x *PauseScope) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseScope.ProtoReflect.Descriptor instead.
 func (*PauseScope) Descriptor() ([]byte, []int) {
-	return file_volley_v1_wait_proto_rawDescGZIP(), []int{4}
+	return file_volley_v1_wait_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *PauseScope) GetCredential() string {
@@ -553,7 +643,7 @@ type Pauses struct {
 
 func (x *Pauses) Reset() {
 	*x = Pauses{}
-	mi := &file_volley_v1_wait_proto_msgTypes[5]
+	mi := &file_volley_v1_wait_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -565,7 +655,7 @@ func (x *Pauses) String() string {
 func (*Pauses) ProtoMessage() {}
 
 func (x *Pauses) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_wait_proto_msgTypes[5]
+	mi := &file_volley_v1_wait_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -578,7 +668,7 @@ func (x *Pauses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pauses.ProtoReflect.Descriptor instead.
 func (*Pauses) Descriptor() ([]byte, []int) {
-	return file_volley_v1_wait_proto_rawDescGZIP(), []int{5}
+	return file_volley_v1_wait_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Pauses) GetPauses() []*Pause {
@@ -616,7 +706,7 @@ type PostponedTasks struct {
 
 func (x *PostponedTasks) Reset() {
 	*x = PostponedTasks{}
-	mi := &file_volley_v1_wait_proto_msgTypes[6]
+	mi := &file_volley_v1_wait_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -628,7 +718,7 @@ func (x *PostponedTasks) String() string {
 func (*PostponedTasks) ProtoMessage() {}
 
 func (x *PostponedTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_wait_proto_msgTypes[6]
+	mi := &file_volley_v1_wait_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -641,7 +731,7 @@ func (x *PostponedTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostponedTasks.ProtoReflect.Descriptor instead.
 func (*PostponedTasks) Descriptor() ([]byte, []int) {
-	return file_volley_v1_wait_proto_rawDescGZIP(), []int{6}
+	return file_volley_v1_wait_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *PostponedTasks) GetRuns() []uint64 {
@@ -678,9 +768,16 @@ const file_volley_v1_wait_proto_rawDesc = "" +
 	" \x01(\x03R\n" +
 	"totalBytes\x12\x13\n" +
 	"\x04rate\x18\xda\x05 \x01(\tR\x04rate\x12\x15\n" +
-	"\x05spent\x18\xdb\x05 \x01(\bR\x05spent\"6\n" +
+	"\x05spent\x18\xdb\x05 \x01(\bR\x05spent\"k\n" +
 	"\tTaskWaits\x12)\n" +
-	"\x05tasks\x18\x01 \x03(\v2\x13.volley.v1.TaskWaitR\x05tasks\"\x88\x01\n" +
+	"\x05tasks\x18\x01 \x03(\v2\x13.volley.v1.TaskWaitR\x05tasks\x123\n" +
+	"\bwarnings\x18\x84\f \x03(\v2\x16.volley.v1.TaskWarningR\bwarnings\"q\n" +
+	"\vTaskWarning\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\x12\x12\n" +
+	"\x04task\x18\x04 \x01(\tR\x04task\x12\x12\n" +
+	"\x04node\x18\x05 \x01(\tR\x04node\"\x88\x01\n" +
 	"\bTaskWait\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\x04R\x03job\x12\x14\n" +
@@ -740,29 +837,31 @@ func file_volley_v1_wait_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_wait_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_volley_v1_wait_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_volley_v1_wait_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_volley_v1_wait_proto_goTypes = []any{
 	(WaitKind)(0),          // 0: volley.v1.WaitKind
 	(*Wait)(nil),           // 1: volley.v1.Wait
 	(*TaskWaits)(nil),      // 2: volley.v1.TaskWaits
-	(*TaskWait)(nil),       // 3: volley.v1.TaskWait
-	(*Pause)(nil),          // 4: volley.v1.Pause
-	(*PauseScope)(nil),     // 5: volley.v1.PauseScope
-	(*Pauses)(nil),         // 6: volley.v1.Pauses
-	(*PostponedTasks)(nil), // 7: volley.v1.PostponedTasks
+	(*TaskWarning)(nil),    // 3: volley.v1.TaskWarning
+	(*TaskWait)(nil),       // 4: volley.v1.TaskWait
+	(*Pause)(nil),          // 5: volley.v1.Pause
+	(*PauseScope)(nil),     // 6: volley.v1.PauseScope
+	(*Pauses)(nil),         // 7: volley.v1.Pauses
+	(*PostponedTasks)(nil), // 8: volley.v1.PostponedTasks
 }
 var file_volley_v1_wait_proto_depIdxs = []int32{
 	0, // 0: volley.v1.Wait.kind:type_name -> volley.v1.WaitKind
-	3, // 1: volley.v1.TaskWaits.tasks:type_name -> volley.v1.TaskWait
-	1, // 2: volley.v1.TaskWait.wait:type_name -> volley.v1.Wait
-	5, // 3: volley.v1.Pause.scope:type_name -> volley.v1.PauseScope
-	4, // 4: volley.v1.Pauses.pauses:type_name -> volley.v1.Pause
-	4, // 5: volley.v1.PostponedTasks.pause:type_name -> volley.v1.Pause
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	4, // 1: volley.v1.TaskWaits.tasks:type_name -> volley.v1.TaskWait
+	3, // 2: volley.v1.TaskWaits.warnings:type_name -> volley.v1.TaskWarning
+	1, // 3: volley.v1.TaskWait.wait:type_name -> volley.v1.Wait
+	6, // 4: volley.v1.Pause.scope:type_name -> volley.v1.PauseScope
+	5, // 5: volley.v1.Pauses.pauses:type_name -> volley.v1.Pause
+	5, // 6: volley.v1.PostponedTasks.pause:type_name -> volley.v1.Pause
+	7, // [7:7] is the sub-list for method output_type
+	7, // [7:7] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_wait_proto_init() }
@@ -777,7 +876,7 @@ func file_volley_v1_wait_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_wait_proto_rawDesc), len(file_volley_v1_wait_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   7,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

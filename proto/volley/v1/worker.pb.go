@@ -221,6 +221,9 @@ type ConnectRequest struct {
 	// Replaces the tasks of this node that wait. Not journaled; sent after a Hello
 	// if there are some, and when they change.
 	Waits *TaskWaits `protobuf:"bytes,510,opt,name=waits,proto3" json:"waits,omitempty"`
+	// Replaces the silent tasks of this node. Not journaled; sent when they change,
+	// and every few seconds while there are some.
+	Silences *TaskSilences `protobuf:"bytes,1500,opt,name=silences,proto3" json:"silences,omitempty"`
 	// Leases whose waiting tasks lend their CPUs, or no longer do.
 	CpuLoans []*CpuLoan `protobuf:"bytes,511,rep,name=cpu_loans,json=cpuLoans,proto3" json:"cpu_loans,omitempty"`
 	// Changes since the Hello, after which no device has any. Sent only with
@@ -403,6 +406,13 @@ func (x *ConnectRequest) GetLiveHistories() []*HistoryUpdate {
 func (x *ConnectRequest) GetWaits() *TaskWaits {
 	if x != nil {
 		return x.Waits
+	}
+	return nil
+}
+
+func (x *ConnectRequest) GetSilences() *TaskSilences {
+	if x != nil {
+		return x.Silences
 	}
 	return nil
 }
@@ -718,8 +728,10 @@ type Device struct {
 	HealthReason string `protobuf:"bytes,10,opt,name=health_reason,json=healthReason,proto3" json:"health_reason,omitempty"`
 	// Multiprocessors; 0: not known.
 	Multiprocessors uint32 `protobuf:"varint,11,opt,name=multiprocessors,proto3" json:"multiprocessors,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The number of its GPU in nvidia-smi. Unset: not known.
+	Number        *uint32 `protobuf:"varint,1560,opt,name=number,proto3,oneof" json:"number,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Device) Reset() {
@@ -829,6 +841,13 @@ func (x *Device) GetMultiprocessors() uint32 {
 	return 0
 }
 
+func (x *Device) GetNumber() uint32 {
+	if x != nil && x.Number != nil {
+		return *x.Number
+	}
+	return 0
+}
+
 // ForeignUse is what others than the worker's tasks hold of a device.
 type ForeignUse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -836,9 +855,16 @@ type ForeignUse struct {
 	// All of its memory if another worker has locked it. 0: nothing that matters.
 	MemoryBytes int64 `protobuf:"varint,2,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
 	// For users: "process 4242 of ann holds 22 GiB".
-	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Others keep it busy. This and the next fields only guide the scheduler, so an
+	// older coordinator may ignore them.
+	Computes bool `protobuf:"varint,1560,opt,name=computes,proto3" json:"computes,omitempty"`
+	// Others have a compute process on it, which may be idle.
+	HasComputeProcess bool `protobuf:"varint,1561,opt,name=has_compute_process,json=hasComputeProcess,proto3" json:"has_compute_process,omitempty"`
+	// Its compute mode is EXCLUSIVE_PROCESS, so tasks cannot share it.
+	AdmitsOneProcess bool `protobuf:"varint,1562,opt,name=admits_one_process,json=admitsOneProcess,proto3" json:"admits_one_process,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ForeignUse) Reset() {
@@ -890,6 +916,27 @@ func (x *ForeignUse) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *ForeignUse) GetComputes() bool {
+	if x != nil {
+		return x.Computes
+	}
+	return false
+}
+
+func (x *ForeignUse) GetHasComputeProcess() bool {
+	if x != nil {
+		return x.HasComputeProcess
+	}
+	return false
+}
+
+func (x *ForeignUse) GetAdmitsOneProcess() bool {
+	if x != nil {
+		return x.AdmitsOneProcess
+	}
+	return false
 }
 
 // DeviceEvent reports a change or an error of a device.
@@ -1471,6 +1518,12 @@ type Hello struct {
 	// If this is empty and capacity.gpu is not 0, the node has that many devices
 	// without details.
 	Devices []*Device `protobuf:"bytes,17,rep,name=devices,proto3" json:"devices,omitempty"`
+	// The worker's CUDA_VISIBLE_DEVICES, for jobs without JobSpec.visible_gpus. An
+	// older coordinator may ignore it.
+	VisibleGpus *string `protobuf:"bytes,1560,opt,name=visible_gpus,json=visibleGpus,proto3,oneof" json:"visible_gpus,omitempty"`
+	// What others hold of the devices, so that the first grant heeds it. The leader
+	// moves it out of the Hello before that is journaled.
+	ForeignUses []*ForeignUse `protobuf:"bytes,1561,rep,name=foreign_uses,json=foreignUses,proto3" json:"foreign_uses,omitempty"`
 	// The node's pool and zone. A pool in the certificate takes precedence.
 	Pool string `protobuf:"bytes,18,opt,name=pool,proto3" json:"pool,omitempty"`
 	Zone string `protobuf:"bytes,19,opt,name=zone,proto3" json:"zone,omitempty"`
@@ -1630,6 +1683,20 @@ func (x *Hello) GetGossipAddr() string {
 func (x *Hello) GetDevices() []*Device {
 	if x != nil {
 		return x.Devices
+	}
+	return nil
+}
+
+func (x *Hello) GetVisibleGpus() string {
+	if x != nil && x.VisibleGpus != nil {
+		return *x.VisibleGpus
+	}
+	return ""
+}
+
+func (x *Hello) GetForeignUses() []*ForeignUse {
+	if x != nil {
+		return x.ForeignUses
 	}
 	return nil
 }
@@ -3928,7 +3995,10 @@ type LogRequest struct {
 	Reread *RereadRequest `protobuf:"bytes,17,opt,name=reread,proto3" json:"reread,omitempty"`
 	// Ask for the files of the attempt. `stream` is not set, so older workers refuse
 	// the request.
-	LeftFiles     *LeftFilesQuery `protobuf:"bytes,546,opt,name=left_files,json=leftFiles,proto3" json:"left_files,omitempty"`
+	LeftFiles *LeftFilesQuery `protobuf:"bytes,546,opt,name=left_files,json=leftFiles,proto3" json:"left_files,omitempty"`
+	// Ask where attempts of `job` are. The data is a Stacks. `stream` is not set, so
+	// older workers refuse the request.
+	Stacks        *StacksQuery `protobuf:"bytes,1500,opt,name=stacks,proto3" json:"stacks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4096,6 +4166,13 @@ func (x *LogRequest) GetLeftFiles() *LeftFilesQuery {
 	return nil
 }
 
+func (x *LogRequest) GetStacks() *StacksQuery {
+	if x != nil {
+		return x.Stacks
+	}
+	return nil
+}
+
 // TaskOutput is a part of the output of one of several attempts.
 type TaskOutput struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -4258,7 +4335,7 @@ var File_volley_v1_worker_proto protoreflect.FileDescriptor
 
 const file_volley_v1_worker_proto_rawDesc = "" +
 	"\n" +
-	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x14volley/v1/bill.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x15volley/v1/login.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/reads.proto\x1a\x17volley/v1/refusal.proto\x1a\x16volley/v1/reread.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x14volley/v1/wait.proto\"\x90\b\n" +
+	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x14volley/v1/bill.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x15volley/v1/login.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/reads.proto\x1a\x17volley/v1/refusal.proto\x1a\x16volley/v1/reread.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x14volley/v1/wait.proto\"\xc6\b\n" +
 	"\x0eConnectRequest\x12&\n" +
 	"\x05hello\x18\x01 \x01(\v2\x10.volley.v1.HelloR\x05hello\x12)\n" +
 	"\x06report\x18\x02 \x01(\v2\x11.volley.v1.ReportR\x06report\x12'\n" +
@@ -4283,7 +4360,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\tleft_jobs\x18\x13 \x01(\v2\x12.volley.v1.JobListR\bleftJobs\x12-\n" +
 	"\x06images\x18\x14 \x01(\v2\x15.volley.v1.NodeImagesR\x06images\x12@\n" +
 	"\x0elive_histories\x18\x82\x01 \x03(\v2\x18.volley.v1.HistoryUpdateR\rliveHistories\x12+\n" +
-	"\x05waits\x18\xfe\x03 \x01(\v2\x14.volley.v1.TaskWaitsR\x05waits\x120\n" +
+	"\x05waits\x18\xfe\x03 \x01(\v2\x14.volley.v1.TaskWaitsR\x05waits\x124\n" +
+	"\bsilences\x18\xdc\v \x01(\v2\x17.volley.v1.TaskSilencesR\bsilences\x120\n" +
 	"\tcpu_loans\x18\xff\x03 \x03(\v2\x12.volley.v1.CpuLoanR\bcpuLoans\x129\n" +
 	"\fforeign_uses\x18\x91\x06 \x03(\v2\x15.volley.v1.ForeignUseR\vforeignUses\"\x1d\n" +
 	"\aJobList\x12\x12\n" +
@@ -4305,7 +4383,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\aCpuLoan\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x14\n" +
 	"\x05tasks\x18\x02 \x01(\rR\x05tasks\x12$\n" +
-	"\x0eholds_job_back\x18\x03 \x01(\bR\fholdsJobBack\"\xec\x02\n" +
+	"\x0eholds_job_back\x18\x03 \x01(\bR\fholdsJobBack\"\x95\x03\n" +
 	"\x06Device\x12\x12\n" +
 	"\x04uuid\x18\x01 \x01(\tR\x04uuid\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12!\n" +
@@ -4321,12 +4399,17 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x06health\x18\t \x01(\x0e2\x17.volley.v1.DeviceHealthR\x06health\x12#\n" +
 	"\rhealth_reason\x18\n" +
 	" \x01(\tR\fhealthReason\x12(\n" +
-	"\x0fmultiprocessors\x18\v \x01(\rR\x0fmultiprocessors\"m\n" +
+	"\x0fmultiprocessors\x18\v \x01(\rR\x0fmultiprocessors\x12\x1c\n" +
+	"\x06number\x18\x98\f \x01(\rH\x00R\x06number\x88\x01\x01B\t\n" +
+	"\a_number\"\xea\x01\n" +
 	"\n" +
 	"ForeignUse\x12\x18\n" +
 	"\x04uuid\x18\x01 \x01(\tB\x04\x80\xd3\x18\tR\x04uuid\x12'\n" +
 	"\fmemory_bytes\x18\x02 \x01(\x03B\x04\x80\xd3\x18\tR\vmemoryBytes\x12\x1c\n" +
-	"\x06reason\x18\x03 \x01(\tB\x04\x80\xd3\x18\tR\x06reason\"\x91\x01\n" +
+	"\x06reason\x18\x03 \x01(\tB\x04\x80\xd3\x18\tR\x06reason\x12\x1b\n" +
+	"\bcomputes\x18\x98\f \x01(\bR\bcomputes\x12/\n" +
+	"\x13has_compute_process\x18\x99\f \x01(\bR\x11hasComputeProcess\x12-\n" +
+	"\x12admits_one_process\x18\x9a\f \x01(\bR\x10admitsOneProcess\"\x91\x01\n" +
 	"\vDeviceEvent\x12\x12\n" +
 	"\x04uuid\x18\x01 \x01(\tR\x04uuid\x12/\n" +
 	"\x06health\x18\x02 \x01(\x0e2\x17.volley.v1.DeviceHealthR\x06health\x12\x10\n" +
@@ -4377,7 +4460,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\tGangReady\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x12.\n" +
-	"\astarted\x18\x03 \x01(\v2\x14.volley.v1.GangStartR\astarted\"\xaf\b\n" +
+	"\astarted\x18\x03 \x01(\v2\x14.volley.v1.GangStartR\astarted\"\xa4\t\n" +
 	"\x05Hello\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -4391,7 +4474,9 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x06number\x18\x0f \x01(\x04R\x06number\x12\x1f\n" +
 	"\vgossip_addr\x18\x10 \x01(\tR\n" +
 	"gossipAddr\x12+\n" +
-	"\adevices\x18\x11 \x03(\v2\x11.volley.v1.DeviceR\adevices\x12\x12\n" +
+	"\adevices\x18\x11 \x03(\v2\x11.volley.v1.DeviceR\adevices\x12'\n" +
+	"\fvisible_gpus\x18\x98\f \x01(\tH\x00R\vvisibleGpus\x88\x01\x01\x129\n" +
+	"\fforeign_uses\x18\x99\f \x03(\v2\x15.volley.v1.ForeignUseR\vforeignUses\x12\x12\n" +
 	"\x04pool\x18\x12 \x01(\tR\x04pool\x12\x12\n" +
 	"\x04zone\x18\x13 \x01(\tR\x04zone\x12\x1b\n" +
 	"\tpeer_addr\x18\x14 \x01(\tR\bpeerAddr\x12,\n" +
@@ -4408,7 +4493,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"job_format\x18\xe8\a \x01(\rR\tjobFormat\x12!\n" +
 	"\tlaunch_id\x18) \x01(\tB\x04\x80\xd3\x18\bR\blaunchId\x121\n" +
 	"\x05login\x18\xa2\x04 \x01(\v2\x14.volley.v1.NodeLoginB\x04\x80\xd3\x18\tR\x05login\x12B\n" +
-	"\x18on_demand_price_per_hour\x18\xfa\x06 \x01(\x01B\x04\x80\xd3\x18\tH\x00R\x14onDemandPricePerHour\x88\x01\x01B\x1b\n" +
+	"\x18on_demand_price_per_hour\x18\xfa\x06 \x01(\x01B\x04\x80\xd3\x18\tH\x01R\x14onDemandPricePerHour\x88\x01\x01B\x0f\n" +
+	"\r_visible_gpusB\x1b\n" +
 	"\x19_on_demand_price_per_hour\"|\n" +
 	"\tHeldLease\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x1e\n" +
@@ -4600,7 +4686,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x04runs\x18\x02 \x03(\x04R\x04runs\x12\x12\n" +
 	"\x04kill\x18\x03 \x01(\bR\x04kill\x12\x12\n" +
 	"\x04drop\x18\x04 \x01(\bR\x04drop\x12$\n" +
-	"\rstopped_early\x18\x82\x01 \x01(\bR\fstoppedEarly\"\xf0\x04\n" +
+	"\rstopped_early\x18\x82\x01 \x01(\bR\fstoppedEarly\"\xa1\x05\n" +
 	"\n" +
 	"LogRequest\x12\x1d\n" +
 	"\n" +
@@ -4627,7 +4713,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x05space\x18\xd4\x02 \x01(\bR\x05space\x120\n" +
 	"\x06reread\x18\x11 \x01(\v2\x18.volley.v1.RereadRequestR\x06reread\x129\n" +
 	"\n" +
-	"left_files\x18\xa2\x04 \x01(\v2\x19.volley.v1.LeftFilesQueryR\tleftFiles\"\x92\x01\n" +
+	"left_files\x18\xa2\x04 \x01(\v2\x19.volley.v1.LeftFilesQueryR\tleftFiles\x12/\n" +
+	"\x06stacks\x18\xdc\v \x01(\v2\x16.volley.v1.StacksQueryR\x06stacks\"\x92\x01\n" +
 	"\n" +
 	"TaskOutput\x12,\n" +
 	"\x06stream\x18\x01 \x01(\x0e2\x14.volley.v1.LogStreamR\x06stream\x12\x12\n" +
@@ -4727,27 +4814,29 @@ var file_volley_v1_worker_proto_goTypes = []any{
 	(*NodeImages)(nil),       // 44: volley.v1.NodeImages
 	(*HistoryUpdate)(nil),    // 45: volley.v1.HistoryUpdate
 	(*TaskWaits)(nil),        // 46: volley.v1.TaskWaits
-	(*Resources)(nil),        // 47: volley.v1.Resources
-	(*Label)(nil),            // 48: volley.v1.Label
-	(*ImageSupport)(nil),     // 49: volley.v1.ImageSupport
-	(*NodeLogin)(nil),        // 50: volley.v1.NodeLogin
-	(*BillReport)(nil),       // 51: volley.v1.BillReport
-	(*PostponedTasks)(nil),   // 52: volley.v1.PostponedTasks
-	(*Reads)(nil),            // 53: volley.v1.Reads
-	(*StageTimes)(nil),       // 54: volley.v1.StageTimes
-	(*PermitResponse)(nil),   // 55: volley.v1.PermitResponse
-	(*ImageSource)(nil),      // 56: volley.v1.ImageSource
-	(*ImagePull)(nil),        // 57: volley.v1.ImagePull
-	(*Pauses)(nil),           // 58: volley.v1.Pauses
-	(*Limit)(nil),            // 59: volley.v1.Limit
-	(*EnvVar)(nil),           // 60: volley.v1.EnvVar
-	(*JobSpec)(nil),          // 61: volley.v1.JobSpec
-	(*AddedRecord)(nil),      // 62: volley.v1.AddedRecord
-	(LogStream)(0),           // 63: volley.v1.LogStream
-	(*LogQuery)(nil),         // 64: volley.v1.LogQuery
-	(*RereadRequest)(nil),    // 65: volley.v1.RereadRequest
-	(*LeftFilesQuery)(nil),   // 66: volley.v1.LeftFilesQuery
-	(RefusalReason)(0),       // 67: volley.v1.RefusalReason
+	(*TaskSilences)(nil),     // 47: volley.v1.TaskSilences
+	(*Resources)(nil),        // 48: volley.v1.Resources
+	(*Label)(nil),            // 49: volley.v1.Label
+	(*ImageSupport)(nil),     // 50: volley.v1.ImageSupport
+	(*NodeLogin)(nil),        // 51: volley.v1.NodeLogin
+	(*BillReport)(nil),       // 52: volley.v1.BillReport
+	(*PostponedTasks)(nil),   // 53: volley.v1.PostponedTasks
+	(*Reads)(nil),            // 54: volley.v1.Reads
+	(*StageTimes)(nil),       // 55: volley.v1.StageTimes
+	(*PermitResponse)(nil),   // 56: volley.v1.PermitResponse
+	(*ImageSource)(nil),      // 57: volley.v1.ImageSource
+	(*ImagePull)(nil),        // 58: volley.v1.ImagePull
+	(*Pauses)(nil),           // 59: volley.v1.Pauses
+	(*Limit)(nil),            // 60: volley.v1.Limit
+	(*EnvVar)(nil),           // 61: volley.v1.EnvVar
+	(*JobSpec)(nil),          // 62: volley.v1.JobSpec
+	(*AddedRecord)(nil),      // 63: volley.v1.AddedRecord
+	(LogStream)(0),           // 64: volley.v1.LogStream
+	(*LogQuery)(nil),         // 65: volley.v1.LogQuery
+	(*RereadRequest)(nil),    // 66: volley.v1.RereadRequest
+	(*LeftFilesQuery)(nil),   // 67: volley.v1.LeftFilesQuery
+	(*StacksQuery)(nil),      // 68: volley.v1.StacksQuery
+	(RefusalReason)(0),       // 69: volley.v1.RefusalReason
 }
 var file_volley_v1_worker_proto_depIdxs = []int32{
 	15, // 0: volley.v1.ConnectRequest.hello:type_name -> volley.v1.Hello
@@ -4765,71 +4854,74 @@ var file_volley_v1_worker_proto_depIdxs = []int32{
 	44, // 12: volley.v1.ConnectRequest.images:type_name -> volley.v1.NodeImages
 	45, // 13: volley.v1.ConnectRequest.live_histories:type_name -> volley.v1.HistoryUpdate
 	46, // 14: volley.v1.ConnectRequest.waits:type_name -> volley.v1.TaskWaits
-	6,  // 15: volley.v1.ConnectRequest.cpu_loans:type_name -> volley.v1.CpuLoan
-	8,  // 16: volley.v1.ConnectRequest.foreign_uses:type_name -> volley.v1.ForeignUse
-	0,  // 17: volley.v1.Device.health:type_name -> volley.v1.DeviceHealth
-	0,  // 18: volley.v1.DeviceEvent.health:type_name -> volley.v1.DeviceHealth
-	11, // 19: volley.v1.DeviceSamples.idle:type_name -> volley.v1.IdleTask
-	13, // 20: volley.v1.TaskSamples.interim_result:type_name -> volley.v1.InterimResult
-	25, // 21: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
-	47, // 22: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
-	48, // 23: volley.v1.Hello.labels:type_name -> volley.v1.Label
-	16, // 24: volley.v1.Hello.held:type_name -> volley.v1.HeldLease
-	7,  // 25: volley.v1.Hello.devices:type_name -> volley.v1.Device
-	4,  // 26: volley.v1.Hello.machine:type_name -> volley.v1.Machine
-	49, // 27: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
-	50, // 28: volley.v1.Hello.login:type_name -> volley.v1.NodeLogin
-	18, // 29: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
-	51, // 30: volley.v1.Report.bills:type_name -> volley.v1.BillReport
-	19, // 31: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
-	45, // 32: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
-	52, // 33: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
-	53, // 34: volley.v1.LeaseReport.reads:type_name -> volley.v1.Reads
-	54, // 35: volley.v1.LeaseReport.stage_times:type_name -> volley.v1.StageTimes
-	34, // 36: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
-	35, // 37: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
-	36, // 38: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
-	38, // 39: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
-	39, // 40: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
-	33, // 41: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
-	25, // 42: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
-	23, // 43: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
-	55, // 44: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
-	22, // 45: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
-	3,  // 46: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
-	56, // 47: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
-	57, // 48: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
-	58, // 49: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
-	21, // 50: volley.v1.ConnectResponse.limits:type_name -> volley.v1.LimitList
-	59, // 51: volley.v1.LimitList.limits:type_name -> volley.v1.Limit
-	24, // 52: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
-	26, // 53: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
-	30, // 54: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
-	60, // 55: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
-	32, // 56: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
-	61, // 57: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
-	60, // 58: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
-	37, // 59: volley.v1.Grant.gang:type_name -> volley.v1.Gang
-	19, // 60: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
-	62, // 61: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
-	63, // 62: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
-	63, // 63: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
-	64, // 64: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
-	65, // 65: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
-	66, // 66: volley.v1.LogRequest.left_files:type_name -> volley.v1.LeftFilesQuery
-	63, // 67: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
-	67, // 68: volley.v1.LogChunk.error_reason:type_name -> volley.v1.RefusalReason
-	2,  // 69: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
-	29, // 70: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
-	27, // 71: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
-	20, // 72: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
-	31, // 73: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
-	28, // 74: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
-	72, // [72:75] is the sub-list for method output_type
-	69, // [69:72] is the sub-list for method input_type
-	69, // [69:69] is the sub-list for extension type_name
-	69, // [69:69] is the sub-list for extension extendee
-	0,  // [0:69] is the sub-list for field type_name
+	47, // 15: volley.v1.ConnectRequest.silences:type_name -> volley.v1.TaskSilences
+	6,  // 16: volley.v1.ConnectRequest.cpu_loans:type_name -> volley.v1.CpuLoan
+	8,  // 17: volley.v1.ConnectRequest.foreign_uses:type_name -> volley.v1.ForeignUse
+	0,  // 18: volley.v1.Device.health:type_name -> volley.v1.DeviceHealth
+	0,  // 19: volley.v1.DeviceEvent.health:type_name -> volley.v1.DeviceHealth
+	11, // 20: volley.v1.DeviceSamples.idle:type_name -> volley.v1.IdleTask
+	13, // 21: volley.v1.TaskSamples.interim_result:type_name -> volley.v1.InterimResult
+	25, // 22: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
+	48, // 23: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
+	49, // 24: volley.v1.Hello.labels:type_name -> volley.v1.Label
+	16, // 25: volley.v1.Hello.held:type_name -> volley.v1.HeldLease
+	7,  // 26: volley.v1.Hello.devices:type_name -> volley.v1.Device
+	8,  // 27: volley.v1.Hello.foreign_uses:type_name -> volley.v1.ForeignUse
+	4,  // 28: volley.v1.Hello.machine:type_name -> volley.v1.Machine
+	50, // 29: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
+	51, // 30: volley.v1.Hello.login:type_name -> volley.v1.NodeLogin
+	18, // 31: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
+	52, // 32: volley.v1.Report.bills:type_name -> volley.v1.BillReport
+	19, // 33: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
+	45, // 34: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
+	53, // 35: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
+	54, // 36: volley.v1.LeaseReport.reads:type_name -> volley.v1.Reads
+	55, // 37: volley.v1.LeaseReport.stage_times:type_name -> volley.v1.StageTimes
+	34, // 38: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
+	35, // 39: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
+	36, // 40: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
+	38, // 41: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
+	39, // 42: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
+	33, // 43: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
+	25, // 44: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
+	23, // 45: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
+	56, // 46: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
+	22, // 47: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
+	3,  // 48: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
+	57, // 49: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
+	58, // 50: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
+	59, // 51: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
+	21, // 52: volley.v1.ConnectResponse.limits:type_name -> volley.v1.LimitList
+	60, // 53: volley.v1.LimitList.limits:type_name -> volley.v1.Limit
+	24, // 54: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
+	26, // 55: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
+	30, // 56: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
+	61, // 57: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
+	32, // 58: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
+	62, // 59: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
+	61, // 60: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
+	37, // 61: volley.v1.Grant.gang:type_name -> volley.v1.Gang
+	19, // 62: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
+	63, // 63: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
+	64, // 64: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
+	64, // 65: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
+	65, // 66: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
+	66, // 67: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
+	67, // 68: volley.v1.LogRequest.left_files:type_name -> volley.v1.LeftFilesQuery
+	68, // 69: volley.v1.LogRequest.stacks:type_name -> volley.v1.StacksQuery
+	64, // 70: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
+	69, // 71: volley.v1.LogChunk.error_reason:type_name -> volley.v1.RefusalReason
+	2,  // 72: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
+	29, // 73: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
+	27, // 74: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
+	20, // 75: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
+	31, // 76: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
+	28, // 77: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
+	75, // [75:78] is the sub-list for method output_type
+	72, // [72:75] is the sub-list for method input_type
+	72, // [72:72] is the sub-list for extension type_name
+	72, // [72:72] is the sub-list for extension extendee
+	0,  // [0:72] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_worker_proto_init() }
@@ -4849,8 +4941,10 @@ func file_volley_v1_worker_proto_init() {
 	file_volley_v1_reads_proto_init()
 	file_volley_v1_refusal_proto_init()
 	file_volley_v1_reread_proto_init()
+	file_volley_v1_silence_proto_init()
 	file_volley_v1_stage_times_proto_init()
 	file_volley_v1_wait_proto_init()
+	file_volley_v1_worker_proto_msgTypes[5].OneofWrappers = []any{}
 	file_volley_v1_worker_proto_msgTypes[11].OneofWrappers = []any{}
 	file_volley_v1_worker_proto_msgTypes[13].OneofWrappers = []any{}
 	file_volley_v1_worker_proto_msgTypes[18].OneofWrappers = []any{}

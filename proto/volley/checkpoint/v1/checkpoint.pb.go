@@ -396,7 +396,9 @@ type Share struct {
 	// The counts, and the rank's note. Its number and manifest are not set.
 	Commit *Commit `protobuf:"bytes,1,opt,name=commit,proto3" json:"commit,omitempty"`
 	// Why this rank has no share for the step. Other ranks need not wait for it.
-	Failed        string `protobuf:"bytes,2,opt,name=failed,proto3" json:"failed,omitempty"`
+	Failed string `protobuf:"bytes,2,opt,name=failed,proto3" json:"failed,omitempty"`
+	// Set with MultiNode.share_files, where a share is that of a node.
+	Node          *NodeShare `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -445,6 +447,169 @@ func (x *Share) GetFailed() string {
 	return ""
 }
 
+func (x *Share) GetNode() *NodeShare {
+	if x != nil {
+		return x.Node
+	}
+	return nil
+}
+
+// NodeShare says how the files of one node came about, so that the shares of
+// all nodes can be judged and joined.
+type NodeShare struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The request of node 0 that this answers, or is. The largest uint64 means
+	// that the ranks of the node have ended.
+	Round uint64 `protobuf:"varint,1,opt,name=round,proto3" json:"round,omitempty"`
+	// The program vouches for the files: it has asked for the checkpoint, or has
+	// succeeded.
+	Vouched bool `protobuf:"varint,2,opt,name=vouched,proto3" json:"vouched,omitempty"`
+	// Each file that the directory has had in this attempt.
+	Writes []*FileWrites `protobuf:"bytes,3,rep,name=writes,proto3" json:"writes,omitempty"`
+	// The outputs that are still as they were restored.
+	UntouchedOutputs [][]byte `protobuf:"bytes,4,rep,name=untouched_outputs,json=untouchedOutputs,proto3" json:"untouched_outputs,omitempty"`
+	// Only from node 0: the writes of all nodes that are no longer compared.
+	Settled       []*FileWrites `protobuf:"bytes,5,rep,name=settled,proto3" json:"settled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeShare) Reset() {
+	*x = NodeShare{}
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeShare) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeShare) ProtoMessage() {}
+
+func (x *NodeShare) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeShare.ProtoReflect.Descriptor instead.
+func (*NodeShare) Descriptor() ([]byte, []int) {
+	return file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *NodeShare) GetRound() uint64 {
+	if x != nil {
+		return x.Round
+	}
+	return 0
+}
+
+func (x *NodeShare) GetVouched() bool {
+	if x != nil {
+		return x.Vouched
+	}
+	return false
+}
+
+func (x *NodeShare) GetWrites() []*FileWrites {
+	if x != nil {
+		return x.Writes
+	}
+	return nil
+}
+
+func (x *NodeShare) GetUntouchedOutputs() [][]byte {
+	if x != nil {
+		return x.UntouchedOutputs
+	}
+	return nil
+}
+
+func (x *NodeShare) GetSettled() []*FileWrites {
+	if x != nil {
+		return x.Settled
+	}
+	return nil
+}
+
+// FileWrites counts the versions that one attempt has written to one path.
+type FileWrites struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Path  []byte                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Count uint32                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	// The attempt began with a file at this path.
+	Restored bool `protobuf:"varint,3,opt,name=restored,proto3" json:"restored,omitempty"`
+	// CRC-32 of a small file that the attempt has written.
+	Checksum      uint32 `protobuf:"fixed32,4,opt,name=checksum,proto3" json:"checksum,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FileWrites) Reset() {
+	*x = FileWrites{}
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FileWrites) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FileWrites) ProtoMessage() {}
+
+func (x *FileWrites) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FileWrites.ProtoReflect.Descriptor instead.
+func (*FileWrites) Descriptor() ([]byte, []int) {
+	return file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *FileWrites) GetPath() []byte {
+	if x != nil {
+		return x.Path
+	}
+	return nil
+}
+
+func (x *FileWrites) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *FileWrites) GetRestored() bool {
+	if x != nil {
+		return x.Restored
+	}
+	return false
+}
+
+func (x *FileWrites) GetChecksum() uint32 {
+	if x != nil {
+		return x.Checksum
+	}
+	return 0
+}
+
 // Block is an object that holds file content.
 type Block struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -458,7 +623,7 @@ type Block struct {
 
 func (x *Block) Reset() {
 	*x = Block{}
-	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[5]
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -470,7 +635,7 @@ func (x *Block) String() string {
 func (*Block) ProtoMessage() {}
 
 func (x *Block) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[5]
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -483,7 +648,7 @@ func (x *Block) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Block.ProtoReflect.Descriptor instead.
 func (*Block) Descriptor() ([]byte, []int) {
-	return file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP(), []int{5}
+	return file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Block) GetSha256() []byte {
@@ -531,7 +696,7 @@ type File struct {
 
 func (x *File) Reset() {
 	*x = File{}
-	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[6]
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -543,7 +708,7 @@ func (x *File) String() string {
 func (*File) ProtoMessage() {}
 
 func (x *File) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[6]
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -556,7 +721,7 @@ func (x *File) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use File.ProtoReflect.Descriptor instead.
 func (*File) Descriptor() ([]byte, []int) {
-	return file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP(), []int{6}
+	return file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *File) GetPath() []byte {
@@ -627,7 +792,7 @@ type Condemned struct {
 
 func (x *Condemned) Reset() {
 	*x = Condemned{}
-	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[7]
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -639,7 +804,7 @@ func (x *Condemned) String() string {
 func (*Condemned) ProtoMessage() {}
 
 func (x *Condemned) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[7]
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -652,7 +817,7 @@ func (x *Condemned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condemned.ProtoReflect.Descriptor instead.
 func (*Condemned) Descriptor() ([]byte, []int) {
-	return file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP(), []int{7}
+	return file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Condemned) GetSentences() []*Sentence {
@@ -675,7 +840,7 @@ type Sentence struct {
 
 func (x *Sentence) Reset() {
 	*x = Sentence{}
-	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[8]
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -687,7 +852,7 @@ func (x *Sentence) String() string {
 func (*Sentence) ProtoMessage() {}
 
 func (x *Sentence) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[8]
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -700,7 +865,7 @@ func (x *Sentence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sentence.ProtoReflect.Descriptor instead.
 func (*Sentence) Descriptor() ([]byte, []int) {
-	return file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP(), []int{8}
+	return file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Sentence) GetTimeMs() int64 {
@@ -761,10 +926,23 @@ const file_volley_checkpoint_v1_checkpoint_proto_rawDesc = "" +
 	"\x06blocks\x18\x02 \x03(\v2\x1b.volley.checkpoint.v1.BlockR\x06blocks\x120\n" +
 	"\x05files\x18\x03 \x03(\v2\x1a.volley.checkpoint.v1.FileR\x05files\x121\n" +
 	"\x05share\x18\x04 \x01(\v2\x1b.volley.checkpoint.v1.ShareR\x05share\x124\n" +
-	"\aoutputs\x18\x05 \x03(\v2\x1a.volley.checkpoint.v1.FileR\aoutputs\"U\n" +
+	"\aoutputs\x18\x05 \x03(\v2\x1a.volley.checkpoint.v1.FileR\aoutputs\"\x8a\x01\n" +
 	"\x05Share\x124\n" +
 	"\x06commit\x18\x01 \x01(\v2\x1c.volley.checkpoint.v1.CommitR\x06commit\x12\x16\n" +
-	"\x06failed\x18\x02 \x01(\tR\x06failed\"S\n" +
+	"\x06failed\x18\x02 \x01(\tR\x06failed\x123\n" +
+	"\x04node\x18\x03 \x01(\v2\x1f.volley.checkpoint.v1.NodeShareR\x04node\"\xde\x01\n" +
+	"\tNodeShare\x12\x14\n" +
+	"\x05round\x18\x01 \x01(\x04R\x05round\x12\x18\n" +
+	"\avouched\x18\x02 \x01(\bR\avouched\x128\n" +
+	"\x06writes\x18\x03 \x03(\v2 .volley.checkpoint.v1.FileWritesR\x06writes\x12+\n" +
+	"\x11untouched_outputs\x18\x04 \x03(\fR\x10untouchedOutputs\x12:\n" +
+	"\asettled\x18\x05 \x03(\v2 .volley.checkpoint.v1.FileWritesR\asettled\"n\n" +
+	"\n" +
+	"FileWrites\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\fR\x04path\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\rR\x05count\x12\x1a\n" +
+	"\brestored\x18\x03 \x01(\bR\brestored\x12\x1a\n" +
+	"\bchecksum\x18\x04 \x01(\aR\bchecksum\"S\n" +
 	"\x05Block\x12\x16\n" +
 	"\x06sha256\x18\x01 \x01(\fR\x06sha256\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\rR\x04size\x12\x1e\n" +
@@ -801,35 +979,40 @@ func file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP() []byte {
 	return file_volley_checkpoint_v1_checkpoint_proto_rawDescData
 }
 
-var file_volley_checkpoint_v1_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_volley_checkpoint_v1_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_volley_checkpoint_v1_checkpoint_proto_goTypes = []any{
-	(*Head)(nil),      // 0: volley.checkpoint.v1.Head
-	(*Commit)(nil),    // 1: volley.checkpoint.v1.Commit
-	(*Note)(nil),      // 2: volley.checkpoint.v1.Note
-	(*Manifest)(nil),  // 3: volley.checkpoint.v1.Manifest
-	(*Share)(nil),     // 4: volley.checkpoint.v1.Share
-	(*Block)(nil),     // 5: volley.checkpoint.v1.Block
-	(*File)(nil),      // 6: volley.checkpoint.v1.File
-	(*Condemned)(nil), // 7: volley.checkpoint.v1.Condemned
-	(*Sentence)(nil),  // 8: volley.checkpoint.v1.Sentence
-	nil,               // 9: volley.checkpoint.v1.Note.MetricsEntry
+	(*Head)(nil),       // 0: volley.checkpoint.v1.Head
+	(*Commit)(nil),     // 1: volley.checkpoint.v1.Commit
+	(*Note)(nil),       // 2: volley.checkpoint.v1.Note
+	(*Manifest)(nil),   // 3: volley.checkpoint.v1.Manifest
+	(*Share)(nil),      // 4: volley.checkpoint.v1.Share
+	(*NodeShare)(nil),  // 5: volley.checkpoint.v1.NodeShare
+	(*FileWrites)(nil), // 6: volley.checkpoint.v1.FileWrites
+	(*Block)(nil),      // 7: volley.checkpoint.v1.Block
+	(*File)(nil),       // 8: volley.checkpoint.v1.File
+	(*Condemned)(nil),  // 9: volley.checkpoint.v1.Condemned
+	(*Sentence)(nil),   // 10: volley.checkpoint.v1.Sentence
+	nil,                // 11: volley.checkpoint.v1.Note.MetricsEntry
 }
 var file_volley_checkpoint_v1_checkpoint_proto_depIdxs = []int32{
 	1,  // 0: volley.checkpoint.v1.Head.commits:type_name -> volley.checkpoint.v1.Commit
 	2,  // 1: volley.checkpoint.v1.Commit.note:type_name -> volley.checkpoint.v1.Note
-	9,  // 2: volley.checkpoint.v1.Note.metrics:type_name -> volley.checkpoint.v1.Note.MetricsEntry
-	5,  // 3: volley.checkpoint.v1.Manifest.blocks:type_name -> volley.checkpoint.v1.Block
-	6,  // 4: volley.checkpoint.v1.Manifest.files:type_name -> volley.checkpoint.v1.File
+	11, // 2: volley.checkpoint.v1.Note.metrics:type_name -> volley.checkpoint.v1.Note.MetricsEntry
+	7,  // 3: volley.checkpoint.v1.Manifest.blocks:type_name -> volley.checkpoint.v1.Block
+	8,  // 4: volley.checkpoint.v1.Manifest.files:type_name -> volley.checkpoint.v1.File
 	4,  // 5: volley.checkpoint.v1.Manifest.share:type_name -> volley.checkpoint.v1.Share
-	6,  // 6: volley.checkpoint.v1.Manifest.outputs:type_name -> volley.checkpoint.v1.File
+	8,  // 6: volley.checkpoint.v1.Manifest.outputs:type_name -> volley.checkpoint.v1.File
 	1,  // 7: volley.checkpoint.v1.Share.commit:type_name -> volley.checkpoint.v1.Commit
-	8,  // 8: volley.checkpoint.v1.Condemned.sentences:type_name -> volley.checkpoint.v1.Sentence
-	5,  // 9: volley.checkpoint.v1.Sentence.blocks:type_name -> volley.checkpoint.v1.Block
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	5,  // 8: volley.checkpoint.v1.Share.node:type_name -> volley.checkpoint.v1.NodeShare
+	6,  // 9: volley.checkpoint.v1.NodeShare.writes:type_name -> volley.checkpoint.v1.FileWrites
+	6,  // 10: volley.checkpoint.v1.NodeShare.settled:type_name -> volley.checkpoint.v1.FileWrites
+	10, // 11: volley.checkpoint.v1.Condemned.sentences:type_name -> volley.checkpoint.v1.Sentence
+	7,  // 12: volley.checkpoint.v1.Sentence.blocks:type_name -> volley.checkpoint.v1.Block
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_volley_checkpoint_v1_checkpoint_proto_init() }
@@ -844,7 +1027,7 @@ func file_volley_checkpoint_v1_checkpoint_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_checkpoint_v1_checkpoint_proto_rawDesc), len(file_volley_checkpoint_v1_checkpoint_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -2081,8 +2081,11 @@ func (x *Rerun) GetIgnoresOverlap() bool {
 }
 
 type WorkerHello struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Hello         *v1.Hello              `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Hello *v1.Hello              `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
+	// Hello.foreign_uses. They count only here, since an older leader journals those
+	// of the Hello without heeding them.
+	ForeignUses   []*v1.ForeignUse `protobuf:"bytes,1560,rep,name=foreign_uses,json=foreignUses,proto3" json:"foreign_uses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2120,6 +2123,13 @@ func (*WorkerHello) Descriptor() ([]byte, []int) {
 func (x *WorkerHello) GetHello() *v1.Hello {
 	if x != nil {
 		return x.Hello
+	}
+	return nil
+}
+
+func (x *WorkerHello) GetForeignUses() []*v1.ForeignUse {
+	if x != nil {
+		return x.ForeignUses
 	}
 	return nil
 }
@@ -3166,6 +3176,8 @@ type Preempt struct {
 	// Its devices were idle: the first time it is requeued, the second time it
 	// fails.
 	Idle bool `protobuf:"varint,4,opt,name=idle,proto3" json:"idle,omitempty"`
+	// It has exceeded JobSpec.silence_timeout_ms. The attempt is charged.
+	Silent bool `protobuf:"varint,1500,opt,name=silent,proto3" json:"silent,omitempty"`
 	// The lease's machine is being reclaimed: the reason is that of a lost host.
 	Host bool `protobuf:"varint,5,opt,name=host,proto3" json:"host,omitempty"`
 	// The waiting job that it makes way for, which the reason then names. No retry
@@ -3229,6 +3241,13 @@ func (x *Preempt) GetReason() string {
 func (x *Preempt) GetIdle() bool {
 	if x != nil {
 		return x.Idle
+	}
+	return false
+}
+
+func (x *Preempt) GetSilent() bool {
+	if x != nil {
+		return x.Silent
 	}
 	return false
 }
@@ -7529,9 +7548,11 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
 	"is_attempt\x18\xac\x06 \x01(\bB\x04\x80\xd3\x18\tR\tisAttempt\x12.\n" +
 	"\x0fignores_overlap\x18\xad\x06 \x01(\bB\x04\x80\xd3\x18\tR\x0eignoresOverlapB\a\n" +
-	"\x05_task\"5\n" +
+	"\x05_task\"v\n" +
 	"\vWorkerHello\x12&\n" +
-	"\x05hello\x18\x01 \x01(\v2\x10.volley.v1.HelloR\x05hello\"\x82\x01\n" +
+	"\x05hello\x18\x01 \x01(\v2\x10.volley.v1.HelloR\x05hello\x12?\n" +
+	"\fforeign_uses\x18\x98\f \x03(\v2\x15.volley.v1.ForeignUseB\x04\x80\xd3\x18\n" +
+	"R\vforeignUses\"\x82\x01\n" +
 	"\fWorkerReport\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12)\n" +
@@ -7611,12 +7632,14 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1b\n" +
-	"\tpassed_ms\x18\x04 \x01(\x03R\bpassedMs\"\xa8\x01\n" +
+	"\tpassed_ms\x18\x04 \x01(\x03R\bpassedMs\"\xc7\x01\n" +
 	"\aPreempt\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x19\n" +
 	"\x05index\x18\x02 \x01(\x04H\x00R\x05index\x88\x01\x01\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x12\n" +
-	"\x04idle\x18\x04 \x01(\bR\x04idle\x12\x12\n" +
+	"\x04idle\x18\x04 \x01(\bR\x04idle\x12\x1d\n" +
+	"\x06silent\x18\xdc\v \x01(\bB\x04\x80\xd3\x18\n" +
+	"R\x06silent\x12\x12\n" +
 	"\x04host\x18\x05 \x01(\bR\x04host\x12\x1d\n" +
 	"\afor_job\x18\x06 \x01(\x04B\x04\x80\xd3\x18\aR\x06forJobB\b\n" +
 	"\x06_index\"2\n" +
@@ -8140,10 +8163,10 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*RereadResult)(nil),          // 96: volley.journal.v1.RereadResult
 	(*v1.FlowStep)(nil),           // 97: volley.v1.FlowStep
 	(*v1.Hello)(nil),              // 98: volley.v1.Hello
-	(*v1.Report)(nil),             // 99: volley.v1.Report
-	(*v1.Machine)(nil),            // 100: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),        // 101: volley.v1.DeviceEvent
-	(*v1.ForeignUse)(nil),         // 102: volley.v1.ForeignUse
+	(*v1.ForeignUse)(nil),         // 99: volley.v1.ForeignUse
+	(*v1.Report)(nil),             // 100: volley.v1.Report
+	(*v1.Machine)(nil),            // 101: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),        // 102: volley.v1.DeviceEvent
 	(*v1.Queue)(nil),              // 103: volley.v1.Queue
 	(*v1.Limit)(nil),              // 104: volley.v1.Limit
 	(*v1.LimitUsage)(nil),         // 105: volley.v1.LimitUsage
@@ -8241,87 +8264,88 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	92,  // 70: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
 	97,  // 71: volley.journal.v1.Rerun.steps:type_name -> volley.v1.FlowStep
 	98,  // 72: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	99,  // 73: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	100, // 74: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	101, // 75: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	102, // 76: volley.journal.v1.DeviceChange.foreign_uses:type_name -> volley.v1.ForeignUse
-	27,  // 77: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	103, // 78: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	104, // 79: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	37,  // 80: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	35,  // 81: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	105, // 82: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	36,  // 83: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
-	106, // 84: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
-	39,  // 85: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	38,  // 86: volley.journal.v1.LimitLedger.credential_pauses:type_name -> volley.journal.v1.CredentialPause
-	107, // 87: volley.journal.v1.CredentialPause.scope:type_name -> volley.v1.PauseScope
-	108, // 88: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	109, // 89: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
-	110, // 90: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
-	0,   // 91: volley.journal.v1.Purge.bound:type_name -> volley.journal.v1.AgeingBound
-	0,   // 92: volley.journal.v1.AgedJob.bound:type_name -> volley.journal.v1.AgeingBound
-	49,  // 93: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	50,  // 94: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	56,  // 95: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	61,  // 96: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	63,  // 97: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	65,  // 98: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	53,  // 99: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	54,  // 100: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	51,  // 101: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	111, // 102: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
-	112, // 103: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	72,  // 104: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	73,  // 105: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	74,  // 106: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	75,  // 107: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
-	48,  // 108: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
-	113, // 109: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
-	78,  // 110: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
-	79,  // 111: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
-	114, // 112: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
-	83,  // 113: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
-	85,  // 114: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
-	86,  // 115: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
-	87,  // 116: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
-	88,  // 117: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
-	115, // 118: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
-	3,   // 119: volley.journal.v1.SnapshotFrame.receipt:type_name -> volley.journal.v1.Receipt
-	46,  // 120: volley.journal.v1.SnapshotFrame.aged_job:type_name -> volley.journal.v1.AgedJob
-	98,  // 121: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	55,  // 122: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	52,  // 123: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	116, // 124: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	102, // 125: volley.journal.v1.SnapshotDevice.foreign_use:type_name -> volley.v1.ForeignUse
-	103, // 126: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	104, // 127: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	37,  // 128: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	35,  // 129: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	91,  // 130: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	9,   // 131: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	59,  // 132: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	92,  // 133: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
-	60,  // 134: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	58,  // 135: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	57,  // 136: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
-	117, // 137: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
-	118, // 138: volley.journal.v1.SnapshotJob.reads:type_name -> volley.v1.Reads
-	119, // 139: volley.journal.v1.SnapshotJob.node_facts:type_name -> volley.v1.NodeFact
-	120, // 140: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
-	67,  // 141: volley.journal.v1.SnapshotJob.bill:type_name -> volley.journal.v1.SnapshotBill
-	121, // 142: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
-	62,  // 143: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	122, // 144: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
-	64,  // 145: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	64,  // 146: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	123, // 147: volley.journal.v1.SnapshotBill.limits:type_name -> volley.v1.LimitBill
-	124, // 148: volley.journal.v1.SnapshotBill.before_run:type_name -> volley.v1.Bill
-	149, // [149:149] is the sub-list for method output_type
-	149, // [149:149] is the sub-list for method input_type
-	149, // [149:149] is the sub-list for extension type_name
-	149, // [149:149] is the sub-list for extension extendee
-	0,   // [0:149] is the sub-list for field type_name
+	99,  // 73: volley.journal.v1.WorkerHello.foreign_uses:type_name -> volley.v1.ForeignUse
+	100, // 74: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	101, // 75: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	102, // 76: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	99,  // 77: volley.journal.v1.DeviceChange.foreign_uses:type_name -> volley.v1.ForeignUse
+	27,  // 78: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	103, // 79: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	104, // 80: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	37,  // 81: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	35,  // 82: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	105, // 83: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	36,  // 84: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
+	106, // 85: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
+	39,  // 86: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	38,  // 87: volley.journal.v1.LimitLedger.credential_pauses:type_name -> volley.journal.v1.CredentialPause
+	107, // 88: volley.journal.v1.CredentialPause.scope:type_name -> volley.v1.PauseScope
+	108, // 89: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	109, // 90: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
+	110, // 91: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
+	0,   // 92: volley.journal.v1.Purge.bound:type_name -> volley.journal.v1.AgeingBound
+	0,   // 93: volley.journal.v1.AgedJob.bound:type_name -> volley.journal.v1.AgeingBound
+	49,  // 94: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	50,  // 95: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	56,  // 96: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	61,  // 97: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	63,  // 98: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	65,  // 99: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	53,  // 100: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	54,  // 101: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	51,  // 102: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	111, // 103: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
+	112, // 104: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	72,  // 105: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	73,  // 106: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	74,  // 107: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	75,  // 108: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	48,  // 109: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
+	113, // 110: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
+	78,  // 111: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
+	79,  // 112: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
+	114, // 113: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
+	83,  // 114: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
+	85,  // 115: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
+	86,  // 116: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
+	87,  // 117: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
+	88,  // 118: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
+	115, // 119: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
+	3,   // 120: volley.journal.v1.SnapshotFrame.receipt:type_name -> volley.journal.v1.Receipt
+	46,  // 121: volley.journal.v1.SnapshotFrame.aged_job:type_name -> volley.journal.v1.AgedJob
+	98,  // 122: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	55,  // 123: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	52,  // 124: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	116, // 125: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	99,  // 126: volley.journal.v1.SnapshotDevice.foreign_use:type_name -> volley.v1.ForeignUse
+	103, // 127: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	104, // 128: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	37,  // 129: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	35,  // 130: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	91,  // 131: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	9,   // 132: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	59,  // 133: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	92,  // 134: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
+	60,  // 135: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	58,  // 136: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	57,  // 137: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
+	117, // 138: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
+	118, // 139: volley.journal.v1.SnapshotJob.reads:type_name -> volley.v1.Reads
+	119, // 140: volley.journal.v1.SnapshotJob.node_facts:type_name -> volley.v1.NodeFact
+	120, // 141: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
+	67,  // 142: volley.journal.v1.SnapshotJob.bill:type_name -> volley.journal.v1.SnapshotBill
+	121, // 143: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	62,  // 144: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	122, // 145: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
+	64,  // 146: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	64,  // 147: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	123, // 148: volley.journal.v1.SnapshotBill.limits:type_name -> volley.v1.LimitBill
+	124, // 149: volley.journal.v1.SnapshotBill.before_run:type_name -> volley.v1.Bill
+	150, // [150:150] is the sub-list for method output_type
+	150, // [150:150] is the sub-list for method input_type
+	150, // [150:150] is the sub-list for extension type_name
+	150, // [150:150] is the sub-list for extension extendee
+	0,   // [0:150] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }

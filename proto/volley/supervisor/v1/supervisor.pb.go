@@ -936,6 +936,62 @@ func (x *PauseTimeout) GetPaused() bool {
 	return false
 }
 
+// ReadStacks is the only request on its connection, and the answer is a volley.v1.TaskStacks. An
+// older supervisor closes the connection.
+type ReadStacks struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in Welcome.
+	Generation uint64 `protobuf:"varint,1,opt,name=generation" json:"generation,omitempty"`
+	// The first process of a running task.
+	Pid           uint32 `protobuf:"varint,2,opt,name=pid" json:"pid,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadStacks) Reset() {
+	*x = ReadStacks{}
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadStacks) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadStacks) ProtoMessage() {}
+
+func (x *ReadStacks) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadStacks.ProtoReflect.Descriptor instead.
+func (*ReadStacks) Descriptor() ([]byte, []int) {
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *ReadStacks) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *ReadStacks) GetPid() uint32 {
+	if x != nil {
+		return x.Pid
+	}
+	return 0
+}
+
 // SaveResult sets Task.result.
 type SaveResult struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -948,7 +1004,7 @@ type SaveResult struct {
 
 func (x *SaveResult) Reset() {
 	*x = SaveResult{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[8]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -960,7 +1016,7 @@ func (x *SaveResult) String() string {
 func (*SaveResult) ProtoMessage() {}
 
 func (x *SaveResult) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[8]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -973,7 +1029,7 @@ func (x *SaveResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveResult.ProtoReflect.Descriptor instead.
 func (*SaveResult) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{8}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SaveResult) GetSlot() uint32 {
@@ -1008,7 +1064,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[9]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1020,7 +1076,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[9]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1033,7 +1089,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{9}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Ack) GetSlots() []uint32 {
@@ -1063,7 +1119,7 @@ type RenewLease struct {
 
 func (x *RenewLease) Reset() {
 	*x = RenewLease{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[10]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1075,7 +1131,7 @@ func (x *RenewLease) String() string {
 func (*RenewLease) ProtoMessage() {}
 
 func (x *RenewLease) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[10]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1088,7 +1144,7 @@ func (x *RenewLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLease.ProtoReflect.Descriptor instead.
 func (*RenewLease) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{10}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RenewLease) GetAt() int64 {
@@ -1116,7 +1172,7 @@ type RenewPermits struct {
 
 func (x *RenewPermits) Reset() {
 	*x = RenewPermits{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[11]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1128,7 +1184,7 @@ func (x *RenewPermits) String() string {
 func (*RenewPermits) ProtoMessage() {}
 
 func (x *RenewPermits) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[11]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1141,7 +1197,7 @@ func (x *RenewPermits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewPermits.ProtoReflect.Descriptor instead.
 func (*RenewPermits) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{11}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RenewPermits) GetAt() int64 {
@@ -1160,7 +1216,7 @@ type Shutdown struct {
 
 func (x *Shutdown) Reset() {
 	*x = Shutdown{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[12]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1172,7 +1228,7 @@ func (x *Shutdown) String() string {
 func (*Shutdown) ProtoMessage() {}
 
 func (x *Shutdown) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[12]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1185,7 +1241,7 @@ func (x *Shutdown) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shutdown.ProtoReflect.Descriptor instead.
 func (*Shutdown) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{12}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{13}
 }
 
 // RunBeside asks for a program beside a running process. It is the first message of a connection
@@ -1208,7 +1264,7 @@ type RunBeside struct {
 
 func (x *RunBeside) Reset() {
 	*x = RunBeside{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[13]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1220,7 +1276,7 @@ func (x *RunBeside) String() string {
 func (*RunBeside) ProtoMessage() {}
 
 func (x *RunBeside) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[13]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1233,7 +1289,7 @@ func (x *RunBeside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunBeside.ProtoReflect.Descriptor instead.
 func (*RunBeside) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{13}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RunBeside) GetGeneration() uint64 {
@@ -1288,7 +1344,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[14]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1300,7 +1356,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[14]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1313,7 +1369,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{14}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Signal) GetNumber() uint32 {
@@ -1373,7 +1429,7 @@ type TaskRecord struct {
 
 func (x *TaskRecord) Reset() {
 	*x = TaskRecord{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[15]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1385,7 +1441,7 @@ func (x *TaskRecord) String() string {
 func (*TaskRecord) ProtoMessage() {}
 
 func (x *TaskRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[15]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1398,7 +1454,7 @@ func (x *TaskRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskRecord.ProtoReflect.Descriptor instead.
 func (*TaskRecord) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{15}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *TaskRecord) GetJob() uint64 {
@@ -1612,7 +1668,7 @@ type TaskResult struct {
 
 func (x *TaskResult) Reset() {
 	*x = TaskResult{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[16]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1624,7 +1680,7 @@ func (x *TaskResult) String() string {
 func (*TaskResult) ProtoMessage() {}
 
 func (x *TaskResult) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[16]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1637,7 +1693,7 @@ func (x *TaskResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskResult.ProtoReflect.Descriptor instead.
 func (*TaskResult) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{16}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *TaskResult) GetReason() string {
@@ -1836,7 +1892,13 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\":\n" +
 	"\fPauseTimeout\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x16\n" +
-	"\x06paused\x18\x02 \x01(\bR\x06paused\"l\n" +
+	"\x06paused\x18\x02 \x01(\bR\x06paused\">\n" +
+	"\n" +
+	"ReadStacks\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x01 \x01(\x04R\n" +
+	"generation\x12\x10\n" +
+	"\x03pid\x18\x02 \x01(\rR\x03pid\"l\n" +
 	"\n" +
 	"SaveResult\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x10\n" +
@@ -1932,7 +1994,7 @@ func file_volley_supervisor_v1_supervisor_proto_rawDescGZIP() []byte {
 	return file_volley_supervisor_v1_supervisor_proto_rawDescData
 }
 
-var file_volley_supervisor_v1_supervisor_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_volley_supervisor_v1_supervisor_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_volley_supervisor_v1_supervisor_proto_goTypes = []any{
 	(*Welcome)(nil),         // 0: volley.supervisor.v1.Welcome
 	(*Task)(nil),            // 1: volley.supervisor.v1.Task
@@ -1942,31 +2004,32 @@ var file_volley_supervisor_v1_supervisor_proto_goTypes = []any{
 	(*Exit)(nil),            // 5: volley.supervisor.v1.Exit
 	(*Stop)(nil),            // 6: volley.supervisor.v1.Stop
 	(*PauseTimeout)(nil),    // 7: volley.supervisor.v1.PauseTimeout
-	(*SaveResult)(nil),      // 8: volley.supervisor.v1.SaveResult
-	(*Ack)(nil),             // 9: volley.supervisor.v1.Ack
-	(*RenewLease)(nil),      // 10: volley.supervisor.v1.RenewLease
-	(*RenewPermits)(nil),    // 11: volley.supervisor.v1.RenewPermits
-	(*Shutdown)(nil),        // 12: volley.supervisor.v1.Shutdown
-	(*RunBeside)(nil),       // 13: volley.supervisor.v1.RunBeside
-	(*Signal)(nil),          // 14: volley.supervisor.v1.Signal
-	(*TaskRecord)(nil),      // 15: volley.supervisor.v1.TaskRecord
-	(*TaskResult)(nil),      // 16: volley.supervisor.v1.TaskResult
-	(*v1.ImageSupport)(nil), // 17: volley.v1.ImageSupport
-	(*v1.Mount)(nil),        // 18: volley.v1.Mount
-	(v1.Outcome)(0),         // 19: volley.v1.Outcome
+	(*ReadStacks)(nil),      // 8: volley.supervisor.v1.ReadStacks
+	(*SaveResult)(nil),      // 9: volley.supervisor.v1.SaveResult
+	(*Ack)(nil),             // 10: volley.supervisor.v1.Ack
+	(*RenewLease)(nil),      // 11: volley.supervisor.v1.RenewLease
+	(*RenewPermits)(nil),    // 12: volley.supervisor.v1.RenewPermits
+	(*Shutdown)(nil),        // 13: volley.supervisor.v1.Shutdown
+	(*RunBeside)(nil),       // 14: volley.supervisor.v1.RunBeside
+	(*Signal)(nil),          // 15: volley.supervisor.v1.Signal
+	(*TaskRecord)(nil),      // 16: volley.supervisor.v1.TaskRecord
+	(*TaskResult)(nil),      // 17: volley.supervisor.v1.TaskResult
+	(*v1.ImageSupport)(nil), // 18: volley.v1.ImageSupport
+	(*v1.Mount)(nil),        // 19: volley.v1.Mount
+	(v1.Outcome)(0),         // 20: volley.v1.Outcome
 }
 var file_volley_supervisor_v1_supervisor_proto_depIdxs = []int32{
 	1,  // 0: volley.supervisor.v1.Welcome.tasks:type_name -> volley.supervisor.v1.Task
-	17, // 1: volley.supervisor.v1.Welcome.images:type_name -> volley.v1.ImageSupport
-	15, // 2: volley.supervisor.v1.Task.record:type_name -> volley.supervisor.v1.TaskRecord
-	16, // 3: volley.supervisor.v1.Task.result:type_name -> volley.supervisor.v1.TaskResult
+	18, // 1: volley.supervisor.v1.Welcome.images:type_name -> volley.v1.ImageSupport
+	16, // 2: volley.supervisor.v1.Task.record:type_name -> volley.supervisor.v1.TaskRecord
+	17, // 3: volley.supervisor.v1.Task.result:type_name -> volley.supervisor.v1.TaskResult
 	5,  // 4: volley.supervisor.v1.Task.exit:type_name -> volley.supervisor.v1.Exit
-	15, // 5: volley.supervisor.v1.Spawn.record:type_name -> volley.supervisor.v1.TaskRecord
+	16, // 5: volley.supervisor.v1.Spawn.record:type_name -> volley.supervisor.v1.TaskRecord
 	3,  // 6: volley.supervisor.v1.Spawn.container:type_name -> volley.supervisor.v1.Container
-	18, // 7: volley.supervisor.v1.Container.mounts:type_name -> volley.v1.Mount
-	19, // 8: volley.supervisor.v1.Exit.outcome:type_name -> volley.v1.Outcome
-	16, // 9: volley.supervisor.v1.SaveResult.result:type_name -> volley.supervisor.v1.TaskResult
-	19, // 10: volley.supervisor.v1.TaskResult.outcome:type_name -> volley.v1.Outcome
+	19, // 7: volley.supervisor.v1.Container.mounts:type_name -> volley.v1.Mount
+	20, // 8: volley.supervisor.v1.Exit.outcome:type_name -> volley.v1.Outcome
+	17, // 9: volley.supervisor.v1.SaveResult.result:type_name -> volley.supervisor.v1.TaskResult
+	20, // 10: volley.supervisor.v1.TaskResult.outcome:type_name -> volley.v1.Outcome
 	11, // [11:11] is the sub-list for method output_type
 	11, // [11:11] is the sub-list for method input_type
 	11, // [11:11] is the sub-list for extension type_name
@@ -1985,7 +2048,7 @@ func file_volley_supervisor_v1_supervisor_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_supervisor_v1_supervisor_proto_rawDesc), len(file_volley_supervisor_v1_supervisor_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
