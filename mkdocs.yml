@@ -47,6 +47,7 @@ nav:
           - Repeat a result: records.md
           - Search adaptively: search.md
           - Train on several nodes: multi-node.md
+          - Use torchrun or accelerate: launchers.md
           - Keep your tracker: trackers.md
           - Use Hugging Face models: hugging-face.md
           - Debug a task: debugging.md

@@ -63,13 +63,14 @@ var layers = []layer{
 	{folder: "internal/data/tablefolder", allow: []string{"internal/data/export", "proto", "sharding", "internal/data/inventory", "internal/data/parquetpart", "internal", "internal/data/destination", "internal/data/dataset"}, reason: "it gets rows, and knows no coordinator"},
 	{folder: "internal/data/partrows", allow: []string{"internal/data/export", "proto", "sharding", "internal", "internal/data/parquetpart", "internal/data/tablefolder"}, reason: "it gets a listing, and makes no call"},
 	{folder: "internal/job/pyenv", allow: []string{"proto", "sharding", "internal", "internal/job/project"}, reason: "it describes a Python environment, and knows no job file"},
+	{folder: "internal/job/launcher", allow: []string{"proto", "sharding", "internal"}, reason: "the client warns of what the worker will find"},
 	{folder: "internal/job/resumeargs", allow: []string{"proto", "sharding", "internal"}, reason: "client and coordinator check what the worker will do"},
 	{
 		folder: "internal/job/outputpaths", allow: []string{"proto", "sharding", "internal", "internal/data/dataset", "internal/data/destination"},
 		reason: "the paths of outputs are the same for client, coordinator and worker",
 	},
 	{
-		folder: "internal/job/jobfile", allow: []string{"internal/job/bestpoints", "internal/data/export", "internal/job/configfile", "internal/job/wandb", "internal/job/tpe", "proto", "internal/data/inventory", "sharding", "internal", "internal/job/resumeargs", "internal/job/flow", "internal/job/binding", "internal/job/outputpaths", "internal/job/definition", "internal/job/project", "internal/job/pyenv", "internal/data/destination", "internal/data/tablefolder", "internal/data/dataset", "internal/data/dataset/remote"},
+		folder: "internal/job/jobfile", allow: []string{"internal/job/launcher", "internal/job/bestpoints", "internal/data/export", "internal/job/configfile", "internal/job/wandb", "internal/job/tpe", "proto", "internal/data/inventory", "sharding", "internal", "internal/job/resumeargs", "internal/job/flow", "internal/job/binding", "internal/job/outputpaths", "internal/job/definition", "internal/job/project", "internal/job/pyenv", "internal/data/destination", "internal/data/tablefolder", "internal/data/dataset", "internal/data/dataset/remote"},
 		reason: "the job file becomes a JobSpec; what happens to it then is the coordinator's business",
 	},
 	{folder: "internal/job/query", allow: []string{"internal/data/export", "proto", "sharding", "internal"}, reason: "results in, results out; it makes no call"},
@@ -343,7 +344,7 @@ var layers = []layer{
 		reason: "it counts what is free of each GPU; which task starts is the agent's business",
 	},
 	{
-		folder: "worker/multinode", allow: []string{"proto", "sharding", "internal", "worker/script"},
+		folder: "worker/multinode", allow: []string{"proto", "sharding", "internal", "internal/job/launcher", "worker/script"},
 		reason: "it describes ranks; when they start is the agent's business",
 	},
 	{

@@ -80,11 +80,8 @@ func (b *commandBuilder) setTaskEnv(c *execution, sock *tasksocket.Socket, rank 
 	b.addLimitTokens(t)
 	if rank != nil {
 		rank.AddVariables(func(name, value string) { b.env.Add(name + "=" + value) })
-		for name, value := range multinode.NetworkDefaults(rank) {
-			if _, isSet := b.env.Lookup(name); !isSet {
-				b.env.Add(name + "=" + value)
-			}
-		}
+		b.addDefaults(multinode.NetworkDefaults(rank))
+		b.addDefaults(multinode.TorchrunDefaults(rank, c.dir))
 	}
 	if c.recordsPath != "" {
 		b.env.Add("VOLLEY_RECORDS=" + c.recordsPath)
@@ -98,6 +95,15 @@ func (b *commandBuilder) setTaskEnv(c *execution, sock *tasksocket.Socket, rank 
 	}
 	if c.hasPartsDir && c.mapTask != nil {
 		b.env.Add("VOLLEY_PART=" + c.partsDir() + "/" + shardPartName)
+	}
+}
+
+// addDefaults adds the variables that are not set yet.
+func (b *commandBuilder) addDefaults(defaults map[string]string) {
+	for name, value := range defaults {
+		if _, isSet := b.env.Lookup(name); !isSet {
+			b.env.Add(name + "=" + value)
+		}
 	}
 }
 

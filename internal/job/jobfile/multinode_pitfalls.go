@@ -3,10 +3,12 @@
 package jobfile
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/job/launcher"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -32,6 +34,17 @@ func warnOfRepeatedMPIRun(r *report, spec *volleyv1.JobSpec, root *node) {
 	if call := mpirunRE.FindStringIndex(text); call != nil && !ownRankRE.MatchString(text[:call[1]]) {
 		r.warn(at.diag("multiNode.ranksPerNode", fmt.Sprintf("each of a node's %d ranks runs mpirun, so the whole MPI job runs %[1]d times at once", m.GetRanksPerNode()),
 			"remove ranksPerNode, and ask for a whole node's CPUs and GPUs in `resources`: `mpirun -n` sets the number of processes"))
+	}
+}
+
+// warnOfLaunchers warns of calls of torchrun and its like that contradict multiNode.
+func warnOfLaunchers(r *report, spec *volleyv1.JobSpec, root *node) {
+	at := root.entry("multiNode")
+	if spec.GetMultiNode() == nil || at == nil {
+		return
+	}
+	for _, conflict := range launcher.Review(spec, cmp.Or(spec.GetWorkdir(), sharding.StartDir(spec))).Conflicts {
+		r.warn(at.key.diag("multiNode", conflict.Problem, conflict.Remedy))
 	}
 }
 

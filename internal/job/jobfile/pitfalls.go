@@ -30,6 +30,7 @@ func warnOfPitfalls(r *report, spec *volleyv1.JobSpec, size uint64, root *node, 
 	warnOfLineEnds(r, command, inputs)
 	warnOfUnattendedScript(r, spec, root.get("run"))
 	warnOfRepeatedMPIRun(r, spec, root)
+	warnOfLaunchers(r, spec, root)
 	warnOfRendezvousVariables(r, spec, root)
 	if size > 1 {
 		warnOfSharedResults(r, spec, root.get("workdir"), command, inputs)

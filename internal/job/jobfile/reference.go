@@ -122,6 +122,7 @@ var taskVariables = []section{
 		{key: "VOLLEY_HOSTFILE", doc: "File with the names of the nodes and their slots. Open MPI finds it by itself, through OMPI_MCA_… and PRTE_MCA_… variables."},
 		{key: "VOLLEY_MPI_SHARED_HOST", doc: "Set if nodes of the job share a machine."},
 		{key: "MASTER_ADDR, MASTER_PORT, RANK, WORLD_SIZE, LOCAL_RANK, LOCAL_WORLD_SIZE, NODE_RANK, GROUP_RANK, GROUP_WORLD_SIZE, ROLE_NAME, ROLE_RANK, ROLE_WORLD_SIZE, TORCHELASTIC_RUN_ID, TORCHELASTIC_RESTART_COUNT, TORCHELASTIC_MAX_RESTARTS, TORCHELASTIC_USE_AGENT_STORE", doc: "As torchrun sets them."},
+		{key: "PET_NNODES, PET_NODE_RANK, PET_MASTER_ADDR, PET_MASTER_PORT", doc: "With one rank on each of several nodes: the defaults with which torchrun spans them."},
 		{key: "OMP_NUM_THREADS", doc: "With several ranks on a node: the rank's whole CPUs, unless the job sets it."},
 		{key: "AWS_BATCH_JOB_NUM_NODES, AWS_BATCH_JOB_NODE_INDEX, AWS_BATCH_JOB_MAIN_NODE_INDEX, AWS_BATCH_JOB_MAIN_NODE_PRIVATE_IPV4_ADDRESS", doc: "As in AWS Batch; the address on all nodes but the main one."},
 		{key: "SLURM_PROCID, SLURM_NTASKS, SLURM_NODEID, …", doc: "As srun sets them, with slurm: true."},

@@ -4,6 +4,8 @@
 import os
 import sys
 
+if hasattr(sys, "addaudithook") and "PET_MASTER_PORT" in os.environ:
+    __import__("volley_launchers")
 if hasattr(sys, "addaudithook") and "VOLLEY_READS" in os.environ:
     __import__("volley_reads_hook")
 sys.path[:] = [entry for entry in sys.path if entry != os.path.dirname(__file__)]
