@@ -215,6 +215,9 @@ type gpuHolders struct {
 	queue   string
 	reclaim time.Duration // the queue's idle timeout; 0 means never
 	tasks   []leasedTask
+
+	job                         string
+	areRanks, hasSilenceTimeout bool
 }
 
 type leasedTask struct {
@@ -222,29 +225,35 @@ type leasedTask struct {
 	worker     uint32
 	ref        dispatch.TaskRef
 	devices    int
+	// isOther: the question is about another rank.
+	isOther bool
 }
 
 // maxGPUHolders bounds the tasks that one explanation inspects.
 const maxGPUHolders = 10_000
 
 // gpuHoldersOf collects the job's tasks that hold devices, or only the given
-// task.
+// task unless that is a rank.
 func gpuHoldersOf(st *state.State, j *state.Job, task *uint64) (h gpuHolders) {
 	if j.Shape.GPU == 0 && j.MultiNode() == nil {
 		return h
 	}
+	h.job = j.IDString()
+	h.areRanks = j.MultiNode() != nil
+	h.hasSilenceTimeout = j.Spec.GetSilenceTimeoutMs() > 0
 	h.queue = j.Spec.GetQueue()
 	h.reclaim = time.Duration(st.Queue(h.queue).GetGpuIdleReclaimMs()) * time.Millisecond
 	for _, id := range j.Leases() {
 		l := st.Lease(id)
 		for t := range st.TasksOf(l) {
-			if len(t.Devices) == 0 || task != nil && t.Index != *task {
+			isOther := task != nil && t.Index != *task
+			if len(t.Devices) == 0 || (isOther && !h.areRanks) {
 				continue
 			}
 			if len(h.tasks) == maxGPUHolders {
 				return h
 			}
-			h.tasks = append(h.tasks, leasedTask{taskID(j, t.Index), st.Worker(l.Worker).Name(), l.Worker, dispatch.TaskRef{Lease: id, Index: t.Index}, len(t.Devices)})
+			h.tasks = append(h.tasks, leasedTask{taskID(j, t.Index), st.Worker(l.Worker).Name(), l.Worker, dispatch.TaskRef{Lease: id, Index: t.Index}, len(t.Devices), isOther})
 		}
 	}
 	return h
@@ -254,13 +263,15 @@ func gpuHoldersOf(st *state.State, j *state.Job, task *uint64) (h gpuHolders) {
 func (e *explainer) explainIdleGPUs(out *volleyv1.ExplainJobResponse, h gpuHolders) {
 	said := map[uint32]map[dispatch.TaskRef]time.Duration{}
 	idle, longest, most := 0, time.Duration(0), leasedTask{}
+	allAreIdle := true
 	for _, t := range h.tasks {
 		a, ok := said[t.worker]
 		if !ok {
 			a = e.workers.Activity(t.worker).Idle
 			said[t.worker] = a
 		}
-		if d := a[t.ref]; d > 0 {
+		allAreIdle = allAreIdle && a[t.ref] > 0
+		if d := a[t.ref]; d > 0 && !t.isOther {
 			idle++
 			if d > longest {
 				longest, most = d, t
@@ -279,13 +290,7 @@ func (e *explainer) explainIdleGPUs(out *volleyv1.ExplainJobResponse, h gpuHolde
 		text = out.Reason + "; " + text
 	}
 	out.Reason = text
-	switch {
-	case out.Remedy != "":
-	case h.reclaim > 0:
-		out.Remedy = fmt.Sprintf("the queue %s reclaims them after %s: the first time the task is retried, the second time it fails", h.queue, render.Duration(h.reclaim))
-	default:
-		out.Remedy = fmt.Sprintf("look at its output, cancel it, or let the queue reclaim idle GPUs: `volley queue set %s --gpu-idle-reclaim 30m`", h.queue)
-	}
+	out.Remedy = cmp.Or(out.GetRemedy(), adviseOnIdleGPUs(h, allAreIdle))
 }
 
 // maxWaitingNodes bounds the nodes of a job that one explanation inspects.
