@@ -18,8 +18,13 @@ import (
 // output. unpassed reports whether the user's shell has a variable that tasks
 // do not inherit.
 func FailureHint(spec *volleyv1.JobSpec, output string, unpassed func(name string) bool) string {
-	return cmp.Or(bashismHint(spec, output), gpuNumberHint(spec, output), missingMountHint(spec, output), missingInputHint(spec, output),
+	hint := cmp.Or(bashismHint(spec, output), gpuNumberHint(spec, output), missingMountHint(spec, output), missingInputHint(spec, output),
 		missingImageFileHint(spec, output), EntrypointHint(spec, output), missingVariableHint(spec, output, unpassed), fileOfOtherStepHint(spec, output))
+	ofRank := fileOfOtherRankHint(spec, output)
+	if hint != "" && ofRank != "" { // a run by hand may have left the file beside the job file
+		return hint + "; or else " + ofRank
+	}
+	return hint + ofRank
 }
 
 var assignmentRE = lazyregexp.New(`^([A-Za-z_]\w*)=\S*$`)
