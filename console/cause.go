@@ -5,7 +5,10 @@ package console
 import (
 	"context"
 	"fmt"
+	"iter"
 
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/job/rankerrors"
 	"github.com/volley-batch/volley/internal/text/failure"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -25,6 +28,7 @@ func readCause(r *request, cause *volleyv1.Cause) *shownCause {
 	if cause.GetExampleTask() == "" {
 		return shown
 	}
+	addRankErrors(r, cause)
 	ctx, cancel := context.WithTimeout(r.Context(), tailReadTimeout)
 	defer cancel()
 	task, err := r.client.Resolve(ctx, cause.GetExampleTask())
@@ -37,6 +41,15 @@ func readCause(r *request, cause *volleyv1.Cause) *shownCause {
 		_, shown.Tail = output.lastLines()
 	}
 	return shown
+}
+
+func addRankErrors(r *request, cause *volleyv1.Cause) {
+	ctx, cancel := context.WithTimeout(r.Context(), tailReadTimeout)
+	defer cancel()
+	readLogs := func(ctx context.Context, rank rankerrors.Rank, req *volleyv1.ReadLogsRequest) iter.Seq2[*volleyv1.ReadLogsResponse, error] {
+		return r.session.Logs(ctx, client.Ref{ID: rank.Job, Index: rank.Index, Child: true, Rank: true}, req)
+	}
+	rankerrors.Reader{Tasks: r.client, Logs: readLogs}.CompleteCause(ctx, cause)
 }
 
 // isRepaired reports whether a later job has done the work of a failed one.

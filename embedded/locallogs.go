@@ -195,7 +195,7 @@ func (l *LogFiles) loadMask(ctx context.Context, job string) (secret.Mask, error
 	return mask, nil
 }
 
-// readExcerpt answers a query, without times.
+// readExcerpt answers a query. Only a range has times.
 func readExcerpt(reader *output.Reader, key output.Ref, q *volleyv1.LogQuery) (*volleyv1.LogExcerpt, error) {
 	x, stream := &volleyv1.LogExcerpt{Size: &volleyv1.LogSizes{}}, output.Stdout
 	if q.Stream == volleyv1.LogStream_LOG_STREAM_UNSPECIFIED {
@@ -215,6 +215,10 @@ func readExcerpt(reader *output.Reader, key output.Ref, q *volleyv1.LogQuery) (*
 	})
 	if errors.Is(err, errReaderStopped) {
 		x.Data, err = x.Data[:max(0, q.Length)], nil
+	}
+	notes, _ := reader.Notes(key, stream, q.Offset, q.Offset+int64(len(x.Data))) // the output is of use without them
+	for _, n := range notes {
+		x.Times = append(x.Times, &volleyv1.LogTime{Size: n.Size, AtMs: n.AtMS})
 	}
 	return x, err
 }

@@ -19,6 +19,14 @@ import (
 // readExample returns the end of the output of a cause's example, and completes the cause with it. It does without
 // output that cannot be read soon.
 func readExample(ctx context.Context, s *session, c *volleyv1.Cause) []byte {
+	ranksCtx, cancel := context.WithTimeout(ctx, failedReadTimeout)
+	defer cancel()
+	newRankErrorReader(s).CompleteCause(ranksCtx, c)
+	return readExampleAlone(ctx, s, c)
+}
+
+// readExampleAlone is readExample without a look at other ranks. The cause then keeps its example.
+func readExampleAlone(ctx context.Context, s *session, c *volleyv1.Cause) []byte {
 	if c.GetExampleTask() == "" {
 		return nil
 	}

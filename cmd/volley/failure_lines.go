@@ -45,6 +45,9 @@ func readLastLines(ctx context.Context, s *session, job *volleyv1.Job, failures 
 	}
 	ctx, cancel := context.WithTimeout(ctx, failedReadTimeout)
 	defer cancel()
+	if job.GetMultiNode() {
+		return failure.LastLines{RankErrors: newRankErrorReader(s).ReadErrors(ctx, job.GetId(), 0)}
+	}
 	next := r.readFirst(ctx)
 	for _, g := range failures[:min(len(failures), maxKindsSampled)] {
 		r.readExamples(ctx, g, next)
@@ -111,6 +114,8 @@ func (r *lastLineReader) isWorthReading(c *volleyv1.Child) bool {
 func (r *lastLineReader) read(ctx context.Context, tasks []*volleyv1.Child) {
 	switch {
 	case len(tasks) == 0:
+	case r.job.GetMultiNodeSweep():
+		r.readPoints(ctx, tasks)
 	case r.s.LacksWorker():
 		r.readFiles(ctx, tasks)
 	default:
@@ -125,6 +130,15 @@ func (r *lastLineReader) add(task *volleyv1.Child, tails outputTails) {
 	stdout, stderr := tails[volleyv1.LogStream_LOG_STREAM_STDOUT], tails[volleyv1.LogStream_LOG_STREAM_STDERR]
 	r.bytesRead += len(stdout) + len(stderr)
 	r.lines.Add(task, failure.LastLine(stdout, stderr))
+}
+
+// readPoints is read for tasks that have ranks. Each counts with the error that came first.
+func (r *lastLineReader) readPoints(ctx context.Context, tasks []*volleyv1.Child) {
+	for _, c := range tasks {
+		if found := newRankErrorReader(r.s).ReadErrors(ctx, c.GetPointJob(), 0); len(found) > 0 && ctx.Err() == nil {
+			r.lines.Add(c, found[0].Line)
+		}
+	}
 }
 
 // readFiles is read for a directory without a worker.

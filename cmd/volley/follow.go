@@ -338,7 +338,11 @@ func reusedJobs(ctx context.Context, s *session, job *volleyv1.Job) (ids []strin
 // failureHint suggests a change to the job, based on the output of its first failed tasks.
 func failureHint(ctx context.Context, getenv func(string) string, s *session, job *volleyv1.Job, spec *volleyv1.JobSpec, failures []*volleyv1.FailureGroup) string {
 	const groups, tail = 3, failure.TailBytes
-	ctx, cancel := context.WithTimeout(ctx, time.Second) // the hint is optional
+	timeout := time.Second // the hint is optional
+	if job.GetMultiNode() || job.GetMultiNodeSweep() {
+		timeout *= 3 // all ranks are read
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for _, g := range failures[:min(len(failures), groups)] {
 		if hint := cmp.Or(jobfile.NotStartedHint(spec), jobfile.EntrypointHint(spec, g.Reason)); hint != "" && g.StatusReason == why.NotStarted {
@@ -348,7 +352,7 @@ func failureHint(ctx context.Context, getenv func(string) string, s *session, jo
 			continue
 		}
 		var said strings.Builder
-		if err := writeLogs(s.ReadLogs(ctx, client.ChildRef(job, g.Examples[0]), &volleyv1.ReadLogsRequest{TailBytes: tail, MaskSecrets: true}), &said, &said); err != nil {
+		if err := writeLogs(s.ReadLogs(ctx, findFirstToFail(ctx, s, job, g.Examples[0]), &volleyv1.ReadLogsRequest{TailBytes: tail, MaskSecrets: true}), &said, &said); err != nil {
 			continue
 		}
 		if hint := jobfile.FailureHint(spec, said.String(), func(name string) bool { return isWithheldFromTasks(getenv, name) }); hint != "" {

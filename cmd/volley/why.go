@@ -52,6 +52,9 @@ func runWhy(ctx context.Context, a *app, name string) error {
 		if err != nil {
 			return err
 		}
+		if ref.Rank {
+			readExampleAlone(ctx, s, e.GetFailure())
+		}
 		switch format {
 		case render.FormatJSON, render.FormatYAML:
 			completeCauses(ctx, s, e.GetFailure(), e.GetCause().GetExplanation().GetFailure())

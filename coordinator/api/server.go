@@ -265,7 +265,8 @@ func New(c Config) *Server {
 	s.jobs.flows = flows.Config{Engine: c.Engine, Submitter: s.jobs.submitter, Points: cache, Outputs: outputs, Log: c.Log}
 	s.Notifier = notify.New(notify.Config{
 		Engine: c.Engine, Send: channel.Workdir(c.NotifyDir).Send, ExplainJob: s.jobs.ExplainJob, ListLimits: s.limits.ListLimits, ReadTail: s.jobs.readTail,
-		AllWaitSince: waits.AllWaitSince, AwsBodies: c.AwsBodies, Secrets: c.Secrets, Log: c.Log, LeaveBacklog: c.LeaveNotifications,
+		AddRankErrors: newRankErrorReader(&s.jobs).CompleteCause,
+		AllWaitSince:  waits.AllWaitSince, AwsBodies: c.AwsBodies, Secrets: c.Secrets, Log: c.Log, LeaveBacklog: c.LeaveNotifications,
 	})
 	s.drivers = &[]driver{flows.NewDriver(s.jobs.flows), grower.New(c.Engine, cache, blobs), s.Notifier, s.pools.scaler, s.queues.history, blobs.sweeper}
 	s.schedules = &scheduleService{engine: c.Engine, submitter: s.jobs.submitter, driver: schedules.New(c.Engine, s.jobs.submitter, c.AwsSpec), isHeld: c.HoldSchedules}

@@ -130,6 +130,13 @@ func (r *Reader) Read(ref Ref, stream Stream, from int64, fn func(b []byte, posi
 	return nil
 }
 
+// Notes is Timekeeper.Notes for an attempt that Read has found.
+func (r *Reader) Notes(ref Ref, stream Stream, from, to int64) ([]Note, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return (&Timekeeper{store: r.store}).Notes(ref, stream, from, to)
+}
+
 // openSegmentFile returns a file that stays open, since the next attempt's output is usually in it too.
 func (r *Reader) openSegmentFile(ref Ref, k segmentFile) (*os.File, error) {
 	if f := r.files[k]; f != nil {

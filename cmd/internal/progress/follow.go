@@ -8,12 +8,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/job/rankerrors"
 	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
@@ -326,7 +328,27 @@ func (f *Follower) reportFailure(ctx context.Context, job *volleyv1.Job, index u
 	kind := failure.Kind(end)
 	f.warnedOfCommits = f.warnedOfCommits || strings.Contains(kind, why.NeverCommitted)
 	ref := client.ChildRef(job, index)
+	if first := f.findFirstError(ctx, job, attempt); first != nil && end.GetStatusReason() == why.Exited {
+		ref.Index = first.FirstRank()
+		kind = first.Ending()
+	}
 	f.View.Note(FailureNotice(f.Style, ref, kind, withoutTaskDirs(f.stderrTail(ctx, ref, attempt), f.WorkRoot, job.Id)))
+}
+
+// findFirstError returns the error that came first in an attempt of a multi-node job, or nil.
+func (f *Follower) findFirstError(ctx context.Context, job *volleyv1.Job, attempt uint32) *failure.RankError {
+	if !job.GetMultiNode() {
+		return nil
+	}
+	readLogs := func(ctx context.Context, _ rankerrors.Rank, req *volleyv1.ReadLogsRequest) iter.Seq2[*volleyv1.ReadLogsResponse, error] {
+		return f.Client.Logs(ctx, req)
+	}
+	ctx, cancel := context.WithTimeout(ctx, detailsInterval/2) // the rest is for the output
+	defer cancel()
+	if found := (rankerrors.Reader{Tasks: f.Client, Logs: readLogs}).ReadErrors(ctx, job.GetId(), attempt); len(found) > 0 && ctx.Err() == nil {
+		return found[0]
+	}
+	return nil
 }
 
 // stderrTail reads the end of the stderr of an attempt; 0: the last.

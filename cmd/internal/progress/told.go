@@ -48,12 +48,17 @@ func ChooseExample(r Report) (tasks uint64) {
 
 // untoldRows returns the rows of the table of failures, without that of Report.Told.
 func untoldRows(r Report) []*failure.Group {
-	isExample := func(index uint64) bool { return client.ChildRef(r.Job, index).String() == r.Told.GetExampleTask() }
+	example := r.Told.GetExampleTask()
+	if r.Job.GetMultiNodeSweep() {
+		example, _, _ = strings.Cut(example, "#")
+	}
+	isExample := func(index uint64) bool { return client.ChildRef(r.Job, index).String() == example }
 	return slices.DeleteFunc(r.LastLines.Groups(r.Job, r.Failures), func(row *failure.Group) bool {
 		if r.Told.GetExampleTask() == "" {
 			return r.Told != nil && row.Kind == failure.Headline(r.Told)
 		}
-		return slices.ContainsFunc(row.Tasks.GetExamples(), isExample)
+		isLaterError := r.Job.GetMultiNode() && len(r.Told.GetLaterErrors()) > 0 && row.Line() != ""
+		return isLaterError || slices.ContainsFunc(row.Tasks.GetExamples(), isExample)
 	})
 }
 

@@ -25,11 +25,17 @@ func addFailure(ctx context.Context, tails *tailReader, r *report, x *volleyv1.E
 	} else if job.GetCancelled() {
 		r.effect = r.Reason
 	}
+	if tails.cfg.AddRankErrors != nil {
+		tails.cfg.AddRankErrors(ctx, c)
+	}
 	if c.GetOutputUnread() {
 		failure.AddOutput(c, []byte(tails.readMaskedTail(ctx, c.GetExampleTask(), stdout)), []byte(tails.readMaskedTail(ctx, c.GetExampleTask(), stderr)))
 	}
 	for _, text := range []*string{&c.Error, &c.Ending, &c.ExampleRecord} {
 		*text = cleanLine(tails.mask.Replace(*text))
+	}
+	for i, later := range c.GetLaterErrors() {
+		c.LaterErrors[i] = cleanLine(tails.mask.Replace(later))
 	}
 	r.Failure = c
 	if c.GetHasOtherErrors() && !job.GetFlow() && !isOfOther {

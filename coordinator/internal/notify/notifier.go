@@ -46,6 +46,8 @@ type Config struct {
 	AllWaitSince func(*state.State, *state.Job) int64
 	// ReadTail returns the end of what a task has printed; nothing if that cannot be read.
 	ReadTail func(ctx context.Context, task string, stream volleyv1.LogStream) []byte
+	// AddRankErrors is rankerrors.Reader.CompleteCause. It may be nil.
+	AddRankErrors func(context.Context, *volleyv1.Cause)
 	// AwsBodies is needed for receivers in the format "aws", and Secrets for jobs that have secrets.
 	AwsBodies AwsBodies
 	Secrets   *secret.Keeper

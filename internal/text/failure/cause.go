@@ -49,15 +49,35 @@ func AddOutput(c *volleyv1.Cause, stdout, stderr []byte) {
 		return
 	}
 	c.OutputUnread = false
-	found := findReason(splitLines(stderr))
-	if other := findReason(splitLines(stdout)); other.rank > max(found.rank, rankPlain) {
-		found = other
-	}
+	lines, _ := findErrorsOfTask(stdout, stderr)
 	wasSignalled := strings.Contains(c.GetError(), " (SIG")
-	if found.rank > rankPlain || (found.rank == rankPlain && !wasSignalled) {
-		c.Ending = strings.Replace(c.GetError(), ": "+found.text, "", 1)
-		c.Error = found.text
+	if found := lines[0]; found.rank > rankPlain || (found.rank == rankPlain && !wasSignalled) {
+		setErrorLine(c, found.text)
 	}
+	seen := map[string]bool{}
+	for i, line := range lines {
+		_, pattern := SplitVarying(line.text)
+		if i > 0 && !seen[pattern] && len(c.LaterErrors) < maxLaterErrors {
+			c.LaterErrors = append(c.LaterErrors, line.text)
+		}
+		seen[pattern] = true
+	}
+}
+
+// findErrorsOfTask is findErrors for stderr, unless stdout has an error that tells more.
+func findErrorsOfTask(stdout, stderr []byte) ([]reasonLine, volleyv1.LogStream) {
+	found := findErrors(splitLines(stderr))
+	if other := findErrors(splitLines(stdout)); other[0].rank > max(found[0].rank, rankPlain) {
+		return other, volleyv1.LogStream_LOG_STREAM_STDOUT
+	}
+	return found, volleyv1.LogStream_LOG_STREAM_STDERR
+}
+
+// setErrorLine puts the program's own words before the way in which it has ended.
+func setErrorLine(c *volleyv1.Cause, line string) {
+	c.Ending = strings.Replace(c.GetError(), ": "+line, "", 1)
+	c.Error = line
+	c.OutputUnread = false
 }
 
 // OfJob returns the cause of a failed job, or else nil. A job that has none, because it is cancelled, hidden or from an

@@ -27,6 +27,9 @@ const varies = "*"
 // only in numbers or paths count as the same, but for whole numbers with few values, such as status codes.
 // The zero value is empty.
 type LastLines struct {
+	// RankErrors, from OrderRankErrors, take the place of added tasks in a multi-node job.
+	RankErrors []*RankError
+
 	// patterns has a group for each different line. Those of one element have the same fixed parts.
 	patterns [][]*Group
 	// byPattern has indexes of patterns.
@@ -79,7 +82,7 @@ func (l *LastLines) addGroup(tasks *volleyv1.FailureGroup, kind, line string) {
 }
 
 // Len is the number of lines that differ in more than numbers and paths.
-func (l *LastLines) Len() int { return len(l.patterns) }
+func (l *LastLines) Len() int { return len(l.patterns) + len(l.RankErrors) }
 
 // mergedGroups returns the rows for all lines.
 func (l *LastLines) mergedGroups() (rows []*Group) {
@@ -169,6 +172,9 @@ func SplitVarying(line string) (parts []string, key string) {
 
 // Groups divides the failures of a job by the lines of their tasks, the most telling first.
 func (l *LastLines) Groups(job *volleyv1.Job, failures []*volleyv1.FailureGroup) []*Group {
+	if len(l.RankErrors) > 0 {
+		return rankRows(l.RankErrors, MergeKinds(failures))
+	}
 	groups := l.split(MergeKinds(failures))
 	sortFailureRows(job, groups)
 	return groups

@@ -68,7 +68,7 @@ var (
 	consequenceMarks = marks{
 		atStart: []string{"subprocess.CalledProcessError: ", "ERROR conda.cli.main_run", "mpirun detected ", "prterun detected "},
 		anywhere: []string{
-			".ChildFailedError:", "failed (exitcode: ", "] exits with return code = ", "] Child process with PID ",
+			".ChildFailedError:", ".SignalException: ", "failed (exitcode: ", "] exits with return code = ", "] Child process with PID ",
 			"gloo/transport/", "NCCL communicator was aborted", "remote process exited",
 		},
 	}
@@ -85,13 +85,13 @@ var (
 
 // LastLine returns the last line that says something in the output of a failed task, without colours, or
 // "". It takes the first line of an exception for all of it, and the second too after a colon.
-// The error of a launcher gives way to that of its program. stderr wins unless stdout tells more.
+// The error of a launcher gives way to the first one of its processes. stderr wins unless stdout tells more.
 func LastLine(stdout, stderr []byte) string {
-	found := findReason(splitLines(stderr))
+	found := findErrors(splitLines(stderr))[0]
 	if found.rank == rankError {
 		return found.text
 	}
-	if other := findReason(splitLines(stdout)); other.rank > found.rank {
+	if other := findErrors(splitLines(stdout))[0]; other.rank > found.rank {
 		return other.text
 	}
 	return found.text
@@ -100,7 +100,7 @@ func LastLine(stdout, stderr []byte) string {
 // WithoutLauncherReport returns the output up to the error of a program, if that of its launcher follows, and else all of it.
 func WithoutLauncherReport(output []byte) []byte {
 	lines := splitLines(output)
-	found := findReason(lines)
+	found := findErrors(lines)[0]
 	if found.ownLines == 0 {
 		return output
 	}
@@ -131,12 +131,9 @@ func findReason(lines []string) reasonLine {
 		case rank >= rankPlain && consequenceMarks.areIn(line):
 			best, plain = reasonLine{text: withContinuation(line, lines[i+1:]), rank: rankConsequence}, 0
 		case isException, rank == rankError && plain == 0:
-			found := reasonLine{text: withContinuation(line, lines[i+1:]), rank: rankError}
-			if best.rank == rankConsequence {
-				found.ownLines = i + 1
-				if strings.HasSuffix(line, ":") {
-					found.ownLines++
-				}
+			found := newErrorLine(lines, i)
+			if best.rank != rankConsequence {
+				found.ownLines = 0
 			}
 			return found
 		case rank >= rankPlain:

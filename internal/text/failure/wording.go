@@ -20,10 +20,14 @@ func CauseLine(c *volleyv1.Cause) string {
 	return withAside(c.GetError(), joinParts(" in ", describeCount(c), withLabel("step ", c.GetStep())))
 }
 
-// CauseFacts returns the labels and texts that follow the Headline: "where", "example" and "remedy", as far as they apply.
+// CauseFacts returns the labels and texts that follow the Headline: "where", "also", "example" and "remedy", as far as they apply.
 func CauseFacts(c *volleyv1.Cause) [][2]string {
 	example := withAside(c.GetExampleRecord(), withLabel("volley logs ", c.GetExampleTask()))
-	facts := [][2]string{{"where", describePlace(c)}, {"example", example}, {"remedy", render.Clean(c.GetRemedy())}}
+	facts := [][2]string{{"where", describePlace(c)}}
+	for _, later := range c.GetLaterErrors() {
+		facts = append(facts, [2]string{"also", render.Clean(later)})
+	}
+	facts = append(facts, [2]string{"example", example}, [2]string{"remedy", render.Clean(c.GetRemedy())})
 	return slices.DeleteFunc(facts, func(fact [2]string) bool { return fact[1] == "" })
 }
 
