@@ -440,6 +440,7 @@ func (f *Fake) fillReading(d int, r *Reading) {
 	r.Set(Recovery, c.recovery)
 	// Like NVML, report neither utilization nor traffic for a MIG instance.
 	if !u.mig {
+		r.Set(ComputeMode, fakeComputeModes[c.group.ComputeMode.v])
 		milli(Utilization, l.util)
 		milli(MemoryUtilization, l.dram)
 		r.Set(PCIeReplays, 0)
@@ -469,7 +470,11 @@ func (f *Fake) appendProcesses(now time.Time, s *Sample) {
 		}
 		for _, p := range f.script.Processes {
 			if int(p.Device.v) == d {
-				s.Processes = append(s.Processes, f.newProcess(d, int(p.PID.v), float64(p.Memory.v)+p.Memory.part*u.memory, p.SM.v))
+				process := f.newProcess(d, int(p.PID.v), float64(p.Memory.v)+p.Memory.part*u.memory, p.SM.v)
+				if p.Graphics {
+					process.Kind = GraphicsProcess
+				}
+				s.Processes = append(s.Processes, process)
 			}
 		}
 		for i := range f.tasks {
@@ -488,6 +493,9 @@ func (f *Fake) appendProcesses(now time.Time, s *Sample) {
 }
 
 func (f *Fake) newProcess(d, pid int, memory, util float64) Process {
+	if isTold := f.cards[f.units[d].card].group.ProcessLoad; isTold != nil && !*isTold {
+		util = 0
+	}
 	return Process{
 		Device: d, PID: pid, Memory: uint64(min(memory, f.units[d].memory*(1-reservedPart))), HasMemory: true,
 		SMMilli: uint32(math.Round(util * 1000)), HasSM: !f.units[d].mig,

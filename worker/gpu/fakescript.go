@@ -53,10 +53,14 @@ type fakeDevices struct {
 	IdleWatts       yamlNumber `yaml:"idleWatts"`
 	MaxWatts        yamlNumber `yaml:"maxWatts"`
 	GPM             *bool      `yaml:"gpm"`
+	ProcessLoad     *bool      `yaml:"processLoad"`
 	MIG             []yamlMIG  `yaml:"mig"`
+	ComputeMode     yamlString `yaml:"computeMode"`
 	// Device files, one for each of count: stand-ins for /dev/nvidia0 and so on.
 	Nodes []yamlString `yaml:"nodes"`
 }
+
+var fakeComputeModes = map[string]uint64{"": ModeDefault, "default": ModeDefault, "exclusiveProcess": ModeExclusive, "prohibited": ModeProhibited}
 
 // fakeLoad is the load that matching tasks put on a device.
 type fakeLoad struct {
@@ -89,10 +93,11 @@ type fakeStep struct {
 }
 
 type fakeProcess struct {
-	Device yamlNumber   `yaml:"device"`
-	PID    yamlNumber   `yaml:"pid"`
-	Memory yamlSize     `yaml:"memory"`
-	SM     yamlFraction `yaml:"sm"`
+	Device   yamlNumber   `yaml:"device"`
+	PID      yamlNumber   `yaml:"pid"`
+	Memory   yamlSize     `yaml:"memory"`
+	SM       yamlFraction `yaml:"sm"`
+	Graphics bool         `yaml:"graphics"`
 }
 
 type fakeEvent struct {
@@ -398,6 +403,9 @@ func (d *fakeDevices) check() (int, error) {
 	}
 	if d.Memory.tok == nil || d.Memory.v == 0 {
 		return 0, errorAt(d.Name.tok, "the device has no memory: give a size such as 141GiB")
+	}
+	if _, ok := fakeComputeModes[d.ComputeMode.v]; !ok {
+		return 0, errorAt(d.ComputeMode.tok, "%q is not one of default, exclusiveProcess, prohibited", d.ComputeMode.v)
 	}
 	if d.Count.tok == nil {
 		d.Count.v = 1

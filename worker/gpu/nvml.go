@@ -102,6 +102,7 @@ const (
 	queryCompute
 	queryGraphics
 	queryProcesses
+	queryComputeMode
 )
 
 func (a *querySet) isSupported(q query) bool { return a.refused&(1<<q) == 0 }
@@ -179,6 +180,10 @@ func (s *nvmlSource) addGPU(i int, missing uint64) error {
 	d := Device{UUID: g.uuid, NUMA: -1, Index: i, GPUInstance: -1, ComputeInstance: -1}
 	d.Name, _ = device.GetName()
 	d.Memory = s.totalMemory(device)
+	if memory, ret := device.GetMemoryInfo(); ret == nvml.ERROR_NOT_SUPPORTED || (ret == nvml.SUCCESS && memory.Total == 0) {
+		g.usesHostMemory = true
+		d.Memory = hostMemory(s.root)
+	}
 	d.PCI = busID(device)
 	d.NUMA = s.numaNode(d.PCI)
 	d.Multiprocessors = s.multiprocessors(device)
@@ -372,7 +377,11 @@ func (s *nvmlSource) Read(into *Sample) error {
 		if !r.Lost {
 			into.Processes = u.appendProcesses(i, into.Processes)
 		}
+		if u.gpu.usesHostMemory {
+			setMemoryFromProcesses(into, i)
+		}
 	}
+	adjustForMPS(s.root, into)
 	return nil
 }
 

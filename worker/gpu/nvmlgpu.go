@@ -14,12 +14,14 @@ import (
 
 // nvmlGPU is one GPU, which the instances of MIG share.
 type nvmlGPU struct {
-	device  nvml.Device
-	uuid    string
-	index   int
-	mig     bool
-	queries querySet
-	fields  []nvml.FieldValue
+	device nvml.Device
+	uuid   string
+	index  int
+	mig    bool
+	// usesHostMemory: it has none of its own, as in a DGX Spark.
+	usesHostMemory bool
+	queries        querySet
+	fields         []nvml.FieldValue
 	// shared holds the values that apply to all instances of the GPU.
 	shared Reading
 	// rates holds the previous sample's counters, from which rates are computed.
@@ -94,6 +96,12 @@ func (g *nvmlGPU) read(at time.Time) {
 			r.Set(MemoryUtilization, uint64(v.Memory)*10)
 		}
 	}
+	if !g.mig && g.queries.isSupported(queryComputeMode) {
+		mode, ret := d.GetComputeMode()
+		if g.queries.checkResult(queryComputeMode, ret, &r.Lost) { // a setting: the answer is no sign of life
+			r.Set(ComputeMode, computeModes[mode])
+		}
+	}
 	g.readFields(at)
 	if g.failedReadings++; g.answered || !g.erred {
 		g.failedReadings = 0
@@ -101,6 +109,12 @@ func (g *nvmlGPU) read(at time.Time) {
 	if g.failedReadings >= maxFailedReadings {
 		r.Lost = true
 	}
+}
+
+var computeModes = map[nvml.ComputeMode]uint64{
+	nvml.COMPUTEMODE_EXCLUSIVE_THREAD:  ModeExclusive,
+	nvml.COMPUTEMODE_EXCLUSIVE_PROCESS: ModeExclusive,
+	nvml.COMPUTEMODE_PROHIBITED:        ModeProhibited,
 }
 
 // maxFailedReadings is after how many readings with nothing but errors a GPU counts as lost. For some GPUs

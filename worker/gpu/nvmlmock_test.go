@@ -33,6 +33,7 @@ type mockNVML struct {
 
 type mockCard struct {
 	lost     bool
+	mode     nvml.ComputeMode
 	util     nvml.Utilization
 	memory   nvml.Memory_v2
 	watts    uint32
@@ -109,6 +110,8 @@ func say[T any](m *mockNVML, c *mockCard, name string, value func() (T, nvml.Ret
 func (m *mockNVML) fill(i int, d *server.Device, c *mockCard) {
 	d.GetPciInfoFunc = func() (nvml.PciInfo, nvml.Return) { return pciInfo(i), nvml.SUCCESS }
 	d.GetNumGpuCoresFunc = func() (int, nvml.Return) { return 16896, nvml.SUCCESS }
+	// As in NVIDIA's mock of the library, a lost card still tells its mode.
+	d.GetComputeModeFunc = func() (nvml.ComputeMode, nvml.Return) { return c.mode, nvml.SUCCESS }
 	d.GetPowerUsageFunc = func() (uint32, nvml.Return) {
 		return say(m, c, "power", func() (uint32, nvml.Return) { return c.watts, nvml.SUCCESS })
 	}

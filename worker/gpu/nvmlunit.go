@@ -44,13 +44,13 @@ func (u *nvmlUnit) appendProcesses(device int, into []Process) []Process {
 	if u.queries.isSupported(queryCompute) {
 		list, ret := u.device.GetComputeRunningProcesses()
 		if u.queries.checkResult(queryCompute, ret, &lost) {
-			into = mergeProcesses(into, first, device, list)
+			into = mergeProcesses(into, first, device, ComputeProcess, list)
 		}
 	}
 	if u.queries.isSupported(queryGraphics) {
 		list, ret := u.device.GetGraphicsRunningProcesses()
 		if u.queries.checkResult(queryGraphics, ret, &lost) {
-			into = mergeProcesses(into, first, device, list)
+			into = mergeProcesses(into, first, device, GraphicsProcess, list)
 		}
 	}
 	// MIG instances have no per-process utilization.
@@ -80,8 +80,8 @@ func (u *nvmlUnit) utilization() (list []nvml.ProcessUtilizationSample, ret nvml
 }
 
 // mergeProcesses adds the processes of a list, each once: a process can be in both the compute and the
-// graphics list.
-func mergeProcesses(into []Process, first, device int, list []nvml.ProcessInfo) []Process {
+// graphics list, and keeps its first kind.
+func mergeProcesses(into []Process, first, device int, kind ProcessKind, list []nvml.ProcessInfo) []Process {
 next:
 	for _, p := range list {
 		// All bits set: not known, as under a hypervisor.
@@ -94,7 +94,7 @@ next:
 				continue next
 			}
 		}
-		q := Process{Device: device, PID: int(p.Pid), HasMemory: has}
+		q := Process{Device: device, PID: int(p.Pid), HasMemory: has, Kind: kind}
 		if has {
 			q.Memory = p.UsedGpuMemory
 		}

@@ -60,8 +60,32 @@ const (
 	DRAM
 	// Recovery is the action that the driver requests (see RecoveryText); 0 for none.
 	Recovery
+	// ComputeMode says how many programs the device admits: ModeDefault, ModeExclusive or ModeProhibited.
+	ComputeMode
 
 	numFields
+)
+
+// The values of ComputeMode: any number of programs, one, and none.
+const (
+	ModeDefault = iota
+	ModeExclusive
+	ModeProhibited
+)
+
+// BusyMilli is the part of a device's time, in thousandths, from which others slow a task down noticeably.
+const BusyMilli = 100
+
+// ProcessKind says what a process uses a device for.
+type ProcessKind uint8
+
+const (
+	// ComputeProcess has a CUDA context, and may draw too.
+	ComputeProcess ProcessKind = iota
+	// GraphicsProcess only draws, as a desktop does.
+	GraphicsProcess
+	// MPSServer computes for its clients, which may be tasks.
+	MPSServer
 )
 
 // Reading holds the values of one device in one sample. In the zero value nothing is measured.
@@ -90,6 +114,7 @@ type Process struct {
 	SMMilli   uint32
 	HasMemory bool
 	HasSM     bool
+	Kind      ProcessKind
 }
 
 // Sample is one reading of all devices.
@@ -108,6 +133,18 @@ func (s *Sample) Reset(n int) {
 	s.Readings = slices.Grow(s.Readings[:0], n)[:n]
 	clear(s.Readings)
 	s.Processes = s.Processes[:0]
+}
+
+// ProcessMemory adds up the bytes that processes hold of a device, and says whether the driver has told those of all.
+func (s *Sample) ProcessMemory(device int) (bytes uint64, isKnown bool) {
+	isKnown = true
+	for _, p := range s.Processes {
+		if p.Device == device {
+			bytes += p.Memory
+			isKnown = isKnown && p.HasMemory
+		}
+	}
+	return bytes, isKnown
 }
 
 // CopyTo copies into the memory of another sample.

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/volley-batch/volley/internal/job/gpuname"
@@ -68,27 +67,13 @@ func runBriefly(program string, args ...string) error {
 }
 
 // WarnOfSetup logs what an operator may not expect of this machine's real devices.
-func WarnOfSetup(src Source, log *slog.Logger) { warnOfSetup(src, "/", os.LookupEnv, log) }
+func WarnOfSetup(src Source, log *slog.Logger) { warnOfSetup(src, "/", log) }
 
-func warnOfSetup(src Source, root string, lookupEnv func(string) (string, bool), log *slog.Logger) {
-	n := len(src.Devices())
-	if n == 0 {
+func warnOfSetup(src Source, root string, log *slog.Logger) {
+	if len(src.Devices()) == 0 {
 		return
 	}
 	if missing := MissingUVM(root); missing != "" {
 		log.Warn("CUDA may fail in tasks, which cannot load nvidia-uvm themselves", "reason", missing, "remedy", UVMRemedy)
 	}
-	// NVML lists all GPUs that the process can open, whatever the variable says. In a Slurm job package
-	// devices heeds it.
-	if job, _ := lookupEnv("SLURM_JOB_ID"); job != "" {
-		return
-	}
-	if value, ok := lookupEnv("CUDA_VISIBLE_DEVICES"); ok && countItems(value) < n {
-		log.Warn("CUDA_VISIBLE_DEVICES of this process does not limit the GPUs that tasks get", "value", value, "devices", n)
-	}
-}
-
-// countItems counts the items of a list that commas separate.
-func countItems(list string) int {
-	return len(strings.FieldsFunc(list, func(r rune) bool { return r == ',' }))
 }

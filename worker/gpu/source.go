@@ -4,7 +4,10 @@ package gpu
 
 import (
 	"context"
+	"slices"
 	"time"
+
+	"github.com/volley-batch/volley/internal/job/gpuname"
 )
 
 // Device describes a GPU or MIG instance. Only Health and Reason change.
@@ -40,6 +43,14 @@ type Device struct {
 	Health Health
 	// Why, if not healthy, in words.
 	Reason string
+}
+
+// coherentModels are the GPUs whose memory Linux manages like the machine's own.
+var coherentModels = []string{"GH200", "GB200", "GB300", "GB10"}
+
+// SharesMemoryWithHost reports whether the kernel may put its caches into the device's memory. The driver counts them as used.
+func (d *Device) SharesMemoryWithHost() bool {
+	return slices.ContainsFunc(coherentModels, func(model string) bool { return gpuname.IsOfModel(d.Name, model) })
 }
 
 // Health says whether a device can be given to tasks.

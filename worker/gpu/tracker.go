@@ -33,6 +33,7 @@ type trackedDevice struct {
 	hasEnergy  bool
 	// charged is the energy charged to tasks that ended since the last sample, in millijoules.
 	charged float64
+	others  bystanders
 }
 
 // trackedTask is a task with its account.
@@ -188,15 +189,23 @@ func (t *Tracker) Observe(s *Sample) {
 
 // attributeProcesses assigns the sampled processes to their tasks.
 func (t *Tracker) attributeProcesses(ps []Process) {
+	for i := range t.cards {
+		t.cards[i].others.beginSample()
+	}
 	for i := range ps {
 		if p := &ps[i]; p.Device >= 0 && p.Device < len(t.cards) {
-			switch key, found := t.owners.ownerOf(p.PID); found {
+			c := &t.cards[p.Device]
+			key, found := t.owners.ownerOf(p.PID)
+			if c.others.addProcess(p, found, len(c.tasks) > 0) {
+				continue
+			}
+			switch found {
 			case ownedByTask:
 				t.chargedTask(t.tasks[key], p.Device).addProcess(p)
 			case noSuchProcess:
 				// The PID is from another namespace. If the device has a single task, the process must
 				// be that task's.
-				if c := &t.cards[p.Device]; len(c.tasks) == 1 {
+				if len(c.tasks) == 1 {
 					c.tasks[0].addProcess(p)
 				}
 			}
@@ -260,11 +269,14 @@ func (t *Tracker) splitReading(d int, r *Reading, at time.Time) {
 	if !hasUtil { // as of MIG instances
 		util, hasUtil = r.Get(GraphicsActive)
 	}
+	ownPart := c.others.partOfTasks(!slices.ContainsFunc(c.tasks, func(k *trackedTask) bool { return !k.shareOf(d).seen }))
 	for _, k := range c.tasks {
 		h, to := k.shareOf(d), &k.account
 		if sum > 0 {
-			to.Energy += spent * h.weight * h.seconds / sum
+			to.Energy += spent * ownPart * h.weight * h.seconds / sum
 		}
+		h.weight *= ownPart
+		h.guessed = h.guessed || c.others.isUnmeasured
 		if hasUtil {
 			own := float64(util) * h.weight
 			if h.hasSM && len(c.tasks) > 1 {
