@@ -32,6 +32,7 @@ func workerConfig(d directory, c Config, dial func(context.Context) (grpc.Client
 	w := worker.Config{DataDir: d.path("worker"), Dial: dial, Capacity: c.Capacity, MaxOutputBytes: c.MaxOutput, Devices: c.Devices, RemoteShell: c.RemoteShell, Store: c.Store, Peer: &worker.Peer{}, Version: c.Version, Logger: c.Logger}
 	w.UseBaseEnvOfJobs, w.MountRoots = true, []string{"/"} // its tasks can open all that their user can anyway
 	w.SharesStoreDir = true
+	w.KeepsToVisibleGPUs = c.Listen != "" // the list of a command that is no server is for its own jobs alone
 	if len(c.Supervisor) > 0 {
 		w.Supervisor, w.Apart = c.Supervisor, c.Own.runsApart
 	}

@@ -159,6 +159,7 @@ func usesBusyGPUs() bool {
 func (a *Agent) openDevices() (err error) {
 	cfg := devices.Config{Source: gpu.None{}, Limit: int(a.cfg.Capacity.GetGpu()), LookupEnv: os.LookupEnv, Launched: a.cfg.Launch != "", Wake: a.link.wakeWriter, Logger: a.log}
 	cfg.NodeID, cfg.InPod = a.dir.nodeID, a.cfg.InPod
+	cfg.KeepsToVisibleGPUs = a.cfg.KeepsToVisibleGPUs
 	cfg.LockDir, cfg.RetryClaims = devices.UserLockDir(), func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()

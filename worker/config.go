@@ -56,6 +56,8 @@ type Config struct {
 	Capacity *volleyv1.Resources
 	// Devices finds the GPUs. Default: there are none.
 	Devices OpenDevices
+	// KeepsToVisibleGPUs: the CUDA_VISIBLE_DEVICES of this process holds for jobs that bring none of their own.
+	KeepsToVisibleGPUs bool
 	// Pool and Zone of the node. A pool in the worker's certificate takes precedence.
 	Pool, Zone string
 	// Launch is the id of the launch by which a pool has started this worker. Such a worker leaves when its

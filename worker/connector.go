@@ -117,6 +117,7 @@ func (c *connector) connectLoop(ctx context.Context) error {
 // runSession connects to the coordinator and serves the session until it ends. timeout limits the wait for
 // the Welcome.
 func (c *connector) runSession(ctx context.Context, timeout time.Duration) (welcomed bool, err error) {
+	c.devs.AwaitFirstSample(ctx)
 	conn, closer, err := c.cfg.Dial(ctx)
 	if err != nil {
 		return false, err
@@ -260,6 +261,10 @@ func (c *connector) hello() *volleyv1.Hello {
 	defer c.mu.Unlock()
 	c.core.Hello(h, c.cfg.boot())
 	h.Devices = c.devs.Describe()
+	h.VisibleGpus = c.devs.VisibleGPUs()
+	if !usesBusyGPUs() {
+		h.ForeignUses = c.devs.ForeignUses()
+	}
 	h.Machine = c.machine.describe()
 	if h.Machine.GetPricePerHour() > 0 {
 		h.OnDemandPricePerHour = new(float64)

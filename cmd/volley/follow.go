@@ -89,8 +89,8 @@ func followJob(ctx context.Context, stderr io.Writer, s *session, id string, f f
 			if never.Job == id && f.script == nil {
 				f.view = nil // the summary says why
 			}
-			if never.Remedy != "" {
-				fmt.Fprintf(stderr, "job %s: %s\n", never.Job, render.Clean(never.Remedy))
+			if remedy := cmp.Or(adviseOnOtherGPUs(ctx, s, never.Job), never.Remedy); remedy != "" {
+				fmt.Fprintf(stderr, "job %s: %s\n", never.Job, render.Clean(remedy))
 			}
 			continue
 		}

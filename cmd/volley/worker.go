@@ -365,7 +365,7 @@ func (o *workerOptions) config() (*worker.Config, error) {
 	}
 	c := &worker.Config{
 		DataDir: o.data, Name: o.name, Orphan: o.orphan, Capacity: &volleyv1.Resources{Gpu: max(o.gpus, 0)}, Pool: o.pool, Zone: o.zone,
-		InPod: o.launch.inPod, PodImage: o.launch.podImage,
+		InPod: o.launch.inPod, PodImage: o.launch.podImage, KeepsToVisibleGPUs: true,
 		Launch: o.launch.id, IdleExit: time.Duration(o.idleExit), LostExit: time.Duration(o.lostExit), BusyLostExit: o.launch.busyLostExit,
 	}
 	if o.gpus != 0 {

@@ -65,6 +65,10 @@ func addDifferingSettings(ctx context.Context, eng Engine, keeper *secret.Keeper
 			plan.Hints = slices.Insert(plan.Hints, 0, warning)
 		}
 	}
+	if was.GetVisibleGpus() != is.GetVisibleGpus() {
+		warning := fmt.Sprintf("warning: job %d keeps the CUDA_VISIBLE_DEVICES from when it was submitted; to replace that, `volley cancel %[1]d` and run again", id)
+		plan.Hints = slices.Insert(plan.Hints, 0, warning)
+	}
 	return nil
 }
 

@@ -404,7 +404,9 @@ func (d *Dispatcher) sendHello(ctx context.Context, s *session) error {
 	}
 	d.pending[s.hello] = s
 	d.mu.Unlock()
-	_, err := d.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_WorkerHello{WorkerHello: &journalv1.WorkerHello{Hello: s.hello}}})
+	hello := &journalv1.WorkerHello{Hello: s.hello, ForeignUses: boundForeignUses(s.hello.GetForeignUses())}
+	s.hello.ForeignUses = nil
+	_, err := d.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_WorkerHello{WorkerHello: hello}})
 	if err == nil {
 		return nil
 	}

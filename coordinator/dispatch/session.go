@@ -536,12 +536,8 @@ func (s *session) handleDeviceEvents(ctx context.Context, events []*volleyv1.Dev
 			e.Reason = strings.ToValidUTF8(e.GetReason()[:maxEventReason], "") + "…"
 		}
 	}
-	uses = uses[:min(len(uses), maxEvents)]
-	for _, use := range uses {
-		use.Reason = strings.ToValidUTF8(use.GetReason()[:min(len(use.GetReason()), maxEventReason)], "")
-	}
 	err := s.d.engine.Send(ctx, &journalv1.Entry{Op: &journalv1.Entry_DeviceChange{DeviceChange: &journalv1.DeviceChange{
-		NodeId: s.hello.GetNodeId(), Epoch: s.hello.GetEpoch(), Events: events, ForeignUses: uses,
+		NodeId: s.hello.GetNodeId(), Epoch: s.hello.GetEpoch(), Events: events, ForeignUses: boundForeignUses(uses),
 	}}}, s.logDeviceChangeError)
 	if err != nil {
 		return s.d.unavailable(err)
@@ -550,6 +546,15 @@ func (s *session) handleDeviceEvents(ctx context.Context, events []*volleyv1.Dev
 		s.logDeviceEvent(e)
 	}
 	return nil
+}
+
+// boundForeignUses cuts what a worker has sent to a size for the journal.
+func boundForeignUses(uses []*volleyv1.ForeignUse) []*volleyv1.ForeignUse {
+	uses = uses[:min(len(uses), maxEvents)]
+	for _, use := range uses {
+		use.Reason = strings.ToValidUTF8(use.GetReason()[:min(len(use.GetReason()), maxEventReason)], "")
+	}
+	return uses
 }
 
 // logDeviceEvent logs an event for operators. Errors caused by programs are

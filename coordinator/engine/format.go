@@ -86,6 +86,9 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 	if h := e.GetWorkerHello().GetHello(); state.HasCountedDevices(h) && mayWrite(j, state.FormatCountedDevices) != nil {
 		h.Devices = nil // its capacity has their number
 	}
+	if h := e.GetWorkerHello(); len(h.GetForeignUses()) > 0 && mayWrite(j, state.FormatForeignUseInHello) != nil {
+		h.ForeignUses = nil // the worker tells them again after the Welcome
+	}
 	if h := e.GetWorkerHello(); h.GetHello().GetLogin() != nil && mayWrite(j, state.FormatLogins) != nil {
 		h.Hello.Login = nil // in place: its session knows the Hello by its address
 	}

@@ -4,6 +4,7 @@ package scheduler
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/volley-batch/volley/coordinator/state"
@@ -19,7 +20,7 @@ func explainSharedHosts(s *state.State, j *state.Job, what string, now int64, r 
 	if j.WaitingIn() == nil || r.GetTier() == volleyv1.WaitTier_WAIT_TIER_LIMIT {
 		return
 	}
-	var taken, avoided, full []string
+	var taken, avoided, full, rules []string
 	for _, w := range s.Workers() {
 		if w.Status != state.NodeReady || !j.Place.Matches(w) {
 			continue
@@ -29,11 +30,14 @@ func explainSharedHosts(s *state.State, j *state.Job, what string, now int64, r 
 		} else if len(avoided) < maxNamedObstacles && AvoidsWorker(s, j, w, now) {
 			avoided = append(avoided, s.Launches().HostOf(w))
 		}
+		if len(rules) < maxNamedObstacles {
+			rules = append(rules, describeDeviceRules(j, w)...)
+		}
 		if !AwaitsTakenDevices(j, w) {
 			continue
 		}
 		for i, d := range w.Devices() {
-			if d.Foreign != nil && len(taken) < maxNamedObstacles {
+			if d.Foreign.GetMemoryBytes() > 0 && !w.IsOutsideGPUList(j.Shape, i) && len(taken) < maxNamedObstacles {
 				taken = append(taken, fmt.Sprintf("on GPU %d of %s, %s", i, s.Launches().HostOf(w), d.Foreign.GetReason()))
 			}
 		}
@@ -47,12 +51,27 @@ func explainSharedHosts(s *state.State, j *state.Job, what string, now int64, r 
 		r.Reason = what + " waits for a GPU that others use: " + strings.Join(taken, "; ")
 		r.Remedy = "wait, or ask for a share that fits; a worker with VOLLEY_USE_BUSY_GPUS=1 uses such GPUs all the same"
 	}
+	if len(rules) > 0 {
+		r.Reason += "; " + strings.Join(rules, "; ")
+	}
 	if len(full) > 0 {
 		r.Reason += "; a full disk keeps tasks from starting on " + strings.Join(full[:min(len(full), maxNamedObstacles)], ", ") + " (see `volley nodes`)"
 	}
 	if len(avoided) > 0 {
 		r.Reason += "; the job avoids " + strings.Join(avoided, ", ") + ", where its tasks have failed"
 	}
+}
+
+// describeDeviceRules says what keeps the job from GPUs of the worker that seem to have room.
+func describeDeviceRules(j *state.Job, w *state.Worker) (rules []string) {
+	if list := state.DescribeGPUList(w, j.Shape); list != "" {
+		rules = append(rules, "the job keeps to "+list)
+	}
+	asksForShares := j.Shape.GPU > 0 && j.Shape.Share < state.WholeDevice
+	if asksForShares && slices.ContainsFunc(w.Devices(), func(d state.Device) bool { return d.Foreign.GetAdmitsOneProcess() }) {
+		rules = append(rules, w.Name()+" has GPUs in the compute mode EXCLUSIVE_PROCESS, which tasks cannot share")
+	}
+	return rules
 }
 
 // AwaitsTakenDevices reports whether the worker is large enough for a task of the job, and would have more room if

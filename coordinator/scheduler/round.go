@@ -46,7 +46,7 @@ type round struct {
 	onlySpareRoom bool
 	// spreading: each worker gets a few tasks, and is tried again after the others.
 	spreading bool
-	// skipSuspect: suspect GPUs are not granted yet.
+	// skipSuspect: suspect GPUs, and those on which others compute, are not granted yet.
 	skipSuspect bool
 	// outOfTurn: the drainer grants one slot.
 	outOfTurn bool
@@ -491,7 +491,7 @@ func extendableLease(s *state.State, j *state.Job, w *state.Worker, attempt uint
 func (r *round) grantDevices(j *state.Job, w *state.Worker, attempt uint32, backlog bool) bool {
 	room := w.Room()
 	if !r.onlyTopsUp() && j.ConcurrencyLeft() > 0 {
-		if devices, ok := room.Take(j.Shape); ok && (!r.skipSuspect || !w.Suspect(devices)) {
+		if devices, ok := room.Take(j.Shape); ok && (!r.skipSuspect || !w.ComesLast(devices)) {
 			give := uint64(1)
 			if backlog {
 				give = r.leaseSize(j, attempt, 1, leasesOn(w, j))

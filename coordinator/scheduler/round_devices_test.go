@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -51,4 +52,22 @@ func TestPlanDevices(t *testing.T) {
 	)
 	c.finish("a", 6, 2, 12, 10*time.Millisecond)
 	c.want(false, "a: job 2 attempt 1 lease 6 parallel 1 [40 7]")
+}
+
+// TestPlanBusyGPULast: a GPU on which others compute comes after those of other nodes too, and is still used.
+func TestPlanBusyGPULast(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, Options{})
+	c.apply(&journalv1.Entry{Op: &journalv1.Entry_WorkerHello{WorkerHello: &journalv1.WorkerHello{
+		Hello:       &volleyv1.Hello{NodeId: "a", Name: "a", Epoch: 1, Capacity: &volleyv1.Resources{CpuMilli: 8000}, Devices: cards("a", 2)},
+		ForeignUses: []*volleyv1.ForeignUse{{Uuid: "a-0", Computes: true}},
+	}}})
+	c.hello("b", 8, cards("b", 2)...)
+	c.job(4, gpus(1, nil))
+	c.want(false,
+		"a: job 1 attempt 1 lease 1 parallel 1 [0 1] devices [1]",
+		"b: job 1 attempt 1 lease 2 parallel 1 [1 1] devices [0]",
+		"b: job 1 attempt 1 lease 3 parallel 1 [2 1] devices [1]",
+		"a: job 1 attempt 1 lease 4 parallel 1 [3 1] devices [0]",
+	)
 }

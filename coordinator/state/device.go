@@ -32,6 +32,9 @@ const (
 // FormatForeignUse adds what others than a worker's tasks hold of its devices.
 const FormatForeignUse = 9
 
+// FormatForeignUseInHello lets a worker tell that before its first grant.
+const FormatForeignUseInHello = 10
+
 // FormatCountedDevices lets the ids of counted devices take the place of unnamed ones.
 const FormatCountedDevices = 9
 
@@ -103,6 +106,18 @@ func (d *Device) memory(t *Shape) int64 {
 	}
 }
 
+// tasksWhenEmpty is how many tasks of a shape that matches it the device can hold.
+func (d *Device) tasksWhenEmpty(t *Shape) int64 {
+	if t.whole() || d.Foreign.GetAdmitsOneProcess() {
+		return 1
+	}
+	n := int64(WholeDevice / t.Share)
+	if bytes := d.memory(t); bytes > 0 {
+		n = min(n, d.Info.GetMemoryBytes()/bytes)
+	}
+	return n
+}
+
 // ownMemory is how many bytes others leave to the worker's tasks.
 func (d *Device) ownMemory() int64 { return d.Info.GetMemoryBytes() - d.Foreign.GetMemoryBytes() }
 
@@ -110,7 +125,10 @@ func (d *Device) ownMemory() int64 { return d.Info.GetMemoryBytes() - d.Foreign.
 // asks for a whole device does not say how much it needs, and gets one of which at least half is left. Workers
 // apply the same rule.
 func (d *Device) IsTakenFor(t *Shape) bool {
-	if d.Foreign == nil || t.GPU == 0 || !d.usable() || !d.matches(t) {
+	if d.Foreign.GetMemoryBytes() <= 0 || t.GPU == 0 {
+		return false
+	}
+	if !d.usable() || !d.matches(t) {
 		return false
 	}
 	if t.whole() {
@@ -199,10 +217,10 @@ type deviceTable struct {
 // Devices by position in the table; nil for a worker that never had any.
 func (t *deviceTable) Devices() []Device { return t.devices }
 
-// Suspect reports whether one of the devices at these positions has failed and is still in
-// use, because too many others are not.
-func (t *deviceTable) Suspect(positions []uint32) bool {
-	return slices.ContainsFunc(positions, func(i uint32) bool { return t.freeDevices[i].suspect })
+// ComesLast reports whether other workers are to be tried before the devices at these positions: one of them is
+// suspect, or others compute on it.
+func (t *deviceTable) ComesLast(positions []uint32) bool {
+	return slices.ContainsFunc(positions, func(i uint32) bool { return t.freeDevices[i].suspect || t.devices[i].Foreign.GetComputes() })
 }
 
 // DevicesUsable reports whether the lease may get more tasks: none of its devices is out of
@@ -210,7 +228,8 @@ func (t *deviceTable) Suspect(positions []uint32) bool {
 func (t *deviceTable) DevicesUsable(l *Lease) bool {
 	return !slices.ContainsFunc(l.devices, func(i uint32) bool {
 		d := &t.devices[i]
-		return !t.freeDevices[i].usable || d.IsTakenFor(&l.need) || d.Foreign != nil && !l.need.whole() && d.UsedMemory > d.ownMemory()
+		isCrowdedOut := d.Foreign.GetMemoryBytes() > 0 && !l.need.whole() && d.UsedMemory > d.ownMemory()
+		return !t.freeDevices[i].usable || d.IsTakenFor(&l.need) || isCrowdedOut
 	})
 }
 
@@ -223,7 +242,8 @@ func (t *deviceTable) HasTakenDevice(shape Shape) bool {
 func (t *deviceTable) setForeignUse(use *volleyv1.ForeignUse) {
 	if i := t.position(use.GetUuid()); i >= 0 {
 		t.devices[i].Foreign = nil
-		if use.GetMemoryBytes() > 0 {
+		guidesChoice := use.GetComputes() || use.GetHasComputeProcess() || use.GetAdmitsOneProcess()
+		if use.GetMemoryBytes() > 0 || (use.GetMemoryBytes() == 0 && guidesChoice) {
 			t.devices[i].Foreign = use
 		}
 	}

@@ -36,7 +36,7 @@ func checkRoom(j *Job, w *Worker, l *Lease, op *journalv1.Grant, n uint64) error
 	if more == 0 || j.IsCompanion() {
 		return nil
 	}
-	room := w.Room()
+	room := w.roomForEntries()
 	if l.waitingForPermits > 0 && parallel <= l.Parallel && more <= j.ConcurrencyLeft() {
 		return nil // it uses no more than before
 	}
@@ -73,7 +73,8 @@ func multiNodeNeed(j *Job, numbers []uint32) (need Shape, err error) {
 // multiNodeFits returns an error unless the worker has room for all ranks of a member, and for
 // each rank on the devices that are named for it.
 func multiNodeFits(j *Job, w *Worker, m *journalv1.GangMember, need *Shape) error {
-	room, devices := w.Room(), m.GetDevices()
+	room := w.roomForEntries()
+	devices := m.GetDevices()
 	if need.Exclusive && room.Fits(Shape{Exclusive: true}) == 0 {
 		return errors.New("it runs other tasks, and the job needs it exclusively")
 	}

@@ -97,7 +97,7 @@ func newJob(op *journalv1.Submit, id, epoch uint64, now int64, progress *jobProg
 	spec := op.GetSpec()
 	j := &Job{
 		epoch: epoch, ID: id, Spec: spec, Size: op.GetSize(), Array: op.GetArray(), Key: op.GetIdempotencyKey(), User: op.GetUser(),
-		Shape: ShapeOf(spec.GetResources()), Place: NewPlace(spec), Created: now, records: newMapRecords(spec),
+		Shape: taskShape(spec), Place: NewPlace(spec), Created: now, records: newMapRecords(spec),
 		ready: new(sharding.Set), jobProgress: progress,
 		packing: newPacking(spec), jobLinks: newJobLinks(op.GetDependsOn(), 0, nil), shownReasons: op.GetShownReasons(), KeptDone: op.GetKeptDone(),
 		reusesDetails: op.GetReusesDetails(),
@@ -981,7 +981,7 @@ func (j *Job) presentRanks() uint64 {
 
 // NodeShape is what each rank of a node of the multi-node job needs.
 func (j *Job) NodeShape(node uint32) Shape {
-	return ShapeOf(sharding.RankResources(j.Spec, node))
+	return shapeInJob(j.Spec, sharding.RankResources(j.Spec, node))
 }
 
 // Packing of the job; nil: it asked for none.
@@ -989,7 +989,7 @@ func (j *Job) Packing() *Packing { return j.packing }
 
 // packedShape is what the next tasks of the job need.
 func (j *Job) packedShape() Shape {
-	shape := ShapeOf(j.Spec.GetResources())
+	shape := taskShape(j.Spec)
 	p := j.packing
 	if !p.sharesDevices() || !p.alone.Empty() && subset(j.ready, p.alone) {
 		return shape
@@ -1300,7 +1300,7 @@ func (j *Job) snapshot() *journalv1.SnapshotJob {
 func readJob(m *journalv1.SnapshotJob, epoch uint64) (*Job, error) {
 	j := &Job{
 		epoch: epoch, ID: m.GetId(), Spec: m.GetSpec(), Size: m.GetSize(), Array: m.GetArray(), Key: m.GetIdempotencyKey(), User: m.GetUser(),
-		Shape: ShapeOf(m.GetSpec().GetResources()), Place: NewPlace(m.GetSpec()), Created: m.GetCreated(), terminal: m.GetTerminal(),
+		Shape: taskShape(m.GetSpec()), Place: NewPlace(m.GetSpec()), Created: m.GetCreated(), terminal: m.GetTerminal(),
 		cancel: m.GetCancel(), terminate: m.GetTerminate(),
 		jobLinks:     newJobLinks(m.GetDepends(), m.GetSatisfied(), m.GetDependents()).withCompanions(m.GetCompanions(), m.GetCompanionError()),
 		shownReasons: m.GetShownReasons(), reusesDetails: m.GetReusesDetails(), KeptDone: m.GetKeptDone(), Pinned: m.GetPinned(),

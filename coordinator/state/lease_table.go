@@ -281,7 +281,7 @@ func (t *leaseTable) restore(m *journalv1.SnapshotLease) error {
 	if j == nil || w == nil {
 		return fmt.Errorf("lease %d: no job %d or worker %d", m.GetId(), m.GetJob(), m.GetWorker())
 	}
-	l := &Lease{ID: m.GetId(), Job: j.ID, Worker: w.Num, Attempt: m.GetAttempt(), Parallel: m.GetParallel(), need: ShapeOf(j.Spec.GetResources())}
+	l := &Lease{ID: m.GetId(), Job: j.ID, Worker: w.Num, Attempt: m.GetAttempt(), Parallel: m.GetParallel(), need: taskShape(j.Spec)}
 	l.pool = PoolOfEntry(j, m.GetPool())
 	if l.devices = m.GetDevices(); len(l.devices) > 0 {
 		l.need.Share, l.need.DeviceMemory = m.GetShareMilli(), m.GetDeviceMemory()

@@ -180,7 +180,7 @@ func multiNodeKey(spec *volleyv1.JobSpec) string {
 	for _, g := range m.GetGroups() {
 		fmt.Fprintf(&b, " %d+%d", g.GetFirst(), g.GetCount())
 		if r := g.GetResources(); r != nil {
-			fmt.Fprintf(&b, "%+v", ShapeOf(r))
+			fmt.Fprintf(&b, "%+v", shapeInJob(spec, r))
 		}
 	}
 	// The duration, rounded to a quarter of a power of two: it decides whether a job can be

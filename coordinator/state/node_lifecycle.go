@@ -74,6 +74,7 @@ func (nl *nodeLifecycle) hello(h *volleyv1.Hello, launch *volleyv1.Launch) (Resu
 	w.Connected = nl.step.now
 	w.Hello = helloAsStarted(proto.CloneOf(h), launch)
 	w.Hello.Held = nil
+	w.Hello.ForeignUses = nil
 	w.Capacity = Shape{CPUMilli: h.GetCapacity().GetCpuMilli(), Memory: h.GetCapacity().GetMemoryBytes()}
 	nl.updateMachine(w)
 	failed := nl.updateDevices(w, restarted)
@@ -448,7 +449,7 @@ func (nl *nodeLifecycle) applyForeignUses(w *Worker, uses []*volleyv1.ForeignUse
 	for _, use := range uses {
 		w.setForeignUse(use)
 	}
-	w.updateFreeDevices()
+	nl.workers.devicesChanged(w)
 	nl.workers.free.changes++
 	for _, id := range w.leases {
 		if l := nl.leases.byID[id]; !w.DevicesUsable(l) {

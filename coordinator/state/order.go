@@ -15,7 +15,7 @@ const (
 	readyGPU          // with devices, by CPU
 	byWhole           // with devices, by idle devices
 	byPart            // with devices, by thousandths of devices
-	bySuspect         // with devices of which some are suspect, by thousandths of all
+	bySuspect         // with devices of which some come last, by thousandths of all
 	// ofLaunched is added to one of the above for the workers that a pool has launched.
 	ofLaunched
 	orders = 2 * ofLaunched

@@ -6,6 +6,8 @@ import (
 	"cmp"
 	"math"
 	"slices"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // Room is the free resources of a worker. It is a scratch copy: Take and Give change only this
@@ -20,6 +22,8 @@ type Room struct {
 	unnamed int64
 	table   []Device
 	devs    []deviceRoom // by position; Take and Give replace it
+	// hello is the worker's. Nil: see Worker.roomForEntries.
+	hello *volleyv1.Hello
 }
 
 type deviceRoom struct {
@@ -52,15 +56,25 @@ func (r *Room) Fits(t Shape) uint64 {
 // FreeDevices is how many devices of the shape's kind are free for one task each,
 // whatever else the shape needs.
 func (r *Room) FreeDevices(t Shape) int64 {
-	t.GPU = 1
+	scope := r.scopeFor(&t)
 	free := int64(0)
-	kept := r.keptFrom()
 	for i := range r.devs {
-		if r.tasksFittingDevice(&t, i, kept) > 0 {
+		if r.tasksFittingDevice(&t, i, scope) > 0 {
 			free++
 		}
 	}
 	return free
+}
+
+// deviceScope is the part of a worker's devices that a task may get.
+type deviceScope struct {
+	// keptFrom is Room.keptFrom.
+	keptFrom int
+	list     gpuList
+}
+
+func (r *Room) scopeFor(t *Shape) deviceScope {
+	return deviceScope{keptFrom: r.keptFrom(), list: resolveGPUList(r.hello, r.table, t)}
 }
 
 // keptFrom returns the position from which idle devices are set aside for the unnamed ones.
@@ -77,9 +91,13 @@ func (r *Room) keptFrom() int {
 
 // tasksFittingDevice returns how many tasks of the shape fit on the device at position i, as if
 // each needed only one device.
-func (r *Room) tasksFittingDevice(t *Shape, i, kept int) int64 {
+func (r *Room) tasksFittingDevice(t *Shape, i int, scope deviceScope) int64 {
 	d := &r.devs[i]
-	if !d.usable || i >= kept && d.milli == WholeDevice || !r.table[i].matches(t) {
+	isKept := i >= scope.keptFrom && d.milli == WholeDevice
+	if isKept || scope.list.excludes(i) {
+		return 0
+	}
+	if !d.usable || !r.table[i].matches(t) {
 		return 0
 	}
 	if t.whole() {
@@ -89,15 +107,18 @@ func (r *Room) tasksFittingDevice(t *Shape, i, kept int) int64 {
 	if m := r.table[i].memory(t); m > 0 {
 		n = min(n, d.memory/m)
 	}
+	if r.hello != nil && r.table[i].Foreign.GetAdmitsOneProcess() {
+		n = min(n, int64(d.milli/WholeDevice))
+	}
 	return max(n, 0)
 }
 
 // devicesFit returns for how many tasks there are devices, at most limit.
 func (r *Room) devicesFit(t *Shape, limit int64) int64 {
-	kept := r.keptFrom()
+	scope := r.scopeFor(t)
 	sum, most := int64(0), int64(0)
 	for i := range r.devs {
-		n := r.tasksFittingDevice(t, i, kept)
+		n := r.tasksFittingDevice(t, i, scope)
 		sum += n
 		most = max(most, n)
 	}
@@ -110,7 +131,7 @@ func (r *Room) devicesFit(t *Shape, limit int64) int64 {
 	for ; n > 0; n-- {
 		parts := int64(0)
 		for i := range r.devs {
-			parts += min(n, r.tasksFittingDevice(t, i, kept))
+			parts += min(n, r.tasksFittingDevice(t, i, scope))
 		}
 		if parts >= n*t.GPU {
 			break
@@ -139,7 +160,7 @@ func (r *Room) takeAt(t Shape, devices []uint32) bool {
 		return false
 	}
 	for n, i := range devices {
-		if int(i) >= len(r.devs) || slices.Contains(devices[:n], i) || r.tasksFittingDevice(&t, int(i), len(r.devs)) == 0 {
+		if int(i) >= len(r.devs) || slices.Contains(devices[:n], i) || r.tasksFittingDevice(&t, int(i), deviceScope{keptFrom: len(r.devs)}) == 0 {
 			return false
 		}
 	}
@@ -192,10 +213,10 @@ func (r *Room) chooseDevices(t *Shape) []uint32 {
 	if t.GPU == 0 {
 		return nil
 	}
-	kept := r.keptFrom()
+	scope := r.scopeFor(t)
 	var open []int
 	for i := range r.devs {
-		if r.tasksFittingDevice(t, i, kept) > 0 {
+		if r.tasksFittingDevice(t, i, scope) > 0 {
 			open = append(open, i)
 		}
 	}
@@ -203,7 +224,7 @@ func (r *Room) chooseDevices(t *Shape) []uint32 {
 	var best []int
 	var bestCost deviceSetCost
 	try := func(set []int) {
-		if c := r.cost(set, open); best == nil || c.compare(&bestCost) < 0 {
+		if c := r.costInList(set, open, scope.list); best == nil || c.compare(&bestCost) < 0 {
 			best, bestCost = slices.Clone(set), c
 		}
 	}
@@ -213,7 +234,9 @@ func (r *Room) chooseDevices(t *Shape) []uint32 {
 		for _, first := range open {
 			near := slices.Clone(open)
 			slices.SortStableFunc(near, func(a, b int) int {
-				return cmp.Or(cmp.Compare(b2i(r.devs[a].suspect), b2i(r.devs[b].suspect)), cmp.Compare(r.distance(first, a), r.distance(first, b)))
+				withA := r.costInList([]int{first, a}, nil, scope.list)
+				withB := r.costInList([]int{first, b}, nil, scope.list)
+				return withA.compare(&withB)
 			})
 			set := append([]int{first}, slices.DeleteFunc(near, func(i int) bool { return i == first })[:k-1]...)
 			slices.Sort(set)
@@ -227,17 +250,38 @@ func (r *Room) chooseDevices(t *Shape) []uint32 {
 	return devices
 }
 
-// deviceSetCost ranks sets of devices; the first field that differs decides. In order: the number
-// of suspect devices; the memory that others hold; the largest distance between two, and the sum of distances; their free share,
-// so that devices in use fill up first; their memory, so that large ones stay for tasks that need
-// them; and their closeness to the devices that stay free, so that neighbours stay together.
-type deviceSetCost struct{ suspect, foreign, farthest, spread, free, memory, fragmentation int64 }
+// deviceSetCost ranks sets of devices; the first field that differs decides.
+type deviceSetCost struct {
+	// How many are outside the list of visible GPUs, are suspect, and are kept busy by others.
+	unlisted, suspect, busy int64
+	// foreign is the memory that others hold.
+	foreign int64
+	// The largest distance between two, and the sum of distances.
+	farthest, spread int64
+	// free is their free share, so that devices in use fill up first.
+	free int64
+	// gibibytes is their memory, of which more is better. It is rounded, since cards of one model differ by megabytes.
+	gibibytes int64
+	// occupied is how many have a compute process of others, which may wake up.
+	occupied int64
+	// fragmentation is their closeness to the devices that stay free, so that neighbours stay together.
+	fragmentation int64
+}
 
 func (a *deviceSetCost) compare(b *deviceSetCost) int {
 	return cmp.Or(
-		cmp.Compare(a.suspect, b.suspect), cmp.Compare(a.foreign, b.foreign), cmp.Compare(a.farthest, b.farthest), cmp.Compare(a.spread, b.spread),
-		cmp.Compare(a.free, b.free), cmp.Compare(a.memory, b.memory), cmp.Compare(a.fragmentation, b.fragmentation),
+		cmp.Compare(a.unlisted, b.unlisted), cmp.Compare(a.suspect, b.suspect), cmp.Compare(a.busy, b.busy), cmp.Compare(a.foreign, b.foreign),
+		cmp.Compare(a.farthest, b.farthest), cmp.Compare(a.spread, b.spread), cmp.Compare(a.free, b.free),
+		cmp.Compare(b.gibibytes, a.gibibytes), cmp.Compare(a.occupied, b.occupied), cmp.Compare(a.fragmentation, b.fragmentation),
 	)
+}
+
+func (r *Room) costInList(set, open []int, list gpuList) deviceSetCost {
+	c := r.cost(set, open)
+	for _, i := range set {
+		c.unlisted += int64(b2i(list.omits(i)))
+	}
+	return c
 }
 
 func (r *Room) cost(set, open []int) (c deviceSetCost) {
@@ -246,7 +290,9 @@ func (r *Room) cost(set, open []int) (c deviceSetCost) {
 		c.suspect += int64(b2i(d.suspect))
 		c.foreign += r.table[i].Foreign.GetMemoryBytes()
 		c.free += int64(d.milli)
-		c.memory += r.table[i].Info.GetMemoryBytes()
+		c.busy += int64(b2i(r.table[i].Foreign.GetComputes()))
+		c.occupied += int64(b2i(r.table[i].Foreign.GetHasComputeProcess()))
+		c.gibibytes += (r.table[i].Info.GetMemoryBytes() + 1<<29) >> 30
 		for _, o := range set[:n] {
 			far := r.distance(i, o)
 			c.farthest = max(c.farthest, far)

@@ -24,12 +24,19 @@ type Shape struct {
 	Share uint32
 	// Exclusive: the node to itself. It is here, where it needs no padding, and is not about devices.
 	Exclusive bool
+	// HasVisibleGPUs: VisibleGPUs is set, though it may be empty.
+	HasVisibleGPUs bool
+	// GPUsTogether is how many devices, or shares of them, the ranks of a multi-node job may need of one worker at
+	// once; 0: no more than GPU.
+	GPUsTogether uint16
 	// DeviceMemory, in bytes, is what the task takes of a shared device (0: its share), or the
 	// least that a whole device must have.
 	DeviceMemory int64
 	// Model has words of the device's name, in lower case. Profile is a MIG profile; empty: not a
 	// MIG instance.
 	Model, Profile string
+	// VisibleGPUs is JobSpec.visible_gpus.
+	VisibleGPUs string
 }
 
 // ShapeOf is the shape that a spec asks for, with defaults filled in.
@@ -92,6 +99,9 @@ func (s Shape) compare(o Shape) int {
 		cmp.Compare(o.DeviceMemory, s.DeviceMemory),
 		cmp.Compare(s.Model, o.Model),
 		cmp.Compare(s.Profile, o.Profile),
+		cmp.Compare(b2i(o.HasVisibleGPUs), b2i(s.HasVisibleGPUs)),
+		cmp.Compare(s.VisibleGPUs, o.VisibleGPUs),
+		cmp.Compare(o.GPUsTogether, s.GPUsTogether),
 	)
 }
 

@@ -254,7 +254,11 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 	case *journalv1.Entry_Rerun:
 		return s.attempts.rerunJob(op.Rerun)
 	case *journalv1.Entry_WorkerHello:
-		return s.launches.hello(op.WorkerHello.GetHello())
+		r, err := s.launches.hello(op.WorkerHello.GetHello())
+		if uses := op.WorkerHello.GetForeignUses(); err == nil && len(uses) > 0 {
+			s.nodes.applyForeignUses(s.workers.get(r.Worker), uses)
+		}
+		return r, err
 	case *journalv1.Entry_LaunchRequest:
 		return Result{}, s.launches.request(op.LaunchRequest)
 	case *journalv1.Entry_LaunchChange:

@@ -118,17 +118,20 @@ func (s summaryBuilder) addWarningsOf(step string, j *Job) {
 }
 
 func (s summaryBuilder) addRemarks(st *State, j *Job) {
-	s.addRemarksOf("", j, false)
+	s.addRemarksOf(st, "", j, false)
 	for i, step := range j.FlowRun().GetSteps() {
 		if step.GetState() != stepSkipped {
-			s.addRemarksOf(j.Spec.GetFlow().GetSteps()[i].GetName(), st.Job(step.GetJob()), step.GetKept())
+			s.addRemarksOf(st, j.Spec.GetFlow().GetSteps()[i].GetName(), st.Job(step.GetJob()), step.GetKept())
 		}
 	}
 }
 
-func (s summaryBuilder) addRemarksOf(step string, j *Job, isKept bool) {
+func (s summaryBuilder) addRemarksOf(st *State, step string, j *Job, isKept bool) {
 	if j == nil || !j.terminal {
 		return
+	}
+	if !isKept {
+		s.addWarning(step, GPUListWarning(st, j), 0)
 	}
 	for _, remark := range CurrentRemarks(j, isKept) {
 		s.addWarning(step, remark.GetReason(), remark.GetCount())

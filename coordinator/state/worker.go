@@ -109,14 +109,27 @@ func (w *Worker) Free() Shape {
 func (w *Worker) Room() Room {
 	return Room{
 		CPUMilli: w.Capacity.CPUMilli - w.Used.CPUMilli, Memory: w.Capacity.Memory - w.Used.Memory,
-		tasks: w.slots, exclusive: w.exclusiveSlots > 0, unnamed: w.unnamedDevices, table: w.devices, devs: w.freeDevices,
+		tasks: w.slots, exclusive: w.exclusiveSlots > 0, unnamed: w.unnamedDevices, table: w.devices, devs: w.freeDevices, hello: w.Hello,
 	}
+}
+
+// roomForEntries is the Room against which a grant in the journal is checked. It ignores lists of visible GPUs and compute
+// modes, since the leader that wrote the grant may not know them.
+func (w *Worker) roomForEntries() Room {
+	room := w.Room()
+	room.hello = nil
+	return room
 }
 
 // EmptyRoom is the room that the worker would have without any lease. Devices that are out of use
 // do not count.
 func (w *Worker) EmptyRoom() Room {
-	return Room{CPUMilli: w.Capacity.CPUMilli, Memory: w.Capacity.Memory, table: w.devices, devs: w.idleDevices}
+	return Room{CPUMilli: w.Capacity.CPUMilli, Memory: w.Capacity.Memory, table: w.devices, devs: w.idleDevices, hello: w.Hello}
+}
+
+// IsOutsideGPUList reports whether a CUDA_VISIBLE_DEVICES keeps tasks of the shape off the device at that position.
+func (w *Worker) IsOutsideGPUList(t Shape, position int) bool {
+	return resolveGPUList(w.Hello, w.devices, &t).excludes(position)
 }
 
 // HasDevices reports whether the worker has GPUs now, in whatever state.
@@ -255,6 +268,7 @@ func (w *Worker) buckets() (want [orders]uint8) {
 	in[readyGPU] = cpu
 	whole, milli := -w.unnamedDevices, -w.unnamedDevices*WholeDevice
 	suspect := int64(0)
+	hasBusy := false
 	for i := range w.freeDevices {
 		switch d := &w.freeDevices[i]; {
 		case d.suspect:
@@ -262,10 +276,11 @@ func (w *Worker) buckets() (want [orders]uint8) {
 		case d.usable:
 			milli += int64(d.milli)
 			whole += int64(d.milli / WholeDevice)
+			hasBusy = hasBusy || w.devices[i].Foreign.GetComputes()
 		}
 	}
 	in[byWhole], in[byPart] = bucketOf(wholeDeviceScale*whole), bucketOf(milli)
-	if suspect > 0 {
+	if suspect > 0 || hasBusy {
 		in[bySuspect] = bucketOf(milli + suspect)
 	}
 	return want

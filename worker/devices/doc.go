@@ -18,6 +18,8 @@
 //
 // The coordinator is told what others hold of each device: their memory, or all of it if another worker of the user has
 // its lock. A grant may cross that news, so a task starts only after [Manager.Claim]; the coordinator takes it back otherwise.
+// It is also told whether others compute there, and the compute mode. The Hello waits for the first sample and has all that,
+// since a task on a device that is merely the worse choice is not taken back.
 //
 // # News for the coordinator
 //
@@ -34,6 +36,6 @@
 // # Concurrency
 //
 // A [Manager] is safe for concurrent use, and makes no callback while it holds its lock. The caller must
-// ensure that nothing else is reserved between HasRoom and Reserve. Only Run, AwaitFailure and Detach
+// ensure that nothing else is reserved between HasRoom and Reserve. Only Run, AwaitFirstSample, AwaitFailure and Detach
 // block.
 package devices

@@ -13,12 +13,14 @@ import (
 	"syscall"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/gpu"
 )
 
 const (
-	// Up to this many bytes, or a tenth of a device, are taken for a desktop's and do not count.
+	// Up to this many bytes, or a tenth of a device, are taken for a desktop's and keep no task away.
 	desktopBytes = 1 << 30
 	// memorySteps is in how many steps the memory of others is told. Each change is an entry of the journal.
 	memorySteps = 32
@@ -36,7 +38,12 @@ const (
 type foreignUse struct {
 	uuid  string
 	total int64 // bytes of the device
-	lock  deviceLock
+	// isCoherent: the kernel may fill its memory with caches, so only that of processes counts.
+	isCoherent bool
+	lock       deviceLock
+	load       foreignLoad
+	// mode is the compute mode in the last sample.
+	mode uint64
 	// claimedAt is when a task last had or wanted the device. Zero: the claim has ended.
 	claimedAt time.Time
 	pids      []int
@@ -47,12 +54,20 @@ type foreignUse struct {
 // observe takes a sample in which the device has that position, and largestUser describes its largest process.
 func (f *foreignUse) observe(s *gpu.Sample, position int, hasTasks bool, largestUser string) {
 	reading, _ := s.Readings[position].Get(gpu.MemoryUsed)
+	// Memory and processes are read one after the other, so the processes may hold more.
+	if ofProcesses, isKnown := s.ProcessMemory(position); (f.isCoherent && isKnown) || ofProcesses > reading {
+		reading = ofProcesses
+	}
 	used := f.countedBytes(reading)
 	since := s.At.Sub(f.claimedAt)
-	if !hasTasks && since > 0 && (since > lingerTime || used <= f.told.GetMemoryBytes()) {
+	isAsBefore := used <= f.told.GetMemoryBytes() && !f.load.hasNewProcess(s, position)
+	hasLingered := since > lingerTime || (since > 0 && isAsBefore)
+	if !hasTasks && hasLingered {
 		f.claimedAt = time.Time{}
 		f.lock.unlock()
 	}
+	f.load.observe(s, position, reading, !f.claimedAt.IsZero())
+	f.mode, _ = s.Readings[position].Get(gpu.ComputeMode)
 	var pids []int
 	var ofEarlier uint64
 	for _, p := range s.Processes {
@@ -66,6 +81,10 @@ func (f *foreignUse) observe(s *gpu.Sample, position int, hasTasks bool, largest
 	switch holder := f.lock.findHolder(); {
 	case holder != "" && !hasTasks:
 		f.setLockedBy(holder)
+	case f.mode == gpu.ModeProhibited:
+		f.set(max(f.total-1, 0), "the compute mode PROHIBITED admits no process (`sudo nvidia-smi -c DEFAULT` changes it)")
+	case f.mode == gpu.ModeExclusive && len(f.load.pids) > 0:
+		f.set(max(f.total-1, 0), fmt.Sprintf("the compute mode EXCLUSIVE_PROCESS admits none beside process %d", f.load.pids[0]))
 	case f.claimedAt.IsZero():
 		f.pids = pids
 		f.set(used, fmt.Sprintf("%.1f of %.0f GiB are in use%s", float64(reading)/(1<<30), float64(f.total)/(1<<30), largestUser))
@@ -85,10 +104,20 @@ func (f *foreignUse) countedBytes(used uint64) int64 {
 	return min((int64(used)+step-1)/step*step, f.total-1) // all of it stands for a lock
 }
 
+// set replaces told, unless only the reason would change.
 func (f *foreignUse) set(bytes int64, reason string) {
-	if bytes != f.told.GetMemoryBytes() {
-		f.told = &volleyv1.ForeignUse{Uuid: f.uuid, MemoryBytes: bytes, Reason: strings.ToValidUTF8(reason, "?")}
+	use := &volleyv1.ForeignUse{
+		Uuid: f.uuid, MemoryBytes: bytes, Reason: f.told.GetReason(),
+		Computes: f.load.computes(), HasComputeProcess: len(f.load.pids) > 0, AdmitsOneProcess: f.mode == gpu.ModeExclusive,
 	}
+	if proto.Equal(use, cmp.Or(f.told, &volleyv1.ForeignUse{Uuid: f.uuid})) {
+		return
+	}
+	use.Reason = ""
+	if bytes > 0 || use.Computes {
+		use.Reason = strings.ToValidUTF8(reason, "?")
+	}
+	f.told = use
 }
 
 func (f *foreignUse) setLockedBy(holder string) { f.set(f.total, holder+" runs tasks") }

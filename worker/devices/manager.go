@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/volley-batch/volley/internal/job/gpuname"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/gpu"
 )
@@ -41,6 +42,8 @@ type Config struct {
 	LookupEnv func(name string) (value string, ok bool)
 	// Launched: a pool has started the worker, so CUDA_VISIBLE_DEVICES counts outside of Slurm too.
 	Launched bool
+	// KeepsToVisibleGPUs: see VisibleGPUs.
+	KeepsToVisibleGPUs bool
 	// LockDir has the locks by which workers keep off each other's devices; empty: none are taken.
 	LockDir string
 	// RetryClaims is called when a Claim that has failed may succeed. It may be nil.
@@ -59,6 +62,8 @@ type Manager struct {
 	accounts *accountFile // nil: no task outlives this process
 	// userNames belongs to handleSample.
 	userNames map[uint32]string
+	// sampled is closed when knowsOthers is set.
+	sampled chan struct{}
 
 	mu      sync.Mutex
 	offered []device // a prefix of all; their number and UUIDs never change
@@ -85,7 +90,7 @@ func (d *device) isUnused() bool { return d.freeShare == Whole }
 
 // New returns a manager whose devices are all free. Run begins to watch them.
 func New(cfg Config) *Manager {
-	m := &Manager{cfg: cfg, all: cfg.Source.Devices(), eventSeen: make(chan struct{}), userNames: map[uint32]string{}}
+	m := &Manager{cfg: cfg, all: cfg.Source.Devices(), eventSeen: make(chan struct{}), sampled: make(chan struct{}), userNames: map[uint32]string{}}
 	if onlyCounts(cfg, m.all) {
 		m.counted, m.all = countGPUs(cfg)
 		for _, d := range m.all {
@@ -103,13 +108,17 @@ func New(cfg Config) *Manager {
 			m.all = source.Devices()
 		}
 	}
+	if list := m.VisibleGPUs(); list != nil && cfg.Limit > 0 {
+		source = gpu.MoveToFront(source, listedPositions(*list, m.all))
+		m.all = source.Devices()
+	}
 	if cfg.Limit > 0 {
 		count = min(count, cfg.Limit)
 	}
 	m.monitor = gpu.NewMonitor(source, gpu.Options{Event: m.handleEvent, Sampled: m.handleSample, Log: cfg.Logger})
 	for _, d := range m.all[:count] {
 		d.Distance = d.Distance[:min(len(d.Distance), count)]
-		foreign := foreignUse{uuid: d.UUID, total: int64(d.Memory)}
+		foreign := foreignUse{uuid: d.UUID, total: int64(d.Memory), isCoherent: d.SharesMemoryWithHost()}
 		if name := gpu.LockName(cfg.Source, d); name != "" && cfg.LockDir != "" && d.Memory > 0 {
 			foreign.lock.path = filepath.Join(cfg.LockDir, name)
 		}
@@ -163,8 +172,43 @@ func (m *Manager) Describe() []*volleyv1.Device {
 			PciBusId: d.PCI, NumaNode: int32(d.NUMA), Distance: d.Distance,
 			Health: volleyv1.DeviceHealth(d.Health), HealthReason: d.Reason, Multiprocessors: uint32(d.Multiprocessors),
 		})
+		if m.counted == nil {
+			list[i].Number = new(uint32(d.Index))
+		}
 	}
 	return list
+}
+
+// VisibleGPUs is Hello.visible_gpus. It is nil where the variable has already decided which devices are offered.
+func (m *Manager) VisibleGPUs() *string {
+	isDecided := m.counted != nil || m.cfg.Launched || m.cfg.InPod
+	if isDecided || !m.cfg.KeepsToVisibleGPUs || len(m.all) == 0 {
+		return nil
+	}
+	return gpuname.ReadVisibleList(m.cfg.LookupEnv)
+}
+
+// AwaitFirstSample blocks until ForeignUses are known, or Run has given up on the driver.
+func (m *Manager) AwaitFirstSample(ctx context.Context) {
+	if m.monitor == nil {
+		return
+	}
+	select {
+	case <-m.sampled:
+	case <-ctx.Done():
+	}
+}
+
+// ForeignUses is Hello.foreign_uses.
+func (m *Manager) ForeignUses() (uses []*volleyv1.ForeignUse) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for i := range m.offered {
+		if use := m.offered[i].foreign.told; use != nil && !m.cfg.InPod {
+			uses = append(uses, use)
+		}
+	}
+	return uses
 }
 
 // Positions looks devices up by UUID; an empty UUID is Unnamed. UUIDs that are not offered here are
@@ -242,8 +286,17 @@ func (m *Manager) Claim(a Assignment) bool {
 	return ok
 }
 
+// OthersCompute reports whether others keep one of the devices busy, unless the worker does not heed them.
+func (m *Manager) OthersCompute(a Assignment) (found bool) {
+	m.forEachDevice(a, func(d *device) { found = found || (m.heedsOthers && d.foreign.load.computes()) })
+	return found
+}
+
 func (m *Manager) retryClaims() {
 	m.mu.Lock()
+	if !m.knowsOthers {
+		close(m.sampled)
+	}
 	m.knowsOthers = true
 	m.mu.Unlock()
 	if m.cfg.RetryClaims != nil {

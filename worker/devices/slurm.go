@@ -42,23 +42,15 @@ func slurmDevices(all []gpu.Device, lookupEnv func(string) (string, bool), launc
 		return nil, false
 	}
 	for i, d := range all {
-		if slices.ContainsFunc(items, func(item string) bool { return namesDevice(item, d) }) {
+		if slices.ContainsFunc(items, func(item string) bool { return identityOf(d).IsNamedBy(item) }) {
 			positions = append(positions, i)
 		}
 	}
 	for _, item := range items {
-		if !slices.ContainsFunc(all, func(d gpu.Device) bool { return namesDevice(item, d) }) {
+		if !slices.ContainsFunc(all, func(d gpu.Device) bool { return identityOf(d).IsNamedBy(item) }) {
 			log.Warn("an item of CUDA_VISIBLE_DEVICES names no GPU of the node", "item", item)
 		}
 	}
 	log.Info("only the GPUs in CUDA_VISIBLE_DEVICES are offered", "value", value, "offered", len(positions), "devices", len(all))
 	return positions, true
-}
-
-// namesDevice reports whether an item of CUDA_VISIBLE_DEVICES names d, or the GPU of which d is a MIG instance.
-func namesDevice(item string, d gpu.Device) bool {
-	if n, err := strconv.Atoi(item); err == nil {
-		return n == d.Index
-	}
-	return len(item) > len("GPU-") && (strings.HasPrefix(d.UUID, item) || strings.HasPrefix(d.Parent, item))
 }

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/job/gpuname"
 	"github.com/volley-batch/volley/worker/gpu"
 )
 
@@ -91,4 +92,22 @@ func mayName(value, uuid string) bool {
 		}
 	}
 	return false
+}
+
+func identityOf(d gpu.Device) gpuname.Identity {
+	return gpuname.Identity{Number: d.Index, UUID: d.UUID, Parent: d.Parent}
+}
+
+// listedPositions returns the positions of the devices that a value of CUDA_VISIBLE_DEVICES names.
+func listedPositions(list string, all []gpu.Device) (positions []int) {
+	identities := make([]gpuname.Identity, len(all))
+	for i, d := range all {
+		identities[i] = identityOf(d)
+	}
+	for i, isListed := range gpuname.ResolveList(list, identities) {
+		if isListed {
+			positions = append(positions, i)
+		}
+	}
+	return positions
 }

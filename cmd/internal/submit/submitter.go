@@ -117,6 +117,7 @@ func (s *Submitter) prepareForNodes(ctx context.Context, j *jobfile.Loaded, o Op
 	if err != nil {
 		return warnings, err
 	}
+	warnings = append(warnings, recordVisibleGPUs(ctx, s, j.Spec)...)
 	if s.Embedded == nil || o.Remote {
 		warnings = append(warnings, warnOfInputsInPlace(j)...)
 	}

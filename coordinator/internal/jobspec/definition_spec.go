@@ -112,6 +112,8 @@ func CheckDefinition(given *volleyv1.Definition) (_ *volleyv1.Definition, err er
 	}
 	spec.Name = cmp.Or(spec.GetName(), d.GetName())
 	spec.Origin, spec.Tags, spec.BaseEnv = nil, nil, nil // each job has its own
+	spec.VisibleGpus = nil
+	spec.CountsGpusByBus = false
 	if c := spec.GetCheckpoint(); c != nil {
 		c.Sources = nil
 	}

@@ -58,6 +58,8 @@ var table = []message{
 		{"opened", 6, nobody, incidental, ""},
 		{"max_output_bytes", 7, worker, public, "maxOutput"},
 		{"base_env", 7, nobody, incidental, ""}, // only the worker of .volley uses it
+		{"visible_gpus", 6, nobody, incidental, ""},
+		{"counts_gpus_by_bus", 6, nobody, incidental, ""},
 		{"container", 7, both, public | identity, "image"},
 		{"environment", 9, nobody, identity | planned, "environment"}, // filled by default; a node may have the packages
 		{"source_record", 10, nobody, incidental, "the record of the source"},
