@@ -48,6 +48,7 @@ nav:
           - Search adaptively: search.md
           - Train on several nodes: multi-node.md
           - Use torchrun or accelerate: launchers.md
+          - Jobs that hang: hangs.md
           - Keep your tracker: trackers.md
           - Use Hugging Face models: hugging-face.md
           - Debug a task: debugging.md

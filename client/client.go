@@ -1142,6 +1142,11 @@ func (c *Client) ExplainBriefly(ctx context.Context, id string) (*volleyv1.Expla
 	return call(ctx, c, "explain job "+id, c.jobs.ExplainJob, &volleyv1.ExplainJobRequest{JobId: id, Brief: true})
 }
 
+// ExplainWithStacks is Explain with ExplainJobResponse.stacks.
+func (c *Client) ExplainWithStacks(ctx context.Context, ref Ref) (*volleyv1.ExplainJobResponse, error) {
+	return call(ctx, c, fmt.Sprintf("read the stacks of job %s", ref), c.jobs.ExplainJob, &volleyv1.ExplainJobRequest{JobId: ref.String(), Stacks: true})
+}
+
 // Explain says why a job or task waits or failed.
 func (c *Client) Explain(ctx context.Context, ref Ref) (*volleyv1.ExplainJobResponse, error) {
 	return call(ctx, c, fmt.Sprintf("explain job %s", ref), c.jobs.ExplainJob, &volleyv1.ExplainJobRequest{JobId: ref.String()})

@@ -18,6 +18,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/cluster/secret"
+	"github.com/volley-batch/volley/internal/job/silence"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/output"
@@ -59,6 +60,31 @@ func (l *LogFiles) ReadTask(ctx context.Context, ref client.Ref, c *volleyv1.Chi
 		if err := l.readTask(ctx, ref, c, req, yield); err != nil && !errors.Is(err, errReaderStopped) {
 			yield(nil, err)
 		}
+	}
+}
+
+// FillKeptStacks replaces the error of kept stacks that the coordinator could not read, if the files have them.
+func (l *LogFiles) FillKeptStacks(task *volleyv1.TaskStacks) {
+	if !task.GetKept() || task.GetTakenAt() != 0 {
+		return
+	}
+	reader, err := l.openReader()
+	if err != nil {
+		return
+	}
+	key := output.Ref{Index: task.GetIndex(), Attempt: silence.StacksAttempt(task.GetAttempt())}
+	if _, err := fmt.Sscanf(task.GetTask(), "%d", &key.Job); err != nil {
+		return
+	}
+	var data []byte
+	err = reader.Read(key, output.Stdout, 0, func(p []byte, _ int64) error {
+		data = append(data, p...)
+		return nil
+	})
+	kept := &volleyv1.TaskStacks{}
+	if errors.Join(err, proto.Unmarshal(data, kept)) == nil {
+		task.Error = ""
+		proto.Merge(task, kept)
 	}
 }
 

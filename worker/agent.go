@@ -348,6 +348,8 @@ func (a *Agent) Run(ctx context.Context) error {
 		wg.Go(func() { a.procs.Run(inner) })
 		wg.Go(func() { a.sampler.Run(inner) })
 		wg.Go(func() { a.sched.waits.run(inner) })
+		a.procs.Hangs.ListProcesses = a.sched.listProcesses
+		wg.Go(func() { a.procs.Hangs.Run(inner, a.sched.link.wakeWriter) })
 	}
 	a.log.Info("worker started", "name", a.cfg.Name, "epoch", a.dir.epoch,
 		"cpu_milli", a.sched.total.cpu, "memory_bytes", a.sched.total.memory, "gpu", a.sched.total.gpu/devices.Whole,

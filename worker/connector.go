@@ -356,8 +356,11 @@ func (c *connector) writeLoop(ctx context.Context, s *session) error {
 			m.Images = c.images.takeReport()
 		}
 		c.sched.waits.takeNews(m)
+		if c.procs != nil {
+			m.Silences = c.procs.Hangs.TakeNews()
+		}
 		m.TaskSamples = c.sampler.TakeNews(&s.tasks)
-		deviceNews := c.devs.TakeNews(&s.samples, m)
+		deviceNews := c.devs.TakeNews(&s.samples, m) || m.GetSilences() != nil
 		m.Permits = c.permits.client.NextRequest() // last, because the delay until Send counts as network latency
 		if !deviceNews && m.GetTaskSamples() == nil && m.GetPermits() == nil && report == nil && store == "" && m.GetMachine() == nil && m.GetDisk() == nil && m.GetWaits() == nil && m.GetLeftJobs() == nil && m.GetImages() == nil && !m.GetDrain() && !m.GetReady() && !m.GetHeartbeat() && len(m.GetGangReady())+len(m.GetLeaseUses())+len(m.GetLiveHistories()) == 0 {
 			select {

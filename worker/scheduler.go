@@ -958,6 +958,18 @@ func (sc *scheduler) appendSampledTasks(tasks []tasksample.Task) []tasksample.Ta
 	return tasks
 }
 
+// listProcesses returns the running processes of the tasks that appendSampledTasks lists.
+func (sc *scheduler) listProcesses() (list []executor.WatchedProcess) {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	for _, s := range sc.slots {
+		if s.lease != nil && !s.lease.Dropped() {
+			list = s.task.AppendProcess(list)
+		}
+	}
+	return list
+}
+
 // appendTrackers appends what follows the metrics of the tasks that appendSampledTasks lists.
 func (sc *scheduler) appendTrackers(list []*taskmetrics.Tracker) []*taskmetrics.Tracker {
 	sc.mu.Lock()

@@ -260,6 +260,9 @@ func definitionFacts(d *volleyv1.Definition, style render.Style) *facts {
 	if ms := spec.GetTimeoutMs(); ms > 0 {
 		f.add("timeout", "%s", render.Duration(time.Duration(ms)*time.Millisecond))
 	}
+	if ms := spec.GetSilenceTimeoutMs(); ms > 0 {
+		f.add("silence timeout", "%s", render.Duration(time.Duration(ms)*time.Millisecond))
+	}
 	for _, warning := range awsbatch.DefinitionWarnings(d) {
 		f.add("warning", "%s", render.Clean(warning))
 	}

@@ -19,6 +19,7 @@ import (
 )
 
 func newWhyCommand(a *app) *cobra.Command {
+	var stacks bool
 	c := &cobra.Command{
 		Use:   "why JOB[:INDEX|#RANK] | FLOW.STEP",
 		Short: "Explain why a job waits or failed",
@@ -28,12 +29,21 @@ Tasks on a worker may wait too: for a store, a full disk or a paused site.
 
 For a job that waits for room it estimates the next start, if enough is known of
 how long tasks take. JSON and YAML also have the use of the job's user and group,
-and who goes first.`,
-		Example:           "  volley why 3\n  volley why 3:17\n  volley why nightly.report",
+and who goes first.
+
+For a job that seems to hang, --stacks shows the Python stacks of its tasks or
+ranks, without disturbing them. Equal stacks are grouped, and the odd one is first.`,
+		Example:           "  volley why 3\n  volley why 3:17\n  volley why 3 --stacks\n  volley why nightly.report",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completeTask(a, 1),
-		RunE:              func(cmd *cobra.Command, args []string) error { return runWhy(cmd.Context(), a, args[0]) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if stacks {
+				return runWhyStacks(cmd.Context(), a, args[0])
+			}
+			return runWhy(cmd.Context(), a, args[0])
+		},
 	}
+	c.Flags().BoolVar(&stacks, "stacks", false, "show where each Python process is, and where silent attempts were")
 	a.outputFlag(c, "table", "table, json or yaml")
 	return c
 }

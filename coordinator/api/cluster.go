@@ -10,6 +10,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/internal/livehistory"
 	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/internal/taskwaits"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/job/fields"
 	"github.com/volley-batch/volley/internal/job/workerneed"
@@ -20,6 +21,8 @@ import (
 // running tasks and the server itself.
 type clusterService struct {
 	volleyv1.UnimplementedClusterServiceServer
+
+	silences *taskwaits.Silences
 
 	engine  Engine
 	workers Workers
@@ -166,6 +169,7 @@ func (s *clusterService) ListTasks(ctx context.Context, req *volleyv1.ListTasksR
 	// Tasks with devices come first: among a hundred thousand tasks, these are
 	// the ones users look for.
 	var with, without []listed
+	silenceOf := s.silences.NewTaskLookup()
 	out := &volleyv1.ListTasksResponse{}
 	who := request.RightsOf(ctx)
 	if err := eachNode(ctx, s.engine, id, func(st *state.State, w *state.Worker) {
@@ -184,6 +188,7 @@ func (s *clusterService) ListTasks(ctx context.Context, req *volleyv1.ListTasksR
 				if who.AccessTo(st, t.Job) != request.SeeJob {
 					one.readable = t.Job.Spec
 				}
+				one.task.SilentMs = silenceOf(st, t)
 				*list = append(*list, one)
 			}
 		}

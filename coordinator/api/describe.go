@@ -183,6 +183,7 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 func liveJob(st *state.State, j *state.Job, images *dispatch.Images, waits *taskwaits.Registry, ages *engine.AgeForecast) *volleyv1.Job {
 	p := j.Proto()
 	p.ImageWait, p.Waits = images.Wait(st, j), waits.OfJob(st, j, nil)
+	p.Silence = waits.Silences.DescribeUnusual(st, j)
 	p.Summary = state.Summarize(st, j)
 	state.AddStepsToBill(st, j, p)
 	p.AgesAt = ages.AgesAt(j)

@@ -34,6 +34,7 @@ type explainer struct {
 	waits   *taskwaits.Registry
 	permits Permits // may be nil
 	starts  starttime.Cache
+	stacks  stackReader
 	secrets *secret.Keeper // may be nil
 }
 
@@ -45,6 +46,9 @@ func (e *explainer) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequ
 		if cause.Explanation == nil { // deleted meanwhile; the rest is of use without it
 			out.Cause = nil
 		}
+	}
+	if err == nil && req.GetStacks() {
+		out.Stacks, err = e.stacks.readStacks(ctx, req.GetJobId())
 	}
 	return out, err
 }
@@ -75,6 +79,8 @@ func (e *explainer) explainOne(ctx context.Context, req *volleyv1.ExplainJobRequ
 			out, held = scheduler.ExplainWith(st, j, task, h), gpuHoldersOf(st, j, task)
 			out = cmp.Or(explainHold(st, j), flows.Explain(st, j, task, request.RightsOf(ctx).AccessTo(st, j) != request.SeeJob), out)
 			out.Remedy = cmp.Or(pointToLastAttempt(st, j), out.GetRemedy())
+			out.Silence = e.waits.Silences.DescribeJob(st, j, task)
+			pointToKeptStacks(out, j, task)
 			if findCause {
 				finder := causeFinder{st: st, caller: request.RightsOf(ctx)}
 				out.Cause = finder.findRootCause(chainLink{j, task})
@@ -145,6 +151,7 @@ func (e *explainer) explainOne(ctx context.Context, req *volleyv1.ExplainJobRequ
 	if out.State == volleyv1.JobState_JOB_STATE_STARTING || out.State == volleyv1.JobState_JOB_STATE_RUNNING && whole {
 		explainImageWait(out, "job "+id, imageWait, time.Now())
 	}
+	explainSilence(out)
 	e.explainDisconnected(out, places)
 	maskOfSpec(e.secrets, readable).maskExplanation(out)
 	return out, nil

@@ -29,7 +29,7 @@ var publicFields = map[protoreflect.Name][]protoreflect.Name{
 	"Job": {
 		"id", "name", "queue", "state", "status_reason", "size", "array", "deferred", "counts", "summary", "created_at", "started_at", "stopped_at",
 		"priority", "successor", "stale_results", "lost_attempts", "labels", "task_ms", "cancelled", "finished_attempts", "nodes",
-		"ranks_per_node", "gang_attempt", "multi_node", "multi_node_sweep", "sweep_task", "user", "interruptions", "cost", "kept_done", "records", "image_wait", "waits",
+		"ranks_per_node", "gang_attempt", "multi_node", "multi_node_sweep", "sweep_task", "user", "interruptions", "cost", "kept_done", "records", "image_wait", "waits", "silence",
 		"group", "hidden", "read_only", "cancelled_by", "terminated", "flow", "flow_id", "pinned", "ages_at", "has_unpublished_parts", "stage_times",
 	},
 	"Event": {
@@ -44,7 +44,7 @@ var publicFields = map[protoreflect.Name][]protoreflect.Name{
 
 	"Counts": everyField, "GpuUsage": everyField, "ImageWait": everyField, "Interruptions": everyField, "Money": everyField,
 	"NodeImage": everyField, "RecordCounts": everyField, "ReusedTasks": everyField, "Saving": everyField, "SpotAdvice": everyField,
-	"StageTimes": everyField, "Successor": everyField, "WorkCounts": everyField,
+	"Silence": everyField, "StageTimes": everyField, "Successor": everyField, "WorkCounts": everyField,
 }
 
 func isPublic(f protoreflect.FieldDescriptor) bool {
@@ -85,7 +85,7 @@ func redactMessage(m protoreflect.Message) protoreflect.Message {
 
 // fixedStatuses are the status reasons that quote nothing.
 var fixedStatuses = []string{
-	why.Exited, why.NotStarted, why.TimedOut, why.Dependency, why.TasksFailed, why.StoppedEarly,
+	why.Exited, why.NotStarted, why.TimedOut, why.Dependency, why.TasksFailed, why.StoppedEarly, why.Silent,
 	"All records failed", "Cancelled by user", "Terminated by user", "Interrupted by user", "Preempted",
 }
 

@@ -214,7 +214,7 @@ func New(c Config) *Server {
 		watches   = &WatchService{secrets: c.Secrets, engine: c.Engine, hub: hub, followers: followers}
 		fetcher   = &logFetcher{workers: c.Workers, stored: c.StoredLogs, leadingSince: c.LeadingSince}
 		awsJobs   = &awsJobCompleter{engine: c.Engine, cache: awsCache, secrets: c.Secrets}
-		explains  = &explainer{secrets: c.Secrets, engine: c.Engine, workers: c.Workers, waits: waits, images: c.Images, permits: c.Permits}
+		explains  = &explainer{stacks: stackReader{c.Engine, fetcher}, secrets: c.Secrets, engine: c.Engine, workers: c.Workers, waits: waits, images: c.Images, permits: c.Permits}
 		brief     = &briefDescriber{engine: c.Engine, workers: c.Workers, images: c.Images, explanations: &explanationCache{explain: explains.ExplainJob}}
 	)
 	if c.LeadingSince == nil {
@@ -246,7 +246,7 @@ func New(c Config) *Server {
 			logService:    &logService{secrets: c.Secrets, engine: c.Engine, hub: hub, followers: followers, fetcher: fetcher},
 			WatchService:  watches,
 		},
-		cluster: &clusterService{engine: c.Engine, workers: c.Workers, live: c.Histories, version: c.Version, started: started, info: c.Info, gossip: c.Gossip},
+		cluster: &clusterService{silences: &waits.Silences, engine: c.Engine, workers: c.Workers, live: c.Histories, version: c.Version, started: started, info: c.Info, gossip: c.Gossip},
 		nodes:   &nodeService{engine: c.Engine, workers: c.Workers},
 		images:  &imageService{engine: c.Engine, blobs: blobs, nodes: c.Images},
 		aws:     newAwsService(c, awsCache),
@@ -266,7 +266,7 @@ func New(c Config) *Server {
 	s.Notifier = notify.New(notify.Config{
 		Engine: c.Engine, Send: channel.Workdir(c.NotifyDir).Send, ExplainJob: s.jobs.ExplainJob, ListLimits: s.limits.ListLimits, ReadTail: s.jobs.readTail,
 		AddRankErrors: newRankErrorReader(&s.jobs).CompleteCause,
-		AllWaitSince:  waits.AllWaitSince, AwsBodies: c.AwsBodies, Secrets: c.Secrets, Log: c.Log, LeaveBacklog: c.LeaveNotifications,
+		AllWaitSince:  waits.AllWaitSince, UnusualSilence: waits.Silences.DescribeUnusual, AwsBodies: c.AwsBodies, Secrets: c.Secrets, Log: c.Log, LeaveBacklog: c.LeaveNotifications,
 	})
 	s.drivers = &[]driver{flows.NewDriver(s.jobs.flows), grower.New(c.Engine, cache, blobs), s.Notifier, s.pools.scaler, s.queues.history, blobs.sweeper}
 	s.schedules = &scheduleService{engine: c.Engine, submitter: s.jobs.submitter, driver: schedules.New(c.Engine, s.jobs.submitter, c.AwsSpec), isHeld: c.HoldSchedules}

@@ -80,6 +80,8 @@ type Dispatcher struct {
 	pauseLoop *reconcile.Queue[struct{}]
 	secrets   *secret.Keeper // nil: secrets of jobs cannot be decrypted
 	malformed malformedReports
+
+	silenceLoop *reconcile.Queue[struct{}]
 }
 
 // New returns a dispatcher. The engine needs its Release, so the engine is set
@@ -92,6 +94,8 @@ func New(log *slog.Logger) *Dispatcher {
 	}
 	d.waits, d.pauses.d, d.pauseLoop = taskwaits.New(), d, reconcile.New(1, d.pauses.reconcile)
 	d.pauseLoop.LogErrorsTo(log, "paused tasks")
+	d.silenceLoop = reconcile.New(1, silenceEnder{d}.endOverdueAttempts)
+	d.silenceLoop.LogErrorsTo(log, "silent tasks")
 	d.permits.checkPauses = d.checkPauses
 	return d
 }
@@ -105,7 +109,7 @@ func (d *Dispatcher) checkPauses() { d.pauseLoop.Wake(struct{}{}) }
 // Waits returns for what the tasks of the connected workers wait.
 func (d *Dispatcher) Waits() *taskwaits.Registry { return d.waits }
 
-// noteWaits takes the waits and the disk shortage of a message, unless its session was replaced.
+// noteWaits takes the waits, the silences and the disk shortage of a message, unless its session was replaced.
 func (d *Dispatcher) noteWaits(s *session, m *volleyv1.ConnectRequest) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -114,6 +118,10 @@ func (d *Dispatcher) noteWaits(s *session, m *volleyv1.ConnectRequest) {
 	}
 	if m.GetWaits() != nil {
 		d.waits.SetTasks(s.worker, m.GetWaits().GetTasks())
+	}
+	if m.GetSilences() != nil {
+		d.waits.SetSilences(s.worker, m.GetSilences().GetTasks())
+		d.silenceLoop.Wake(struct{}{})
 	}
 	if m.GetDisk() != nil {
 		d.waits.SetDisk(s.worker, m.GetDisk())
@@ -173,6 +181,7 @@ func (d *Dispatcher) Close() {
 	ctx, cancel := context.WithTimeout(context.Background(), finalUsageTimeout)
 	defer cancel()
 	d.pauseLoop.Close()
+	d.silenceLoop.Close()
 	d.permits.journalFinalUsage(ctx)
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -186,6 +195,7 @@ func (d *Dispatcher) Close() {
 func (d *Dispatcher) Reset() {
 	err := d.unavailable(engine.ErrNotLeader)
 	d.pauseLoop.Reset()
+	d.silenceLoop.Reset()
 	d.permits.reset()
 	d.mu.Lock()
 	defer d.mu.Unlock()

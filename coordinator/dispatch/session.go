@@ -315,7 +315,7 @@ func (s *session) handle(ctx context.Context, m *volleyv1.ConnectRequest) error 
 		}
 		s.mu.Unlock()
 	}
-	if m.GetWaits() != nil || m.GetDisk() != nil {
+	if m.GetWaits() != nil || m.GetDisk() != nil || m.GetSilences() != nil {
 		s.d.noteWaits(s, m)
 	}
 	if m.GetDisk() != nil && s.hello.GetLaunchId() != "" && s.isCurrent() {

@@ -95,6 +95,12 @@ func applyHalt(j *Job, l *Lease, i uint64, e *attemptEnd) {
 	if h == nil || e.outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED || j.cancel || j.killing.Contains(i) {
 		return
 	}
+	if h.cause == haltSilent {
+		e.status = h.status
+		e.outcome = volleyv1.Outcome_OUTCOME_FAILED
+		e.detail = "" // the worker knows only that it was revoked
+		return
+	}
 	e.status, e.uncharged, e.drained, e.hostLost = h.status, true, h.cause != haltDevice, h.cause == haltPreempt
 	e.forJob, e.requeued = h.forJob, h.forJob != 0
 	if h.cause != haltIdle {

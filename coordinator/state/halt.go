@@ -24,6 +24,8 @@ const (
 	haltPreempt
 	// haltIdle: the task left its GPUs idle. The second time, it fails.
 	haltIdle
+	// haltSilent: the task has exceeded its silenceTimeout. Unlike the others, this attempt is charged.
+	haltSilent
 )
 
 // halt of a lease. It is replaced, never written to.
@@ -45,10 +47,13 @@ func (h *halt) keepEarlier(old *halt) {
 	case old == nil:
 	case old.status == h.status:
 		h.earlier = old.earlier
-	case old.forJob != 0 || h.forJob != 0 || len(old.earlier) > 0:
+	case old.isOnlyForItsTasks() || h.isOnlyForItsTasks() || len(old.earlier) > 0:
 		h.earlier = append(slices.Clip(old.earlier), halt{cause: old.cause, status: old.status, forJob: old.forJob, set: old.set})
 	}
 }
+
+// isOnlyForItsTasks reports whether it would be wrong to merge h with another halt of the lease.
+func (h *halt) isOnlyForItsTasks() bool { return h.forJob != 0 || h.cause == haltSilent }
 
 // firstOf returns the first halt that has stopped task i, which h stops.
 func (h *halt) firstOf(i uint64) *halt {
@@ -79,7 +84,7 @@ func readHalt(m *journalv1.SnapshotHalt) (*halt, error) {
 		return nil, nil
 	}
 	h := &halt{cause: haltCause(m.GetCause()), status: m.GetStatus(), forJob: m.GetForJob()}
-	if m.GetCause() == 0 || h.cause > haltIdle {
+	if m.GetCause() == 0 || h.cause > haltSilent {
 		return nil, fmt.Errorf("halt for cause %d", m.GetCause())
 	}
 	if len(m.GetRuns()) > 0 {

@@ -450,6 +450,9 @@ func (lc *jobLifecycle) preempt(op *journalv1.Preempt) (Result, error) {
 	if op.GetIdle() {
 		h.cause = haltIdle
 	}
+	if op.GetSilent() {
+		h = halt{cause: haltSilent, status: reasonSilent}
+	}
 	if op.Index != nil {
 		h.set = sharding.NewSet(sharding.Run{First: op.GetIndex(), Count: 1})
 	}
@@ -483,7 +486,8 @@ func (lc *jobLifecycle) haltLease(l *Lease, h halt) {
 // haltMultiNode is haltLease for a lease of a multi-node job. It ends the whole attempt.
 func (lc *jobLifecycle) haltMultiNode(l *Lease, h halt) {
 	j := lc.jobs.writable(l.Job)
-	e := multiNodeEnd{status: h.status, forJob: h.forJob, exit: noExit, rank: noRank, uncharged: true, lost: h.cause == haltDevice, host: h.cause == haltPreempt, at: lc.step.now}
+	e := multiNodeEnd{status: h.status, forJob: h.forJob, exit: noExit, rank: noRank, lost: h.cause == haltDevice, host: h.cause == haltPreempt, at: lc.step.now}
+	e.uncharged = h.cause != haltSilent
 	if h.cause == haltIdle && j.multiNode.Active() {
 		if j.reclaimed == nil {
 			j.reclaimed = new(sharding.Set)

@@ -182,7 +182,7 @@ func (rr *resultRecorder) finishAttempt(j *Job, l *Lease, w *Worker, i uint64, e
 	rr.measurePacking(j, l, w, e)
 	status := endStatus(j, w, i, e)
 	r.reason = j.internReason(status, e.detail)
-	if e.uncharged || stopped {
+	if e.uncharged || (stopped && status != reasonSilent) {
 		c.addUncharged(k, 1)
 	} else if endedByItself(status) {
 		noteHostOutcome(rr.launches, j, w, c.history[k], e.outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED)
@@ -231,6 +231,10 @@ func (rr *resultRecorder) finishRank(j *Job, l *Lease, w *Worker, i uint64, e *a
 	lost := e.uncharged && !e.drained || e.outcome == volleyv1.Outcome_OUTCOME_DEVICE_FAILED && len(l.devices) > 0
 	status, detail := endStatus(j, w, i, e), e.detail
 	switch {
+	case multi.Phase == MultiNodeEnding && multi.end.status == reasonSilent:
+		// Also if it has failed by itself, because another rank was stopped a moment earlier.
+		status = multi.stopReason()
+		detail = ""
 	case killed && multi.Phase == MultiNodeClosing:
 		// The rank has done its part, and users would read a detail as a warning.
 		status, detail = multi.stopReason(), ""

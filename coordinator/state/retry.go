@@ -17,6 +17,7 @@ const (
 	reasonExited     = why.Exited
 	reasonNotStarted = why.NotStarted
 	reasonTimedOut   = why.TimedOut
+	reasonSilent     = why.Silent
 	reasonDependency = why.Dependency
 	reasonAllRecords = "All records failed"
 	reasonTask       = why.TasksFailed
@@ -53,7 +54,11 @@ type retryPolicy struct {
 // shouldRetry applies AWS Batch's rules to a failed attempt: first the number of attempts, then the
 // first evaluateOnExit rule whose conditions all match. If none matches, the task is retried.
 func (r retryPolicy) shouldRetry(charged int, status, detail string, exit uint16) bool {
-	if charged >= int(max(r.GetAttempts(), 1)) {
+	attempts := r.GetAttempts()
+	if attempts == 0 && status == reasonSilent {
+		attempts = defaultSilentAttempts
+	}
+	if charged >= int(max(attempts, 1)) {
 		return false
 	}
 	return r.action(status, detail, exit) != volleyv1.RetryAction_RETRY_ACTION_EXIT

@@ -92,7 +92,7 @@ func (a args) gpuColumns(lr *volleyv1.LeaseReport) {
 //
 //	device NODE UUID failed|gone|well [xid=79] [reason=text]
 //	cordon|uncordon NODE UUID [reason=text]
-//	preempt LEASE [index=3] [idle] [reason=text]
+//	preempt LEASE [index=3] [idle] [silent] [reason=text]
 //	queue NAME [cpu] [idle=MS] | noqueue NAME
 func (a args) deviceEntry(s *script, cmd string) *journalv1.Entry {
 	why, _ := a.get("reason")
@@ -108,7 +108,7 @@ func (a args) deviceEntry(s *script, cmd string) *journalv1.Entry {
 			NodeId: a.pos[0], Uuid: a.pos[1], Cordon: cmd == "cordon", Reason: why,
 		}}}
 	case "preempt":
-		op := &journalv1.Preempt{LeaseId: a.num(0), Reason: why, Idle: a.flag("idle"), Host: a.flag("host")}
+		op := &journalv1.Preempt{LeaseId: a.num(0), Reason: why, Idle: a.flag("idle"), Host: a.flag("host"), Silent: a.flag("silent")}
 		if _, ok := a.get("index"); ok {
 			n := a.numOf("index", 0)
 			op.Index = &n

@@ -36,6 +36,9 @@ const behindHint = "if only rank 0 saves, all ranks must load from $VOLLEY_CHECK
 // checkpoint has a folder for each rank, named by its number.
 type Rank struct {
 	*History
+	// OnAwait is called when Commit has stored the share and begins to wait for the other ranks. It may be nil.
+	OnAwait func()
+
 	rank, ranks uint32
 	// step is the step being committed, added is when this rank began to upload its share, and shares are
 	// those read so far, by rank.
@@ -95,6 +98,9 @@ func (r *Rank) Restore(ctx context.Context, tree string) (*checkpointv1.Commit, 
 func (r *Rank) Commit(ctx context.Context, dir string, step uint64, note *checkpointv1.Note, timeout time.Duration) (*checkpointv1.Commit, error) {
 	if err := r.AddShare(ctx, dir, step, note); err != nil {
 		return nil, err
+	}
+	if r.OnAwait != nil {
+		r.OnAwait()
 	}
 	c, err := r.awaitCommit(ctx, timeout)
 	if err != nil {

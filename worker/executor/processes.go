@@ -61,6 +61,7 @@ type Processes struct {
 	Cleaner            *retention.Cleaner
 	Savers             *saver.Manager
 	Disk               *diskspace.Watcher
+	Hangs              HangWatcher
 	// Permits serves the requests of running tasks for permits. The caller sets it before the first task runs.
 	Permits limit.Taker
 	// Answers has what limits keep. The caller sets it likewise.
@@ -123,6 +124,7 @@ func Open(cfg Config) (p *Processes, err error) {
 		}),
 	}
 	p.space = newSpaceKeeper(p)
+	p.Hangs.p = p
 	addSpareProc()
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.outputsCtx, p.cancelOutputs = context.WithCancel(p.ctx)
@@ -601,7 +603,7 @@ func (p *Processes) FlushOutput() {
 
 // LogSource returns where the output of this worker's tasks is read from.
 func (p *Processes) LogSource() *logs.Source {
-	return &logs.Source{Store: p.Output, Times: p.times, Resolve: p.resolveOutputRef, Workdir: p.workdirOf, Archiver: p.Archiver, MeasureSpace: p.space.measureSpace, Reread: newRereader(p).answer, SendLeftFiles: leftFilesSender(p)}
+	return &logs.Source{Store: p.Output, Times: p.times, Resolve: p.resolveOutputRef, Workdir: p.workdirOf, Archiver: p.Archiver, MeasureSpace: p.space.measureSpace, Reread: newRereader(p).answer, SendLeftFiles: leftFilesSender(p), ReadStacks: p.Hangs.answerStacks}
 }
 
 // resolveOutputRef returns the reference under which the output of an attempt is stored.

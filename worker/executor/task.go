@@ -22,6 +22,7 @@ import (
 	"github.com/volley-batch/volley/worker/fetch"
 	"github.com/volley-batch/volley/worker/internal/answers"
 	"github.com/volley-batch/volley/worker/internal/metricfiles"
+	"github.com/volley-batch/volley/worker/internal/progressclock"
 	"github.com/volley-batch/volley/worker/internal/taskmetrics"
 	"github.com/volley-batch/volley/worker/internal/taskreads"
 	"github.com/volley-batch/volley/worker/limit"
@@ -99,6 +100,8 @@ type Task struct {
 	workSavedAt atomic.Int64
 	stoppedFor  atomic.Pointer[volleyv1.Pause] // see StopForPause
 	heldBack    atomic.Uint64                  // how many of its records this attempt leaves for later
+	// recordReports counts the calls of ReportRecords.
+	recordReports atomic.Int64
 
 	mu      sync.Mutex
 	stopped bool
@@ -116,6 +119,7 @@ type Task struct {
 	// ended some of them.
 	remoteShells int
 	shellsCut    string
+	place        processPlace
 }
 
 // Reset prepares the task for reuse. The agent calls it under the same lock as Stop.
@@ -132,6 +136,7 @@ func (t *Task) Reset() {
 	}
 	t.socket.Store(nil)
 	t.answers.Store(nil)
+	t.recordReports.Store(0)
 	t.StoppedEarly.Store(false)
 	t.PermitDenied, t.PermitMissed, t.Displaced = nil, false, nil
 	t.mu.Lock()
@@ -139,6 +144,7 @@ func (t *Task) Reset() {
 	t.remoteShells, t.shellsCut = 0, ""
 	t.stopWaitsFor = nil
 	t.endedBeforeStop = false
+	t.place = processPlace{}
 	t.mu.Unlock()
 }
 
@@ -159,6 +165,7 @@ func (t *Task) MarkStarted() {
 // sets the report's index and keeps the report, which may have any size. Any goroutine may call it until Run
 // returns. It blocks only while the spool or the coordinator is far behind, and not once the task is stopped.
 func (t *Task) ReportRecords(r *volleyv1.RecordReport) {
+	t.recordReports.Add(1)
 	if r.Index = t.Index; t.Count > 1 {
 		r.Tasks = t.Count
 	}
@@ -190,6 +197,24 @@ func (t *Task) Sample() tasksample.Task {
 		sample.Reports = socketReports{socket, t.Spec.GetMetric().GetName()}
 	}
 	return sample
+}
+
+func (t *Task) setProcessPlace(place processPlace) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.place = place
+}
+
+// AppendProcess appends the task's process, if one runs and is not being stopped. The agent calls it under its lock.
+func (t *Task) AppendProcess(list []WatchedProcess) []WatchedProcess {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	key := progressclock.Key{Lease: t.Lease, Index: t.Index, Count: t.Count, PID: int(t.pid.Load())}
+	if !t.place.isRunning || t.stopped || key.PID == 0 {
+		return list
+	}
+	timeout := time.Duration(t.Spec.GetSilenceTimeoutMs()) * time.Millisecond
+	return append(list, WatchedProcess{processPlace: t.place, key: key, ref: t.outputRef(), timeout: timeout, task: t})
 }
 
 // CurrentWait returns for what the task waits now, or nil. The agent calls it under its lock.

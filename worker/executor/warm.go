@@ -583,6 +583,7 @@ const forever = 100 * 365 * 24 * time.Hour
 // that it has exceeded; 0: none.
 func (x *warmRun) collectEnd(w *WarmProgram, timedOut time.Duration, probedAt time.Time) *processEnd {
 	s, t := x.slot, x.tasks.oldest().task
+	t.setProcessPlace(processPlace{})
 	w.session.Halt()
 	end := &processEnd{probed: !probedAt.IsZero()}
 	end.setExit(&w.exit.Result)

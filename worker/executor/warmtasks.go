@@ -85,6 +85,7 @@ func (ts *warmTasks) endLog(t *warmTask, r *Result) {
 func (ts *warmTasks) beginDevices(w *WarmProgram) {
 	t := ts.oldest().task
 	beginDevices(ts.slot.p.cfg.Devices, t, t.Index, int(w.pid.Load()))
+	t.setProcessPlace(placeOfProcess(ts.slot, &w.exec, w.session))
 }
 
 func (ts *warmTasks) addUsage(cpuTime time.Duration, peakBytes int64) {
@@ -146,6 +147,7 @@ func (ts *warmTasks) end(which func(*warmTask) bool, how Result) {
 	}
 	for _, t := range ending {
 		t.task.setOnStop(nil, nil)
+		t.task.setProcessPlace(processPlace{})
 		if _, failed := t.tracker.Counts(); failed > 0 && s.warm != nil {
 			s.warm.noteFailedRecord(t.task.Attempt)
 		}

@@ -54,6 +54,16 @@ func (w *Waits) isTaskStopped() bool {
 	return task != nil && task.IsStopped()
 }
 
+// IsPaused reports whether Clock is. w may be nil.
+func (w *Waits) IsPaused() bool {
+	if w == nil {
+		return false
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.paused
+}
+
 // ForwardPauses has f repeat the pauses of Clock, for a clock in another process. nil ends that, and its pause.
 func (w *Waits) ForwardPauses(f func(paused bool)) {
 	w.mu.Lock()

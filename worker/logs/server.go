@@ -42,6 +42,8 @@ type Source struct {
 	MeasureSpace func(context.Context) (*volleyv1.PlaceSpace, error)
 	// Reread answers LogRequest.reread with its data; nil: that is refused.
 	Reread func(context.Context, *volleyv1.LogRequest) ([]byte, error)
+	// ReadStacks answers LogRequest.stacks likewise.
+	ReadStacks func(context.Context, *volleyv1.LogRequest) ([]byte, error)
 	// SendLeftFiles answers LogRequest.left_files for a result of Workdir; nil: that is refused.
 	SendLeftFiles func(w io.Writer, dir string, q *volleyv1.LeftFilesQuery) error
 }
@@ -209,6 +211,13 @@ func (s *Source) answer(ctx context.Context, r *volleyv1.LogRequest, emit func([
 	}
 	if r.GetLeftFiles() != nil && s.SendLeftFiles != nil {
 		return s.SendLeftFiles(writerFunc(emit), s.Workdir(s.refOf(r)), r.GetLeftFiles())
+	}
+	if r.GetStacks() != nil && s.ReadStacks != nil {
+		data, err := s.ReadStacks(ctx, r)
+		if err != nil {
+			return err
+		}
+		return emit(data)
 	}
 	if r.GetReread() != nil && s.Reread != nil {
 		data, err := s.Reread(ctx, r)

@@ -106,6 +106,8 @@ func (o *Options) applyDefaultsAndValidate() error {
 
 // Store is the output of one worker.
 type Store struct {
+	addingWhole sync.Mutex // held by AddWhole, before mu
+
 	dir  string
 	opts Options
 
@@ -296,6 +298,42 @@ func (s *Store) awaitAnnounced(ctx context.Context, ref Ref) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// AddWhole records data as the standard output of an attempt that has no process.
+func (s *Store) AddWhole(ref Ref, data []byte) error {
+	const ownSlot = -1
+	s.addingWhole.Lock()
+	defer s.addingWhole.Unlock()
+	slot := s.Slot(ownSlot)
+	paths, _, err := slot.BeginFiles(ref)
+	if err != nil {
+		return err
+	}
+	f, err := os.OpenFile(paths[Stdout], os.O_WRONLY|os.O_APPEND, 0)
+	if err == nil {
+		_, err = f.Write(data)
+		err = errors.Join(err, f.Close())
+	}
+	_, endErr := slot.End(false)
+	return errors.Join(err, endErr, s.Flush())
+}
+
+// StampOfRunning returns a number that changes when a running attempt prints, also beyond the bound of its output. It
+// is 0 until then.
+func (s *Store) StampOfRunning(ref Ref) (stamp int64) {
+	s.mu.Lock()
+	var running liveAttempt
+	if a := s.live[ref]; a != nil {
+		running = *a
+	}
+	s.mu.Unlock()
+	for stream, start := range running.start {
+		if info, err := os.Stat(segmentPath(s.dir, running.seg, Stream(stream))); err == nil && info.Size() > start {
+			stamp += info.Size() + info.ModTime().UnixMicro()
+		}
+	}
+	return stamp
 }
 
 // AddSilent records an attempt that has ended without output, and was never begun in a slot.

@@ -363,3 +363,17 @@ func TestMaxBytes(t *testing.T) {
 		t.Errorf("segment has %d bytes, %v; want the excess gone", info.Size(), err)
 	}
 }
+
+func TestAddWholeReplacesEarlierData(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, t.TempDir(), Options{})
+	ref := Ref{Job: 1, Attempt: 1<<16 | 1}
+	for _, text := range []string{"first", "second"} {
+		if err := s.AddWhole(ref, []byte(text)); err != nil {
+			t.Fatal(err)
+		}
+		if got := read(t, s, ref, Stdout, 0); got != text {
+			t.Errorf("read %q, want %q", got, text)
+		}
+	}
+}

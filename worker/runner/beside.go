@@ -8,11 +8,13 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/volley-batch/volley/worker/proctree"
 )
 
 // besideVariable marks programs started beside a task and their descendants, so that all can be found
 // and killed: MPI launchers put their processes into new process groups.
-const besideVariable = "VOLLEY_EXEC"
+const besideVariable = proctree.BesideVariable
 
 const (
 	// besideGrace is the time between SIGTERM and SIGKILL.

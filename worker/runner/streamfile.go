@@ -5,6 +5,7 @@ package runner
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -26,6 +27,8 @@ type streamFile struct {
 	// lost are bytes that the file did not take.
 	lost int64
 	err  error
+	// touchedAt is when touchFile last did so.
+	touchedAt time.Time
 }
 
 func (f *streamFile) begin(fd int, limit int64) {
@@ -43,6 +46,9 @@ func (f *streamFile) write(b []byte) {
 	f.writeFile(b[:n])
 	f.headLeft -= n
 	b = b[n:]
+	if len(b) > 0 {
+		f.touchFile()
+	}
 	size := int(tailSize(f.limit))
 	if n := min(len(b), size-len(f.tail)); n > 0 {
 		f.tail = append(f.tail, b[:n]...)
@@ -65,6 +71,14 @@ func (f *streamFile) write(b []byte) {
 	}
 }
 
+// touchFile shows the task's clock of progress that output has come, although the file does not grow.
+func (f *streamFile) touchFile() {
+	if time.Since(f.touchedAt) >= time.Second/4 {
+		f.touchedAt = time.Now()
+		_ = unix.Futimes(f.fd, nil) // the task must not fail for it
+	}
+}
+
 func (f *streamFile) writeNotice(format string, args ...any) {
 	f.writeFile(fmt.Appendf(nil, format, args...))
 }
@@ -80,6 +94,7 @@ func (f *streamFile) writeFile(b []byte) {
 		if err != nil {
 			f.lost += int64(len(b))
 			f.err = err
+			f.touchFile()
 			return
 		}
 		b = b[n:]

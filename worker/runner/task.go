@@ -354,7 +354,7 @@ func (t *Task) besideSpec(b *Beside) (*Spec, string, error) {
 	if env == nil {
 		return nil, "", errors.New("the task does not allow programs beside it")
 	}
-	mark := besideVariable + "=" + strconv.Itoa(syscall.Getpid()) + "." + strconv.FormatUint(besideNumber.Add(1), 10)
+	mark := besideVariable + "=" + strconv.Itoa(t.PID()) + "." + strconv.Itoa(syscall.Getpid()) + "." + strconv.FormatUint(besideNumber.Add(1), 10)
 	e := NewEnvBuilder(append(append(append([]string{}, env...), b.Env...), mark))
 	spec := &Spec{Env: e.Env(), Dir: dir, Args: b.Args, Stdin: b.Stdin, Stdout: b.Stdout, Stderr: b.Stderr, Grace: besideGrace}
 	if b.Line != "" {

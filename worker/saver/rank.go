@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
@@ -28,6 +29,8 @@ type rankSaver struct {
 	ranksDir string
 	ownOnly  bool
 	history  *checkpoint.Rank // nil until the history is open
+
+	awaitsOthers atomic.Bool // see Saver.AwaitsOtherRanks
 
 	mu         sync.Mutex
 	hasAsked   bool               // the task has asked for a commit
@@ -78,6 +81,8 @@ func (r *rankSaver) commit(ctx context.Context, dir string, note *checkpointv1.N
 		cancel()
 	}
 	r.mu.Unlock()
+	r.history.OnAwait = func() { r.awaitsOthers.Store(true) }
+	defer r.awaitsOthers.Store(false)
 	c, err := r.history.Commit(ctx, dir, note.GetStep(), note, rankTimeout)
 	if errors.Is(err, context.Canceled) {
 		err = fmt.Errorf("the rank did not wait for the others at step %d: it has ended, or asked for a later one", note.GetStep())

@@ -524,6 +524,11 @@ func (s *Saver) RequestCommit(note *checkpointv1.Note) (*checkpointv1.Commit, er
 	}
 }
 
+// AwaitsOtherRanks reports whether a commit lacks only the shares of other ranks. Any goroutine may call it; s may be nil.
+func (s *Saver) AwaitsOtherRanks() bool {
+	return s != nil && s.rank != nil && s.rank.awaitsOthers.Load()
+}
+
 // isScanTooSoon spaces out the scans of a directory with very many files, unless its task waits to
 // be stopped.
 func (s *Saver) isScanTooSoon() bool {

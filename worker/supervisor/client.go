@@ -263,6 +263,28 @@ func (c *Client) PauseTimeout(slot int, paused bool) error {
 	return c.send(kindPauseTimeout, &supervisorv1.PauseTimeout{Slot: uint32(slot), Paused: paused})
 }
 
+// ReadStacks has the supervisor read the stacks of the task whose first process is pid. It blocks.
+func (c *Client) ReadStacks(pid int) (*volleyv1.TaskStacks, error) {
+	conn, err := dial(c.dir)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = conn.Close() }()
+	request := &supervisorv1.ReadStacks{Generation: c.welcome.GetGeneration(), Pid: uint32(pid)}
+	if err := errors.Join(conn.SetDeadline(time.Now().Add(handshakeTimeout)), writeFrame(conn, c.welcome.GetVersion(), kindReadStacks, request)); err != nil {
+		return nil, err
+	}
+	answer, err := readFrame(conn, new([]byte))
+	if err != nil {
+		return nil, err
+	}
+	stacks := &volleyv1.TaskStacks{}
+	if err := answer.decode(kindReadStacks, stacks); err != nil {
+		return nil, err
+	}
+	return stacks, nil
+}
+
 // SaveResult has the supervisor keep a result with task seq of a slot, until the task's exit is
 // acknowledged. It replaces an earlier one.
 func (c *Client) SaveResult(slot int, seq uint64, result *supervisorv1.TaskResult) error {

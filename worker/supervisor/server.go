@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -20,6 +21,8 @@ import (
 	"github.com/volley-batch/volley/internal/sys/dirlock"
 	supervisorv1 "github.com/volley-batch/volley/proto/volley/supervisor/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/internal/pystack"
+	"github.com/volley-batch/volley/worker/proctree"
 	"github.com/volley-batch/volley/worker/runner"
 	"github.com/volley-batch/volley/worker/spool"
 )
@@ -246,6 +249,10 @@ func (s *server) serveConn(conn *net.UnixConn) {
 		s.serveBeside(conn, in, first)
 		return
 	}
+	if err == nil && first.kind() == kindReadStacks {
+		s.serveStacks(conn, first)
+		return
+	}
 	var h hello
 	if err == nil {
 		err = h.decode(first)
@@ -260,6 +267,29 @@ func (s *server) serveConn(conn *net.UnixConn) {
 	default:
 		s.serveControl(conn, in, &h)
 	}
+}
+
+// serveStacks answers a ReadStacks.
+func (s *server) serveStacks(conn net.Conn, request frame) {
+	m := &supervisorv1.ReadStacks{}
+	if request.decode(kindReadStacks, m) != nil || !s.mayReadStacks(m) {
+		s.refuse(conn, "no such task")
+		return
+	}
+	answer := make(chan *volleyv1.TaskStacks, 1)
+	go func() { answer <- pystack.ReadTask(proctree.ListTrees([]int{int(m.GetPid())})[0]) }()
+	select {
+	case stacks := <-answer:
+		_ = writeFrame(conn, request.version(), kindReadStacks, stacks) // the agent has given up
+	case <-s.stop:
+	}
+}
+
+func (s *server) mayReadStacks(m *supervisorv1.ReadStacks) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	isOfTask := m.GetPid() != 0 && slices.ContainsFunc(s.tasks(), func(t *supervisorv1.Task) bool { return t.GetPid() == m.GetPid() })
+	return isOfTask && s.attached && m.GetGeneration() == s.generation
 }
 
 // readFirstFrame waits for helloPatience, or until the supervisor stops. If it gave up on an agent that is

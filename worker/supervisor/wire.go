@@ -56,6 +56,7 @@ const (
 	kindRunBeside    = 12
 	kindRenewPermits = 13
 	kindPauseTimeout = 14
+	kindReadStacks   = 15 // also of its answer
 )
 
 var errMalformed = errors.New("supervisor: malformed message")

@@ -13,6 +13,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -72,6 +73,8 @@ type Socket struct {
 	raw       syscall.RawConn
 	loop      sync.WaitGroup
 	linesPath string
+	// lines counts those of the current task, and commits its checkpoints that are under way.
+	lines, commits atomic.Int64
 
 	mu        sync.Mutex
 	open      bool            // a task is running
@@ -104,6 +107,7 @@ func (s *Socket) Begin(outlives bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.open, s.rows, s.saverAway = true, nil, false
+	s.lines.Store(0)
 	s.report = selfreport.Report{}
 	if s.persist = outlives; s.persist && s.linesSize != 0 {
 		_ = os.Remove(s.linesPath) // the previous task's
@@ -167,6 +171,14 @@ func (s *Socket) SetData(open func(context.Context) DataServer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.openData = open
+}
+
+// ReadActivity returns how many lines the task has sent, and whether it waits for a checkpoint to be stored. A
+// wait for other ranks does not count, since one of them may hang.
+func (s *Socket) ReadActivity() (lines int64, isCommitting bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.lines.Load(), s.commits.Load() > 0 && !s.saver.AwaitsOtherRanks()
 }
 
 // Interim returns what the current task has reported so far. It may be called from any goroutine.
@@ -353,6 +365,7 @@ func (s *Socket) serve(conn net.Conn, openData func(context.Context) DataServer)
 			}
 			continue
 		}
+		s.lines.Add(1)
 		if isWarm && openData != nil && isReadLine(line) {
 			serveDataReads(program.Conn, &in, line, openData)
 			break
@@ -504,6 +517,8 @@ func (s *Socket) requestCommit(keys map[string]json.RawMessage) (*checkpointv1.C
 	if sv == nil {
 		return nil, errors.New("the job has no `checkpoint:` in its job file")
 	}
+	s.commits.Add(1)
+	defer s.commits.Add(-1)
 	return sv.RequestCommit(&checkpointv1.Note{Step: request.Step, Metrics: request.Metrics})
 }
 

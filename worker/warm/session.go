@@ -465,3 +465,14 @@ func (s *Session) acceptRow(a *answer) error {
 	a.id = s.lineID
 	return s.acceptAnswer(a)
 }
+
+// ReadActivity returns a number that is 0 until the program answers, and changes with each answer. isDelayed says that
+// the program waits for the worker.
+func (s *Session) ReadActivity() (stamp int64, isDelayed bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.hasAnswered {
+		stamp = s.since.UnixMicro()
+	}
+	return stamp, s.isDelayed
+}

@@ -155,6 +155,17 @@ func (s *Session) Explain(ctx context.Context, ref client.Ref) (*volleyv1.Explai
 	return e, err
 }
 
+// ExplainWithStacks reads kept stacks from the folder's files if no worker runs.
+func (s *Session) ExplainWithStacks(ctx context.Context, ref client.Ref) (*volleyv1.ExplainJobResponse, error) {
+	e, err := s.Client.ExplainWithStacks(ctx, ref)
+	if s.conn != nil {
+		for _, task := range e.GetStacks().GetTasks() {
+			s.logs.files.FillKeptStacks(task)
+		}
+	}
+	return e, err
+}
+
 // FindWorkdirs fills in the working directories of a task's attempts if no worker runs that the coordinator could ask.
 // task may be nil.
 func (s *Session) FindWorkdirs(ref client.Ref, task *volleyv1.Child) {

@@ -75,6 +75,7 @@ type Follower struct {
 
 	wait          waitTracker
 	stall         stallTracker
+	silences      silenceWarner
 	curves        curveCache
 	machines      machineTracker
 	reportedKinds map[string]bool
@@ -154,6 +155,7 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 		}
 		f.fetchDetails(ctx, job, now, false)
 		f.raiseAlarm(ctx, job, now)
+		f.silences.warnOfJob(f, job, now)
 		if err := f.explainWait(ctx, job, now); err != nil {
 			return job, err
 		}
@@ -184,6 +186,7 @@ func (f *Follower) showFlow(ctx context.Context, job *volleyv1.Job, now time.Tim
 		if err := follower.explainWait(ctx, step.GetJob(), now); err != nil {
 			return err
 		}
+		follower.silences.warnOfJob(f, step.GetJob(), now)
 		step.Reason = cmp.Or(ExplanationText(follower.wait.explanation), step.GetReason())
 		if wait := step.GetJob().GetImageWait(); wait != nil {
 			step.Reason = render.ImageWait(wait, now)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/job/inputtree"
+	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -75,7 +76,7 @@ func (t *Task) readObservations(ctx context.Context, c *client.Client, ref clien
 func (t *Task) wasRerun() bool {
 	attempts := t.Child.GetAttempts()
 	for i, a := range attempts[:max(len(attempts)-1, 0)] {
-		hasEndedByItself := a.ExitCode != nil && a.GetExitCode() < 128
+		hasEndedByItself := a.ExitCode != nil && a.GetExitCode() < 128 && !why.IsSilent(a.GetStatusReason())
 		if hasEndedByItself && (a.GetExitCode() == 0 || i+1 >= int(t.Spec.GetRetry().GetAttempts())) {
 			return true
 		}

@@ -360,6 +360,9 @@ func (d *device) allWords() []string {
 
 func (t *task) allWords() []string {
 	words := []string{t.GetTask(), t.GetJobName(), t.GetQueue(), t.GetNode()}
+	if t.GetSilentMs() > 0 {
+		words = append(words, "silent")
+	}
 	if t.GetIdleMs() > 0 {
 		words = append(words, "idle")
 	}

@@ -828,7 +828,11 @@ func (m *model) drawTask(p *painter, columns []column, widths []int, t *task) {
 		case 0:
 			p.cell(t.GetTask(), w, false, none)
 		case 1:
-			p.cell(t.job, w, false, none)
+			if t.GetSilentMs() > 0 {
+				p.cell("silent "+silenceText(t)+" "+t.job, w, false, yellow)
+			} else {
+				p.cell(t.job, w, false, none)
+			}
 		case 2:
 			p.cell(t.nodeName, w, false, none)
 		case 3:

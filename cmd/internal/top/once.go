@@ -37,10 +37,31 @@ func Once(w io.Writer, s *Snapshot, style render.Style, maxWidth int, now time.T
 	if n := uint64(len(d.tasks)); d.running > n {
 		_, err = fmt.Fprintf(w, "\n%s of %s running tasks are listed.\n", render.Count(n), render.Count(d.running))
 	}
+	if note := describeSilentTasks(d); note != "" && err == nil {
+		_, err = fmt.Fprintf(w, "\n%s\n", note)
+	}
 	if d.note != "" && err == nil {
 		_, err = fmt.Fprintf(w, "\n%s\n", render.Clean(d.note))
 	}
 	return err
+}
+
+// describeSilentTasks names the first few, or returns "".
+func describeSilentTasks(d *digest) string {
+	const maxNamed = 8
+	var names []string
+	for _, t := range d.visibleTasks(selection{}, sorting{}) {
+		if t.GetSilentMs() > 0 {
+			names = append(names, t.GetTask()+" for "+silenceText(t))
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	if len(names) > maxNamed {
+		names = append(names[:maxNamed], fmt.Sprintf("and %d more", len(names)-maxNamed))
+	}
+	return "Unusually silent: " + strings.Join(names, ", ") + ". See `volley why JOB --stacks`."
 }
 
 func nodeTable(d *digest, now time.Time) *render.Table {

@@ -229,3 +229,7 @@ func idleText(t *task) string {
 	}
 	return shortDuration(time.Duration(t.GetIdleMs()) * time.Millisecond)
 }
+
+func silenceText(t *task) string {
+	return shortDuration(time.Duration(t.GetSilentMs()) * time.Millisecond)
+}

@@ -198,6 +198,7 @@ func checkBounds(spec *volleyv1.JobSpec) error {
 		value, max int64
 	}{
 		{"timeout_ms", spec.GetTimeoutMs(), maxMillis},
+		{"silence_timeout_ms", spec.GetSilenceTimeoutMs(), maxMillis},
 		{"grace_ms", spec.GetGraceMs(), maxMillis},
 		{"max_output_bytes", spec.GetMaxOutputBytes(), maxOutputBytes},
 		{"estimate_ms", spec.GetEstimateMs(), maxMillis},

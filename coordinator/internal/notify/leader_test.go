@@ -31,6 +31,8 @@ type leader struct {
 	// answer is the receivers' reply; nil: they accept. afterStep is called before and after the notifier journals.
 	answer    func(ctx context.Context, receiver string, try int) error
 	afterStep func(context.Context)
+	// silences has Job.silence by job. It is set before the first submit.
+	silences map[uint64]*volleyv1.Silence
 
 	mu     sync.Mutex
 	tries  map[string][]*volleyv1.Notification
@@ -60,6 +62,7 @@ func (l *leader) restart() {
 	l.must(err)
 	n := New(Config{
 		Engine: l, Send: l.send, ListLimits: l.listLimits, AwsBodies: everyThirdTask,
+		UnusualSilence: func(_ *state.State, j *state.Job) *volleyv1.Silence { return l.silences[j.ID] },
 		ExplainJob: func(context.Context, *volleyv1.ExplainJobRequest) (*volleyv1.ExplainJobResponse, error) {
 			return &volleyv1.ExplainJobResponse{Reason: "no worker at " + time.Now().String()}, nil // never twice the same
 		},

@@ -44,6 +44,8 @@ type Config struct {
 	ListLimits func(context.Context, *volleyv1.ListLimitsRequest) (*volleyv1.ListLimitsResponse, error)
 	// AllWaitSince is that of taskwaits.Registry. If it is nil, all running tasks count as working.
 	AllWaitSince func(*state.State, *state.Job) int64
+	// UnusualSilence returns Job.silence. It may be nil.
+	UnusualSilence func(*state.State, *state.Job) *volleyv1.Silence
 	// ReadTail returns the end of what a task has printed; nothing if that cannot be read.
 	ReadTail func(ctx context.Context, task string, stream volleyv1.LogStream) []byte
 	// AddRankErrors is rankerrors.Reader.CompleteCause. It may be nil.

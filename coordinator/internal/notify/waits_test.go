@@ -37,3 +37,14 @@ func TestWaitingTasksAreNoProgress(t *testing.T) {
 		}
 	}
 }
+
+func TestSilentJobIsStuck(t *testing.T) {
+	withLeader(t, func(l *leader) {
+		l.silences = map[uint64]*volleyv1.Silence{1: {SilentMs: time.Minute.Milliseconds()}, 2: {SilentMs: time.Hour.Milliseconds()}}
+		l.putReceiver(newReceiver("ops", "stuck"))
+		l.submit(1)
+		l.submit(1)
+		<-time.After(5 * time.Minute) // of virtual time
+		l.wantSubjects("ops", "Job 2 (a) is stuck")
+	})
+}

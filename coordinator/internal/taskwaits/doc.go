@@ -6,4 +6,6 @@
 // A [Registry] joins what the connected workers report with the postponed tasks of the state. Nothing of it is
 // journaled: workers report again after a Hello. It is safe for concurrent use and never blocks, so it may be
 // read in a view.
+//
+// Its [Silences] do the same for the tasks that show no progress.
 package taskwaits

@@ -42,6 +42,9 @@ func IDOf(p *volleyv1.Pause) PauseID {
 
 // Registry has the waits of all workers, by their numbers.
 type Registry struct {
+	// Silences has the tasks that show no progress, and wait for nothing that Volley knows.
+	Silences Silences
+
 	mu       sync.Mutex
 	tasks    map[uint32]map[uint64][]*volleyv1.TaskWait // then by lease
 	disks    map[uint32]*volleyv1.Wait
@@ -89,6 +92,11 @@ func (r *Registry) SetDisk(worker uint32, d *volleyv1.DiskShortage) {
 	r.update(func() bool { return setOrDelete(r.disks, worker, wait, d.GetPath() != "") })
 }
 
+// SetSilences replaces the silent tasks of a worker, and keeps the list.
+func (r *Registry) SetSilences(worker uint32, list []*volleyv1.TaskSilence) {
+	r.update(func() bool { return r.Silences.replaceReport(worker, list) })
+}
+
 // setOrDelete reports whether m may have changed.
 func setOrDelete[V any](m map[uint32]V, worker uint32, value V, set bool) bool {
 	_, had := m[worker]
@@ -104,6 +112,7 @@ func setOrDelete[V any](m map[uint32]V, worker uint32, value V, set bool) bool {
 func (r *Registry) ForgetWorker(worker uint32) {
 	r.SetTasks(worker, nil)
 	r.SetDisk(worker, nil)
+	r.SetSilences(worker, nil)
 }
 
 // SetPauses replaces the pauses of limits, and keeps the map.

@@ -23,6 +23,7 @@ var table = []message{
 		{"max_failures", 8, coordinator, 0, "maxFailures"},
 		{"budget", 10, both, 0, "budget"},
 		{"timeout_ms", 6, nobody, public, "timeout"},
+		{"silence_timeout_ms", 10, both, public, "silenceTimeout"},
 		{"grace_ms", 6, nobody, public, "grace"},
 		{"depends_on", 6, nobody, public | planned, "dependsOn"},
 		{"deferred", 8, coordinator, planned, "a job that takes the results of another"},

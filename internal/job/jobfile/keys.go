@@ -141,6 +141,10 @@ var jobFields = []field[jobSpec]{
 		read: func(d *decoder, n *node, path string, s jobSpec) { s.TimeoutMs, _ = d.duration(n, path) },
 	},
 	{
+		key: "silenceTimeout", typ: "duration", example: "silenceTimeout: 10m", read: readSilenceTimeout,
+		doc: "Ends and retries an attempt that has shown no output, metric, record or save for this long, and keeps its stacks. The first of these may take twice as long. Without `retry` there are 3 attempts.",
+	},
+	{
 		key: "estimate", typ: "duration", def: "timeout, or what was measured", doc: "How long you expect an attempt to take. It lets short work run in the gap before a large job, and keeps a task without checkpoint off a worker that ends sooner. It stops nothing.", example: "estimate: 10m",
 		read: func(d *decoder, n *node, path string, s jobSpec) { s.EstimateMs, _ = d.duration(n, path) },
 	},

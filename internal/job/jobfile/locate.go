@@ -15,7 +15,7 @@ var fieldPath = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_]*(?:\[[0-9]+\]|\.[\pL_][` 
 
 // protoToKey translates field names of the proto to keys of the job file.
 var protoToKey = strings.NewReplacer(
-	"cpu_milli", "cpu", "memory_bytes", "memory", "target_ms", "target", "timeout_ms", "timeout", "grace_ms", "grace", "max_output_bytes", "maxOutput",
+	"cpu_milli", "cpu", "memory_bytes", "memory", "target_ms", "target", "silence_timeout_ms", "silenceTimeout", "timeout_ms", "timeout", "grace_ms", "grace", "max_output_bytes", "maxOutput",
 	"container", "image", "shared_memory_bytes", "sharedMemory",
 	"depends_on", "dependsOn", "submit_dir", "submitDir",
 	"deadline.after_ms", "deadline", "estimate_ms", "estimate", "hold_ms", "hold", "gpu_request", "gpu", "share_milli", "share", "mig_profile", "mig",

@@ -24,7 +24,7 @@ var notifyFields = []field[*volleyv1.Notify]{
 	},
 	{
 		key: "stuckAfter", typ: "duration", def: "30m", example: "stuckAfter: 2h",
-		doc: "It is stuck when no task of it, or of a job that it waits for, has run for so long.",
+		doc: "It is stuck when no task of it, or of a job that it waits for, has run for so long, or when a task has been unusually silent for so long.",
 		read: func(d *decoder, n *node, path string, ask *volleyv1.Notify) {
 			ms, _ := d.duration(n, path)
 			ask.StuckAfterMs = max(ms, 1)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/job/silence"
 	"github.com/volley-batch/volley/internal/text"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -146,4 +147,11 @@ func readDependencies(d *decoder, n *node, path string, s jobSpec) {
 // waitsForOneEnd reports whether the `type` of a dependency holds back all tasks of a job alike.
 func waitsForOneEnd(typ *node) bool {
 	return strings.EqualFold(typ.text, "WHOLE") || strings.EqualFold(typ.text, "ENDED")
+}
+
+func readSilenceTimeout(d *decoder, n *node, path string, s jobSpec) {
+	s.SilenceTimeoutMs, _ = d.duration(n, path)
+	if s.GetSilenceTimeoutMs() > 0 && s.GetSilenceTimeoutMs() < silence.MinTimeout.Milliseconds() {
+		d.errorf(n, path, "", "%s must be at least %v, not %s", path, silence.MinTimeout, n.describe())
+	}
 }

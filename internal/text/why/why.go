@@ -79,6 +79,12 @@ func Exit(code int32) string {
 // StoppedEarly is the status reason of a task that its job's stop rule has ended.
 const StoppedEarly = "Stopped early"
 
+// Silent is the status reason of an attempt that its job's silenceTimeout has ended.
+const Silent = "Silent for longer than its silenceTimeout"
+
+// IsSilent reports whether a status reason is Silent, or that of a rank of such an attempt.
+func IsSilent(status string) bool { return strings.TrimPrefix(status, "Stopped: ") == Silent }
+
 // Revoked is the detail that a worker reports for a task that the coordinator stopped.
 const Revoked = "revoked by the coordinator"
 

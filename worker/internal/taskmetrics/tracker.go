@@ -5,6 +5,7 @@ package taskmetrics
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/volley-batch/volley/internal/data/metrichistory"
@@ -40,6 +41,7 @@ type Tracker struct {
 	// selfReporting is the job of the last attempt if that has reported its metric without files, and usingSocket if it
 	// has done so on its socket.
 	selfReporting, usingSocket *volleyv1.JobSpec
+	fileSteps                  atomic.Int64 // see StampOfFiles
 }
 
 // HasReportedItself reports whether the last attempt was of this job, and needed no metric files. Probably the next
@@ -66,6 +68,7 @@ func (t *Tracker) Begin(a Attempt) {
 	defer t.mu.Unlock()
 	t.current = trackedAttempt{Attempt: a, log: newLogMetrics(a.Spec.GetMetric(), a.Logs, a.Ref), rungs: stoprule.Of(a.Spec).Rungs()}
 	t.current.expectsSocket = t.usingSocket == a.Spec
+	t.fileSteps.Store(0)
 }
 
 // FinishFiles reads the rest of the metric files of a process that has ended. It is for those in a checkpoint
@@ -147,6 +150,17 @@ func (t *Tracker) AtCheckpoint() *volleyv1.HistoryUpdate {
 	return u
 }
 
+// StampOfFiles returns a number that changes when the attempt's metric files have new steps. It never blocks.
+func (t *Tracker) StampOfFiles() int64 { return t.fileSteps.Load() }
+
+func (t *Tracker) noteFileSteps() {
+	var sum uint64
+	for _, s := range t.current.fileSeries {
+		sum += metrichistory.LastStep(s) + 1
+	}
+	t.fileSteps.Store(int64(sum))
+}
+
 // takeLive returns what a session lacks; nil: nothing. Unless it is due, only a rung is worth an update.
 func (t *Tracker) takeLive(session uint64, due bool) *volleyv1.HistoryUpdate {
 	t.mu.Lock()
@@ -157,6 +171,7 @@ func (t *Tracker) takeLive(session uint64, due bool) *volleyv1.HistoryUpdate {
 	}
 	a.readLog()
 	a.readFiles((*metricfiles.Reader).Poll)
+	t.noteFileSteps()
 	whole, reached := a.session != session, a.rungsReached()
 	atRung := reached > 0 && (whole || reached != a.sentRungs)
 	if !due && !atRung {

@@ -1,0 +1,2 @@
+run: python train.py
+silenceTimeout: 10ms
