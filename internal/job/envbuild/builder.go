@@ -19,6 +19,8 @@ import (
 	"syscall"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/volley-batch/volley/internal/job/pyenv"
 	"github.com/volley-batch/volley/internal/sys/hostcache"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -56,6 +58,9 @@ type builder struct {
 func buildEnvironment(ctx context.Context, r *Request, settings pyenv.Settings, dir string) error {
 	want := r.Spec.GetEnvironment()
 	err := newBuilder(ctx, r, want.GetRecipe(), settings, dir).build(ctx)
+	if r.torch != nil {
+		return err // a copy would have the submitter's build
+	}
 	archive := r.installedArchive()
 	if err == nil || archive == nil || want.GetChosen() || ctx.Err() != nil || hostcache.IsNoSpace(err) {
 		return err
@@ -72,6 +77,11 @@ func newBuilder(ctx context.Context, r *Request, recipe *volleyv1.EnvironmentRec
 	maps.Copy(b.settings, settings)
 	if recipe.GetPlatform() != pyenv.Platform {
 		b.lists = cmp.Or(recipe.GetPortablePackages(), b.lists)
+	}
+	if r.torch != nil && b.lists != nil {
+		b.lists = proto.CloneOf(b.lists)
+		b.lists.Requirements = withoutTorchTags(b.lists.GetRequirements())
+		b.lists.Constraints = withoutTorchTags(b.lists.GetConstraints())
 	}
 	path := pyenv.InstallerPath(b.variables)
 	b.uv = pyenv.FindProgram(path, "uv")
@@ -114,7 +124,11 @@ func (b *builder) build(ctx context.Context) error {
 	install := func(start func(*exec.Cmd) error) error {
 		b.start = start
 		err := b.makeEnvironment(ctx)
-		if err == nil && pyenv.FindProgram(b.path("env/bin"), "python") != "" {
+		switch {
+		case err != nil:
+		case b.torch != nil:
+			err = installWithFittingTorch(ctx, b)
+		case pyenv.FindProgram(b.path("env/bin"), "python") != "":
 			err = b.installPackages(ctx)
 		}
 		return cmp.Or(err, b.run(ctx, nil, "/bin/rm", "-rf", b.path("private"), b.path("files/settings")))
@@ -311,13 +325,18 @@ func (b *builder) installRequirements(ctx context.Context, python string, args [
 			break
 		}
 		tried[first] = true
-		const file = "../private/first.txt" // by now, only commands may write in the entry
-		if b.run(ctx, pyenv.Settings{"TEXT": first}, "/bin/sh", "-c", `printf '%s\n' "$TEXT" >`+file) != nil || b.installWithPip(ctx, python, "-r", file) != nil {
+		const file = "../private/first.txt"
+		if b.writeByCommand(ctx, file, first) != nil || b.installWithPip(ctx, python, "-r", file) != nil {
 			break
 		}
 		err = b.installWithPip(ctx, python, append([]string{"--no-build-isolation"}, args...)...)
 	}
 	return err
+}
+
+// writeByCommand writes a file once the installers have begun, when only commands may write in the entry.
+func (b *builder) writeByCommand(ctx context.Context, file, text string) error {
+	return b.run(ctx, pyenv.Settings{"TEXT": text}, "/bin/sh", "-c", `printf '%s\n' "$TEXT" >`+file)
 }
 
 // pipSettings returns the node's settings, overruled by the submitter's.

@@ -11,6 +11,9 @@
 //	files/  the recipe's files, in which editable packages are built
 //	tools/  uv and pip, if the node has none
 //
+// A job with GPUs whose PyTorch could not use them gets a second entry, with another build of the same version
+// (provideFittingTorch in torch_install.go). The recipe does not change, and so neither does the identity of a result.
+//
 // Packages run code when they are built. So where tasks have a sandbox, all commands of a build run in
 // a [Sandbox], and this process writes to the entry only before the first of them.
 //

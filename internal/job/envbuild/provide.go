@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/internal/job/gpulib"
 	"github.com/volley-batch/volley/internal/job/pyenv"
 	"github.com/volley-batch/volley/internal/sys/hostcache"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -49,6 +50,13 @@ type Request struct {
 	HasOtherUser bool
 	// LeavesUvToTasks says that `uv run` makes its own environment, if the node has uv.
 	LeavesUvToTasks bool
+	// Driver describes the node's GPUs. If it is zero, nvidia-smi is asked where that matters.
+	Driver gpulib.Driver
+	// OnUnfitTorch is told why a job keeps a PyTorch that cannot use those GPUs. It may be nil.
+	OnUnfitTorch func(error)
+
+	// torch, unless nil, is to be installed in the build that fits Driver.
+	torch *torchRelease
 }
 
 // Provide returns the environment for the tasks of a job; nil: they run as they would without one.
@@ -64,9 +72,17 @@ func Provide(ctx context.Context, r Request) (*Environment, error) {
 		r.TaskEnv = r.Env
 	}
 	env, reason, mayDoWithout := &Environment{spec: want}, "", false
+	var lacking string
 	if !want.GetChosen() {
-		var lacking string
 		lacking, mayDoWithout = r.findLacking(ctx)
+	}
+	getsCopy := want.GetInstalled().GetNamed() && r.Spec.GetWorkdir() == ""
+	if want.GetChosen() || lacking != "" || getsCopy {
+		if fitting := provideFittingTorch(ctx, r, listedTorch(want.GetRecipe())); fitting != nil {
+			return fitting, nil
+		}
+	}
+	if !want.GetChosen() {
 		switch {
 		case lacking == "" && !want.GetInstalled().GetNamed() && want.GetInstalled() != nil && !r.canRunInstalled():
 			return env, nil
@@ -80,6 +96,10 @@ func Provide(ctx context.Context, r Request) (*Environment, error) {
 	}
 	err := r.acquire(ctx, env)
 	if err == nil {
+		if fitting := provideFittingTorch(ctx, r, installedTorch(env.Dir)); fitting != nil {
+			env.Release()
+			return fitting, nil
+		}
 		env.activation = readActivation(env.entry.Path, &r)
 		return env, nil
 	}
@@ -209,6 +229,9 @@ func (r *Request) acquire(ctx context.Context, env *Environment) (err error) {
 	key := cacheKey(want.GetRecipe(), pyenv.Platform, publicSettings(settings))
 	if r.HasOtherUser { // users share the cache, so all counts by which a job can influence the build
 		key = cacheKey(&volleyv1.Environment{Recipe: want.GetRecipe(), Tools: want.GetTools()}, r.Settings, string(r.installedArchive().GetDigest()))
+	}
+	if r.torch != nil {
+		key = cacheKey(nil, key, fmt.Sprint(r.Driver, r.torch.versions))
 	}
 	// An entry is of no use once its Python is gone, or on another kind of machine that shares the home.
 	for try := range 8 {

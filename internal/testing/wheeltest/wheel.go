@@ -22,6 +22,12 @@ func Files(prefix, name, version string, requires ...string) map[string]string {
 	for _, requirement := range requires {
 		files[info+"METADATA"] += "Requires-Dist: " + requirement + "\n"
 	}
+	return withRecord(files, prefix, info)
+}
+
+// withRecord lists the files in the folder info.
+func withRecord(files map[string]string, prefix, info string) map[string]string {
+	delete(files, info+"RECORD")
 	var record bytes.Buffer
 	record.WriteString(info[len(prefix):] + "RECORD,,\n")
 	for _, path := range slices.Sorted(maps.Keys(files)) {
@@ -33,9 +39,16 @@ func Files(prefix, name, version string, requires ...string) map[string]string {
 
 // Wheel returns the name and the content of a package's wheel.
 func Wheel(name, version string, requires ...string) (file, content string) {
+	return WheelWith(nil, name, version, requires...)
+}
+
+// WheelWith is Wheel with further files.
+func WheelWith(more map[string]string, name, version string, requires ...string) (file, content string) {
+	files := Files("", name, version, requires...)
+	maps.Copy(files, more)
 	var buffer bytes.Buffer
 	archive := zip.NewWriter(&buffer)
-	for path, text := range Files("", name, version, requires...) {
+	for path, text := range withRecord(files, "", name+"-"+version+".dist-info/") {
 		w, _ := archive.Create(path) // a buffer takes everything
 		fmt.Fprint(w, text)
 	}

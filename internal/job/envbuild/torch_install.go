@@ -1,0 +1,135 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package envbuild
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/volley-batch/volley/internal/job/gpulib"
+	"github.com/volley-batch/volley/internal/job/pyenv"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+)
+
+var (
+	// buildIndexRE matches the index of one build, at PyTorch or in a mirror. Those of the other builds lie beside it.
+	buildIndexRE  = lazyregexp.New(`(https?://[^\s,]+)/(?:cpu|cu\d+)/?(?:\s|$)`)
+	unreachableRE = lazyregexp.New(`(?i)Retrying \(|error sending request|timed out|connection refused`)
+)
+
+// provideFittingTorch returns the job's environment with the build of release that fits the node's GPUs. It returns nil
+// if there is no reason for that, or no way: the job then gets what it would on a node without GPUs.
+func provideFittingTorch(ctx context.Context, r Request, release *torchRelease) *Environment {
+	want := r.Spec.GetEnvironment()
+	settings := pyenv.Settings{"UV_TORCH_BACKEND": pyenv.Variables(r.Env)["UV_TORCH_BACKEND"]}
+	_ = json.Unmarshal([]byte(r.Settings), &settings) // acquire reports the error
+	if release == nil || !gpulib.AsksForGPUs(r.Spec) || isTorchPinned(release, want.GetRecipe(), settings) {
+		return nil
+	}
+	if r.Driver.CUDA == 0 {
+		r.Driver.CUDA = askNvidiaSMI(ctx, r.Env)
+	}
+	if r.Driver.CUDA == 0 || r.Driver.CanRun(release.cuda) {
+		return nil
+	}
+	r.torch = release
+	// An empty entry remembers a failure until the full hour, so that not every job waits for an unreachable index.
+	failure := cacheKey(want.GetRecipe(), r.Settings, fmt.Sprint(r.Driver, time.Now().Unix()/3600)) + "-unfit"
+	if marker, err := r.Cache.Acquire(ctx, cacheKind, failure, func(string) error { return fs.ErrNotExist }); err == nil {
+		marker.Release()
+		return nil
+	}
+	env := &Environment{spec: want}
+	err := r.acquire(ctx, env)
+	if err == nil {
+		env.activation = readActivation(env.entry.Path, &r)
+		return env
+	}
+	env.Release()
+	if ctx.Err() != nil {
+		return nil
+	}
+	if r.OnUnfitTorch != nil {
+		r.OnUnfitTorch(err)
+	}
+	marker, _ := r.Cache.Acquire(ctx, cacheKind, failure, func(dir string) error { return os.Mkdir(dir, 0o755) })
+	marker.Release()
+	return nil
+}
+
+// installWithFittingTorch is builder.installPackages with another build of PyTorch. That comes first, so that a lack of
+// it shows early and extensions are compiled against it. Its libraries of CUDA come last, and replace the recipe's.
+func installWithFittingTorch(ctx context.Context, b *builder) error {
+	python := b.path("env/bin/python")
+	if err := installBestTorchBuild(ctx, b); err != nil {
+		return err
+	}
+	if err := b.installPackages(ctx); err != nil {
+		return err
+	}
+	if err := b.installWithPip(ctx, python, "-r", torchFile); err != nil {
+		return err
+	}
+	return b.run(ctx, nil, python, "-I", "-c", "import torch")
+}
+
+// torchFile has the requirements of the chosen build. They may hold a password, which arguments would show.
+const torchFile = "../private/torch.txt"
+
+// installBestTorchBuild tries the builds in turn, without their dependencies. PyPI's comes last, since only its files
+// tell which CUDA it needs.
+func installBestTorchBuild(ctx context.Context, b *builder) error {
+	options := slices.DeleteFunc(slices.Clone(b.lists.GetRequirements()), func(line string) bool { return !indexOptionRE.MatchString(line) })
+	install := func(lines []string) error {
+		if err := b.writeByCommand(ctx, torchFile, b.expandVariables(strings.Join(lines, "\n"))); err != nil {
+			return err
+		}
+		return b.installWithPip(ctx, b.path("env/bin/python"), "--no-deps", "-r", torchFile)
+	}
+	var first error
+	for _, cuda := range b.Driver.TorchBuilds() {
+		err := install(torchRequirements(b.torch, cuda.TorchTag(), options, b.pipSettings()))
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		first = cmp.Or(first, err)
+		if unreachableRE.MatchString(err.Error()) {
+			break
+		}
+	}
+	if b.torch.tag != "" && install(append(options, strings.ReplaceAll(strings.Join(b.torch.versions, "\n"), "==", "==="))) == nil {
+		if got := installedTorch(b.path("env")); got == nil || b.Driver.CanRun(got.cuda) {
+			return nil
+		}
+	}
+	return fmt.Errorf("no build of %s for CUDA %s: %w", strings.Join(b.torch.versions, " and "), b.Driver.CUDA, cmp.Or(first, fs.ErrNotExist))
+}
+
+// torchRequirements returns the lines that install one build, after the recipe's options.
+func torchRequirements(release *torchRelease, tag string, options []string, settings pyenv.Settings) []string {
+	lines := slices.Clone(options)
+	mirror := buildIndexRE.FindStringSubmatch(strings.Join(slices.Sorted(maps.Values(settings)), " "))
+	for _, version := range release.versions {
+		lines = append(lines, version+"+"+tag)
+		if mirror != nil {
+			lines = append(lines, "--find-links "+mirror[1]+"/"+tag+"/"+packageNameRE.FindString(version)+"/")
+		}
+	}
+	return withTorchLinks(lines, settings)
+}
+
+// withoutTorchTags returns requirements that any build of the same versions satisfies.
+func withoutTorchTags(requirements []string) (lines []string) {
+	for _, line := range requirements {
+		lines = append(lines, torchVersionRE.ReplaceAllString(line, "$1==$2"))
+	}
+	return lines
+}

@@ -1,0 +1,7 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package gpulib knows the libraries through which programs use GPUs, and which of their builds work with a driver.
+//
+// It judges an installed library by its files, and never runs it. [FindObstacle] and [ReadTorchCUDA] block on the disk.
+// A task may have named their paths, so nothing but a version number gets from a file into a result.
+package gpulib
