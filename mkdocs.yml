@@ -101,6 +101,7 @@ nav:
           - Large data: data.md
           - Node facts: node-facts.md
           - GPUs: gpus.md
+          - Unused and hidden GPUs: gpu-use.md
           - Containers: containers.md
           - Sharing a cluster: sharing.md
           - Security: security.md

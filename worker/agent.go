@@ -346,6 +346,7 @@ func (a *Agent) Run(ctx context.Context) error {
 			wg.Go(func() { a.heartbeat.run(inner, a.procs.OutdatedSupervisor) })
 		}
 		wg.Go(func() { a.procs.Run(inner) })
+		wg.Go(func() { watchGPUUse(inner, a.sched, a.devs) })
 		wg.Go(func() { a.sampler.Run(inner) })
 		wg.Go(func() { a.sched.waits.run(inner) })
 		a.procs.Hangs.ListProcesses = a.sched.listProcesses

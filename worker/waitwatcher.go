@@ -64,6 +64,8 @@ type waitWatcher struct {
 	// What the last check has found, and what of it the current session was sent. Loans are by lease.
 	waits, sentWaits *volleyv1.TaskWaits
 	loans, sentLoans map[uint64]cpuLoan
+	// warnings are sent with the waits. watchGPUUse sets them.
+	warnings []*volleyv1.TaskWarning
 	// crowded is the result of findCrowded.
 	crowded []*volleyv1.Wait
 }
@@ -130,10 +132,10 @@ func (ww *waitWatcher) checkTasks(now time.Time) {
 		}
 	}
 	found = append(found, ww.checkLeases(pauses, waiting)...)
-	if len(found)+len(ww.waits.GetTasks()) == 0 {
+	if len(found)+len(ww.waits.GetTasks())+len(ww.warnings)+len(ww.waits.GetWarnings()) == 0 {
 		return
 	}
-	if waits := (&volleyv1.TaskWaits{Tasks: found}); !proto.Equal(waits, ww.waits) {
+	if waits := (&volleyv1.TaskWaits{Tasks: found, Warnings: ww.warnings}); !proto.Equal(waits, ww.waits) {
 		ww.waits, ww.loans = waits, ww.lendCPUs(waiting)
 		sc.link.wakeWriterLocked()
 		sc.startTasks()

@@ -173,6 +173,7 @@ func buildReport(ctx context.Context, a *app, s *session, job *volleyv1.Job, spe
 		Job: job, Table: spec.GetResults(), Noun: progress.Noun(spec), Shared: spec.GetWorkdir() != "" && job.GetSize() > 1,
 		Style: a.outStyle(), Width: a.width(a.out), Inputs: spec.GetJobInputs().GetSources(), Outputs: outputsHint(job, spec),
 	}
+	r.GPUs = fetchGPUUse(ctx, s, job, spec)
 	// A warm program may still run, so its directory exists even if it leaves nothing there.
 	if client.Terminal(job.GetState()) && !job.GetHidden() && spec.GetWorkdir() == "" && !spec.GetSpace().GetMap().GetServe() {
 		isLocal := s.IsLocal() && spec.GetPlacement().GetPool() == ""

@@ -74,6 +74,7 @@ func runWait(ctx context.Context, a *app, names []string) (err error) {
 		return err
 	}
 	if format == render.FormatTable || format == render.FormatWide {
+		printGPUUse(ctx, a, s, jobs)
 		if err := printFailuresOf(ctx, a, s, jobs); err != nil {
 			return err
 		}

@@ -99,6 +99,7 @@ func runWhy(ctx context.Context, a *app, name string) error {
 		printRootCause(a.out, e)
 		f := facts{style: a.outStyle()}
 		if !ref.Child {
+			addGPUUseFact(&f, d.GetJob())
 			addSummaryFacts(&f, d)
 		}
 		if addDefinitionFacts(&f, d); len(f.rows) > 0 {
@@ -108,11 +109,14 @@ func runWhy(ctx context.Context, a *app, name string) error {
 	})
 }
 
-// addSummaryFacts adds what an explanation leaves out: the summary of a flow, or the warnings in another job's spec.
+// addSummaryFacts adds what an explanation leaves out: the summary of a flow, or another job's warnings.
 func addSummaryFacts(f *facts, d *volleyv1.JobDetail) {
 	if d.GetJob().GetFlow() {
 		f.rows = append(f.rows, render.SummaryLines(d.GetJob().GetSummary())...)
 		return
+	}
+	for _, warning := range d.GetJob().GetTaskWarnings() {
+		f.add("warning", "%s", render.TaskWarning(warning))
 	}
 	for _, warning := range slices.Concat(d.GetSpec().GetWarnings(), d.GetSpec().GetSpace().GetMap().GetWarnings()) {
 		f.add("warning", "%s", render.Clean(warning))

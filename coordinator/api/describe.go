@@ -185,6 +185,7 @@ func liveJob(st *state.State, j *state.Job, images *dispatch.Images, waits *task
 	p.ImageWait, p.Waits = images.Wait(st, j), waits.OfJob(st, j, nil)
 	p.Silence = waits.Silences.DescribeUnusual(st, j)
 	p.Summary = state.Summarize(st, j)
+	p.TaskWarnings = waits.WarningsOf(st, j)
 	state.AddStepsToBill(st, j, p)
 	p.AgesAt = ages.AgesAt(j)
 	p.Successor = findSuccessor(st, j)

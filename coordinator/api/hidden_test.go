@@ -19,12 +19,12 @@ import (
 // privateFields are those that strangers must not see, in messages of which they see others.
 var privateFields = map[protoreflect.Name]string{
 	"JobDetail":    "place",
-	"Job":          "failure companion_error best best_per_value metric definition tags share_identifier bill",
+	"Job":          "failure companion_error best best_per_value metric definition tags share_identifier bill task_warnings",
 	"Wait":         "detail key done_bytes total_bytes",
 	"Child":        "files stopped params output metric score_group score_step workdir saved record_name record_task param_types part_rows",
 	"Attempt":      "reason workdir no_workdir address",
 	"FailureGroup": "reason",
-	"WorkSummary":  "warnings",
+	"WorkSummary":  "warnings gpu",
 }
 
 // TestEveryFieldIsClassified fails for a new field of a job until somebody has decided who sees it. It

@@ -118,6 +118,7 @@ func (d *Dispatcher) noteWaits(s *session, m *volleyv1.ConnectRequest) {
 	}
 	if m.GetWaits() != nil {
 		d.waits.SetTasks(s.worker, m.GetWaits().GetTasks())
+		d.waits.SetWarnings(s.worker, m.GetWaits().GetWarnings())
 	}
 	if m.GetSilences() != nil {
 		d.waits.SetSilences(s.worker, m.GetSilences().GetTasks())

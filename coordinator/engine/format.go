@@ -161,6 +161,13 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 	if spec, img := specAndImageOf(e); (img != nil || spec.GetAws().GetPlatform() != "") && mayWrite(j, state.FormatDockerSettings) != nil {
 		dropDockerSettings(e)
 	}
+	if hasGPUHints(anySpecOf(e)) && mayWrite(j, state.FormatGPUHints) != nil {
+		e.Op = proto.CloneOf(e).GetOp()
+		for _, part := range state.SpecAndSteps(anySpecOf(e)) {
+			part.GpuLibrary = ""
+			part.DeclinesGpus = false
+		}
+	}
 	if hasWarnings(specWithNamesOf(e)) && mayWrite(j, state.FormatWarnings) != nil {
 		e.Op = proto.CloneOf(e).GetOp()
 		for _, part := range state.SpecAndSteps(specWithNamesOf(e)) {
@@ -173,6 +180,16 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 			part.NamedJobs = nil // a schedule gets them after the upgrade
 		}
 	}
+}
+
+// anySpecOf returns the spec of a job, a schedule or a definition.
+func anySpecOf(e *journalv1.Entry) *volleyv1.JobSpec {
+	return cmp.Or(specWithNamesOf(e), e.GetDefinitionRegister().GetSpec())
+}
+
+func hasGPUHints(spec *volleyv1.JobSpec) bool {
+	return spec.GetGpuLibrary() != "" || spec.GetDeclinesGpus() ||
+		slices.ContainsFunc(spec.GetFlow().GetSteps(), func(step *volleyv1.FlowStep) bool { return hasGPUHints(step.GetSpec()) })
 }
 
 func hasWarnings(spec *volleyv1.JobSpec) bool {

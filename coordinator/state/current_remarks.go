@@ -19,7 +19,20 @@ func CurrentRemarks(j *Job, isKept bool) []*volleyv1.FailureGroup {
 			rules.endings[ending] = true
 		}
 	}
-	return j.editedRemarks(func(remark string, isReused bool) string { return rules.currentPart(remark, isReused || isKept) })
+	others := j.editedRemarks(func(remark string, isReused bool) string { return rules.currentPart(remark, isReused || isKept) })
+	return append(gpuRemarks(j, isKept), others...)
+}
+
+// gpuRemarks groups the remarks on GPUs by themselves. Those of an earlier run are left out: this one has held no GPU for
+// their tasks, and may ask for other resources.
+func gpuRemarks(j *Job, isKept bool) []*volleyv1.FailureGroup {
+	return j.editedRemarks(func(remark string, isReused bool) string {
+		if isReused || isKept {
+			return ""
+		}
+		ofGPU, _ := why.SplitGPURemark(remark)
+		return ofGPU
+	})
 }
 
 // remarkRules decides what a remark still says about a job.
@@ -30,6 +43,7 @@ type remarkRules struct {
 }
 
 func (r remarkRules) currentPart(remark string, isOfEarlierRun bool) string {
+	_, remark = why.SplitGPURemark(remark)
 	if !r.hasFailedRecords {
 		remark = why.WithoutSkippedRecords(remark)
 	}

@@ -25,6 +25,7 @@ func TestCurrentPartOfRemark(t *testing.T) {
 		"crash beside a failure":       {rules: failing, remark: crash, want: crash},
 		"restart before a rerun":       {rules: repaired, remark: crash},
 		"record that is still skipped": {rules: failing, remark: skipped, want: skipped},
+		"remark on GPUs":               {remark: crash + "; " + why.UnusedGPU + "idle", want: crash},
 		"record that is done since":    {remark: skipped},
 	} {
 		if got := tt.rules.currentPart(tt.remark, tt.isOfEarlierRun); got != tt.want {

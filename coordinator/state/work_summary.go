@@ -19,8 +19,8 @@ const maxListedWarnings = 10
 // a single job without warnings.
 func Summarize(st *State, j *Job) *volleyv1.WorkSummary { return summarizeWork(st, j, false) }
 
-// SummarizeWithRemarks is Summarize with what workers have remarked on ended jobs. It may walk their tasks, and its
-// warnings may quote what tasks have printed.
+// SummarizeWithRemarks is Summarize with what workers have remarked on ended jobs, and with the use of GPUs.
+// It may walk their tasks, and its warnings may quote what tasks have printed.
 func SummarizeWithRemarks(st *State, j *Job) *volleyv1.WorkSummary { return summarizeWork(st, j, true) }
 
 func summarizeWork(st *State, j *Job, withRemarks bool) *volleyv1.WorkSummary {
@@ -40,8 +40,9 @@ func summarizeWork(st *State, j *Job, withRemarks bool) *volleyv1.WorkSummary {
 	}
 	if withRemarks {
 		s.addRemarks(st, j) // last, so that those of one step do not crowd out the warnings of another
+		s.Gpu = summarizeGPUs(st, j)
 	}
-	if !j.Array && s.WarningCount == 0 {
+	if !j.Array && s.WarningCount == 0 && s.Gpu == nil {
 		return nil
 	}
 	return s.WorkSummary

@@ -46,6 +46,7 @@ func provideEnvironment(ctx context.Context, p *preparer, j *Job, worker *worker
 	}
 	r := envbuild.Request{Spec: j.Spec, Cache: cfg.cache, TaskEnv: own.baseEnv, HasOtherUser: cfg.tasksHaveOtherUser(), LeavesUvToTasks: !cfg.Launched}
 	r.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool { return !installerVariableRE.MatchString(v) }), worker.base...)
+	r.Driver = driverOf(cfg.Devices)
 	if r.HasOtherUser {
 		r.Env = append(addProxyVariables(slices.Clone(worker.base), os.Environ()), "HOME=/nonexistent", "PATH="+readablePath(cfg, worker))
 	}
@@ -62,6 +63,10 @@ func provideEnvironment(ctx context.Context, p *preparer, j *Job, worker *worker
 	step := j.preparation.begin(title, 0)
 	defer step.end()
 	r.Progress = func(line string) { step.setText(title + ": " + line) }
+
+	r.OnUnfitTorch = func(err error) {
+		p.log.Warn("cannot install a build of PyTorch that fits the GPUs", "job", j.ID, "error", err)
+	}
 
 	var mu sync.Mutex
 	var fetched []*volleyv1.Input

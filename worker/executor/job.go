@@ -19,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/sbatch"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
+	"github.com/volley-batch/volley/worker/internal/gpuwatch"
 	"github.com/volley-batch/volley/worker/internal/taskproxy"
 	"github.com/volley-batch/volley/worker/internal/taskreads"
 	"github.com/volley-batch/volley/worker/limit"
@@ -60,6 +61,8 @@ type Job struct {
 	postponedAttempts postponedAttempts
 	// failures counts its failed processes, see maxFailureNotes.
 	failures atomic.Int64
+	// gpuWatch is set when the job is prepared; nil: there is nothing to watch.
+	gpuWatch atomic.Pointer[gpuwatch.Job]
 	// warnedOfGPUs: the log says that its own CUDA_VISIBLE_DEVICES may name the GPUs of others.
 	warnedOfGPUs atomic.Bool
 	// The values of the job's secrets are kept in memory only. They are not in the spec on disk; the

@@ -96,6 +96,7 @@ func (p *preparer) prepareJob(ctx context.Context, j *Job, env *workerEnv) (_ *P
 	for _, r := range spec.GetRetry().GetRules() {
 		prep.bisectOnFailure = prep.bisectOnFailure || r.GetAction() == volleyv1.RetryAction_RETRY_ACTION_EXIT
 	}
+	j.gpuWatch.Store(newGPUWatch(p.cfg, j))
 	if prep.environment, err = provideEnvironment(ctx, p, j, env); err != nil {
 		return nil, err
 	}

@@ -67,6 +67,7 @@ type Slot struct {
 	sock       *tasksocket.Socket // nil: none
 	limitURLs  limitURLs
 	waits      *limit.Waits // of its tasks, for permits
+	gpuRemark  string       // on its last process
 	answers    answers.Keeper
 
 	// Of the last job, since tasks of one job tend to come in a row.
@@ -153,6 +154,8 @@ func (s *Slot) Run(t *Task, r *Result) {
 	defer s.answers.EndTasks(t.indexes())
 	s.reads.beginTask(s.p, t)
 	defer s.reads.endTask(t, r)
+	s.gpuRemark = ""
+	defer addGPURemark(s, t, r)
 	s.outputs = newTaskOutputs(s, t)
 	defer s.outputs.close(r)
 	s.p.fused.add(t)
@@ -851,6 +854,7 @@ func (s *Slot) awaitExit(c *execution, proc process, began time.Time, r *Result)
 	r.setExit(&exit.Result)
 	s.awaitSharedSignal(t, r)
 	s.p.explainFailure(t, c.outputRef(), r)
+	s.gpuRemark = remarkOnGPUs(s.p.cfg.Devices, t, c.index, r)
 	endDevices(s.p.cfg.Devices, t, c.index, r)
 	t.blameCutShells(r)
 }

@@ -114,6 +114,7 @@ func (ts *warmTasks) takeShare(r *Result, n uint64) {
 	}
 	all := Result{Duration: now.Sub(ts.since)}
 	if r.Outcome != volleyv1.Outcome_OUTCOME_DEVICE_FAILED {
+		s.gpuRemark = remarkOnGPUs(s.p.cfg.Devices, t, t.Index, r)
 		endDevices(s.p.cfg.Devices, t, t.Index, &all)
 		r.gpu = all.gpu
 	}
@@ -162,6 +163,7 @@ func (ts *warmTasks) end(which func(*warmTask) bool, how Result) {
 		ts.endLog(t, &r)
 		t.judge(&r, &ts.notes)
 		t.close(&r)
+		addGPURemark(s, t.task, &r)
 		r.stageTimes, ts.stageTimes = ts.stageTimes, nil // only the sum for the job is kept
 		position := slices.Index(ts.open, t)
 		ts.open, ts.notes = slices.Delete(ts.open, position, position+1), warmNotes{}

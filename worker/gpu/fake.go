@@ -148,6 +148,7 @@ func newFake(s *script, id string, now func() time.Time) *Fake {
 				UUID: name("GPU", n), Name: g.Name.v, Memory: g.Memory.v, NUMA: -1, Index: n, GPUInstance: -1, ComputeInstance: -1,
 				PCI: fmt.Sprintf("00000000:%02X:00.0", 0x10+n), Multiprocessors: int(g.Multiprocessors.v),
 			}
+			d.CUDA = s.CUDA.versionOrDefault()
 			if g.NUMA.tok != nil {
 				d.NUMA = int(g.NUMA.v)
 			}

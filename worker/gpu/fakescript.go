@@ -40,6 +40,7 @@ type script struct {
 	Timeline  []fakeTimeline `yaml:"timeline"`
 	Processes []fakeProcess  `yaml:"processes"`
 	Events    []fakeEvent    `yaml:"events"`
+	CUDA      yamlCUDA       `yaml:"cuda"`
 }
 
 type fakeDevices struct {

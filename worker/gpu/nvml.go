@@ -187,6 +187,12 @@ func (s *nvmlSource) addGPU(i int, missing uint64) error {
 	d.PCI = busID(device)
 	d.NUMA = s.numaNode(d.PCI)
 	d.Multiprocessors = s.multiprocessors(device)
+	if version, ret := s.lib.SystemGetCudaDriverVersion(); ret == nvml.SUCCESS {
+		d.CUDA = version
+	}
+	if major, minor, ret := device.GetCudaComputeCapability(); ret == nvml.SUCCESS {
+		d.Capability = 10*major + minor
+	}
 	minor := -1
 	if m, ret := device.GetMinorNumber(); ret == nvml.SUCCESS {
 		minor = m

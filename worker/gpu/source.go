@@ -29,6 +29,10 @@ type Device struct {
 	Distance []uint32
 	// 0: not known.
 	Multiprocessors int
+	// CUDA is the newest version that the driver supports, as NVML counts: 12040 is 12.4. 0: not known.
+	CUDA int
+	// Capability is the compute capability times ten: 75 is 7.5. 0: not known.
+	Capability int
 	// PowerMilli is the device's share of the Power and Energy readings in thousandths, since MIG
 	// instances report those of the whole GPU. 0 means 1000.
 	PowerMilli uint32

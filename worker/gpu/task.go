@@ -80,6 +80,15 @@ func (u *Usage) ApplicationFault() (Event, bool) {
 	return Event{}, false
 }
 
+// Activity says whether a task has used its devices at all.
+type Activity struct {
+	Age time.Duration
+	// Held counts its devices, and Used those on which it has had memory or a notable load.
+	Held, Used int
+	// HasComputed says that a sample has shown a kernel.
+	HasComputed bool
+}
+
 // Idle is a task that has not used its devices for some time.
 type Idle struct {
 	Key Key

@@ -283,6 +283,7 @@ func (t *Tracker) splitReading(d int, r *Reading, at time.Time) {
 				own = float64(h.sm)
 			}
 			to.Util.add(own, h.seconds)
+			to.noteUse(d, h.memory, own)
 			k.util += uint32(own + 0.5)
 			if own > 0 {
 				k.lastActive = at
@@ -404,6 +405,17 @@ func later(a, b time.Time) time.Time {
 		return a
 	}
 	return b
+}
+
+// ActivityOf returns what a task has done so far. It is zero if the task's utilization was never measured.
+func (t *Tracker) ActivityOf(key Key) Activity {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	k := t.tasks[key]
+	if k == nil || k.account.Util.Time <= 0 {
+		return Activity{}
+	}
+	return Activity{Age: t.now().Sub(k.began), Held: len(k.shares), Used: len(k.account.Used), HasComputed: k.account.Util.Sum > 0}
 }
 
 // Save appends the accounts of all tasks.

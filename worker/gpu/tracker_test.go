@@ -402,3 +402,24 @@ func TestTrackerRanks(t *testing.T) {
 		}
 	}
 }
+
+func TestActivityOfATask(t *testing.T) {
+	t.Parallel()
+	tt := newTrackerTest(t)
+	var none [2]uint64
+	wantActivity := func(want Activity) {
+		t.Helper()
+		if got := tt.ActivityOf(a); got != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+	}
+	tt.look(none, none, none)
+	tt.Start(Task{Key: a, Devices: []int{0, 1}, PID: 100})
+	wantActivity(Activity{})
+	tt.second(none, none, none)
+	wantActivity(Activity{Age: time.Second, Held: 2})
+	tt.second(none, none, none, at(0, 100, gib, 0))
+	wantActivity(Activity{Age: 2 * time.Second, Held: 2, Used: 1})
+	tt.second([2]uint64{900, 20}, none, none, at(0, 100, gib, 900)) // a desktop is on the second
+	wantActivity(Activity{Age: 3 * time.Second, Held: 2, Used: 1, HasComputed: true})
+}

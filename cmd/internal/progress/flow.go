@@ -52,6 +52,9 @@ func (p FlowPicture) Summary(now time.Time) string {
 	if summary.GetRecords() != nil {
 		text += "\n  " + render.Plural(summary.GetRecords().GetTotal(), "record") + ": " + render.WorkCounts(summary.GetRecords())
 	}
+	if summary.GetGpu() != nil {
+		text += "\n  GPUs: " + render.GPUUse(summary.GetGpu())
+	}
 	if cost := FlowCost(p.Flow); cost.GetTotal() > 0 {
 		text += "\n  cost " + Cost(&volleyv1.Job{Cost: cost})
 	}

@@ -89,6 +89,8 @@ type Follower struct {
 	nextFetch       time.Time
 	// alarmAt is when Alarm is due; zero until the job OnlyFails.
 	alarmAt time.Time
+	// shownWarnings has the texts of Job.task_warnings that were printed.
+	shownWarnings []string
 	// steps know why the steps of a flow wait, by the ids of their jobs.
 	steps map[string]*Follower
 }
@@ -133,6 +135,7 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 				f.View.Note(f.Style.Yellow("warning: ") + render.Clean(failure) + "; the tasks run on, and their results are kept\n")
 			}
 			job = e.job
+			f.showTaskWarnings(job)
 			f.Stopping = f.Stopping || job.GetBill().GetStoppedAtBudget()
 			if f.StopWhen != nil && !client.Terminal(job.State) && f.StopWhen(job) {
 				f.fetchDetails(ctx, job, time.Now(), true)
@@ -181,6 +184,7 @@ func (f *Follower) showFlow(ctx context.Context, job *volleyv1.Job, now time.Tim
 		if step.GetState() != stepRunning || step.GetJob() == nil {
 			continue
 		}
+		f.showTaskWarnings(step.GetJob())
 		follower := cmp.Or(f.steps[step.GetJob().GetId()], &Follower{Client: f.Client, OnlyNode: f.OnlyNode, Stopping: f.Stopping})
 		pause, running[step.GetJob().GetId()] = frameInterval, follower
 		if err := follower.explainWait(ctx, step.GetJob(), now); err != nil {
@@ -219,6 +223,16 @@ func (f *Follower) raiseAlarm(ctx context.Context, job *volleyv1.Job, now time.T
 		f.View.Note(warning)
 	}
 	f.Alarm = nil
+}
+
+// showTaskWarnings prints each warning of workers once, however many tasks it is about.
+func (f *Follower) showTaskWarnings(job *volleyv1.Job) {
+	for _, w := range job.GetTaskWarnings() {
+		if !f.Stopping && !slices.Contains(f.shownWarnings, w.GetText()) {
+			f.shownWarnings = append(f.shownWarnings, w.GetText())
+			f.View.Note(f.Style.Yellow("warning: ") + render.TaskWarning(w) + "\n")
+		}
+	}
 }
 
 // fetchDetails fetches the best task and new failures if the counts show that they have changed.

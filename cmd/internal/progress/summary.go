@@ -52,6 +52,8 @@ type Report struct {
 	LosesFiles bool
 	// Inputs are the jobs whose outputs it takes.
 	Inputs []*volleyv1.JobInput
+	// GPUs is nil if no task has held one.
+	GPUs *volleyv1.GpuSummary
 	// Remarks on tasks that succeeded, most first.
 	Remarks []*volleyv1.FailureGroup
 	// Top are the best tasks by the job's metric, best first.
@@ -131,6 +133,9 @@ func Summary(w io.Writer, r Report) error {
 			fmt.Fprintf(&b, ", %s lost with a node", render.Count(j.LostAttempts))
 		}
 		b.WriteByte('\n')
+	}
+	if r.GPUs != nil {
+		fmt.Fprintf(&b, "  GPUs: %s\n", render.GPUUse(r.GPUs))
 	}
 	for _, line := range StageTimeLines(j) {
 		fmt.Fprintf(&b, "  %s\n", line)

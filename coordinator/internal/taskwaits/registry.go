@@ -4,6 +4,7 @@ package taskwaits
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"sync"
 
@@ -21,6 +22,8 @@ const (
 	maxOfWorker, maxOfJob = 4096, 8
 	// maxDetail is in bytes.
 	maxDetail = 300
+	// maxWarnings bounds Job.task_warnings.
+	maxWarnings = 4
 )
 
 // PauseID names a limit, or a part of it as Wait.key does.
@@ -50,11 +53,16 @@ type Registry struct {
 	disks    map[uint32]*volleyv1.Wait
 	pauses   map[PauseID]*volleyv1.Pause
 	onChange func()
+
+	warnings map[uint32][]*volleyv1.TaskWarning
 }
 
 // New returns a registry in which nothing waits.
 func New() *Registry {
-	return &Registry{tasks: map[uint32]map[uint64][]*volleyv1.TaskWait{}, disks: map[uint32]*volleyv1.Wait{}, onChange: func() {}}
+	return &Registry{
+		tasks: map[uint32]map[uint64][]*volleyv1.TaskWait{}, disks: map[uint32]*volleyv1.Wait{}, onChange: func() {},
+		warnings: map[uint32][]*volleyv1.TaskWarning{},
+	}
 }
 
 // OnChange sets a function that is called when the result of OfJob may have changed. It must not block.
@@ -86,6 +94,47 @@ func (r *Registry) SetTasks(worker uint32, list []*volleyv1.TaskWait) {
 	r.update(func() bool { return setOrDelete(r.tasks, worker, byLease, len(byLease) > 0) })
 }
 
+// SetWarnings replaces the warnings of a worker, and keeps the list.
+func (r *Registry) SetWarnings(worker uint32, list []*volleyv1.TaskWarning) {
+	list = list[:min(len(list), maxOfWorker)]
+	for _, w := range list {
+		w.Text = text.Clip(w.GetText(), maxDetail)
+	}
+	r.update(func() bool { return setOrDelete(r.warnings, worker, list, len(list) > 0) })
+}
+
+// WarningsOf returns Job.task_warnings. Only workers that hold tasks of the job are heard.
+func (r *Registry) WarningsOf(st *state.State, j *state.Job) (list []*volleyv1.TaskWarning) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.warnings) == 0 {
+		return nil
+	}
+	for _, l := range leasesOf(st, j, nil) {
+		for _, w := range r.warnings[l.Worker] {
+			isSame := func(other *volleyv1.TaskWarning) bool { return other.GetText() == w.GetText() }
+			if w.GetJob() != l.Job || len(list) == maxWarnings || slices.ContainsFunc(list, isSame) {
+				continue
+			}
+			named := proto.CloneOf(w)
+			named.Task = nameOfTask(st.Job(l.Job), w.GetIndex())
+			named.Node = st.Worker(l.Worker).Name()
+			list = append(list, named)
+		}
+	}
+	return list
+}
+
+func nameOfTask(j *state.Job, index uint64) string {
+	switch {
+	case j.MultiNode() != nil:
+		return fmt.Sprintf("%d#%d", j.ID, index)
+	case j.Array:
+		return fmt.Sprintf("%d:%d", j.ID, index)
+	}
+	return j.IDString()
+}
+
 // SetDisk replaces the shortage that keeps a worker from starting tasks. One without a path is none.
 func (r *Registry) SetDisk(worker uint32, d *volleyv1.DiskShortage) {
 	wait := &volleyv1.Wait{Kind: volleyv1.WaitKind_WAIT_KIND_DISK, Detail: render.DiskShortage(d)}
@@ -113,6 +162,7 @@ func (r *Registry) ForgetWorker(worker uint32) {
 	r.SetTasks(worker, nil)
 	r.SetDisk(worker, nil)
 	r.SetSilences(worker, nil)
+	r.SetWarnings(worker, nil)
 }
 
 // SetPauses replaces the pauses of limits, and keeps the map.

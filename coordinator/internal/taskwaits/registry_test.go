@@ -12,8 +12,9 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-func TestWaitsOfAJob(t *testing.T) {
-	t.Parallel()
+// newStateWithLease has an array of three tasks on the node "a". Two have started.
+func newStateWithLease(t *testing.T) *state.State {
+	t.Helper()
 	st := state.New()
 	for _, e := range []*journalv1.Entry{
 		{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Spec: &volleyv1.JobSpec{Name: "a"}, Size: 3, Array: true}}},
@@ -27,6 +28,27 @@ func TestWaitsOfAJob(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	return st
+}
+
+func TestWarningsOfAJob(t *testing.T) {
+	t.Parallel()
+	st := newStateWithLease(t)
+	r := New()
+	r.SetWarnings(2, []*volleyv1.TaskWarning{{Job: 1, Text: "of a worker without its tasks"}})
+	r.SetWarnings(1, []*volleyv1.TaskWarning{{Job: 2, Text: "of another job"}, {Job: 1, Index: 1, Text: "idle"}, {Job: 1, Text: "idle"}})
+	if got := r.WarningsOf(st, st.Job(1)); len(got) != 1 || render.TaskWarning(got[0]) != "task 1:1 on a: idle" {
+		t.Errorf("got %v", got)
+	}
+	r.ForgetWorker(1)
+	if got := r.WarningsOf(st, st.Job(1)); got != nil {
+		t.Errorf("got %v from a worker that has left", got)
+	}
+}
+
+func TestWaitsOfAJob(t *testing.T) {
+	t.Parallel()
+	st := newStateWithLease(t)
 	r, job := New(), st.Job(1)
 	want := func(task *uint64, allSince int64, text string) {
 		t.Helper()

@@ -79,6 +79,8 @@ var table = []message{
 		{"firing", 8, nobody, incidental, ""},
 		{"notify", 8, coordinator, 0, "notify"},
 		{"named_jobs", 9, nobody, incidental, ""},
+		{"gpu_library", 10, nobody, incidental, ""},
+		{"declines_gpus", 10, nobody, incidental, ""},
 		{"fresh_answers", 10, nobody, incidental, ""},
 		{"warnings", 9, nobody, incidental, ""},
 	}},

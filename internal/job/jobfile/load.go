@@ -187,6 +187,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	if !l.o.Register { // each job of a definition has its own shell
 		warnOfUnsentVariables(l.report, l.o, spec, root, texts)
 	}
+	addGPUHints(l.programs, root)
 	environmentFiles := addEnvironment(ctx, l.programs, root, texts)
 	if l.report.failed() {
 		return nil, l.report.error()

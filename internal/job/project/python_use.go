@@ -3,11 +3,13 @@
 package project
 
 import (
+	"cmp"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/data/environment"
+	"github.com/volley-batch/volley/internal/job/gpulib"
 )
 
 // pythonLaunchers count as Python programs even if this machine has them in no environment.
@@ -20,6 +22,8 @@ type PythonUse struct {
 	// Modules are the top-level modules that were not found in the project. The value is false if only a
 	// function or a branch imports the module. Imports in a try statement are left out.
 	Modules map[string]bool
+	// GPULibrary is the module of the first GPU library that every run imports; empty: none.
+	GPULibrary string
 	// EditableModules are those that only an editable install lets Python find.
 	EditableModules []string
 	// UvArgs are the arguments of the commands of uv, up to the programs that they run; nil: there is none.
@@ -48,7 +52,11 @@ func (u *PythonUse) noteImport(m pyImport, isInProject bool) {
 	if u.Modules == nil {
 		u.Modules, u.inProject = map[string]bool{}, map[string]bool{}
 	}
-	switch top, _, _ := strings.Cut(m.module, "."); {
+	top, _, _ := strings.Cut(m.module, ".")
+	if m.level == 0 && m.isUnconditional && gpulib.NameOf(top) != "" {
+		u.GPULibrary = cmp.Or(u.GPULibrary, top)
+	}
+	switch {
 	case m.level > 0 || top == "":
 	case isInProject:
 		u.inProject[top] = true

@@ -17,8 +17,10 @@ from ._progress import Progress, parse_progress, print_message
 
 EventHandler = Callable[[dict[str, Any]], None]
 
-# What a script prints of the command's summary: warnings, the bill, and where the time of a model went.
-_SHOWN_LINES = re.compile(r"(?m)^ {0,2}((?:warning: |bill(?: of \S+)?: |forecast: |hint: |time: reading |the model (?:waits|sets) ).*\n)")
+# What a script prints of the command's summary: warnings, the bill, the use of GPUs, and where the time of a model went.
+_SHOWN_LINES = re.compile(
+    r"(?m)^ {0,2}((?:warning: |bill(?: of \S+)?: |forecast: |hint: |GPUs: |time: reading |the model (?:waits|sets) ).*\n)"
+)
 
 
 class Follower:

@@ -22,20 +22,21 @@ var hookFiles embed.FS
 
 // The kinds of record that the hook writes.
 const (
-	recordRead     = "r" // a regular file was opened
-	recordTested   = "t" // one was only looked at, as by os.stat
-	recordFound    = "d" // something else was opened or looked at, such as a folder
-	recordMissed   = "m"
-	recordListed   = "l"
-	recordSearched = "s" // the import system has listed a folder
-	recordWritten  = "w"
-	recordModule   = "i"
-	recordAtStart  = "b" // a module that Python has loaded before the program began
-	recordPlugins  = "e" // entry points were read
-	recordPython   = "y" // see nodefacts.Recorder.AddPython
-	recordStarted  = "p" // a program of this name has loaded the hook
-	recordLinked   = "k" // a link to the original was made in the copy
-	recordForeign  = "x" // one that will not was started; without a name: the hook has missed something
+	recordRead       = "r" // a regular file was opened
+	recordTested     = "t" // one was only looked at, as by os.stat
+	recordFound      = "d" // something else was opened or looked at, such as a folder
+	recordMissed     = "m"
+	recordListed     = "l"
+	recordSearched   = "s" // the import system has listed a folder
+	recordWritten    = "w"
+	recordModule     = "i"
+	recordAtStart    = "b" // a module that Python has loaded before the program began
+	recordGPULibrary = "g" // the folder of one that was imported
+	recordPlugins    = "e" // entry points were read
+	recordPython     = "y" // see nodefacts.Recorder.AddPython
+	recordStarted    = "p" // a program of this name has loaded the hook
+	recordLinked     = "k" // a link to the original was made in the copy
+	recordForeign    = "x" // one that will not was started; without a name: the hook has missed something
 )
 
 const (

@@ -32,6 +32,8 @@ type Observer struct {
 	isRunning bool
 	hasHook   bool // the job's program has loaded the hook
 	isBlind   bool // a folder with inputs could not be watched
+	// libraryLog reads the same file as log, for NewGPULibraries.
+	libraryLog hookLog
 }
 
 // Environment is that of a process which is about to start.
@@ -63,6 +65,7 @@ func (o *Observer) Begin(dir string, hasNewFolders bool, env Environment) {
 		return
 	}
 	o.log.reset()
+	o.libraryLog = *o.log
 	o.lookups = dataLookups{}
 	env.Set("VOLLEY_READS", o.log.file.Name())
 	own, _ := env.Lookup("PYTHONPATH")
@@ -117,6 +120,24 @@ func (o *Observer) MayHaveImported(module string) bool {
 	o.job.mu.Lock()
 	defer o.job.mu.Unlock()
 	return !o.job.isPythonAlone() || o.job.uses[module].GetUses()&reads.Module != 0
+}
+
+// NewGPULibraries returns the folders of the GPU libraries that the last process has imported since the previous call.
+// It leaves the record as it is, so it may be called before Python has started.
+func (o *Observer) NewGPULibraries() (dirs []string) {
+	if o == nil {
+		return nil
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.libraryLog.file != nil {
+		o.libraryLog.readRecords(func(record hookRecord) {
+			if record.kind == recordGPULibrary {
+				dirs = append(dirs, record.name)
+			}
+		})
+	}
+	return dirs
 }
 
 // Close releases its watches and its log.
@@ -174,7 +195,7 @@ func (o *Observer) readHookLog() bool {
 	return o.log.readRecords(func(record hookRecord) {
 		o.originals.noteRecord(record)
 		switch record.kind {
-		case recordLinked:
+		case recordLinked, recordGPULibrary:
 		case recordStarted:
 			o.hasHook = o.hasHook || record.name == o.job.program && record.name != ""
 		case recordForeign:

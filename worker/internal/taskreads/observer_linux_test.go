@@ -305,3 +305,17 @@ func readAllFiles(dir string) (stop func()) {
 		wg.Wait()
 	}
 }
+
+func TestImportedGPULibraries(t *testing.T) {
+	t.Parallel()
+	files := map[string]string{"trainer.py": "import torch", "torch/__init__.py": "", "jax/__init__.py": "", "other/cupy/__init__.py": ""}
+	k := newTask(t, files, "python3", "-c", "import importlib.util, trainer, other.cupy; importlib.util.find_spec('jax')")
+	o := k.beginObserving()
+	k.runCommand()
+	if got := o.NewGPULibraries(); len(got) != 1 || got[0] != k.dir+"/torch" {
+		t.Errorf("got %q, want only torch", got)
+	}
+	if got := o.NewGPULibraries(); got != nil {
+		t.Errorf("got %q again", got)
+	}
+}

@@ -15,6 +15,8 @@ MAX_RECORDS = 50000
 IMPORT_SYSTEM = ("importlib._bootstrap", "_frozen_importlib", "zipimport", "importlib.metadata", "importlib_metadata", "pkg_resources")
 # The files that this module reads are in the identities of their records.
 RECORD_READER = "volley._batches.record_file"
+# The worker learns where these are loaded from, to warn of unused and hidden GPUs.
+GPU_LIBRARIES = ("torch", "jax", "tensorflow", "cupy", "paddle", "mxnet", "pycuda", "cudf", "cuml", "tensorrt")
 # Programs and their tests may replace these later.
 real_stat, real_open, real_write, real_close, real_getcwd = os.stat, os.open, os.write, os.close, os.getcwd
 
@@ -65,6 +67,8 @@ class Log:
         name = os.fsdecode(path)
         if name == self.path or "\0" in name:
             return
+        if kind == "r" and name.endswith("/__init__.py"):
+            self.add_gpu_library(name)
         _, is_installed, below = name.partition("/site-packages/")
         if is_installed:
             top = below.partition("/")[0]
@@ -74,6 +78,15 @@ class Log:
                 self.add("i", top)
         elif not name.startswith((self.library, "/proc/", "/sys/")):
             self.add(kind, name if name.startswith("/") else real_getcwd() + "/" + name, kind in "rtl")
+
+    def add_gpu_library(self, file: str) -> None:
+        """Note the package of an __init__.py if it is being imported, and not only looked for."""
+        folder = file.rpartition("/")[0]
+        module = folder.rpartition("/")[2]
+        if module in GPU_LIBRARIES and sys.modules.get(module) is not None:
+            attributes = object.__getattribute__(sys.modules[module], "__dict__")  # getattr would load a lazy module
+            if attributes.get("__file__") == file:
+                self.add("g", folder)
 
     def add_program(self, program: "str | bytes", words: "list[str]", env: "dict[str, str] | None") -> None:
         """Note a new process, unless it is a Python that will load this hook."""

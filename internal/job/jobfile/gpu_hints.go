@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import "cmp"
+
+// addGPUHints tells workers what they need to warn a job from which GPUs are hidden.
+func addGPUHints(pi *programInputs, root *node) {
+	if pi.spec.GetResources().GetGpu() > 0 {
+		return
+	}
+	pi.spec.DeclinesGpus = root.get("resources").get("gpu") != nil
+	if pi.o.Register { // its jobs may have another command
+		return
+	}
+	for _, finder := range pi.finders {
+		pi.spec.GpuLibrary = cmp.Or(pi.spec.GpuLibrary, finder.Python.GPULibrary)
+	}
+}

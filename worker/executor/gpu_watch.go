@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package executor
+
+import (
+	"os"
+
+	"github.com/volley-batch/volley/internal/aws/awsid"
+	"github.com/volley-batch/volley/internal/job/gpulib"
+	"github.com/volley-batch/volley/worker/devices"
+	"github.com/volley-batch/volley/worker/gpu"
+	"github.com/volley-batch/volley/worker/internal/gpuwatch"
+)
+
+// driverOf describes the GPU with the most memory, since a smaller one may only drive a monitor.
+func driverOf(devs *devices.Manager) gpulib.Driver {
+	var largest gpu.Device
+	if monitor := devs.Monitor(); monitor != nil {
+		for _, d := range monitor.Devices() {
+			if d.Memory >= largest.Memory {
+				largest = d
+			}
+		}
+	}
+	return gpulib.Driver{CUDA: gpulib.CUDA(largest.CUDA), Capability: largest.Capability}
+}
+
+// newGPUWatch returns nil if there is nothing to watch.
+func newGPUWatch(cfg *Config, j *Job) *gpuwatch.Job {
+	if cfg.Devices.Count() == 0 || j.Spec.GetCompanion() != nil {
+		return nil
+	}
+	visible, isSet := os.LookupEnv(devices.CUDAVariable)
+	isHiddenByUser := isSet && (visible == "" || visible == "-1")
+	hidesGPUs := !cfg.InPod && !isHiddenByUser && !awsid.RunsAsOnAws(j.Spec)
+	return gpuwatch.NewJob(j.Number, j.Spec, gpuwatch.Node{Driver: driverOf(cfg.Devices), HidesGPUs: hidesGPUs})
+}
+
+// WatchedTask describes a running task to a gpuwatch.Inspector. Its Job is nil if it is not watched.
+func WatchedTask(devs *devices.Manager, t *Task, index uint64) gpuwatch.Task {
+	if t.job == nil || t.job.gpuWatch.Load() == nil {
+		return gpuwatch.Task{}
+	}
+	watched := gpuwatch.Task{Job: t.job.gpuWatch.Load(), Key: deviceKey(t, index), PID: int(t.pid.Load()), Imports: t.observer.Load()}
+	if monitor := devs.Monitor(); monitor != nil {
+		watched.Activity = monitor.ActivityOf(watched.Key)
+	}
+	return watched
+}
+
+// remarkOnGPUs returns the remark on a process that has ended as r says; empty: none. It is called before endDevices.
+func remarkOnGPUs(devs *devices.Manager, t *Task, index uint64, r *Result) string {
+	watched := WatchedTask(devs, t, index)
+	if watched.Job == nil || !r.succeeded() {
+		return ""
+	}
+	return watched.Job.EndTask(watched)
+}
+
+// addGPURemark completes the result of a task. A failed one gets no remark, because retry rules match its reason, and
+// neither does one of AWS Batch, whose clients take a reason for an error.
+func addGPURemark(s *Slot, t *Task, r *Result) {
+	if s.gpuRemark != "" && r.succeeded() && !awsid.RunsAsOnAws(t.Spec) {
+		r.addReason(s.gpuRemark)
+	}
+}

@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package gpuwatch finds tasks that hold GPUs without using them, and programs from which the node's GPUs are hidden.
+//
+// Whether a GPU is used is measured. The likely cause comes from the GPU libraries of the job, which are known from three
+// sources: the client has read the program's source, Python's hook reports imports, and /proc shows what is mapped.
+//
+// A finding goes two ways. While a task runs, an [Inspector] makes it a warning, which is not journaled and ends when the
+// task uses its GPUs after all. When a task succeeds, [Job.EndTask] makes it a remark, which stays with the result.
+// How long each finding must last is in one table (patience in findings.go).
+//
+// A [Job] is safe for concurrent use, and an Inspector is for one goroutine. Both may block on the disk.
+package gpuwatch
