@@ -230,7 +230,7 @@ func (f *Follower) showTaskWarnings(job *volleyv1.Job) {
 	for _, w := range job.GetTaskWarnings() {
 		if !f.Stopping && !slices.Contains(f.shownWarnings, w.GetText()) {
 			f.shownWarnings = append(f.shownWarnings, w.GetText())
-			f.View.Note(f.Style.Yellow("warning: ") + render.TaskWarning(w) + "\n")
+			noteBesideLogs(f.View, f.Style.Yellow("warning: ")+render.TaskWarning(w)+"\n")
 		}
 	}
 }

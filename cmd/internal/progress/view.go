@@ -234,6 +234,14 @@ func (p *Plain) Note(text string) {
 // Close does nothing: lines stay.
 func (p *Plain) Close() {}
 
+// noteBesideLogs is View.Note for what the output of tasks does not show, so Plain.OnlyWaits does not suppress it.
+func noteBesideLogs(view View, text string) {
+	if plain, ok := view.(*Plain); ok {
+		view = &Plain{W: plain.W}
+	}
+	view.Note(text)
+}
+
 // segment is a piece of a line with its colour.
 type segment struct {
 	text  string
