@@ -94,6 +94,11 @@ func installBestTorchBuild(ctx context.Context, b *builder) error {
 		}
 		return b.installWithPip(ctx, b.path("env/bin/python"), "--no-deps", "-r", torchFile)
 	}
+	if progress := b.Progress; progress != nil { // most versions lack some builds, and those errors would alarm the user
+		progress(fmt.Sprintf("installing a build of PyTorch for CUDA %s", b.Driver.CUDA))
+		b.Progress = nil
+		defer func() { b.Progress = progress }()
+	}
 	var first error
 	for _, cuda := range b.Driver.TorchBuilds() {
 		err := install(torchRequirements(b.torch, cuda.TorchTag(), options, b.pipSettings()))
