@@ -4,6 +4,7 @@ package executor
 
 import (
 	"os"
+	"runtime"
 
 	"github.com/volley-batch/volley/internal/aws/awsid"
 	"github.com/volley-batch/volley/internal/job/gpulib"
@@ -45,6 +46,8 @@ func WatchedTask(devs *devices.Manager, t *Task, index uint64) gpuwatch.Task {
 	if monitor := devs.Monitor(); monitor != nil {
 		watched.Activity = monitor.ActivityOf(watched.Key)
 	}
+	mayUseCUDA := runtime.GOOS == "linux" && !t.Devices.IsEmpty() // on a Mac, builds without CUDA use the GPU
+	watched.IsUnmeasured = mayUseCUDA && watched.Activity.Held == 0
 	return watched
 }
 

@@ -37,6 +37,7 @@ func TestFindObstacle(t *testing.T) {
 		{"jax", "jaxlib/a jax_plugins/xla_cuda13/a", "", "jax[cuda12]"},
 		{"jax", "jaxlib/a jax_plugins/xla_cuda12/a", "", ""},
 		{"tensorflow", "tensorflow/python/platform/build_info.py", "[('is_cuda_build', False)]", "build for the CPU"},
+		{"tensorflow", "tensorflow/python/platform/build_info.py", "[('is_cuda_build', False), ('is_rocm_build', True)]", ""},
 		{"tensorflow", "tensorflow/a", "", "without CUDA's libraries"},
 		{"tensorflow", "tensorflow/a nvidia/cudnn/a", "", ""},
 		{"tensorflow", "", "", ""},

@@ -17,6 +17,7 @@ var (
 	torchCUDARE     = lazyregexp.New(`(?m)^cuda\b[^=\n]*= *(?:None|['"]([\d.]+)['"])`)
 	otherVendorRE   = lazyregexp.New(`(?m)^(hip|xpu)\b[^=\n]*= *['"]\d`)
 	tensorFlowCPURE = lazyregexp.New(`is_cuda_build['"][,:] *False`)
+	tensorFlowAMDRE = lazyregexp.New(`is_rocm_build['"][,:] *True`)
 )
 
 // Obstacle is why an installed library cannot use a GPU.
@@ -79,8 +80,9 @@ func findJAXObstacle(site string, driver Driver) Obstacle {
 }
 
 func findTensorFlowObstacle(site string) Obstacle {
-	switch {
-	case tensorFlowCPURE.MatchString(readSmallFile(site + "/tensorflow/python/platform/build_info.py")):
+	switch info := readSmallFile(site + "/tensorflow/python/platform/build_info.py"); {
+	case tensorFlowAMDRE.MatchString(info):
+	case tensorFlowCPURE.MatchString(info):
 		return Obstacle{"its TensorFlow is a build for the CPU, so install `tensorflow[and-cuda]`", true}
 	case fileExists(site+"/tensorflow") && !fileExists(site+"/nvidia/cudnn"):
 		return Obstacle{Text: "its TensorFlow came without CUDA's libraries, so install `tensorflow[and-cuda]`"}

@@ -2,7 +2,8 @@
 
 // Package gpuwatch finds tasks that hold GPUs without using them, and programs from which the node's GPUs are hidden.
 //
-// Whether a GPU is used is measured. The likely cause comes from the GPU libraries of the job, which are known from three
+// Whether a GPU is used is measured. A task without measurements is named only if none of its libraries can use a GPU.
+// The likely cause comes from the GPU libraries of the job, which are known from three
 // sources: the client has read the program's source, Python's hook reports imports, and /proc shows what is mapped.
 //
 // A finding goes two ways. While a task runs, an [Inspector] makes it a warning, which is not journaled and ends when the

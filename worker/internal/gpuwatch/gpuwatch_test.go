@@ -112,3 +112,25 @@ func TestWhoIsToldOfHiddenGPUs(t *testing.T) {
 		}
 	}
 }
+
+func TestUnmeasuredTasksAreJudgedByTheirLibraries(t *testing.T) {
+	t.Parallel()
+	for cuda, isNamed := range map[string]bool{"None": true, "'12.6'": false} {
+		site := t.TempDir()
+		writeFile(t, site+"/torch/version.py", "cuda = "+cuda)
+		task := Task{Job: newGPUJob(), PID: 7, IsUnmeasured: true, Imports: imported{site + "/torch"}}
+		inspector := NewInspector(t.TempDir())
+		atStart := inspector.Inspect([]Task{task}, time.Unix(0, 0))
+		later := inspector.Inspect([]Task{task}, time.Unix(0, 0).Add(importTime))
+		if len(atStart) > 0 || (len(later) > 0) != isNamed {
+			t.Errorf("%s: got %v, and later %v", cuda, atStart, later)
+		}
+		if remark := task.Job.EndTask(task); (remark != "") != isNamed {
+			t.Errorf("%s: got the remark %q", cuda, remark)
+		}
+		task.Job.EndTask(Task{Activity: gpu.Activity{Held: 1, Used: 1, HasComputed: true}})
+		if remark := task.Job.EndTask(task); remark != "" {
+			t.Errorf("%s: got %q after another task has used its GPU", cuda, remark)
+		}
+	}
+}

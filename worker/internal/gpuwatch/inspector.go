@@ -28,6 +28,8 @@ type Task struct {
 	PID      int
 	Activity gpu.Activity
 	Imports  ImportLog
+	// IsUnmeasured says that it holds GPUs for CUDA, but is too young for a measurement, or that they are only counted.
+	IsUnmeasured bool
 }
 
 // ImportLog gives the folder of each GPU library that a task's Python imports, once.
@@ -57,11 +59,12 @@ func NewInspector(proc string) *Inspector { return &Inspector{table: proctree.Ta
 func (in *Inspector) Inspect(tasks []Task, now time.Time) (warnings []*volleyv1.TaskWarning) {
 	in.examineProcesses(in.chooseSuspects(tasks, now), now)
 	for _, t := range tasks {
-		var sinceLoading time.Duration
+		var sinceSeen, sinceLoading time.Duration
 		if s := in.suspects[t.PID]; s != nil {
+			sinceSeen = now.Sub(s.firstSeen)
 			sinceLoading = now.Sub(s.lastLoading)
 		}
-		w := t.Job.warningOf(t, sinceLoading)
+		w := t.Job.warningOf(t, sinceSeen, sinceLoading)
 		isSame := func(other *volleyv1.TaskWarning) bool {
 			return other.GetJob() == w.GetJob() && other.GetText() == w.GetText()
 		}

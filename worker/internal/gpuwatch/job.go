@@ -39,6 +39,8 @@ type Job struct {
 	findingTime time.Duration
 	// lastRemark is that on the latest of them, or nil.
 	lastRemark *volleyv1.TaskWarning
+	// hasUsedGPU says that an ended task was measured to use one, whatever its libraries suggest.
+	hasUsedGPU bool
 }
 
 // NewJob returns nil if there is nothing to watch.
@@ -63,9 +65,15 @@ func (j *Job) EndTask(t Task) string {
 	if j.isDenied {
 		return j.describeHidden()
 	}
+	if j.isKnownFromLibraries(t) {
+		j.lastFinding = noneUsed
+		j.lastRemark = j.newWarning(t, j.describeUnused(t.Activity))
+		return j.lastRemark.GetText()
+	}
 	if t.Activity.Held == 0 {
 		return "" // it was not measured
 	}
+	j.hasUsedGPU = j.hasUsedGPU || t.Activity.Used > 0
 	found := findingOf(t.Activity)
 	if found != j.lastFinding {
 		j.lastFinding = found
@@ -82,13 +90,13 @@ func (j *Job) EndTask(t Task) string {
 }
 
 // warningOf returns what to say while a task runs, or nil.
-func (j *Job) warningOf(t Task, sinceLoading time.Duration) *volleyv1.TaskWarning {
+func (j *Job) warningOf(t Task, sinceSeen, sinceLoading time.Duration) *volleyv1.TaskWarning {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	switch {
 	case j.isDenied && j.firstLibrary != "":
 		return j.newWarning(t, j.describeHidden())
-	case isWarningDue(t.Activity, sinceLoading, j.hasOnlyObstacles()):
+	case isWarningDue(t.Activity, sinceLoading, j.hasOnlyObstacles()), j.isKnownFromLibraries(t) && sinceSeen >= importTime:
 		return j.newWarning(t, j.describeUnused(t.Activity))
 	}
 	return j.lastRemark
@@ -102,7 +110,10 @@ func (j *Job) newWarning(t Task, text string) *volleyv1.TaskWarning {
 func (j *Job) isSuspect(t Task) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return (j.isDenied && j.firstLibrary == "") || findingOf(t.Activity) != nothingWrong
+	if j.isDenied {
+		return j.firstLibrary == ""
+	}
+	return (t.IsUnmeasured && !j.hasUsedGPU) || findingOf(t.Activity) != nothingWrong
 }
 
 func (j *Job) addImports(t Task) {
@@ -134,6 +145,11 @@ func (j *Job) hasOnlyObstacles() bool {
 		}
 	}
 	return len(j.libraries) > 0
+}
+
+// isKnownFromLibraries reports whether a task without measurements cannot have used its GPUs.
+func (j *Job) isKnownFromLibraries(t Task) bool {
+	return t.IsUnmeasured && !j.hasUsedGPU && j.hasOnlyObstacles()
 }
 
 func (j *Job) describeHidden() string {
