@@ -22,7 +22,27 @@ var (
 
 // isEcho reports whether an error only follows from that of another process.
 func isEcho(line string) bool {
+	if code := parseLaunchedExit(line); code != "" {
+		return code == "-15" || code == "-6" // it was told to end, or NCCL has aborted it after a timeout
+	}
 	return consequenceMarks.areIn(line) || lostPeerMarks.areIn(strings.ToLower(line))
+}
+
+// parseLaunchedExit returns the exit code in torchrun's line about the first of its processes to fail, or "". A signal is negative.
+func parseLaunchedExit(line string) string {
+	_, rest, _ := strings.Cut(line, "failed (exitcode: ")
+	code, _, _ := strings.Cut(rest, ")")
+	return code
+}
+
+// findSilentCrash returns torchrun's line about a process that has not ended with an exception, if there is one.
+func findSilentCrash(lines []string) []reasonLine {
+	for _, line := range slices.Backward(lines) {
+		if code := parseLaunchedExit(line); code != "" && code != "1" && !isEcho(line) {
+			return []reasonLine{{text: cleanLine(line), rank: rankConsequence}}
+		}
+	}
+	return nil
 }
 
 // processError is an exception of one of several processes that write to one stream.
@@ -48,9 +68,12 @@ func findErrors(lines []string) []reasonLine {
 			own = append(own, e.reasonLine)
 		}
 	}
+	isOwnError := last.rank == rankError && !isEcho(last.text)
+	if len(own) == 0 && !isOwnError {
+		own = findSilentCrash(lines)
+	}
 	all := slices.Concat(own, echoes)
 	isListed := slices.ContainsFunc(all, func(e reasonLine) bool { return e.text == last.text })
-	isOwnError := last.rank == rankError && !isEcho(last.text)
 	if len(all) == 0 || (isOwnError && !isListed) {
 		return slices.Concat(own, []reasonLine{last}, echoes)
 	}

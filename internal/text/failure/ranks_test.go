@@ -38,6 +38,13 @@ func TestOrderRankErrors(t *testing.T) {
 			[]rank{{why.Exited, 1, tracebackOf("[rank0]: ", echo) + report}, {stopped, 2, tracebackOf("[rank3]: ", a) + tracebackOf("[rank2]: ", b) + signalled}},
 			"rank 1: " + a + "|rank 1: " + b + "|rank 0: " + echo,
 		},
+		"a killed process is no echo": {
+			[]rank{{why.Exited, 1, echo}, {why.Exited, 2, tracebackOf("[rank3]: ", echo) + "failed (exitcode: -9)"}},
+			"rank 1: failed (exitcode: -9)|ranks 0, 1: " + echo,
+		},
+		"one that NCCL has aborted is": {
+			[]rank{{why.Exited, 1, "failed (exitcode: -6)"}, {stopped, 2, a}}, "rank 1: " + a + "|rank 0: failed (exitcode: -6)",
+		},
 		"a chain is one error": {
 			[]rank{{why.Exited, 1, tracebackOf("", a) + "During handling of the above exception:\n" + tracebackOf("", b) + report}}, "rank 0: " + b,
 		},
