@@ -32,6 +32,14 @@
 // is garbage. [Rank.Restore] gives all ranks of an attempt the same step, since the first rank to open the history has
 // fenced off earlier attempts.
 //
+// # Nodes that share files
+//
+// With MultiNode.share_files a checkpoint is the union of the directories of all nodes (uniteTrees in node_union.go), and
+// each node restores all of it. The program names no step. When its directory rests, the main node writes a request into
+// the store ([Node.RunRound]), and each node answers with its files and with how often it has seen each one written
+// ([WriteCounter]). The union is committed unless these counts show half a save (saveRules in save_rules.go). Times
+// would not do: a rank that hangs before it writes its part leaves a directory that is as quiet as a complete one.
+//
 // # Contents of a checkpoint
 //
 // Regular files, folders and symbolic links, with permissions and modification times. A file that

@@ -28,17 +28,18 @@ const maxJSONBytes = 64 << 20
 
 // isTruncated reports whether a file is in a format that shows its own end, and lacks that.
 func isTruncated(root *os.Root, name string) bool {
-	_, truncated := checkEnd(root, name)
+	_, truncated := CheckEnd(root, name)
 	return truncated
 }
 
 // IsComplete reports whether a file is in a format that shows its own end, and has that.
 func IsComplete(root *os.Root, name string) bool {
-	complete, _ := checkEnd(root, name)
+	complete, _ := CheckEnd(root, name)
 	return complete
 }
 
-func checkEnd(root *os.Root, name string) (complete, truncated bool) {
+// CheckEnd reports what the format of a file shows: that it has its end, that it lacks it, or neither.
+func CheckEnd(root *os.Root, name string) (complete, truncated bool) {
 	f, err := root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return false, false

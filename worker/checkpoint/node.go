@@ -1,0 +1,370 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package checkpoint
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/sys/clock"
+	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
+)
+
+// ErrNoWholeSave means that the files of the nodes are not those of one complete save, at least for now.
+var ErrNoWholeSave = errors.New("the ranks have no whole save")
+
+// finalRound is that of a node whose ranks have ended. Its share answers all later rounds.
+const finalRound = math.MaxUint64
+
+// NodePlace is the place of a node in its attempt.
+type NodePlace struct {
+	// Number is that of the node, and Main that of the one which starts rounds.
+	Number, Main uint32
+	// Nodes and Ranks count those of the whole attempt.
+	Nodes, Ranks uint32
+}
+
+// Node is one node's view of the history of a job with MultiNode.share_files. All nodes must have opened it with the
+// same lease.
+type Node struct {
+	history *History
+	place   NodePlace
+	counter *WriteCounter
+	judge   saveJudge
+	// round is the last one that this node has started or answered.
+	round    uint64
+	conflict string
+}
+
+// NewNode returns the view of the node whose directory counter watches.
+func NewNode(h *History, place NodePlace, counter *WriteCounter) *Node {
+	return &Node{history: h, place: place, counter: counter, judge: saveJudge{ranks: int(place.Ranks)}}
+}
+
+// Conflict names a file that nodes have written differently in a checkpoint that this one has made; empty: none.
+func (n *Node) Conflict() string { return n.conflict }
+
+func (n *Node) keyPrefix() string {
+	return manifestKey(n.history.name, fmt.Sprintf("%d.", n.history.attempt.Lease))
+}
+
+func (n *Node) requestKey() string { return n.keyPrefix() + "node-request" }
+
+func (n *Node) shareKey(node uint32) string { return fmt.Sprintf("%snode-%d", n.keyPrefix(), node) }
+
+// RunRound asks all nodes for their files, and returns the checkpoint that has them; nil: there are none. It is for the
+// main node. With a note the program vouches for the files, and otherwise the error may be ErrNoWholeSave.
+func (n *Node) RunRound(ctx context.Context, note *checkpointv1.Note) (*checkpointv1.Commit, error) {
+	n.round = max(n.round+1, uint64(n.history.repo.now().UnixNano())) // also new after a restart of the worker
+	own := &checkpointv1.NodeShare{Round: n.round, Vouched: note != nil}
+	files, err := n.counter.takeSnapshot(own, &n.history.stored)
+	if err != nil {
+		return nil, err
+	}
+	if n.place.Nodes > 1 {
+		request := &checkpointv1.Share{Node: &checkpointv1.NodeShare{Round: n.round, Vouched: note != nil}}
+		if err := n.writeShare(ctx, n.requestKey(), &checkpointv1.Manifest{Share: request}); err != nil {
+			return nil, err
+		}
+	}
+	shares := make([]*checkpointv1.Manifest, n.place.Nodes)
+	shares[n.place.Number], err = n.uploadShare(ctx, own, files)
+	if err != nil {
+		return nil, err
+	}
+	for backoff := clock.NewBackoff(firstCommitPoll, maxCommitPoll); ; {
+		if err := n.readShares(ctx, shares); err != nil {
+			return nil, err
+		}
+		if !slices.Contains(shares, nil) {
+			return n.commitShares(ctx, shares, note, note != nil)
+		}
+		if err := backoff.Sleep(ctx); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// AnswerRound adds this node's share if the main node has asked for a new one.
+func (n *Node) AnswerRound(ctx context.Context) error {
+	m := &checkpointv1.Manifest{}
+	_, err := readObject(ctx, n.history.repo.store, n.requestKey(), m)
+	if errors.Is(err, objstore.ErrNotFound) {
+		return nil
+	}
+	request := m.GetShare().GetNode()
+	if err != nil || request.GetRound() == n.round {
+		return err
+	}
+	return n.addShare(ctx, request)
+}
+
+// CommitAtEnd adds the share of a node whose ranks have ended. It waits for nobody: the last node makes the checkpoint,
+// and the others get nil.
+func (n *Node) CommitAtEnd(ctx context.Context, hasSucceeded bool) (*checkpointv1.Commit, error) {
+	own := &checkpointv1.NodeShare{Round: finalRound, Vouched: hasSucceeded}
+	for name, count := range n.judge.settled {
+		own.Settled = append(own.Settled, &checkpointv1.FileWrites{Path: []byte(name), Count: uint32(count)})
+	}
+	if err := n.addShare(ctx, own); err != nil {
+		return nil, err
+	}
+	shares := make([]*checkpointv1.Manifest, n.place.Nodes)
+	if err := n.readShares(ctx, shares); err != nil || slices.Contains(shares, nil) {
+		return nil, err
+	}
+	n.judge = saveJudge{ranks: n.judge.ranks, settled: map[string]int{}}
+	for _, w := range shares[n.place.Main].GetShare().GetNode().GetSettled() {
+		n.judge.settled[string(w.GetPath())] = int(w.GetCount())
+	}
+	isVouched := !slices.ContainsFunc(shares, func(m *checkpointv1.Manifest) bool { return !m.GetShare().GetNode().GetVouched() })
+	c, err := n.commitShares(ctx, shares, nil, isVouched)
+	if err == nil {
+		n.deleteShares(ctx)
+	}
+	return c, err
+}
+
+// deleteShares deletes those of this attempt and of earlier ones. What is left behind is harmless until Collect finds it.
+func (n *Node) deleteShares(ctx context.Context) {
+	store := n.history.repo.store
+	prefix := manifestKey(n.history.name, "")
+	var keys []string
+	for o, err := range store.List(ctx, prefix) {
+		if err != nil {
+			break
+		}
+		var lease uint64
+		_, err = fmt.Sscanf(strings.TrimPrefix(o.Key, prefix), "%d.node-", &lease)
+		if err == nil && lease <= n.history.attempt.Lease {
+			keys = append(keys, o.Key)
+		}
+	}
+	_ = store.Delete(ctx, keys...)
+}
+
+// addShare stores the files of this node, or why it has none to give.
+func (n *Node) addShare(ctx context.Context, share *checkpointv1.NodeShare) error {
+	var m *checkpointv1.Manifest
+	files, err := n.counter.takeSnapshot(share, &n.history.stored)
+	if err == nil {
+		m, err = n.uploadShare(ctx, share, files)
+	}
+	if errors.Is(err, ErrNoWholeSave) {
+		reason := strings.ToValidUTF8(strings.TrimPrefix(err.Error(), ErrNoWholeSave.Error()+": "), "?")
+		m = &checkpointv1.Manifest{Share: &checkpointv1.Share{Node: share, Failed: reason}}
+	} else if err != nil {
+		return err
+	}
+	if err := n.writeShare(ctx, n.shareKey(n.place.Number), m); err != nil {
+		return err
+	}
+	n.round = share.GetRound()
+	return nil
+}
+
+func (n *Node) writeShare(ctx context.Context, key string, m *checkpointv1.Manifest) error {
+	m.Version = manifestVersion
+	return writeMessage(ctx, n.history.repo.store, key, m, objstore.Condition{})
+}
+
+// uploadShare sends a snapshot and the outputs.
+func (n *Node) uploadShare(ctx context.Context, share *checkpointv1.NodeShare, snapshot []*file) (*checkpointv1.Manifest, error) {
+	h := n.history
+	began := h.repo.now()
+	if err := n.refreshHead(ctx); err != nil {
+		return nil, err
+	}
+	h.stored.countUnsent(snapshot)
+	files, sent, err := h.upload(ctx, n.counter.dir, &quietPeriod{lastQuiet: snapshot})
+	if errors.Is(err, ErrNeverQuiet) {
+		return nil, fmt.Errorf("%w: files were replaced before they were uploaded", ErrNoWholeSave)
+	}
+	if err != nil {
+		return nil, err
+	}
+	h.stored.setCommitted(files)
+	clear(h.stored.committedBlocks) // the share may never become a checkpoint
+	untilMs := workUntilMs(files, nil, began)
+	outputs, err := h.uploadOutputs(ctx, outputRule{savedAt: time.UnixMilli(untilMs)})
+	if err != nil {
+		return nil, err
+	}
+	if h.outputs != nil {
+		h.outputs.setCommitted(outputs)
+		clear(h.outputs.stored.committedBlocks)
+	}
+	for _, f := range outputs {
+		if n.counter.isGivenOutput(f) {
+			share.UntouchedOutputs = append(share.UntouchedOutputs, []byte(f.path))
+		}
+	}
+	m, c := manifestWithOutputs(files, outputs)
+	c.Sent = sent
+	c.UntilMs = untilMs
+	m.Share = &checkpointv1.Share{Commit: c, Node: share}
+	return m, nil
+}
+
+// refreshHead learns of the checkpoints that other nodes have made, and of a store that has lost them.
+func (n *Node) refreshHead(ctx context.Context) error {
+	err := n.history.updateHead(ctx, func(*checkpointv1.Head) {})
+	if errors.Is(err, errHeadLost) {
+		return fmt.Errorf("%w: %w", ErrNoWholeSave, err)
+	}
+	return err
+}
+
+// readShares fills in the shares that answer n.round.
+func (n *Node) readShares(ctx context.Context, shares []*checkpointv1.Manifest) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(maxShareReads)
+	for node := range n.place.Nodes {
+		if shares[node] == nil {
+			g.Go(func() error { return n.readShare(ctx, node, &shares[node]) })
+		}
+	}
+	return g.Wait()
+}
+
+func (n *Node) readShare(ctx context.Context, node uint32, into **checkpointv1.Manifest) error {
+	m := &checkpointv1.Manifest{}
+	o, err := readObject(ctx, n.history.repo.store, n.shareKey(node), m)
+	switch round := m.GetShare().GetNode().GetRound(); {
+	case errors.Is(err, objstore.ErrNotFound):
+		return nil
+	case err != nil, round != n.round && round != finalRound:
+		return err
+	case m.GetShare().GetFailed() != "":
+		return fmt.Errorf("%w: on node %d, %s", ErrNoWholeSave, node, m.GetShare().GetFailed())
+	case len(m.GetBlocks()) > 0 && n.history.repo.now().Sub(o.Changed) > lookupValidFor:
+		return fmt.Errorf("%w: node %d has ended hours ago, and what it has sent may be gone", ErrNoWholeSave, node)
+	}
+	*into = m
+	return nil
+}
+
+// commitShares makes a checkpoint of the shares of all nodes, if they are of one save.
+func (n *Node) commitShares(ctx context.Context, shares []*checkpointv1.Manifest, note *checkpointv1.Note, isVouched bool) (*checkpointv1.Commit, error) {
+	h := n.history
+	if err := n.refreshHead(ctx); err != nil {
+		return nil, err
+	}
+	if !isVouched && h.HasExplicitCommit() {
+		return h.Last(), nil
+	}
+	var dirs, outputDirs []nodeTree
+	var sent uint64
+	for node, m := range shares {
+		dir, outputs, err := treesOfShare(m)
+		if err != nil {
+			return nil, fmt.Errorf("node %d: %w", node, err)
+		}
+		dirs = append(dirs, dir)
+		outputDirs = append(outputDirs, outputs)
+		sent += m.GetShare().GetCommit().GetSent()
+	}
+	files, err := n.findWholeSave(dirs, isVouched)
+	if err != nil {
+		return nil, err
+	}
+	outputs, _ := uniteTrees(outputDirs) // the job's result names their conflicts
+	m, c := manifestWithOutputs(files, outputs)
+	c.Manifest = fmt.Sprintf("%d-%d-%x", h.attempt.Lease, n.place.Number, h.repo.now().UnixNano())
+	c.TimeMs = h.repo.now().UnixMilli()
+	c.Lease = h.attempt.Lease
+	c.Node = h.attempt.Node
+	c.Note = note
+	c.Sent = min(sent, c.GetBytes())
+	c.UntilMs = shares[n.place.Main].GetShare().GetCommit().GetUntilMs()
+	return n.commitUnion(ctx, m, c)
+}
+
+// findWholeSave returns the union of the directories. Of ranks that have died in a save, that of the step before will do.
+func (n *Node) findWholeSave(dirs []nodeTree, isVouched bool) ([]*file, error) {
+	files, conflict := uniteTrees(dirs)
+	flaw := ""
+	if !isVouched {
+		flaw = n.judge.findFlaw(dirs, files, n.history.repo.now())
+	}
+	if flaw == "" {
+		n.conflict = cmp.Or(n.conflict, conflict)
+		return files, nil
+	}
+	if earlier, ok := withoutNewestStep(dirs); ok && n.round == finalRound {
+		files, _ = uniteTrees(earlier)
+		if tallySaves(earlier, files, n.judge.ranks, n.judge.settled).findFlaw() == "" {
+			return files, nil
+		}
+	}
+	return nil, fmt.Errorf("%w: %s", ErrNoWholeSave, flaw)
+}
+
+// commitUnion adds c to the head. If only outputs have changed, the newest checkpoint gets them instead.
+func (n *Node) commitUnion(ctx context.Context, m *checkpointv1.Manifest, c *checkpointv1.Commit) (*checkpointv1.Commit, error) {
+	h := n.history
+	last := h.Last()
+	var before *checkpointv1.Manifest
+	var err error
+	if last != nil {
+		before, err = h.repo.readManifest(ctx, h.name, last)
+	}
+	if err != nil {
+		return nil, err
+	}
+	isSameSave := c.GetNote() == nil && haveSameVersions(before.GetFiles(), m.GetFiles())
+	if isSameSave && (last == nil || haveSameVersions(before.GetOutputs(), m.GetOutputs())) {
+		return last, nil
+	}
+	if c.GetNote() == nil && h.HasExplicitCommit() {
+		c.Note = &checkpointv1.Note{} // keeps HasExplicitCommit true
+	}
+	if err := h.writeManifest(ctx, manifestKey(h.name, c.GetManifest()), m); err != nil {
+		return nil, err
+	}
+	var unused []string
+	err = h.updateHead(ctx, func(head *checkpointv1.Head) {
+		switch newest := lastCommit(head); {
+		case newest.GetManifest() == c.GetManifest(): // applied already; the response was lost
+		case newest.GetManifest() != last.GetManifest(): // another node has ended at the same time
+			unused = []string{c.GetManifest()}
+		case isSameSave:
+			unused = []string{newest.GetManifest()}
+			newest.Manifest = c.GetManifest()
+		default:
+			unused = h.appendCommit(head, c)
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	for i, name := range unused {
+		unused[i] = manifestKey(h.name, name)
+	}
+	_ = h.repo.store.Delete(ctx, unused...) // else Collect finds them
+	return h.Last(), nil
+}
+
+// haveSameVersions compares two lists of files, apart from their folders.
+func haveSameVersions(a, b []*checkpointv1.File) bool {
+	versionsOf := func(files []*checkpointv1.File) (versions []string) {
+		for _, f := range files {
+			if !fs.FileMode(f.GetMode()).IsDir() {
+				versions = append(versions, fmt.Sprintf("%q %d %d %d", f.GetPath(), f.GetMode(), f.GetSize(), f.GetModifiedNs()))
+			}
+		}
+		slices.Sort(versions)
+		return versions
+	}
+	return slices.Equal(versionsOf(a), versionsOf(b))
+}

@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package checkpoint
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
+)
+
+// nodeTree is what one node has of a directory.
+type nodeTree struct {
+	files []*file
+	// writes has each path that the node has had in this attempt.
+	writes map[string]*checkpointv1.FileWrites
+}
+
+// isGiven reports whether the attempt began with a path, and has at most appended to it.
+func (t nodeTree) isGiven(name string) bool {
+	return t.writes[name].GetRestored() && t.writes[name].GetCount() == 0
+}
+
+// treesOfShare returns the checkpoint directory and the outputs of a node.
+func treesOfShare(m *checkpointv1.Manifest) (dir, outputs nodeTree, _ error) {
+	dirFiles, dirErr := filesOf(m)
+	outputFiles, outputsErr := outputsOf(m)
+	dir = nodeTree{dirFiles, map[string]*checkpointv1.FileWrites{}}
+	outputs = nodeTree{outputFiles, map[string]*checkpointv1.FileWrites{}}
+	for _, w := range m.GetShare().GetNode().GetWrites() {
+		dir.writes[string(w.GetPath())] = w
+	}
+	for _, name := range m.GetShare().GetNode().GetUntouchedOutputs() {
+		outputs.writes[string(name)] = &checkpointv1.FileWrites{Restored: true}
+	}
+	return dir, outputs, errors.Join(dirErr, outputsErr)
+}
+
+// nodeFile is a file as one node has it.
+type nodeFile struct {
+	*file
+	node int
+}
+
+// uniteTrees returns the directory that the nodes would have on a shared file system, each folder before its content.
+// conflict names a file of which they have written different versions.
+func uniteTrees(trees []nodeTree) (union []*file, conflict string) {
+	versions := map[string][]nodeFile{}
+	for node, t := range trees {
+		for _, f := range t.files {
+			versions[f.path] = append(versions[f.path], nodeFile{f, node})
+		}
+	}
+	isFolder := map[string]bool{".": true}
+	for _, name := range slices.Sorted(maps.Keys(versions)) {
+		all := versions[name]
+		if !isFolder[path.Dir(name)] || isRemoved(trees, all) {
+			continue
+		}
+		chosen := chooseVersion(trees, all)
+		union = append(union, chosen.file)
+		isFolder[name] = chosen.mode.IsDir()
+		for _, other := range all {
+			if conflict == "" && areInConflict(trees, chosen, other) {
+				conflict = fmt.Sprintf("nodes %d and %d wrote different bytes to %s, and checkpoints have those of node %d",
+					chosen.node, other.node, strings.ToValidUTF8(name, "?"), chosen.node)
+			}
+		}
+	}
+	return union, conflict
+}
+
+// isRemoved reports whether one node has removed a path for all: a restored file that nobody has written again, or the
+// folder of an old step, which programs leave to rank 0.
+func isRemoved(trees []nodeTree, versions []nodeFile) bool {
+	first := versions[0]
+	if first.mode.IsDir() {
+		return first.node > 0 && trees[0].writes[first.path] != nil && !temporaryRE.MatchString(first.path)
+	}
+	isWritten := slices.ContainsFunc(versions, func(v nodeFile) bool { return !trees[v.node].isGiven(v.path) })
+	return !isWritten && len(versions) < len(trees)
+}
+
+// chooseVersion returns the version of the lowest node that has written the file, or else the longest.
+func chooseVersion(trees []nodeTree, versions []nodeFile) nodeFile {
+	longest := versions[0]
+	for _, v := range versions {
+		if !trees[v.node].isGiven(v.path) {
+			return v
+		}
+		if v.stamp.size > longest.stamp.size {
+			longest = v
+		}
+	}
+	return longest
+}
+
+func areInConflict(trees []nodeTree, chosen, other nodeFile) bool {
+	switch name := chosen.path; {
+	case other.node == chosen.node, trees[other.node].isGiven(name), isByproduct(name):
+		return false
+	case chosen.mode.Type() != other.mode.Type(), chosen.stamp.size != other.stamp.size, chosen.target != other.target:
+		return true
+	case chosen.isSmall(): // its block has other files too
+		return trees[chosen.node].writes[name].GetChecksum() != trees[other.node].writes[name].GetChecksum()
+	}
+	return !slices.EqualFunc(chosen.blocks, other.blocks, func(a, b block) bool { return a.sum == b.sum })
+}
+
+// withoutNewestStep returns the trees without the files of the highest step, such as step_30/. It returns false unless
+// the first node still has an earlier step of this attempt.
+func withoutNewestStep(trees []nodeTree) (earlier []nodeTree, ok bool) {
+	newest := -1
+	for _, t := range trees {
+		for _, f := range t.files {
+			newest = max(newest, stepOf(f.path))
+		}
+	}
+	for _, t := range trees {
+		t.files = slices.DeleteFunc(slices.Clone(t.files), func(f *file) bool { return stepOf(f.path) == newest })
+		t.writes = maps.Clone(t.writes)
+		maps.DeleteFunc(t.writes, func(name string, _ *checkpointv1.FileWrites) bool { return stepOf(name) == newest })
+		earlier = append(earlier, t)
+	}
+	return earlier, slices.ContainsFunc(earlier[0].files, func(f *file) bool {
+		return f.mode.IsRegular() && stepOf(f.path) >= 0 && !earlier[0].isGiven(f.path)
+	})
+}
