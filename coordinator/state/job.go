@@ -732,6 +732,9 @@ func (j *Job) mayHoldResults() bool {
 func (j *Job) AppendHeld(list []HeldOutput, least int) []HeldOutput {
 	for _, base := range slices.Sorted(maps.Keys(j.chunks)) {
 		list = appendHeldHistories(list, j, base, least)
+		if unitesOutputs(j) && j.Live() {
+			continue // uniteNodeOutputs will read them
+		}
 		for k, b := range j.chunks[base].output {
 			if len(b) >= least {
 				list = append(list, HeldOutput{j.ID, base<<chunkBits + uint64(k), b})

@@ -95,6 +95,9 @@ func (mn *multiNodeJobs) stop(j *Job, to MultiNodePhase) {
 // attemptEnded decides what follows an attempt of which nothing runs any more.
 func (mn *multiNodeJobs) attemptEnded(j *Job) {
 	multi := j.multiNode
+	if multi.Phase != MultiNodeEnding && unitesOutputs(j) {
+		uniteNodeOutputs(j, mn.step.now)
+	}
 	if multi.Phase != MultiNodeEnding {
 		mn.setPhase(j, MultiNodeSucceeded)
 		for i := range j.presentRanks() {

@@ -204,7 +204,7 @@ func copyShownRank(sweep *Job, i uint64, point *Job) *record {
 	}
 	why := point.reasons[last.reason]
 	*r = last
-	r.reason = sweep.internReason(why.status, why.detail)
+	r.reason = sweep.internReason(why.status, withRemarksOnFiles(why.detail, point))
 	r.setStart(last.start() + later)
 	return r
 }

@@ -20,6 +20,9 @@ const (
 	MaxBytes = 768 << 10
 )
 
+// ErrTooMany refuses a list beyond these limits.
+var ErrTooMany = fmt.Errorf("a result can have at most %d outputs, in a list of %d KiB: pack them into an archive", MaxFiles, MaxBytes>>10)
+
 // MaxFileSize is the size in bytes of the largest output that a coordinator stores.
 const MaxFileSize = 256 << 30
 
@@ -36,11 +39,15 @@ func Prepend(files []*volleyv1.OutputFile, result []byte) []byte {
 	if len(files) == 0 {
 		return result
 	}
-	text := []byte(listStart)
+	return append(appendFiles([]byte(listStart), files), result...)
+}
+
+// appendFiles appends the lines of files, and ends the list.
+func appendFiles(text []byte, files []*volleyv1.OutputFile) []byte {
 	for _, f := range files {
 		text = fmt.Appendf(text, "%x %d %o %q\n", f.GetDigest(), f.GetSize(), f.GetMode(), f.GetName())
 	}
-	return append(append(text, '\n'), result...)
+	return append(text, '\n')
 }
 
 // Skip returns a result without its list, if it has one.

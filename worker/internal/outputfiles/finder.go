@@ -18,8 +18,6 @@ import (
 	"github.com/volley-batch/volley/internal/text/render"
 )
 
-var errTooMany = fmt.Errorf("a result can have at most %d outputs, in a list of %d KiB: pack them into an archive", filelist.MaxFiles, filelist.MaxBytes>>10)
-
 // finder collects the regular files that the outputs of one result name.
 type finder struct {
 	root        tree
@@ -144,7 +142,7 @@ func (f *finder) addFile(name string, info fs.FileInfo) error {
 	}
 	f.files[name] = info
 	if len(f.files) > filelist.MaxFiles {
-		return errTooMany
+		return filelist.ErrTooMany
 	}
 	return nil
 }

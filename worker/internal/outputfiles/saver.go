@@ -76,6 +76,11 @@ func (s *Saver) Warning() string {
 // Save stores and copies the outputs of one result, and returns them sorted by name. Nothing is copied unless all
 // are stored. S3 is written with the client of ctx.
 func (s *Saver) Save(ctx context.Context, dir *Dir, paths outputpaths.Paths) ([]*volleyv1.OutputFile, error) {
+	return s.saveSome(ctx, dir, paths, nil, nil)
+}
+
+// saveSome is Save without the files in unsaved, and without copies of those in uncopied.
+func (s *Saver) saveSome(ctx context.Context, dir *Dir, paths outputpaths.Paths, unsaved, uncopied map[string]bool) ([]*volleyv1.OutputFile, error) {
 	start, err := dir.open()
 	if errors.Is(err, fs.ErrNotExist) { // the process has left nothing
 		if i := slices.IndexFunc(paths.Names, func(n outputpaths.Name) bool { return n.Glob == "" }); i >= 0 && !s.SkipMissing {
@@ -92,7 +97,7 @@ func (s *Saver) Save(ctx context.Context, dir *Dir, paths outputpaths.Paths) ([]
 	if err != nil {
 		return nil, err
 	}
-	names := slices.Sorted(maps.Keys(found))
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(found)), func(name string) bool { return unsaved[name] })
 	files := make([]*volleyv1.OutputFile, len(names))
 	sources := make([]*source, len(names))
 	for i, name := range names {
@@ -100,7 +105,7 @@ func (s *Saver) Save(ctx context.Context, dir *Dir, paths outputpaths.Paths) ([]
 		sources[i] = &source{OutputFile: files[i]}
 	}
 	if len(filelist.Prepend(files, nil)) > filelist.MaxBytes {
-		return nil, errTooMany
+		return nil, filelist.ErrTooMany
 	}
 	if err := runForEach(ctx, groupSources(sources), func(ctx context.Context, group []*source) error {
 		if group[0].GetSize() < smallBytes {
@@ -111,6 +116,10 @@ func (s *Saver) Save(ctx context.Context, dir *Dir, paths outputpaths.Paths) ([]
 		return nil, err
 	}
 	if len(names) > 0 && paths.Destination(names[0]) != "" && !s.copyFailed.Load() {
+		sources = slices.DeleteFunc(sources, func(src *source) bool { return uncopied[src.GetName()] })
+		if len(sources) < len(names) {
+			s.warning.Store(new(outputpaths.NotCopied + "other nodes may have newer versions of restored files"))
+		}
 		if err = s.CheckTo(); err == nil {
 			err = runForEach(ctx, sources, func(ctx context.Context, src *source) error {
 				return useFile(root, user, src, func(*os.File) error { return s.copyFile(ctx, src, user, paths.Destination(src.GetName())) })
