@@ -88,3 +88,9 @@ func IsMultiNodeSweep(spec *volleyv1.JobSpec) bool {
 func TasksAreRanks(spec *volleyv1.JobSpec) bool {
 	return spec.GetMultiNode() != nil && !IsMultiNodeSweep(spec)
 }
+
+// RanksCommitTogether reports whether each rank of a job has a checkpoint directory of its own, which it commits by step.
+func RanksCommitTogether(spec *volleyv1.JobSpec) bool {
+	m := spec.GetMultiNode()
+	return m != nil && !m.GetShareFiles() && !spec.GetCheckpoint().GetRank0Saves()
+}

@@ -33,6 +33,10 @@ func CheckRanks(spec *volleyv1.JobSpec) error {
 		return fmt.Errorf("multi_node.main_node %d is not in every attempt: an attempt may have only nodes 0 to %d", m.GetMainNode(), least-1)
 	case len(m.GetGroups()) > MaxNodeGroups:
 		return fmt.Errorf("multi_node.groups has %d entries, at most %d are allowed", len(m.GetGroups()), MaxNodeGroups)
+	case m.GetShareFiles() && spec.GetWorkdir() != "":
+		return fmt.Errorf("multi_node.share_files and workdir exclude each other: the ranks share that already")
+	case m.GetShareFiles() && (spec.GetCheckpoint().GetOwnRanks() || spec.GetCheckpoint().GetRank0Saves()):
+		return fmt.Errorf("multi_node.share_files excludes checkpoint.own_ranks and rank0_saves: a checkpoint has the files of all ranks")
 	case m.GetHoldMs() < 0 || m.GetHoldMs() > MaxHoldMS:
 		return fmt.Errorf("multi_node.hold_ms %d must be from 0 to %d", m.GetHoldMs(), MaxHoldMS)
 	case spec.GetResources().GetGpuRequest().GetAuto():

@@ -179,7 +179,7 @@ func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) err
 	f.add("nodes", "%s", multiNodeText(d.Spec.GetMultiNode()))
 	if c := d.Spec.GetCheckpoint(); c != nil && !j.Hidden {
 		when := "every " + render.Duration(cmp.Or(time.Duration(c.GetEveryMs())*time.Millisecond, saver.DefaultEvery))
-		if d.Spec.GetMultiNode() != nil && !c.GetRank0Saves() {
+		if sharding.RanksCommitTogether(d.Spec) {
 			when = "when all ranks commit"
 		}
 		f.add("checkpoint", "%s, %s: `volley checkpoint ls %s`", cmp.Or(c.GetDir(), saver.DefaultDir), when, d.Job.GetId())
@@ -559,6 +559,9 @@ func multiNodeText(m *volleyv1.MultiNode) string {
 	text += ", " + render.Plural(uint64(max(m.GetRanksPerNode(), 1)), "rank") + " each"
 	if m.GetEnd() == volleyv1.GangEnd_GANG_END_MAIN {
 		text += fmt.Sprintf(", ends with node %d", m.GetMainNode())
+	}
+	if m.GetShareFiles() {
+		text += ", shared files"
 	}
 	if m.GetShareWorkers() {
 		text += ", may share a worker"

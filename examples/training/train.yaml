@@ -3,7 +3,7 @@
 # PyTorch on four ranks. A rank that dies stops the others, and all start anew from
 # the checkpoint. shareWorkers lets them be on one machine.
 name: training
-multiNode: {nodes: 4, shareWorkers: true}
+multiNode: {nodes: 4, shareFiles: true, shareWorkers: true}
 resources: {cpu: 0.5}
 retry: {attempts: 3}
 inputs: [train.py]

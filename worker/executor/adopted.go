@@ -35,6 +35,9 @@ func (x *Adopted) SameTask(o *Adopted) bool {
 // NeedsSlot reports whether there may be more to do for a process that has ended than to report it: saving its
 // outputs or last checkpoint, or reading its rows and running the other records of its task.
 func (x *Adopted) NeedsSlot(spec *volleyv1.JobSpec) bool {
+	if spec.GetMultiNode().GetShareFiles() { // the owner of a nodeDir waits for its guests
+		return x.ownDir && x.Result == nil
+	}
 	return (spec.GetCheckpoint() != nil && x.ownDir || spec.GetOutputs() != nil) && x.Result == nil || spec.GetSpace().GetMap().GetData() != nil
 }
 

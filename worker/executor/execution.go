@@ -13,6 +13,7 @@ import (
 	"github.com/volley-batch/volley/worker/internal/metricfiles"
 	"github.com/volley-batch/volley/worker/output"
 	"github.com/volley-batch/volley/worker/records"
+	"github.com/volley-batch/volley/worker/saver"
 	"github.com/volley-batch/volley/worker/script"
 	"github.com/volley-batch/volley/worker/selfreport"
 	"github.com/volley-batch/volley/worker/stage"
@@ -48,6 +49,10 @@ type execution struct {
 	// homeDir is where attemptDir belongs, while that is a stable path; else empty.
 	homeDir    string
 	resumeArgs []string // to add to its command
+
+	// Of a rank with a nodeDir. A guest has the owner's attemptDir and homeDir, without ownDir.
+	ownersSaver    *saver.Saver // of a guest; nil: there is none
+	hasFailedGuest bool         // of the owner: the files are no result
 
 	// ownInputs are the files that this task alone gets from other jobs, and project has them beside those of its job.
 	ownInputs []*volleyv1.Input
@@ -102,6 +107,9 @@ func (c *execution) resultsPathFor() string {
 
 // sharesResultsJSON reports whether other tasks of the job may write a results.json in t's directory at the same time.
 func sharesResultsJSON(t *Task) bool {
+	if isGuestRank(t) {
+		return true
+	}
 	return t.Spec.GetWorkdir() != "" && t.Size > 1 && t.Spec.GetConcurrency() != 1
 }
 

@@ -22,6 +22,21 @@ type MultiNode struct {
 
 	mu      sync.Mutex
 	devices map[uint64]devices.Assignment // by rank; complete when AwaitStart has returned
+	dirs    map[uint32]*nodeDir           // by node
+}
+
+// dirOf returns the directory of a rank's node, in a job with MultiNode.share_files.
+func (g *MultiNode) dirOf(rank uint64) *nodeDir {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.dirs == nil {
+		g.dirs = map[uint32]*nodeDir{}
+	}
+	node := g.NodeOf(rank)
+	if g.dirs[node] == nil {
+		g.dirs[node] = &nodeDir{opened: make(chan struct{})}
+	}
+	return g.dirs[node]
 }
 
 // MarkSaved records that an earlier agent has already written Start to disk.

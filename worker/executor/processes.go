@@ -833,6 +833,9 @@ func (p *Processes) ResumeTask(t *Task, x *Adopted) {
 	if t.MultiNode != nil {
 		t.MultiNode.noteDevices(t)
 	}
+	if isGuestRank(t) {
+		t.MultiNode.dirOf(t.Index).addGuest()
+	}
 	p.adoptRemoteShells(t)
 	resumeDevices(p.cfg.Devices, t, x.index, x.PID)
 }
@@ -891,6 +894,10 @@ func (p *Processes) moveAdoptedHome(x *Adopted) {
 // RecoverResult stores in r the result of t, which is the adopted task x and has ended without being
 // reported. next is the adopted task after x; nil: none.
 func (p *Processes) RecoverResult(t *Task, x, next *Adopted, r *Result) {
+	if isGuestRank(t) { // the owner has to learn of a failure
+		t.MultiNode.dirOf(t.Index).addGuest()
+		defer t.MultiNode.dirOf(t.Index).removeGuest(t, r)
+	}
 	if x.ownDir {
 		p.moveAdoptedHome(x)
 		defer stage.StripAbandoned(taskfile.AttemptDir(p.work, x.dir))

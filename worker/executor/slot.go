@@ -19,7 +19,6 @@ import (
 
 	"github.com/volley-batch/volley/internal/aws/awsid"
 	"github.com/volley-batch/volley/internal/data/dataset"
-	"github.com/volley-batch/volley/internal/data/filelist"
 	"github.com/volley-batch/volley/internal/job/envbuild"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -366,7 +365,10 @@ func (s *Slot) runProcess(t *Task, index, count uint64, r *Result) {
 func (s *Slot) runCurrent(r *Result) {
 	c := &s.current
 	err := s.computeParameters(c)
-	if err == nil {
+	if isGuestRank(c.task) {
+		c.task.MultiNode.dirOf(c.index).addGuest()
+		defer leaveNodeDir(s, c.task, r)
+	} else if err == nil {
 		err = s.enterDir(c)
 	}
 	if err == nil && c.task.MultiNode != nil {
@@ -380,6 +382,9 @@ func (s *Slot) runCurrent(r *Result) {
 		err = s.buildCommand(c)
 		s.notes.begin(s, c)
 	}
+	if err == nil && ownsNodeDir(c.task) {
+		err = openNodeDir(s, c)
+	}
 	if err != nil {
 		r.SetNotStarted(err)
 		r.Lost = errors.Is(err, supervisor.ErrLeaving) || s.p.outputsCtx.Err() != nil
@@ -391,6 +396,7 @@ func (s *Slot) runCurrent(r *Result) {
 		if c.mapTask != nil {
 			c.mapTask.part.stage(c, r, false)
 		}
+		awaitGuests(s, c, r)
 		s.outputs.saveOfTask(c, r)
 		saved := s.endSaving(c, r)
 		s.notes.end(s, c, !r.succeeded(), r.Abandoned)
@@ -542,6 +548,11 @@ func (s *Slot) prepareRank(c *execution) error {
 			}
 		})
 	}
+	if isGuestRank(t) {
+		if err := enterNodeDir(s, c); err != nil {
+			return err
+		}
+	}
 	if err := s.rankOf(c).WriteHostsFile(); err != nil {
 		return fmt.Errorf("file of hosts: %w", err)
 	}
@@ -581,9 +592,9 @@ func (s *Slot) buildCommand(c *execution) error {
 	if err := s.setUvEnv(c); err != nil {
 		return err
 	}
-	if s.saver != nil {
-		b.env.Set(checkpointVariable, s.saver.Dir())
-		if dir := s.saver.RanksDir(); dir != "" {
+	if sv := cmp.Or(s.saver, c.ownersSaver); sv != nil {
+		b.env.Set(checkpointVariable, sv.Dir())
+		if dir := sv.RanksDir(); dir != "" {
 			b.env.Set(ranksVariable, dir)
 		} else if t.MultiNode == nil {
 			b.env.Set(requeueVariable, filepath.Join(c.dir, requeueName))
@@ -826,7 +837,8 @@ func (s *Slot) prepareLaunch(c *execution) error {
 // can be stopped, and programs can run beside it.
 func (s *Slot) awaitExit(c *execution, proc process, began time.Time, r *Result) {
 	t := c.task
-	t.trackMetrics(s.p.Output, s.sock, c.metricFiles, s.saver != nil && !s.saver.BeganEmpty())
+	sv := cmp.Or(s.saver, c.ownersSaver)
+	t.trackMetrics(s.p.Output, s.sock, c.metricFiles, sv != nil && !sv.BeganEmpty())
 	t.setOnStop(s.saveBeforeStop(proc.stop), proc.kill)
 	defer s.saveBeforeTimeout(began)()
 	if p, ok := proc.(*supervisedProcess); ok && t.Spec.GetTimeoutMs() > 0 {
@@ -912,6 +924,7 @@ func (s *Slot) endKeptOutput(t *Task, r *Result) {
 // collectResult reads what the task reported about itself: lines on its socket and results.json.
 func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
 	c.removeHostsFile()
+	removeGivenFile(c)
 	c.removeShellFile()
 	c.removePartsDir()
 	removeWandbConfig(c)
@@ -955,7 +968,7 @@ func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
 		r.noteRestoredOutputs(c.task.Spec.GetCheckpoint())
 	}
 	if s.outputs != nil && keepsOutputs(c.task, r) {
-		r.Output = filelist.Prepend(s.outputs.files, r.Output)
+		r.Output = s.outputs.prependList(r.Output)
 	}
 	s.saveResult(r)
 	if removable = removable && !merged.IsTruncated(); removable {
@@ -979,6 +992,9 @@ func (s *Slot) removeRecorded(c *execution, path string) {
 // is recorded.
 func (s *Slot) readResultsFile(c *execution, r *Result, m *selfreport.Report) (removable bool) {
 	var none selfreport.Stamp
+	if isGuestRank(c.task) { // results.json is the owner's
+		return m.MergeNamedFile(c.dir, c.resultsJSONName())
+	}
 	if sharesResultsJSON(c.task) {
 		if now := selfreport.StampIn(c.dir); now != none && now != c.staleResults && r.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED && c.task.Spec.GetMetric() == nil {
 			m.Remark(sharedResults) // with a metric, the job's summary says this
@@ -1269,7 +1285,7 @@ func (s *Slot) enterStablePath(ctx context.Context, c *execution, earlier string
 
 // leaveStablePath undoes enterStablePath.
 func (s *Slot) leaveStablePath(c *execution) {
-	if c.homeDir == "" {
+	if c.homeDir == "" || !c.ownDir {
 		return
 	}
 	if err := s.workdir.MoveHome(c.attemptDir, c.homeDir); err != nil {
@@ -1305,7 +1321,7 @@ func (s *Slot) resumeSaver(c *execution) time.Time {
 
 // saveBeforeStop wraps a task's stop function so that the task can save first. The wrapper does not block.
 func (s *Slot) saveBeforeStop(stop func(reason string)) func(reason string) {
-	sv := s.saver
+	sv := cmp.Or(s.saver, s.current.ownersSaver)
 	if sv == nil {
 		return stop
 	}
@@ -1377,7 +1393,7 @@ func (s *Slot) endSaving(c *execution, r *Result) string {
 	warning := sv.Finish(saver.End{
 		ExitCode:    r.ExitCode,
 		Signalled:   r.signalled,
-		Completed:   r.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED && !c.task.IsStopped(),
+		Completed:   r.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED && !c.task.IsStopped() && !c.hasFailedGuest,
 		NotStarted:  r.Outcome == volleyv1.Outcome_OUTCOME_NOT_STARTED,
 		Lost:        r.Lost,
 		MayStillRun: r.Abandoned || r.Lost && !s.awaitLostTask(r),
@@ -1423,8 +1439,12 @@ func (s *Slot) awaitLostTask(r *Result) bool {
 // awaitAdopted waits for the end of t, which is the adopted task x.
 func (s *Slot) awaitAdopted(t *Task, x *Adopted, r *Result) {
 	defer t.Metrics.Forget()
+	if isGuestRank(t) {
+		defer leaveNodeDir(s, t, r)
+	}
 	defer func() {
-		if !r.Abandoned {
+		isOfOthers := sharesFiles(t) && !s.current.ownDir
+		if !r.Abandoned && !isOfOthers {
 			s.p.moveAdoptedHome(x)
 			s.removeDeadLink()
 		}
@@ -1448,6 +1468,10 @@ func (s *Slot) awaitAdopted(t *Task, x *Adopted, r *Result) {
 		proc.kill("its worker was restarted while it took records apart")
 	}
 	s.awaitExit(c, proc, s.resumeSaver(c), r)
+	if ownsNodeDir(t) {
+		_ = s.p.cfg.Agent.AwaitPrepared(s.p.outputsCtx, t) // by then the guests are adopted too; an error comes again below
+		awaitGuests(s, c, r)
+	}
 	if t.Spec.GetOutputs() != nil && keepsOutputs(t, r) {
 		s.saveAdoptedOutputs(c, r)
 		defer s.outputs.close(r)

@@ -67,7 +67,8 @@ func (r *slotReads) beginTask(p *Processes, t *Task) {
 // beginProcess is called when its directory and all its other variables are ready.
 func (r *slotReads) beginProcess(c *execution, tree *stage.Tree, env taskreads.Environment) {
 	if r.observer != nil {
-		r.observer.Begin(c.dir, !r.isWatching || c.ownDir && (tree == nil || tree != r.tree), env)
+		isNewDir := c.attemptDir != "" && (tree == nil || tree != r.tree)
+		r.observer.Begin(c.dir, !r.isWatching || isNewDir, env)
 		r.isWatching, r.tree = true, tree
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,8 +17,10 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/destination"
+	"github.com/volley-batch/volley/internal/data/filelist"
 	"github.com/volley-batch/volley/internal/job/outputpaths"
 	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/internal/outputfiles"
@@ -43,6 +44,7 @@ type taskOutputs struct {
 	interrupted atomic.Bool
 	keptAny     atomic.Bool            // of a record
 	files       []*volleyv1.OutputFile // of the task itself
+	part        *filelist.NodePart     // with files, if they are united with those of other nodes
 	tracker     *records.Tracker       // nil: the outputs are not those of records
 	restored    []processDir           // see removeRestoredLater
 
@@ -58,7 +60,7 @@ type processDir struct {
 }
 
 func newTaskOutputs(s *Slot, t *Task) *taskOutputs {
-	if s.prep.outputs == nil {
+	if s.prep.outputs == nil || isGuestRank(t) {
 		return nil
 	}
 	o := &taskOutputs{slot: s, task: t, templates: s.prep.outputs}
@@ -144,13 +146,19 @@ func taskUser(p *Processes, dir *outputfiles.Dir, socket string) outputfiles.Use
 
 // keepsOutputs reports whether the files of a task that has ended with r are part of a result.
 func keepsOutputs(t *Task, r *Result) bool {
-	return r.succeeded() || t.StoppedEarly.Load() && !r.Lost && !r.Abandoned
+	if t.StoppedEarly.Load() || endsByStop(t) {
+		return !r.Lost && !r.Abandoned
+	}
+	return r.succeeded()
 }
 
 // saveOfTask saves the outputs of a task whose process has ended with r, or changes r to say why not. It precedes the
 // last checkpoint, which removes its directory.
 func (o *taskOutputs) saveOfTask(c *execution, r *Result) {
 	if o == nil || o.templates.OfRecords || !keepsOutputs(c.task, r) || requestsRequeue(c.task, c.dir, r) {
+		return
+	}
+	if c.hasFailedGuest && !c.task.StoppedEarly.Load() && !endsByStop(c.task) {
 		return
 	}
 	o.addProcess(c, nil)
@@ -160,16 +168,41 @@ func (o *taskOutputs) saveOfTask(c *execution, r *Result) {
 	}
 	paths, err := o.pathsOfTask(c)
 	if err == nil {
-		o.files, err = o.saver.Save(o.ctx, o.dirs[len(o.dirs)-1].Dir, paths)
+		err = o.saveFiles(c, paths)
+	}
+	if err == nil && hasLeftOutFiles(o, c, r.StartedAt) {
+		r.addReason(why.OutputsOfRank0)
 	}
 	switch {
-	case err != nil && o.saver.SkipMissing:
+	case err != nil && (c.task.StoppedEarly.Load() || endsByStop(c.task)):
 		r.addReason(err.Error())
 	case errors.Is(err, outputfiles.ErrInterrupted):
 		o.setInterrupted(r)
 	case err != nil:
 		r.Outcome, r.Reason = volleyv1.Outcome_OUTCOME_FAILED, joinReasons(err.Error(), r.Reason)
 	}
+}
+
+func (o *taskOutputs) saveFiles(c *execution, paths outputpaths.Paths) (err error) {
+	dir := o.dirs[len(o.dirs)-1].Dir
+	g := c.task.MultiNode
+	if !sharesFiles(c.task) || g.Nodes == 1 {
+		o.files, err = o.saver.Save(o.ctx, dir, paths)
+		return err
+	}
+	o.part, err = outputfiles.SaveNodePart(o.ctx, &o.saver, dir, paths, g.NodeOf(c.index) == g.MainNode)
+	if err == nil {
+		o.files = o.part.Files
+	}
+	return err
+}
+
+// prependList returns a result with the list of the task's outputs before it.
+func (o *taskOutputs) prependList(result []byte) []byte {
+	if o.part != nil {
+		return o.part.Prepend(result)
+	}
+	return filelist.Prepend(o.files, result)
 }
 
 func (o *taskOutputs) pathsOfTask(c *execution) (outputpaths.Paths, error) {
@@ -179,21 +212,6 @@ func (o *taskOutputs) pathsOfTask(c *execution) (outputpaths.Paths, error) {
 		}
 	}
 	return expandOutputs(o.templates, c)
-}
-
-// expandOutputs returns the paths of a task whose parameters are computed.
-func expandOutputs(templates *outputpaths.Templates, c *execution) (outputpaths.Paths, error) {
-	values := outputpaths.Values{Point: c.parameters, Job: c.task.JobID, Index: c.index, First: c.records.First}
-	point := c.task.Spec.GetSweepPoint()
-	if point != nil { // the outputs are those of the sweep's task, which has only the main rank's
-		values.Job, values.Index = strconv.FormatUint(point.GetJob(), 10), point.GetIndex()
-	}
-	paths, err := templates.Expand(values)
-	if m := c.task.Spec.GetMultiNode(); m != nil && c.index != uint64(m.GetMainNode())*sharding.RanksPerNode(m) {
-		// What all ranks would find, or only one writes, is left to the main rank.
-		paths.Names = slices.DeleteFunc(paths.Names, func(n outputpaths.Name) bool { return point != nil || !n.HasIndex && (n.Glob == "" || !c.ownDir) })
-	}
-	return paths, err
 }
 
 // forCheckpoints returns the outputs that go with the checkpoints of c; nil: none. A name that cannot be expanded

@@ -19,6 +19,9 @@ type shared struct {
 	// worker reads the directory and the socket of that slot's rank, which belong to the user.
 	number int
 
+	// chowns has a func() error for each directory: see Slot.chownAttemptDir.
+	chowns sync.Map
+
 	opened sync.Once
 	// Set by open.
 	enclosure *enclosure

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 
@@ -234,19 +235,31 @@ func (t *Slot) prepare(dir string, taskEnv []string) ([]string, error) {
 		if err := t.chownUvProject(filepath.Join(work, job), env); err != nil { // a stable path does not tell the job
 			return nil, err
 		}
-		if err := makePrivate(dir, t.id); err != nil { // first: it skips a directory that the user has, and saved may be dir
+		if err := t.chownAttemptDir(dir, saved); err != nil {
 			return nil, err
-		}
-		if saved != "" && IsWithin(saved, dir) {
-			if err := errors.Join(chownTree(saved, t.id), chownParents(dir, saved, t.id)); err != nil {
-				return nil, err
-			}
 		}
 	}
 	if p := privateDirOf(dir); t.ns != nil && p != "" && !t.box.isVisible(dir) {
 		return nil, fmt.Errorf("working directory %q lies in %s, of which every task has its own: use another, or a worker with --task-user none", dir, p)
 	}
 	return env, nil
+}
+
+// chownAttemptDir gives the slot's user a directory, and the checkpoint directory saved in it. Of ranks that share one,
+// only the first does it: afterwards its files change.
+func (t *Slot) chownAttemptDir(dir, saved string) error {
+	chown := func() error {
+		err := makePrivate(dir, t.id) // first: it skips a directory that the user has, and saved may be dir
+		if err != nil || saved == "" || !IsWithin(saved, dir) {
+			return err
+		}
+		return errors.Join(chownTree(saved, t.id), chownParents(dir, saved, t.id))
+	}
+	if !t.runsRank.Load() {
+		return chown()
+	}
+	once, _ := t.shared.chowns.LoadOrStore(dir, sync.OnceValue(chown))
+	return once.(func() error)()
 }
 
 // chownUvProject gives the slot's user the copy of the project in which uv makes the environment, if the job with the directory dir has one.

@@ -23,6 +23,9 @@
 // task, and the others only restore. Without it, rank 0 does the same for what it writes beside the folders of the
 // ranks, until it commits or ends with files in its own.
 //
+// With MultiNode.share_files only the first rank of each node has a Saver, and the nodes commit in rounds (runRounds in
+// node.go).
+//
 // When the machine is about to be shut down and the time is too short for all uploads, those that save
 // most work per byte run first.
 //

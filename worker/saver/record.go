@@ -24,7 +24,7 @@ type unsavedRecord struct {
 	Lease   uint64 `json:"lease"`
 	// WorkDir is relative to Config.WorkRoot.
 	WorkDir string `json:"dir"`
-	// Spec is an encoded JobSpec with only its checkpoint, metric and sweep point.
+	// Spec is an encoded JobSpec with only its checkpoint, metric, sweep point and MultiNode.share_files.
 	Spec []byte `json:"spec"`
 	// Outputs is Task.Outputs.
 	Outputs *Outputs `json:"outputs,omitempty"`

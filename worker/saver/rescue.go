@@ -148,6 +148,8 @@ func (r *Rescue) commit(ctx context.Context) error {
 		return err
 	case cluster != r.record.Cluster:
 		return errOtherCluster
+	case r.Task.Spec.GetMultiNode().GetShareFiles():
+		return nil // the files of one node are no checkpoint
 	case r.Task.Spec.GetCheckpoint().GetHook() != "":
 		// A hook's files are committed when it exits, so anything newer is from a hook that was killed.
 		return nil

@@ -54,6 +54,9 @@ type Saver struct {
 	// fence is the fencing token under which the history is written.
 	fence uint64
 	rank  *rankSaver // nil: the task is no rank with a folder of its own
+	node  *nodeSaver // nil: the job has no MultiNode.share_files
+	// reportsAs is the running task for which checkpoints are reported.
+	reportsAs uint64
 	// beside saves what rank 0 writes beside the folders of the ranks, until the ranks commit; nil: nothing does.
 	beside atomic.Pointer[Saver]
 	// onlyRestores: the task is a rank for which rank 0 saves.
@@ -127,6 +130,8 @@ func newSaver(m *Manager, t Task) *Saver {
 	s, spec := newDirSaver(m, t), t.Spec.GetCheckpoint()
 	switch {
 	case t.MultiNode == nil:
+	case t.Spec.GetMultiNode().GetShareFiles():
+		s.node = newNodeSaver(s)
 	case !spec.GetRank0Saves():
 		s.rank = &rankSaver{ranksDir: s.dir, ownOnly: spec.GetOwnRanks()}
 		s.dir = filepath.Join(s.dir, checkpoint.RankFolder(t.Index))
@@ -146,6 +151,7 @@ func newDirSaver(m *Manager, t Task) *Saver {
 		dir:            filepath.Join(t.WorkDir, t.StartSubdir, cmp.Or(spec.GetDir(), DefaultDir)),
 		every:          cmp.Or(time.Duration(spec.GetEveryMs())*time.Millisecond, DefaultEvery),
 		fence:          t.Lease,
+		reportsAs:      t.Index,
 		startedAt:      time.Now(),
 		committedAt:    time.Now(),
 		commitRequests: make(chan commitRequest),
@@ -207,6 +213,15 @@ func (s *Saver) Status() *Status {
 	return s.status.Load()
 }
 
+// Warning says why a running task has got no checkpoint for a long time; empty: nothing is known. s may be nil. Any
+// goroutine may call it.
+func (s *Saver) Warning() string {
+	if s == nil || s.node == nil {
+		return ""
+	}
+	return *cmp.Or(s.node.warning.Load(), new(""))
+}
+
 // Before the task starts.
 
 // AwaitDirName returns the Task.DirName of the attempt that the task continues; empty: there is none. It waits as Restore
@@ -228,7 +243,11 @@ func (s *Saver) Restore(ctx context.Context) error {
 		s.excluded = s.project
 	}
 	s.writeRecord(time.Time{})
-	if err := s.retryBeforeStart(ctx, s.restoreOnce); err != nil {
+	err := s.retryBeforeStart(ctx, s.restoreOnce)
+	if err == nil && s.node != nil {
+		err = s.node.prepareCounter().Begin()
+	}
+	if err != nil {
 		s.removeRecord()
 		return err
 	}
@@ -250,6 +269,9 @@ func (s *Saver) Resume() time.Time {
 			s.beside.Store(s.newBesideSaver())
 			s.beside.Load().Resume()
 		}
+	}
+	if s.node != nil {
+		s.node.prepareCounter().Load()
 	}
 	s.writeRecord(s.startedAt) // that of an older program lacks the outputs
 	s.start()
@@ -415,7 +437,7 @@ func (s *Saver) openHistory(ctx context.Context) error {
 	}
 	job, index := t.HistoryOwner()
 	lastQuietFile := ""
-	if s.rank == nil {
+	if s.rank == nil && s.node == nil {
 		lastQuietFile = m.taskPath(lastQuietDir, t.Lease, t.Index)
 	}
 	repo, err := m.Repo()
@@ -464,6 +486,10 @@ func (s *Saver) run(ctx context.Context) {
 		s.updateStatus()
 		return
 	}
+	if s.node != nil {
+		s.node.runRounds(ctx)
+		return
+	}
 	tick := time.NewTicker(max(min(s.every/4, 15*time.Second), 250*time.Millisecond))
 	defer tick.Stop()
 	for {
@@ -503,6 +529,9 @@ func (s *Saver) run(ctx context.Context) {
 func (s *Saver) RequestCommit(note *checkpointv1.Note) (*checkpointv1.Commit, error) {
 	if s.onlyRestores {
 		return nil, errors.New("rank 0 saves for all ranks of this job, so only rank 0 commits")
+	}
+	if s.node != nil && !s.node.isMain() {
+		return nil, errOnlyRank0Commits
 	}
 	if s.rank != nil {
 		if err := s.rank.beginStep(note); err != nil {
@@ -730,7 +759,7 @@ func (s *Saver) reportCheckpoint(c *checkpointv1.Commit) {
 		return
 	}
 	s.reportedNumber = c.GetNumber()
-	s.manager.cfg.Report(Committed{Lease: s.task.Lease, Index: s.task.Index, Number: c.GetNumber(), At: checkpoint.WorkUntil(c), Took: s.commitTook})
+	s.manager.cfg.Report(Committed{Lease: s.task.Lease, Index: s.reportsAs, Number: c.GetNumber(), At: checkpoint.WorkUntil(c), Took: s.commitTook})
 }
 
 // isOwn says whether this attempt has made c, and not copied it from another task.
@@ -802,9 +831,12 @@ func (s *Saver) BeforeStop(stop func()) {
 		return
 	}
 	go func() {
-		if s.trigger != nil {
+		switch {
+		case s.node != nil:
+			s.node.awaitEndOfSave(s.pauseTime())
+		case s.trigger != nil:
 			s.triggerFinalSave(s.finalSaveTime())
-		} else {
+		default:
 			s.awaitPause(s.pauseTime())
 		}
 		stop()
@@ -946,6 +978,16 @@ func (s *Saver) Finish(end End) (warning string) {
 	return cmp.Or(s.saveLast(end), advice)
 }
 
+// FinishAsRank is Stop and Finish for the last rank of a node, after the one that has started the Saver has failed.
+func (s *Saver) FinishAsRank(rank uint64, end End) {
+	s.Stop()
+	s.reportsAs = rank
+	warning := s.Finish(end)
+	if warning != "" {
+		s.log.Warn("trouble with the checkpoints of a node", "warning", warning)
+	}
+}
+
 // whyNoResume explains why a task that has succeeded could not have been resumed; empty: no reason is seen.
 func (s *Saver) whyNoResume() (advice string) {
 	savesOutputs := s.task.Outputs != nil && (s.rank != nil || hasEntries(s.dir)) // the model may be one of them
@@ -974,8 +1016,8 @@ func (s *Saver) warnOfUnsavedWeights(end End) (warning string) {
 		return ""
 	}
 	_ = s.withWrittenFiles(func(files *resumeargs.Files) { // it is only advice
-		if files.HasWeightsSince(s.startedAt) {
-			warning = "checkpoints have only the files of rank 0: if each rank saves a part, use `volley checkpoint commit`"
+		if files.HasStateSince(s.startedAt) {
+			warning = why.CheckpointsOfRank0
 		}
 	})
 	return warning
@@ -992,6 +1034,8 @@ func (s *Saver) saveLast(end End) (warning string) {
 	case end.NotStarted:
 		s.removeRecord() // the directory has only what came from the store
 		return ""
+	case s.node != nil:
+		return s.node.saveLast(end)
 	case s.rank != nil && end.Lost:
 		return ""
 	case s.rank != nil:
@@ -1239,6 +1283,9 @@ func (s *Saver) writeRecord(startedAt time.Time) {
 	}
 	t := &s.task
 	spec := &volleyv1.JobSpec{Checkpoint: proto.CloneOf(t.Spec.GetCheckpoint()), Metric: t.Spec.GetMetric()}
+	if s.node != nil {
+		spec.MultiNode = &volleyv1.MultiNode{ShareFiles: true}
+	}
 	spec.Checkpoint.Sources = nil // only a restore needs them
 	if point := t.Spec.GetSweepPoint(); point != nil {
 		spec.SweepPoint = &volleyv1.SweepPoint{Job: point.GetJob(), Index: point.GetIndex()}

@@ -399,6 +399,7 @@ func (w *jobFileWriter) addMultiNode() {
 		node.setText("end", "main")
 	}
 	node.setIfTrue("slurm", m.GetSlurmEnv())
+	node.setIfTrue("shareFiles", m.GetShareFiles())
 	node.setIfTrue("shareWorkers", true)
 	groups := &yaml.Node{Kind: yaml.SequenceNode}
 	for _, g := range m.GetGroups() {

@@ -503,13 +503,13 @@ func checkCheckpoint(spec *volleyv1.JobSpec) error {
 	switch dir := c.GetDir(); {
 	case c.GetRank0Saves() && (spec.GetMultiNode() == nil || c.GetOwnRanks()):
 		return request.Invalid("checkpoint.rank0_saves is for multi-node jobs without own_ranks")
-	case spec.GetMultiNode() != nil && !c.GetRank0Saves() && (c.GetWholeDir() || len(c.GetResumeArgs()) > 0):
+	case sharding.RanksCommitTogether(spec) && (c.GetWholeDir() || len(c.GetResumeArgs()) > 0):
 		return request.Invalid(`in a multi-node job, checkpoint.resume_args and the directory "." need rank0_saves`)
 	case strings.Contains(strings.Join(c.GetResumeArgs(), "")+c.GetResumeIf(), "\x00"):
 		return request.Invalid("checkpoint.resume_args or resume_if has a NUL byte, which cannot be passed to a program")
 	case c.GetMatchIndex() && len(c.GetMatchParams()) > 0:
 		return request.Invalid("checkpoint.match_index and checkpoint.match_params exclude each other")
-	case spec.GetMultiNode() != nil && c.GetEveryMs() != 0 && !c.GetRank0Saves():
+	case sharding.RanksCommitTogether(spec) && c.GetEveryMs() != 0:
 		return request.Invalid("checkpoint.every_ms and multi_node exclude each other: the ranks decide when to save")
 	case spec.GetMultiNode() != nil && c.GetSignal()+c.GetHook() != "":
 		return request.Invalid("checkpoint.signal and checkpoint.hook exclude multi_node: the ranks decide when to save")

@@ -333,6 +333,9 @@ func (t *taskRereader) addOutputs(ctx context.Context) error {
 	if spec := t.now.Spec; spec.GetWorkdir() != "" && spec.GetConcurrency() == 1 && t.now.earlier[t.task.Job].Size > 1 {
 		return errors.New("other tasks may have overwritten its files in the workdir") // in other jobs the names must differ
 	}
+	if m := t.now.Spec.GetMultiNode(); m.GetShareFiles() && m.GetNodes() > 1 {
+		return errors.New("its files are spread over several nodes")
+	}
 	paths, err := t.now.OutputPaths(t.reuse.GetFirst())
 	if err != nil {
 		return err

@@ -26,6 +26,10 @@ var multiNodeFields = []field[multiNode]{
 		},
 	},
 	{
+		key: "shareFiles", typ: "true | false", def: "false", doc: "The ranks of a node share one directory, and `outputs` and `checkpoint` have the files of all nodes.", example: "shareFiles: true",
+		read: func(d *decoder, n *node, path string, m multiNode) { m.ShareFiles = d.boolean(n, path) },
+	},
+	{
 		key: "main", typ: "integer", def: "0", doc: "The main node, where the others meet (MASTER_ADDR).", example: "main: 0",
 		read: func(d *decoder, n *node, path string, m multiNode) {
 			v, _ := d.integer(n, path, 0, sharding.MaxNodes-1)

@@ -117,6 +117,9 @@ func (c *specChecker) checkResume(n *node) {
 	if e := n.entry("resumeIf"); e != nil && n.entry("resumeArgs") == nil {
 		c.errorf(e.key, "checkpoint.resumeIf", "add `resumeArgs: [--resume]`", "checkpoint.resumeIf has no effect without checkpoint.resumeArgs")
 	}
+	if c.spec.GetMultiNode().GetShareFiles() {
+		return
+	}
 	if c.spec.GetMultiNode() == nil || !spec.GetWholeDir() && len(spec.GetResumeArgs()) == 0 {
 		return
 	}
@@ -140,6 +143,8 @@ func (c *specChecker) checkCheckpoint() {
 		switch m := c.spec.GetMultiNode(); {
 		case m == nil:
 			c.errorf(r, "checkpoint.ranks", "remove it", "checkpoint.ranks applies only to multi-node jobs")
+		case m.GetShareFiles():
+			c.errorf(r, "checkpoint.ranks", "remove it", "checkpoint.ranks does not apply with multiNode.shareFiles: a checkpoint has the files of all ranks")
 		case c.spec.GetCheckpoint().GetOwnRanks() && sharding.MinNodes(m) != m.GetNodes():
 			c.errorf(r, "checkpoint.ranks", "use a fixed number of nodes, or `ranks: all`", "`ranks: own` needs a fixed number of nodes: a smaller attempt would lose the checkpoints of the missing ranks")
 		}
@@ -216,8 +221,11 @@ func (c *specChecker) checkNoAutoGPU(what string) {
 // checkKeysOfRanks reports keys that do not apply to ranks.
 func (c *specChecker) checkKeysOfRanks() {
 	c.checkNoAutoGPU("a multi-node job")
-	if e := c.root.get("checkpoint").entry("every"); e != nil && !c.spec.GetCheckpoint().GetRank0Saves() {
-		c.errorf(e.key, "checkpoint.every", "add `ranks: rank0` if only rank 0 saves; else remove it, and have all ranks run `volley checkpoint commit --step N`", "checkpoint.every does not apply to multi-node jobs: only the ranks know when their files are consistent")
+	if e := c.root.entry("workdir"); e != nil && c.spec.GetMultiNode().GetShareFiles() {
+		c.errorf(e.key, "workdir", "keep one of them", "multiNode.shareFiles does not apply with workdir, which the ranks share already")
+	}
+	if e := c.root.get("checkpoint").entry("every"); e != nil && sharding.RanksCommitTogether(c.spec) {
+		c.errorf(e.key, "checkpoint.every", "add `shareFiles: true` to multiNode; or remove it, and have all ranks run `volley checkpoint commit --step N`", "checkpoint.every does not apply to multi-node jobs: only the ranks know when their files are consistent")
 	}
 	for _, key := range []string{"mode", "signal", "hook"} {
 		if e := c.root.get("checkpoint").entry(key); e != nil {

@@ -22,6 +22,7 @@ const starterOptions = `
 # resources: {cpu: 2, memory: 4GiB}  # what one task needs; add gpu: 1 for a GPU
 # retry: {attempts: 3}               # a task that fails runs again
 # timeout: 1h                        # the longest time of one attempt
+# multiNode: {nodes: 2, shareFiles: true}  # one training on several machines, with the files of all ranks
 `
 
 var (

@@ -66,7 +66,7 @@ func Parse(spec *volleyv1.JobSpec) (*Templates, error) {
 			err = errors.New("one process handles many records, so name the file after a field of its record, such as {stem} or {id}")
 		}
 		if err == nil && sharding.IsMultiNodeSweep(spec) && slices.Contains(file.Names(), "index") {
-			err = errors.New("{index} is the rank, and in a sweep only the main rank has outputs: let it write all, or use `checkpoint`")
+			err = errors.New("{index} is the rank, and in a sweep only the main rank has outputs: name their folder, and set multiNode.shareFiles")
 		}
 		if err != nil {
 			return nil, fmt.Errorf("outputs: %q: %w", text, err)

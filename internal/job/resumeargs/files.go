@@ -82,10 +82,10 @@ func (f *Files) WhyNoResume(args Args) string {
 	return ""
 }
 
-// HasWeightsSince reports whether a model, or a part of one, was written to the checkpoint directory after a time.
-func (f *Files) HasWeightsSince(since time.Time) bool {
-	return slices.ContainsFunc(f.pathsIn(f.Dir), func(name string) bool {
-		if !weightsRE.MatchString(name) || strings.HasPrefix(path.Base(name), "rng_state") { // a Trainer resumes without it
+// HasStateSince reports whether a file from which a program might resume was written to the checkpoint directory after a time.
+func (f *Files) HasStateSince(since time.Time) bool {
+	return slices.ContainsFunc(f.stateIn(f.Dir), func(name string) bool {
+		if name == "results.json" {
 			return false
 		}
 		info, err := f.Root.Lstat(name)

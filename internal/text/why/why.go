@@ -93,7 +93,7 @@ const ResumesForOutputs = "the added outputs need a resume from the last checkpo
 
 // NeverCommitted is a remark in the detail of a rank whose checkpoint directory is discarded while its
 // job has no checkpoint.
-const NeverCommitted = "the ranks wrote files but never committed: they start over unless each calls `volley checkpoint commit --step N`"
+const NeverCommitted = "the ranks wrote files but never committed: they start over unless each calls `volley checkpoint commit --step N`, or the job sets `multiNode.shareFiles: true`"
 
 // RestoredOutputs is a remark in the detail of a failed attempt that found the outputs of an earlier one. It follows
 // another text: the exit code in words, if the attempt has no detail of its own.
