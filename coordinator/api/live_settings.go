@@ -65,11 +65,21 @@ func addDifferingSettings(ctx context.Context, eng Engine, keeper *secret.Keeper
 			plan.Hints = slices.Insert(plan.Hints, 0, warning)
 		}
 	}
-	if was.GetVisibleGpus() != is.GetVisibleGpus() {
+	if visibleGPUsOf(was) != visibleGPUsOf(is) {
 		warning := fmt.Sprintf("warning: job %d keeps the CUDA_VISIBLE_DEVICES from when it was submitted; to replace that, `volley cancel %[1]d` and run again", id)
 		plan.Hints = slices.Insert(plan.Hints, 0, warning)
 	}
 	return nil
+}
+
+// visibleGPUsOf returns the list of a job, or that of a flow's steps with GPUs.
+func visibleGPUsOf(spec *volleyv1.JobSpec) string {
+	for _, part := range state.SpecAndSteps(spec) {
+		if part.GetVisibleGpus() != "" {
+			return part.GetVisibleGpus()
+		}
+	}
+	return ""
 }
 
 // copySecretValues gives the user's secrets in a result of withoutSecrets something to compare, and returns the values

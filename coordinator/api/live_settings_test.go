@@ -25,7 +25,7 @@ func TestPlanNamesSettingsThatLiveJobKeeps(t *testing.T) {
 	}
 	job := func(s settings) *volleyv1.JobSpec {
 		return &volleyv1.JobSpec{
-			Name: "j", Run: "true", GraceMs: s.graceMS, Checkpoint: &volleyv1.Checkpoint{Dir: "."},
+			Name: "j", Run: "true", VisibleGpus: &s.shell, GraceMs: s.graceMS, Checkpoint: &volleyv1.Checkpoint{Dir: "."},
 			Secrets: []*volleyv1.Secret{{Name: "TOKEN", Value: s.token}, {Name: sbatch.EnvSecret, Value: s.shell}},
 		}
 	}
@@ -51,6 +51,9 @@ func TestPlanNamesSettingsThatLiveJobKeeps(t *testing.T) {
 			plan, err := c.api.jobs.PlanJob(ann, &volleyv1.PlanJobRequest{Spec: specOf(tt.settings)})
 			wantStatus(t, err, codes.OK)
 			warns := strings.Contains(strings.Join(plan.GetHints(), "\n"), "keeps the variables of the shell")
+			if strings.Contains(strings.Join(plan.GetHints(), "\n"), "keeps the CUDA_VISIBLE_DEVICES") != tt.warns {
+				t.Errorf("%s%+v: hints %q", prefix, tt.settings, plan.GetHints())
+			}
 			if !slices.Equal(plan.GetDifferingSettings(), tt.want) || warns != tt.warns {
 				t.Errorf("%s%+v: %v", prefix, tt.settings, plan)
 			}
