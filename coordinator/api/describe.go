@@ -186,6 +186,9 @@ func liveJob(st *state.State, j *state.Job, images *dispatch.Images, waits *task
 	p.Silence = waits.Silences.DescribeUnusual(st, j)
 	p.Summary = state.Summarize(st, j)
 	p.TaskWarnings = waits.WarningsOf(st, j)
+	if text := state.GPUListWarning(st, j); text != "" {
+		p.TaskWarnings = append(p.TaskWarnings, &volleyv1.TaskWarning{Job: j.ID, Text: text})
+	}
 	state.AddStepsToBill(st, j, p)
 	p.AgesAt = ages.AgesAt(j)
 	p.Successor = findSuccessor(st, j)

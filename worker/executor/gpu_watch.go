@@ -45,6 +45,7 @@ func WatchedTask(devs *devices.Manager, t *Task, index uint64) gpuwatch.Task {
 	watched := gpuwatch.Task{Job: t.job.gpuWatch.Load(), Key: deviceKey(t, index), PID: int(t.pid.Load()), Imports: t.observer.Load()}
 	if monitor := devs.Monitor(); monitor != nil {
 		watched.Activity = monitor.ActivityOf(watched.Key)
+		watched.OthersCompute = devs.OthersCompute(t.Devices)
 	}
 	mayUseCUDA := runtime.GOOS == "linux" && !t.Devices.IsEmpty() // on a Mac, builds without CUDA use the GPU
 	watched.IsUnmeasured = mayUseCUDA && watched.Activity.Held == 0

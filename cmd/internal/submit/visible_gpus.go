@@ -5,8 +5,8 @@ package submit
 import (
 	"context"
 	"os"
-	"slices"
 
+	"github.com/volley-batch/volley/internal/job/gpulib"
 	"github.com/volley-batch/volley/internal/job/gpuname"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -18,7 +18,7 @@ const formatOfVisibleGPUs = 10
 // another command may run its tasks.
 func recordVisibleGPUs(ctx context.Context, s *Submitter, spec *volleyv1.JobSpec) (warnings []string) {
 	spec.VisibleGpus = nil
-	if s.Embedded != nil && spec.GetPlacement().GetPool() == "" && asksForGPUs(spec) {
+	if s.Embedded != nil && spec.GetPlacement().GetPool() == "" && gpulib.AsksForGPUs(spec) {
 		spec.VisibleGpus = gpuname.ReadVisibleList(os.LookupEnv)
 	}
 	spec.CountsGpusByBus = spec.VisibleGpus != nil && os.Getenv("CUDA_DEVICE_ORDER") == "PCI_BUS_ID"
@@ -29,9 +29,4 @@ func recordVisibleGPUs(ctx context.Context, s *Submitter, spec *volleyv1.JobSpec
 		return nil // the submit reports an error
 	}
 	return []string{warningPrefix + "an older volley runs the jobs of this folder, and does not keep to CUDA_VISIBLE_DEVICES"}
-}
-
-func asksForGPUs(spec *volleyv1.JobSpec) bool {
-	return spec.GetResources().GetGpu() > 0 ||
-		slices.ContainsFunc(spec.GetMultiNode().GetGroups(), func(g *volleyv1.NodeGroup) bool { return g.GetResources().GetGpu() > 0 })
 }

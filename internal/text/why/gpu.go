@@ -11,12 +11,15 @@ import (
 const (
 	UnusedGPU = "unused GPU: "
 	HiddenGPU = "hidden GPU: "
+	BusyGPU   = "busy GPU: "
 )
 
 // SplitGPURemark divides the remarks on a task into that on its GPUs, and the others.
 func SplitGPURemark(detail string) (ofGPU, others string) {
 	clauses := strings.Split(detail, "; ")
-	i := slices.IndexFunc(clauses, func(s string) bool { return strings.HasPrefix(s, UnusedGPU) || strings.HasPrefix(s, HiddenGPU) })
+	i := slices.IndexFunc(clauses, func(s string) bool {
+		return strings.HasPrefix(s, UnusedGPU) || strings.HasPrefix(s, HiddenGPU) || strings.HasPrefix(s, BusyGPU)
+	})
 	if i < 0 {
 		return "", detail
 	}

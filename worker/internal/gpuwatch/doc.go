@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package gpuwatch finds tasks that hold GPUs without using them, and programs from which the node's GPUs are hidden.
+// It also names tasks that have joined others on a busy GPU.
 //
 // Whether a GPU is used is measured. A task without measurements is named only if none of its libraries can use a GPU.
 // The likely cause comes from the GPU libraries of the job, which are known from three

@@ -30,6 +30,8 @@ type Task struct {
 	Imports  ImportLog
 	// IsUnmeasured says that it holds GPUs for CUDA, but is too young for a measurement, or that they are only counted.
 	IsUnmeasured bool
+	// OthersCompute says that programs which are no tasks keep one of its GPUs busy.
+	OthersCompute bool
 }
 
 // ImportLog gives the folder of each GPU library that a task's Python imports, once.

@@ -15,6 +15,8 @@ import (
 	"github.com/volley-batch/volley/worker/gpu"
 )
 
+const busyRemark = why.BusyGPU + "others compute on it too, which slows both: `nvidia-smi` shows who, and a lower `concurrency` or CUDA_VISIBLE_DEVICES keeps tasks off it"
+
 // Node describes the GPUs of a worker.
 type Node struct {
 	Driver gpulib.Driver
@@ -57,6 +59,14 @@ func NewJob(number uint64, spec *volleyv1.JobSpec, node Node) *Job {
 
 // EndTask is called for a task that has succeeded, and returns the remark on it; empty: none.
 func (j *Job) EndTask(t Task) string {
+	remark := j.remarkOnOwnUse(t)
+	if remark == "" && t.OthersCompute {
+		return busyRemark
+	}
+	return remark
+}
+
+func (j *Job) remarkOnOwnUse(t Task) string {
 	if j.isSuspect(t) {
 		j.addImports(t)
 	}
@@ -98,6 +108,8 @@ func (j *Job) warningOf(t Task, sinceSeen, sinceLoading time.Duration) *volleyv1
 		return j.newWarning(t, j.describeHidden())
 	case isWarningDue(t.Activity, sinceLoading, j.hasOnlyObstacles()), j.isKnownFromLibraries(t) && sinceSeen >= importTime:
 		return j.newWarning(t, j.describeUnused(t.Activity))
+	case t.OthersCompute && j.lastRemark == nil:
+		return j.newWarning(t, busyRemark)
 	}
 	return j.lastRemark
 }
