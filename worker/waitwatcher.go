@@ -112,9 +112,13 @@ func (ww *waitWatcher) checkTasks(now time.Time) {
 	sc, pauses := ww.sched, ww.sched.procs.Pauses.Load()
 	var found []*volleyv1.TaskWait
 	var waiting []*slot
+	warnings := slices.Clip(ww.warnings)
 	for _, s := range sc.slots {
 		if s.lease == nil || s.lease.Dropped() || s.task.StopForPause(pauses) {
 			continue
+		}
+		if text := s.task.CheckpointWarning(); text != "" {
+			warnings = append(warnings, &volleyv1.TaskWarning{Job: s.task.Job, Index: s.task.Index, Text: text})
 		}
 		s.setWait(s.task.CurrentWait(pauses), now)
 		if s.wait.Wait != nil && now.UnixMilli()-s.wait.GetSince() >= minWait.Milliseconds() {
@@ -132,10 +136,10 @@ func (ww *waitWatcher) checkTasks(now time.Time) {
 		}
 	}
 	found = append(found, ww.checkLeases(pauses, waiting)...)
-	if len(found)+len(ww.waits.GetTasks())+len(ww.warnings)+len(ww.waits.GetWarnings()) == 0 {
+	if len(found)+len(ww.waits.GetTasks())+len(warnings)+len(ww.waits.GetWarnings()) == 0 {
 		return
 	}
-	if waits := (&volleyv1.TaskWaits{Tasks: found, Warnings: ww.warnings}); !proto.Equal(waits, ww.waits) {
+	if waits := (&volleyv1.TaskWaits{Tasks: found, Warnings: warnings}); !proto.Equal(waits, ww.waits) {
 		ww.waits, ww.loans = waits, ww.lendCPUs(waiting)
 		sc.link.wakeWriterLocked()
 		sc.startTasks()

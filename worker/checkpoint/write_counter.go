@@ -299,7 +299,7 @@ func (w *WriteCounter) noteClosedFile(root *os.Root, f *file, p *pathWrites) {
 	if f.isSmall() {
 		p.Checksum = crc32.ChecksumIEEE(readPart(root, f.path, 0, int(f.stamp.size)))
 	}
-	next := seriesWrites{Size: f.stamp.size, SeenAt: w.now()}
+	next := seriesWrites{Size: f.stamp.size, SeenAt: p.SeenAt}
 	if !isAppended {
 		p.Count++
 	}
@@ -338,12 +338,16 @@ func (w *WriteCounter) checkRested() error {
 func (w *WriteCounter) checkWhole(hasEnded bool) error {
 	for _, f := range w.listed {
 		p := w.counts.Paths[f.path]
-		isDoubtful := p.Shrunk || (hasEnded && p.Unproven)
-		isRecent := w.now().Sub(p.SeenAt) < doubtTime
+		looksCut := p.Shrunk || (hasEnded && p.Unproven)
+		isDoubtful := looksCut && w.now().Sub(p.SeenAt) < doubtTime
 		isOfLastSave := w.changedAt.Sub(p.SeenAt) < doubtTime
-		isCut := (isDoubtful && isRecent) || f.saving
-		isCut = isCut || (p.Truncated && isOfLastSave)
-		if isCut && !temporaryRE.MatchString(path.Base(f.path)) {
+		isTruncated := p.Truncated && isOfLastSave
+		isCut := f.saving || isTruncated || isDoubtful
+		if !isCut || temporaryRE.MatchString(path.Base(f.path)) {
+			continue
+		}
+		hasLaterStep := stepOf(f.path) >= 0 && w.counts.Series[seriesOf(f.path)].SeenAt.After(p.SeenAt) // so its writer has lived on
+		if f.saving || !hasLaterStep {
 			return fmt.Errorf("%s was cut short", f.path)
 		}
 	}

@@ -53,7 +53,7 @@ func (h *HangWatcher) answerStacks(ctx context.Context, r *volleyv1.LogRequest) 
 	for pairs := r.GetStacks().GetAttempts(); len(pairs) >= 2; pairs = pairs[2:] {
 		asked[output.Ref{Job: r.GetJob(), Index: pairs[0], Attempt: uint32(pairs[1])}] = true
 	}
-	watched := slices.DeleteFunc(h.ListProcesses(), func(w WatchedProcess) bool { return !asked[w.ref] })
+	watched := slices.DeleteFunc(h.ListProcesses(), func(w WatchedProcess) bool { return !asked[w.ref] || w.awaitsGuests })
 	tasks := h.readAllStacks(ctx, watched)
 	for i, task := range tasks {
 		w := &watched[i]

@@ -87,6 +87,10 @@ func awaitGuests(s *Slot, c *execution, r *Result) {
 	if !ownsNodeDir(t) || r.Abandoned {
 		return
 	}
+	place := placeOfProcess(s, c, nil)
+	place.awaitsGuests = true
+	t.setProcessPlace(place)
+	defer t.setProcessPlace(processPlace{})
 	ended := make(chan guestsEnd, 1)
 	t.MultiNode.dirOf(c.index).callAfterGuests(func(end guestsEnd) { ended <- end })
 	stopped := t.Stopped()

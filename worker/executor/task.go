@@ -210,12 +210,18 @@ func (t *Task) AppendProcess(list []WatchedProcess) []WatchedProcess {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	key := progressclock.Key{Lease: t.Lease, Index: t.Index, Count: t.Count, PID: int(t.pid.Load())}
+	if t.place.awaitsGuests {
+		key.PID = -1 // another process may get its number
+	}
 	if !t.place.isRunning || t.stopped || key.PID == 0 {
 		return list
 	}
 	timeout := time.Duration(t.Spec.GetSilenceTimeoutMs()) * time.Millisecond
 	return append(list, WatchedProcess{processPlace: t.place, key: key, ref: t.outputRef(), timeout: timeout, task: t})
 }
+
+// CheckpointWarning is saver.Saver.Warning. It does not block.
+func (t *Task) CheckpointWarning() string { return t.saver.Load().Warning() }
 
 // CurrentWait returns for what the task waits now, or nil. The agent calls it under its lock.
 func (t *Task) CurrentWait(pauses *limit.Pauses) *volleyv1.Wait {

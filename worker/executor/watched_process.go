@@ -17,6 +17,8 @@ type processPlace struct {
 	checkpointDir string        // empty: it has no checkpoints
 	session       *warm.Session // nil: it is no warm program
 	isRunning     bool
+	// awaitsGuests: the process has ended, but the task has not. It keeps its clock, or its job would never be silent.
+	awaitsGuests bool
 }
 
 func placeOfProcess(s *Slot, c *execution, session *warm.Session) processPlace {
