@@ -46,19 +46,28 @@ type stackSources struct {
 	places        map[state.AttemptRef]attemptLocation
 }
 
-func findStackSources(st *state.State, j *state.Job, task *uint64) stackSources {
-	jobs := []*state.Job{j}
+// listJobsWithProcesses returns j, or the jobs that run its steps or points.
+func listJobsWithProcesses(st *state.State, j *state.Job, task *uint64) (jobs []*state.Job) {
 	if j.Proto().GetMultiNodeSweep() {
-		jobs = state.ListPointJobs(st, j, task)
-		task = nil
+		return state.ListPointJobs(st, j, task)
 	}
+	if j.Spec.GetFlow() == nil {
+		return []*state.Job{j}
+	}
+	for _, step := range state.ListStepJobs(st, j, task) {
+		jobs = append(jobs, listJobsWithProcesses(st, step, nil)...)
+	}
+	return jobs
+}
+
+func findStackSources(st *state.State, j *state.Job, task *uint64) stackSources {
 	s := stackSources{names: map[state.AttemptRef]string{}, places: map[state.AttemptRef]attemptLocation{}}
-	for _, job := range jobs {
+	for _, job := range listJobsWithProcesses(st, j, task) {
 		s.running = append(s.running, state.ListRunningAttempts(st, job)...)
 		s.kept = append(s.kept, state.ListSilentAttempts(job)...)
 	}
 	for _, list := range []*[]state.AttemptRef{&s.running, &s.kept} {
-		all := slices.DeleteFunc(*list, func(a state.AttemptRef) bool { return task != nil && a.Index != *task })
+		all := slices.DeleteFunc(*list, func(a state.AttemptRef) bool { return task != nil && a.Job == j.ID && a.Index != *task })
 		*list = all[:min(len(all), maxStackTasks)]
 		s.leftOut += len(all) - len(*list)
 		for _, a := range *list {

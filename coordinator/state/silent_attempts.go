@@ -62,6 +62,11 @@ func ListSilentAttempts(j *Job) (list []AttemptRef) {
 	return list
 }
 
+// ListStepJobs returns the jobs that a flow has started, or only that of one step.
+func ListStepJobs(st *State, flow *Job, step *uint64) []*Job {
+	return slices.DeleteFunc(stepJobsOfRun(st, flow), func(j *Job) bool { return step != nil && uint64(j.Spec.GetStepOf().GetIndex()) != *step })
+}
+
 // ListPointJobs returns the point jobs of a sweep that still exist, or only that of one task.
 func ListPointJobs(st *State, j *Job, task *uint64) (list []*Job) {
 	if j.points == nil {

@@ -150,6 +150,7 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 		if news := f.machines.fetchNews(ctx, f.Client, f.Pool, job, now); news != "" && !f.Stopping {
 			f.View.Note(news)
 		}
+		f.silences.warnOfJob(f, job, now)
 		if job.GetFlow() {
 			if err := f.showFlow(ctx, job, now); err != nil {
 				return job, err
@@ -158,7 +159,6 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 		}
 		f.fetchDetails(ctx, job, now, false)
 		f.raiseAlarm(ctx, job, now)
-		f.silences.warnOfJob(f, job, now)
 		if err := f.explainWait(ctx, job, now); err != nil {
 			return job, err
 		}
@@ -190,7 +190,6 @@ func (f *Follower) showFlow(ctx context.Context, job *volleyv1.Job, now time.Tim
 		if err := follower.explainWait(ctx, step.GetJob(), now); err != nil {
 			return err
 		}
-		follower.silences.warnOfJob(f, step.GetJob(), now)
 		step.Reason = cmp.Or(ExplanationText(follower.wait.explanation), step.GetReason())
 		if wait := step.GetJob().GetImageWait(); wait != nil {
 			step.Reason = render.ImageWait(wait, now)

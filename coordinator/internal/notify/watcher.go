@@ -184,7 +184,8 @@ func (w *watcher) scanJobs(st *state.State, after uint64) (last uint64, more boo
 // raiseIfStuck tells of the flow if the job is a step.
 func (w *watcher) raiseIfStuck(st *state.State, j *state.Job) {
 	idle, whole, step := w.now.Sub(w.lastMove(st, j)), j, ""
-	if w.cfg.UnusualSilence != nil { // one task that hangs is enough, since the job will not end
+	// One task that hangs is enough, since the job will not end. The steps of a flow are looked at by themselves.
+	if w.cfg.UnusualSilence != nil && j.Spec.GetFlow() == nil {
 		idle = max(idle, time.Duration(w.cfg.UnusualSilence(st, j).GetSilentMs())*time.Millisecond)
 	}
 	if flow := st.Job(j.Spec.GetStepOf().GetJob()); flow != nil {

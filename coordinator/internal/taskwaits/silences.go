@@ -81,13 +81,16 @@ func (s *Silences) clocksOfLease(l *state.Lease) iter.Seq2[*volleyv1.TaskSilence
 	}
 }
 
-// ListAttempts returns the silent attempts of a job, or of its point jobs.
+// ListAttempts returns the silent attempts of a job, or of the jobs of its steps or points.
 func (s *Silences) ListAttempts(st *state.State, j *state.Job) (list []SilentAttempt) {
 	if s.isEmpty() {
 		return nil
 	}
 	if j.MultiNode() != nil {
 		return s.joinRanks(st, j)
+	}
+	for _, step := range state.ListStepJobs(st, j, nil) {
+		list = append(list, s.ListAttempts(st, step)...)
 	}
 	for i := range j.GrantedPoints() {
 		if point := st.LivePointJob(j, i); point != nil {

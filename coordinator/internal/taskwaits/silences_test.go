@@ -55,7 +55,7 @@ func TestSilentAttempts(t *testing.T) {
 		{"the last active rank counts", ranks, 10, []int64{60, 9}, 9, "1", 0},
 		{"all ranks are one attempt", ranks, 10, []int64{60, 10}, 9, "1", 1},
 	} {
-		st := startTwoTasks(t, &volleyv1.JobSpec{Name: "a", MultiNode: c.multiNode, SilenceTimeoutMs: c.timeout * minute})
+		st := startTwoTasks(t, &volleyv1.JobSpec{Name: "a", Run: "true", MultiNode: c.multiNode, SilenceTimeoutMs: c.timeout * minute})
 		var clocks []*volleyv1.TaskSilence
 		for i, silent := range c.silent {
 			clocks = append(clocks, &volleyv1.TaskSilence{LeaseId: 1, Index: uint64(i), Count: 1, SilentMs: silent * minute, Signs: c.signs})
