@@ -47,13 +47,14 @@ func (h *HangWatcher) Run(ctx context.Context, wake func()) {
 // TakeNews returns ConnectRequest.silences, or nil. It does not block.
 func (h *HangWatcher) TakeNews() *volleyv1.TaskSilences { return h.clocks.TakeNews() }
 
-// answerStacks returns the data for LogRequest.stacks. Attempts without a process are left out.
+// answerStacks returns the data for LogRequest.stacks. Attempts without a clock are left out, which keeps the coordinator
+// from ending them. So a rank that awaits its guests is answered for, although it has no process.
 func (h *HangWatcher) answerStacks(ctx context.Context, r *volleyv1.LogRequest) ([]byte, error) {
 	asked := map[output.Ref]bool{}
 	for pairs := r.GetStacks().GetAttempts(); len(pairs) >= 2; pairs = pairs[2:] {
 		asked[output.Ref{Job: r.GetJob(), Index: pairs[0], Attempt: uint32(pairs[1])}] = true
 	}
-	watched := slices.DeleteFunc(h.ListProcesses(), func(w WatchedProcess) bool { return !asked[w.ref] || w.awaitsGuests })
+	watched := slices.DeleteFunc(h.ListProcesses(), func(w WatchedProcess) bool { return !asked[w.ref] })
 	tasks := h.readAllStacks(ctx, watched)
 	for i, task := range tasks {
 		w := &watched[i]
