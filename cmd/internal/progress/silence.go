@@ -31,6 +31,6 @@ func (w *silenceWarner) isNews(s *volleyv1.Silence, now time.Time) bool {
 func (w *silenceWarner) warnOfJob(f *Follower, job *volleyv1.Job, now time.Time) {
 	if s := job.GetSilence(); w.isNews(s, now) && !f.Stopping {
 		*w = silenceWarner{s, now}
-		f.View.Note(f.Style.Yellow("warning: ") + render.Silence(s) + "\n  " + render.SilenceRemedy(s) + "\n")
+		noteBesideLogs(f.View, f.Style.Yellow("warning: ")+render.Silence(s)+"\n  "+render.SilenceRemedy(s)+"\n")
 	}
 }
