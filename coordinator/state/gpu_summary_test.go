@@ -29,11 +29,11 @@ func jobWithGPUUse(tasks uint64, p phase, use deviceUse) *Job {
 func TestSummarizeGPUs(t *testing.T) {
 	t.Parallel()
 	for want, j := range map[string]*Job{
-		"40s held, 90% busy, peak memory 1GiB":            jobWithGPUUse(2, phaseSucceeded, deviceUse{ms: 20000, utilization: 900, peakMiB: 2048, devices: []uint32{0, 1}}),
+		"40s held, 90% busy, peak memory 1 GiB":           jobWithGPUUse(2, phaseSucceeded, deviceUse{ms: 20000, utilization: 900, peakMiB: 2048, devices: []uint32{0, 1}}),
 		"5s held, 40% busy (mostly waiting for the host)": jobWithGPUUse(2, phaseFailed, deviceUse{ms: 2500, utilization: 100}),
 		"10s held, 0% busy (idle)":                        jobWithGPUUse(1, phaseSucceeded, deviceUse{ms: 10000, mj: 1}),
 		"10s held, load not measured":                     jobWithGPUUse(1, phaseSucceeded, deviceUse{ms: 10000}),
-		"about 4d04h held, 50% busy":                      jobWithGPUUse(36000, phaseSucceeded, deviceUse{ms: 10000, utilization: 500}),
+		"about 4d4h held, 50% busy":                       jobWithGPUUse(36000, phaseSucceeded, deviceUse{ms: 10000, utilization: 500}),
 		"":                                                jobWithGPUUse(1, phaseReused, deviceUse{ms: 10000}),
 	} {
 		if got := render.GPUUse(summarizeGPUs(nil, j)); got != want {
