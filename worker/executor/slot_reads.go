@@ -57,6 +57,9 @@ func (r *slotReads) beginTask(p *Processes, t *Task) {
 				t.job.recorder = taskreads.NewRecorder(t.Spec)
 				t.job.recorder.IsRecordData = t.Prepared.data.HasCellFile
 				t.job.recorder.Node = nodefacts.NewRecorder(context.Background(), t.Spec, taskUser(p, &outputfiles.Dir{}, "").Call)
+				if t.Prepared.environment.HasFittedTorch() {
+					t.job.recorder.Node.AcceptFittedTorch()
+				}
 			})
 			r.observer = p.readMonitor.NewObserver(t.job.recorder)
 		}

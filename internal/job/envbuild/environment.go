@@ -25,7 +25,11 @@ type Environment struct {
 	spec           *volleyv1.Environment
 	entry, sources *hostcache.Entry
 	activation     []string // see activationFile
+	hasFittedTorch bool
 }
+
+// HasFittedTorch reports whether the node has replaced the build of PyTorch by one for its GPUs.
+func (e *Environment) HasFittedTorch() bool { return e != nil && e.hasFittedTorch }
 
 // Release lets the cache evict the environment.
 func (e *Environment) Release() {

@@ -47,7 +47,7 @@ func provideFittingTorch(ctx context.Context, r Request, release *torchRelease) 
 		marker.Release()
 		return nil
 	}
-	env := &Environment{spec: want}
+	env := &Environment{spec: want, hasFittedTorch: true}
 	err := r.acquire(ctx, env)
 	if err == nil {
 		env.activation = readActivation(env.entry.Path, &r)

@@ -26,6 +26,8 @@ type Recorder struct {
 	described int
 	// known has those modules, and the names in the job's project, which hide installed modules.
 	known map[string]bool
+
+	hasFittedTorch bool
 }
 
 // NewRecorder looks at the paths of a job, before its first task can write there. It returns nil if the job wants no
@@ -63,10 +65,28 @@ func isReadFromCopy(spec *volleyv1.JobSpec, name string) bool {
 	})
 }
 
+// AcceptFittedTorch notes that the job's environment has the submitter's PyTorch in a build for this node's GPUs.
+// That build is recorded, but is no reason to warn or to run tasks again.
+func (r *Recorder) AcceptFittedTorch() {
+	if r != nil {
+		r.hasFittedTorch = true
+	}
+}
+
+// differsOnlyByTorchBuild reports whether a module is the submitter's in another build, or one that such a build brings along.
+func differsOnlyByTorchBuild(f, ofSubmitter *volleyv1.NodeFact) bool {
+	version, _, _ := strings.Cut(f.GetValue(), "+")
+	wanted, _, _ := strings.Cut(ofSubmitter.GetValue(), "+")
+	return version == wanted || slices.Contains([]string{"nvidia", "cuda", "triton"}, f.GetName())
+}
+
 // addFact marks a fact that differs. What has come with the job does so only if the submitter has another version.
 func (r *Recorder) addFact(f *volleyv1.NodeFact, isOfJob bool) {
 	if !slices.ContainsFunc(r.facts, func(known *volleyv1.NodeFact) bool { return Compare(known, f) == 0 }) {
 		f.Differs = !HoldsOn(r.submitter, f, 0) && (!isOfJob || FindCounterpart(r.submitter, f) != nil)
+		if isOfJob && r.hasFittedTorch && differsOnlyByTorchBuild(f, FindCounterpart(r.submitter, f)) {
+			f.Differs = false
+		}
 		r.facts = append(r.facts, f)
 	}
 }

@@ -111,3 +111,26 @@ func TestWarningOfPinnedVersion(t *testing.T) {
 		}
 	}
 }
+
+func TestFittedTorchDoesNotDiffer(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		module, here, there string
+		isFitted, differs   bool
+	}{
+		{"torch", "2.9.0+cpu", "2.9.0+cu126", true, false},
+		{"torch", "2.9.0+cpu", "2.9.0+cu126", false, true},
+		{"torch", "2.8.0+cpu", "2.9.0+cu126", true, true},
+		{"nvidia", "13.0.1", "12.6.4", true, false},
+		{"numpy", "2.1", "2.2", true, true},
+	} {
+		r := NewRecorder(t.Context(), remoteSpec(&volleyv1.NodeFact{Kind: Module, Name: c.module, Value: c.here}), asThisUser)
+		if c.isFitted {
+			r.AcceptFittedTorch()
+		}
+		r.addFact(&volleyv1.NodeFact{Kind: Module, Name: c.module, Value: c.there}, true)
+		if got := r.Facts()[1].GetDiffers(); got != c.differs {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+}
