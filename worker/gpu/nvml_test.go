@@ -29,18 +29,18 @@ func TestNVMLDevices(t *testing.T) {
 	parent, _ := m.Devices[1].GetUUID()
 	want := []Device{
 		{
-			UUID: whole, Name: "NVIDIA H200 141GB HBM3e", Memory: 144384 << 20, PCI: "00000000:1B:00.0", NUMA: 0, Multiprocessors: 132,
+			UUID: whole, Name: "NVIDIA H200 141GB HBM3e", Memory: 144384 << 20, PCI: "00000000:1B:00.0", NUMA: 0, Multiprocessors: 132, CUDA: 12040, Capability: 90,
 			Nodes: []string{"/dev/nvidia0"}, Index: 0, GPUInstance: -1, ComputeInstance: -1, Distance: []uint32{0, 3, 3},
 		},
 		{
 			UUID: "MIG-" + parent[4:] + "-0", Name: "NVIDIA H200 MIG 1g.18gb", Memory: 18 * gib, PCI: "00000000:1C:00.0", NUMA: -1,
-			Parent: parent, Profile: "1g.18gb", Multiprocessors: 16, PowerMilli: 121, Index: 1, GPUInstance: 7,
+			Parent: parent, Profile: "1g.18gb", Multiprocessors: 16, CUDA: 12040, Capability: 90, PowerMilli: 121, Index: 1, GPUInstance: 7,
 			Nodes:    []string{"/dev/nvidia-caps/nvidia-cap66", "/dev/nvidia-caps/nvidia-cap67", "/dev/nvidia1"},
 			Distance: []uint32{3, 0, 3},
 		},
 		{
 			UUID: "MIG-" + parent[4:] + "-1", Name: "NVIDIA H200 MIG 1g.18gb", Memory: 18 * gib, PCI: "00000000:1C:00.0", NUMA: -1,
-			Parent: parent, Profile: "1g.18gb", Multiprocessors: 16, PowerMilli: 121, Index: 1, GPUInstance: 8,
+			Parent: parent, Profile: "1g.18gb", Multiprocessors: 16, CUDA: 12040, Capability: 90, PowerMilli: 121, Index: 1, GPUInstance: 8,
 			Nodes: []string{"/dev/nvidia1"}, Distance: []uint32{3, 3, 0},
 		},
 	}
@@ -97,7 +97,7 @@ func TestNVMLReading(t *testing.T) {
 		Utilization: 970, MemoryUtilization: 310, MemoryUsed: 2 * gib, MemoryFree: 144384<<20 - 3*gib, MemoryReserved: gib,
 		Power: 100_000, PowerLimit: 700_000, Energy: 5_000_000, Temperature: 41, MemoryTemperature: 52, SMClock: 1980, MemoryClock: 3201,
 		ClockReasons: 4, ECCCorrected: 3, ECCUncorrected: 0, RowsCorrected: 2, RowsUncorrected: 1, RowPending: 1, RowFailure: 0,
-		PCIeReplays: 4, Recovery: 0, NVLinkErrors: 3,
+		PCIeReplays: 4, Recovery: 0, ComputeMode: ModeDefault, NVLinkErrors: 3,
 		GraphicsActive: 965, SMActive: 500, SMOccupancy: 250, Tensor: 125, DRAM: 313, PCIeTx: 2 << 20, NVLinkRx: 3 << 19,
 	}
 	if diff := cmp.Diff(want, figures(&got.Readings[0])); diff != "" {
@@ -238,7 +238,7 @@ func TestNVMLProcesses(t *testing.T) {
 		{Device: 0, PID: 10, Memory: 4 * gib, HasMemory: true, SMMilli: 600, HasSM: true},
 		{Device: 0, PID: 11, Memory: 3 * gib, HasMemory: true, SMMilli: 70, HasSM: true},
 		{Device: 0, PID: 12, HasSM: true},
-		{Device: 0, PID: 13, Memory: gib, HasMemory: true, HasSM: true},
+		{Device: 0, PID: 13, Memory: gib, HasMemory: true, HasSM: true, Kind: GraphicsProcess},
 		{Device: 1, PID: 1000, Memory: gib, HasMemory: true},
 		{Device: 2, PID: 1001, Memory: 2 * gib, HasMemory: true},
 	}
