@@ -49,6 +49,7 @@ nav:
           - Train on several nodes: multi-node.md
           - Use torchrun or accelerate: launchers.md
           - Jobs that hang: hangs.md
+          - Train on two hosts: two-hosts.md
           - Keep your tracker: trackers.md
           - Use Hugging Face models: hugging-face.md
           - Debug a task: debugging.md
