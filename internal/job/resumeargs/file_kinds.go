@@ -55,8 +55,10 @@ func CheckEnd(root *os.Root, name string) (complete, truncated bool) {
 	case size == 0:
 		return false, weightsRE.MatchString(name) || path.Ext(name) == ".json"
 	case string(start[:4]) == "PK\x03\x04": // torch.save, numpy.savez, Keras
+		// A shard of torch.distributed.checkpoint has an archive for each tensor. Such a row of archives cannot be read
+		// as one, and more may follow.
 		_, err := zip.NewReader(f, size)
-		return err == nil, errors.Is(err, zip.ErrFormat)
+		return err == nil && path.Ext(name) != ".distcp", errors.Is(err, zip.ErrFormat) && !endsLikeZip(f, size)
 	case path.Ext(name) == ".safetensors":
 		header := binary.LittleEndian.Uint64(start[:])
 		if header <= maxJSONBytes {
@@ -69,6 +71,14 @@ func CheckEnd(root *os.Root, name string) (complete, truncated bool) {
 		return err == nil, errors.Is(err, io.ErrUnexpectedEOF)
 	}
 	return false, false
+}
+
+// endsLikeZip reports whether a file ends with the last record of an archive that has no comment.
+func endsLikeZip(f io.ReaderAt, size int64) bool {
+	const endRecordBytes = 22
+	var signature [4]byte
+	_, err := f.ReadAt(signature[:], size-endRecordBytes)
+	return err == nil && string(signature[:]) == "PK\x05\x06"
 }
 
 // tensorBytes returns the length of the data that the header of a safetensors file announces.
