@@ -21,8 +21,8 @@ while os.environ["VOLLEY_ATTEMPT"] == "1":
 
 const oddRankFirst = `(?s)\n\nrank 2 on node .*"train.py", line 3, in load_batch\n\nranks 0-1, 3 on .*"train.py", line 4, in step\n$`
 
-// awaitOutput repeats a command until it prints a match of pattern.
-func awaitOutput(t *testing.T, c *cluster, pattern string, args ...string) {
+// awaitMatchingOutput repeats a command until it prints a match of pattern.
+func awaitMatchingOutput(t *testing.T, c *cluster, pattern string, args ...string) {
 	t.Helper()
 	want := regexp.MustCompile(pattern)
 	waittest.UntilContext(waittest.Context(t), t, pattern, func() bool {
@@ -48,12 +48,12 @@ func startHangingJob(t *testing.T, keys string) *cluster {
 func TestStacksOfRanksAcrossWorkerRestart(t *testing.T) {
 	t.Parallel()
 	c := startHangingJob(t, "multiNode: {nodes: 1, ranksPerNode: 4}\n")
-	awaitOutput(t, c, oddRankFirst, "why", "1", "--stacks")
+	awaitMatchingOutput(t, c, oddRankFirst, "why", "1", "--stacks")
 	c.killWorker("w1")
-	awaitOutput(t, c, "its node is not connected", "why", "1", "--stacks")
+	awaitMatchingOutput(t, c, "its node is not connected", "why", "1", "--stacks")
 	c.startWorker("w1")
-	awaitOutput(t, c, oddRankFirst, "why", "1", "--stacks")
-	awaitOutput(t, c, "attempt 1.*job 1 has been silent for ", "why", "1")
+	awaitMatchingOutput(t, c, oddRankFirst, "why", "1", "--stacks")
+	awaitMatchingOutput(t, c, "attempt 1.*job 1 has been silent for ", "why", "1")
 }
 
 func TestSilentAttemptIsRetriedAndKeepsStacks(t *testing.T) {
@@ -65,7 +65,7 @@ func TestSilentAttemptIsRetriedAndKeepsStacks(t *testing.T) {
 		t.Run(keys, func(t *testing.T) {
 			t.Parallel()
 			c := startHangingJob(t, "silenceTimeout: 10s\n"+keys)
-			awaitOutput(t, c, "(?s)SUCCEEDED.*attempt 1 was ended for its silence.*"+stacks, "why", "1", "--stacks")
+			awaitMatchingOutput(t, c, "(?s)SUCCEEDED.*attempt 1 was ended for its silence.*"+stacks, "why", "1", "--stacks")
 		})
 	}
 }
