@@ -37,7 +37,7 @@
 // With MultiNode.share_files a checkpoint is the union of the directories of all nodes (uniteTrees in node_union.go), and
 // each node restores all of it. The program names no step. When its directory rests, the main node writes a request into
 // the store ([Node.RunRound]), and each node answers with its files and with how often it has seen each one written
-// ([WriteCounter]). The union is committed unless these counts show half a save (findFlaw in save_rules.go). Times
+// ([WriteCounter]). The union is committed unless these counts show half a save (findFlaw in save_tally.go). Times
 // would not do: a rank that hangs before it writes its part leaves a directory that is as quiet as a complete one.
 //
 // # Contents of a checkpoint

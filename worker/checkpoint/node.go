@@ -292,6 +292,7 @@ func (n *Node) commitShares(ctx context.Context, shares []*checkpointv1.Manifest
 
 // findWholeSave returns the union of the directories. Of ranks that have died in a save, that of the step before will do.
 func (n *Node) findWholeSave(dirs []nodeTree, isVouched bool) ([]*file, error) {
+	followRenames(dirs)
 	files, conflict := uniteTrees(dirs)
 	flaw := ""
 	if !isVouched {

@@ -130,3 +130,25 @@ func withoutNewestStep(trees []nodeTree) (earlier []nodeTree, ok bool) {
 		return f.mode.IsRegular() && stepOf(f.path) >= 0 && !earlier[0].isGiven(f.path)
 	})
 }
+
+// followRenames gives the temporary folders of all nodes the names that they have got on the first: programs leave that
+// to rank 0. It changes the trees.
+func followRenames(trees []nodeTree) {
+	for node := 1; node < len(trees); node++ {
+		t := &trees[node]
+		moved := map[string]*file{}
+		for _, f := range t.files {
+			temporary, renamed := splitTemporaryFolder(f.path)
+			isSingleFile := temporary == f.path && !f.mode.IsDir()
+			if temporary == "" || isSingleFile || trees[0].writes[renamed] == nil {
+				continue
+			}
+			name := renamed + strings.TrimPrefix(f.path, temporary)
+			t.writes[name] = t.writes[f.path]
+			delete(t.writes, f.path)
+			f.path = name
+			moved[name] = f
+		}
+		t.files = slices.DeleteFunc(t.files, func(f *file) bool { return moved[f.path] != nil && moved[f.path] != f })
+	}
+}

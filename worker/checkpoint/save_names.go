@@ -18,6 +18,10 @@ var (
 	// trainingStateRE matches the names that belong to every save, and occasionalRE the paths that do not.
 	trainingStateRE = lazyregexp.New(`(?i)model|weight|optim|sched|scaler|rng|state|meta|step|last|latest|ckpt|checkpoint|shard|\.distcp$`)
 	occasionalRE    = lazyregexp.New(`(?i)(^|[^a-z])(best|final|init|initial|base|prev|previous|old|bak|backup|config|tokenizer|metrics?|results?|eval|history)([^a-z]|$)`)
+	// temporaryFolderRE matches step-5.tmp and tmp-step-5. Its groups are the parent, and in either case the later name.
+	temporaryFolderRE = lazyregexp.New(`^((?:[^/]+/)*?)(?:([^/]+?)(?:\.|\.orbax-checkpoint-)(?:tmp|partial)(?:-\d+)?|([^/]*\d)[-_]te?mp|\.?tmp[-_.]([^/]*\d))(?:/|$)`)
+	// ofOneRankRE matches the patterns of Accelerate, Composer, DeepSpeed and Megatron that only look like a part for each rank.
+	ofOneRankRE = lazyregexp.New(`custom_checkpoint_#|ba#-rank#\.pt$|(^|/)mp_rank_#`)
 	// These match the text before a number.
 	beforeRankRE = lazyregexp.New(`(?i)((^|[^a-z])rank[-_=]?|random_states_|rng_state_|(^|/)__)$`)
 	beforeStepRE = lazyregexp.New(`(?i)(step|epoch|iter)[-_=]?$`)
@@ -40,4 +44,13 @@ func stepOf(name string) int {
 		return -1
 	}
 	return step
+}
+
+// splitTemporaryFolder returns the temporary folder in a path of folders, and what it will be called; empty: it has none.
+func splitTemporaryFolder(folders string) (temporary, renamed string) {
+	m := temporaryFolderRE.FindStringSubmatch(folders)
+	if m == nil {
+		return "", ""
+	}
+	return strings.TrimSuffix(m[0], "/"), strings.Join(m[1:], "")
 }

@@ -70,9 +70,25 @@ func TestSaveRules(t *testing.T) {
 		{"a late optimizer", "model.safetensors:2 optimizer.bin:1 |", 2, "optimizer.bin is one save behind"},
 		{"parts named after hosts", "a.bin:3 | b.bin:2", 2, "b.bin is one save behind"},
 		{"occasional files", "last.pt:2 best_model.pt:1 vocab.txt:1 rank0.log:1 |", 2, ""},
-		{"a folder that only rank 0 renames", "step_1/rank0:1 | tmp-step_1/rank1:1", 2, "has not been renamed"},
+		{"a folder that only rank 0 renames", "step_1/rank0:1 | tmp-step_1/rank1:1", 2, ""},
+		{"that again and again", "*last/rank0:2 *last/rank1:0 | *last/rank0:0 *last/rank1:0 last.tmp/rank1:2", 2, ""},
+		{"that in the next save", "last/rank0:2 | last.tmp/rank1:3", 2, "rank 0 has"},
+		{"a folder of Orbax", "100/process_0/a:1 | 100.orbax-checkpoint-tmp-0/process_1/a:1", 2, ""},
+		{"before the renaming", "100.orbax-checkpoint-tmp-0/a/b:1 |", 2, "has not been renamed"},
+		{"a folder that keeps its name", "tmp_trainer/model.pt:1 |", 2, ""},
+		{"two files for each rank", "__0_0.distcp:1 __0_1.distcp:1 .metadata:1 | __1_0.distcp:1 __1_1.distcp:1", 2, ""},
+		{"two shards of rank 0", "model-1-of-2.pt:1 model-2-of-2.pt:1 optimizer.pt:1 |", 2, ""},
+		{"two shards, resumed", "*ckpt-5/model-1:0 *ckpt-5/model-2:0 ckpt-9/model-1:1 ckpt-9/model-2:1 *latest:1", 2, ""},
+		{"two shards and a late optimizer", "model-1:2 model-2:2 optimizer.pt:1 |", 2, "one save behind"},
+		{"bare steps and a late optimizer", "model_100:1 model_200:1 optim_100:1 |", 2, "one save behind"},
+		{"Accelerate", "optimizer.bin:1 custom_checkpoint_0.pkl:1 random_states_0.pkl:1 | random_states_1.pkl:1", 2, ""},
+		{"Composer", "ep0-ba100-rank0.pt:1 |", 2, ""},
+		{"a Trainer's first save begins", "*args.json:0 checkpoint-5/model.safetensors:1", 2, "the beginning of one"},
+		{"only weights are ever saved", "checkpoint-5/model.safetensors:1 checkpoint-9/model.safetensors:1", 2, ""},
+		{"DeepSpeed's first save begins", "s/mp_rank_00_model_states.pt:1 |", 2, "the beginning of one"},
 	} {
 		trees := parseTrees(c.nodes)
+		followRenames(trees)
 		union, _ := uniteTrees(trees)
 		got := tallySaves(trees, union, c.ranks, nil).findFlaw()
 		if !strings.Contains(got, c.flaw) || (got == "") != (c.flaw == "") {

@@ -86,6 +86,7 @@ func SaveNodePart(ctx context.Context, s *Saver, dir *Dir, paths outputpaths.Pat
 			return nil, missingError(name.Path)
 		default:
 			part.Missing = append(part.Missing, name.Path)
+			warnOfTemporaryName(s, dir, name.Path)
 		}
 	}
 	unsaved := untouched
@@ -107,4 +108,14 @@ func hasPath(dir *Dir, name string) bool {
 	err := fs.ErrNotExist
 	dir.Visit(func(root *os.Root) { _, err = root.Lstat(name) })
 	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// warnOfTemporaryName is for a program that leaves it to rank 0 to rename a folder to which all nodes have written.
+func warnOfTemporaryName(s *Saver, dir *Dir, name string) {
+	folder, base := filepath.Split(name)
+	for _, temporary := range []string{base + ".tmp", base + "_tmp", base + "-tmp", base + ".partial", "tmp-" + base, "tmp_" + base} {
+		if hasPath(dir, folder+temporary) {
+			s.warning.Store(new(fmt.Sprintf("the outputs lack %s: with multiNode.shareFiles, one rank on each node has to rename it", folder+temporary)))
+		}
+	}
 }
