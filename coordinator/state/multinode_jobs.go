@@ -95,11 +95,12 @@ func (mn *multiNodeJobs) stop(j *Job, to MultiNodePhase) {
 // attemptEnded decides what follows an attempt of which nothing runs any more.
 func (mn *multiNodeJobs) attemptEnded(j *Job) {
 	multi := j.multiNode
-	if multi.Phase != MultiNodeEnding && unitesOutputs(j) {
+	if unitesOutputs(j) {
 		uniteNodeOutputs(j, mn.step.now)
 	}
 	if multi.Phase != MultiNodeEnding {
 		mn.setPhase(j, MultiNodeSucceeded)
+		repeatRemarksOnFiles(j)
 		for i := range j.presentRanks() {
 			if c, r := j.recordOf(i); c != nil && c.metric != nil && r.phase() == phaseSucceeded {
 				j.updateBest(i, c.metric[i&(chunkLen-1)])

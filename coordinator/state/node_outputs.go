@@ -4,8 +4,6 @@ package state
 
 import (
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/volley-batch/volley/internal/data/filelist"
 )
@@ -15,48 +13,57 @@ func unitesOutputs(j *Job) bool {
 	return j.multiNode != nil && j.multiNode.spec.GetShareFiles() && j.Spec.GetOutputs() != nil
 }
 
-// uniteNodeOutputs gives the main rank the outputs of all nodes, when all ranks have succeeded. If they make no result,
-// that rank fails after all, and with it the attempt.
+// uniteNodeOutputs gives the main rank the outputs of all nodes, when an attempt has ended. If they make no result,
+// that rank fails after all. An attempt that has failed or was stopped keeps outputs only if no part is missing.
 func uniteNodeOutputs(j *Job, now int64) {
 	multi := j.multiNode
 	perNode := multi.RanksPerNode()
 	if j.presentRanks() == perNode {
 		return // a single node reports a plain list
 	}
-	var parts []*filelist.NodePart
-	absence := ""
+	parts, absence := takeNodeParts(j)
+	files, conflict, err := filelist.UniteParts(parts)
+	main := uint64(multi.spec.GetMainNode()) * perNode
+	switch {
+	case multi.Phase == MultiNodeEnding && (err != nil || absence != ""):
+	case err != nil:
+		failEndedRank(j, main, err.Error(), now)
+	default:
+		c, k, _ := j.writableRecord(main)
+		c.setOutput(k, filelist.Prepend(files, heldOutputOf(j, main)))
+		// Not on the main rank, whose remark on outputs.to a client drops when it has made the copy.
+		addRankRemark(j, (main+perNode)%j.presentRanks(), joinRemarks(absence, conflict))
+	}
+}
+
+// takeNodeParts removes the parts from the results of their ranks. absence is a remark if a node has none.
+func takeNodeParts(j *Job) (parts []*filelist.NodePart, absence string) {
+	perNode := j.multiNode.RanksPerNode()
 	for rank := uint64(0); rank < j.presentRanks(); rank += perNode {
-		part, _ := filelist.CutNodePart(heldOutputOf(j, rank))
+		part, result := filelist.CutNodePart(heldOutputOf(j, rank))
 		if part == nil {
 			absence = fmt.Sprintf("the outputs lack the files of node %d, which has failed or has not stored them within `grace`", rank/perNode)
 			continue
 		}
 		part.Node = uint32(rank / perNode)
 		parts = append(parts, part)
+		c, k, _ := j.writableRecord(rank)
+		c.setOutput(k, append([]byte(nil), result...))
 	}
-	main := uint64(multi.spec.GetMainNode()) * perNode
-	files, conflict, err := filelist.UniteParts(parts)
-	c, k, r := j.writableRecord(main)
-	was := j.reasons[r.reason]
-	if err != nil {
-		r.reason = j.internReason(was.status, err.Error())
-		if r.phase() == phaseSucceeded {
-			r.setPhase(phaseFailed)
-			j.succeeded--
-			j.failed++
-		}
-		multi.end = multiNodeEnd{status: was.status, detail: err.Error(), exit: r.exit, rank: main, at: now}
-		multi.Phase = MultiNodeEnding
-		return
+	return parts, absence
+}
+
+func failEndedRank(j *Job, rank uint64, detail string, now int64) {
+	_, _, r := j.writableRecord(rank)
+	status := j.reasons[r.reason].status
+	r.reason = j.internReason(status, detail)
+	if r.phase() == phaseSucceeded {
+		r.setPhase(phaseFailed)
+		j.succeeded--
+		j.failed++
 	}
-	r.reason = j.internReason(was.status, joinRemarks(absence, conflict, was.detail))
-	c.setOutput(k, filelist.Prepend(files, filelist.Skip(heldOutputOf(j, main))))
-	for _, part := range parts {
-		if rank := uint64(part.Node) * perNode; rank != main {
-			c, k, _ := j.writableRecord(rank)
-			c.setOutput(k, append([]byte(nil), filelist.Skip(heldOutputOf(j, rank))...))
-		}
-	}
+	j.multiNode.end = multiNodeEnd{status: status, detail: detail, exit: r.exit, rank: rank, at: now}
+	j.multiNode.Phase = MultiNodeEnding
 }
 
 func heldOutputOf(j *Job, i uint64) []byte {
@@ -65,25 +72,4 @@ func heldOutputOf(j *Job, i uint64) []byte {
 		return nil
 	}
 	return c.output[i&(chunkLen-1)]
-}
-
-// withRemarksOnFiles adds to a remark what other ranks of a job that has succeeded say about files that are left out.
-func withRemarksOnFiles(remark string, j *Job) string {
-	if j.multiNode.Phase != MultiNodeSucceeded {
-		return remark
-	}
-	for rank := range j.presentRanks() {
-		_, r := j.recordOf(rank)
-		for text := range strings.SplitSeq(j.reasons[r.reason].detail, "; ") {
-			isOnFiles := strings.Contains(text, "multiNode.shareFiles") || strings.Contains(text, "wrote different bytes")
-			if isOnFiles && !strings.Contains(remark, text) {
-				remark = joinRemarks(text, remark)
-			}
-		}
-	}
-	return remark
-}
-
-func joinRemarks(remarks ...string) string {
-	return strings.Join(slices.DeleteFunc(remarks, func(text string) bool { return text == "" }), "; ")
 }

@@ -40,6 +40,8 @@ const (
 	// minMeasuredBytes is the smallest upload that measures the speed of the store: smaller ones
 	// measure its latency.
 	minMeasuredBytes = 4 << 20
+	// fileClockLag is how far the time of a new file may lie in the past.
+	fileClockLag = 10 * time.Millisecond
 	// removedName is what the checkpoint directory is called while it is removed.
 	removedName = ".volley-saved"
 )
@@ -1012,11 +1014,11 @@ func (s *Saver) finishWithoutSaving(end End) (warning string) {
 
 // warnOfUnsavedWeights is for a rank other than 0 that has written its own part of a model, as with sharded training.
 func (s *Saver) warnOfUnsavedWeights(end End) (warning string) {
-	if !end.Completed || s.project == nil || s.task.Index == 0 {
+	if end.NotStarted || s.project == nil || s.task.Index == 0 {
 		return ""
 	}
 	_ = s.withWrittenFiles(func(files *resumeargs.Files) { // it is only advice
-		if files.HasStateSince(s.startedAt) {
+		if files.HasStateSince(s.startedAt.Add(-fileClockLag)) {
 			warning = why.CheckpointsOfRank0
 		}
 	})

@@ -73,6 +73,7 @@ func findUntouched(dir *Dir, names []outputpaths.Name) (_ map[string]bool, err e
 }
 
 // SaveNodePart is Saver.Save for one of several nodes whose outputs are united. Only the main node stores what all were given.
+// None copies to the job's `to`, where its part would mix with an earlier result if another node failed.
 func SaveNodePart(ctx context.Context, s *Saver, dir *Dir, paths outputpaths.Paths, isMain bool) (*filelist.NodePart, error) {
 	untouched, err := findUntouched(dir, paths.Names)
 	if err != nil {
@@ -93,8 +94,11 @@ func SaveNodePart(ctx context.Context, s *Saver, dir *Dir, paths outputpaths.Pat
 	if isMain {
 		unsaved = nil
 	}
+	if isMain && paths.Destination(paths.Names[0].Path) != "" {
+		s.warnOfCopy(errors.New("it has only a part of the files"))
+	}
 	s.SkipMissing = true
-	part.Files, err = s.saveSome(ctx, dir, paths, unsaved, untouched)
+	part.Files, err = s.saveSome(ctx, dir, outputpaths.Paths{Names: paths.Names}, unsaved)
 	if err != nil {
 		return nil, err
 	}

@@ -76,11 +76,11 @@ func (s *Saver) Warning() string {
 // Save stores and copies the outputs of one result, and returns them sorted by name. Nothing is copied unless all
 // are stored. S3 is written with the client of ctx.
 func (s *Saver) Save(ctx context.Context, dir *Dir, paths outputpaths.Paths) ([]*volleyv1.OutputFile, error) {
-	return s.saveSome(ctx, dir, paths, nil, nil)
+	return s.saveSome(ctx, dir, paths, nil)
 }
 
-// saveSome is Save without the files in unsaved, and without copies of those in uncopied.
-func (s *Saver) saveSome(ctx context.Context, dir *Dir, paths outputpaths.Paths, unsaved, uncopied map[string]bool) ([]*volleyv1.OutputFile, error) {
+// saveSome is Save without the files in unsaved.
+func (s *Saver) saveSome(ctx context.Context, dir *Dir, paths outputpaths.Paths, unsaved map[string]bool) ([]*volleyv1.OutputFile, error) {
 	start, err := dir.open()
 	if errors.Is(err, fs.ErrNotExist) { // the process has left nothing
 		if i := slices.IndexFunc(paths.Names, func(n outputpaths.Name) bool { return n.Glob == "" }); i >= 0 && !s.SkipMissing {
@@ -116,10 +116,6 @@ func (s *Saver) saveSome(ctx context.Context, dir *Dir, paths outputpaths.Paths,
 		return nil, err
 	}
 	if len(names) > 0 && paths.Destination(names[0]) != "" && !s.copyFailed.Load() {
-		sources = slices.DeleteFunc(sources, func(src *source) bool { return uncopied[src.GetName()] })
-		if len(sources) < len(names) {
-			s.warning.Store(new(outputpaths.NotCopied + "other nodes may have newer versions of restored files"))
-		}
 		if err = s.CheckTo(); err == nil {
 			err = runForEach(ctx, sources, func(ctx context.Context, src *source) error {
 				return useFile(root, user, src, func(*os.File) error { return s.copyFile(ctx, src, user, paths.Destination(src.GetName())) })
