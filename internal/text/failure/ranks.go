@@ -41,6 +41,8 @@ type RankError struct {
 	BytesFromEnd int
 	// kinds has the Kind of each rank.
 	kinds []string
+	// varies says that other ranks have other numbers or paths in their lines.
+	varies bool
 }
 
 // wasStopped is also true for a rank that has yet to end.
@@ -68,7 +70,11 @@ func (e *RankError) describeWithRanks() string {
 	if len(ranks) > 1 {
 		noun = "ranks "
 	}
-	return noun + render.FirstNames(ranks) + ": " + cmp.Or(e.Line, e.Ending())
+	text := noun + render.FirstNames(ranks) + ": " + cmp.Or(e.Line, e.Ending())
+	if e.varies && !isEcho(e.Line) {
+		text += " (or similar)"
+	}
+	return text
 }
 
 // FindRankErrors returns the errors of an attempt that has not succeeded, from the end of its output. A rank that runs a
@@ -143,6 +149,7 @@ func OrderRankErrors(errors []*RankError) (distinct []*RankError) {
 			distinct = append(distinct, e)
 		case !slices.Contains(first.End.GetExamples(), e.FirstRank()):
 			first.End.Count++
+			first.varies = first.varies || e.Line != first.Line
 			first.kinds = append(first.kinds, e.kinds...)
 			first.End.Examples = append(first.End.Examples, e.FirstRank())
 		}

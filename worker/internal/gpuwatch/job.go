@@ -192,6 +192,8 @@ func (j *Job) likelyCause() string {
 		}
 	}
 	switch {
+	case j.firstLibrary == "" && j.spec.GetMultiNode() != nil:
+		return "the rank has put nothing on its GPU: check that it chooses the device by LOCAL_RANK"
 	case j.firstLibrary == "":
 		return "the task has put nothing on it, and was not seen to load a GPU library: remove `gpu` if it needs none"
 	case j.spec.GetMultiNode() != nil:
