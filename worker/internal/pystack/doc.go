@@ -6,7 +6,7 @@
 // stopped, handle any signal, or run with -I or -S. Python's faulthandler would need a signal, which interrupts system
 // calls of compiled libraries, and can crash a process whose threads run on.
 //
-// The price is a table of offsets for each version of CPython (layouts in layout.go), and that a running thread may
+// The price is a table of offsets for each version of CPython (readLayout in layout.go), and that a running thread may
 // change under the reader, which then tries again. Nothing that is read is trusted: all lengths and chains are bounded,
 // and no file that the process names is opened.
 //
