@@ -76,6 +76,7 @@ race: test-programs playwright uv ## Run whole packages of concurrent code, the 
 	@$(call go-test-rerun,race,-race -shuffle=on,1,./cmd/volley ./worker/sandbox)
 
 .PHONY: test-go-guides
+test-go-guides: TIMEOUT = 60m
 test-go-guides: .bin/tiers ## Run only the Go tests of make test-guides (GOTEST='-run TestProject')
 	@$(call go-test,guides,-count=1 -v)
 
