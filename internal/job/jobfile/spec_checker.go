@@ -225,7 +225,7 @@ func (c *specChecker) checkKeysOfRanks() {
 		c.errorf(e.key, "workdir", "keep one of them", "multiNode.shareFiles does not apply with workdir, which the ranks share already")
 	}
 	if e := c.root.get("checkpoint").entry("every"); e != nil && sharding.RanksCommitTogether(c.spec) {
-		c.errorf(e.key, "checkpoint.every", "add `shareFiles: true` to multiNode; or remove it, and have all ranks run `volley checkpoint commit --step N`", "checkpoint.every does not apply to multi-node jobs: only the ranks know when their files are consistent")
+		c.errorf(e.key, "checkpoint.every", "set multiNode.shareFiles to true; or remove it, and have all ranks run `volley checkpoint commit --step N`", "checkpoint.every does not apply to multi-node jobs: only the ranks know when their files are consistent")
 	}
 	for _, key := range []string{"mode", "signal", "hook"} {
 		if e := c.root.get("checkpoint").entry(key); e != nil {
