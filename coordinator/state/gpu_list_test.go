@@ -32,7 +32,12 @@ func takeAllGPUs(w *Worker, shape Shape) (order string) {
 
 func TestGPUList(t *testing.T) {
 	t.Parallel()
-	const listed, listedFirst, all, tooSmall = "[2][3]", "[2][3][0][1]", "[0][1][2][3]", "does not fit"
+	const (
+		listed      = "[2][3]"
+		listedFirst = "[2][3][0][1]"
+		all         = "[0][1][2][3]"
+		tooSmall    = "does not fit"
+	)
 	type spec = volleyv1.JobSpec
 	for name, c := range map[string]struct {
 		change        func(*spec, *Worker)
