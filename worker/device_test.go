@@ -118,7 +118,7 @@ func TestHelloHasDevices(t *testing.T) {
 			for i, d := range h.GetDevices() {
 				want := &volleyv1.Device{
 					Uuid: fmt.Sprintf("GPU-%d", i), Name: "NVIDIA H200", MemoryBytes: 141 << 30, PciBusId: fmt.Sprintf("00000000:%02X:00.0", i),
-					NumaNode: int32(i / 2), Distance: make([]uint32, tt.listed), Multiprocessors: 132,
+					NumaNode: int32(i / 2), Distance: make([]uint32, tt.listed), Multiprocessors: 132, Number: new(uint32(i)),
 				}
 				if tt.cards == nil {
 					want = &volleyv1.Device{Uuid: d.GetUuid(), NumaNode: -1}

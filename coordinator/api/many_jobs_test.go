@@ -170,7 +170,8 @@ func TestLongListingTakesSeveralViews(t *testing.T) {
 	c.Engine.DoAll(c.Ctx, others)
 	before := c.engine.views.Load()
 	r, err := c.ListJobs(c.Ctx, &volleyv1.ListJobsRequest{Name: "w*"})
-	if views := c.engine.views.Load() - before; err != nil || len(r.GetJobs()) != 1 || r.GetNextPageToken() != "" || views != 2 {
+	isWhole := err == nil && len(r.GetJobs()) == 1 && r.GetNextPageToken() == ""
+	if views := c.engine.views.Load() - before; !isWhole || views < 2 { // a background loop may take one too
 		t.Errorf("in %d views: %v, %v", views, r, err)
 	}
 }

@@ -69,7 +69,10 @@ func TestWhatOthersDoOnAGPU(t *testing.T) {
 
 func TestForeignLoadOverTime(t *testing.T) {
 	t.Parallel()
-	const colleague, task = 1, 2
+	const (
+		colleague = 1
+		task      = 2
+	)
 	var load foreignLoad
 	s := gpu.Sample{At: time.Now(), Readings: make([]gpu.Reading, 1)}
 	for i, step := range []struct {

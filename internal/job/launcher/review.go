@@ -64,7 +64,8 @@ func (v *Verdict) addConflict(c *call, conflict *Conflict) {
 
 func reliesOnDefaults(c *call) bool {
 	nodes := c.options[c.nodes]
-	return c.program != deepspeed && !c.placesItself() && (isKnown(nodes) || nodeCountRE.MatchString(nodes))
+	areNodesKnown := isKnown(nodes) || nodeCountRE.MatchString(nodes)
+	return c.program != deepspeed && !c.placesItself() && areNodesKnown
 }
 
 // findCalls returns the calls of all nodes. isForAllNodes is false if the nodes have different roles, of which one

@@ -123,7 +123,11 @@ func OrderRankErrors(errors []*RankError) (distinct []*RankError) {
 			firstExit = min(firstExit, e.AtMS)
 		}
 	}
-	const fatal, perhapsSurvived, echo = 0, 1, 2
+	const (
+		fatal           = 0
+		perhapsSurvived = 1
+		echo            = 2
+	)
 	weight := map[*RankError]int{}
 	for _, e := range errors {
 		looksFatal := startsException(e.Line) || strings.Contains(e.Line, "out of memory")

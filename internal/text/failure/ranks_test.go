@@ -16,7 +16,12 @@ func tracebackOf(prefix, exception string) string {
 
 func TestOrderRankErrors(t *testing.T) {
 	t.Parallel()
-	const echo, a, b, stopped = "RuntimeError: Connection closed by peer", "KeyError: a", "ValueError: b", "Stopped: rank 0"
+	const (
+		echo    = "RuntimeError: Connection closed by peer"
+		a       = "KeyError: a"
+		b       = "ValueError: b"
+		stopped = "Stopped: rank 0"
+	)
 	report := "failed (exitcode: 1) local_rank: 0\n" + tracebackOf("", "errors.ChildFailedError:")
 	signalled := tracebackOf("", "api.SignalException: Process 1 got signal: 15")
 	type rank struct {

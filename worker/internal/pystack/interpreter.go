@@ -51,7 +51,8 @@ func findInterpreter(process io.ReaderAt, files [][]mapping) *interpreter {
 
 // readThreads returns the stacks, the oldest thread first. A later thread that cannot be read is left out.
 func (p *interpreter) readThreads() (stacks []*volleyv1.ThreadStack, err error) {
-	if p.layout, err = readLayout(p.mem, p.runtime, p.minor); err != nil {
+	p.layout, err = readLayout(p.mem, p.runtime, p.minor)
+	if err != nil {
 		return nil, err
 	}
 	threads, err := readUntilWhole(p.mem, p.listThreads)
@@ -136,7 +137,10 @@ func (p *interpreter) readFrame(frame uint64) *volleyv1.StackFrame {
 
 // readString returns a str as valid UTF-8.
 func (p *interpreter) readString(object uint64) string {
-	const compactBit, asciiBit = 1 << 5, 1 << 6
+	const (
+		compactBit = 1 << 5
+		asciiBit   = 1 << 6
+	)
 	state := p.mem.readNumber(object+stringState, 1)
 	width := state >> 2 & 7
 	if state&compactBit == 0 || width == 0 {
