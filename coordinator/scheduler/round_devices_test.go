@@ -58,7 +58,7 @@ func TestPlanDevices(t *testing.T) {
 func TestPlanBusyGPULast(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, Options{})
-	c.apply(&journalv1.Entry{Op: &journalv1.Entry_WorkerHello{WorkerHello: &journalv1.WorkerHello{
+	c.must(&journalv1.Entry{Op: &journalv1.Entry_WorkerHello{WorkerHello: &journalv1.WorkerHello{
 		Hello:       &volleyv1.Hello{NodeId: "a", Name: "a", Epoch: 1, Capacity: &volleyv1.Resources{CpuMilli: 8000}, Devices: cards("a", 2)},
 		ForeignUses: []*volleyv1.ForeignUse{{Uuid: "a-0", Computes: true}},
 	}}})

@@ -58,10 +58,11 @@ func (k *fileKind) countSaves() {
 	positions, isGuess := k.findSteps()
 	byStep := map[string]int{}
 	for _, p := range k.paths {
-		step := ""
+		var numbers []int
 		for _, i := range positions {
-			step += fmt.Sprint(p.numbers[i], " ")
+			numbers = append(numbers, p.numbers[i])
 		}
+		step := fmt.Sprint(numbers)
 		byStep[step] = max(byStep[step], p.versions)
 	}
 	for _, versions := range byStep {

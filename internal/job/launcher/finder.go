@@ -260,7 +260,7 @@ func (f *finder) readFile(name string) string {
 	if err != nil {
 		return ""
 	}
-	defer root.Close()
+	defer root.Close() //nolint:errcheck // only read
 	for _, candidate := range []string{path.Join(f.subdir, name), name} {
 		if info, err := root.Stat(candidate); err != nil || !info.Mode().IsRegular() || info.Size() > maxScriptBytes {
 			continue

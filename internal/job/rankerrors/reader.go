@@ -112,7 +112,10 @@ func (r Reader) readRank(ctx context.Context, job string, rank uint64, a *volley
 		if e.BytesFromEnd == 0 || query.GetOffset() < 0 {
 			continue
 		}
-		for m := range r.Logs(ctx, Rank{job, rank}, &volleyv1.ReadLogsRequest{JobId: task, Attempt: a.GetAttempt(), Query: query}) {
+		for m, err := range r.Logs(ctx, Rank{job, rank}, &volleyv1.ReadLogsRequest{JobId: task, Attempt: a.GetAttempt(), Query: query}) {
+			if err != nil {
+				break // the time of its end will do
+			}
 			for _, note := range m.GetExcerpt().GetTimes() {
 				e.AtMS = min(e.AtMS, note.GetAtMs())
 			}
