@@ -217,10 +217,16 @@ type deviceTable struct {
 // Devices by position in the table; nil for a worker that never had any.
 func (t *deviceTable) Devices() []Device { return t.devices }
 
+// Suspect reports whether one of the devices at these positions has failed and is still in
+// use, because too many others are not.
+func (t *deviceTable) Suspect(positions []uint32) bool {
+	return slices.ContainsFunc(positions, func(i uint32) bool { return t.freeDevices[i].suspect })
+}
+
 // ComesLast reports whether other workers are to be tried before the devices at these positions: one of them is
 // suspect, or others compute on it.
 func (t *deviceTable) ComesLast(positions []uint32) bool {
-	return slices.ContainsFunc(positions, func(i uint32) bool { return t.freeDevices[i].suspect || t.devices[i].Foreign.GetComputes() })
+	return t.Suspect(positions) || slices.ContainsFunc(positions, func(i uint32) bool { return t.devices[i].Foreign.GetComputes() })
 }
 
 // DevicesUsable reports whether the lease may get more tasks: none of its devices is out of

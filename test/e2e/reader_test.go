@@ -80,6 +80,7 @@ func newReader(t *testing.T, name string) *reader {
 	env := append(os.Environ(),
 		"PATH="+filepath.Dir(volley)+string(os.PathListSeparator)+os.Getenv("PATH"),
 		"XDG_CONFIG_HOME="+filepath.Join(dir, "config"), "VOLLEY_ADDR=", "NO_COLOR=1")
+	env = slices.DeleteFunc(env, func(v string) bool { return v == "CUDA_VISIBLE_DEVICES=" }) // a reader has not set it
 	return &reader{t: t, name: name, dir: dir, env: env, port: port}
 }
 
@@ -234,6 +235,8 @@ var (
 	duration = regexp.MustCompile(`\b\d+(\.\d+)?(µs|ms|s|m|h)\b( \d+s)?|\b\d\d:\d\d:\d\d\b`)
 	// progressLine is printed by runs that take longer, as on a loaded machine.
 	progressLine = regexp.MustCompile(`^job \d+: (\d+ of|stopping)`)
+	// gpuLoad depends on whether a sample has met a short task.
+	gpuLoad = regexp.MustCompile(` held, .*`)
 )
 
 // plain takes out of the output what is not the same twice: times, and the

@@ -105,8 +105,9 @@ func countPaths(trees []nodeTree, settled map[string]int) map[string]countedPath
 func (t *saveTally) isFirstSave() bool {
 	return !slices.ContainsFunc(t.kinds, func(k *fileKind) bool {
 		isRestored := slices.ContainsFunc(k.paths, func(p countedPath) bool { return p.restored })
-		hasEarlier := isRestored || (k.saves > 1 && !k.isUnsure) || k.saves > max(t.ranks, mostShards)
-		return hasEarlier && (k.holdsModel() || isTrainingState(k.pattern) || k.mayBeOfAllRanks(t.nodes, t.ranks))
+		isRepeated := (k.saves > 1 && !k.isUnsure) || k.saves > max(t.ranks, mostShards)
+		isOfSave := k.holdsModel() || isTrainingState(k.pattern) || k.mayBeOfAllRanks(t.nodes, t.ranks)
+		return isOfSave && (isRestored || isRepeated)
 	})
 }
 

@@ -2,10 +2,7 @@
 
 package gpu
 
-import (
-	"slices"
-	"time"
-)
+import "time"
 
 // Mean is a time-weighted mean in thousandths. Known is false if nothing was measured.
 type Mean struct {
@@ -39,16 +36,16 @@ type account struct {
 	Memory  timeAverage `json:"memory"`
 	Tensor  timeAverage `json:"tensor"`
 	Split   bool        `json:"split,omitempty"`
-	// Used has the devices on which the task has had memory or a notable load. It is replaced, and never changed.
-	Used []int `json:"used,omitempty"`
+	// Used has a bit for each device on which the task has had memory or a notable load. Accounts must stay comparable.
+	Used uint64 `json:"used,omitempty"`
 }
 
 // notableLoad is the utilization, in thousandths, that a desktop on the device does not explain.
 const notableLoad = 50
 
 func (a *account) noteUse(device int, memory uint64, load float64) {
-	if (memory > 0 || load >= notableLoad) && !slices.Contains(a.Used, device) {
-		a.Used = append(slices.Clip(a.Used), device)
+	if memory > 0 || load >= notableLoad {
+		a.Used |= 1 << (uint(device) % 64)
 	}
 }
 

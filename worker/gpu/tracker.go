@@ -4,6 +4,7 @@ package gpu
 
 import (
 	"cmp"
+	"math/bits"
 	"slices"
 	"sync"
 	"time"
@@ -415,7 +416,7 @@ func (t *Tracker) ActivityOf(key Key) Activity {
 	if k == nil || k.account.Util.Time <= 0 {
 		return Activity{}
 	}
-	return Activity{Age: t.now().Sub(k.began), Held: len(k.shares), Used: len(k.account.Used), HasComputed: k.account.Util.Sum > 0}
+	return Activity{Age: t.now().Sub(k.began), Held: len(k.shares), Used: bits.OnesCount64(k.account.Used), HasComputed: k.account.Util.Sum > 0}
 }
 
 // Save appends the accounts of all tasks.
