@@ -247,7 +247,7 @@ func plain(lines []string) []string {
 		if progressLine.MatchString(s.Text()) {
 			continue
 		}
-		text := duration.ReplaceAllString(s.Text(), "T")
+		text := duration.ReplaceAllString(gpuLoad.ReplaceAllString(s.Text(), " held"), "T")
 		out = append(out, strings.TrimSpace(spaces.ReplaceAllString(text, " ")))
 	}
 	return out
