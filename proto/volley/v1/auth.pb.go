@@ -186,8 +186,14 @@ type Identity struct {
 	// can be renewed, until the name is revoked.
 	EarlierGroups []string `protobuf:"bytes,12,rep,name=earlier_groups,json=earlierGroups,proto3" json:"earlier_groups,omitempty"`
 	EarlierLeads  []string `protobuf:"bytes,13,rep,name=earlier_leads,json=earlierLeads,proto3" json:"earlier_leads,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The Unix account that the name is bound to. Empty: none. A bound name without
+	// a listed certificate is listed with an empty role.
+	UnixAccount string `protobuf:"bytes,6910,opt,name=unix_account,json=unixAccount,proto3" json:"unix_account,omitempty"`
+	// Until when the newest certificate can be renewed although it has expired, in
+	// Unix milliseconds. 0: it cannot.
+	RenewableUntil int64 `protobuf:"varint,6911,opt,name=renewable_until,json=renewableUntil,proto3" json:"renewable_until,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Identity) Reset() {
@@ -309,6 +315,20 @@ func (x *Identity) GetEarlierLeads() []string {
 		return x.EarlierLeads
 	}
 	return nil
+}
+
+func (x *Identity) GetUnixAccount() string {
+	if x != nil {
+		return x.UnixAccount
+	}
+	return ""
+}
+
+func (x *Identity) GetRenewableUntil() int64 {
+	if x != nil {
+		return x.RenewableUntil
+	}
+	return 0
 }
 
 type CreateTokenRequest struct {
@@ -952,6 +972,213 @@ func (x *RenewResponse) GetIdentity() *Identity {
 	return nil
 }
 
+type RenewExpiredRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// PKCS #10, DER. Only its key is used.
+	Csr []byte `protobuf:"bytes,1,opt,name=csr,proto3" json:"csr,omitempty"`
+	// The expired certificate, DER.
+	Certificate []byte `protobuf:"bytes,2,opt,name=certificate,proto3" json:"certificate,omitempty"`
+	// By the key of that certificate: ECDSA with SHA-256 over "volley renewal v1",
+	// a zero byte and `csr`.
+	Signature     []byte `protobuf:"bytes,3,opt,name=signature,proto3" json:"signature,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RenewExpiredRequest) Reset() {
+	*x = RenewExpiredRequest{}
+	mi := &file_volley_v1_auth_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RenewExpiredRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RenewExpiredRequest) ProtoMessage() {}
+
+func (x *RenewExpiredRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_auth_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RenewExpiredRequest.ProtoReflect.Descriptor instead.
+func (*RenewExpiredRequest) Descriptor() ([]byte, []int) {
+	return file_volley_v1_auth_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *RenewExpiredRequest) GetCsr() []byte {
+	if x != nil {
+		return x.Csr
+	}
+	return nil
+}
+
+func (x *RenewExpiredRequest) GetCertificate() []byte {
+	if x != nil {
+		return x.Certificate
+	}
+	return nil
+}
+
+func (x *RenewExpiredRequest) GetSignature() []byte {
+	if x != nil {
+		return x.Signature
+	}
+	return nil
+}
+
+type RenewExpiredResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Renewed       *RenewResponse         `protobuf:"bytes,1,opt,name=renewed,proto3" json:"renewed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RenewExpiredResponse) Reset() {
+	*x = RenewExpiredResponse{}
+	mi := &file_volley_v1_auth_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RenewExpiredResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RenewExpiredResponse) ProtoMessage() {}
+
+func (x *RenewExpiredResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_auth_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RenewExpiredResponse.ProtoReflect.Descriptor instead.
+func (*RenewExpiredResponse) Descriptor() ([]byte, []int) {
+	return file_volley_v1_auth_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *RenewExpiredResponse) GetRenewed() *RenewResponse {
+	if x != nil {
+		return x.Renewed
+	}
+	return nil
+}
+
+type BindAccountRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A name without a role. It need not have a certificate yet.
+	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	// The name of the account on the nodes. Empty: the binding is removed.
+	UnixAccount   string `protobuf:"bytes,2,opt,name=unix_account,json=unixAccount,proto3" json:"unix_account,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BindAccountRequest) Reset() {
+	*x = BindAccountRequest{}
+	mi := &file_volley_v1_auth_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BindAccountRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BindAccountRequest) ProtoMessage() {}
+
+func (x *BindAccountRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_auth_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BindAccountRequest.ProtoReflect.Descriptor instead.
+func (*BindAccountRequest) Descriptor() ([]byte, []int) {
+	return file_volley_v1_auth_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *BindAccountRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *BindAccountRequest) GetUnixAccount() string {
+	if x != nil {
+		return x.UnixAccount
+	}
+	return ""
+}
+
+type BindAccountResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the user was bound to before. Empty: nothing.
+	EarlierAccount string `protobuf:"bytes,1,opt,name=earlier_account,json=earlierAccount,proto3" json:"earlier_account,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *BindAccountResponse) Reset() {
+	*x = BindAccountResponse{}
+	mi := &file_volley_v1_auth_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BindAccountResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BindAccountResponse) ProtoMessage() {}
+
+func (x *BindAccountResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_auth_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BindAccountResponse.ProtoReflect.Descriptor instead.
+func (*BindAccountResponse) Descriptor() ([]byte, []int) {
+	return file_volley_v1_auth_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *BindAccountResponse) GetEarlierAccount() string {
+	if x != nil {
+		return x.EarlierAccount
+	}
+	return ""
+}
+
 type RevokeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// One certificate. If it is the newest of an identity, the whole name is
@@ -967,7 +1194,7 @@ type RevokeRequest struct {
 
 func (x *RevokeRequest) Reset() {
 	*x = RevokeRequest{}
-	mi := &file_volley_v1_auth_proto_msgTypes[13]
+	mi := &file_volley_v1_auth_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -979,7 +1206,7 @@ func (x *RevokeRequest) String() string {
 func (*RevokeRequest) ProtoMessage() {}
 
 func (x *RevokeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_auth_proto_msgTypes[13]
+	mi := &file_volley_v1_auth_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -992,7 +1219,7 @@ func (x *RevokeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeRequest.ProtoReflect.Descriptor instead.
 func (*RevokeRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_auth_proto_rawDescGZIP(), []int{13}
+	return file_volley_v1_auth_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RevokeRequest) GetSerial() string {
@@ -1034,7 +1261,7 @@ type RevokeResponse struct {
 
 func (x *RevokeResponse) Reset() {
 	*x = RevokeResponse{}
-	mi := &file_volley_v1_auth_proto_msgTypes[14]
+	mi := &file_volley_v1_auth_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1046,7 +1273,7 @@ func (x *RevokeResponse) String() string {
 func (*RevokeResponse) ProtoMessage() {}
 
 func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_auth_proto_msgTypes[14]
+	mi := &file_volley_v1_auth_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1059,7 +1286,7 @@ func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeResponse.ProtoReflect.Descriptor instead.
 func (*RevokeResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_auth_proto_rawDescGZIP(), []int{14}
+	return file_volley_v1_auth_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RevokeResponse) GetIdentity() *Identity {
@@ -1098,7 +1325,7 @@ type WhoAmIRequest struct {
 
 func (x *WhoAmIRequest) Reset() {
 	*x = WhoAmIRequest{}
-	mi := &file_volley_v1_auth_proto_msgTypes[15]
+	mi := &file_volley_v1_auth_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1110,7 +1337,7 @@ func (x *WhoAmIRequest) String() string {
 func (*WhoAmIRequest) ProtoMessage() {}
 
 func (x *WhoAmIRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_auth_proto_msgTypes[15]
+	mi := &file_volley_v1_auth_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1123,7 +1350,7 @@ func (x *WhoAmIRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WhoAmIRequest.ProtoReflect.Descriptor instead.
 func (*WhoAmIRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_auth_proto_rawDescGZIP(), []int{15}
+	return file_volley_v1_auth_proto_rawDescGZIP(), []int{19}
 }
 
 type WhoAmIResponse struct {
@@ -1141,7 +1368,7 @@ type WhoAmIResponse struct {
 
 func (x *WhoAmIResponse) Reset() {
 	*x = WhoAmIResponse{}
-	mi := &file_volley_v1_auth_proto_msgTypes[16]
+	mi := &file_volley_v1_auth_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1153,7 +1380,7 @@ func (x *WhoAmIResponse) String() string {
 func (*WhoAmIResponse) ProtoMessage() {}
 
 func (x *WhoAmIResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_auth_proto_msgTypes[16]
+	mi := &file_volley_v1_auth_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1166,7 +1393,7 @@ func (x *WhoAmIResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WhoAmIResponse.ProtoReflect.Descriptor instead.
 func (*WhoAmIResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_auth_proto_rawDescGZIP(), []int{16}
+	return file_volley_v1_auth_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *WhoAmIResponse) GetIdentity() *Identity {
@@ -1209,7 +1436,7 @@ type ListIdentitiesRequest struct {
 
 func (x *ListIdentitiesRequest) Reset() {
 	*x = ListIdentitiesRequest{}
-	mi := &file_volley_v1_auth_proto_msgTypes[17]
+	mi := &file_volley_v1_auth_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1221,7 +1448,7 @@ func (x *ListIdentitiesRequest) String() string {
 func (*ListIdentitiesRequest) ProtoMessage() {}
 
 func (x *ListIdentitiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_auth_proto_msgTypes[17]
+	mi := &file_volley_v1_auth_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1234,7 +1461,7 @@ func (x *ListIdentitiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListIdentitiesRequest.ProtoReflect.Descriptor instead.
 func (*ListIdentitiesRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_auth_proto_rawDescGZIP(), []int{17}
+	return file_volley_v1_auth_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListIdentitiesRequest) GetRole() string {
@@ -1261,7 +1488,7 @@ type ListIdentitiesResponse struct {
 
 func (x *ListIdentitiesResponse) Reset() {
 	*x = ListIdentitiesResponse{}
-	mi := &file_volley_v1_auth_proto_msgTypes[18]
+	mi := &file_volley_v1_auth_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1273,7 +1500,7 @@ func (x *ListIdentitiesResponse) String() string {
 func (*ListIdentitiesResponse) ProtoMessage() {}
 
 func (x *ListIdentitiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_auth_proto_msgTypes[18]
+	mi := &file_volley_v1_auth_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1286,7 +1513,7 @@ func (x *ListIdentitiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListIdentitiesResponse.ProtoReflect.Descriptor instead.
 func (*ListIdentitiesResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_auth_proto_rawDescGZIP(), []int{18}
+	return file_volley_v1_auth_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListIdentitiesResponse) GetIdentities() []*Identity {
@@ -1320,7 +1547,7 @@ type Forwarded struct {
 
 func (x *Forwarded) Reset() {
 	*x = Forwarded{}
-	mi := &file_volley_v1_auth_proto_msgTypes[19]
+	mi := &file_volley_v1_auth_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1332,7 +1559,7 @@ func (x *Forwarded) String() string {
 func (*Forwarded) ProtoMessage() {}
 
 func (x *Forwarded) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_auth_proto_msgTypes[19]
+	mi := &file_volley_v1_auth_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1345,7 +1572,7 @@ func (x *Forwarded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forwarded.ProtoReflect.Descriptor instead.
 func (*Forwarded) Descriptor() ([]byte, []int) {
-	return file_volley_v1_auth_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_auth_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Forwarded) GetRole() string {
@@ -1440,7 +1667,7 @@ const file_volley_v1_auth_proto_rawDesc = "" +
 	"\aused_by\x18\n" +
 	" \x01(\tR\x06usedBy\x12\x16\n" +
 	"\x06groups\x18\v \x03(\tR\x06groups\x12\x14\n" +
-	"\x05leads\x18\f \x03(\tR\x05leads\"\xe8\x02\n" +
+	"\x05leads\x18\f \x03(\tR\x05leads\"\xb6\x03\n" +
 	"\bIdentity\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1457,7 +1684,9 @@ const file_volley_v1_auth_proto_rawDesc = "" +
 	" \x03(\tR\x06groups\x12\x14\n" +
 	"\x05leads\x18\v \x03(\tR\x05leads\x12%\n" +
 	"\x0eearlier_groups\x18\f \x03(\tR\rearlierGroups\x12#\n" +
-	"\rearlier_leads\x18\r \x03(\tR\fearlierLeads\"\x95\x01\n" +
+	"\rearlier_leads\x18\r \x03(\tR\fearlierLeads\x12\"\n" +
+	"\funix_account\x18\xfe5 \x01(\tR\vunixAccount\x12(\n" +
+	"\x0frenewable_until\x18\xff5 \x01(\x03R\x0erenewableUntil\"\x95\x01\n" +
 	"\x12CreateTokenRequest\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x15\n" +
 	"\x06ttl_ms\x18\x02 \x01(\x03R\x05ttlMs\x12\x12\n" +
@@ -1498,7 +1727,18 @@ const file_volley_v1_auth_proto_rawDesc = "" +
 	"\rRenewResponse\x12\"\n" +
 	"\fcertificates\x18\x01 \x03(\fR\fcertificates\x12 \n" +
 	"\vauthorities\x18\x02 \x03(\fR\vauthorities\x12/\n" +
-	"\bidentity\x18\x03 \x01(\v2\x13.volley.v1.IdentityR\bidentity\"O\n" +
+	"\bidentity\x18\x03 \x01(\v2\x13.volley.v1.IdentityR\bidentity\"g\n" +
+	"\x13RenewExpiredRequest\x12\x10\n" +
+	"\x03csr\x18\x01 \x01(\fR\x03csr\x12 \n" +
+	"\vcertificate\x18\x02 \x01(\fR\vcertificate\x12\x1c\n" +
+	"\tsignature\x18\x03 \x01(\fR\tsignature\"J\n" +
+	"\x14RenewExpiredResponse\x122\n" +
+	"\arenewed\x18\x01 \x01(\v2\x18.volley.v1.RenewResponseR\arenewed\"K\n" +
+	"\x12BindAccountRequest\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12!\n" +
+	"\funix_account\x18\x02 \x01(\tR\vunixAccount\">\n" +
+	"\x13BindAccountResponse\x12'\n" +
+	"\x0fearlier_account\x18\x01 \x01(\tR\x0eearlierAccount\"O\n" +
 	"\rRevokeRequest\x12\x16\n" +
 	"\x06serial\x18\x01 \x01(\tR\x06serial\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +
@@ -1534,14 +1774,16 @@ const file_volley_v1_auth_proto_rawDesc = "" +
 	"\x04from\x18\b \x01(\tR\x04from\x12\x16\n" +
 	"\x06groups\x18\t \x03(\tR\x06groups\x12\x14\n" +
 	"\x05leads\x18\n" +
-	" \x03(\tR\x05leads2\xdc\x04\n" +
+	" \x03(\tR\x05leads2\x80\x06\n" +
 	"\vAuthService\x12L\n" +
 	"\vCreateToken\x12\x1d.volley.v1.CreateTokenRequest\x1a\x1e.volley.v1.CreateTokenResponse\x12N\n" +
 	"\n" +
 	"ListTokens\x12\x1c.volley.v1.ListTokensRequest\x1a\x1d.volley.v1.ListTokensResponse\"\x03\x90\x02\x01\x12Q\n" +
 	"\vRevokeToken\x12\x1d.volley.v1.RevokeTokenRequest\x1a\x1e.volley.v1.RevokeTokenResponse\"\x03\x90\x02\x02\x12<\n" +
 	"\x04Join\x12\x16.volley.v1.JoinRequest\x1a\x17.volley.v1.JoinResponse\"\x03\x90\x02\x02\x12:\n" +
-	"\x05Renew\x12\x17.volley.v1.RenewRequest\x1a\x18.volley.v1.RenewResponse\x12B\n" +
+	"\x05Renew\x12\x17.volley.v1.RenewRequest\x1a\x18.volley.v1.RenewResponse\x12O\n" +
+	"\fRenewExpired\x12\x1e.volley.v1.RenewExpiredRequest\x1a\x1f.volley.v1.RenewExpiredResponse\x12Q\n" +
+	"\vBindAccount\x12\x1d.volley.v1.BindAccountRequest\x1a\x1e.volley.v1.BindAccountResponse\"\x03\x90\x02\x02\x12B\n" +
 	"\x06Revoke\x12\x18.volley.v1.RevokeRequest\x1a\x19.volley.v1.RevokeResponse\"\x03\x90\x02\x02\x12B\n" +
 	"\x06WhoAmI\x12\x18.volley.v1.WhoAmIRequest\x1a\x19.volley.v1.WhoAmIResponse\"\x03\x90\x02\x01\x12Z\n" +
 	"\x0eListIdentities\x12 .volley.v1.ListIdentitiesRequest\x1a!.volley.v1.ListIdentitiesResponse\"\x03\x90\x02\x01B9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
@@ -1558,7 +1800,7 @@ func file_volley_v1_auth_proto_rawDescGZIP() []byte {
 	return file_volley_v1_auth_proto_rawDescData
 }
 
-var file_volley_v1_auth_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_volley_v1_auth_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_volley_v1_auth_proto_goTypes = []any{
 	(*JoinToken)(nil),              // 0: volley.v1.JoinToken
 	(*Identity)(nil),               // 1: volley.v1.Identity
@@ -1573,13 +1815,17 @@ var file_volley_v1_auth_proto_goTypes = []any{
 	(*JoinResponse)(nil),           // 10: volley.v1.JoinResponse
 	(*RenewRequest)(nil),           // 11: volley.v1.RenewRequest
 	(*RenewResponse)(nil),          // 12: volley.v1.RenewResponse
-	(*RevokeRequest)(nil),          // 13: volley.v1.RevokeRequest
-	(*RevokeResponse)(nil),         // 14: volley.v1.RevokeResponse
-	(*WhoAmIRequest)(nil),          // 15: volley.v1.WhoAmIRequest
-	(*WhoAmIResponse)(nil),         // 16: volley.v1.WhoAmIResponse
-	(*ListIdentitiesRequest)(nil),  // 17: volley.v1.ListIdentitiesRequest
-	(*ListIdentitiesResponse)(nil), // 18: volley.v1.ListIdentitiesResponse
-	(*Forwarded)(nil),              // 19: volley.v1.Forwarded
+	(*RenewExpiredRequest)(nil),    // 13: volley.v1.RenewExpiredRequest
+	(*RenewExpiredResponse)(nil),   // 14: volley.v1.RenewExpiredResponse
+	(*BindAccountRequest)(nil),     // 15: volley.v1.BindAccountRequest
+	(*BindAccountResponse)(nil),    // 16: volley.v1.BindAccountResponse
+	(*RevokeRequest)(nil),          // 17: volley.v1.RevokeRequest
+	(*RevokeResponse)(nil),         // 18: volley.v1.RevokeResponse
+	(*WhoAmIRequest)(nil),          // 19: volley.v1.WhoAmIRequest
+	(*WhoAmIResponse)(nil),         // 20: volley.v1.WhoAmIResponse
+	(*ListIdentitiesRequest)(nil),  // 21: volley.v1.ListIdentitiesRequest
+	(*ListIdentitiesResponse)(nil), // 22: volley.v1.ListIdentitiesResponse
+	(*Forwarded)(nil),              // 23: volley.v1.Forwarded
 }
 var file_volley_v1_auth_proto_depIdxs = []int32{
 	0,  // 0: volley.v1.CreateTokenResponse.token:type_name -> volley.v1.JoinToken
@@ -1587,30 +1833,35 @@ var file_volley_v1_auth_proto_depIdxs = []int32{
 	0,  // 2: volley.v1.RevokeTokenResponse.token:type_name -> volley.v1.JoinToken
 	1,  // 3: volley.v1.JoinResponse.identity:type_name -> volley.v1.Identity
 	1,  // 4: volley.v1.RenewResponse.identity:type_name -> volley.v1.Identity
-	1,  // 5: volley.v1.RevokeResponse.identity:type_name -> volley.v1.Identity
-	1,  // 6: volley.v1.WhoAmIResponse.identity:type_name -> volley.v1.Identity
-	1,  // 7: volley.v1.ListIdentitiesResponse.identities:type_name -> volley.v1.Identity
-	2,  // 8: volley.v1.AuthService.CreateToken:input_type -> volley.v1.CreateTokenRequest
-	4,  // 9: volley.v1.AuthService.ListTokens:input_type -> volley.v1.ListTokensRequest
-	6,  // 10: volley.v1.AuthService.RevokeToken:input_type -> volley.v1.RevokeTokenRequest
-	8,  // 11: volley.v1.AuthService.Join:input_type -> volley.v1.JoinRequest
-	11, // 12: volley.v1.AuthService.Renew:input_type -> volley.v1.RenewRequest
-	13, // 13: volley.v1.AuthService.Revoke:input_type -> volley.v1.RevokeRequest
-	15, // 14: volley.v1.AuthService.WhoAmI:input_type -> volley.v1.WhoAmIRequest
-	17, // 15: volley.v1.AuthService.ListIdentities:input_type -> volley.v1.ListIdentitiesRequest
-	3,  // 16: volley.v1.AuthService.CreateToken:output_type -> volley.v1.CreateTokenResponse
-	5,  // 17: volley.v1.AuthService.ListTokens:output_type -> volley.v1.ListTokensResponse
-	7,  // 18: volley.v1.AuthService.RevokeToken:output_type -> volley.v1.RevokeTokenResponse
-	10, // 19: volley.v1.AuthService.Join:output_type -> volley.v1.JoinResponse
-	12, // 20: volley.v1.AuthService.Renew:output_type -> volley.v1.RenewResponse
-	14, // 21: volley.v1.AuthService.Revoke:output_type -> volley.v1.RevokeResponse
-	16, // 22: volley.v1.AuthService.WhoAmI:output_type -> volley.v1.WhoAmIResponse
-	18, // 23: volley.v1.AuthService.ListIdentities:output_type -> volley.v1.ListIdentitiesResponse
-	16, // [16:24] is the sub-list for method output_type
-	8,  // [8:16] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	12, // 5: volley.v1.RenewExpiredResponse.renewed:type_name -> volley.v1.RenewResponse
+	1,  // 6: volley.v1.RevokeResponse.identity:type_name -> volley.v1.Identity
+	1,  // 7: volley.v1.WhoAmIResponse.identity:type_name -> volley.v1.Identity
+	1,  // 8: volley.v1.ListIdentitiesResponse.identities:type_name -> volley.v1.Identity
+	2,  // 9: volley.v1.AuthService.CreateToken:input_type -> volley.v1.CreateTokenRequest
+	4,  // 10: volley.v1.AuthService.ListTokens:input_type -> volley.v1.ListTokensRequest
+	6,  // 11: volley.v1.AuthService.RevokeToken:input_type -> volley.v1.RevokeTokenRequest
+	8,  // 12: volley.v1.AuthService.Join:input_type -> volley.v1.JoinRequest
+	11, // 13: volley.v1.AuthService.Renew:input_type -> volley.v1.RenewRequest
+	13, // 14: volley.v1.AuthService.RenewExpired:input_type -> volley.v1.RenewExpiredRequest
+	15, // 15: volley.v1.AuthService.BindAccount:input_type -> volley.v1.BindAccountRequest
+	17, // 16: volley.v1.AuthService.Revoke:input_type -> volley.v1.RevokeRequest
+	19, // 17: volley.v1.AuthService.WhoAmI:input_type -> volley.v1.WhoAmIRequest
+	21, // 18: volley.v1.AuthService.ListIdentities:input_type -> volley.v1.ListIdentitiesRequest
+	3,  // 19: volley.v1.AuthService.CreateToken:output_type -> volley.v1.CreateTokenResponse
+	5,  // 20: volley.v1.AuthService.ListTokens:output_type -> volley.v1.ListTokensResponse
+	7,  // 21: volley.v1.AuthService.RevokeToken:output_type -> volley.v1.RevokeTokenResponse
+	10, // 22: volley.v1.AuthService.Join:output_type -> volley.v1.JoinResponse
+	12, // 23: volley.v1.AuthService.Renew:output_type -> volley.v1.RenewResponse
+	14, // 24: volley.v1.AuthService.RenewExpired:output_type -> volley.v1.RenewExpiredResponse
+	16, // 25: volley.v1.AuthService.BindAccount:output_type -> volley.v1.BindAccountResponse
+	18, // 26: volley.v1.AuthService.Revoke:output_type -> volley.v1.RevokeResponse
+	20, // 27: volley.v1.AuthService.WhoAmI:output_type -> volley.v1.WhoAmIResponse
+	22, // 28: volley.v1.AuthService.ListIdentities:output_type -> volley.v1.ListIdentitiesResponse
+	19, // [19:29] is the sub-list for method output_type
+	9,  // [9:19] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_auth_proto_init() }
@@ -1624,7 +1875,7 @@ func file_volley_v1_auth_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_auth_proto_rawDesc), len(file_volley_v1_auth_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

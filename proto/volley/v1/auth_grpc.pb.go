@@ -24,6 +24,8 @@ const (
 	AuthService_RevokeToken_FullMethodName    = "/volley.v1.AuthService/RevokeToken"
 	AuthService_Join_FullMethodName           = "/volley.v1.AuthService/Join"
 	AuthService_Renew_FullMethodName          = "/volley.v1.AuthService/Renew"
+	AuthService_RenewExpired_FullMethodName   = "/volley.v1.AuthService/RenewExpired"
+	AuthService_BindAccount_FullMethodName    = "/volley.v1.AuthService/BindAccount"
 	AuthService_Revoke_FullMethodName         = "/volley.v1.AuthService/Revoke"
 	AuthService_WhoAmI_FullMethodName         = "/volley.v1.AuthService/WhoAmI"
 	AuthService_ListIdentities_FullMethodName = "/volley.v1.AuthService/ListIdentities"
@@ -44,7 +46,7 @@ type AuthServiceClient interface {
 	// Invalidates a token. A used token is refused: revoke its certificate with
 	// Revoke.
 	RevokeToken(ctx context.Context, in *RevokeTokenRequest, opts ...grpc.CallOption) (*RevokeTokenResponse, error)
-	// Exchanges a join token for a certificate. It is the only call open to
+	// Exchanges a join token for a certificate. It is open to
 	// callers without an identity. A token works once, but the call may be
 	// repeated with the same key until the token expires, so that a lost response
 	// does not waste the token.
@@ -52,6 +54,12 @@ type AuthServiceClient interface {
 	// Gives the caller a new certificate for the same identity, with the groups of
 	// the token that it last joined with.
 	Renew(ctx context.Context, in *RenewRequest, opts ...grpc.CallOption) (*RenewResponse, error)
+	// Gives a worker a new certificate for one that has expired, until
+	// Identity.renewable_until. TLS refuses such a certificate, so the call is open
+	// to callers without an identity, and the request proves who sends it.
+	RenewExpired(ctx context.Context, in *RenewExpiredRequest, opts ...grpc.CallOption) (*RenewExpiredResponse, error)
+	// Sets the Unix account of the jobs that a user submits from now on.
+	BindAccount(ctx context.Context, in *BindAccountRequest, opts ...grpc.CallOption) (*BindAccountResponse, error)
 	// Revokes an identity, or one of its certificates. Its calls are refused and
 	// its streams closed within a second.
 	Revoke(ctx context.Context, in *RevokeRequest, opts ...grpc.CallOption) (*RevokeResponse, error)
@@ -119,6 +127,26 @@ func (c *authServiceClient) Renew(ctx context.Context, in *RenewRequest, opts ..
 	return out, nil
 }
 
+func (c *authServiceClient) RenewExpired(ctx context.Context, in *RenewExpiredRequest, opts ...grpc.CallOption) (*RenewExpiredResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RenewExpiredResponse)
+	err := c.cc.Invoke(ctx, AuthService_RenewExpired_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *authServiceClient) BindAccount(ctx context.Context, in *BindAccountRequest, opts ...grpc.CallOption) (*BindAccountResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(BindAccountResponse)
+	err := c.cc.Invoke(ctx, AuthService_BindAccount_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *authServiceClient) Revoke(ctx context.Context, in *RevokeRequest, opts ...grpc.CallOption) (*RevokeResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RevokeResponse)
@@ -164,7 +192,7 @@ type AuthServiceServer interface {
 	// Invalidates a token. A used token is refused: revoke its certificate with
 	// Revoke.
 	RevokeToken(context.Context, *RevokeTokenRequest) (*RevokeTokenResponse, error)
-	// Exchanges a join token for a certificate. It is the only call open to
+	// Exchanges a join token for a certificate. It is open to
 	// callers without an identity. A token works once, but the call may be
 	// repeated with the same key until the token expires, so that a lost response
 	// does not waste the token.
@@ -172,6 +200,12 @@ type AuthServiceServer interface {
 	// Gives the caller a new certificate for the same identity, with the groups of
 	// the token that it last joined with.
 	Renew(context.Context, *RenewRequest) (*RenewResponse, error)
+	// Gives a worker a new certificate for one that has expired, until
+	// Identity.renewable_until. TLS refuses such a certificate, so the call is open
+	// to callers without an identity, and the request proves who sends it.
+	RenewExpired(context.Context, *RenewExpiredRequest) (*RenewExpiredResponse, error)
+	// Sets the Unix account of the jobs that a user submits from now on.
+	BindAccount(context.Context, *BindAccountRequest) (*BindAccountResponse, error)
 	// Revokes an identity, or one of its certificates. Its calls are refused and
 	// its streams closed within a second.
 	Revoke(context.Context, *RevokeRequest) (*RevokeResponse, error)
@@ -203,6 +237,12 @@ func (UnimplementedAuthServiceServer) Join(context.Context, *JoinRequest) (*Join
 }
 func (UnimplementedAuthServiceServer) Renew(context.Context, *RenewRequest) (*RenewResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Renew not implemented")
+}
+func (UnimplementedAuthServiceServer) RenewExpired(context.Context, *RenewExpiredRequest) (*RenewExpiredResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RenewExpired not implemented")
+}
+func (UnimplementedAuthServiceServer) BindAccount(context.Context, *BindAccountRequest) (*BindAccountResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method BindAccount not implemented")
 }
 func (UnimplementedAuthServiceServer) Revoke(context.Context, *RevokeRequest) (*RevokeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Revoke not implemented")
@@ -324,6 +364,42 @@ func _AuthService_Renew_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
+func _AuthService_RenewExpired_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RenewExpiredRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AuthServiceServer).RenewExpired(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AuthService_RenewExpired_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AuthServiceServer).RenewExpired(ctx, req.(*RenewExpiredRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AuthService_BindAccount_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(BindAccountRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AuthServiceServer).BindAccount(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AuthService_BindAccount_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AuthServiceServer).BindAccount(ctx, req.(*BindAccountRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _AuthService_Revoke_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(RevokeRequest)
 	if err := dec(in); err != nil {
@@ -404,6 +480,14 @@ var AuthService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Renew",
 			Handler:    _AuthService_Renew_Handler,
+		},
+		{
+			MethodName: "RenewExpired",
+			Handler:    _AuthService_RenewExpired_Handler,
+		},
+		{
+			MethodName: "BindAccount",
+			Handler:    _AuthService_BindAccount_Handler,
 		},
 		{
 			MethodName: "Revoke",

@@ -187,8 +187,10 @@ type Coordinator struct {
 	DiskLow       bool  `protobuf:"varint,31,opt,name=disk_low,json=diskLow,proto3" json:"disk_low,omitempty"`
 	// The format in which the cluster writes its journal, and the highest format
 	// that this coordinator can read.
-	Format        uint32 `protobuf:"varint,32,opt,name=format,proto3" json:"format,omitempty"`
-	ReadsFormat   uint32 `protobuf:"varint,33,opt,name=reads_format,json=readsFormat,proto3" json:"reads_format,omitempty"`
+	Format      uint32 `protobuf:"varint,32,opt,name=format,proto3" json:"format,omitempty"`
+	ReadsFormat uint32 `protobuf:"varint,33,opt,name=reads_format,json=readsFormat,proto3" json:"reads_format,omitempty"`
+	// Why it cannot write to its store; empty: it can, or has none.
+	StoreError    string `protobuf:"bytes,6940,opt,name=store_error,json=storeError,proto3" json:"store_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -396,6 +398,13 @@ func (x *Coordinator) GetReadsFormat() uint32 {
 		return x.ReadsFormat
 	}
 	return 0
+}
+
+func (x *Coordinator) GetStoreError() string {
+	if x != nil {
+		return x.StoreError
+	}
+	return ""
 }
 
 type ListCoordinatorsRequest struct {
@@ -1241,7 +1250,7 @@ const file_volley_v1_cluster_proto_rawDesc = "" +
 	"\tleader_id\x18\x01 \x01(\tR\bleaderId\x12\x1f\n" +
 	"\vleader_addr\x18\x02 \x01(\tR\n" +
 	"leaderAddr\x12\x1c\n" +
-	"\tuntouched\x18\x03 \x01(\bR\tuntouched\"\xa0\x06\n" +
+	"\tuntouched\x18\x03 \x01(\bR\tuntouched\"\xc2\x06\n" +
 	"\vCoordinator\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x12\x14\n" +
@@ -1270,7 +1279,9 @@ const file_volley_v1_cluster_proto_rawDesc = "" +
 	"\x0fdisk_kept_bytes\x18\x1e \x01(\x03R\rdiskKeptBytes\x12\x19\n" +
 	"\bdisk_low\x18\x1f \x01(\bR\adiskLow\x12\x16\n" +
 	"\x06format\x18  \x01(\rR\x06format\x12!\n" +
-	"\freads_format\x18! \x01(\rR\vreadsFormat\"\x19\n" +
+	"\freads_format\x18! \x01(\rR\vreadsFormat\x12 \n" +
+	"\vstore_error\x18\x9c6 \x01(\tR\n" +
+	"storeError\"\x19\n" +
 	"\x17ListCoordinatorsRequest\"u\n" +
 	"\x18ListCoordinatorsResponse\x12\x1d\n" +
 	"\n" +

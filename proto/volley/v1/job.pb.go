@@ -706,6 +706,8 @@ type JobSpec struct {
 	// the day, as `{day-1d}` is. It keeps the job from coordinators that would
 	// misread those.
 	HasExtendedNames bool `protobuf:"varint,931,opt,name=has_extended_names,json=hasExtendedNames,proto3" json:"has_extended_names,omitempty"`
+	// Set by the coordinator: `timeout_ms` comes from the queue.
+	TimeoutFromQueue bool `protobuf:"varint,6920,opt,name=timeout_from_queue,json=timeoutFromQueue,proto3" json:"timeout_from_queue,omitempty"`
 	// Queue name. Empty: "default".
 	Queue string `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
 	// Program and arguments. `{param}` is replaced by the parameter of the point;
@@ -950,6 +952,13 @@ func (x *JobSpec) GetDescription() string {
 func (x *JobSpec) GetHasExtendedNames() bool {
 	if x != nil {
 		return x.HasExtendedNames
+	}
+	return false
+}
+
+func (x *JobSpec) GetTimeoutFromQueue() bool {
+	if x != nil {
+		return x.TimeoutFromQueue
 	}
 	return false
 }
@@ -4650,7 +4659,13 @@ type Resources struct {
 	// instance.
 	GpuRequest *GpuRequest `protobuf:"bytes,4,opt,name=gpu_request,json=gpuRequest,proto3" json:"gpu_request,omitempty"`
 	// The task gets the node to itself.
-	Exclusive     bool `protobuf:"varint,5,opt,name=exclusive,proto3" json:"exclusive,omitempty"`
+	Exclusive bool `protobuf:"varint,5,opt,name=exclusive,proto3" json:"exclusive,omitempty"`
+	// Set by the coordinator: `memory_bytes` or `disk_bytes` comes from the queue.
+	MemoryFromQueue bool `protobuf:"varint,6921,opt,name=memory_from_queue,json=memoryFromQueue,proto3" json:"memory_from_queue,omitempty"`
+	DiskFromQueue   bool `protobuf:"varint,6922,opt,name=disk_from_queue,json=diskFromQueue,proto3" json:"disk_from_queue,omitempty"`
+	// A task fails when the files that it has written to its own working directory
+	// and its private /tmp take more bytes. Nothing is reserved. 0: no limit.
+	DiskBytes     int64 `protobuf:"varint,6920,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4718,6 +4733,27 @@ func (x *Resources) GetExclusive() bool {
 		return x.Exclusive
 	}
 	return false
+}
+
+func (x *Resources) GetMemoryFromQueue() bool {
+	if x != nil {
+		return x.MemoryFromQueue
+	}
+	return false
+}
+
+func (x *Resources) GetDiskFromQueue() bool {
+	if x != nil {
+		return x.DiskFromQueue
+	}
+	return false
+}
+
+func (x *Resources) GetDiskBytes() int64 {
+	if x != nil {
+		return x.DiskBytes
+	}
+	return 0
 }
 
 // GpuRequest says what each device of a task must be.
@@ -6237,7 +6273,9 @@ type Job struct {
 	// For what tasks wait, most tasks first; at most 8.
 	Waits []*Wait `protobuf:"bytes,510,rep,name=waits,proto3" json:"waits,omitempty"`
 	// Set while tasks have been silent for unusually long.
-	Silence       *Silence `protobuf:"bytes,1500,opt,name=silence,proto3" json:"silence,omitempty"`
+	Silence *Silence `protobuf:"bytes,1500,opt,name=silence,proto3" json:"silence,omitempty"`
+	// The Unix account that its tasks run as. Empty: its user was bound to none.
+	UnixAccount   string `protobuf:"bytes,6910,opt,name=unix_account,json=unixAccount,proto3" json:"unix_account,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6662,6 +6700,13 @@ func (x *Job) GetSilence() *Silence {
 		return x.Silence
 	}
 	return nil
+}
+
+func (x *Job) GetUnixAccount() string {
+	if x != nil {
+		return x.UnixAccount
+	}
+	return ""
 }
 
 // RecordCounts counts the records of a map.
@@ -7956,11 +8001,13 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x14volley/v1/bill.proto\x1a\x18volley/v1/calendar.proto\x1a\x15volley/v1/cause.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\x9b\x1a\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x14volley/v1/bill.proto\x1a\x18volley/v1/calendar.proto\x1a\x15volley/v1/cause.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xd0\x1a\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\vdescription\x18\xa2\a \x01(\tB\x04\x80\xd3\x18\tR\vdescription\x123\n" +
-	"\x12has_extended_names\x18\xa3\a \x01(\bB\x04\x80\xd3\x18\tR\x10hasExtendedNames\x12\x14\n" +
+	"\x12has_extended_names\x18\xa3\a \x01(\bB\x04\x80\xd3\x18\tR\x10hasExtendedNames\x123\n" +
+	"\x12timeout_from_queue\x18\x886 \x01(\bB\x04\x80\xd3\x18\n" +
+	"R\x10timeoutFromQueue\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x18\n" +
 	"\acommand\x18\x03 \x03(\tR\acommand\x12\x10\n" +
 	"\x03run\x18\x04 \x01(\tR\x03run\x12#\n" +
@@ -8345,14 +8392,21 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x04rows\x18\x01 \x01(\x04H\x00R\x04rows\x12\x16\n" +
 	"\x05bytes\x18\x02 \x01(\x04H\x00R\x05bytes\x12\x1d\n" +
 	"\ttarget_ms\x18\x03 \x01(\x03H\x00R\btargetMsB\x04\n" +
-	"\x02by\"\xb3\x01\n" +
+	"\x02by\"\xbb\x02\n" +
 	"\tResources\x12\x1b\n" +
 	"\tcpu_milli\x18\x01 \x01(\x03R\bcpuMilli\x12!\n" +
 	"\fmemory_bytes\x18\x02 \x01(\x03R\vmemoryBytes\x12\x10\n" +
 	"\x03gpu\x18\x03 \x01(\x03R\x03gpu\x126\n" +
 	"\vgpu_request\x18\x04 \x01(\v2\x15.volley.v1.GpuRequestR\n" +
 	"gpuRequest\x12\x1c\n" +
-	"\texclusive\x18\x05 \x01(\bR\texclusive\"\xbe\x01\n" +
+	"\texclusive\x18\x05 \x01(\bR\texclusive\x121\n" +
+	"\x11memory_from_queue\x18\x896 \x01(\bB\x04\x80\xd3\x18\n" +
+	"R\x0fmemoryFromQueue\x12-\n" +
+	"\x0fdisk_from_queue\x18\x8a6 \x01(\bB\x04\x80\xd3\x18\n" +
+	"R\rdiskFromQueue\x12$\n" +
+	"\n" +
+	"disk_bytes\x18\x886 \x01(\x03B\x04\x80\xd3\x18\n" +
+	"R\tdiskBytes\"\xbe\x01\n" +
 	"\n" +
 	"GpuRequest\x12\x1f\n" +
 	"\vshare_milli\x18\x01 \x01(\rR\n" +
@@ -8486,7 +8540,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\astopped\x18\x82\x01 \x01(\x04R\astopped\"M\n" +
 	"\tSuccessor\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12)\n" +
-	"\x05state\x18\x02 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\"\xea\x0f\n" +
+	"\x05state\x18\x02 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\"\x8e\x10\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -8555,7 +8609,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x15has_unpublished_parts\x18\xb0\x04 \x01(\bR\x13hasUnpublishedParts\x12)\n" +
 	"\x10share_identifier\x18& \x01(\tR\x0fshareIdentifier\x12&\n" +
 	"\x05waits\x18\xfe\x03 \x03(\v2\x0f.volley.v1.WaitR\x05waits\x12-\n" +
-	"\asilence\x18\xdc\v \x01(\v2\x12.volley.v1.SilenceR\asilence\"\xc0\x01\n" +
+	"\asilence\x18\xdc\v \x01(\v2\x12.volley.v1.SilenceR\asilence\x12\"\n" +
+	"\funix_account\x18\xfe5 \x01(\tR\vunixAccount\"\xc0\x01\n" +
 	"\fRecordCounts\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
 	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x12\n" +

@@ -100,7 +100,7 @@ type Receiver struct {
 	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Channel *Channel               `protobuf:"bytes,2,opt,name=channel,proto3" json:"channel,omitempty"`
 	// What it is told without a job's asking: the values of Notify.on for all jobs,
-	// and "node", "queue" and "limit".
+	// and "node", "queue", "limit" and "problem".
 	On []string `protobuf:"bytes,3,rep,name=on,proto3" json:"on,omitempty"`
 	// Chooses the changes of state that it is told of. Without this and `on`, a
 	// receiver in the format "aws" is told of all, those of tasks too.

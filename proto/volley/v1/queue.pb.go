@@ -116,8 +116,18 @@ type Queue struct {
 	AwsJson string `protobuf:"bytes,10,opt,name=aws_json,json=awsJson,proto3" json:"aws_json,omitempty"`
 	// At most one for each cause, sorted by cause.
 	BlockedTimeouts []*BlockedTimeout `protobuf:"bytes,11,rep,name=blocked_timeouts,json=blockedTimeouts,proto3" json:"blocked_timeouts,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Defaults and maxima for JobSpec.timeout_ms, Resources.memory_bytes and
+	// Resources.disk_bytes of new jobs. 0: none. A job without a value gets the
+	// default, or else the maximum. A job above a maximum is refused. PutQueue
+	// clears them only if `update_fields` names them.
+	DefaultTimeoutMs   int64 `protobuf:"varint,6920,opt,name=default_timeout_ms,json=defaultTimeoutMs,proto3" json:"default_timeout_ms,omitempty"`
+	MaxTimeoutMs       int64 `protobuf:"varint,6921,opt,name=max_timeout_ms,json=maxTimeoutMs,proto3" json:"max_timeout_ms,omitempty"`
+	DefaultMemoryBytes int64 `protobuf:"varint,6922,opt,name=default_memory_bytes,json=defaultMemoryBytes,proto3" json:"default_memory_bytes,omitempty"`
+	MaxMemoryBytes     int64 `protobuf:"varint,6923,opt,name=max_memory_bytes,json=maxMemoryBytes,proto3" json:"max_memory_bytes,omitempty"`
+	DefaultDiskBytes   int64 `protobuf:"varint,6924,opt,name=default_disk_bytes,json=defaultDiskBytes,proto3" json:"default_disk_bytes,omitempty"`
+	MaxDiskBytes       int64 `protobuf:"varint,6925,opt,name=max_disk_bytes,json=maxDiskBytes,proto3" json:"max_disk_bytes,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Queue) Reset() {
@@ -225,6 +235,48 @@ func (x *Queue) GetBlockedTimeouts() []*BlockedTimeout {
 		return x.BlockedTimeouts
 	}
 	return nil
+}
+
+func (x *Queue) GetDefaultTimeoutMs() int64 {
+	if x != nil {
+		return x.DefaultTimeoutMs
+	}
+	return 0
+}
+
+func (x *Queue) GetMaxTimeoutMs() int64 {
+	if x != nil {
+		return x.MaxTimeoutMs
+	}
+	return 0
+}
+
+func (x *Queue) GetDefaultMemoryBytes() int64 {
+	if x != nil {
+		return x.DefaultMemoryBytes
+	}
+	return 0
+}
+
+func (x *Queue) GetMaxMemoryBytes() int64 {
+	if x != nil {
+		return x.MaxMemoryBytes
+	}
+	return 0
+}
+
+func (x *Queue) GetDefaultDiskBytes() int64 {
+	if x != nil {
+		return x.DefaultDiskBytes
+	}
+	return 0
+}
+
+func (x *Queue) GetMaxDiskBytes() int64 {
+	if x != nil {
+		return x.MaxDiskBytes
+	}
+	return 0
 }
 
 // BlockedTimeout cancels the jobs of a queue that stay blocked (AWS Batch:
@@ -715,7 +767,7 @@ var File_volley_v1_queue_proto protoreflect.FileDescriptor
 
 const file_volley_v1_queue_proto_rawDesc = "" +
 	"\n" +
-	"\x15volley/v1/queue.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/tag.proto\"\xa3\x03\n" +
+	"\x15volley/v1/queue.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/tag.proto\"\xd1\x05\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\x10cpu_on_gpu_nodes\x18\x02 \x01(\bR\rcpuOnGpuNodes\x12-\n" +
@@ -729,7 +781,19 @@ const file_volley_v1_queue_proto_rawDesc = "" +
 	"\x04tags\x18\t \x03(\v2\x0e.volley.v1.TagB\x04\x80\xd3\x18\aR\x04tags\x12\x1f\n" +
 	"\baws_json\x18\n" +
 	" \x01(\tB\x04\x80\xd3\x18\aR\aawsJson\x12J\n" +
-	"\x10blocked_timeouts\x18\v \x03(\v2\x19.volley.v1.BlockedTimeoutB\x04\x80\xd3\x18\aR\x0fblockedTimeouts\"d\n" +
+	"\x10blocked_timeouts\x18\v \x03(\v2\x19.volley.v1.BlockedTimeoutB\x04\x80\xd3\x18\aR\x0fblockedTimeouts\x123\n" +
+	"\x12default_timeout_ms\x18\x886 \x01(\x03B\x04\x80\xd3\x18\n" +
+	"R\x10defaultTimeoutMs\x12+\n" +
+	"\x0emax_timeout_ms\x18\x896 \x01(\x03B\x04\x80\xd3\x18\n" +
+	"R\fmaxTimeoutMs\x127\n" +
+	"\x14default_memory_bytes\x18\x8a6 \x01(\x03B\x04\x80\xd3\x18\n" +
+	"R\x12defaultMemoryBytes\x12/\n" +
+	"\x10max_memory_bytes\x18\x8b6 \x01(\x03B\x04\x80\xd3\x18\n" +
+	"R\x0emaxMemoryBytes\x123\n" +
+	"\x12default_disk_bytes\x18\x8c6 \x01(\x03B\x04\x80\xd3\x18\n" +
+	"R\x10defaultDiskBytes\x12+\n" +
+	"\x0emax_disk_bytes\x18\x8d6 \x01(\x03B\x04\x80\xd3\x18\n" +
+	"R\fmaxDiskBytes\"d\n" +
 	"\x0eBlockedTimeout\x121\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\x15.volley.v1.BlockCauseB\x04\x80\xd3\x18\aR\x05cause\x12\x1f\n" +
 	"\bafter_ms\x18\x02 \x01(\x03B\x04\x80\xd3\x18\aR\aafterMs\"\x86\x01\n" +

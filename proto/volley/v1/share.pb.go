@@ -1478,7 +1478,7 @@ var File_volley_v1_share_proto protoreflect.FileDescriptor
 
 const file_volley_v1_share_proto_rawDesc = "" +
 	"\n" +
-	"\x15volley/v1/share.proto\x12\tvolley.v1\"I\n" +
+	"\x15volley/v1/share.proto\x12\tvolley.v1\x1a\x15volley/v1/usage.proto\"I\n" +
 	"\aSubject\x12*\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x16.volley.v1.SubjectKindR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"X\n" +
@@ -1586,10 +1586,11 @@ const file_volley_v1_share_proto_rawDesc = "" +
 	"\x18SUBJECT_KIND_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11SUBJECT_KIND_USER\x10\x01\x12\x16\n" +
 	"\x12SUBJECT_KIND_GROUP\x10\x02\x12\x16\n" +
-	"\x12SUBJECT_KIND_QUEUE\x10\x032\x96\x05\n" +
+	"\x12SUBJECT_KIND_QUEUE\x10\x032\xe0\x05\n" +
 	"\fShareService\x12N\n" +
 	"\n" +
 	"ListShares\x12\x1c.volley.v1.ListSharesRequest\x1a\x1d.volley.v1.ListSharesResponse\"\x03\x90\x02\x01\x12H\n" +
+	"\bGetUsage\x12\x1a.volley.v1.GetUsageRequest\x1a\x1b.volley.v1.GetUsageResponse\"\x03\x90\x02\x01\x12H\n" +
 	"\bPutShare\x12\x1a.volley.v1.PutShareRequest\x1a\x1b.volley.v1.PutShareResponse\"\x03\x90\x02\x02\x12L\n" +
 	"\vDeleteShare\x12\x1d.volley.v1.DeleteShareRequest\x1a\x1e.volley.v1.DeleteShareResponse\x12N\n" +
 	"\n" +
@@ -1639,6 +1640,8 @@ var file_volley_v1_share_proto_goTypes = []any{
 	(*GetSharePolicyResponse)(nil), // 22: volley.v1.GetSharePolicyResponse
 	(*PutSharePolicyRequest)(nil),  // 23: volley.v1.PutSharePolicyRequest
 	(*PutSharePolicyResponse)(nil), // 24: volley.v1.PutSharePolicyResponse
+	(*GetUsageRequest)(nil),        // 25: volley.v1.GetUsageRequest
+	(*GetUsageResponse)(nil),       // 26: volley.v1.GetUsageResponse
 }
 var file_volley_v1_share_proto_depIdxs = []int32{
 	0,  // 0: volley.v1.Subject.kind:type_name -> volley.v1.SubjectKind
@@ -1663,23 +1666,25 @@ var file_volley_v1_share_proto_depIdxs = []int32{
 	4,  // 19: volley.v1.PutSharePolicyRequest.policy:type_name -> volley.v1.SharePolicy
 	4,  // 20: volley.v1.PutSharePolicyResponse.policy:type_name -> volley.v1.SharePolicy
 	9,  // 21: volley.v1.ShareService.ListShares:input_type -> volley.v1.ListSharesRequest
-	11, // 22: volley.v1.ShareService.PutShare:input_type -> volley.v1.PutShareRequest
-	13, // 23: volley.v1.ShareService.DeleteShare:input_type -> volley.v1.DeleteShareRequest
-	15, // 24: volley.v1.ShareService.ListQuotas:input_type -> volley.v1.ListQuotasRequest
-	17, // 25: volley.v1.ShareService.PutQuota:input_type -> volley.v1.PutQuotaRequest
-	19, // 26: volley.v1.ShareService.DeleteQuota:input_type -> volley.v1.DeleteQuotaRequest
-	21, // 27: volley.v1.ShareService.GetSharePolicy:input_type -> volley.v1.GetSharePolicyRequest
-	23, // 28: volley.v1.ShareService.PutSharePolicy:input_type -> volley.v1.PutSharePolicyRequest
-	10, // 29: volley.v1.ShareService.ListShares:output_type -> volley.v1.ListSharesResponse
-	12, // 30: volley.v1.ShareService.PutShare:output_type -> volley.v1.PutShareResponse
-	14, // 31: volley.v1.ShareService.DeleteShare:output_type -> volley.v1.DeleteShareResponse
-	16, // 32: volley.v1.ShareService.ListQuotas:output_type -> volley.v1.ListQuotasResponse
-	18, // 33: volley.v1.ShareService.PutQuota:output_type -> volley.v1.PutQuotaResponse
-	20, // 34: volley.v1.ShareService.DeleteQuota:output_type -> volley.v1.DeleteQuotaResponse
-	22, // 35: volley.v1.ShareService.GetSharePolicy:output_type -> volley.v1.GetSharePolicyResponse
-	24, // 36: volley.v1.ShareService.PutSharePolicy:output_type -> volley.v1.PutSharePolicyResponse
-	29, // [29:37] is the sub-list for method output_type
-	21, // [21:29] is the sub-list for method input_type
+	25, // 22: volley.v1.ShareService.GetUsage:input_type -> volley.v1.GetUsageRequest
+	11, // 23: volley.v1.ShareService.PutShare:input_type -> volley.v1.PutShareRequest
+	13, // 24: volley.v1.ShareService.DeleteShare:input_type -> volley.v1.DeleteShareRequest
+	15, // 25: volley.v1.ShareService.ListQuotas:input_type -> volley.v1.ListQuotasRequest
+	17, // 26: volley.v1.ShareService.PutQuota:input_type -> volley.v1.PutQuotaRequest
+	19, // 27: volley.v1.ShareService.DeleteQuota:input_type -> volley.v1.DeleteQuotaRequest
+	21, // 28: volley.v1.ShareService.GetSharePolicy:input_type -> volley.v1.GetSharePolicyRequest
+	23, // 29: volley.v1.ShareService.PutSharePolicy:input_type -> volley.v1.PutSharePolicyRequest
+	10, // 30: volley.v1.ShareService.ListShares:output_type -> volley.v1.ListSharesResponse
+	26, // 31: volley.v1.ShareService.GetUsage:output_type -> volley.v1.GetUsageResponse
+	12, // 32: volley.v1.ShareService.PutShare:output_type -> volley.v1.PutShareResponse
+	14, // 33: volley.v1.ShareService.DeleteShare:output_type -> volley.v1.DeleteShareResponse
+	16, // 34: volley.v1.ShareService.ListQuotas:output_type -> volley.v1.ListQuotasResponse
+	18, // 35: volley.v1.ShareService.PutQuota:output_type -> volley.v1.PutQuotaResponse
+	20, // 36: volley.v1.ShareService.DeleteQuota:output_type -> volley.v1.DeleteQuotaResponse
+	22, // 37: volley.v1.ShareService.GetSharePolicy:output_type -> volley.v1.GetSharePolicyResponse
+	24, // 38: volley.v1.ShareService.PutSharePolicy:output_type -> volley.v1.PutSharePolicyResponse
+	30, // [30:39] is the sub-list for method output_type
+	21, // [21:30] is the sub-list for method input_type
 	21, // [21:21] is the sub-list for extension type_name
 	21, // [21:21] is the sub-list for extension extendee
 	0,  // [0:21] is the sub-list for field type_name
@@ -1690,6 +1695,7 @@ func file_volley_v1_share_proto_init() {
 	if File_volley_v1_share_proto != nil {
 		return
 	}
+	file_volley_v1_usage_proto_init()
 	file_volley_v1_share_proto_msgTypes[2].OneofWrappers = []any{}
 	file_volley_v1_share_proto_msgTypes[3].OneofWrappers = []any{}
 	file_volley_v1_share_proto_msgTypes[7].OneofWrappers = []any{}

@@ -20,6 +20,7 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	ShareService_ListShares_FullMethodName     = "/volley.v1.ShareService/ListShares"
+	ShareService_GetUsage_FullMethodName       = "/volley.v1.ShareService/GetUsage"
 	ShareService_PutShare_FullMethodName       = "/volley.v1.ShareService/PutShare"
 	ShareService_DeleteShare_FullMethodName    = "/volley.v1.ShareService/DeleteShare"
 	ShareService_ListQuotas_FullMethodName     = "/volley.v1.ShareService/ListQuotas"
@@ -40,6 +41,8 @@ type ShareServiceClient interface {
 	// Lists the users and groups that have a weight, unfinished jobs or recent
 	// use, in the order in which they get CPUs next.
 	ListShares(ctx context.Context, in *ListSharesRequest, opts ...grpc.CallOption) (*ListSharesResponse, error)
+	// Adds up the daily totals of what tasks have held. They outlive their jobs.
+	GetUsage(ctx context.Context, in *GetUsageRequest, opts ...grpc.CallOption) (*GetUsageResponse, error)
 	// Sets the weight of a user or group.
 	PutShare(ctx context.Context, in *PutShareRequest, opts ...grpc.CallOption) (*PutShareResponse, error)
 	// Resets a weight to the default. NOT_FOUND if none was set.
@@ -67,6 +70,16 @@ func (c *shareServiceClient) ListShares(ctx context.Context, in *ListSharesReque
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListSharesResponse)
 	err := c.cc.Invoke(ctx, ShareService_ListShares_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *shareServiceClient) GetUsage(ctx context.Context, in *GetUsageRequest, opts ...grpc.CallOption) (*GetUsageResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetUsageResponse)
+	err := c.cc.Invoke(ctx, ShareService_GetUsage_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -154,6 +167,8 @@ type ShareServiceServer interface {
 	// Lists the users and groups that have a weight, unfinished jobs or recent
 	// use, in the order in which they get CPUs next.
 	ListShares(context.Context, *ListSharesRequest) (*ListSharesResponse, error)
+	// Adds up the daily totals of what tasks have held. They outlive their jobs.
+	GetUsage(context.Context, *GetUsageRequest) (*GetUsageResponse, error)
 	// Sets the weight of a user or group.
 	PutShare(context.Context, *PutShareRequest) (*PutShareResponse, error)
 	// Resets a weight to the default. NOT_FOUND if none was set.
@@ -179,6 +194,9 @@ type UnimplementedShareServiceServer struct{}
 
 func (UnimplementedShareServiceServer) ListShares(context.Context, *ListSharesRequest) (*ListSharesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListShares not implemented")
+}
+func (UnimplementedShareServiceServer) GetUsage(context.Context, *GetUsageRequest) (*GetUsageResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetUsage not implemented")
 }
 func (UnimplementedShareServiceServer) PutShare(context.Context, *PutShareRequest) (*PutShareResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PutShare not implemented")
@@ -236,6 +254,24 @@ func _ShareService_ListShares_Handler(srv interface{}, ctx context.Context, dec 
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ShareServiceServer).ListShares(ctx, req.(*ListSharesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ShareService_GetUsage_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetUsageRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ShareServiceServer).GetUsage(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ShareService_GetUsage_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ShareServiceServer).GetUsage(ctx, req.(*GetUsageRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -376,6 +412,10 @@ var ShareService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListShares",
 			Handler:    _ShareService_ListShares_Handler,
+		},
+		{
+			MethodName: "GetUsage",
+			Handler:    _ShareService_GetUsage_Handler,
 		},
 		{
 			MethodName: "PutShare",

@@ -202,6 +202,9 @@ type ConnectRequest struct {
 	// Workers with the same name can serve each other's output. Not journaled,
 	// sent once after every Hello. Empty: it has none.
 	OutputStore string `protobuf:"bytes,15,opt,name=output_store,json=outputStore,proto3" json:"output_store,omitempty"`
+	// Why the worker cannot write to that store; empty: it can again. Not journaled;
+	// sent with the next message after a Hello or a change.
+	StoreError *string `protobuf:"bytes,6940,opt,name=store_error,json=storeError,proto3,oneof" json:"store_error,omitempty"`
 	// Replaces Hello.machine: the cloud's metadata is not known at the start, and
 	// the machine's end may move closer.
 	Machine *Machine `protobuf:"bytes,17,opt,name=machine,proto3" json:"machine,omitempty"`
@@ -221,6 +224,9 @@ type ConnectRequest struct {
 	// Replaces the tasks of this node that wait. Not journaled; sent after a Hello
 	// if there are some, and when they change.
 	Waits *TaskWaits `protobuf:"bytes,510,opt,name=waits,proto3" json:"waits,omitempty"`
+	// Replaces the earlier answer to ConnectResponse.wanted_accounts. Sent after each
+	// such list, and when the answer changes.
+	UnixAccounts *NodeAccounts `protobuf:"bytes,6910,opt,name=unix_accounts,json=unixAccounts,proto3" json:"unix_accounts,omitempty"`
 	// Replaces the silent tasks of this node. Not journaled; sent when they change,
 	// and every few seconds while there are some.
 	Silences *TaskSilences `protobuf:"bytes,1500,opt,name=silences,proto3" json:"silences,omitempty"`
@@ -368,6 +374,13 @@ func (x *ConnectRequest) GetOutputStore() string {
 	return ""
 }
 
+func (x *ConnectRequest) GetStoreError() string {
+	if x != nil && x.StoreError != nil {
+		return *x.StoreError
+	}
+	return ""
+}
+
 func (x *ConnectRequest) GetMachine() *Machine {
 	if x != nil {
 		return x.Machine
@@ -406,6 +419,13 @@ func (x *ConnectRequest) GetLiveHistories() []*HistoryUpdate {
 func (x *ConnectRequest) GetWaits() *TaskWaits {
 	if x != nil {
 		return x.Waits
+	}
+	return nil
+}
+
+func (x *ConnectRequest) GetUnixAccounts() *NodeAccounts {
+	if x != nil {
+		return x.UnixAccounts
 	}
 	return nil
 }
@@ -1506,6 +1526,9 @@ type Hello struct {
 	Capacity *Resources   `protobuf:"bytes,6,opt,name=capacity,proto3" json:"capacity,omitempty"`
 	Labels   []*Label     `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty"`
 	Held     []*HeldLease `protobuf:"bytes,8,rep,name=held,proto3" json:"held,omitempty"`
+	// LeaseReport.interrupted of the unacknowledged reports. `held` lacks these
+	// tasks, so it is the Hello that ends their attempts.
+	Interrupted []*InterruptedAttempt `protobuf:"bytes,6930,rep,name=interrupted,proto3" json:"interrupted,omitempty"`
 	// Reports up to this seq were made before this Hello. When they are repeated
 	// only their results count: their starts and returns are older than `held`.
 	LastSeq uint64 `protobuf:"varint,9,opt,name=last_seq,json=lastSeq,proto3" json:"last_seq,omitempty"`
@@ -1655,6 +1678,13 @@ func (x *Hello) GetLabels() []*Label {
 func (x *Hello) GetHeld() []*HeldLease {
 	if x != nil {
 		return x.Held
+	}
+	return nil
+}
+
+func (x *Hello) GetInterrupted() []*InterruptedAttempt {
+	if x != nil {
+		return x.Interrupted
 	}
 	return nil
 }
@@ -2019,6 +2049,8 @@ type LeaseReport struct {
 	// process and this report. Its files were uploaded in that time, which does
 	// not count as work. Empty: 0 for all.
 	PreemptedAgoMs []uint64 `protobuf:"varint,30,rep,packed,name=preempted_ago_ms,json=preemptedAgoMs,proto3" json:"preempted_ago_ms,omitempty"`
+	// Of those runs in `preempted` whose start and end the worker has seen.
+	Interrupted []*InterruptedAttempt `protobuf:"bytes,6930,rep,name=interrupted,proto3" json:"interrupted,omitempty"`
 	// What became of single records of a map. Applied before `finished`.
 	Records []*RecordReport `protobuf:"bytes,31,rep,name=records,proto3" json:"records,omitempty"`
 	// Histories of tasks that have saved a checkpoint or ended. Applied before
@@ -2275,6 +2307,13 @@ func (x *LeaseReport) GetPreemptedAgoMs() []uint64 {
 	return nil
 }
 
+func (x *LeaseReport) GetInterrupted() []*InterruptedAttempt {
+	if x != nil {
+		return x.Interrupted
+	}
+	return nil
+}
+
 func (x *LeaseReport) GetRecords() []*RecordReport {
 	if x != nil {
 		return x.Records
@@ -2442,6 +2481,9 @@ type ConnectResponse struct {
 	// For the worker of a launch: whether its node is drained. It then leaves when
 	// it has no tasks. Sent with a welcome, and whenever it changes.
 	Drained *bool `protobuf:"varint,290,opt,name=drained,proto3,oneof" json:"drained,omitempty"`
+	// Replaces the earlier list. Sent when it changes, and with a welcome unless it
+	// is empty.
+	WantedAccounts *WantedAccounts `protobuf:"bytes,6910,opt,name=wanted_accounts,json=wantedAccounts,proto3" json:"wanted_accounts,omitempty"`
 	// Replaces the earlier list. Sent when it changes, and with a welcome unless
 	// it is empty.
 	Pauses *Pauses `protobuf:"bytes,510,opt,name=pauses,proto3" json:"pauses,omitempty"`
@@ -2626,6 +2668,13 @@ func (x *ConnectResponse) GetDrained() bool {
 		return *x.Drained
 	}
 	return false
+}
+
+func (x *ConnectResponse) GetWantedAccounts() *WantedAccounts {
+	if x != nil {
+		return x.WantedAccounts
+	}
+	return nil
 }
 
 func (x *ConnectResponse) GetPauses() *Pauses {
@@ -3548,7 +3597,11 @@ type WorkerJob struct {
 	// Who has submitted it; empty: a caller without a certificate. Only jobs of
 	// one user take over each other's working directories. Coordinators before
 	// 0.5.0 leave it unset.
-	User          *string `protobuf:"bytes,6,opt,name=user,proto3,oneof" json:"user,omitempty"`
+	User *string `protobuf:"bytes,6,opt,name=user,proto3,oneof" json:"user,omitempty"`
+	// The Unix account that its tasks run as: the one that `user` was bound to at
+	// the submit. It never changes for a job. Empty: none. A worker that cannot run
+	// a task as this account must not start it.
+	UnixAccount   string `protobuf:"bytes,6910,opt,name=unix_account,json=unixAccount,proto3" json:"unix_account,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3621,6 +3674,13 @@ func (x *WorkerJob) GetSecrets() []*EnvVar {
 func (x *WorkerJob) GetUser() string {
 	if x != nil && x.User != nil {
 		return *x.User
+	}
+	return ""
+}
+
+func (x *WorkerJob) GetUnixAccount() string {
+	if x != nil {
+		return x.UnixAccount
 	}
 	return ""
 }
@@ -3998,7 +4058,11 @@ type LogRequest struct {
 	LeftFiles *LeftFilesQuery `protobuf:"bytes,546,opt,name=left_files,json=leftFiles,proto3" json:"left_files,omitempty"`
 	// Ask where attempts of `job` are. The data is a Stacks. `stream` is not set, so
 	// older workers refuse the request.
-	Stacks        *StacksQuery `protobuf:"bytes,1500,opt,name=stacks,proto3" json:"stacks,omitempty"`
+	Stacks *StacksQuery `protobuf:"bytes,1500,opt,name=stacks,proto3" json:"stacks,omitempty"`
+	// Ask the worker to call ShellService.ServeShell with this ticket, for the
+	// attempt. The request has no data, and ends with that call. `stream` is not set,
+	// so older workers refuse it.
+	ShellTicket   string `protobuf:"bytes,6950,opt,name=shell_ticket,json=shellTicket,proto3" json:"shell_ticket,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4173,6 +4237,13 @@ func (x *LogRequest) GetStacks() *StacksQuery {
 	return nil
 }
 
+func (x *LogRequest) GetShellTicket() string {
+	if x != nil {
+		return x.ShellTicket
+	}
+	return ""
+}
+
 // TaskOutput is a part of the output of one of several attempts.
 type TaskOutput struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -4335,7 +4406,7 @@ var File_volley_v1_worker_proto protoreflect.FileDescriptor
 
 const file_volley_v1_worker_proto_rawDesc = "" +
 	"\n" +
-	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x14volley/v1/bill.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x15volley/v1/login.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/reads.proto\x1a\x17volley/v1/refusal.proto\x1a\x16volley/v1/reread.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x14volley/v1/wait.proto\"\xc6\b\n" +
+	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x14volley/v1/bill.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x15volley/v1/login.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/reads.proto\x1a\x17volley/v1/refusal.proto\x1a\x16volley/v1/reread.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x1cvolley/v1/unix_account.proto\x1a\x15volley/v1/usage.proto\x1a\x14volley/v1/wait.proto\"\xbc\t\n" +
 	"\x0eConnectRequest\x12&\n" +
 	"\x05hello\x18\x01 \x01(\v2\x10.volley.v1.HelloR\x05hello\x12)\n" +
 	"\x06report\x18\x02 \x01(\v2\x11.volley.v1.ReportR\x06report\x12'\n" +
@@ -4354,16 +4425,20 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"lease_uses\x18\f \x03(\v2\x13.volley.v1.LeaseUseR\tleaseUses\x12\x14\n" +
 	"\x05ready\x18\r \x01(\bR\x05ready\x12#\n" +
 	"\rleaving_gangs\x18\x0e \x03(\x04R\fleavingGangs\x12!\n" +
-	"\foutput_store\x18\x0f \x01(\tR\voutputStore\x12,\n" +
+	"\foutput_store\x18\x0f \x01(\tR\voutputStore\x12%\n" +
+	"\vstore_error\x18\x9c6 \x01(\tH\x00R\n" +
+	"storeError\x88\x01\x01\x12,\n" +
 	"\amachine\x18\x11 \x01(\v2\x12.volley.v1.MachineR\amachine\x12+\n" +
 	"\x04disk\x18\x12 \x01(\v2\x17.volley.v1.DiskShortageR\x04disk\x12/\n" +
 	"\tleft_jobs\x18\x13 \x01(\v2\x12.volley.v1.JobListR\bleftJobs\x12-\n" +
 	"\x06images\x18\x14 \x01(\v2\x15.volley.v1.NodeImagesR\x06images\x12@\n" +
 	"\x0elive_histories\x18\x82\x01 \x03(\v2\x18.volley.v1.HistoryUpdateR\rliveHistories\x12+\n" +
-	"\x05waits\x18\xfe\x03 \x01(\v2\x14.volley.v1.TaskWaitsR\x05waits\x124\n" +
+	"\x05waits\x18\xfe\x03 \x01(\v2\x14.volley.v1.TaskWaitsR\x05waits\x12=\n" +
+	"\runix_accounts\x18\xfe5 \x01(\v2\x17.volley.v1.NodeAccountsR\funixAccounts\x124\n" +
 	"\bsilences\x18\xdc\v \x01(\v2\x17.volley.v1.TaskSilencesR\bsilences\x120\n" +
 	"\tcpu_loans\x18\xff\x03 \x03(\v2\x12.volley.v1.CpuLoanR\bcpuLoans\x129\n" +
-	"\fforeign_uses\x18\x91\x06 \x03(\v2\x15.volley.v1.ForeignUseR\vforeignUses\"\x1d\n" +
+	"\fforeign_uses\x18\x91\x06 \x03(\v2\x15.volley.v1.ForeignUseR\vforeignUsesB\x0e\n" +
+	"\f_store_error\"\x1d\n" +
 	"\aJobList\x12\x12\n" +
 	"\x04jobs\x18\x01 \x03(\x04R\x04jobs\"\xcc\x01\n" +
 	"\aMachine\x12\x12\n" +
@@ -4460,7 +4535,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\tGangReady\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x12.\n" +
-	"\astarted\x18\x03 \x01(\v2\x14.volley.v1.GangStartR\astarted\"\xa4\t\n" +
+	"\astarted\x18\x03 \x01(\v2\x14.volley.v1.GangStartR\astarted\"\xe6\t\n" +
 	"\x05Hello\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -4469,7 +4544,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\bplatform\x18\x05 \x01(\tR\bplatform\x120\n" +
 	"\bcapacity\x18\x06 \x01(\v2\x14.volley.v1.ResourcesR\bcapacity\x12(\n" +
 	"\x06labels\x18\a \x03(\v2\x10.volley.v1.LabelR\x06labels\x12(\n" +
-	"\x04held\x18\b \x03(\v2\x14.volley.v1.HeldLeaseR\x04held\x12\x19\n" +
+	"\x04held\x18\b \x03(\v2\x14.volley.v1.HeldLeaseR\x04held\x12@\n" +
+	"\vinterrupted\x18\x926 \x03(\v2\x1d.volley.v1.InterruptedAttemptR\vinterrupted\x12\x19\n" +
 	"\blast_seq\x18\t \x01(\x04R\alastSeq\x12\x16\n" +
 	"\x06number\x18\x0f \x01(\x04R\x06number\x12\x1f\n" +
 	"\vgossip_addr\x18\x10 \x01(\tR\n" +
@@ -4507,7 +4583,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12.\n" +
 	"\x06leases\x18\x02 \x03(\v2\x16.volley.v1.LeaseReportR\x06leases\x122\n" +
 	"\x05bills\x18\xd0\x05 \x01(\v2\x15.volley.v1.BillReportB\x04\x80\xd3\x18\n" +
-	"R\x05bills\"\xb5\t\n" +
+	"R\x05bills\"\xf7\t\n" +
 	"\vLeaseReport\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x1a\n" +
 	"\bfinished\x18\x02 \x03(\x04R\bfinished\x12\x19\n" +
@@ -4543,7 +4619,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\n" +
 	"saved_here\x18\x1c \x01(\bR\tsavedHere\x12\"\n" +
 	"\rsaved_took_ms\x18\x1d \x03(\rR\vsavedTookMs\x12.\n" +
-	"\x10preempted_ago_ms\x18\x1e \x03(\x04B\x04\x80\xd3\x18\aR\x0epreemptedAgoMs\x127\n" +
+	"\x10preempted_ago_ms\x18\x1e \x03(\x04B\x04\x80\xd3\x18\aR\x0epreemptedAgoMs\x12@\n" +
+	"\vinterrupted\x18\x926 \x03(\v2\x1d.volley.v1.InterruptedAttemptR\vinterrupted\x127\n" +
 	"\arecords\x18\x1f \x03(\v2\x17.volley.v1.RecordReportB\x04\x80\xd3\x18\aR\arecords\x12=\n" +
 	"\thistories\x18\x82\x01 \x03(\v2\x18.volley.v1.HistoryUpdateB\x04\x80\xd3\x18\bR\thistories\x12>\n" +
 	"\tpostponed\x18\xfe\x03 \x03(\v2\x19.volley.v1.PostponedTasksB\x04\x80\xd3\x18\tR\tpostponed\x12-\n" +
@@ -4555,7 +4632,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x04done\x18\x02 \x03(\x04B\x04\x80\xd3\x18\aR\x04done\x12\x1c\n" +
 	"\x06failed\x18\x03 \x03(\x04B\x04\x80\xd3\x18\aR\x06failed\x12\x18\n" +
 	"\x04rows\x18\x04 \x01(\fB\x04\x80\xd3\x18\aR\x04rows\x12\x1a\n" +
-	"\x05tasks\x18\x05 \x01(\x04B\x04\x80\xd3\x18\aR\x05tasks\"\x96\b\n" +
+	"\x05tasks\x18\x05 \x01(\x04B\x04\x80\xd3\x18\aR\x05tasks\"\xdb\b\n" +
 	"\x0fConnectResponse\x12,\n" +
 	"\awelcome\x18\x01 \x01(\v2\x12.volley.v1.WelcomeR\awelcome\x12(\n" +
 	"\x04jobs\x18\x02 \x03(\v2\x14.volley.v1.WorkerJobR\x04jobs\x12(\n" +
@@ -4584,7 +4661,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\vimage_pulls\x18\x13 \x03(\v2\x14.volley.v1.ImagePullR\n" +
 	"imagePulls\x12#\n" +
 	"\rremove_images\x18\x14 \x03(\tR\fremoveImages\x12\x1e\n" +
-	"\adrained\x18\xa2\x02 \x01(\bH\x00R\adrained\x88\x01\x01\x12*\n" +
+	"\adrained\x18\xa2\x02 \x01(\bH\x00R\adrained\x88\x01\x01\x12C\n" +
+	"\x0fwanted_accounts\x18\xfe5 \x01(\v2\x19.volley.v1.WantedAccountsR\x0ewantedAccounts\x12*\n" +
 	"\x06pauses\x18\xfe\x03 \x01(\v2\x11.volley.v1.PausesR\x06pauses\x12-\n" +
 	"\x06limits\x18\xbc\x05 \x01(\v2\x14.volley.v1.LimitListR\x06limitsB\n" +
 	"\n" +
@@ -4651,14 +4729,15 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"leaseTtlMs\x12(\n" +
 	"\x10earliest_loss_ms\x18\x03 \x01(\x03R\x0eearliestLossMs\x12+\n" +
 	"\x11heeds_foreign_use\x18\x91\x06 \x01(\bR\x0fheedsForeignUse\x12\x1a\n" +
-	"\bblob_dir\x18\xa8\b \x01(\tR\ablobDir\"\xc4\x01\n" +
+	"\bblob_dir\x18\xa8\b \x01(\tR\ablobDir\"\xe8\x01\n" +
 	"\tWorkerJob\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x15\n" +
 	"\x06job_id\x18\x02 \x01(\tR\x05jobId\x12&\n" +
 	"\x04spec\x18\x03 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x12\n" +
 	"\x04size\x18\x04 \x01(\x04R\x04size\x120\n" +
 	"\asecrets\x18\x05 \x03(\v2\x11.volley.v1.EnvVarB\x03\x80\x01\x01R\asecrets\x12\x17\n" +
-	"\x04user\x18\x06 \x01(\tH\x00R\x04user\x88\x01\x01B\a\n" +
+	"\x04user\x18\x06 \x01(\tH\x00R\x04user\x88\x01\x01\x12\"\n" +
+	"\funix_account\x18\xfe5 \x01(\tR\vunixAccountB\a\n" +
 	"\x05_user\"\xe2\x03\n" +
 	"\x05Grant\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x10\n" +
@@ -4686,7 +4765,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x04runs\x18\x02 \x03(\x04R\x04runs\x12\x12\n" +
 	"\x04kill\x18\x03 \x01(\bR\x04kill\x12\x12\n" +
 	"\x04drop\x18\x04 \x01(\bR\x04drop\x12$\n" +
-	"\rstopped_early\x18\x82\x01 \x01(\bR\fstoppedEarly\"\xa1\x05\n" +
+	"\rstopped_early\x18\x82\x01 \x01(\bR\fstoppedEarly\"\xc5\x05\n" +
 	"\n" +
 	"LogRequest\x12\x1d\n" +
 	"\n" +
@@ -4714,7 +4793,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x06reread\x18\x11 \x01(\v2\x18.volley.v1.RereadRequestR\x06reread\x129\n" +
 	"\n" +
 	"left_files\x18\xa2\x04 \x01(\v2\x19.volley.v1.LeftFilesQueryR\tleftFiles\x12/\n" +
-	"\x06stacks\x18\xdc\v \x01(\v2\x16.volley.v1.StacksQueryR\x06stacks\"\x92\x01\n" +
+	"\x06stacks\x18\xdc\v \x01(\v2\x16.volley.v1.StacksQueryR\x06stacks\x12\"\n" +
+	"\fshell_ticket\x18\xa66 \x01(\tR\vshellTicket\"\x92\x01\n" +
 	"\n" +
 	"TaskOutput\x12,\n" +
 	"\x06stream\x18\x01 \x01(\x0e2\x14.volley.v1.LogStreamR\x06stream\x12\x12\n" +
@@ -4767,76 +4847,79 @@ func file_volley_v1_worker_proto_rawDescGZIP() []byte {
 var file_volley_v1_worker_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
 var file_volley_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_volley_v1_worker_proto_goTypes = []any{
-	(DeviceHealth)(0),        // 0: volley.v1.DeviceHealth
-	(Outcome)(0),             // 1: volley.v1.Outcome
-	(*ConnectRequest)(nil),   // 2: volley.v1.ConnectRequest
-	(*JobList)(nil),          // 3: volley.v1.JobList
-	(*Machine)(nil),          // 4: volley.v1.Machine
-	(*LeaseUse)(nil),         // 5: volley.v1.LeaseUse
-	(*CpuLoan)(nil),          // 6: volley.v1.CpuLoan
-	(*Device)(nil),           // 7: volley.v1.Device
-	(*ForeignUse)(nil),       // 8: volley.v1.ForeignUse
-	(*DeviceEvent)(nil),      // 9: volley.v1.DeviceEvent
-	(*DeviceSamples)(nil),    // 10: volley.v1.DeviceSamples
-	(*IdleTask)(nil),         // 11: volley.v1.IdleTask
-	(*TaskSamples)(nil),      // 12: volley.v1.TaskSamples
-	(*InterimResult)(nil),    // 13: volley.v1.InterimResult
-	(*GangReady)(nil),        // 14: volley.v1.GangReady
-	(*Hello)(nil),            // 15: volley.v1.Hello
-	(*HeldLease)(nil),        // 16: volley.v1.HeldLease
-	(*Report)(nil),           // 17: volley.v1.Report
-	(*LeaseReport)(nil),      // 18: volley.v1.LeaseReport
-	(*RecordReport)(nil),     // 19: volley.v1.RecordReport
-	(*ConnectResponse)(nil),  // 20: volley.v1.ConnectResponse
-	(*LimitList)(nil),        // 21: volley.v1.LimitList
-	(*Preemption)(nil),       // 22: volley.v1.Preemption
-	(*Revocations)(nil),      // 23: volley.v1.Revocations
-	(*RevokedName)(nil),      // 24: volley.v1.RevokedName
-	(*GangStart)(nil),        // 25: volley.v1.GangStart
-	(*GangNode)(nil),         // 26: volley.v1.GangNode
-	(*GetBlockRequest)(nil),  // 27: volley.v1.GetBlockRequest
-	(*GetBlockResponse)(nil), // 28: volley.v1.GetBlockResponse
-	(*ExecRequest)(nil),      // 29: volley.v1.ExecRequest
-	(*ExecStart)(nil),        // 30: volley.v1.ExecStart
-	(*ExecResponse)(nil),     // 31: volley.v1.ExecResponse
-	(*ExecEnd)(nil),          // 32: volley.v1.ExecEnd
-	(*GossipSettings)(nil),   // 33: volley.v1.GossipSettings
-	(*Welcome)(nil),          // 34: volley.v1.Welcome
-	(*WorkerJob)(nil),        // 35: volley.v1.WorkerJob
-	(*Grant)(nil),            // 36: volley.v1.Grant
-	(*Gang)(nil),             // 37: volley.v1.Gang
-	(*Revoke)(nil),           // 38: volley.v1.Revoke
-	(*LogRequest)(nil),       // 39: volley.v1.LogRequest
-	(*TaskOutput)(nil),       // 40: volley.v1.TaskOutput
-	(*LogChunk)(nil),         // 41: volley.v1.LogChunk
-	(*PermitRequest)(nil),    // 42: volley.v1.PermitRequest
-	(*DiskShortage)(nil),     // 43: volley.v1.DiskShortage
-	(*NodeImages)(nil),       // 44: volley.v1.NodeImages
-	(*HistoryUpdate)(nil),    // 45: volley.v1.HistoryUpdate
-	(*TaskWaits)(nil),        // 46: volley.v1.TaskWaits
-	(*TaskSilences)(nil),     // 47: volley.v1.TaskSilences
-	(*Resources)(nil),        // 48: volley.v1.Resources
-	(*Label)(nil),            // 49: volley.v1.Label
-	(*ImageSupport)(nil),     // 50: volley.v1.ImageSupport
-	(*NodeLogin)(nil),        // 51: volley.v1.NodeLogin
-	(*BillReport)(nil),       // 52: volley.v1.BillReport
-	(*PostponedTasks)(nil),   // 53: volley.v1.PostponedTasks
-	(*Reads)(nil),            // 54: volley.v1.Reads
-	(*StageTimes)(nil),       // 55: volley.v1.StageTimes
-	(*PermitResponse)(nil),   // 56: volley.v1.PermitResponse
-	(*ImageSource)(nil),      // 57: volley.v1.ImageSource
-	(*ImagePull)(nil),        // 58: volley.v1.ImagePull
-	(*Pauses)(nil),           // 59: volley.v1.Pauses
-	(*Limit)(nil),            // 60: volley.v1.Limit
-	(*EnvVar)(nil),           // 61: volley.v1.EnvVar
-	(*JobSpec)(nil),          // 62: volley.v1.JobSpec
-	(*AddedRecord)(nil),      // 63: volley.v1.AddedRecord
-	(LogStream)(0),           // 64: volley.v1.LogStream
-	(*LogQuery)(nil),         // 65: volley.v1.LogQuery
-	(*RereadRequest)(nil),    // 66: volley.v1.RereadRequest
-	(*LeftFilesQuery)(nil),   // 67: volley.v1.LeftFilesQuery
-	(*StacksQuery)(nil),      // 68: volley.v1.StacksQuery
-	(RefusalReason)(0),       // 69: volley.v1.RefusalReason
+	(DeviceHealth)(0),          // 0: volley.v1.DeviceHealth
+	(Outcome)(0),               // 1: volley.v1.Outcome
+	(*ConnectRequest)(nil),     // 2: volley.v1.ConnectRequest
+	(*JobList)(nil),            // 3: volley.v1.JobList
+	(*Machine)(nil),            // 4: volley.v1.Machine
+	(*LeaseUse)(nil),           // 5: volley.v1.LeaseUse
+	(*CpuLoan)(nil),            // 6: volley.v1.CpuLoan
+	(*Device)(nil),             // 7: volley.v1.Device
+	(*ForeignUse)(nil),         // 8: volley.v1.ForeignUse
+	(*DeviceEvent)(nil),        // 9: volley.v1.DeviceEvent
+	(*DeviceSamples)(nil),      // 10: volley.v1.DeviceSamples
+	(*IdleTask)(nil),           // 11: volley.v1.IdleTask
+	(*TaskSamples)(nil),        // 12: volley.v1.TaskSamples
+	(*InterimResult)(nil),      // 13: volley.v1.InterimResult
+	(*GangReady)(nil),          // 14: volley.v1.GangReady
+	(*Hello)(nil),              // 15: volley.v1.Hello
+	(*HeldLease)(nil),          // 16: volley.v1.HeldLease
+	(*Report)(nil),             // 17: volley.v1.Report
+	(*LeaseReport)(nil),        // 18: volley.v1.LeaseReport
+	(*RecordReport)(nil),       // 19: volley.v1.RecordReport
+	(*ConnectResponse)(nil),    // 20: volley.v1.ConnectResponse
+	(*LimitList)(nil),          // 21: volley.v1.LimitList
+	(*Preemption)(nil),         // 22: volley.v1.Preemption
+	(*Revocations)(nil),        // 23: volley.v1.Revocations
+	(*RevokedName)(nil),        // 24: volley.v1.RevokedName
+	(*GangStart)(nil),          // 25: volley.v1.GangStart
+	(*GangNode)(nil),           // 26: volley.v1.GangNode
+	(*GetBlockRequest)(nil),    // 27: volley.v1.GetBlockRequest
+	(*GetBlockResponse)(nil),   // 28: volley.v1.GetBlockResponse
+	(*ExecRequest)(nil),        // 29: volley.v1.ExecRequest
+	(*ExecStart)(nil),          // 30: volley.v1.ExecStart
+	(*ExecResponse)(nil),       // 31: volley.v1.ExecResponse
+	(*ExecEnd)(nil),            // 32: volley.v1.ExecEnd
+	(*GossipSettings)(nil),     // 33: volley.v1.GossipSettings
+	(*Welcome)(nil),            // 34: volley.v1.Welcome
+	(*WorkerJob)(nil),          // 35: volley.v1.WorkerJob
+	(*Grant)(nil),              // 36: volley.v1.Grant
+	(*Gang)(nil),               // 37: volley.v1.Gang
+	(*Revoke)(nil),             // 38: volley.v1.Revoke
+	(*LogRequest)(nil),         // 39: volley.v1.LogRequest
+	(*TaskOutput)(nil),         // 40: volley.v1.TaskOutput
+	(*LogChunk)(nil),           // 41: volley.v1.LogChunk
+	(*PermitRequest)(nil),      // 42: volley.v1.PermitRequest
+	(*DiskShortage)(nil),       // 43: volley.v1.DiskShortage
+	(*NodeImages)(nil),         // 44: volley.v1.NodeImages
+	(*HistoryUpdate)(nil),      // 45: volley.v1.HistoryUpdate
+	(*TaskWaits)(nil),          // 46: volley.v1.TaskWaits
+	(*NodeAccounts)(nil),       // 47: volley.v1.NodeAccounts
+	(*TaskSilences)(nil),       // 48: volley.v1.TaskSilences
+	(*Resources)(nil),          // 49: volley.v1.Resources
+	(*Label)(nil),              // 50: volley.v1.Label
+	(*InterruptedAttempt)(nil), // 51: volley.v1.InterruptedAttempt
+	(*ImageSupport)(nil),       // 52: volley.v1.ImageSupport
+	(*NodeLogin)(nil),          // 53: volley.v1.NodeLogin
+	(*BillReport)(nil),         // 54: volley.v1.BillReport
+	(*PostponedTasks)(nil),     // 55: volley.v1.PostponedTasks
+	(*Reads)(nil),              // 56: volley.v1.Reads
+	(*StageTimes)(nil),         // 57: volley.v1.StageTimes
+	(*PermitResponse)(nil),     // 58: volley.v1.PermitResponse
+	(*ImageSource)(nil),        // 59: volley.v1.ImageSource
+	(*ImagePull)(nil),          // 60: volley.v1.ImagePull
+	(*WantedAccounts)(nil),     // 61: volley.v1.WantedAccounts
+	(*Pauses)(nil),             // 62: volley.v1.Pauses
+	(*Limit)(nil),              // 63: volley.v1.Limit
+	(*EnvVar)(nil),             // 64: volley.v1.EnvVar
+	(*JobSpec)(nil),            // 65: volley.v1.JobSpec
+	(*AddedRecord)(nil),        // 66: volley.v1.AddedRecord
+	(LogStream)(0),             // 67: volley.v1.LogStream
+	(*LogQuery)(nil),           // 68: volley.v1.LogQuery
+	(*RereadRequest)(nil),      // 69: volley.v1.RereadRequest
+	(*LeftFilesQuery)(nil),     // 70: volley.v1.LeftFilesQuery
+	(*StacksQuery)(nil),        // 71: volley.v1.StacksQuery
+	(RefusalReason)(0),         // 72: volley.v1.RefusalReason
 }
 var file_volley_v1_worker_proto_depIdxs = []int32{
 	15, // 0: volley.v1.ConnectRequest.hello:type_name -> volley.v1.Hello
@@ -4854,74 +4937,78 @@ var file_volley_v1_worker_proto_depIdxs = []int32{
 	44, // 12: volley.v1.ConnectRequest.images:type_name -> volley.v1.NodeImages
 	45, // 13: volley.v1.ConnectRequest.live_histories:type_name -> volley.v1.HistoryUpdate
 	46, // 14: volley.v1.ConnectRequest.waits:type_name -> volley.v1.TaskWaits
-	47, // 15: volley.v1.ConnectRequest.silences:type_name -> volley.v1.TaskSilences
-	6,  // 16: volley.v1.ConnectRequest.cpu_loans:type_name -> volley.v1.CpuLoan
-	8,  // 17: volley.v1.ConnectRequest.foreign_uses:type_name -> volley.v1.ForeignUse
-	0,  // 18: volley.v1.Device.health:type_name -> volley.v1.DeviceHealth
-	0,  // 19: volley.v1.DeviceEvent.health:type_name -> volley.v1.DeviceHealth
-	11, // 20: volley.v1.DeviceSamples.idle:type_name -> volley.v1.IdleTask
-	13, // 21: volley.v1.TaskSamples.interim_result:type_name -> volley.v1.InterimResult
-	25, // 22: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
-	48, // 23: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
-	49, // 24: volley.v1.Hello.labels:type_name -> volley.v1.Label
-	16, // 25: volley.v1.Hello.held:type_name -> volley.v1.HeldLease
-	7,  // 26: volley.v1.Hello.devices:type_name -> volley.v1.Device
-	8,  // 27: volley.v1.Hello.foreign_uses:type_name -> volley.v1.ForeignUse
-	4,  // 28: volley.v1.Hello.machine:type_name -> volley.v1.Machine
-	50, // 29: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
-	51, // 30: volley.v1.Hello.login:type_name -> volley.v1.NodeLogin
-	18, // 31: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
-	52, // 32: volley.v1.Report.bills:type_name -> volley.v1.BillReport
-	19, // 33: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
-	45, // 34: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
-	53, // 35: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
-	54, // 36: volley.v1.LeaseReport.reads:type_name -> volley.v1.Reads
-	55, // 37: volley.v1.LeaseReport.stage_times:type_name -> volley.v1.StageTimes
-	34, // 38: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
-	35, // 39: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
-	36, // 40: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
-	38, // 41: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
-	39, // 42: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
-	33, // 43: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
-	25, // 44: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
-	23, // 45: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
-	56, // 46: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
-	22, // 47: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
-	3,  // 48: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
-	57, // 49: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
-	58, // 50: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
-	59, // 51: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
-	21, // 52: volley.v1.ConnectResponse.limits:type_name -> volley.v1.LimitList
-	60, // 53: volley.v1.LimitList.limits:type_name -> volley.v1.Limit
-	24, // 54: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
-	26, // 55: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
-	30, // 56: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
-	61, // 57: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
-	32, // 58: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
-	62, // 59: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
-	61, // 60: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
-	37, // 61: volley.v1.Grant.gang:type_name -> volley.v1.Gang
-	19, // 62: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
-	63, // 63: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
-	64, // 64: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
-	64, // 65: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
-	65, // 66: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
-	66, // 67: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
-	67, // 68: volley.v1.LogRequest.left_files:type_name -> volley.v1.LeftFilesQuery
-	68, // 69: volley.v1.LogRequest.stacks:type_name -> volley.v1.StacksQuery
-	64, // 70: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
-	69, // 71: volley.v1.LogChunk.error_reason:type_name -> volley.v1.RefusalReason
-	2,  // 72: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
-	29, // 73: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
-	27, // 74: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
-	20, // 75: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
-	31, // 76: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
-	28, // 77: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
-	75, // [75:78] is the sub-list for method output_type
-	72, // [72:75] is the sub-list for method input_type
-	72, // [72:72] is the sub-list for extension type_name
-	72, // [72:72] is the sub-list for extension extendee
-	0,  // [0:72] is the sub-list for field type_name
+	47, // 15: volley.v1.ConnectRequest.unix_accounts:type_name -> volley.v1.NodeAccounts
+	48, // 16: volley.v1.ConnectRequest.silences:type_name -> volley.v1.TaskSilences
+	6,  // 17: volley.v1.ConnectRequest.cpu_loans:type_name -> volley.v1.CpuLoan
+	8,  // 18: volley.v1.ConnectRequest.foreign_uses:type_name -> volley.v1.ForeignUse
+	0,  // 19: volley.v1.Device.health:type_name -> volley.v1.DeviceHealth
+	0,  // 20: volley.v1.DeviceEvent.health:type_name -> volley.v1.DeviceHealth
+	11, // 21: volley.v1.DeviceSamples.idle:type_name -> volley.v1.IdleTask
+	13, // 22: volley.v1.TaskSamples.interim_result:type_name -> volley.v1.InterimResult
+	25, // 23: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
+	49, // 24: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
+	50, // 25: volley.v1.Hello.labels:type_name -> volley.v1.Label
+	16, // 26: volley.v1.Hello.held:type_name -> volley.v1.HeldLease
+	51, // 27: volley.v1.Hello.interrupted:type_name -> volley.v1.InterruptedAttempt
+	7,  // 28: volley.v1.Hello.devices:type_name -> volley.v1.Device
+	8,  // 29: volley.v1.Hello.foreign_uses:type_name -> volley.v1.ForeignUse
+	4,  // 30: volley.v1.Hello.machine:type_name -> volley.v1.Machine
+	52, // 31: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
+	53, // 32: volley.v1.Hello.login:type_name -> volley.v1.NodeLogin
+	18, // 33: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
+	54, // 34: volley.v1.Report.bills:type_name -> volley.v1.BillReport
+	51, // 35: volley.v1.LeaseReport.interrupted:type_name -> volley.v1.InterruptedAttempt
+	19, // 36: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
+	45, // 37: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
+	55, // 38: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
+	56, // 39: volley.v1.LeaseReport.reads:type_name -> volley.v1.Reads
+	57, // 40: volley.v1.LeaseReport.stage_times:type_name -> volley.v1.StageTimes
+	34, // 41: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
+	35, // 42: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
+	36, // 43: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
+	38, // 44: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
+	39, // 45: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
+	33, // 46: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
+	25, // 47: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
+	23, // 48: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
+	58, // 49: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
+	22, // 50: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
+	3,  // 51: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
+	59, // 52: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
+	60, // 53: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
+	61, // 54: volley.v1.ConnectResponse.wanted_accounts:type_name -> volley.v1.WantedAccounts
+	62, // 55: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
+	21, // 56: volley.v1.ConnectResponse.limits:type_name -> volley.v1.LimitList
+	63, // 57: volley.v1.LimitList.limits:type_name -> volley.v1.Limit
+	24, // 58: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
+	26, // 59: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
+	30, // 60: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
+	64, // 61: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
+	32, // 62: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
+	65, // 63: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
+	64, // 64: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
+	37, // 65: volley.v1.Grant.gang:type_name -> volley.v1.Gang
+	19, // 66: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
+	66, // 67: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
+	67, // 68: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
+	67, // 69: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
+	68, // 70: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
+	69, // 71: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
+	70, // 72: volley.v1.LogRequest.left_files:type_name -> volley.v1.LeftFilesQuery
+	71, // 73: volley.v1.LogRequest.stacks:type_name -> volley.v1.StacksQuery
+	67, // 74: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
+	72, // 75: volley.v1.LogChunk.error_reason:type_name -> volley.v1.RefusalReason
+	2,  // 76: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
+	29, // 77: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
+	27, // 78: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
+	20, // 79: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
+	31, // 80: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
+	28, // 81: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
+	79, // [79:82] is the sub-list for method output_type
+	76, // [76:79] is the sub-list for method input_type
+	76, // [76:76] is the sub-list for extension type_name
+	76, // [76:76] is the sub-list for extension extendee
+	0,  // [0:76] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_worker_proto_init() }
@@ -4943,7 +5030,10 @@ func file_volley_v1_worker_proto_init() {
 	file_volley_v1_reread_proto_init()
 	file_volley_v1_silence_proto_init()
 	file_volley_v1_stage_times_proto_init()
+	file_volley_v1_unix_account_proto_init()
+	file_volley_v1_usage_proto_init()
 	file_volley_v1_wait_proto_init()
+	file_volley_v1_worker_proto_msgTypes[0].OneofWrappers = []any{}
 	file_volley_v1_worker_proto_msgTypes[5].OneofWrappers = []any{}
 	file_volley_v1_worker_proto_msgTypes[11].OneofWrappers = []any{}
 	file_volley_v1_worker_proto_msgTypes[13].OneofWrappers = []any{}

@@ -9,7 +9,7 @@
 package journalv1
 
 import (
-	_ "github.com/volley-batch/volley/proto/volley/v1"
+	v1 "github.com/volley-batch/volley/proto/volley/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
@@ -307,13 +307,15 @@ type TokenUse struct {
 	SecretHash []byte                 `protobuf:"bytes,2,opt,name=secret_hash,json=secretHash,proto3" json:"secret_hash,omitempty"`
 	// SHA-256 of the certified public key. The use may be repeated with the same
 	// key.
-	KeyHash       []byte `protobuf:"bytes,3,opt,name=key_hash,json=keyHash,proto3" json:"key_hash,omitempty"`
-	Name          string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
-	Serial        string `protobuf:"bytes,5,opt,name=serial,proto3" json:"serial,omitempty"`
-	IssuedAt      int64  `protobuf:"varint,6,opt,name=issued_at,json=issuedAt,proto3" json:"issued_at,omitempty"`
-	ExpiresAt     int64  `protobuf:"varint,7,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	KeyHash   []byte `protobuf:"bytes,3,opt,name=key_hash,json=keyHash,proto3" json:"key_hash,omitempty"`
+	Name      string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
+	Serial    string `protobuf:"bytes,5,opt,name=serial,proto3" json:"serial,omitempty"`
+	IssuedAt  int64  `protobuf:"varint,6,opt,name=issued_at,json=issuedAt,proto3" json:"issued_at,omitempty"`
+	ExpiresAt int64  `protobuf:"varint,7,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
+	// Until when the certificate can be renewed although it has expired. 0: it cannot.
+	RenewableUntil int64 `protobuf:"varint,6910,opt,name=renewable_until,json=renewableUntil,proto3" json:"renewable_until,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *TokenUse) Reset() {
@@ -395,6 +397,13 @@ func (x *TokenUse) GetExpiresAt() int64 {
 	return 0
 }
 
+func (x *TokenUse) GetRenewableUntil() int64 {
+	if x != nil {
+		return x.RenewableUntil
+	}
+	return 0
+}
+
 type TokenRevoke struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -456,9 +465,11 @@ type IdentityIssue struct {
 	// Set for the first certificate of a worker that joins with a launch's token.
 	LaunchId string `protobuf:"bytes,290,opt,name=launch_id,json=launchId,proto3" json:"launch_id,omitempty"`
 	// The worker of that launch whose place it takes, and which is revoked.
-	ReplacesName  string `protobuf:"bytes,291,opt,name=replaces_name,json=replacesName,proto3" json:"replaces_name,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ReplacesName string `protobuf:"bytes,291,opt,name=replaces_name,json=replacesName,proto3" json:"replaces_name,omitempty"`
+	// Until when the certificate can be renewed although it has expired. 0: it cannot.
+	RenewableUntil int64 `protobuf:"varint,6910,opt,name=renewable_until,json=renewableUntil,proto3" json:"renewable_until,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *IdentityIssue) Reset() {
@@ -566,6 +577,13 @@ func (x *IdentityIssue) GetReplacesName() string {
 		return x.ReplacesName
 	}
 	return ""
+}
+
+func (x *IdentityIssue) GetRenewableUntil() int64 {
+	if x != nil {
+		return x.RenewableUntil
+	}
+	return 0
 }
 
 // IdentityRevoke revokes one serial, or all certificates of a name issued up to
@@ -803,9 +821,13 @@ type SnapshotAccess struct {
 	Identities []*SnapshotIdentity    `protobuf:"bytes,2,rep,name=identities,proto3" json:"identities,omitempty"`
 	Serials    []*SnapshotSerial      `protobuf:"bytes,3,rep,name=serials,proto3" json:"serials,omitempty"`
 	// Not set: none were set.
-	GossipKeys    *GossipKeysSet `protobuf:"bytes,4,opt,name=gossip_keys,json=gossipKeys,proto3" json:"gossip_keys,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	GossipKeys *GossipKeysSet `protobuf:"bytes,4,opt,name=gossip_keys,json=gossipKeys,proto3" json:"gossip_keys,omitempty"`
+	// Sorted by user.
+	Bindings []*AccountBinding `protobuf:"bytes,6910,rep,name=bindings,proto3" json:"bindings,omitempty"`
+	// Sorted: the bound accounts, and those that unfinished jobs had at the last binding.
+	WantedAccounts []string `protobuf:"bytes,6911,rep,name=wanted_accounts,json=wantedAccounts,proto3" json:"wanted_accounts,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SnapshotAccess) Reset() {
@@ -862,6 +884,20 @@ func (x *SnapshotAccess) GetSerials() []*SnapshotSerial {
 func (x *SnapshotAccess) GetGossipKeys() *GossipKeysSet {
 	if x != nil {
 		return x.GossipKeys
+	}
+	return nil
+}
+
+func (x *SnapshotAccess) GetBindings() []*AccountBinding {
+	if x != nil {
+		return x.Bindings
+	}
+	return nil
+}
+
+func (x *SnapshotAccess) GetWantedAccounts() []string {
+	if x != nil {
+		return x.WantedAccounts
 	}
 	return nil
 }
@@ -971,6 +1007,10 @@ type SnapshotIdentity struct {
 	EarlierLeads  []string `protobuf:"bytes,14,rep,name=earlier_leads,json=earlierLeads,proto3" json:"earlier_leads,omitempty"`
 	EarlierUntil  int64    `protobuf:"varint,15,opt,name=earlier_until,json=earlierUntil,proto3" json:"earlier_until,omitempty"`
 	LaunchId      string   `protobuf:"bytes,290,opt,name=launch_id,json=launchId,proto3" json:"launch_id,omitempty"`
+	// Until when the certificate can be renewed although it has expired. 0: it cannot.
+	RenewableUntil int64 `protobuf:"varint,6910,opt,name=renewable_until,json=renewableUntil,proto3" json:"renewable_until,omitempty"`
+	// With renewable_until: the serial of the certificate that the newest has replaced.
+	RenewedFrom   string `protobuf:"bytes,6911,opt,name=renewed_from,json=renewedFrom,proto3" json:"renewed_from,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1117,6 +1157,20 @@ func (x *SnapshotIdentity) GetLaunchId() string {
 	return ""
 }
 
+func (x *SnapshotIdentity) GetRenewableUntil() int64 {
+	if x != nil {
+		return x.RenewableUntil
+	}
+	return 0
+}
+
+func (x *SnapshotIdentity) GetRenewedFrom() string {
+	if x != nil {
+		return x.RenewedFrom
+	}
+	return ""
+}
+
 // SnapshotSerial is one revoked certificate.
 type SnapshotSerial struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1170,11 +1224,134 @@ func (x *SnapshotSerial) GetKeepUntil() int64 {
 	return 0
 }
 
+// AccountBinding sets the Unix account of the jobs that a user submits from now on.
+type AccountBinding struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	User  string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	// Empty: none.
+	UnixAccount   string `protobuf:"bytes,2,opt,name=unix_account,json=unixAccount,proto3" json:"unix_account,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AccountBinding) Reset() {
+	*x = AccountBinding{}
+	mi := &file_volley_journal_v1_access_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AccountBinding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AccountBinding) ProtoMessage() {}
+
+func (x *AccountBinding) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_journal_v1_access_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AccountBinding.ProtoReflect.Descriptor instead.
+func (*AccountBinding) Descriptor() ([]byte, []int) {
+	return file_volley_journal_v1_access_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *AccountBinding) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *AccountBinding) GetUnixAccount() string {
+	if x != nil {
+		return x.UnixAccount
+	}
+	return ""
+}
+
+// WorkerAccounts replaces what is known of a node's Unix accounts.
+type WorkerAccounts struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Session       uint64                 `protobuf:"varint,3,opt,name=session,proto3" json:"session,omitempty"`
+	Accounts      *v1.NodeAccounts       `protobuf:"bytes,4,opt,name=accounts,proto3" json:"accounts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WorkerAccounts) Reset() {
+	*x = WorkerAccounts{}
+	mi := &file_volley_journal_v1_access_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WorkerAccounts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WorkerAccounts) ProtoMessage() {}
+
+func (x *WorkerAccounts) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_journal_v1_access_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WorkerAccounts.ProtoReflect.Descriptor instead.
+func (*WorkerAccounts) Descriptor() ([]byte, []int) {
+	return file_volley_journal_v1_access_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *WorkerAccounts) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+func (x *WorkerAccounts) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *WorkerAccounts) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+func (x *WorkerAccounts) GetAccounts() *v1.NodeAccounts {
+	if x != nil {
+		return x.Accounts
+	}
+	return nil
+}
+
 var File_volley_journal_v1_access_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_access_proto_rawDesc = "" +
 	"\n" +
-	"\x1evolley/journal/v1/access.proto\x12\x11volley.journal.v1\x1a\x16volley/v1/format.proto\"\xea\x03\n" +
+	"\x1evolley/journal/v1/access.proto\x12\x11volley.journal.v1\x1a\x16volley/v1/format.proto\x1a\x1cvolley/v1/unix_account.proto\"\xea\x03\n" +
 	"\x06Access\x12C\n" +
 	"\ftoken_create\x18\x01 \x01(\v2\x1e.volley.journal.v1.TokenCreateH\x00R\vtokenCreate\x12:\n" +
 	"\ttoken_use\x18\x02 \x01(\v2\x1b.volley.journal.v1.TokenUseH\x00R\btokenUse\x12C\n" +
@@ -1197,7 +1374,7 @@ const file_volley_journal_v1_access_proto_rawDesc = "" +
 	"\n" +
 	"created_by\x18\a \x01(\tR\tcreatedBy\x12\x1c\n" +
 	"\x06groups\x18\b \x03(\tB\x04\x80\xd3\x18\aR\x06groups\x12\x1a\n" +
-	"\x05leads\x18\t \x03(\tB\x04\x80\xd3\x18\aR\x05leads\"\xbe\x01\n" +
+	"\x05leads\x18\t \x03(\tB\x04\x80\xd3\x18\aR\x05leads\"\xee\x01\n" +
 	"\bTokenUse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
 	"\vsecret_hash\x18\x02 \x01(\fR\n" +
@@ -1207,9 +1384,11 @@ const file_volley_journal_v1_access_proto_rawDesc = "" +
 	"\x06serial\x18\x05 \x01(\tR\x06serial\x12\x1b\n" +
 	"\tissued_at\x18\x06 \x01(\x03R\bissuedAt\x12\x1d\n" +
 	"\n" +
-	"expires_at\x18\a \x01(\x03R\texpiresAt\"\x1d\n" +
+	"expires_at\x18\a \x01(\x03R\texpiresAt\x12.\n" +
+	"\x0frenewable_until\x18\xfe5 \x01(\x03B\x04\x80\xd3\x18\n" +
+	"R\x0erenewableUntil\"\x1d\n" +
 	"\vTokenRevoke\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\xca\x02\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\xfa\x02\n" +
 	"\rIdentityIssue\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1223,7 +1402,9 @@ const file_volley_journal_v1_access_proto_rawDesc = "" +
 	"\x06groups\x18\b \x03(\tB\x04\x80\xd3\x18\aR\x06groups\x12\x1a\n" +
 	"\x05leads\x18\t \x03(\tB\x04\x80\xd3\x18\aR\x05leads\x12\"\n" +
 	"\tlaunch_id\x18\xa2\x02 \x01(\tB\x04\x80\xd3\x18\bR\blaunchId\x12*\n" +
-	"\rreplaces_name\x18\xa3\x02 \x01(\tB\x04\x80\xd3\x18\bR\freplacesName\"\x8e\x01\n" +
+	"\rreplaces_name\x18\xa3\x02 \x01(\tB\x04\x80\xd3\x18\bR\freplacesName\x12.\n" +
+	"\x0frenewable_until\x18\xfe5 \x01(\x03B\x04\x80\xd3\x18\n" +
+	"R\x0erenewableUntil\"\x8e\x01\n" +
 	"\x0eIdentityRevoke\x12\x16\n" +
 	"\x06serial\x18\x01 \x01(\tR\x06serial\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +
@@ -1239,7 +1420,7 @@ const file_volley_journal_v1_access_proto_rawDesc = "" +
 	"\tGossipKey\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x1d\n" +
 	"\n" +
-	"created_at\x18\x02 \x01(\x03R\tcreatedAt\"\x8f\x02\n" +
+	"created_at\x18\x02 \x01(\x03R\tcreatedAt\"\x85\x03\n" +
 	"\x0eSnapshotAccess\x128\n" +
 	"\x06tokens\x18\x01 \x03(\v2 .volley.journal.v1.SnapshotTokenR\x06tokens\x12C\n" +
 	"\n" +
@@ -1247,7 +1428,11 @@ const file_volley_journal_v1_access_proto_rawDesc = "" +
 	"identities\x12;\n" +
 	"\aserials\x18\x03 \x03(\v2!.volley.journal.v1.SnapshotSerialR\aserials\x12A\n" +
 	"\vgossip_keys\x18\x04 \x01(\v2 .volley.journal.v1.GossipKeysSetR\n" +
-	"gossipKeys\"\xd2\x01\n" +
+	"gossipKeys\x12D\n" +
+	"\bbindings\x18\xfe5 \x03(\v2!.volley.journal.v1.AccountBindingB\x04\x80\xd3\x18\n" +
+	"R\bbindings\x12.\n" +
+	"\x0fwanted_accounts\x18\xff5 \x03(\tB\x04\x80\xd3\x18\n" +
+	"R\x0ewantedAccounts\"\xd2\x01\n" +
 	"\rSnapshotToken\x126\n" +
 	"\x06create\x18\x01 \x01(\v2\x1e.volley.journal.v1.TokenCreateR\x06create\x12\x1d\n" +
 	"\n" +
@@ -1256,7 +1441,7 @@ const file_volley_journal_v1_access_proto_rawDesc = "" +
 	"\n" +
 	"revoked_at\x18\x04 \x01(\x03R\trevokedAt\x12\x19\n" +
 	"\bkey_hash\x18\x05 \x01(\fR\akeyHash\x12\x17\n" +
-	"\aused_by\x18\x06 \x01(\tR\x06usedBy\"\xf7\x03\n" +
+	"\aused_by\x18\x06 \x01(\tR\x06usedBy\"\xd1\x04\n" +
 	"\x10SnapshotIdentity\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1277,11 +1462,29 @@ const file_volley_journal_v1_access_proto_rawDesc = "" +
 	"\x0eearlier_groups\x18\r \x03(\tB\x04\x80\xd3\x18\aR\rearlierGroups\x12)\n" +
 	"\rearlier_leads\x18\x0e \x03(\tB\x04\x80\xd3\x18\aR\fearlierLeads\x12)\n" +
 	"\rearlier_until\x18\x0f \x01(\x03B\x04\x80\xd3\x18\aR\fearlierUntil\x12\"\n" +
-	"\tlaunch_id\x18\xa2\x02 \x01(\tB\x04\x80\xd3\x18\bR\blaunchId\"G\n" +
+	"\tlaunch_id\x18\xa2\x02 \x01(\tB\x04\x80\xd3\x18\bR\blaunchId\x12.\n" +
+	"\x0frenewable_until\x18\xfe5 \x01(\x03B\x04\x80\xd3\x18\n" +
+	"R\x0erenewableUntil\x12(\n" +
+	"\frenewed_from\x18\xff5 \x01(\tB\x04\x80\xd3\x18\n" +
+	"R\vrenewedFrom\"G\n" +
 	"\x0eSnapshotSerial\x12\x16\n" +
 	"\x06serial\x18\x01 \x01(\tR\x06serial\x12\x1d\n" +
 	"\n" +
-	"keep_until\x18\x02 \x01(\x03R\tkeepUntilBBZ@github.com/volley-batch/volley/proto/volley/journal/v1;journalv1b\x06proto3"
+	"keep_until\x18\x02 \x01(\x03R\tkeepUntil\"S\n" +
+	"\x0eAccountBinding\x12\x18\n" +
+	"\x04user\x18\x01 \x01(\tB\x04\x80\xd3\x18\n" +
+	"R\x04user\x12'\n" +
+	"\funix_account\x18\x02 \x01(\tB\x04\x80\xd3\x18\n" +
+	"R\vunixAccount\"\xa6\x01\n" +
+	"\x0eWorkerAccounts\x12\x1d\n" +
+	"\anode_id\x18\x01 \x01(\tB\x04\x80\xd3\x18\n" +
+	"R\x06nodeId\x12\x1a\n" +
+	"\x05epoch\x18\x02 \x01(\x04B\x04\x80\xd3\x18\n" +
+	"R\x05epoch\x12\x1e\n" +
+	"\asession\x18\x03 \x01(\x04B\x04\x80\xd3\x18\n" +
+	"R\asession\x129\n" +
+	"\baccounts\x18\x04 \x01(\v2\x17.volley.v1.NodeAccountsB\x04\x80\xd3\x18\n" +
+	"R\baccountsBBZ@github.com/volley-batch/volley/proto/volley/journal/v1;journalv1b\x06proto3"
 
 var (
 	file_volley_journal_v1_access_proto_rawDescOnce sync.Once
@@ -1295,7 +1498,7 @@ func file_volley_journal_v1_access_proto_rawDescGZIP() []byte {
 	return file_volley_journal_v1_access_proto_rawDescData
 }
 
-var file_volley_journal_v1_access_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_volley_journal_v1_access_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_volley_journal_v1_access_proto_goTypes = []any{
 	(*Access)(nil),           // 0: volley.journal.v1.Access
 	(*TokenCreate)(nil),      // 1: volley.journal.v1.TokenCreate
@@ -1310,6 +1513,9 @@ var file_volley_journal_v1_access_proto_goTypes = []any{
 	(*SnapshotToken)(nil),    // 10: volley.journal.v1.SnapshotToken
 	(*SnapshotIdentity)(nil), // 11: volley.journal.v1.SnapshotIdentity
 	(*SnapshotSerial)(nil),   // 12: volley.journal.v1.SnapshotSerial
+	(*AccountBinding)(nil),   // 13: volley.journal.v1.AccountBinding
+	(*WorkerAccounts)(nil),   // 14: volley.journal.v1.WorkerAccounts
+	(*v1.NodeAccounts)(nil),  // 15: volley.v1.NodeAccounts
 }
 var file_volley_journal_v1_access_proto_depIdxs = []int32{
 	1,  // 0: volley.journal.v1.Access.token_create:type_name -> volley.journal.v1.TokenCreate
@@ -1324,12 +1530,14 @@ var file_volley_journal_v1_access_proto_depIdxs = []int32{
 	11, // 9: volley.journal.v1.SnapshotAccess.identities:type_name -> volley.journal.v1.SnapshotIdentity
 	12, // 10: volley.journal.v1.SnapshotAccess.serials:type_name -> volley.journal.v1.SnapshotSerial
 	7,  // 11: volley.journal.v1.SnapshotAccess.gossip_keys:type_name -> volley.journal.v1.GossipKeysSet
-	1,  // 12: volley.journal.v1.SnapshotToken.create:type_name -> volley.journal.v1.TokenCreate
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	13, // 12: volley.journal.v1.SnapshotAccess.bindings:type_name -> volley.journal.v1.AccountBinding
+	1,  // 13: volley.journal.v1.SnapshotToken.create:type_name -> volley.journal.v1.TokenCreate
+	15, // 14: volley.journal.v1.WorkerAccounts.accounts:type_name -> volley.v1.NodeAccounts
+	15, // [15:15] is the sub-list for method output_type
+	15, // [15:15] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_access_proto_init() }
@@ -1352,7 +1560,7 @@ func file_volley_journal_v1_access_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_journal_v1_access_proto_rawDesc), len(file_volley_journal_v1_access_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -155,6 +155,7 @@ type Entry struct {
 	//	*Entry_ReleaseParts
 	//	*Entry_WorkerDrain
 	//	*Entry_Init
+	//	*Entry_UsageMark
 	//	*Entry_SkipNumbers
 	//	*Entry_NodeDrain
 	//	*Entry_NodeResume
@@ -178,6 +179,8 @@ type Entry struct {
 	//	*Entry_StoreOutputs
 	//	*Entry_StoreRows
 	//	*Entry_Access
+	//	*Entry_AccountBinding
+	//	*Entry_WorkerAccounts
 	//	*Entry_ImagePut
 	//	*Entry_ImageDelete
 	//	*Entry_SharePut
@@ -387,6 +390,15 @@ func (x *Entry) GetInit() *Init {
 	return nil
 }
 
+func (x *Entry) GetUsageMark() *UsageMark {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_UsageMark); ok {
+			return x.UsageMark
+		}
+	}
+	return nil
+}
+
 func (x *Entry) GetSkipNumbers() *SkipNumbers {
 	if x != nil {
 		if x, ok := x.Op.(*Entry_SkipNumbers); ok {
@@ -589,6 +601,24 @@ func (x *Entry) GetAccess() *Access {
 	if x != nil {
 		if x, ok := x.Op.(*Entry_Access); ok {
 			return x.Access
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetAccountBinding() *AccountBinding {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_AccountBinding); ok {
+			return x.AccountBinding
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetWorkerAccounts() *WorkerAccounts {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_WorkerAccounts); ok {
+			return x.WorkerAccounts
 		}
 	}
 	return nil
@@ -883,6 +913,10 @@ type Entry_Init struct {
 	Init *Init `protobuf:"bytes,13,opt,name=init,proto3,oneof"`
 }
 
+type Entry_UsageMark struct {
+	UsageMark *UsageMark `protobuf:"bytes,6930,opt,name=usage_mark,json=usageMark,proto3,oneof"`
+}
+
 type Entry_SkipNumbers struct {
 	SkipNumbers *SkipNumbers `protobuf:"bytes,314,opt,name=skip_numbers,json=skipNumbers,proto3,oneof"`
 }
@@ -973,6 +1007,14 @@ type Entry_StoreRows struct {
 
 type Entry_Access struct {
 	Access *Access `protobuf:"bytes,40,opt,name=access,proto3,oneof"`
+}
+
+type Entry_AccountBinding struct {
+	AccountBinding *AccountBinding `protobuf:"bytes,6910,opt,name=account_binding,json=accountBinding,proto3,oneof"`
+}
+
+type Entry_WorkerAccounts struct {
+	WorkerAccounts *WorkerAccounts `protobuf:"bytes,6911,opt,name=worker_accounts,json=workerAccounts,proto3,oneof"`
 }
 
 type Entry_ImagePut struct {
@@ -1114,6 +1156,8 @@ func (*Entry_WorkerDrain) isEntry_Op() {}
 
 func (*Entry_Init) isEntry_Op() {}
 
+func (*Entry_UsageMark) isEntry_Op() {}
+
 func (*Entry_SkipNumbers) isEntry_Op() {}
 
 func (*Entry_NodeDrain) isEntry_Op() {}
@@ -1159,6 +1203,10 @@ func (*Entry_StoreOutputs) isEntry_Op() {}
 func (*Entry_StoreRows) isEntry_Op() {}
 
 func (*Entry_Access) isEntry_Op() {}
+
+func (*Entry_AccountBinding) isEntry_Op() {}
+
+func (*Entry_WorkerAccounts) isEntry_Op() {}
 
 func (*Entry_ImagePut) isEntry_Op() {}
 
@@ -4431,6 +4479,7 @@ type SnapshotFrame struct {
 	//	*SnapshotFrame_Queue
 	//	*SnapshotFrame_Limit
 	//	*SnapshotFrame_SpotPool
+	//	*SnapshotFrame_Usage
 	//	*SnapshotFrame_HeldRows
 	//	*SnapshotFrame_Outbox
 	//	*SnapshotFrame_Access
@@ -4570,6 +4619,15 @@ func (x *SnapshotFrame) GetSpotPool() *SnapshotSpotPool {
 	if x != nil {
 		if x, ok := x.Frame.(*SnapshotFrame_SpotPool); ok {
 			return x.SpotPool
+		}
+	}
+	return nil
+}
+
+func (x *SnapshotFrame) GetUsage() *SnapshotUsage {
+	if x != nil {
+		if x, ok := x.Frame.(*SnapshotFrame_Usage); ok {
+			return x.Usage
 		}
 	}
 	return nil
@@ -4805,6 +4863,11 @@ type SnapshotFrame_SpotPool struct {
 	SpotPool *SnapshotSpotPool `protobuf:"bytes,12,opt,name=spot_pool,json=spotPool,proto3,oneof"`
 }
 
+type SnapshotFrame_Usage struct {
+	// Follows the jobs and leases.
+	Usage *SnapshotUsage `protobuf:"bytes,6930,opt,name=usage,proto3,oneof"`
+}
+
 type SnapshotFrame_HeldRows struct {
 	// Continues SnapshotRecords.held_rows of the last job before it. It may end
 	// in the middle of a row.
@@ -4916,6 +4979,8 @@ func (*SnapshotFrame_Queue) isSnapshotFrame_Frame() {}
 func (*SnapshotFrame_Limit) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_SpotPool) isSnapshotFrame_Frame() {}
+
+func (*SnapshotFrame_Usage) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_HeldRows) isSnapshotFrame_Frame() {}
 
@@ -5153,7 +5218,8 @@ type SnapshotWorker struct {
 	// For a live Spot machine: the time up to which it is counted in its pool.
 	Counted int64 `protobuf:"varint,21,opt,name=counted,proto3" json:"counted,omitempty"`
 	// It was reclaimed after a notice from its cloud, and counted as preempted.
-	Taken         bool `protobuf:"varint,22,opt,name=taken,proto3" json:"taken,omitempty"`
+	Taken         bool             `protobuf:"varint,22,opt,name=taken,proto3" json:"taken,omitempty"`
+	UnixAccounts  *v1.NodeAccounts `protobuf:"bytes,6910,opt,name=unix_accounts,json=unixAccounts,proto3" json:"unix_accounts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5270,6 +5336,13 @@ func (x *SnapshotWorker) GetTaken() bool {
 		return x.Taken
 	}
 	return false
+}
+
+func (x *SnapshotWorker) GetUnixAccounts() *v1.NodeAccounts {
+	if x != nil {
+		return x.UnixAccounts
+	}
+	return nil
 }
 
 // SnapshotSpotPool has the statistics of similar Spot machines, for the current
@@ -5717,8 +5790,9 @@ type SnapshotJob struct {
 	ReusedPoints []uint64         `protobuf:"varint,140,rep,packed,name=reused_points,json=reusedPoints,proto3" json:"reused_points,omitempty"`
 	Packing      *SnapshotPacking `protobuf:"bytes,31,opt,name=packing,proto3" json:"packing,omitempty"`
 	// Runs: tasks that were stopped once because their devices were idle.
-	Reclaimed []uint64 `protobuf:"varint,32,rep,packed,name=reclaimed,proto3" json:"reclaimed,omitempty"`
-	User      string   `protobuf:"bytes,33,opt,name=user,proto3" json:"user,omitempty"`
+	Reclaimed   []uint64 `protobuf:"varint,32,rep,packed,name=reclaimed,proto3" json:"reclaimed,omitempty"`
+	User        string   `protobuf:"bytes,33,opt,name=user,proto3" json:"user,omitempty"`
+	UnixAccount string   `protobuf:"bytes,6910,opt,name=unix_account,json=unixAccount,proto3" json:"unix_account,omitempty"`
 	// From Submit. The work lost to interruptions: attempts, and microseconds
 	// that were repeated.
 	Tally       bool   `protobuf:"varint,36,opt,name=tally,proto3" json:"tally,omitempty"`
@@ -6079,6 +6153,13 @@ func (x *SnapshotJob) GetReclaimed() []uint64 {
 func (x *SnapshotJob) GetUser() string {
 	if x != nil {
 		return x.User
+	}
+	return ""
+}
+
+func (x *SnapshotJob) GetUnixAccount() string {
+	if x != nil {
+		return x.UnixAccount
 	}
 	return ""
 }
@@ -7381,10 +7462,10 @@ var File_volley_journal_v1_journal_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
-	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/flow.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/launch.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a volley/journal/v1/schedule.proto\x1a\x13volley/v1/aws.proto\x1a\x14volley/v1/bill.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/launch.proto\x1a\x15volley/v1/limit.proto\x1a\x19volley/v1/node_fact.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x18volley/v1/schedule.proto\x1a\x15volley/v1/share.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\x1a\x16volley/v1/worker.proto\"U\n" +
+	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/flow.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/launch.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a volley/journal/v1/schedule.proto\x1a\x1dvolley/journal/v1/usage.proto\x1a\x13volley/v1/aws.proto\x1a\x14volley/v1/bill.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/launch.proto\x1a\x15volley/v1/limit.proto\x1a\x19volley/v1/node_fact.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x18volley/v1/schedule.proto\x1a\x15volley/v1/share.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x13volley/v1/tag.proto\x1a\x1cvolley/v1/unix_account.proto\x1a\x14volley/v1/wait.proto\x1a\x16volley/v1/worker.proto\"U\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
-	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xd5 \n" +
+	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xc5\"\n" +
 	"\x05Entry\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x123\n" +
 	"\x06submit\x18\x02 \x01(\v2\x19.volley.journal.v1.SubmitH\x00R\x06submit\x123\n" +
@@ -7405,7 +7486,10 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\ajob_pin\x18\xd4\x02 \x01(\v2\x19.volley.journal.v1.JobPinB\x04\x80\xd3\x18\tH\x00R\x06jobPin\x12M\n" +
 	"\rrelease_parts\x18\xb0\x04 \x01(\v2\x1f.volley.journal.v1.ReleasePartsB\x04\x80\xd3\x18\tH\x00R\freleaseParts\x12C\n" +
 	"\fworker_drain\x18\f \x01(\v2\x1e.volley.journal.v1.WorkerDrainH\x00R\vworkerDrain\x12-\n" +
-	"\x04init\x18\r \x01(\v2\x17.volley.journal.v1.InitH\x00R\x04init\x12J\n" +
+	"\x04init\x18\r \x01(\v2\x17.volley.journal.v1.InitH\x00R\x04init\x12D\n" +
+	"\n" +
+	"usage_mark\x18\x926 \x01(\v2\x1c.volley.journal.v1.UsageMarkB\x04\x80\xd3\x18\n" +
+	"H\x00R\tusageMark\x12J\n" +
 	"\fskip_numbers\x18\xba\x02 \x01(\v2\x1e.volley.journal.v1.SkipNumbersB\x04\x80\xd3\x18\tH\x00R\vskipNumbers\x12=\n" +
 	"\n" +
 	"node_drain\x18\x14 \x01(\v2\x1c.volley.journal.v1.NodeDrainH\x00R\tnodeDrain\x12@\n" +
@@ -7435,7 +7519,11 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\rstore_outputs\x18& \x01(\v2\x1f.volley.journal.v1.StoreOutputsB\x04\x80\xd3\x18\aH\x00R\fstoreOutputs\x12C\n" +
 	"\n" +
 	"store_rows\x18' \x01(\v2\x1c.volley.journal.v1.StoreRowsB\x04\x80\xd3\x18\aH\x00R\tstoreRows\x123\n" +
-	"\x06access\x18( \x01(\v2\x19.volley.journal.v1.AccessH\x00R\x06access\x125\n" +
+	"\x06access\x18( \x01(\v2\x19.volley.journal.v1.AccessH\x00R\x06access\x12S\n" +
+	"\x0faccount_binding\x18\xfe5 \x01(\v2!.volley.journal.v1.AccountBindingB\x04\x80\xd3\x18\n" +
+	"H\x00R\x0eaccountBinding\x12S\n" +
+	"\x0fworker_accounts\x18\xff5 \x01(\v2!.volley.journal.v1.WorkerAccountsB\x04\x80\xd3\x18\n" +
+	"H\x00R\x0eworkerAccounts\x125\n" +
 	"\timage_put\x18) \x01(\v2\x10.volley.v1.ImageB\x04\x80\xd3\x18\aH\x00R\bimagePut\x12I\n" +
 	"\fimage_delete\x18* \x01(\v2\x1e.volley.journal.v1.ImageDeleteB\x04\x80\xd3\x18\aH\x00R\vimageDelete\x125\n" +
 	"\tshare_put\x18+ \x01(\v2\x10.volley.v1.ShareB\x04\x80\xd3\x18\aH\x00R\bsharePut\x12H\n" +
@@ -7740,7 +7828,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
 	"experiment\x18\x06 \x01(\bB\x04\x80\xd3\x18\n" +
 	"R\n" +
-	"experiment\"\xaa\x0e\n" +
+	"experiment\"\xeb\x0e\n" +
 	"\rSnapshotFrame\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.volley.journal.v1.SnapshotHeaderH\x00R\x06header\x12;\n" +
 	"\x06worker\x18\x02 \x01(\v2!.volley.journal.v1.SnapshotWorkerH\x00R\x06worker\x122\n" +
@@ -7750,7 +7838,9 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x03end\x18\x06 \x01(\v2\x1e.volley.journal.v1.SnapshotEndH\x00R\x03end\x128\n" +
 	"\x05queue\x18\a \x01(\v2 .volley.journal.v1.SnapshotQueueH\x00R\x05queue\x128\n" +
 	"\x05limit\x18\b \x01(\v2 .volley.journal.v1.SnapshotLimitH\x00R\x05limit\x12B\n" +
-	"\tspot_pool\x18\f \x01(\v2#.volley.journal.v1.SnapshotSpotPoolH\x00R\bspotPool\x12#\n" +
+	"\tspot_pool\x18\f \x01(\v2#.volley.journal.v1.SnapshotSpotPoolH\x00R\bspotPool\x12?\n" +
+	"\x05usage\x18\x926 \x01(\v2 .volley.journal.v1.SnapshotUsageB\x04\x80\xd3\x18\n" +
+	"H\x00R\x05usage\x12#\n" +
 	"\theld_rows\x18\r \x01(\fB\x04\x80\xd3\x18\aH\x00R\bheldRows\x12:\n" +
 	"\x06outbox\x18\xf0\x01 \x01(\v2\x19.volley.journal.v1.OutboxB\x04\x80\xd3\x18\bH\x00R\x06outbox\x12;\n" +
 	"\x06access\x18( \x01(\v2!.volley.journal.v1.SnapshotAccessH\x00R\x06access\x12.\n" +
@@ -7794,7 +7884,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
 	"next_lease\x18\x05 \x01(\x04R\tnextLease\x12\x12\n" +
 	"\x04done\x18\x06 \x03(\x04R\x04done\x12\x18\n" +
-	"\aretired\x18\a \x03(\x04R\aretired\"\x85\x03\n" +
+	"\aretired\x18\a \x03(\x04R\aretired\"\xca\x03\n" +
 	"\x0eSnapshotWorker\x12&\n" +
 	"\x05hello\x18\x01 \x01(\v2\x10.volley.v1.HelloR\x05hello\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x16\n" +
@@ -7808,7 +7898,9 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\adevices\x18\r \x03(\v2!.volley.journal.v1.SnapshotDeviceR\adevices\x12\x12\n" +
 	"\x04ends\x18\x14 \x01(\x03R\x04ends\x12\x18\n" +
 	"\acounted\x18\x15 \x01(\x03R\acounted\x12\x14\n" +
-	"\x05taken\x18\x16 \x01(\bR\x05taken\"\x91\x02\n" +
+	"\x05taken\x18\x16 \x01(\bR\x05taken\x12C\n" +
+	"\runix_accounts\x18\xfe5 \x01(\v2\x17.volley.v1.NodeAccountsB\x04\x80\xd3\x18\n" +
+	"R\funixAccounts\"\x91\x02\n" +
 	"\x10SnapshotSpotPool\x12\x12\n" +
 	"\x04pool\x18\x01 \x01(\tR\x04pool\x12\x12\n" +
 	"\x04zone\x18\x02 \x01(\tR\x04zone\x12#\n" +
@@ -7842,7 +7934,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1a\n" +
 	"\bstopping\x18\x04 \x01(\bR\bstopping\x12\x1b\n" +
 	"\tpassed_ms\x18\x05 \x01(\x03R\bpassedMsB\x0e\n" +
-	"\f_deadline_ms\"\xd6\x13\n" +
+	"\f_deadline_ms\"\x80\x14\n" +
 	"\vSnapshotJob\x12$\n" +
 	"\n" +
 	"companions\x18x \x03(\x04B\x04\x80\xd3\x18\bR\n" +
@@ -7898,7 +7990,9 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\rreused_points\x18\x8c\x01 \x03(\x04B\x04\x80\xd3\x18\bR\freusedPoints\x12<\n" +
 	"\apacking\x18\x1f \x01(\v2\".volley.journal.v1.SnapshotPackingR\apacking\x12\x1c\n" +
 	"\treclaimed\x18  \x03(\x04R\treclaimed\x12\x12\n" +
-	"\x04user\x18! \x01(\tR\x04user\x12\x14\n" +
+	"\x04user\x18! \x01(\tR\x04user\x12(\n" +
+	"\funix_account\x18\xfe5 \x01(\tB\x04\x80\xd3\x18\n" +
+	"R\vunixAccount\x12\x14\n" +
 	"\x05tally\x18$ \x01(\bR\x05tally\x12 \n" +
 	"\vinterrupted\x18\" \x01(\x04R\vinterrupted\x12\x1f\n" +
 	"\vrepeated_us\x18# \x01(\x04R\n" +
@@ -8133,62 +8227,67 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*ImageDelete)(nil),           // 66: volley.journal.v1.ImageDelete
 	(*SnapshotBill)(nil),          // 67: volley.journal.v1.SnapshotBill
 	(*FlowChange)(nil),            // 68: volley.journal.v1.FlowChange
-	(*StopEarly)(nil),             // 69: volley.journal.v1.StopEarly
-	(*OutboxChange)(nil),          // 70: volley.journal.v1.OutboxChange
-	(*Access)(nil),                // 71: volley.journal.v1.Access
-	(*v1.Image)(nil),              // 72: volley.v1.Image
-	(*v1.Share)(nil),              // 73: volley.v1.Share
-	(*v1.SharePolicy)(nil),        // 74: volley.v1.SharePolicy
-	(*v1.Quota)(nil),              // 75: volley.v1.Quota
-	(*v1.Subject)(nil),            // 76: volley.v1.Subject
-	(*KeepRoom)(nil),              // 77: volley.journal.v1.KeepRoom
-	(*v1.Definition)(nil),         // 78: volley.v1.Definition
-	(*v1.Pool)(nil),               // 79: volley.v1.Pool
-	(*v1.Launch)(nil),             // 80: volley.v1.Launch
-	(*LaunchChange)(nil),          // 81: volley.journal.v1.LaunchChange
-	(*PoolPause)(nil),             // 82: volley.journal.v1.PoolPause
-	(*v1.ScheduleStatus)(nil),     // 83: volley.v1.ScheduleStatus
-	(*ScheduleChange)(nil),        // 84: volley.journal.v1.ScheduleChange
-	(*v1.ChangeTagsRequest)(nil),  // 85: volley.v1.ChangeTagsRequest
-	(*v1.AwsSettings)(nil),        // 86: volley.v1.AwsSettings
-	(*v1.AwsKey)(nil),             // 87: volley.v1.AwsKey
-	(*v1.AwsRecord)(nil),          // 88: volley.v1.AwsRecord
-	(*AddRecords)(nil),            // 89: volley.journal.v1.AddRecords
-	(*DrawPoints)(nil),            // 90: volley.journal.v1.DrawPoints
-	(*v1.JobSpec)(nil),            // 91: volley.v1.JobSpec
-	(*FlowRun)(nil),               // 92: volley.journal.v1.FlowRun
-	(*v1.RecordReport)(nil),       // 93: volley.v1.RecordReport
-	(*v1.AddedRecord)(nil),        // 94: volley.v1.AddedRecord
-	(v1.DependencyType)(0),        // 95: volley.v1.DependencyType
-	(*RereadResult)(nil),          // 96: volley.journal.v1.RereadResult
-	(*v1.FlowStep)(nil),           // 97: volley.v1.FlowStep
-	(*v1.Hello)(nil),              // 98: volley.v1.Hello
-	(*v1.ForeignUse)(nil),         // 99: volley.v1.ForeignUse
-	(*v1.Report)(nil),             // 100: volley.v1.Report
-	(*v1.Machine)(nil),            // 101: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),        // 102: volley.v1.DeviceEvent
-	(*v1.Queue)(nil),              // 103: volley.v1.Queue
-	(*v1.Limit)(nil),              // 104: volley.v1.Limit
-	(*v1.LimitUsage)(nil),         // 105: volley.v1.LimitUsage
-	(*v1.UpstreamRefusal)(nil),    // 106: volley.v1.UpstreamRefusal
-	(*v1.PauseScope)(nil),         // 107: volley.v1.PauseScope
-	(*v1.LeaseUse)(nil),           // 108: volley.v1.LeaseUse
-	(*v1.CpuLoan)(nil),            // 109: volley.v1.CpuLoan
-	(*v1.Pause)(nil),              // 110: volley.v1.Pause
-	(*Outbox)(nil),                // 111: volley.journal.v1.Outbox
-	(*SnapshotAccess)(nil),        // 112: volley.journal.v1.SnapshotAccess
-	(*SnapshotPreemptions)(nil),   // 113: volley.journal.v1.SnapshotPreemptions
-	(*PoolLaunches)(nil),          // 114: volley.journal.v1.PoolLaunches
-	(*SnapshotAddedRecords)(nil),  // 115: volley.journal.v1.SnapshotAddedRecords
-	(*v1.Device)(nil),             // 116: volley.v1.Device
-	(*v1.PostponedTasks)(nil),     // 117: volley.v1.PostponedTasks
-	(*v1.Reads)(nil),              // 118: volley.v1.Reads
-	(*v1.NodeFact)(nil),           // 119: volley.v1.NodeFact
-	(*v1.StageTimes)(nil),         // 120: volley.v1.StageTimes
-	(*SnapshotGrowth)(nil),        // 121: volley.journal.v1.SnapshotGrowth
-	(*SnapshotTaskMetrics)(nil),   // 122: volley.journal.v1.SnapshotTaskMetrics
-	(*v1.LimitBill)(nil),          // 123: volley.v1.LimitBill
-	(*v1.Bill)(nil),               // 124: volley.v1.Bill
+	(*UsageMark)(nil),             // 69: volley.journal.v1.UsageMark
+	(*StopEarly)(nil),             // 70: volley.journal.v1.StopEarly
+	(*OutboxChange)(nil),          // 71: volley.journal.v1.OutboxChange
+	(*Access)(nil),                // 72: volley.journal.v1.Access
+	(*AccountBinding)(nil),        // 73: volley.journal.v1.AccountBinding
+	(*WorkerAccounts)(nil),        // 74: volley.journal.v1.WorkerAccounts
+	(*v1.Image)(nil),              // 75: volley.v1.Image
+	(*v1.Share)(nil),              // 76: volley.v1.Share
+	(*v1.SharePolicy)(nil),        // 77: volley.v1.SharePolicy
+	(*v1.Quota)(nil),              // 78: volley.v1.Quota
+	(*v1.Subject)(nil),            // 79: volley.v1.Subject
+	(*KeepRoom)(nil),              // 80: volley.journal.v1.KeepRoom
+	(*v1.Definition)(nil),         // 81: volley.v1.Definition
+	(*v1.Pool)(nil),               // 82: volley.v1.Pool
+	(*v1.Launch)(nil),             // 83: volley.v1.Launch
+	(*LaunchChange)(nil),          // 84: volley.journal.v1.LaunchChange
+	(*PoolPause)(nil),             // 85: volley.journal.v1.PoolPause
+	(*v1.ScheduleStatus)(nil),     // 86: volley.v1.ScheduleStatus
+	(*ScheduleChange)(nil),        // 87: volley.journal.v1.ScheduleChange
+	(*v1.ChangeTagsRequest)(nil),  // 88: volley.v1.ChangeTagsRequest
+	(*v1.AwsSettings)(nil),        // 89: volley.v1.AwsSettings
+	(*v1.AwsKey)(nil),             // 90: volley.v1.AwsKey
+	(*v1.AwsRecord)(nil),          // 91: volley.v1.AwsRecord
+	(*AddRecords)(nil),            // 92: volley.journal.v1.AddRecords
+	(*DrawPoints)(nil),            // 93: volley.journal.v1.DrawPoints
+	(*v1.JobSpec)(nil),            // 94: volley.v1.JobSpec
+	(*FlowRun)(nil),               // 95: volley.journal.v1.FlowRun
+	(*v1.RecordReport)(nil),       // 96: volley.v1.RecordReport
+	(*v1.AddedRecord)(nil),        // 97: volley.v1.AddedRecord
+	(v1.DependencyType)(0),        // 98: volley.v1.DependencyType
+	(*RereadResult)(nil),          // 99: volley.journal.v1.RereadResult
+	(*v1.FlowStep)(nil),           // 100: volley.v1.FlowStep
+	(*v1.Hello)(nil),              // 101: volley.v1.Hello
+	(*v1.ForeignUse)(nil),         // 102: volley.v1.ForeignUse
+	(*v1.Report)(nil),             // 103: volley.v1.Report
+	(*v1.Machine)(nil),            // 104: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),        // 105: volley.v1.DeviceEvent
+	(*v1.Queue)(nil),              // 106: volley.v1.Queue
+	(*v1.Limit)(nil),              // 107: volley.v1.Limit
+	(*v1.LimitUsage)(nil),         // 108: volley.v1.LimitUsage
+	(*v1.UpstreamRefusal)(nil),    // 109: volley.v1.UpstreamRefusal
+	(*v1.PauseScope)(nil),         // 110: volley.v1.PauseScope
+	(*v1.LeaseUse)(nil),           // 111: volley.v1.LeaseUse
+	(*v1.CpuLoan)(nil),            // 112: volley.v1.CpuLoan
+	(*v1.Pause)(nil),              // 113: volley.v1.Pause
+	(*SnapshotUsage)(nil),         // 114: volley.journal.v1.SnapshotUsage
+	(*Outbox)(nil),                // 115: volley.journal.v1.Outbox
+	(*SnapshotAccess)(nil),        // 116: volley.journal.v1.SnapshotAccess
+	(*SnapshotPreemptions)(nil),   // 117: volley.journal.v1.SnapshotPreemptions
+	(*PoolLaunches)(nil),          // 118: volley.journal.v1.PoolLaunches
+	(*SnapshotAddedRecords)(nil),  // 119: volley.journal.v1.SnapshotAddedRecords
+	(*v1.NodeAccounts)(nil),       // 120: volley.v1.NodeAccounts
+	(*v1.Device)(nil),             // 121: volley.v1.Device
+	(*v1.PostponedTasks)(nil),     // 122: volley.v1.PostponedTasks
+	(*v1.Reads)(nil),              // 123: volley.v1.Reads
+	(*v1.NodeFact)(nil),           // 124: volley.v1.NodeFact
+	(*v1.StageTimes)(nil),         // 125: volley.v1.StageTimes
+	(*SnapshotGrowth)(nil),        // 126: volley.journal.v1.SnapshotGrowth
+	(*SnapshotTaskMetrics)(nil),   // 127: volley.journal.v1.SnapshotTaskMetrics
+	(*v1.LimitBill)(nil),          // 128: volley.v1.LimitBill
+	(*v1.Bill)(nil),               // 129: volley.v1.Bill
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	2,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
@@ -8207,145 +8306,150 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	43,  // 13: volley.journal.v1.Entry.release_parts:type_name -> volley.journal.v1.ReleaseParts
 	17,  // 14: volley.journal.v1.Entry.worker_drain:type_name -> volley.journal.v1.WorkerDrain
 	6,   // 15: volley.journal.v1.Entry.init:type_name -> volley.journal.v1.Init
-	7,   // 16: volley.journal.v1.Entry.skip_numbers:type_name -> volley.journal.v1.SkipNumbers
-	19,  // 17: volley.journal.v1.Entry.node_drain:type_name -> volley.journal.v1.NodeDrain
-	20,  // 18: volley.journal.v1.Entry.node_resume:type_name -> volley.journal.v1.NodeResume
-	21,  // 19: volley.journal.v1.Entry.node_stop:type_name -> volley.journal.v1.NodeStop
-	22,  // 20: volley.journal.v1.Entry.node_forget:type_name -> volley.journal.v1.NodeForget
-	24,  // 21: volley.journal.v1.Entry.device_change:type_name -> volley.journal.v1.DeviceChange
-	25,  // 22: volley.journal.v1.Entry.device_cordon:type_name -> volley.journal.v1.DeviceCordon
-	26,  // 23: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
-	28,  // 24: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
-	29,  // 25: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
-	69,  // 26: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
-	70,  // 27: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
-	30,  // 28: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
-	31,  // 29: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
-	32,  // 30: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
-	33,  // 31: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
-	34,  // 32: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
-	40,  // 33: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
-	41,  // 34: volley.journal.v1.Entry.resume_postponed:type_name -> volley.journal.v1.ResumePostponed
-	18,  // 35: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
-	5,   // 36: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
-	4,   // 37: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
-	71,  // 38: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
-	72,  // 39: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
-	66,  // 40: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
-	73,  // 41: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
-	74,  // 42: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
-	75,  // 43: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
-	76,  // 44: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
-	77,  // 45: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
-	78,  // 46: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
-	79,  // 47: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
-	80,  // 48: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
-	81,  // 49: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
-	82,  // 50: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
-	83,  // 51: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
-	84,  // 52: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
-	85,  // 53: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
-	86,  // 54: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
-	87,  // 55: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
-	88,  // 56: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
-	88,  // 57: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
-	89,  // 58: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
-	90,  // 59: volley.journal.v1.Entry.draw_points:type_name -> volley.journal.v1.DrawPoints
-	3,   // 60: volley.journal.v1.Entry.receipt:type_name -> volley.journal.v1.Receipt
-	91,  // 61: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
-	9,   // 62: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
-	10,  // 63: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	92,  // 64: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
-	93,  // 65: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	84,  // 66: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
-	94,  // 67: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
-	95,  // 68: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	96,  // 69: volley.journal.v1.Reuse.reread:type_name -> volley.journal.v1.RereadResult
-	92,  // 70: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
-	97,  // 71: volley.journal.v1.Rerun.steps:type_name -> volley.v1.FlowStep
-	98,  // 72: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	99,  // 73: volley.journal.v1.WorkerHello.foreign_uses:type_name -> volley.v1.ForeignUse
-	100, // 74: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	101, // 75: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	102, // 76: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	99,  // 77: volley.journal.v1.DeviceChange.foreign_uses:type_name -> volley.v1.ForeignUse
-	27,  // 78: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	103, // 79: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	104, // 80: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	37,  // 81: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	35,  // 82: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	105, // 83: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	36,  // 84: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
-	106, // 85: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
-	39,  // 86: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	38,  // 87: volley.journal.v1.LimitLedger.credential_pauses:type_name -> volley.journal.v1.CredentialPause
-	107, // 88: volley.journal.v1.CredentialPause.scope:type_name -> volley.v1.PauseScope
-	108, // 89: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	109, // 90: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
-	110, // 91: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
-	0,   // 92: volley.journal.v1.Purge.bound:type_name -> volley.journal.v1.AgeingBound
-	0,   // 93: volley.journal.v1.AgedJob.bound:type_name -> volley.journal.v1.AgeingBound
-	49,  // 94: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	50,  // 95: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	56,  // 96: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	61,  // 97: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	63,  // 98: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	65,  // 99: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	53,  // 100: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	54,  // 101: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	51,  // 102: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	111, // 103: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
-	112, // 104: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	72,  // 105: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	73,  // 106: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	74,  // 107: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	75,  // 108: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
-	48,  // 109: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
-	113, // 110: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
-	78,  // 111: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
-	79,  // 112: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
-	114, // 113: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
-	83,  // 114: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
-	85,  // 115: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
-	86,  // 116: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
-	87,  // 117: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
-	88,  // 118: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
-	115, // 119: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
-	3,   // 120: volley.journal.v1.SnapshotFrame.receipt:type_name -> volley.journal.v1.Receipt
-	46,  // 121: volley.journal.v1.SnapshotFrame.aged_job:type_name -> volley.journal.v1.AgedJob
-	98,  // 122: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	55,  // 123: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	52,  // 124: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	116, // 125: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	99,  // 126: volley.journal.v1.SnapshotDevice.foreign_use:type_name -> volley.v1.ForeignUse
-	103, // 127: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	104, // 128: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	37,  // 129: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	35,  // 130: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	91,  // 131: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	9,   // 132: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	59,  // 133: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	92,  // 134: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
-	60,  // 135: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	58,  // 136: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	57,  // 137: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
-	117, // 138: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
-	118, // 139: volley.journal.v1.SnapshotJob.reads:type_name -> volley.v1.Reads
-	119, // 140: volley.journal.v1.SnapshotJob.node_facts:type_name -> volley.v1.NodeFact
-	120, // 141: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
-	67,  // 142: volley.journal.v1.SnapshotJob.bill:type_name -> volley.journal.v1.SnapshotBill
-	121, // 143: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
-	62,  // 144: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	122, // 145: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
-	64,  // 146: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	64,  // 147: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	123, // 148: volley.journal.v1.SnapshotBill.limits:type_name -> volley.v1.LimitBill
-	124, // 149: volley.journal.v1.SnapshotBill.before_run:type_name -> volley.v1.Bill
-	150, // [150:150] is the sub-list for method output_type
-	150, // [150:150] is the sub-list for method input_type
-	150, // [150:150] is the sub-list for extension type_name
-	150, // [150:150] is the sub-list for extension extendee
-	0,   // [0:150] is the sub-list for field type_name
+	69,  // 16: volley.journal.v1.Entry.usage_mark:type_name -> volley.journal.v1.UsageMark
+	7,   // 17: volley.journal.v1.Entry.skip_numbers:type_name -> volley.journal.v1.SkipNumbers
+	19,  // 18: volley.journal.v1.Entry.node_drain:type_name -> volley.journal.v1.NodeDrain
+	20,  // 19: volley.journal.v1.Entry.node_resume:type_name -> volley.journal.v1.NodeResume
+	21,  // 20: volley.journal.v1.Entry.node_stop:type_name -> volley.journal.v1.NodeStop
+	22,  // 21: volley.journal.v1.Entry.node_forget:type_name -> volley.journal.v1.NodeForget
+	24,  // 22: volley.journal.v1.Entry.device_change:type_name -> volley.journal.v1.DeviceChange
+	25,  // 23: volley.journal.v1.Entry.device_cordon:type_name -> volley.journal.v1.DeviceCordon
+	26,  // 24: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
+	28,  // 25: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
+	29,  // 26: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
+	70,  // 27: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
+	71,  // 28: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
+	30,  // 29: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
+	31,  // 30: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
+	32,  // 31: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
+	33,  // 32: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
+	34,  // 33: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
+	40,  // 34: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
+	41,  // 35: volley.journal.v1.Entry.resume_postponed:type_name -> volley.journal.v1.ResumePostponed
+	18,  // 36: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
+	5,   // 37: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
+	4,   // 38: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
+	72,  // 39: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
+	73,  // 40: volley.journal.v1.Entry.account_binding:type_name -> volley.journal.v1.AccountBinding
+	74,  // 41: volley.journal.v1.Entry.worker_accounts:type_name -> volley.journal.v1.WorkerAccounts
+	75,  // 42: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
+	66,  // 43: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
+	76,  // 44: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
+	77,  // 45: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
+	78,  // 46: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
+	79,  // 47: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
+	80,  // 48: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
+	81,  // 49: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
+	82,  // 50: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
+	83,  // 51: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
+	84,  // 52: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
+	85,  // 53: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
+	86,  // 54: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
+	87,  // 55: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
+	88,  // 56: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
+	89,  // 57: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
+	90,  // 58: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
+	91,  // 59: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
+	91,  // 60: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
+	92,  // 61: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
+	93,  // 62: volley.journal.v1.Entry.draw_points:type_name -> volley.journal.v1.DrawPoints
+	3,   // 63: volley.journal.v1.Entry.receipt:type_name -> volley.journal.v1.Receipt
+	94,  // 64: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	9,   // 65: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
+	10,  // 66: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
+	95,  // 67: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
+	96,  // 68: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	87,  // 69: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
+	97,  // 70: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
+	98,  // 71: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	99,  // 72: volley.journal.v1.Reuse.reread:type_name -> volley.journal.v1.RereadResult
+	95,  // 73: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
+	100, // 74: volley.journal.v1.Rerun.steps:type_name -> volley.v1.FlowStep
+	101, // 75: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	102, // 76: volley.journal.v1.WorkerHello.foreign_uses:type_name -> volley.v1.ForeignUse
+	103, // 77: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	104, // 78: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	105, // 79: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	102, // 80: volley.journal.v1.DeviceChange.foreign_uses:type_name -> volley.v1.ForeignUse
+	27,  // 81: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	106, // 82: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	107, // 83: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	37,  // 84: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	35,  // 85: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	108, // 86: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	36,  // 87: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
+	109, // 88: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
+	39,  // 89: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	38,  // 90: volley.journal.v1.LimitLedger.credential_pauses:type_name -> volley.journal.v1.CredentialPause
+	110, // 91: volley.journal.v1.CredentialPause.scope:type_name -> volley.v1.PauseScope
+	111, // 92: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	112, // 93: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
+	113, // 94: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
+	0,   // 95: volley.journal.v1.Purge.bound:type_name -> volley.journal.v1.AgeingBound
+	0,   // 96: volley.journal.v1.AgedJob.bound:type_name -> volley.journal.v1.AgeingBound
+	49,  // 97: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	50,  // 98: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	56,  // 99: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	61,  // 100: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	63,  // 101: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	65,  // 102: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	53,  // 103: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	54,  // 104: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	51,  // 105: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	114, // 106: volley.journal.v1.SnapshotFrame.usage:type_name -> volley.journal.v1.SnapshotUsage
+	115, // 107: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
+	116, // 108: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	75,  // 109: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	76,  // 110: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	77,  // 111: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	78,  // 112: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	48,  // 113: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
+	117, // 114: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
+	81,  // 115: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
+	82,  // 116: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
+	118, // 117: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
+	86,  // 118: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
+	88,  // 119: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
+	89,  // 120: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
+	90,  // 121: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
+	91,  // 122: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
+	119, // 123: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
+	3,   // 124: volley.journal.v1.SnapshotFrame.receipt:type_name -> volley.journal.v1.Receipt
+	46,  // 125: volley.journal.v1.SnapshotFrame.aged_job:type_name -> volley.journal.v1.AgedJob
+	101, // 126: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	55,  // 127: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	52,  // 128: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	120, // 129: volley.journal.v1.SnapshotWorker.unix_accounts:type_name -> volley.v1.NodeAccounts
+	121, // 130: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	102, // 131: volley.journal.v1.SnapshotDevice.foreign_use:type_name -> volley.v1.ForeignUse
+	106, // 132: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	107, // 133: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	37,  // 134: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	35,  // 135: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	94,  // 136: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	9,   // 137: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	59,  // 138: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	95,  // 139: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
+	60,  // 140: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	58,  // 141: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	57,  // 142: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
+	122, // 143: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
+	123, // 144: volley.journal.v1.SnapshotJob.reads:type_name -> volley.v1.Reads
+	124, // 145: volley.journal.v1.SnapshotJob.node_facts:type_name -> volley.v1.NodeFact
+	125, // 146: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
+	67,  // 147: volley.journal.v1.SnapshotJob.bill:type_name -> volley.journal.v1.SnapshotBill
+	126, // 148: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	62,  // 149: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	127, // 150: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
+	64,  // 151: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	64,  // 152: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	128, // 153: volley.journal.v1.SnapshotBill.limits:type_name -> volley.v1.LimitBill
+	129, // 154: volley.journal.v1.SnapshotBill.before_run:type_name -> volley.v1.Bill
+	155, // [155:155] is the sub-list for method output_type
+	155, // [155:155] is the sub-list for method input_type
+	155, // [155:155] is the sub-list for extension type_name
+	155, // [155:155] is the sub-list for extension extendee
+	0,   // [0:155] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -8361,6 +8465,7 @@ func file_volley_journal_v1_journal_proto_init() {
 	file_volley_journal_v1_notify_proto_init()
 	file_volley_journal_v1_preemption_proto_init()
 	file_volley_journal_v1_schedule_proto_init()
+	file_volley_journal_v1_usage_proto_init()
 	file_volley_journal_v1_journal_proto_msgTypes[1].OneofWrappers = []any{
 		(*Entry_Submit)(nil),
 		(*Entry_Cancel)(nil),
@@ -8377,6 +8482,7 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*Entry_ReleaseParts)(nil),
 		(*Entry_WorkerDrain)(nil),
 		(*Entry_Init)(nil),
+		(*Entry_UsageMark)(nil),
 		(*Entry_SkipNumbers)(nil),
 		(*Entry_NodeDrain)(nil),
 		(*Entry_NodeResume)(nil),
@@ -8400,6 +8506,8 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*Entry_StoreOutputs)(nil),
 		(*Entry_StoreRows)(nil),
 		(*Entry_Access)(nil),
+		(*Entry_AccountBinding)(nil),
+		(*Entry_WorkerAccounts)(nil),
 		(*Entry_ImagePut)(nil),
 		(*Entry_ImageDelete)(nil),
 		(*Entry_SharePut)(nil),
@@ -8441,6 +8549,7 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*SnapshotFrame_Queue)(nil),
 		(*SnapshotFrame_Limit)(nil),
 		(*SnapshotFrame_SpotPool)(nil),
+		(*SnapshotFrame_Usage)(nil),
 		(*SnapshotFrame_HeldRows)(nil),
 		(*SnapshotFrame_Outbox)(nil),
 		(*SnapshotFrame_Access)(nil),

@@ -230,7 +230,9 @@ type Occurrence struct {
 	// Names a lasting condition, of which a receiver is told only once.
 	Condition string `protobuf:"bytes,7,opt,name=condition,proto3" json:"condition,omitempty"`
 	// In the type "overflow".
-	Folded        []*OccurrenceCount `protobuf:"bytes,8,rep,name=folded,proto3" json:"folded,omitempty"`
+	Folded []*OccurrenceCount `protobuf:"bytes,8,rep,name=folded,proto3" json:"folded,omitempty"`
+	// In the type "problem.found".
+	Problem       *v1.Problem `protobuf:"bytes,6940,opt,name=problem,proto3" json:"problem,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -317,6 +319,13 @@ func (x *Occurrence) GetCondition() string {
 func (x *Occurrence) GetFolded() []*OccurrenceCount {
 	if x != nil {
 		return x.Folded
+	}
+	return nil
+}
+
+func (x *Occurrence) GetProblem() *v1.Problem {
+	if x != nil {
+		return x.Problem
 	}
 	return nil
 }
@@ -626,7 +635,7 @@ var File_volley_journal_v1_notify_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_notify_proto_rawDesc = "" +
 	"\n" +
-	"\x1evolley/journal/v1/notify.proto\x12\x11volley.journal.v1\x1a\x15volley/v1/event.proto\x1a\x16volley/v1/format.proto\x1a\x16volley/v1/notify.proto\"\xcb\x03\n" +
+	"\x1evolley/journal/v1/notify.proto\x12\x11volley.journal.v1\x1a\x15volley/v1/event.proto\x1a\x16volley/v1/format.proto\x1a\x16volley/v1/notify.proto\x1a\x17volley/v1/problem.proto\"\xcb\x03\n" +
 	"\fOutboxChange\x12 \n" +
 	"\breceiver\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\breceiver\x12-\n" +
 	"\x03put\x18\x02 \x01(\v2\x13.volley.v1.ReceiverB\x04\x80\xd3\x18\bH\x00R\x03put\x12\x1e\n" +
@@ -637,7 +646,7 @@ const file_volley_journal_v1_notify_proto_rawDesc = "" +
 	"\x04seal\x18\x06 \x01(\v2\x1d.volley.journal.v1.OutboxSealB\x04\x80\xd3\x18\bH\x00R\x04seal\x12?\n" +
 	"\x06settle\x18\a \x01(\v2\x1f.volley.journal.v1.OutboxSettleB\x04\x80\xd3\x18\bH\x00R\x06settle\x12D\n" +
 	"\tset_aside\x18\t \x01(\v2\x1f.volley.journal.v1.OutboxSettleB\x04\x80\xd3\x18\tH\x00R\bsetAsideB\b\n" +
-	"\x06change\"\xa0\x02\n" +
+	"\x06change\"\xd5\x02\n" +
 	"\n" +
 	"Occurrence\x12\x18\n" +
 	"\x04type\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x04type\x12\x18\n" +
@@ -647,7 +656,9 @@ const file_volley_journal_v1_notify_proto_rawDesc = "" +
 	"\x04text\x18\x05 \x01(\tB\x04\x80\xd3\x18\bR\x04text\x12,\n" +
 	"\x05event\x18\x06 \x01(\v2\x10.volley.v1.EventB\x04\x80\xd3\x18\bR\x05event\x12\"\n" +
 	"\tcondition\x18\a \x01(\tB\x04\x80\xd3\x18\bR\tcondition\x12@\n" +
-	"\x06folded\x18\b \x03(\v2\".volley.journal.v1.OccurrenceCountB\x04\x80\xd3\x18\bR\x06folded\"G\n" +
+	"\x06folded\x18\b \x03(\v2\".volley.journal.v1.OccurrenceCountB\x04\x80\xd3\x18\bR\x06folded\x123\n" +
+	"\aproblem\x18\x9c6 \x01(\v2\x12.volley.v1.ProblemB\x04\x80\xd3\x18\n" +
+	"R\aproblem\"G\n" +
 	"\x0fOccurrenceCount\x12\x18\n" +
 	"\x04type\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x04type\x12\x1a\n" +
 	"\x05count\x18\x02 \x01(\x04B\x04\x80\xd3\x18\bR\x05count\"}\n" +
@@ -699,7 +710,8 @@ var file_volley_journal_v1_notify_proto_goTypes = []any{
 	(*Outbox)(nil),          // 5: volley.journal.v1.Outbox
 	(*v1.Receiver)(nil),     // 6: volley.v1.Receiver
 	(*v1.Event)(nil),        // 7: volley.v1.Event
-	(*v1.Notification)(nil), // 8: volley.v1.Notification
+	(*v1.Problem)(nil),      // 8: volley.v1.Problem
+	(*v1.Notification)(nil), // 9: volley.v1.Notification
 }
 var file_volley_journal_v1_notify_proto_depIdxs = []int32{
 	6,  // 0: volley.journal.v1.OutboxChange.put:type_name -> volley.v1.Receiver
@@ -709,17 +721,18 @@ var file_volley_journal_v1_notify_proto_depIdxs = []int32{
 	4,  // 4: volley.journal.v1.OutboxChange.set_aside:type_name -> volley.journal.v1.OutboxSettle
 	7,  // 5: volley.journal.v1.Occurrence.event:type_name -> volley.v1.Event
 	2,  // 6: volley.journal.v1.Occurrence.folded:type_name -> volley.journal.v1.OccurrenceCount
-	8,  // 7: volley.journal.v1.OutboxSeal.message:type_name -> volley.v1.Notification
-	6,  // 8: volley.journal.v1.Outbox.receiver:type_name -> volley.v1.Receiver
-	1,  // 9: volley.journal.v1.Outbox.pending:type_name -> volley.journal.v1.Occurrence
-	2,  // 10: volley.journal.v1.Outbox.folded:type_name -> volley.journal.v1.OccurrenceCount
-	3,  // 11: volley.journal.v1.Outbox.sealed:type_name -> volley.journal.v1.OutboxSeal
-	3,  // 12: volley.journal.v1.Outbox.set_aside:type_name -> volley.journal.v1.OutboxSeal
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	8,  // 7: volley.journal.v1.Occurrence.problem:type_name -> volley.v1.Problem
+	9,  // 8: volley.journal.v1.OutboxSeal.message:type_name -> volley.v1.Notification
+	6,  // 9: volley.journal.v1.Outbox.receiver:type_name -> volley.v1.Receiver
+	1,  // 10: volley.journal.v1.Outbox.pending:type_name -> volley.journal.v1.Occurrence
+	2,  // 11: volley.journal.v1.Outbox.folded:type_name -> volley.journal.v1.OccurrenceCount
+	3,  // 12: volley.journal.v1.Outbox.sealed:type_name -> volley.journal.v1.OutboxSeal
+	3,  // 13: volley.journal.v1.Outbox.set_aside:type_name -> volley.journal.v1.OutboxSeal
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_notify_proto_init() }

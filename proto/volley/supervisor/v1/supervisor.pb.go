@@ -50,8 +50,10 @@ type Welcome struct {
 	Images *v1.ImageSupport `protobuf:"bytes,8,opt,name=images" json:"images,omitempty"`
 	// Whether it accepts PauseTimeout.
 	PausesTimeouts bool `protobuf:"varint,395,opt,name=pauses_timeouts,json=pausesTimeouts" json:"pauses_timeouts,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Whether it heeds Spawn.owner.
+	KnowsOwners   bool `protobuf:"varint,6900,opt,name=knows_owners,json=knowsOwners" json:"knows_owners,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Welcome) Reset() {
@@ -143,6 +145,13 @@ func (x *Welcome) GetImages() *v1.ImageSupport {
 func (x *Welcome) GetPausesTimeouts() bool {
 	if x != nil {
 		return x.PausesTimeouts
+	}
+	return false
+}
+
+func (x *Welcome) GetKnowsOwners() bool {
+	if x != nil {
+		return x.KnowsOwners
 	}
 	return false
 }
@@ -297,7 +306,9 @@ type Spawn struct {
 	// See runner.Spec.StandbyKey. An older supervisor ignores it.
 	StandbyKey string `protobuf:"bytes,391,opt,name=standby_key,json=standbyKey" json:"standby_key,omitempty"`
 	// See runner.Spec.StopSignal. An older supervisor sends SIGTERM to the process group.
-	StopSignal    uint32 `protobuf:"varint,25,opt,name=stop_signal,json=stopSignal" json:"stop_signal,omitempty"`
+	StopSignal uint32 `protobuf:"varint,25,opt,name=stop_signal,json=stopSignal" json:"stop_signal,omitempty"`
+	// Unset: the agent is older, and expects that tasks see the files of all jobs.
+	Owner         *Owner `protobuf:"bytes,6900,opt,name=owner" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -521,6 +532,168 @@ func (x *Spawn) GetStopSignal() uint32 {
 	return 0
 }
 
+func (x *Spawn) GetOwner() *Owner {
+	if x != nil {
+		return x.Owner
+	}
+	return nil
+}
+
+// Owner is runner.Owner, where its fields are described.
+type Owner struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name" json:"name,omitempty"`
+	// Only for a supervisor that has Welcome.knows_owners.
+	Account       *Account `protobuf:"bytes,2,opt,name=account" json:"account,omitempty"`
+	Dir           string   `protobuf:"bytes,3,opt,name=dir" json:"dir,omitempty"`
+	GivenPaths    []string `protobuf:"bytes,4,rep,name=given_paths,json=givenPaths" json:"given_paths,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Owner) Reset() {
+	*x = Owner{}
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Owner) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Owner) ProtoMessage() {}
+
+func (x *Owner) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Owner.ProtoReflect.Descriptor instead.
+func (*Owner) Descriptor() ([]byte, []int) {
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Owner) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Owner) GetAccount() *Account {
+	if x != nil {
+		return x.Account
+	}
+	return nil
+}
+
+func (x *Owner) GetDir() string {
+	if x != nil {
+		return x.Dir
+	}
+	return ""
+}
+
+func (x *Owner) GetGivenPaths() []string {
+	if x != nil {
+		return x.GivenPaths
+	}
+	return nil
+}
+
+// Account is a Unix account of the node.
+type Account struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name" json:"name,omitempty"`
+	Uid           uint32                 `protobuf:"varint,2,opt,name=uid" json:"uid,omitempty"`
+	Gid           uint32                 `protobuf:"varint,3,opt,name=gid" json:"gid,omitempty"`
+	Groups        []uint32               `protobuf:"varint,4,rep,packed,name=groups" json:"groups,omitempty"`
+	Home          string                 `protobuf:"bytes,5,opt,name=home" json:"home,omitempty"`
+	Shell         string                 `protobuf:"bytes,6,opt,name=shell" json:"shell,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Account) Reset() {
+	*x = Account{}
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Account) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Account) ProtoMessage() {}
+
+func (x *Account) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Account.ProtoReflect.Descriptor instead.
+func (*Account) Descriptor() ([]byte, []int) {
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Account) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Account) GetUid() uint32 {
+	if x != nil {
+		return x.Uid
+	}
+	return 0
+}
+
+func (x *Account) GetGid() uint32 {
+	if x != nil {
+		return x.Gid
+	}
+	return 0
+}
+
+func (x *Account) GetGroups() []uint32 {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *Account) GetHome() string {
+	if x != nil {
+		return x.Home
+	}
+	return ""
+}
+
+func (x *Account) GetShell() string {
+	if x != nil {
+		return x.Shell
+	}
+	return ""
+}
+
 // Container is runner.Container, where its fields are described.
 type Container struct {
 	state             protoimpl.MessageState `protogen:"open.v1"`
@@ -539,7 +712,7 @@ type Container struct {
 
 func (x *Container) Reset() {
 	*x = Container{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[3]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -551,7 +724,7 @@ func (x *Container) String() string {
 func (*Container) ProtoMessage() {}
 
 func (x *Container) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[3]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -564,7 +737,7 @@ func (x *Container) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Container.ProtoReflect.Descriptor instead.
 func (*Container) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{3}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Container) GetKey() string {
@@ -641,7 +814,7 @@ type Started struct {
 
 func (x *Started) Reset() {
 	*x = Started{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[4]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -653,7 +826,7 @@ func (x *Started) String() string {
 func (*Started) ProtoMessage() {}
 
 func (x *Started) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[4]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -666,7 +839,7 @@ func (x *Started) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Started.ProtoReflect.Descriptor instead.
 func (*Started) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{4}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Started) GetSeq() uint64 {
@@ -708,7 +881,7 @@ type Exit struct {
 
 func (x *Exit) Reset() {
 	*x = Exit{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[5]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -720,7 +893,7 @@ func (x *Exit) String() string {
 func (*Exit) ProtoMessage() {}
 
 func (x *Exit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[5]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -733,7 +906,7 @@ func (x *Exit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Exit.ProtoReflect.Descriptor instead.
 func (*Exit) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{5}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Exit) GetSeq() uint64 {
@@ -827,7 +1000,7 @@ type Stop struct {
 
 func (x *Stop) Reset() {
 	*x = Stop{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[6]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -839,7 +1012,7 @@ func (x *Stop) String() string {
 func (*Stop) ProtoMessage() {}
 
 func (x *Stop) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[6]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -852,7 +1025,7 @@ func (x *Stop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stop.ProtoReflect.Descriptor instead.
 func (*Stop) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{6}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Stop) GetSlot() uint32 {
@@ -894,7 +1067,7 @@ type PauseTimeout struct {
 
 func (x *PauseTimeout) Reset() {
 	*x = PauseTimeout{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[7]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -906,7 +1079,7 @@ func (x *PauseTimeout) String() string {
 func (*PauseTimeout) ProtoMessage() {}
 
 func (x *PauseTimeout) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[7]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -919,7 +1092,7 @@ func (x *PauseTimeout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseTimeout.ProtoReflect.Descriptor instead.
 func (*PauseTimeout) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{7}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PauseTimeout) GetSlot() uint32 {
@@ -950,7 +1123,7 @@ type ReadStacks struct {
 
 func (x *ReadStacks) Reset() {
 	*x = ReadStacks{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[8]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -962,7 +1135,7 @@ func (x *ReadStacks) String() string {
 func (*ReadStacks) ProtoMessage() {}
 
 func (x *ReadStacks) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[8]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -975,7 +1148,7 @@ func (x *ReadStacks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStacks.ProtoReflect.Descriptor instead.
 func (*ReadStacks) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{8}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ReadStacks) GetGeneration() uint64 {
@@ -1004,7 +1177,7 @@ type SaveResult struct {
 
 func (x *SaveResult) Reset() {
 	*x = SaveResult{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[9]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1016,7 +1189,7 @@ func (x *SaveResult) String() string {
 func (*SaveResult) ProtoMessage() {}
 
 func (x *SaveResult) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[9]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1029,7 +1202,7 @@ func (x *SaveResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveResult.ProtoReflect.Descriptor instead.
 func (*SaveResult) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{9}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SaveResult) GetSlot() uint32 {
@@ -1064,7 +1237,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[10]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1076,7 +1249,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[10]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1089,7 +1262,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{10}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Ack) GetSlots() []uint32 {
@@ -1119,7 +1292,7 @@ type RenewLease struct {
 
 func (x *RenewLease) Reset() {
 	*x = RenewLease{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[11]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1131,7 +1304,7 @@ func (x *RenewLease) String() string {
 func (*RenewLease) ProtoMessage() {}
 
 func (x *RenewLease) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[11]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1144,7 +1317,7 @@ func (x *RenewLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLease.ProtoReflect.Descriptor instead.
 func (*RenewLease) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{11}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RenewLease) GetAt() int64 {
@@ -1172,7 +1345,7 @@ type RenewPermits struct {
 
 func (x *RenewPermits) Reset() {
 	*x = RenewPermits{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[12]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1184,7 +1357,7 @@ func (x *RenewPermits) String() string {
 func (*RenewPermits) ProtoMessage() {}
 
 func (x *RenewPermits) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[12]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1197,7 +1370,7 @@ func (x *RenewPermits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewPermits.ProtoReflect.Descriptor instead.
 func (*RenewPermits) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{12}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RenewPermits) GetAt() int64 {
@@ -1216,7 +1389,7 @@ type Shutdown struct {
 
 func (x *Shutdown) Reset() {
 	*x = Shutdown{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[13]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1228,7 +1401,7 @@ func (x *Shutdown) String() string {
 func (*Shutdown) ProtoMessage() {}
 
 func (x *Shutdown) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[13]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1241,7 +1414,7 @@ func (x *Shutdown) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shutdown.ProtoReflect.Descriptor instead.
 func (*Shutdown) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{13}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{15}
 }
 
 // RunBeside asks for a program beside a running process. It is the first message of a connection
@@ -1264,7 +1437,7 @@ type RunBeside struct {
 
 func (x *RunBeside) Reset() {
 	*x = RunBeside{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[14]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1276,7 +1449,7 @@ func (x *RunBeside) String() string {
 func (*RunBeside) ProtoMessage() {}
 
 func (x *RunBeside) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[14]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1289,7 +1462,7 @@ func (x *RunBeside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunBeside.ProtoReflect.Descriptor instead.
 func (*RunBeside) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{14}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RunBeside) GetGeneration() uint64 {
@@ -1344,7 +1517,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[15]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1356,7 +1529,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[15]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1369,7 +1542,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{15}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Signal) GetNumber() uint32 {
@@ -1429,7 +1602,7 @@ type TaskRecord struct {
 
 func (x *TaskRecord) Reset() {
 	*x = TaskRecord{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[16]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1441,7 +1614,7 @@ func (x *TaskRecord) String() string {
 func (*TaskRecord) ProtoMessage() {}
 
 func (x *TaskRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[16]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1454,7 +1627,7 @@ func (x *TaskRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskRecord.ProtoReflect.Descriptor instead.
 func (*TaskRecord) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{16}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *TaskRecord) GetJob() uint64 {
@@ -1668,7 +1841,7 @@ type TaskResult struct {
 
 func (x *TaskResult) Reset() {
 	*x = TaskResult{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[17]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1680,7 +1853,7 @@ func (x *TaskResult) String() string {
 func (*TaskResult) ProtoMessage() {}
 
 func (x *TaskResult) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[17]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1693,7 +1866,7 @@ func (x *TaskResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskResult.ProtoReflect.Descriptor instead.
 func (*TaskResult) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{17}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *TaskResult) GetReason() string {
@@ -1798,7 +1971,7 @@ var File_volley_supervisor_v1_supervisor_proto protoreflect.FileDescriptor
 
 const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\n" +
-	"%volley/supervisor/v1/supervisor.proto\x12\x14volley.supervisor.v1\x1a\x15volley/v1/image.proto\x1a\x16volley/v1/worker.proto\"\xc4\x02\n" +
+	"%volley/supervisor/v1/supervisor.proto\x12\x14volley.supervisor.v1\x1a\x15volley/v1/image.proto\x1a\x16volley/v1/worker.proto\"\xe8\x02\n" +
 	"\aWelcome\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x1e\n" +
 	"\n" +
@@ -1810,7 +1983,8 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\x05tasks\x18\x06 \x03(\v2\x1a.volley.supervisor.v1.TaskR\x05tasks\x12*\n" +
 	"\rhides_devices\x18\a \x01(\bB\x05\xaa\x01\x02\b\x01R\fhidesDevices\x12/\n" +
 	"\x06images\x18\b \x01(\v2\x17.volley.v1.ImageSupportR\x06images\x12(\n" +
-	"\x0fpauses_timeouts\x18\x8b\x03 \x01(\bR\x0epausesTimeouts\"\x8b\x02\n" +
+	"\x0fpauses_timeouts\x18\x8b\x03 \x01(\bR\x0epausesTimeouts\x12\"\n" +
+	"\fknows_owners\x18\xf45 \x01(\bR\vknowsOwners\"\x8b\x02\n" +
 	"\x04Task\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x128\n" +
@@ -1818,7 +1992,7 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\x06result\x18\x04 \x01(\v2 .volley.supervisor.v1.TaskResultR\x06result\x12.\n" +
 	"\x04exit\x18\x05 \x01(\v2\x1a.volley.supervisor.v1.ExitR\x04exit\x12\x10\n" +
 	"\x03pid\x18\x06 \x01(\rR\x03pid\x12'\n" +
-	"\x0fpermits_renewed\x18\a \x01(\x03R\x0epermitsRenewed\"\xab\a\n" +
+	"\x0fpermits_renewed\x18\a \x01(\x03R\x0epermitsRenewed\"\xdf\a\n" +
 	"\x05Spawn\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x128\n" +
 	"\x06record\x18\x02 \x01(\v2 .volley.supervisor.v1.TaskRecordR\x06record\x12\x16\n" +
@@ -1855,7 +2029,21 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\vstandby_key\x18\x87\x03 \x01(\tR\n" +
 	"standbyKey\x12\x1f\n" +
 	"\vstop_signal\x18\x19 \x01(\rR\n" +
-	"stopSignal\"\x95\x02\n" +
+	"stopSignal\x122\n" +
+	"\x05owner\x18\xf45 \x01(\v2\x1b.volley.supervisor.v1.OwnerR\x05owner\"\x87\x01\n" +
+	"\x05Owner\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x127\n" +
+	"\aaccount\x18\x02 \x01(\v2\x1d.volley.supervisor.v1.AccountR\aaccount\x12\x10\n" +
+	"\x03dir\x18\x03 \x01(\tR\x03dir\x12\x1f\n" +
+	"\vgiven_paths\x18\x04 \x03(\tR\n" +
+	"givenPaths\"\x83\x01\n" +
+	"\aAccount\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
+	"\x03uid\x18\x02 \x01(\rR\x03uid\x12\x10\n" +
+	"\x03gid\x18\x03 \x01(\rR\x03gid\x12\x16\n" +
+	"\x06groups\x18\x04 \x03(\rR\x06groups\x12\x12\n" +
+	"\x04home\x18\x05 \x01(\tR\x04home\x12\x14\n" +
+	"\x05shell\x18\x06 \x01(\tR\x05shell\"\x95\x02\n" +
 	"\tContainer\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04root\x18\x02 \x01(\tR\x04root\x12\x12\n" +
@@ -1994,47 +2182,51 @@ func file_volley_supervisor_v1_supervisor_proto_rawDescGZIP() []byte {
 	return file_volley_supervisor_v1_supervisor_proto_rawDescData
 }
 
-var file_volley_supervisor_v1_supervisor_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_volley_supervisor_v1_supervisor_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_volley_supervisor_v1_supervisor_proto_goTypes = []any{
 	(*Welcome)(nil),         // 0: volley.supervisor.v1.Welcome
 	(*Task)(nil),            // 1: volley.supervisor.v1.Task
 	(*Spawn)(nil),           // 2: volley.supervisor.v1.Spawn
-	(*Container)(nil),       // 3: volley.supervisor.v1.Container
-	(*Started)(nil),         // 4: volley.supervisor.v1.Started
-	(*Exit)(nil),            // 5: volley.supervisor.v1.Exit
-	(*Stop)(nil),            // 6: volley.supervisor.v1.Stop
-	(*PauseTimeout)(nil),    // 7: volley.supervisor.v1.PauseTimeout
-	(*ReadStacks)(nil),      // 8: volley.supervisor.v1.ReadStacks
-	(*SaveResult)(nil),      // 9: volley.supervisor.v1.SaveResult
-	(*Ack)(nil),             // 10: volley.supervisor.v1.Ack
-	(*RenewLease)(nil),      // 11: volley.supervisor.v1.RenewLease
-	(*RenewPermits)(nil),    // 12: volley.supervisor.v1.RenewPermits
-	(*Shutdown)(nil),        // 13: volley.supervisor.v1.Shutdown
-	(*RunBeside)(nil),       // 14: volley.supervisor.v1.RunBeside
-	(*Signal)(nil),          // 15: volley.supervisor.v1.Signal
-	(*TaskRecord)(nil),      // 16: volley.supervisor.v1.TaskRecord
-	(*TaskResult)(nil),      // 17: volley.supervisor.v1.TaskResult
-	(*v1.ImageSupport)(nil), // 18: volley.v1.ImageSupport
-	(*v1.Mount)(nil),        // 19: volley.v1.Mount
-	(v1.Outcome)(0),         // 20: volley.v1.Outcome
+	(*Owner)(nil),           // 3: volley.supervisor.v1.Owner
+	(*Account)(nil),         // 4: volley.supervisor.v1.Account
+	(*Container)(nil),       // 5: volley.supervisor.v1.Container
+	(*Started)(nil),         // 6: volley.supervisor.v1.Started
+	(*Exit)(nil),            // 7: volley.supervisor.v1.Exit
+	(*Stop)(nil),            // 8: volley.supervisor.v1.Stop
+	(*PauseTimeout)(nil),    // 9: volley.supervisor.v1.PauseTimeout
+	(*ReadStacks)(nil),      // 10: volley.supervisor.v1.ReadStacks
+	(*SaveResult)(nil),      // 11: volley.supervisor.v1.SaveResult
+	(*Ack)(nil),             // 12: volley.supervisor.v1.Ack
+	(*RenewLease)(nil),      // 13: volley.supervisor.v1.RenewLease
+	(*RenewPermits)(nil),    // 14: volley.supervisor.v1.RenewPermits
+	(*Shutdown)(nil),        // 15: volley.supervisor.v1.Shutdown
+	(*RunBeside)(nil),       // 16: volley.supervisor.v1.RunBeside
+	(*Signal)(nil),          // 17: volley.supervisor.v1.Signal
+	(*TaskRecord)(nil),      // 18: volley.supervisor.v1.TaskRecord
+	(*TaskResult)(nil),      // 19: volley.supervisor.v1.TaskResult
+	(*v1.ImageSupport)(nil), // 20: volley.v1.ImageSupport
+	(*v1.Mount)(nil),        // 21: volley.v1.Mount
+	(v1.Outcome)(0),         // 22: volley.v1.Outcome
 }
 var file_volley_supervisor_v1_supervisor_proto_depIdxs = []int32{
 	1,  // 0: volley.supervisor.v1.Welcome.tasks:type_name -> volley.supervisor.v1.Task
-	18, // 1: volley.supervisor.v1.Welcome.images:type_name -> volley.v1.ImageSupport
-	16, // 2: volley.supervisor.v1.Task.record:type_name -> volley.supervisor.v1.TaskRecord
-	17, // 3: volley.supervisor.v1.Task.result:type_name -> volley.supervisor.v1.TaskResult
-	5,  // 4: volley.supervisor.v1.Task.exit:type_name -> volley.supervisor.v1.Exit
-	16, // 5: volley.supervisor.v1.Spawn.record:type_name -> volley.supervisor.v1.TaskRecord
-	3,  // 6: volley.supervisor.v1.Spawn.container:type_name -> volley.supervisor.v1.Container
-	19, // 7: volley.supervisor.v1.Container.mounts:type_name -> volley.v1.Mount
-	20, // 8: volley.supervisor.v1.Exit.outcome:type_name -> volley.v1.Outcome
-	17, // 9: volley.supervisor.v1.SaveResult.result:type_name -> volley.supervisor.v1.TaskResult
-	20, // 10: volley.supervisor.v1.TaskResult.outcome:type_name -> volley.v1.Outcome
-	11, // [11:11] is the sub-list for method output_type
-	11, // [11:11] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	20, // 1: volley.supervisor.v1.Welcome.images:type_name -> volley.v1.ImageSupport
+	18, // 2: volley.supervisor.v1.Task.record:type_name -> volley.supervisor.v1.TaskRecord
+	19, // 3: volley.supervisor.v1.Task.result:type_name -> volley.supervisor.v1.TaskResult
+	7,  // 4: volley.supervisor.v1.Task.exit:type_name -> volley.supervisor.v1.Exit
+	18, // 5: volley.supervisor.v1.Spawn.record:type_name -> volley.supervisor.v1.TaskRecord
+	5,  // 6: volley.supervisor.v1.Spawn.container:type_name -> volley.supervisor.v1.Container
+	3,  // 7: volley.supervisor.v1.Spawn.owner:type_name -> volley.supervisor.v1.Owner
+	4,  // 8: volley.supervisor.v1.Owner.account:type_name -> volley.supervisor.v1.Account
+	21, // 9: volley.supervisor.v1.Container.mounts:type_name -> volley.v1.Mount
+	22, // 10: volley.supervisor.v1.Exit.outcome:type_name -> volley.v1.Outcome
+	19, // 11: volley.supervisor.v1.SaveResult.result:type_name -> volley.supervisor.v1.TaskResult
+	22, // 12: volley.supervisor.v1.TaskResult.outcome:type_name -> volley.v1.Outcome
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_volley_supervisor_v1_supervisor_proto_init() }
@@ -2048,7 +2240,7 @@ func file_volley_supervisor_v1_supervisor_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_supervisor_v1_supervisor_proto_rawDesc), len(file_volley_supervisor_v1_supervisor_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   18,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
