@@ -106,6 +106,7 @@ nav:
           - Containers: containers.md
           - Sharing a cluster: sharing.md
           - Security: security.md
+          - Unix accounts: accounts.md
   - Reference:
       - Job file: jobfile.md
       - Commands: commands.md

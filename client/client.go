@@ -1681,6 +1681,13 @@ func (c *Client) Revoke(ctx context.Context, req *volleyv1.RevokeRequest) (*voll
 	return call(ctx, c, "revoke", c.access.Revoke, req)
 }
 
+// BindAccount sets the Unix account of the jobs that a user submits from now on, and returns the earlier one.
+// An empty account stands for none.
+func (c *Client) BindAccount(ctx context.Context, user, account string) (earlier string, err error) {
+	r, err := call(ctx, c, "", c.access.BindAccount, &volleyv1.BindAccountRequest{User: user, UnixAccount: account})
+	return r.GetEarlierAccount(), err
+}
+
 // WhoAmI returns the caller's identity as the coordinator sees it.
 func (c *Client) WhoAmI(ctx context.Context) (*volleyv1.WhoAmIResponse, error) {
 	return call(ctx, c, "", c.access.WhoAmI, &volleyv1.WhoAmIRequest{})

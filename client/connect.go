@@ -67,8 +67,8 @@ func connectTLS(o Options, extra []grpc.DialOption) (*grpc.ClientConn, error) {
 		return nil, &Error{Kind: Unauthenticated, Msg: err.Error(), Err: err}
 	}
 	// Check here, because the coordinator would only say "bad certificate".
-	if end := c.Identity.NotAfter; time.Now().After(end) {
-		return nil, &Error{Kind: Unauthenticated, Msg: fmt.Sprintf("the certificate of %s in %s expired on %s: ask an admin for a token and join again", c.Identity, o.Identity, end.Local().Format(time.DateTime))}
+	if time.Now().After(c.Identity.NotAfter) {
+		return nil, explainExpiry(c.Identity, o.Identity)
 	}
 	return connect(o.Addr, target, credentials.NewTLS(pki.ClientTLS(src, "h2")), extra)
 }

@@ -262,7 +262,7 @@ var indirectCalls = strings.Fields(`SubmitJob SubmitJobs PlanJob FindMissingBlob
 
 // otherCalls have nothing of a job in their responses but what is public. Package auth has their roles.
 var otherCalls = strings.Fields(`
-	CreateToken ListTokens RevokeToken Join Renew Revoke WhoAmI ListIdentities
+	CreateToken ListTokens RevokeToken Join Renew RenewExpired BindAccount Revoke WhoAmI ListIdentities
 	ListNodes ListDevices ListTasks GetServerInfo DrainNode ResumeNode PreemptNode RemoveNode CordonDevice UncordonDevice
 	ListQueues PutQueue DeleteQueue ListLimits PutLimit DeleteLimit TakeAnswer PutAnswer ForgetAnswers Permit ListImages PullImage LoadImage RemoveImage
 	ListCoordinators GetCoordinator AddCoordinator RemoveCoordinator TransferLeadership ListGossipKeys ChangeGossipKeys

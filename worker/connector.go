@@ -318,6 +318,7 @@ func (c *connector) handleRequests(s *session, m *volleyv1.ConnectResponse) {
 	for _, r := range m.GetLogRequests() {
 		s.log.Handle(r)
 	}
+	s.accounts.SetWanted(m.GetWantedAccounts())
 	c.gossip.applySettings(m.GetGossip())
 	c.peers.SetRevoked(m.GetRevoked(), m.GetWelcome() != nil)
 	c.images.handle(m)
@@ -360,7 +361,8 @@ func (c *connector) writeLoop(ctx context.Context, s *session) error {
 			m.Silences = c.procs.Hangs.TakeNews()
 		}
 		m.TaskSamples = c.sampler.TakeNews(&s.tasks)
-		deviceNews := c.devs.TakeNews(&s.samples, m) || m.GetSilences() != nil
+		m.UnixAccounts = s.accounts.TakeNews()
+		deviceNews := c.devs.TakeNews(&s.samples, m) || m.GetSilences() != nil || m.GetUnixAccounts() != nil
 		m.Permits = c.permits.client.NextRequest() // last, because the delay until Send counts as network latency
 		if !deviceNews && m.GetTaskSamples() == nil && m.GetPermits() == nil && report == nil && store == "" && m.GetMachine() == nil && m.GetDisk() == nil && m.GetWaits() == nil && m.GetLeftJobs() == nil && m.GetImages() == nil && !m.GetDrain() && !m.GetReady() && !m.GetHeartbeat() && len(m.GetGangReady())+len(m.GetLeaseUses())+len(m.GetLiveHistories()) == 0 {
 			select {

@@ -16,6 +16,7 @@ import (
 	"github.com/volley-batch/volley/internal/sys/clock"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/devices"
+	"github.com/volley-batch/volley/worker/internal/nodeaccounts"
 	"github.com/volley-batch/volley/worker/logs"
 	"github.com/volley-batch/volley/worker/tasksample"
 )
@@ -46,6 +47,7 @@ type session struct {
 	blobDir         string                 // of its Welcome, set likewise
 
 	// Read by connector.writeLoop.
+	accounts *nodeaccounts.Reporter
 	images   *volleyv1.NodeImages // the first report; nil once it is sent
 	wakeup   chan struct{}
 	probes   chan struct{} // a heartbeat is needed now
@@ -66,6 +68,7 @@ func newSession(conn grpc.ClientConnInterface, stream volleyv1.WorkerService_Con
 		api:      conn,
 		outputs:  volleyv1.NewOutputServiceClient(conn),
 		cancel:   cancel,
+		accounts: nodeaccounts.NewReporter(),
 		wakeup:   make(chan struct{}, 1),
 		probes:   make(chan struct{}, 1),
 		checks:   make(chan struct{}, 1),

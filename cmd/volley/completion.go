@@ -213,6 +213,9 @@ func offerTokens(ctx context.Context, s *session, _ []string, prefix string) (li
 func offerIdentities(ctx context.Context, s *session, _ []string, prefix string) (list []cobra.Completion, err error) {
 	identities, err := s.Identities(ctx, &volleyv1.ListIdentitiesRequest{})
 	for _, i := range identities {
+		if i.GetRole() == "" { // only a binding
+			continue
+		}
 		if word := i.GetRole() + "/" + i.GetName(); !i.GetRevoked() && strings.HasPrefix(word, prefix) && !slices.Contains(list, word) {
 			list = append(list, word)
 		}

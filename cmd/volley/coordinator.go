@@ -73,6 +73,7 @@ of a cluster: it may listen on any address, uses TLS, and requires client certif
 	durationFlag(f, &o.away, "worker-return", coordinator.DefaultReturnGrace, "how long workers have to reconnect after a coordinator restart or a leader change")
 	o.keep.register(f)
 	o.gossip.register(f, "on the host of --listen")
+	c.AddCommand(newCoordinatorAdminTokenCommand(a))
 	c.AddCommand(newCoordinatorInitCommand(a), newCoordinatorJoinCommand(a), newCoordinatorStatusCommand(a), newCoordinatorLeaveCommand(a), newCoordinatorTransferCommand(a),
 		newCoordinatorSnapshotCommand(a), newCoordinatorRestoreCommand(a), newKeysCommand(a), newCoordinatorRepairCommand(a))
 	return c

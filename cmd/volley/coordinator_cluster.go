@@ -121,7 +121,7 @@ func initCluster(a *app, o enrolOptions) error {
 	if _, err := gossip.CreateKeyring(filepath.Join(o.data, gossip.KeysFile), gossip.NewKey()); err != nil {
 		return err
 	}
-	first, err := ca.Issue(admin, pki.Identity{Role: pki.Admin, Name: "admin"}, 0)
+	first, err := ca.Issue(admin, pki.Identity{Role: pki.Admin, Name: pki.FirstAdmin}, 0)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -18,10 +19,10 @@ import (
 func newIdentityCommand(a *app) *cobra.Command {
 	return newCommandGroup(&cobra.Command{
 		Use:     "identity COMMAND",
-		Short:   "List and revoke certificates",
-		Long:    "List and revoke the certificates of the cluster's users and machines.",
+		Short:   "List and revoke certificates, and bind users to accounts",
+		Long:    "List and revoke the certificates of the cluster's users and machines, and bind users\nto Unix accounts.",
 		Example: "  volley identity ls\n  volley identity revoke worker/gpu-3",
-	}, newIdentityLsCommand(a), newIdentityRevokeCommand(a))
+	}, newIdentityLsCommand(a), newIdentityRevokeCommand(a), newIdentityBindCommand(a), newIdentityUnbindCommand(a))
 }
 
 func newIdentityLsCommand(a *app) *cobra.Command {
@@ -30,7 +31,9 @@ func newIdentityLsCommand(a *app) *cobra.Command {
 		Use:   "ls",
 		Short: "List identities",
 		Long: `List the identities of the cluster, each with its newest certificate. EARLIER LOGINS
-has the groups that a user keeps through older certificates, until the name is revoked.`,
+has the groups that a user keeps through older certificates, until the name is revoked.
+ACCOUNT is the Unix account that a user is bound to. With --all, RENEWABLE UNTIL says how
+long a worker whose certificate has ended can come back by itself.`,
 		Args: cobra.NoArgs,
 	}
 	c.Flags().StringVar(&req.Role, "role", "", "only identities with this `role`")
@@ -42,7 +45,7 @@ has the groups that a user keeps through older certificates, until the name is r
 }
 
 func identityListing(now time.Time) render.Listing[*volleyv1.Identity] {
-	name := func(i *volleyv1.Identity) string { return i.GetRole() + "/" + i.GetName() }
+	name := func(i *volleyv1.Identity) string { return strings.TrimPrefix(i.GetRole()+"/"+i.GetName(), "/") }
 	return render.Listing[*volleyv1.Identity]{
 		Name: name,
 		Columns: []render.Column[*volleyv1.Identity]{
@@ -52,6 +55,8 @@ func identityListing(now time.Time) render.Listing[*volleyv1.Identity] {
 			{Name: "EARLIER LOGINS", Sparse: true, Cell: func(i *volleyv1.Identity) string { return groupsText(i.GetEarlierGroups(), i.GetEarlierLeads()) }},
 			{Name: "STATE", Cell: func(i *volleyv1.Identity) string {
 				switch {
+				case i.GetRole() == "":
+					return "NO_LOGIN"
 				case i.GetRevoked():
 					return "REVOKED"
 				case i.GetExpiresAt() <= now.UnixMilli():
@@ -63,12 +68,20 @@ func identityListing(now time.Time) render.Listing[*volleyv1.Identity] {
 			{Name: "EXPIRES", Cell: func(i *volleyv1.Identity) string { return render.Time(i.GetExpiresAt()) }},
 			{Name: "SERIAL", Wide: true, Cell: (*volleyv1.Identity).GetSerial},
 			{Name: "TOKEN", Wide: true, Cell: (*volleyv1.Identity).GetTokenId},
+			{Name: "ACCOUNT", Sparse: true, Cell: (*volleyv1.Identity).GetUnixAccount},
+			{Name: "RENEWABLE UNTIL", Sparse: true, Cell: func(i *volleyv1.Identity) string {
+				if now.UnixMilli() < i.GetExpiresAt() || now.UnixMilli() > i.GetRenewableUntil() {
+					return ""
+				}
+				return render.Time(i.GetRenewableUntil())
+			}},
 		},
 	}
 }
 
 func newIdentityRevokeCommand(a *app) *cobra.Command {
-	return &cobra.Command{
+	var terminates bool
+	c := &cobra.Command{
 		Use:   "revoke IDENTITY|SERIAL",
 		Short: "Revoke a certificate",
 		Long: `Revoke a certificate: within a second, its calls are refused and its connections cut.
@@ -78,8 +91,11 @@ can grant the name again. SERIAL (see volley identity ls -o wide) does the same 
 is the name's newest certificate, and otherwise revokes only that one.
 
 The command lists the schedules, flows and AWS keys that this stops. The schedules and
-flows of a revoked name go on when it has a new token, with the groups of that token.`,
-		Example: "  volley identity revoke worker/gpu-3",
+flows of a revoked name go on when it has a new token, with the groups of that token.
+
+A user's unfinished jobs are listed and go on. --terminate ends them, also if the user
+is revoked already. Jobs belong to the name, in whatever role they were submitted.`,
+		Example: "  volley identity revoke worker/gpu-3\n  volley identity revoke submitter/ann --terminate",
 		Args:    cobra.ExactArgs(1),
 
 		ValidArgsFunction: remoteCompleter(a, 1, offerIdentities),
@@ -87,6 +103,9 @@ flows of a revoked name go on when it has a new token, with the groups of that t
 			req := &volleyv1.RevokeRequest{Serial: args[0]}
 			if role, name, ok := strings.Cut(args[0], "/"); ok {
 				req = &volleyv1.RevokeRequest{Role: role, Name: name}
+			}
+			if terminates && !pki.Role(req.GetRole()).IsUser() {
+				return usagef("--terminate ends the jobs of a user: want ROLE/NAME, as in submitter/ann, not %q", args[0])
 			}
 			return a.withSession(cmd.Context(), func(s *session) error {
 				r, err := s.Revoke(cmd.Context(), req)
@@ -96,6 +115,10 @@ flows of a revoked name go on when it has a new token, with the groups of that t
 				if i := r.GetIdentity(); i != nil || req.GetSerial() == "" {
 					a.printf("%s is revoked\n", render.Clean(cmp.Or(req.GetRole(), i.GetRole())+"/"+cmp.Or(req.GetName(), i.GetName())))
 					printStoppedWork(a, r, "when the name has a new token of this role")
+					if terminates {
+						return terminateJobsOfRevoked(cmd.Context(), a, s, req.GetName())
+					}
+					printJobsOfRevoked(cmd.Context(), a, s, i)
 					return nil
 				}
 				a.printf("certificate %s is revoked\n", render.Clean(args[0]))
@@ -105,6 +128,8 @@ flows of a revoked name go on when it has a new token, with the groups of that t
 			})
 		},
 	}
+	c.Flags().BoolVar(&terminates, "terminate", false, "also end the user's unfinished jobs")
+	return c
 }
 
 // printStoppedWork lists what a revocation has stopped. goesOn says when schedules and flows continue.

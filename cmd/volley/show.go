@@ -167,6 +167,9 @@ func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) err
 		f.add("stopped", "%s", render.Time(j.StoppedAt))
 	}
 	f.add("user", "%s", cmp.Or(render.Clean(j.User), "-"))
+	if j.GetUnixAccount() != "" {
+		f.add("account", "%s", render.Clean(j.GetUnixAccount()))
+	}
 	f.add("group", "%s", render.Clean(j.Group))
 	addOwnershipFacts(&f, d)
 	f.add("queue", "%s, priority %d", j.Queue, j.Priority)

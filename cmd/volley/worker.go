@@ -242,6 +242,9 @@ func runWorker(ctx context.Context, a *app, o workerOptions) error {
 	// Report a malformed address now; later it would look like an unreachable coordinator.
 	for _, one := range client.Addrs(addr) {
 		probe, err := client.Connect(client.Options{Addr: one, Token: "-", Identity: identity})
+		if errors.Is(err, client.ErrExpired) {
+			continue // connectWorker renews it, once a coordinator is up
+		}
 		if err != nil {
 			return err
 		}
@@ -269,7 +272,7 @@ func runWorker(ctx context.Context, a *app, o workerOptions) error {
 			return nil, err
 		}
 		_ = probe.Close()
-		return client.Connect(client.Options{Addr: addr, Identity: identity}, worker.DialOptions()...)
+		return connectWorker(ctx, client.Options{Addr: addr, Identity: identity}, c.Logger)
 	})
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"net"
 	"net/netip"
 	"os"
@@ -15,6 +16,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"google.golang.org/grpc"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/cluster/credential"
@@ -114,6 +117,19 @@ func enrolWorker(ctx context.Context, a *app, o *workerOptions, dir string, dirM
 	}
 	a.serverLogger().Info("worker joined the cluster", "cluster", joined.ClusterID, "name", joined.Name, "pool", joined.Pool)
 	return nil
+}
+
+// connectWorker connects to one coordinator, and first renews a certificate that has expired.
+func connectWorker(ctx context.Context, to client.Options, log *slog.Logger) (*grpc.ClientConn, error) {
+	conn, err := client.Connect(to, worker.DialOptions()...)
+	if !errors.Is(err, client.ErrExpired) {
+		return conn, err
+	}
+	if err := client.RenewExpired(ctx, to); err != nil {
+		return nil, err
+	}
+	log.Info("renewed the expired certificate")
+	return client.Connect(to, worker.DialOptions()...)
 }
 
 // gossip returns the worker's gossip settings, or nil if gossip is off.

@@ -32,6 +32,10 @@ type Auditor struct {
 	engine Engine
 }
 
+func newAuditor(c Config) *Auditor {
+	return &Auditor{audit: c.Audit, log: c.Logger, now: c.Now, engine: c.Engine}
+}
+
 // GuardUnary refuses a change that could not be audited. It goes after the forwarding
 // interceptors, because the coordinator that executes a call audits it.
 func (a *Auditor) GuardUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
@@ -141,6 +145,13 @@ func auditObject(m any) string {
 			describeGroups(m.GetIdentity().GetGroups(), m.GetIdentity().GetLeads())
 	case *volleyv1.RenewResponse:
 		return "serial " + m.GetIdentity().GetSerial()
+	case *volleyv1.RenewExpiredRequest:
+		return "expired certificate"
+	case *volleyv1.RenewExpiredResponse:
+		id := m.GetRenewed().GetIdentity()
+		return id.GetRole() + "/" + id.GetName() + " " + id.GetSerial()
+	case *volleyv1.BindAccountRequest:
+		return "user " + truncate(m.GetUser()) + " account=" + truncate(m.GetUnixAccount())
 	case *volleyv1.RevokeRequest:
 		if m.GetSerial() != "" {
 			return "serial " + m.GetSerial()

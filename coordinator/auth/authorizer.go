@@ -52,7 +52,7 @@ func New(c Config) *Authorizer {
 	c.setDefaults()
 	return &Authorizer{
 		Revocations: &Revocations{streams: map[*authorizedStream]struct{}{}},
-		Auditor:     &Auditor{audit: c.Audit, log: c.Logger, now: c.Now, engine: c.Engine},
+		Auditor:     newAuditor(c),
 		engine:      c.Engine, ca: c.CA, token: sha256.Sum256([]byte(c.Token)), noToken: c.Token == "", now: c.Now,
 	}
 }

@@ -15,7 +15,8 @@
 //     from callers with the role coordinator only; from anyone else it makes
 //     the call fail.
 //
-// A caller with none of these is anonymous, and may only call Join.
+// A caller with none of these is anonymous, and may only call Join and RenewExpired,
+// whose requests carry their own proof (checkLateRenewal in late_renewal.go).
 //
 // The AWS Batch endpoint calls as the local admin and names the access key that has
 // signed the request. [AwsKeyGate] then puts the key's identity in its place.

@@ -77,4 +77,9 @@ func TestLaunchToken(t *testing.T) {
 	for name, want := range map[string]codes.Code{"a": codes.Unauthenticated, "c": codes.Unauthenticated, "other": codes.OK} {
 		expect(name+" after the end", c.auth.checkNotRevokedOrExpired(issued[name]), want)
 	}
+	c.advance(20 * day)
+	c.service.purgeExpired(t.Context())
+	for name, want := range map[string]codes.Code{"a": codes.Unauthenticated, "b": codes.Unauthenticated, "other": codes.OK} {
+		expect(name+" renews late", checkLateRenewal(c.engine.st.Access(), issued[name], c.now()), want)
+	}
 }

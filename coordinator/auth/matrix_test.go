@@ -182,7 +182,7 @@ func TestTableHasNoTypos(t *testing.T) {
 		if r.minRole != "" && !r.minRole.IsUser() {
 			t.Errorf("%s: the least role of people is %s", method, r.minRole)
 		}
-		if r.anyone != (method == tokens+"Join") {
+		if r.anyone != (method == tokens+"Join" || method == tokens+"RenewExpired") {
 			t.Errorf("%s: open to callers without an identity: %v", method, r.anyone)
 		}
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/rpccode"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/pki"
+	"github.com/volley-batch/volley/internal/sys/unixaccount"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -32,6 +33,7 @@ type Service struct {
 	volleyv1.UnimplementedAuthServiceServer
 
 	engine     Engine
+	auditor    *Auditor
 	ca         *pki.CA
 	gossipKeys func() [][]byte
 	log        *slog.Logger
@@ -45,7 +47,7 @@ type Service struct {
 // Authorizer.
 func NewService(c Config) *Service {
 	c.setDefaults()
-	return &Service{engine: c.Engine, ca: c.CA, gossipKeys: c.GossipKeys, log: c.Logger, now: c.Now}
+	return &Service{engine: c.Engine, auditor: newAuditor(c), ca: c.CA, gossipKeys: c.GossipKeys, log: c.Logger, now: c.Now}
 }
 
 // Lifetimes of tokens.
@@ -55,7 +57,7 @@ const (
 )
 
 // keepRevoked is how long a revocation is kept. No affected certificate lives
-// longer.
+// longer, or can be renewed later.
 const keepRevoked = pki.UserTTL + pki.Backdate
 
 func invalidArgument(format string, args ...any) error {
@@ -327,7 +329,7 @@ func (s *Service) ListIdentities(ctx context.Context, req *volleyv1.ListIdentiti
 		for _, m := range st.Access().Identities() {
 			p := &volleyv1.Identity{
 				Role: m.Role, Name: m.Name, Pool: m.Pool, Serial: m.Serial, IssuedAt: m.Issued, ExpiresAt: m.Expires, Groups: m.Groups, Leads: m.Leads,
-				RevokedAt: m.Revoked, Revoked: m.Issued <= m.Revoked || st.Access().SerialRevoked(m.Serial), TokenId: m.TokenID,
+				RevokedAt: m.Revoked, Revoked: m.Issued <= m.Revoked || st.Access().SerialRevoked(m.Serial), TokenId: m.TokenID, RenewableUntil: m.RenewableUntil,
 			}
 			if m.Earlier.Until > now {
 				p.EarlierGroups, p.EarlierLeads = m.Earlier.Groups, m.Earlier.Leads
@@ -337,9 +339,38 @@ func (s *Service) ListIdentities(ctx context.Context, req *volleyv1.ListIdentiti
 				r.Identities = append(r.Identities, p)
 			}
 		}
+		if unlisted := showAccounts(st.Access().Bindings(), r.GetIdentities()); req.GetRole() == "" {
+			r.Identities = append(unlisted, r.Identities...)
+		}
 	})
 	if err != nil {
 		return nil, err
+	}
+	return r, nil
+}
+
+// BindAccount implements AuthService. Only a node can tell whether the account exists there, and which id it has.
+func (s *Service) BindAccount(ctx context.Context, req *volleyv1.BindAccountRequest) (*volleyv1.BindAccountResponse, error) {
+	if _, err := requireCaller(ctx); err != nil {
+		return nil, err
+	}
+	if _, err := s.requireCA(); err != nil {
+		return nil, err
+	}
+	if err := pki.CheckName("user", req.GetUser()); err != nil {
+		return nil, invalidArgument("%v", err)
+	}
+	if err := unixaccount.CheckName(req.GetUnixAccount()); err != nil && req.GetUnixAccount() != "" {
+		return nil, invalidArgument("%v", err)
+	}
+	r := &volleyv1.BindAccountResponse{}
+	e := &journalv1.Entry{Op: &journalv1.Entry_AccountBinding{AccountBinding: &journalv1.AccountBinding{User: req.GetUser(), UnixAccount: req.GetUnixAccount()}}}
+	noteEarlier := func(st *state.State) error {
+		r.EarlierAccount = st.Access().Bindings().AccountOf(req.GetUser())
+		return nil
+	}
+	if err := s.engine.DoAll(ctx, []engine.Command{{Entry: e, Views: engine.Views{Before: noteEarlier}}})[0].Err; err != nil {
+		return nil, toStatus(err)
 	}
 	return r, nil
 }
@@ -392,6 +423,11 @@ func (s *Service) Join(ctx context.Context, req *volleyv1.JoinRequest) (*volleyv
 	if req.GetLaunchId() != "" {
 		return s.joinLaunch(ctx, ca, req)
 	}
+	if expires, ok := pki.VerifyAdminToken(ca, req.GetTokenId(), req.GetTokenSecret()); ok {
+		if err := s.registerAdminToken(ctx, req, expires); err != nil {
+			return nil, err
+		}
+	}
 	secret := pki.HashSecret(req.GetTokenSecret())
 	_, _, err = s.findToken(ctx, req.GetTokenId(), secret, nil, "")
 	switch status.Code(err) {
@@ -435,7 +471,7 @@ func (s *Service) Join(ctx context.Context, req *volleyv1.JoinRequest) (*volleyv
 	}
 	err = s.commitAccess(ctx, &journalv1.Access{Op: &journalv1.Access_TokenUse{TokenUse: &journalv1.TokenUse{
 		Id: req.GetTokenId(), SecretHash: secret, KeyHash: key, Name: id.Name,
-		Serial: id.Serial, IssuedAt: id.Issued.UnixMilli(), ExpiresAt: id.NotAfter.UnixMilli(),
+		Serial: id.Serial, IssuedAt: id.Issued.UnixMilli(), ExpiresAt: id.NotAfter.UnixMilli(), RenewableUntil: pki.RenewableUntil(id),
 	}}})
 	if err != nil {
 		return nil, err
@@ -455,6 +491,32 @@ func (s *Service) Join(ctx context.Context, req *volleyv1.JoinRequest) (*volleyv
 	s.log.Info("joined", "who", id.String(), "pool", id.Pool, "groups", id.Groups, "token", token.GetId(), "serial", id.Serial)
 	s.purgeExpired(ctx)
 	return r, nil
+}
+
+// registerAdminToken journals a token of pki.NewAdminToken when it is first shown. From then on it is like any other.
+func (s *Service) registerAdminToken(ctx context.Context, req *volleyv1.JoinRequest, expires time.Time) error {
+	if !s.now().Before(expires) {
+		return toStatus(state.ErrTokenExpired)
+	}
+	op := &journalv1.TokenCreate{
+		Id: req.GetTokenId(), SecretHash: pki.HashSecret(req.GetTokenSecret()), Role: string(pki.Admin), Name: pki.FirstAdmin,
+		ExpiresAt: expires.UnixMilli(), CreatedBy: "admin-token",
+	}
+	isKnown := false
+	if err := s.view(ctx, func(st *state.State) {
+		isKnown = st.Access().Token(op.GetId()) != nil
+		if admin := st.Access().Identity(state.IdentityName{Role: op.GetRole(), Name: op.GetName()}); admin != nil {
+			op.Groups = admin.Groups
+			op.Leads = admin.Leads
+		}
+	}); err != nil || isKnown {
+		return err
+	}
+	err := s.commitAccess(ctx, &journalv1.Access{Op: &journalv1.Access_TokenCreate{TokenCreate: op}})
+	c, _ := FromContext(ctx)
+	object := describeToken(op.GetRole(), op.GetName(), "") + " from a coordinator's directory = token " + op.GetId()
+	s.auditor.record(volleyv1.AuthService_CreateToken_FullMethodName, c, object, err)
+	return err
 }
 
 // joinLaunch is Join with the token of a launch.
@@ -479,7 +541,7 @@ func (s *Service) joinLaunch(ctx context.Context, ca *pki.CA, req *volleyv1.Join
 	}
 	op := &journalv1.IdentityIssue{
 		Role: string(id.Role), Name: id.Name, Pool: id.Pool, Serial: id.Serial, LaunchId: req.GetLaunchId(),
-		IssuedAt: id.Issued.UnixMilli(), ExpiresAt: id.NotAfter.UnixMilli(),
+		IssuedAt: id.Issued.UnixMilli(), ExpiresAt: id.NotAfter.UnixMilli(), RenewableUntil: pki.RenewableUntil(id),
 	}
 	e := &journalv1.Entry{Op: &journalv1.Entry_Access{Access: &journalv1.Access{Op: &journalv1.Access_IdentityIssue{IdentityIssue: op}}}}
 	admit := func(st *state.State) error { return admitToLaunch(st, op) }
@@ -494,7 +556,7 @@ func (s *Service) joinLaunch(ctx context.Context, ca *pki.CA, req *volleyv1.Join
 }
 
 // checkNameIsFree refuses a name that a user has chosen if it would make them the owner of
-// somebody's jobs. Jobs belong to a name, whatever its role, and outlive certificates.
+// somebody's jobs or Unix account. These belong to a name, whatever its role, and outlive certificates.
 func (s *Service) checkNameIsFree(ctx context.Context, id pki.Identity) error {
 	var taken string
 	now := s.now().UnixMilli()
@@ -508,6 +570,9 @@ func (s *Service) checkNameIsFree(ctx context.Context, id pki.Identity) error {
 		}
 		if !st.JobIndex().OfUser(id.Name).Empty() {
 			taken = id.Name + " has jobs"
+		}
+		if st.Access().Bindings().AccountOf(id.Name) != "" {
+			taken = id.Name + " is bound to a Unix account"
 		}
 	}); err != nil || taken == "" {
 		return err
@@ -609,7 +674,7 @@ func (s *Service) Renew(ctx context.Context, req *volleyv1.RenewRequest) (*volle
 	}
 	err = s.commitAccess(ctx, &journalv1.Access{Op: &journalv1.Access_IdentityIssue{IdentityIssue: &journalv1.IdentityIssue{
 		Role: string(id.Role), Name: id.Name, Pool: id.Pool, Serial: id.Serial, FromSerial: c.Serial, Groups: id.Groups, Leads: id.Leads,
-		IssuedAt: id.Issued.UnixMilli(), ExpiresAt: id.NotAfter.UnixMilli(),
+		IssuedAt: id.Issued.UnixMilli(), ExpiresAt: id.NotAfter.UnixMilli(), RenewableUntil: pki.RenewableUntil(id),
 	}}})
 	if err != nil {
 		return nil, err
@@ -618,6 +683,42 @@ func (s *Service) Renew(ctx context.Context, req *volleyv1.RenewRequest) (*volle
 	return &volleyv1.RenewResponse{
 		Certificates: [][]byte{cert.Raw}, Authorities: [][]byte{ca.Certificate().Raw}, Identity: identityProto(id),
 	}, nil
+}
+
+// RenewExpired implements AuthService.
+func (s *Service) RenewExpired(ctx context.Context, req *volleyv1.RenewExpiredRequest) (*volleyv1.RenewExpiredResponse, error) {
+	if _, err := requireCaller(ctx); err != nil {
+		return nil, err
+	}
+	ca, err := s.requireCA()
+	if err != nil {
+		return nil, err
+	}
+	if len(req.GetCertificate()) == 0 {
+		return nil, invalidArgument("certificate is missing")
+	}
+	old, err := pki.VerifyRenewal(ca, req.GetCertificate(), req.GetCsr(), req.GetSignature())
+	if err != nil {
+		return nil, unauthenticated("%s", truncate(err.Error()))
+	}
+	id := pki.Identity{Role: old.Role, Name: old.Name, Pool: old.Pool}
+	cert, err := s.issueCertificate(ca, req.GetCsr(), &id, nil)
+	if err != nil {
+		return nil, err
+	}
+	op := &journalv1.IdentityIssue{
+		Role: string(id.Role), Name: id.Name, Pool: id.Pool, Serial: id.Serial, FromSerial: old.Serial,
+		IssuedAt: id.Issued.UnixMilli(), ExpiresAt: id.NotAfter.UnixMilli(), RenewableUntil: pki.RenewableUntil(id),
+	}
+	e := &journalv1.Entry{Op: &journalv1.Entry_Access{Access: &journalv1.Access{Op: &journalv1.Access_IdentityIssue{IdentityIssue: op}}}}
+	admit := func(st *state.State) error { return checkLateRenewal(st.Access(), old, s.now()) }
+	if err := s.engine.DoAll(ctx, []engine.Command{{Entry: e, Views: engine.Views{Before: admit}}})[0].Err; err != nil {
+		return nil, toStatus(err)
+	}
+	s.log.Info("renewed an expired certificate", "who", id.String(), "expired", old.NotAfter, "serial", id.Serial)
+	return &volleyv1.RenewExpiredResponse{Renewed: &volleyv1.RenewResponse{
+		Certificates: [][]byte{cert.Raw}, Authorities: [][]byte{ca.Certificate().Raw}, Identity: identityProto(id),
+	}}, nil
 }
 
 // tokenNameMismatch refuses a join under another name than the token's. Older clients look for the first

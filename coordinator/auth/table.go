@@ -197,6 +197,8 @@ var accessRules = map[string]accessRule{
 	tokens + "ListIdentities": {minRole: pki.Operator},
 	tokens + "Join":           {anyone: true, minRole: pki.Viewer, worker: true, coordinator: true, writes: true, sync: true},
 	tokens + "Renew":          {minRole: pki.Viewer, worker: true, coordinator: true, writes: true},
+	tokens + "RenewExpired":   {anyone: true, minRole: pki.Viewer, worker: true, coordinator: true, writes: true, sync: true},
+	tokens + "BindAccount":    {minRole: pki.Admin, writes: true, sync: true},
 	tokens + "WhoAmI":         {minRole: pki.Viewer, worker: true, coordinator: true},
 }
 

@@ -271,6 +271,10 @@ func (d *Dispatcher) Release(st *state.State, effects []state.Effect) {
 			if e.Terminal {
 				d.multiNodeJobs.drop(e.Job)
 			}
+		case state.AccountsEffect:
+			for _, s := range d.sessions {
+				s.queue(func(m *volleyv1.ConnectResponse) { m.WantedAccounts = listWantedAccounts(st) })
+			}
 		case state.RevokedEffect:
 			d.revoke(e)
 		case state.LimitEffect:
@@ -351,6 +355,9 @@ func (d *Dispatcher) attach(st *state.State, e state.HelloEffect, pace uint32) {
 			m.Limits = list
 		}
 		m.Revoked = d.revocations(st)
+		if wanted := listWantedAccounts(st); len(wanted.GetNames()) > 0 {
+			m.WantedAccounts = wanted
+		}
 		for _, h := range s.hello.GetHeld() {
 			// The worker may have restarted, and it does not store secrets.
 			if l := st.Lease(h.GetLeaseId()); l != nil && l.Worker == e.Worker {

@@ -133,7 +133,9 @@ func (s *session) addJobSpec(m *volleyv1.ConnectResponse, j *state.Job) {
 		return
 	}
 	s.jobs[j.ID] = true
-	m.Jobs = append(m.Jobs, &volleyv1.WorkerJob{Job: j.ID, JobId: j.IDString(), Spec: j.Spec, Size: j.MaxSize(), Secrets: s.d.secretsOf(j), User: new(j.User)})
+	m.Jobs = append(m.Jobs, &volleyv1.WorkerJob{
+		Job: j.ID, JobId: j.IDString(), Spec: j.Spec, Size: j.MaxSize(), Secrets: s.d.secretsOf(j), User: new(j.User), UnixAccount: j.Place.UnixAccount(),
+	})
 }
 
 // forget tells the worker of those purged jobs that it may know, and of all deleted ones. purged is
@@ -275,6 +277,9 @@ func (s *session) handle(ctx context.Context, m *volleyv1.ConnectRequest) error 
 		if err != nil {
 			return s.d.unavailable(err)
 		}
+	}
+	if err := journalNodeAccounts(ctx, s, m.GetUnixAccounts()); err != nil {
+		return s.d.unavailable(err)
 	}
 	if m.GetReport() != nil {
 		r := s.d.malformed.replace(s.hello.GetName(), m.GetReport())

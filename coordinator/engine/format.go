@@ -105,6 +105,12 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 	if l := e.GetWorkerLost(); l.GetSilentMs() != 0 && mayWrite(j, state.FormatInterruptionTimes) != nil {
 		l.SilentMs = 0
 	}
+	if use := e.GetAccess().GetTokenUse(); use != nil && mayWrite(j, state.FormatLateRenewal) != nil {
+		use.RenewableUntil = 0
+	}
+	if issue := e.GetAccess().GetIdentityIssue(); issue != nil && mayWrite(j, state.FormatLateRenewal) != nil {
+		issue.RenewableUntil = 0
+	}
 	if p := e.GetPurge(); p != nil && mayWrite(j, state.FormatAgedJobs) != nil {
 		p.Bound = journalv1.AgeingBound_AGEING_BOUND_UNSPECIFIED // nothing is remembered of the jobs
 	}

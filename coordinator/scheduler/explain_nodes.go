@@ -29,9 +29,11 @@ type nodeSurvey struct {
 	// tooOld nodes would match with a newer program. tooOldFor names the part of the job that needs one.
 	tooOld    int
 	tooOldFor string
-	// refusing nodes would match if the job had no image. refusal and refusalRemedy are those of the first.
+	// refusing nodes would match if the job had no image, or no Unix account. refusal and refusalRemedy are those of the first.
 	refusing               int
 	refusal, refusalRemedy string
+	// lackingAccount counts those of them that refuse the account.
+	lackingAccount int
 	// keptForGPU nodes are large enough but kept for tasks with GPUs.
 	keptForGPU int
 	// matchingDevices counts devices of the kind that the job asks for, unusableDevices those of
@@ -59,6 +61,7 @@ func surveyNodes(s *state.State, j *state.Job) (n nodeSurvey) {
 			if j.Place.NeedsUpgrade(w) {
 				n.countTooOld(j, w)
 			}
+			n.countAccountRefusal(j, w)
 			if reason, remedy := j.Place.ImageRefusal(w); reason != "" {
 				if n.refusing++; n.refusing == 1 {
 					n.refusal, n.refusalRemedy = reason, remedy
@@ -270,14 +273,30 @@ func (n *nodeSurvey) explainTooOld(r *volleyv1.ExplainJobResponse) {
 	}
 }
 
+func (n *nodeSurvey) countAccountRefusal(j *state.Job, w *state.Worker) {
+	reason := j.Place.AccountRefusal(w)
+	if reason == "" {
+		return
+	}
+	n.lackingAccount++
+	n.refusing++
+	if n.refusing == 1 {
+		n.refusal = fmt.Sprintf("%s cannot run tasks as the account %s: %s", w.Name(), j.Place.UnixAccount(), reason)
+		n.refusalRemedy = "ask an admin for a node that has this account, with a current worker that runs as root"
+	}
+}
+
 func (n *nodeSurvey) refusalText() string {
 	if n.refusing == 1 {
 		return n.refusal
 	}
+	if n.lackingAccount > 0 {
+		return fmt.Sprintf("%d nodes cannot run it; %s", n.refusing, n.refusal)
+	}
 	return fmt.Sprintf("%d nodes cannot run its image; %s", n.refusing, n.refusal)
 }
 
-// explainRefusals adds the nodes that the job's image rules out, unless the reason is about them already.
+// explainRefusals adds the nodes that the job's image or account rules out, unless the reason is about them already.
 func (n *nodeSurvey) explainRefusals(r *volleyv1.ExplainJobResponse) {
 	if n.refusing == 0 || strings.Contains(r.Reason, n.refusal) {
 		return

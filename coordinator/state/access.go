@@ -39,6 +39,9 @@ const (
 	gossipKeySize = 32 // bytes
 )
 
+// FormatLateRenewal adds certificates that can be renewed after they have expired.
+const FormatLateRenewal = 10
+
 // Access says who may call the cluster: join tokens, identities and their newest
 // certificates, revoked certificates, and the keys that encrypt gossip. All times are in
 // Unix milliseconds.
@@ -49,6 +52,7 @@ type Access struct {
 	// at which they have expired and can be forgotten.
 	revokedSerials map[string]int64
 	gossip         *journalv1.GossipKeysSet // nil: never set
+	bindings       AccountBindings
 }
 
 // Token is a join token. It is replaced, never written to.
@@ -82,6 +86,10 @@ type Identity struct {
 	TokenID       string
 	LaunchID      string // of a worker that a pool has started
 	keyHash       []byte // nil: the newest certificate was not issued for a token
+	// RenewableUntil is how long the certificate can be renewed although it has expired. 0: it cannot.
+	RenewableUntil int64
+	// RenewedFrom is the serial that it has replaced. It is set only with RenewableUntil.
+	RenewedFrom string
 }
 
 // EarlierGroups are the groups that a new token has left out while the certificates that have them were not
@@ -117,8 +125,14 @@ func (i *Identity) groupsLeftOut(t *Token, now int64) (e EarlierGroups) {
 }
 
 func newAccess() Access {
-	return Access{tokens: map[string]*Token{}, identities: map[IdentityName]*Identity{}, revokedSerials: map[string]int64{}}
+	return Access{
+		tokens: map[string]*Token{}, identities: map[IdentityName]*Identity{}, revokedSerials: map[string]int64{},
+		bindings: AccountBindings{byUser: map[string]string{}},
+	}
 }
+
+// Bindings returns the Unix accounts of users.
+func (a *Access) Bindings() *AccountBindings { return &a.bindings }
 
 // Token by id; nil if there is none.
 func (a *Access) Token(id string) *Token { return a.tokens[id] }
@@ -273,6 +287,7 @@ func (a *Access) useToken(op *journalv1.TokenUse, now int64) error {
 	err = a.replaceIdentity(&Identity{
 		IdentityName: name, Pool: t.GetPool(), Serial: op.GetSerial(), Issued: op.GetIssuedAt(), Expires: op.GetExpiresAt(),
 		Groups: t.GetGroups(), Leads: t.GetLeads(), Earlier: i.groupsLeftOut(t, now), TokenID: t.GetId(), keyHash: op.GetKeyHash(),
+		RenewableUntil: op.GetRenewableUntil(),
 	})
 	if err != nil {
 		return err
@@ -312,6 +327,10 @@ func (a *Access) issueIdentity(op *journalv1.IdentityIssue, now int64, emit func
 	}
 	next := &Identity{IdentityName: n, Pool: op.GetPool(), Serial: op.GetSerial(), Issued: op.GetIssuedAt(), Expires: op.GetExpiresAt()}
 	next.Groups, next.Leads, next.LaunchID = op.GetGroups(), op.GetLeads(), op.GetLaunchId()
+	if op.GetRenewableUntil() != 0 {
+		next.RenewableUntil = op.GetRenewableUntil()
+		next.RenewedFrom = op.GetFromSerial()
+	}
 	if i := a.identities[n]; i != nil && i.Serial != "" && next.LaunchID == "" {
 		if i.LaunchID != "" && i.Issued <= i.Revoked {
 			return fmt.Errorf("issue a certificate for %s: %w: its part in the launch has ended", n, ErrConflict)
@@ -385,6 +404,8 @@ func (a *Access) revokeIdentity(op *journalv1.IdentityRevoke, now int64, emit fu
 	// Certificates state the time of issue in whole seconds.
 	next.Revoked = max(next.Revoked, now/secondMS*secondMS)
 	next.Earlier = EarlierGroups{}
+	next.RenewableUntil = 0
+	next.RenewedFrom = ""
 	next.revokedExpire = max(next.revokedExpire, op.GetKeepUntil())
 	a.identities[n] = &next
 	emit(RevokedEffect{Name: n, At: next.Revoked})
@@ -465,14 +486,17 @@ func (t *Token) ended(now int64) bool {
 }
 
 // ended reports whether the identity can be forgotten.
-func (i *Identity) ended(now int64) bool { return max(i.Expires+keepEnded, i.revokedExpire) < now }
+func (i *Identity) ended(now int64) bool {
+	return max(i.Expires+keepEnded, i.revokedExpire, i.RenewableUntil) < now
+}
 
 // snapshot is nil when there is nothing: a cluster without identities has no such frame.
 func (a *Access) snapshot() *journalv1.SnapshotAccess {
-	if len(a.tokens)+len(a.identities)+len(a.revokedSerials) == 0 && a.gossip == nil {
+	if len(a.tokens)+len(a.identities)+len(a.revokedSerials)+len(a.bindings.wanted) == 0 && a.gossip == nil {
 		return nil
 	}
 	m := &journalv1.SnapshotAccess{GossipKeys: a.gossip}
+	a.bindings.addToSnapshot(m)
 	for _, t := range a.Tokens() {
 		m.Tokens = append(m.Tokens, &journalv1.SnapshotToken{
 			Create: t.TokenCreate, CreatedAt: t.Created, UsedAt: t.Used, RevokedAt: t.Revoked, KeyHash: t.keyHash, UsedBy: t.UsedBy,
@@ -483,6 +507,7 @@ func (a *Access) snapshot() *journalv1.SnapshotAccess {
 			Role: i.Role, Name: i.Name, Pool: i.Pool, Serial: i.Serial, IssuedAt: i.Issued, ExpiresAt: i.Expires,
 			RevokedAt: i.Revoked, KeepUntil: i.revokedExpire, TokenId: i.TokenID, KeyHash: i.keyHash, Groups: i.Groups, Leads: i.Leads,
 			EarlierGroups: i.Earlier.Groups, EarlierLeads: i.Earlier.Leads, EarlierUntil: i.Earlier.Until, LaunchId: i.LaunchID,
+			RenewableUntil: i.RenewableUntil, RenewedFrom: i.RenewedFrom,
 		})
 	}
 	for _, serial := range slices.Sorted(maps.Keys(a.revokedSerials)) {
@@ -511,12 +536,14 @@ func (a *Access) restore(m *journalv1.SnapshotAccess) error {
 			IdentityName: n, Pool: i.GetPool(), Serial: i.GetSerial(), Issued: i.GetIssuedAt(), Expires: i.GetExpiresAt(),
 			Revoked: i.GetRevokedAt(), revokedExpire: i.GetKeepUntil(), TokenID: i.GetTokenId(), keyHash: i.GetKeyHash(), LaunchID: i.GetLaunchId(),
 			Groups: i.GetGroups(), Leads: i.GetLeads(), Earlier: EarlierGroups{i.GetEarlierGroups(), i.GetEarlierLeads(), i.GetEarlierUntil()},
+			RenewableUntil: i.GetRenewableUntil(), RenewedFrom: i.GetRenewedFrom(),
 		}
 	}
 	for _, r := range m.GetSerials() {
 		a.revokedSerials[r.GetSerial()] = r.GetKeepUntil()
 	}
 	a.gossip = m.GetGossipKeys()
+	a.bindings.restore(m)
 	return a.check()
 }
 

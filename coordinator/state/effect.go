@@ -63,6 +63,9 @@ type RevokedEffect struct {
 	At     int64
 }
 
+// AccountsEffect says that a user was bound to a Unix account, or unbound.
+type AccountsEffect struct{}
+
 // GossipKeysEffect says that the keys of gossip were replaced.
 type GossipKeysEffect struct{ Revision uint64 }
 
@@ -93,6 +96,8 @@ func changesSharing(e *journalv1.Entry) bool {
 }
 
 func (LimitEffect) effect() {}
+
+func (AccountsEffect) effect() {}
 
 func (GossipKeysEffect) effect() {}
 

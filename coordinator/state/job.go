@@ -1129,7 +1129,7 @@ func (j *Job) MeanDuration() uint64 {
 // Proto renders the job for the public API.
 func (j *Job) Proto() *volleyv1.Job {
 	p := &volleyv1.Job{
-		Id: j.IDString(), Name: j.Name(), Queue: j.Spec.GetQueue(), User: j.User, Group: j.Spec.GetGroup(), State: j.State(), Size: j.Size, Array: j.Array,
+		Id: j.IDString(), Name: j.Name(), Queue: j.Spec.GetQueue(), User: j.User, UnixAccount: j.Place.unixAccount, Group: j.Spec.GetGroup(), State: j.State(), Size: j.Size, Array: j.Array,
 		Counts: j.Counts(), Deferred: j.IsDeferred(),
 		CreatedAt: j.Created, StartedAt: j.Started, StoppedAt: j.Stopped,
 		Priority: j.Spec.GetPriority(), StaleResults: j.stale, LostAttempts: j.lostRuns,
@@ -1271,7 +1271,7 @@ func (j *Job) ownBlankParts() {
 
 func (j *Job) snapshot() *journalv1.SnapshotJob {
 	m := &journalv1.SnapshotJob{
-		Id: j.ID, Spec: j.Spec, Size: j.Size, Array: j.Array, IdempotencyKey: j.Key, User: j.User,
+		Id: j.ID, Spec: j.Spec, Size: j.Size, Array: j.Array, IdempotencyKey: j.Key, User: j.User, UnixAccount: j.Place.unixAccount,
 		Created: j.Created, Started: j.Started, Stopped: j.Stopped, Terminal: j.terminal,
 		Ready: j.ready.AppendPacked(nil), Cancelled: j.cancelled.AppendPacked(nil),
 		DepFailed: j.depFailed.AppendPacked(nil), Killing: j.killing.AppendPacked(nil),
@@ -1308,6 +1308,7 @@ func readJob(m *journalv1.SnapshotJob, epoch uint64) (*Job, error) {
 		jobLinks:     newJobLinks(m.GetDepends(), m.GetSatisfied(), m.GetDependents()).withCompanions(m.GetCompanions(), m.GetCompanionError()),
 		shownReasons: m.GetShownReasons(), reusesDetails: m.GetReusesDetails(), KeptDone: m.GetKeptDone(), Pinned: m.GetPinned(),
 	}
+	j.Place.requireAccount(m.GetUnixAccount())
 	j.jobProgress = &jobProgress{
 		Started: m.GetStarted(), Stopped: m.GetStopped(), cancelReason: m.GetCancelReason(), cancelledBy: m.GetCancelledBy(), fence: m.GetFence(), reads: m.GetReads(), nodeFacts: m.GetNodeFacts(),
 		best: Best{OK: m.GetHasBest(), Index: m.GetBestIndex(), Value: m.GetBestValue()}, partsReleased: m.GetPartsReleased(), heldByOverlap: m.GetHeldByOverlap(),

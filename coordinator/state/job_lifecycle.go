@@ -29,6 +29,7 @@ type jobLifecycle struct {
 
 	step      *applyContext
 	limits    *Limits
+	bindings  *AccountBindings
 	accounts  *accountTable
 	pools     *PoolTable
 	quotas    *QuotaTable
@@ -88,6 +89,7 @@ func (lc *jobLifecycle) startCompanion(j *Job, kind volleyv1.CompanionKind) {
 	}
 	op := &journalv1.Submit{Spec: companionSpec(j, kind), Size: 1, User: j.User}
 	c := newJob(op, lc.jobs.nextID, lc.jobs.epoch, lc.step.now, newJobProgress(true))
+	c.Place.requireAccount(j.Place.unixAccount)
 	lc.jobs.nextID++
 	lc.jobs.add(c)
 	lc.countLive(c, 1)
@@ -161,6 +163,7 @@ func (lc *jobLifecycle) submitWithHold(op *journalv1.Submit, isHeld bool) (Resul
 		return Result{}, err
 	}
 	j := newJob(op, lc.jobs.nextID, lc.jobs.epoch, lc.step.now, lc.jobs.progressOfNewJob(op.GetTally()))
+	j.Place.requireAccount(lc.bindings.AccountOf(j.User))
 	j.heldByOverlap = isHeld
 	lc.jobs.nextID++
 	for _, r := range op.GetReuse() {
@@ -240,6 +243,7 @@ func (lc *jobLifecycle) completeDeferred(op *journalv1.Submit) (Result, error) {
 	j = lc.jobs.writable(j.ID)
 	lc.countLive(j, -1)
 	complete := newJob(op, j.ID, j.epoch, j.Created, j.jobProgress)
+	complete.Place.requireAccount(j.Place.unixAccount)
 	complete.Key, complete.User, complete.jobLinks, complete.sequential = j.Key, j.User, j.jobLinks, j.sequential
 	complete.indexedState, complete.eventState, complete.changing = j.indexedState, j.eventState, j.changing
 	*j = *complete
@@ -562,7 +566,7 @@ func (lc *jobLifecycle) checkRestart(j *Job, failedOnly bool) error {
 	if failedOnly && j.failed > 0 && hasTooManyFailedRecords(j, j.taskSucceeded) {
 		return fmt.Errorf("%w: job %d has skipped more records than its maxFailures allows: run its job file again, which tries them too", ErrConflict, j.ID)
 	}
-	return cmp.Or(lc.pools.checkAccepts(j.Spec), lc.quotas.checkJobs(j.User, j.Spec))
+	return cmp.Or(lc.bindings.checkMayRunAgain(j), lc.pools.checkAccepts(j.Spec), lc.quotas.checkJobs(j.User, j.Spec))
 }
 
 // restart does a rerun that is allowed, and counts its tasks.

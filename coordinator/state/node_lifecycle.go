@@ -63,6 +63,9 @@ func (nl *nodeLifecycle) hello(h *volleyv1.Hello, launch *volleyv1.Launch) (Resu
 	}
 	nl.workers.addListed(w)
 	restarted := w.Epoch != h.GetEpoch()
+	if restarted {
+		w.unixAccounts = nodeAccounts{}
+	}
 	if restarted || w.isAway() {
 		w.leaving = false
 	}
@@ -234,6 +237,7 @@ func (nl *nodeLifecycle) nodeForget(op *journalv1.NodeForget) (Result, error) {
 			continue
 		}
 		nl.workers.setStatus(w, NodeGone)
+		w.unixAccounts = nodeAccounts{}
 		w.drain, w.leaving, w.goneAt, w.reclaimed, w.Capacity, w.deviceTable = nil, false, 0, false, Shape{}, deviceTable{}
 		w.Hello = &volleyv1.Hello{NodeId: w.NodeID(), Name: w.Name(), Number: w.Hello.GetNumber(), Login: w.Hello.GetLogin()}
 		nl.workers.removeListed(w)
@@ -516,7 +520,7 @@ func (nl *nodeLifecycle) restore(m *journalv1.SnapshotWorker) error {
 		Hello: m.GetHello(), Epoch: m.GetEpoch(), Session: m.GetSession(), Status: NodeLost, Connected: m.GetConnected(),
 		Capacity: Shape{CPUMilli: c.GetCpuMilli(), Memory: c.GetMemoryBytes()},
 		drain:    readDrain(m.GetDrain()), leaving: m.GetLeaving(), goneAt: m.GetGone(),
-		spotSince: m.GetCounted(), reclaimed: m.GetTaken(),
+		spotSince: m.GetCounted(), reclaimed: m.GetTaken(), unixAccounts: newNodeAccounts(m.GetUnixAccounts()),
 	}
 	nl.workers.add(w, w.NodeID())
 	nl.setEndsAt(w, m.GetEnds())

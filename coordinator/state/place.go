@@ -39,6 +39,8 @@ type placeScope struct {
 	queue string
 	// chosenPool is set by Job.InPool only.
 	chosenPool string
+	// unixAccount is what the tasks run as; empty: none.
+	unixAccount string
 }
 
 // NewPlace returns the place that a job asks for.
@@ -94,13 +96,43 @@ func (p *Place) Any() bool { return p.nodes == nil && p.chosenPool == "" }
 func (p *Place) ChosenPool() string { return p.chosenPool }
 
 // choosePool restricts a copy of a place to one of its pools.
-func (p *Place) choosePool(pool string) { p.placeScope = &placeScope{p.nodes, p.image, p.queue, pool} }
+func (p *Place) choosePool(pool string) {
+	scope := *p.placeScope
+	scope.chosenPool = pool
+	p.placeScope = &scope
+}
+
+// requireAccount restricts a place fresh from NewPlace to the workers that run tasks as a Unix account, if any.
+func (p *Place) requireAccount(account string) {
+	if account != "" {
+		p.unixAccount = account
+		p.key = "account " + account + "\x00" + p.key // first, where no label can pose as it
+	}
+}
+
+// UnixAccount is the account that the tasks run as; empty: none.
+func (p *Place) UnixAccount() string { return p.unixAccount }
+
+// lacksAccount is false for a PlannedWorker, whose accounts nobody knows yet.
+func (p *Place) lacksAccount(w *Worker) bool {
+	return p.unixAccount != "" && w.pools != nil && refusalOfAccount(w, p.unixAccount) != ""
+}
+
+// AccountRefusal says why the job's Unix account alone keeps the worker from running the tasks, or returns "".
+func (p *Place) AccountRefusal(w *Worker) string {
+	if !p.lacksAccount(w) || !p.matchesWithoutAccount(w) {
+		return ""
+	}
+	return refusalOfAccount(w, p.unixAccount)
+}
 
 // namedOrChosenPool is the one that was chosen, or that the job names; empty: neither.
 func (p *Place) namedOrChosenPool() string { return cmp.Or(p.chosenPool, p.nodes.GetPool()) }
 
 // Matches reports whether the worker may run the tasks.
-func (p *Place) Matches(w *Worker) bool {
+func (p *Place) Matches(w *Worker) bool { return p.matchesWithoutAccount(w) && !p.lacksAccount(w) }
+
+func (p *Place) matchesWithoutAccount(w *Worker) bool {
 	return p.names(w) && !p.isTooOld(w) && p.image.areMetBy(w.Hello)
 }
 

@@ -110,7 +110,7 @@ func New() *State {
 		step: &s.step, quotas: &s.quotas, jobs: &s.jobs, workers: &s.workers, granted: &s.lifecycle.granted,
 	}
 	s.multiNode = multiNodeJobs{held: map[uint64]struct{}{}, step: &s.step, leases: &s.leases}
-	s.lifecycle = jobLifecycle{step: &s.step, limits: &s.limits, pools: &s.pools, quotas: &s.quotas, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, multiNode: &s.multiNode}
+	s.lifecycle = jobLifecycle{step: &s.step, bindings: &s.access.bindings, limits: &s.limits, pools: &s.pools, quotas: &s.quotas, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, multiNode: &s.multiNode}
 	s.leases.accounts, s.lifecycle.accounts, s.lifecycle.classes.lines = &s.accounts, &s.accounts, &s.lines
 	s.results = resultRecorder{lostLeaseJobs: map[uint64]uint64{}, launches: &s.launches, step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle}
 	s.nodes = nodeLifecycle{step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle, results: &s.results}
@@ -275,6 +275,10 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 		return s.nodes.workerDrain(op.WorkerDrain)
 	case *journalv1.Entry_WorkerMachine:
 		return s.launches.workerMachine(op.WorkerMachine)
+	case *journalv1.Entry_WorkerAccounts:
+		return applyWorkerAccounts(&s.workers, op.WorkerAccounts)
+	case *journalv1.Entry_AccountBinding:
+		return Result{}, s.access.bindings.bind(op.AccountBinding, &s.jobs, s.step.emit)
 	case *journalv1.Entry_NodeDrain:
 		return s.nodes.nodeDrain(op.NodeDrain)
 	case *journalv1.Entry_NodeResume:

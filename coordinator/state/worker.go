@@ -46,6 +46,8 @@ type Worker struct {
 	slotChanges uint64
 	// hasFullDisk is what the current session has said. It is in no entry and no snapshot.
 	hasFullDisk bool
+	// unixAccounts outlasts a session, but not the process.
+	unixAccounts nodeAccounts
 	// drain is replaced, never written to: frozen copies share it.
 	drain *Drain
 	// leaving: the worker process asked for no more work.

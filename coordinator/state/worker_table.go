@@ -198,7 +198,7 @@ func (t *workerTable) snapshot() (list []*journalv1.SnapshotWorker) {
 		list = append(list, &journalv1.SnapshotWorker{
 			Hello: w.Hello, Epoch: w.Epoch, Status: uint32(w.Status), Connected: w.Connected, Session: w.Session,
 			Drain: w.drain.snapshot(), Leaving: w.leaving, Gone: w.goneAt, Devices: w.deviceTable.snapshot(w.Hello),
-			Ends: w.endsAt, Counted: w.spotSince, Taken: w.reclaimed,
+			Ends: w.endsAt, Counted: w.spotSince, Taken: w.reclaimed, UnixAccounts: w.unixAccounts.report,
 		})
 	}
 	return list

@@ -152,7 +152,7 @@ func checkCertificates(r *Report, path string) {
 		}
 		switch {
 		case left <= 0:
-			r.fail("certificate", path, "let the server join again with a new token; check the clock", "%s has expired at %s", name, c.NotAfter.Format(time.RFC3339))
+			r.fail("certificate", path, "check the clock, and start the server, which renews it; a worker needs a new token after 28 days", "%s has expired at %s", name, c.NotAfter.Format(time.RFC3339))
 		case now.Before(c.NotBefore):
 			r.fail("certificate", path, "set the clock of this machine", "%s is not valid until %s", name, c.NotBefore.Format(time.RFC3339))
 		case left < life/4:

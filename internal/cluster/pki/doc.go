@@ -47,6 +47,9 @@
 // A Renewer looks at the wall clock at least every ten minutes, because a
 // timer stands still while a machine is suspended.
 //
+// TLS never accepts an expired certificate. A worker renews one over a connection without a certificate, and
+// proves with [SignRenewal] that it has the key.
+//
 // TLS is 1.3 only, without session tickets: a resumed session would carry an
 // identity that was verified against yesterday's CA.
 //

@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package scheduler
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+func submitAsBoundUser(c *cluster, size uint64, ranks *volleyv1.MultiNode) {
+	c.must(&journalv1.Entry{Op: &journalv1.Entry_AccountBinding{AccountBinding: &journalv1.AccountBinding{User: "ann", UnixAccount: "alee"}}})
+	c.must(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{
+		Size: size, Array: size > 1, User: "ann", Spec: &volleyv1.JobSpec{Name: "a", Run: "a", MultiNode: ranks},
+	}}})
+}
+
+func reportAccount(c *cluster, refusal string) {
+	w := c.st.WorkerByNode("w")
+	c.must(&journalv1.Entry{Op: &journalv1.Entry_WorkerAccounts{WorkerAccounts: &journalv1.WorkerAccounts{
+		NodeId: "w", Epoch: w.Epoch, Session: w.Session, Accounts: &volleyv1.NodeAccounts{Accounts: []*volleyv1.NodeAccount{{Name: "alee", Refusal: refusal}}},
+	}}})
+}
+
+func TestJobWaitsForANodeWithItsAccount(t *testing.T) {
+	t.Parallel()
+	for name, ranks := range map[string]*volleyv1.MultiNode{"one task": nil, "multi-node": {Nodes: 1}} {
+		c := newCluster(t, Options{})
+		join := func(epoch uint64, format uint32) {
+			c.must(hello(&volleyv1.Hello{NodeId: "w", Name: "w", Epoch: epoch, JobFormat: format, Capacity: &volleyv1.Resources{CpuMilli: 1000}}))
+		}
+		waitsBecause := func(reason string) {
+			t.Helper()
+			c.want(true)
+			if r := Explain(c.st, c.st.Job(1), nil); !strings.HasSuffix(r.GetReason(), "w cannot run tasks as the account alee: "+reason) {
+				t.Errorf("%s: %v, want %q", name, r, reason)
+			}
+		}
+		join(1, 10)
+		reportAccount(c, "")
+		join(2, 9)
+		submitAsBoundUser(c, 1, ranks)
+		waitsBecause("its version of volley is too old")
+		join(3, 10)
+		waitsBecause("it has not looked the account up yet")
+		reportAccount(c, "there is none")
+		waitsBecause("there is none")
+		reportAccount(c, "")
+		c.plan(false)
+		if counts := c.st.Job(1).Counts(); counts.GetStarting() != 1 {
+			t.Errorf("%s: with the account: %v", name, counts)
+		}
+	}
+}
+
+func TestNodeThatLosesAnAccountGetsNoMoreTasks(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, Options{})
+	c.node("w", 2)
+	reportAccount(c, "")
+	submitAsBoundUser(c, 1000, nil)
+	if len(c.plan(true)) == 0 {
+		t.Fatal("nothing was granted")
+	}
+	reportAccount(c, "there is none")
+	c.finish("w", 1, 0, 1, time.Millisecond)
+	c.want(false)
+	c.want(true)
+}
