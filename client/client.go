@@ -1563,6 +1563,11 @@ func (c *Client) Shares(ctx context.Context) (*volleyv1.ListSharesResponse, erro
 	return call(ctx, c, "list shares", c.shares.ListShares, &volleyv1.ListSharesRequest{})
 }
 
+// Usage adds up the daily totals of what tasks have held.
+func (c *Client) Usage(ctx context.Context, req *volleyv1.GetUsageRequest) (*volleyv1.GetUsageResponse, error) {
+	return call(ctx, c, "get usage", c.shares.GetUsage, req)
+}
+
 // PutShare sets the weight of a user or group.
 func (c *Client) PutShare(ctx context.Context, share *volleyv1.Share) (*volleyv1.Share, error) {
 	r, err := call(ctx, c, "set weight", c.shares.PutShare, &volleyv1.PutShareRequest{Share: share})

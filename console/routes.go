@@ -32,6 +32,8 @@ func (s *Server) addRoutes() {
 	s.handleAction("pools/{pool}/resume", resumePool)
 	s.handlePage("queues", readQueues)
 	s.handlePage("users", readUsers)
+	s.handlePage("usage", readUsagePage)
+	s.handleFile("usage.csv", writeUsageCSV)
 	s.handlePage("limits", readLimits)
 	s.handlePage("flows", readFlows)
 	s.handlePage("jobs/{job}/flow", readFlow)
@@ -61,6 +63,7 @@ func sections() []navSection {
 		{"pools", "Pools", "M4 13a3 3 0 0 1 0-6 4 4 0 0 1 8 0 3 3 0 0 1 0 6z"},
 		{"queues", "Queues", "M8 2l6 3-6 3-6-3zM2 8l6 3 6-3M2 11l6 3 6-3"},
 		{"users", "Users", "M8 2a3 3 0 0 0 0 6 3 3 0 0 0 0-6M2 14c1-5 11-5 12 0"},
+		{"usage", "Monthly usage", "M2 14h12M4 11V8m4 3V2m4 9V5"},
 		{"limits", "Limits", "M3 13a6.3 6.3 0 1 1 10 0M8 10l3-3"},
 		{"notifications", "Notifications", "M2 11h12l-2-2V6a4 4 0 0 0-8 0v3zM7 14h2"},
 	}

@@ -36,6 +36,7 @@ type collector struct {
 	dispatch *dispatch.Dispatcher
 	version  string
 	log      *slog.Logger
+	usage    usageCounters
 }
 
 func desc(name, help string, labels ...string) *prometheus.Desc {
@@ -75,7 +76,7 @@ var (
 )
 
 func (c *collector) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range slices.Concat(userDescs.all(), groupDescs.all(), []*prometheus.Desc{
+	for _, d := range slices.Concat(userDescs.all(), groupDescs.all(), usageDescs[:], []*prometheus.Desc{
 		coordinatorInfoDesc, leaderDesc, termDesc, sessionsDesc, cpuDesc, rssDesc, batchesDesc, bytesDesc, syncsDesc, logBytesDesc, replayDesc, freeDesc,
 		lowSpaceDesc, gaveUpDesc, preemptedDesc, preemptedLostDesc, nodesDesc, devicesDesc, allocatedDesc, jobsDesc, tasksDesc,
 		quotaDesc, quotaUsedDesc, notifyWaitingDesc, notifySentDesc, notifyFailedDesc,
@@ -120,6 +121,9 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	counter(preemptedDesc, float64(t.preempted))
 	counter(preemptedLostDesc, float64(t.preemptedLostMS)/1000)
 	exportShares(t.shares, gauge)
+	if c.engine.Leading() {
+		c.usage.exportCounters(t.usage, counter)
+	}
 	exportQuotas(t.quotas, gauge)
 	for _, r := range t.receivers {
 		gauge(notifyWaitingDesc, float64(r.GetWaiting()), r.GetReceiver().GetName())
@@ -170,6 +174,7 @@ type stateMetrics struct {
 	queues  map[string]*queueTally
 	shares  []*volleyv1.ShareInfo
 	quotas  []*volleyv1.QuotaInfo
+	usage   []usageSum
 
 	receivers []*volleyv1.ReceiverStatus
 	// launching has the pools with a provider.
@@ -236,6 +241,7 @@ func (t *stateMetrics) collect(st *state.State) {
 	}
 	t.cluster, t.shares, t.quotas = st.ClusterID(), scheduler.ShareInfos(st), st.Quotas().List()
 	t.preempted, t.preemptedLostMS = st.Preemptions().Totals()
+	t.usage = sumUsage(st)
 	for _, b := range st.Outboxes().All() {
 		t.receivers = append(t.receivers, b.Status())
 	}

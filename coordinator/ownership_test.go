@@ -271,7 +271,7 @@ var otherCalls = strings.Fields(`
 	ListPools PutPool DeletePool TryPool ResumePool ListLaunches GetSpaceUsage
 	ListReceivers PutReceiver DeleteReceiver TestReceiver
 	GetAwsSettings PutAwsSettings CreateAwsKey GetPersonalAwsKey ListAwsKeys RevokeAwsKey PutAwsRecord ListAwsRecords DeleteAwsRecord
-	ListShares PutShare DeleteShare ListQuotas PutQuota DeleteQuota GetSharePolicy PutSharePolicy`)
+	GetUsage ListShares PutShare DeleteShare ListQuotas PutQuota DeleteQuota GetSharePolicy PutSharePolicy`)
 
 // privilegedCalls have all of any job, and are for admins or workers.
 var privilegedCalls = strings.Fields(`BackupCoordinator Connect Exec GetBlock CopyImage PutOutput PutOutputs GetObject PutObject ListObjects DeleteObjects RemoveBlobs`)

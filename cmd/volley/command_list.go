@@ -55,6 +55,7 @@ func listCommands() []commandEntry {
 		{"ec2", "server", newEC2Command},
 		{"share", "server", newShareCommand},
 		{"quota", "server", newQuotaCommand},
+		{"usage", "server", newUsageCommand},
 		{"cluster", "server", newClusterCommand},
 		{"image", "server", newImageCommand},
 		{"limit", "server", newLimitCommand},

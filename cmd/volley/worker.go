@@ -121,7 +121,7 @@ It exits when it is drained and at SIGHUP. --gossip and --http are off by defaul
 	f.DurationVar(&o.notices.GCPPreemptionNotice, "gcp-preemption-notice", 0, "preemption notice `duration` that this Spot VM of Google Cloud was created with, as in 120s (default: none, which leaves 30s)")
 	f.Var(&o.maxRuntime, "max-runtime", "exit after this time, as in 4h: tasks with checkpoints are saved in time and continue elsewhere (default: SLURM_JOB_END_TIME in a job of Slurm 23.02 or later, else no limit)")
 	f.BoolVar(&o.machine.Spot, "spot", false, "mark the node as a Spot machine (default: from the cloud's metadata service)")
-	f.Float64Var(&o.machine.Price, "price", 0, "`price` of the machine per hour, in any currency, as in 0.41; used to report the cost of interruptions")
+	f.Float64Var(&o.machine.Price, "price", 0, "`price` of the machine per hour, in any currency, as in 0.41; for the cost of jobs, and in volley usage")
 	f.StringVar(&o.store, "store", "", "`directory`, s3://BUCKET/PREFIX or coordinator, for the checkpoints and the output of tasks, the same for all workers: tasks can then continue on any of them, and volley logs works without the node (default: $VOLLEY_STORE, else coordinator with --launch, else a directory below --data)")
 	f.StringVar(&o.fileCache, "file-cache", "", "`size` above which files and environments that no task uses are deleted from --data, or with --launch from ~/.cache/volley, as in 50GiB (default: a tenth of the disk)")
 	f.StringVar(&o.imageSpace, "image-space", "", "`size` above which container images that no job uses are deleted from --data, as in 200GiB (default: a fifth of the disk)")

@@ -29,6 +29,11 @@ type shareService struct {
 	engine Engine
 }
 
+// GetUsage implements ShareService.
+func (s *shareService) GetUsage(ctx context.Context, req *volleyv1.GetUsageRequest) (*volleyv1.GetUsageResponse, error) {
+	return readUsage(ctx, s.engine, req)
+}
+
 // ListShares implements ShareService.
 func (s *shareService) ListShares(ctx context.Context, _ *volleyv1.ListSharesRequest) (*volleyv1.ListSharesResponse, error) {
 	out := &volleyv1.ListSharesResponse{}

@@ -117,6 +117,7 @@ var accessRules = map[string]accessRule{
 	pools + "ResumePool":   {minRole: pki.Operator, writes: true},
 	pools + "TryPool":      {minRole: pki.Admin, writes: true},
 
+	shares + "GetUsage":       {minRole: pki.Viewer},
 	shares + "ListShares":     {minRole: pki.Viewer},
 	shares + "PutShare":       {minRole: pki.Operator, writes: true},
 	shares + "DeleteShare":    {minRole: pki.Operator, writes: true},

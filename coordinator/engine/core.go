@@ -87,6 +87,8 @@ type Options struct {
 	KeepExperiments bool
 	// experimentsStay: KeepExperiments is set, and KeepAge was not given.
 	experimentsStay bool
+	// CountUsage has the leader write the entries without which the state keeps no daily totals.
+	CountUsage bool
 	// KeepNodes is how long a node is listed after it was lost or has left.
 	// Default: 7 days. Negative: for ever.
 	KeepNodes time.Duration
@@ -352,6 +354,7 @@ func (c *Core) DoWith(now time.Time, e *journalv1.Entry, v Views, reply Reply) {
 		}
 		return
 	}
+	c.markUsageIfDue(now)
 	size := entrySize(e)
 	r, err := state.Result{}, checkEntrySize(size)
 	if err == nil && addsWork(e) {
@@ -379,6 +382,14 @@ func (c *Core) DoWith(now time.Time, e *journalv1.Entry, v Views, reply Reply) {
 			}
 			reply(r, err)
 		})
+	}
+}
+
+// markUsageIfDue comes before the other entries of a moment, which would hide an outage from the daily totals.
+func (c *Core) markUsageIfDue(now time.Time) {
+	if c.opts.CountUsage && c.state.LiveJobs() > 0 && c.state.Usage().IsMarkDue(now.UnixMilli()) {
+		mark := &journalv1.Entry{Op: &journalv1.Entry_UsageMark{UsageMark: &journalv1.UsageMark{}}}
+		_, _ = c.apply(now, mark, entrySize(mark)) // refused until all coordinators read it
 	}
 }
 
@@ -557,6 +568,7 @@ func (c *Core) Tick(now time.Time) {
 		c.holds.discountPause(gap, at)
 	}
 	c.lastTick = at
+	c.markUsageIfDue(now)
 
 	propose := func(e *journalv1.Entry) error {
 		_, err := c.apply(now, e, entrySize(e))
@@ -582,6 +594,7 @@ func (c *Core) runScheduler(now time.Time) (planErr error) {
 	if !full && !c.changedSincePlan && !c.sched.HasUnfinished() {
 		return nil
 	}
+	c.markUsageIfDue(now)
 	c.changedSincePlan = false
 	if full {
 		c.lastFull = at

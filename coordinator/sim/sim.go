@@ -289,6 +289,7 @@ func newSim(opts Options) *sim {
 	lease := time.Duration(4+s.rng.IntN(5)) * time.Second
 	o := engine.Options{
 		WorkerLease: lease, ReconnectGrace: 3 * time.Second, ProbeGrace: 3 * time.Second, ReturnGrace: max(time.Duration(30+s.rng.IntN(30))*time.Second, lease),
+		CountUsage:      true,
 		KeepJobs:        pick(s, 3, 8, 10_000),
 		KeepAge:         time.Duration(pick(s, 5, keepLong)) * time.Second,
 		SnapshotRecords: uint64(pick(s, 5, 20, 100, 100_000)),

@@ -30,6 +30,7 @@ type accountTable struct {
 
 	step   *applyContext
 	shares *ShareSettings
+	usage  *UsageTable
 }
 
 // of returns the account of an owner, and opens it if there is none.
@@ -92,6 +93,7 @@ func (t *accountTable) countWaiting(j *Job) {
 		a.waiting[j.Shape.UseKind()] += more
 	}
 	j.countedReady += more
+	t.usage.addWaiting(j, more)
 }
 
 // countClass adds n to the classes of an owner.
@@ -119,6 +121,7 @@ func (t *accountTable) chargeLease(j *Job, l *Lease, w *Worker) {
 		a.running += running - l.countedRunning
 	}
 	l.held, l.countedRunning = held, running
+	t.usage.countWaitingInLease(j, l)
 }
 
 // advanceClock moves the clock to the time of the entry. It must not be called for an entry that is refused.

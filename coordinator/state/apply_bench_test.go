@@ -31,9 +31,11 @@ func newReporter(tb testing.TB, size uint64, results int) *reporter {
 		r.lr.StartMs = append(r.lr.StartMs, int64(n%2))
 		r.lr.DurationUs = append(r.lr.DurationUs, uint64(1000+n))
 	}
+	r.lr.StartMs[0] = 1000
 	r.rep = &volleyv1.Report{Leases: []*volleyv1.LeaseReport{r.lr}}
-	r.entry = &journalv1.Entry{Op: &journalv1.Entry_WorkerReport{WorkerReport: &journalv1.WorkerReport{NodeId: "n", Epoch: 1, Session: 1, Report: r.rep}}}
+	r.entry = &journalv1.Entry{TimeMs: 2000, Op: &journalv1.Entry_WorkerReport{WorkerReport: &journalv1.WorkerReport{NodeId: "n", Epoch: 1, Session: 1, Report: r.rep}}}
 	for _, e := range []*journalv1.Entry{
+		usageMark(),
 		{Op: &journalv1.Entry_WorkerHello{WorkerHello: &journalv1.WorkerHello{Hello: &volleyv1.Hello{
 			NodeId: "n", Name: "n", Epoch: 1, Capacity: &volleyv1.Resources{CpuMilli: 64_000},
 		}}}},

@@ -125,6 +125,15 @@
 // Accounts never refuse an entry. Snapshots of format 6 have no use, so it is forgotten once, with the
 // first entry of a newer format: from then on all coordinators agree.
 //
+// # Daily totals
+//
+// The UsageTable adds an attempt when its lease loses it, so the fence makes that exactly-once too. The times are the
+// worker's, which no change of leader disturbs. Only if the worker has none do those of entries stand in (countUnmeasured
+// in usage_table.go), and readers add running attempts in the same way. Waits are the number of waiting tasks times the time.
+//
+// Counting begins with the first UsageMark, which a leader writes once all coordinators read it, so all have the same
+// totals. Later marks tell a quiet time from an outage (skipOutage in usage_table.go).
+//
 // # Quotas, pools and limits
 //
 // The state has the counters of quotas (countSlots, checkJobs in quota_table.go), the members and counters of pools

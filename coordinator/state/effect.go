@@ -121,6 +121,8 @@ func (ForgetEffect) effect() {}
 type applyContext struct {
 	// now is the time of the entry in Unix milliseconds; between entries, that of the last one.
 	now int64
+	// previous is the time of the entry before.
+	previous int64
 	// format is that of the entry, as far as the leader that wrote it knew.
 	format uint32
 	// effects are those of the entry so far.

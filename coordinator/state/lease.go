@@ -49,6 +49,8 @@ type Lease struct {
 	// account is that of the job's owner. It is charged with held, and with countedRunning tasks.
 	account              *Account
 	held, countedRunning uint64
+	// countedWaiting is how many of its tasks the UsageTable counts as waiting.
+	countedWaiting uint64
 	// awaitsBudget is as in volleyv1.LeaseUse. It is set only with waitingForPermits.
 	awaitsBudget bool
 }

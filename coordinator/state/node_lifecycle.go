@@ -77,6 +77,7 @@ func (nl *nodeLifecycle) hello(h *volleyv1.Hello, launch *volleyv1.Launch) (Resu
 	w.Connected = nl.step.now
 	w.Hello = helloAsStarted(proto.CloneOf(h), launch)
 	w.Hello.Held = nil
+	w.Hello.Interrupted = nil
 	w.Hello.ForeignUses = nil
 	w.Capacity = Shape{CPUMilli: h.GetCapacity().GetCpuMilli(), Memory: h.GetCapacity().GetMemoryBytes()}
 	nl.updateMachine(w)
@@ -100,8 +101,9 @@ func (nl *nodeLifecycle) hello(h *volleyv1.Hello, launch *volleyv1.Launch) (Resu
 		if hl == nil {
 			hl = &heldLease{new(sharding.Set), new(sharding.Set), new(sharding.Set)}
 		}
-		nl.reconcile(w, nl.leases.byID[id], hl)
+		nl.reconcile(w, nl.leases.byID[id], hl, h.GetInterrupted())
 	}
+	nl.results.usage.forgetOutage(w)
 	if restarted {
 		nl.leases.slotQueues.workerRestarted(w.Num)
 	}
@@ -134,7 +136,7 @@ func parseHeld(h *volleyv1.HeldLease) (*heldLease, error) {
 }
 
 // reconcile makes a lease agree with what its worker says it holds.
-func (nl *nodeLifecycle) reconcile(w *Worker, l *Lease, h *heldLease) {
+func (nl *nodeLifecycle) reconcile(w *Worker, l *Lease, h *heldLease, interrupted []*volleyv1.InterruptedAttempt) {
 	j := nl.jobs.writable(l.Job)
 	l.returnRequested.Reset()
 	j.setWaitingForPermits(l, 0) // the worker reports it again
@@ -155,6 +157,7 @@ func (nl *nodeLifecycle) reconcile(w *Worker, l *Lease, h *heldLease) {
 	gone := l.remaining.Clone()
 	gone.Subtract(h.unfinished)
 	gone.Subtract(h.finished)
+	nl.results.usage.countInterrupted(j, l, w, gone, interrupted, func(uint64) int64 { return 0 })
 	nl.results.loseTasks(j, l, w, gone, 0)
 
 	// A restarted worker can report running tasks too: its supervisor kept them alive.
@@ -203,6 +206,7 @@ func (nl *nodeLifecycle) workerGone(node string, epoch uint64, at int64, status 
 	for _, id := range slices.Clone(w.leases) {
 		nl.results.loseLease(w, nl.leases.byID[id], max(silent, 0))
 	}
+	nl.results.usage.forgetOutage(w)
 	nl.workers.dirty.remove(w.Num)
 	return Result{Worker: w.Num}, nil
 }

@@ -32,6 +32,7 @@ type resultRecorder struct {
 	leases    *leaseTable
 	lifecycle *jobLifecycle
 	launches  *LaunchTable
+	usage     *UsageTable
 }
 
 // recordReport records the results, starts and checkpoints that a worker reports. Tasks that
@@ -50,6 +51,7 @@ func (rr *resultRecorder) recordReport(op *journalv1.WorkerReport) (Result, erro
 	// is newer on what the worker holds, and what it returned may have been granted
 	// again since.
 	repeated := op.GetReport().GetSeq() <= w.Hello.GetLastSeq()
+	rr.usage.forgetOutage(w)
 	recordBills(rr.jobs, rr.step, op.GetReport().GetBills())
 	for _, lr := range op.GetReport().GetLeases() {
 		l := rr.leases.byID[lr.GetLeaseId()]
@@ -65,6 +67,7 @@ func (rr *resultRecorder) recordReport(op *journalv1.WorkerReport) (Result, erro
 		recordHistories(rr.jobs, j, l, lr)
 		recordStageTimes(j, l, lr)
 		postponed := heldPostponed(lr, l)
+		rr.usage.countResults(j, l, w, lr)
 		rr.recordResults(j, l, w, lr)
 		if !repeated {
 			// Most reports have results only: skipping empty sets saves three
@@ -432,6 +435,7 @@ func recordCheckpoints(j *Job, l *Lease, lr *volleyv1.LeaseReport, now int64) {
 func (rr *resultRecorder) recordPreempted(j *Job, l *Lease, w *Worker, lr *volleyv1.LeaseReport) {
 	set, moved := heldRuns(lr.GetPreempted(), l), lr.GetMoved()
 	ago := endedAgo(lr)
+	rr.usage.countInterrupted(j, l, w, set, lr.GetInterrupted(), ago)
 	for i := range set.All() {
 		markRunning(j, l, w, i, rr.step) // it had started, even if that was not reported
 	}
@@ -484,6 +488,7 @@ func (rr *resultRecorder) returnRanks(j *Job, l *Lease, runs *sharding.Set) {
 func (rr *resultRecorder) loseLease(w *Worker, l *Lease, silent int64) {
 	j := rr.jobs.writable(l.Job)
 	rr.lostLeaseJobs[l.ID] = l.Job
+	rr.usage.countInterrupted(j, l, w, l.running, nil, func(uint64) int64 { return silent })
 	rr.loseTasks(j, l, w, l.remaining.Clone(), silent)
 	rr.leases.changed(j, l)
 	rr.lifecycle.jobChanged(j)

@@ -37,6 +37,7 @@ func skipNumbers(s *State, op *journalv1.SkipNumbers) error {
 	if max(op.GetNextJob(), op.GetNextLease()) > maxNumber {
 		return fmt.Errorf("skip to job %d and lease %d: %w: numbers end at %d", op.GetNextJob(), op.GetNextLease(), ErrInvalid, uint64(maxNumber))
 	}
+	s.usage.skipOutage()
 	s.jobs.nextID = max(s.jobs.nextID, op.GetNextJob())
 	s.leases.nextID = max(s.leases.nextID, op.GetNextLease())
 	// A lease of the backup keeps its tasks and gets no more: others may have run since, under it or a larger number.

@@ -46,6 +46,7 @@ type Frozen struct {
 	aged        []*journalv1.AgedJob
 	keptTrees   map[uint64][]*inputtree.Tree   // by job
 	preemptions *journalv1.SnapshotPreemptions // nil: there were none
+	usage       *journalv1.SnapshotUsage       // nil: counting has not begun
 
 	faultinject faultHooks
 }
@@ -178,6 +179,11 @@ func (f *Frozen) Write(w io.Writer) error {
 			return err
 		}
 	}
+	if f.usage != nil {
+		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_Usage{Usage: f.usage}}); err != nil {
+			return err
+		}
+	}
 	if f.preemptions != nil {
 		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_Preemptions{Preemptions: f.preemptions}}); err != nil {
 			return err
@@ -210,6 +216,7 @@ func Read(r io.Reader) (*State, error) {
 	s := New()
 	specs := newSpecReader(&s.jobs)
 	var job *Job
+	var usage *journalv1.SnapshotUsage
 	for frames := uint64(0); ; frames++ {
 		var f journalv1.SnapshotFrame
 		if err := (protodelim.UnmarshalOptions{MaxSize: maxFrame}).UnmarshalFrom(br, &f); err != nil {
@@ -276,6 +283,8 @@ func Read(r io.Reader) (*State, error) {
 			err = s.nodes.spot.restore(m.SpotPool)
 		case *journalv1.SnapshotFrame_Receipt:
 			err = s.receipts.add(m.Receipt)
+		case *journalv1.SnapshotFrame_Usage:
+			usage = m.Usage
 		case *journalv1.SnapshotFrame_AgedJob:
 			s.aged.add(m.AgedJob)
 		case *journalv1.SnapshotFrame_Access:
@@ -286,7 +295,7 @@ func Read(r io.Reader) (*State, error) {
 			if m.End.GetFrames() != frames {
 				return nil, fmt.Errorf("%w: it has %d frames and should have %d", ErrSnapshot, frames, m.End.GetFrames())
 			}
-			return s, finishRead(s)
+			return s, finishRead(s, usage)
 		default:
 			err = fmt.Errorf("unknown kind %T", m)
 		}
@@ -315,7 +324,7 @@ func readHeldRows(j *Job, rows []byte) error {
 }
 
 // finishRead rebuilds what is derived and not in a snapshot, and checks the invariants.
-func finishRead(s *State) error {
+func finishRead(s *State, usage *journalv1.SnapshotUsage) error {
 	for _, w := range s.workers.byNum[1:] {
 		w.deviceTable.updateOvercommitted()
 		w.updateFreeDevices()
@@ -326,7 +335,7 @@ func finishRead(s *State) error {
 	}
 	s.lines.finishEntry()
 	s.jobs.finishChanges()
-	if err := s.CheckInvariants(); err != nil {
+	if err := errors.Join(s.usage.restore(usage), s.CheckInvariants()); err != nil {
 		return fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}
 	return nil

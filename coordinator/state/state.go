@@ -75,6 +75,7 @@ type State struct {
 	aged        AgedJobs
 
 	accounts accountTable
+	usage    UsageTable
 	lines    lineTable
 	quotas   QuotaTable
 
@@ -114,6 +115,9 @@ func New() *State {
 	s.leases.accounts, s.lifecycle.accounts, s.lifecycle.classes.lines = &s.accounts, &s.accounts, &s.lines
 	s.results = resultRecorder{lostLeaseJobs: map[uint64]uint64{}, launches: &s.launches, step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle}
 	s.nodes = nodeLifecycle{step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle, results: &s.results}
+	s.usage = newUsageTable(s)
+	s.accounts.usage = &s.usage
+	s.results.usage = &s.usage
 	s.points = pointJobs{step: &s.step, jobs: &s.jobs, lifecycle: &s.lifecycle}
 	s.flows = flowJobs{step: &s.step, jobs: &s.jobs, lifecycle: &s.lifecycle}
 	s.attempts = runAttempts{table: &s.schedules, lifecycle: &s.lifecycle, flows: &s.flows}
@@ -146,6 +150,7 @@ func (s *State) applyUpTo(e *journalv1.Entry, stamp uint32) (Result, []Effect, e
 		return Result{}, nil, fmt.Errorf("%w: it is of format %d, this program reads up to %d", ErrFormat, format, maxFormat)
 	}
 	prev := s.step.now
+	s.step.previous = prev
 	s.step.now = max(s.step.now, e.GetTimeMs())
 	s.step.format = min(format, stamp)
 	s.step.events.beginEntry(s.step.now)
@@ -236,6 +241,9 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 			return Result{}, fmt.Errorf("init: %w: the cluster has an id already", ErrConflict)
 		}
 		s.clusterID = op.Init.GetClusterId()
+		return Result{}, nil
+	case *journalv1.Entry_UsageMark:
+		s.usage.applyMark()
 		return Result{}, nil
 	case *journalv1.Entry_SkipNumbers:
 		return Result{}, skipNumbers(s, op.SkipNumbers)
@@ -588,6 +596,9 @@ func (s *State) leaseUses(op *journalv1.LeaseUses) (Result, error) {
 // Preemptions returns the room that is kept for waiting jobs, and what preemption has cost.
 func (s *State) Preemptions() *Preemptions { return &s.preemptions }
 
+// Usage returns the daily totals.
+func (s *State) Usage() *UsageTable { return &s.usage }
+
 // ShareSettings returns the weights and the policy of sharing.
 func (s *State) ShareSettings() *ShareSettings { return &s.shares }
 
@@ -698,6 +709,7 @@ func (s *State) Freeze() *Frozen {
 	f.definitions = s.definitions.snapshot()
 	f.receipts = s.receipts.snapshot()
 	f.aged = s.aged.snapshot()
+	f.usage = s.usage.snapshot()
 	f.keptTrees = maps.Clone(s.jobs.trees.byJob)
 	s.results.outputsMoved = 0
 	return f
@@ -714,6 +726,7 @@ func (s *State) CheckInvariants() error {
 		func() error { return s.accounts.check(s.jobs.byID, &s.leases, s.Classes()) },
 		func() error { return s.pools.check(s.leases.byID) },
 		func() error { return s.quotas.check(s.jobs.byID, s.leases.byID) },
+		s.usage.check,
 	} {
 		if err := check(); err != nil {
 			return err

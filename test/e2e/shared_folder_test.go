@@ -115,6 +115,7 @@ var stories = []story{
 		0 aws key create --user NAME --role viewer --url http://127.0.0.1:1 => AWS_SECRET_ACCESS_KEY`},
 	{lines: `
 		0 du
+		0 usage
 		0 nodes
 		0 top --once
 		0 gpu ls

@@ -159,6 +159,7 @@ func (c *Core[T]) Holds(lease, index uint64) bool {
 func (c *Core[T]) Hello(h *volleyv1.Hello, now clock.Moment) {
 	c.hellos++
 	c.helloSent = now
+	h.Interrupted = nil
 	finished := make(map[uint64]*sharding.Set)
 	finishedOf := func(lease uint64) *sharding.Set {
 		if finished[lease] == nil {
@@ -174,12 +175,14 @@ func (c *Core[T]) Hello(h *volleyv1.Hello, now clock.Moment) {
 			// again, under the same lease, before it acknowledges the repeated report.
 			c.release(e.lease, &e.requeued)
 			e.requeued.Reset()
+			h.Interrupted = append(h.Interrupted, e.interrupted...)
 		}
 	}
 	for _, n := range c.news { // since the flush
 		_ = finishedOf(n.report.GetLeaseId()).AddPacked(n.report.GetFinished()) // addResult wrote them
+		h.Interrupted = append(h.Interrupted, n.report.GetInterrupted()...)
 	}
-	c.holdForRecords(finishedOf)
+	c.holdForRecords(finishedOf, h.GetInterrupted())
 	h.Number, h.LastSeq, h.Held = c.hellos, c.lastSeq, make([]*volleyv1.HeldLease, len(c.leases))
 	for i, l := range c.leases {
 		var unfinished, running sharding.Set
@@ -201,7 +204,7 @@ func (c *Core[T]) Hello(h *volleyv1.Hello, now clock.Moment) {
 // holdForRecords keeps the tasks that were interrupted, or died with an earlier process, while reports about
 // their records are unacknowledged. A Hello without them would give them to others at once, and their records
 // would be refused. So it lists them as finished, and a report after it says that they were preempted.
-func (c *Core[T]) holdForRecords(finishedOf func(lease uint64) *sharding.Set) {
+func (c *Core[T]) holdForRecords(finishedOf func(lease uint64) *sharding.Set, measured []*volleyv1.InterruptedAttempt) {
 	hold := func(lease uint64, recorded *sharding.Set) {
 		if recorded.Empty() {
 			return
@@ -216,6 +219,12 @@ func (c *Core[T]) holdForRecords(finishedOf func(lease uint64) *sharding.Set) {
 		}
 		l.held.Union(recorded)
 		finishedOf(lease).Union(interrupted)
+		for _, m := range measured {
+			if m.GetLeaseId() == lease && interrupted.Contains(m.GetFirst()) {
+				report := c.newsOf(l).report
+				report.Interrupted = append(report.Interrupted, m)
+			}
+		}
 		for run := range interrupted.Ranges() {
 			c.newsOf(l).addPreempted(&Task{First: run.First, Count: run.Count}, 0, false)
 			c.setUrgent()
@@ -519,6 +528,7 @@ func (c *Core[T]) Finish(l *Lease[T], t *Task, r *Result) (succeeded bool) {
 	switch cause := t.stopCause; {
 	case r.Lost, (cause == Preempted || cause == Moved) && !succeeded:
 		n.addPreempted(t, r.EndedAgo, cause == Moved && !r.Lost)
+		n.addInterrupted(t, r)
 		c.setUrgent()
 		return false
 	case cause == Returned:

@@ -90,6 +90,19 @@ func (n *leaseNews) addPreempted(t *Task, endedAgo time.Duration, moved bool) {
 	}
 }
 
+// addInterrupted notes what a preempted task has used, if that is known.
+func (n *leaseNews) addInterrupted(t *Task, r *Result) {
+	if r.Duration <= 0 {
+		return
+	}
+	n.bytes += 64
+	n.report.Interrupted = append(n.report.Interrupted, &volleyv1.InterruptedAttempt{
+		LeaseId: n.report.GetLeaseId(), First: t.First, Count: t.Count,
+		StartMs: r.StartedAt.UnixMilli(), DurationUs: uint64(r.Duration.Microseconds()), CpuMs: r.CPUMillis,
+		GpuUtilizationMilli: r.GPU.UtilizationMilli, GpuPeakMib: r.GPU.PeakMiB, GpuMj: r.GPU.Millijoules, GpuFlags: r.GPU.Flags,
+	})
+}
+
 // addPostponed notes a task with OUTCOME_POSTPONED.
 func (n *leaseNews) addPostponed(t *Task, r *Result, withMetric bool) {
 	rep := n.report

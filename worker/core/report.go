@@ -37,6 +37,8 @@ type leaseEnds struct {
 	requeued sharding.Set // returned and preempted
 	// recorded are the tasks whose records the report is about. They need not have ended.
 	recorded sharding.Set
+	// interrupted is LeaseReport.interrupted.
+	interrupted []*volleyv1.InterruptedAttempt
 }
 
 // Seq returns the number of the report in this process.
@@ -74,6 +76,7 @@ func (r *Report) readEnds() error {
 	for i, l := range r.message.GetLeases() {
 		e := &r.ends[i]
 		e.lease = l.GetLeaseId()
+		e.interrupted = l.GetInterrupted()
 		r.recordBytes += addRecordTasks(&e.recorded, l)
 		if err := errors.Join(e.finished.AddPacked(l.GetFinished()), e.requeued.AddPacked(l.GetReturned()), e.requeued.AddPacked(l.GetPreempted())); err != nil {
 			return fmt.Errorf("lease %d: %w", e.lease, err)
