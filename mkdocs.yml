@@ -105,6 +105,7 @@ nav:
           - Unused and hidden GPUs: gpu-use.md
           - Containers: containers.md
           - Sharing a cluster: sharing.md
+          - Who used what: usage.md
           - Security: security.md
           - Unix accounts: accounts.md
   - Reference:

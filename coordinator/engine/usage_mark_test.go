@@ -23,6 +23,9 @@ func TestMarksTellQuietTimesFromOutages(t *testing.T) {
 	r.commit()
 	passQuietly()
 	r.now = r.now.Add(7 * 24 * time.Hour)
+	if err := r.mem.Close(); err != nil {
+		t.Fatal(err)
+	}
 	r.open()
 	r.do(cancel(1))
 	r.commit()

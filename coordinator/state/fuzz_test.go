@@ -44,7 +44,7 @@ func FuzzRead(f *testing.F) {
 func FuzzApply(f *testing.F) {
 	f.Add(golden(f, "batch.v1"))
 	f.Add(golden(f, "cluster-batch.v6"))
-	saved, err := proto.Marshal(&journalv1.Batch{Version: newestFormat, Entries: []*journalv1.Entry{savedReport(1), movedReport(1)}})
+	saved, err := proto.Marshal(&journalv1.Batch{Version: newestFormat, Entries: []*journalv1.Entry{usageMark(), savedReport(1), movedReport(1)}})
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -80,6 +80,8 @@ func (c *usageCluster) hello(h *volleyv1.Hello) {
 }
 
 func (c *usageCluster) submit(size uint64, spec *volleyv1.JobSpec) {
+	spec.Name = "j"
+	spec.Command = []string{"true"}
 	c.apply(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: size, Array: spec.GetMultiNode() == nil, User: "ann", Spec: spec}}})
 }
 
