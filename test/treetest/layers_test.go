@@ -324,7 +324,7 @@ var layers = []layer{
 	{folder: "worker/workdir", allow: []string{"worker/stage"}, tests: []string{"proto"}, reason: "directories with the files of a job; it knows no process"},
 	{folder: "worker/internal/taskdir", allow: []string{"proto", "sharding", "internal", "internal/data/destination", "worker/stage", "worker/workdir"}, reason: "it works from what is on the disk, without a worker"},
 	{folder: "worker/retention", allow: []string{"internal", "worker/workdir", "worker/output", "worker/stage"}, reason: "it removes files; who needs them, it asks"},
-	{folder: "worker/script", allow: []string{"proto", "sharding", "worker/stage"}, reason: "a job's text becomes a command line and a file"},
+	{folder: "worker/script", allow: []string{"proto", "sharding", "internal", "worker/stage"}, reason: "a job's text becomes a command line and a file"},
 	{
 		folder: "worker/supervisor", allow: []string{"proto", "internal", "worker/proctree", "worker/internal/pystack", "worker/runner", "worker/spool"},
 		reason: "it runs processes for an agent, and knows no job",

@@ -68,7 +68,7 @@ func (x *Adopted) collectResult(t *Task, p *Processes, r *Result) {
 	if r.Outcome == volleyv1.Outcome_OUTCOME_NOT_STARTED {
 		return
 	}
-	var m selfreport.Report
+	m := selfreport.Report{Rights: p.cfg.owners.rightsInDirOf(t.job)}
 	if x.socket != "" {
 		m.MergeLineFile(x.socket + tasksocket.LinesSuffix)
 	}

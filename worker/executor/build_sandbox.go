@@ -23,6 +23,12 @@ func (s buildSandbox) run(dir string, build func(start func(*exec.Cmd) error) er
 	opts := *s.cfg.Sandbox
 	opts.Home, opts.Work, opts.Visible, opts.ReadOnly = s.cfg.DataDir, filepath.Dir(dir), []string{dir}, nil
 	opts.TmpPrefix, opts.Logger = filepath.Base(dir)+"-", nil
+	if cache := s.cfg.cache.Dir(); s.cfg.hasHostCache() && s.cfg.slotsHaveOwnUsers() {
+		opts.Private = []string{cache}
+		if sandbox.IsWithin(dir, cache) {
+			opts.Visible = opts.Private
+		}
+	}
 	box, err := sandbox.Open(opts)
 	if err != nil {
 		return err
@@ -40,6 +46,9 @@ func buildInSlot(box *sandbox.Sandbox, dir string, build func(start func(*exec.C
 	slot, err := box.Slot(0)
 	if err != nil {
 		return err
+	}
+	if err := slot.BeginTask(runner.Owner{Dir: dir}); err != nil {
+		return cmp.Or(err, slot.Close())
 	}
 	err = build(func(cmd *exec.Cmd) error {
 		attr := &syscall.ProcAttr{Dir: dir, Env: append(cmd.Env, "VOLLEY_JOB_ID=environment"), Sys: cmd.SysProcAttr}

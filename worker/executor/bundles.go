@@ -56,7 +56,9 @@ func (f bundleFetcher) placeInputs(ctx context.Context, inputs []*volleyv1.Input
 		}
 		dir := x.Root
 		usesOwn := slices.ContainsFunc(inputs, func(in *volleyv1.Input) bool { return int(in.GetBundle()) == n+1 && nodefacts.UsesOwnFolder(in) })
-		if !usesOwn && !x.IsInPlace(ctx, writtenAfter) {
+		isInPlace := usesOwn
+		f.prep.owner.rights.Try(func() { isInPlace = usesOwn || x.IsInPlace(ctx, writtenAfter) })
+		if !isInPlace {
 			if dir, err = f.extract(ctx, x); err != nil {
 				return nil, err
 			}

@@ -31,7 +31,11 @@ func newInputChecks(ctx context.Context, p *preparer, spec *volleyv1.JobSpec, pr
 		return in.GetExternal() != "" || slices.Contains(filepath.SplitList(prep.path), dir+"/bin")
 	}
 	isLocal := p.cfg.UseBaseEnvOfJobs
-	files := inputcheck.NewForJob(ctx, watched, spec)
+	var files *inputcheck.Checker
+	prep.owner.rights.Try(func() { files = inputcheck.NewForJob(ctx, watched, spec) })
+	if files != nil {
+		files.Rights = prep.owner.rights
+	}
 	if isLocal { // the submit has just hashed them, such as the library of its Python
 		files.TakeCachedDigests(environment.DefaultCacheDir(), spec.GetSubmitDir())
 	}

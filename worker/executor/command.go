@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/job/resumeargs"
+	"github.com/volley-batch/volley/internal/sys/filerights"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/multinode"
@@ -202,7 +203,8 @@ func (b *commandBuilder) expandCommand(c *execution) error {
 		}
 		if p.script.IsTooLongForArgument(line) {
 			c.hasShellFile = true
-			if line, err = script.WriteShellFile(c.sharedScript(), line); err != nil {
+			line, err = filerights.Get(c.rights, func() (string, error) { return script.WriteShellFile(c.sharedScript(), line) })
+			if err != nil {
 				return fmt.Errorf("run: %w", err)
 			}
 		}
@@ -310,7 +312,7 @@ func (b *commandBuilder) scriptPath(c *execution) string {
 	case c.ownDir:
 		return filepath.Join(c.dir, script.FileName)
 	default:
-		return b.prep.script.CopyTo(c.sharedScript())
+		return b.prep.script.CopyAs(c.rights, c.sharedScript())
 	}
 }
 
@@ -354,7 +356,7 @@ func (b *commandBuilder) program(lookup *runner.Lookup, dir string) (string, err
 	if len(b.prep.wrapper) > 0 {
 		var err error
 		if !b.prep.inImage { // so that a missing program is a failure to start
-			_, err = lookup.LookPath(b.args[0], dir, b.searchPath(b.prep.path))
+			_, err = lookup.LookPathFor(b.prep.owner.rights, b.args[0], dir, b.searchPath(b.prep.path))
 		}
 		b.args = slices.Insert(b.args, 0, b.prep.wrapper...)
 		return b.args[0], err
@@ -365,7 +367,7 @@ func (b *commandBuilder) program(lookup *runner.Lookup, dir string) (string, err
 	if b.prep.inImage {
 		return b.args[0], nil
 	}
-	program, err := lookup.LookPath(b.args[0], dir, b.searchPath(b.prep.path))
+	program, err := lookup.LookPathFor(b.prep.owner.rights, b.args[0], dir, b.searchPath(b.prep.path))
 	if err == nil && strings.ContainsRune(b.args[0], '/') {
 		program = b.args[0] // as a shell would start it: the program and error messages see this name
 	}

@@ -103,6 +103,7 @@ type Config struct {
 	// Set by Open. ownCache lies in DataDir. cache is the one in HostCacheDir, which falls back to ownCache, or else
 	// ownCache itself.
 	cache, ownCache *hostcache.Cache
+	owners          *ownerFinder
 }
 
 // Agent is what running tasks need from the agent. All fields are required, and are called from many

@@ -47,6 +47,9 @@ func provideEnvironment(ctx context.Context, p *preparer, j *Job, worker *worker
 	r := envbuild.Request{Spec: j.Spec, Cache: cfg.cache, TaskEnv: own.baseEnv, HasOtherUser: cfg.tasksHaveOtherUser(), LeavesUvToTasks: !cfg.Launched}
 	r.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool { return !installerVariableRE.MatchString(v) }), worker.base...)
 	r.Driver = driverOf(cfg.Devices)
+	if cfg.slotsHaveOwnUsers() {
+		r.Owner = cfg.owners.ownerOf(j).name
+	}
 	if r.HasOtherUser {
 		r.Env = append(addProxyVariables(slices.Clone(worker.base), os.Environ()), "HOME=/nonexistent", "PATH="+readablePath(cfg, worker))
 	}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/sys/filerights"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/internal/metricfiles"
@@ -40,6 +41,9 @@ type execution struct {
 	hasShellFile  bool             // its shell may read the `run` text from sharedScript
 	hasPartsDir   bool             // see partsDir
 	needsPID      bool             // the agent needs the pid, which costs a message under a supervisor
+
+	rights *filerights.Rights // for the files in dir: see ownerFinder.rightsInDirOf
+	uvDir  string             // see uvproject.Copies.ProjectDir; empty: none
 
 	proxyState []byte // see taskproxy.Job.Connect; nil: its job has no `proxy`
 
@@ -126,10 +130,21 @@ func (c *execution) sharedScript() string {
 	return filepath.Join(c.dir, fmt.Sprintf("%s-%s-%d.%d", script.FileName, c.task.JobID, c.index, c.task.Lease))
 }
 
+// removeFile removes a file in dir, unless the task has done so.
+func (c *execution) removeFile(path string) {
+	_ = c.rights.Do(func() error { return taskfile.Remove(path) })
+}
+
+// stampOfResults returns that of the results.json in dir.
+func (c *execution) stampOfResults() (stamp selfreport.Stamp) {
+	c.rights.Try(func() { stamp = selfreport.StampIn(c.dir) })
+	return stamp
+}
+
 // removeShellFile must be called before checking which files the task has left.
 func (c *execution) removeShellFile() {
 	if c.hasShellFile {
-		_ = taskfile.Remove(c.sharedScript()) // the task may have removed it
+		c.removeFile(c.sharedScript())
 		c.hasShellFile = false
 	}
 }
@@ -145,7 +160,7 @@ func (c *execution) partsDir() string {
 // removePartsDir must be called before checking which files the task has left.
 func (c *execution) removePartsDir() {
 	if c.hasPartsDir {
-		_ = os.RemoveAll(c.partsDir()) // what stays goes with the job
+		_ = c.rights.Do(func() error { return os.RemoveAll(c.partsDir()) }) // what stays goes with the job
 		c.hasPartsDir = false
 	}
 }
@@ -161,6 +176,6 @@ func (c *execution) hostsPath() string {
 // removeHostsFile must be called before checking which files a rank has left.
 func (c *execution) removeHostsFile() {
 	if c.task.MultiNode != nil && c.dir != "" {
-		_ = taskfile.Remove(c.hostsPath()) // the rank may have removed it
+		c.removeFile(c.hostsPath())
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/internal/aws/awsid"
 	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/image/imagespec"
+	"github.com/volley-batch/volley/internal/sys/filerights"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/imagestore"
 	"github.com/volley-batch/volley/worker/runner"
@@ -58,7 +59,11 @@ func openImageLoader(cfg *Config) (*imageLoader, error) {
 // load blocks until the image of j is on this node.
 func (l *imageLoader) load(ctx context.Context, j *Job) (*Image, error) {
 	spec := j.Spec.GetContainer()
-	mounts, err := l.resolveMounts(spec.GetMounts(), awsid.RunsAsOnAws(j.Spec))
+	owner := l.cfg.owners.ownerOf(j)
+	if owner.err != nil {
+		return nil, owner.err
+	}
+	mounts, err := filerights.Get(owner.rights, func() ([]runner.Mount, error) { return l.resolveMounts(spec.GetMounts(), awsid.RunsAsOnAws(j.Spec)) })
 	if err != nil {
 		return nil, err
 	}
@@ -83,6 +88,11 @@ func (l *imageLoader) load(ctx context.Context, j *Job) (*Image, error) {
 		return nil, err
 	}
 	im := &Image{held: held}
+	if owner.account != nil {
+		if home := sandbox.HomeInImages(owner.account.Home, owner.rights); home != "" {
+			im.samePaths = append(im.samePaths, home)
+		}
+	}
 	if dir := j.Spec.GetWorkdir(); dir != "" {
 		im.samePaths = append(im.samePaths, dir)
 	}
@@ -93,7 +103,7 @@ func (l *imageLoader) load(ctx context.Context, j *Job) (*Image, error) {
 	}
 	if dir := j.Spec.GetSubmitDir(); filepath.IsAbs(dir) {
 		if !im.shows(dir) && hasRoomAt(held.Root, dir) {
-			if source, err := l.resolveSource(dir); err == nil {
+			if source, err := filerights.Get(owner.rights, func() (string, error) { return l.resolveSource(dir) }); err == nil {
 				mounts, im.samePaths = slices.Insert(mounts, 0, runner.Mount{Source: source, Target: dir}), append(im.samePaths, dir)
 			}
 		}

@@ -42,8 +42,11 @@ type Job struct {
 	recorder     *taskreads.Recorder
 	recorderOnce sync.Once
 
-	user    *string // who has submitted it; nil: not known
-	isArray bool
+	user *string // who has submitted it; nil: not known
+	// accountName is WorkerJob.unix_account. owner is nil until ownerFinder has found it.
+	accountName string
+	owner       atomic.Pointer[jobOwner]
+	isArray     bool
 	// encoded goes into the record of its supervised task; nil: it is in the specStore. It is set with Supervised.
 	encoded     []byte
 	hasSpecFile atomic.Bool
@@ -75,7 +78,7 @@ type Job struct {
 // NewJob returns the job that m describes, without its secrets.
 func NewJob(m *volleyv1.WorkerJob) *Job {
 	j := &Job{
-		Number: m.GetJob(), ID: m.GetJobId(), Spec: m.GetSpec(), Size: m.GetSize(), user: m.User,
+		Number: m.GetJob(), ID: m.GetJobId(), Spec: m.GetSpec(), Size: m.GetSize(), user: m.User, accountName: m.GetUnixAccount(),
 		isArray: m.GetSpec().GetSpace() != nil, secretsKnown: make(chan struct{}), crawlLimit: crawlLimitOf(m.GetSpec()),
 		proxy: taskproxy.NewJob(m.GetJobId(), m.GetSpec().GetProxy()),
 	}
@@ -100,7 +103,7 @@ func (j *Job) isPreparedWith(other *Job) bool {
 
 // encode returns the job as a WorkerJob without secrets.
 func (j *Job) encode() ([]byte, error) {
-	return proto.Marshal(&volleyv1.WorkerJob{Job: j.Number, JobId: j.ID, Spec: j.Spec, Size: j.Size, User: j.user})
+	return proto.Marshal(&volleyv1.WorkerJob{Job: j.Number, JobId: j.ID, Spec: j.Spec, Size: j.Size, User: j.user, UnixAccount: j.accountName})
 }
 
 // SetSecrets stores the secrets of m. Only the first call counts; calls must not overlap.

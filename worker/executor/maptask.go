@@ -395,9 +395,9 @@ func (m *mapTask) awaitAdopted(x *adoptedProcess, r *Result) {
 func (m *mapTask) beginRows(c *execution, seq uint64) {
 	p := m.describeProcess(c, seq)
 	if !c.ownDir {
-		_ = os.Remove(p.Path) // an earlier process of the task may have left it
+		c.removeFile(p.Path) // an earlier process of the task may have left it
 		m.sharedRows = filepath.Join(c.dir, records.FileName)
-		m.sharedBefore = records.StampOf(m.sharedRows)
+		m.sharedBefore = m.stampOfSharedRows()
 	} else if m.slot.prep.hasInput(records.FileName) {
 		p.Before = records.StampOf(p.Path)
 	}
@@ -406,10 +406,15 @@ func (m *mapTask) beginRows(c *execution, seq uint64) {
 	m.followRows()
 }
 
+func (m *mapTask) stampOfSharedRows() (stamp records.Stamp) {
+	m.slot.prep.owner.rights.Try(func() { stamp = records.StampOf(m.sharedRows) })
+	return stamp
+}
+
 func (m *mapTask) describeProcess(c *execution, seq uint64) records.Process {
 	prep := m.slot.prep
 	return records.Process{
-		Seq: seq, Offsets: m.offsets, Path: c.resultsPath, Files: prep.data.files,
+		Seq: seq, Offsets: m.offsets, Path: c.resultsPath, Rights: c.rights, Files: prep.data.files,
 		ErrorsInFile:  m.spec.GetOnError() != volleyv1.OnError_ON_ERROR_UNSPECIFIED,
 		AllOrNothing:  !prep.tracksRecords && m.task.Count > 1,
 		DistrustOrder: !prep.tracksRecords || m.search.DistrustsOrder() || prep.orderRefuted.Load(),
@@ -436,7 +441,7 @@ func (m *mapTask) collectRows(r *Result, mayHaveFile bool, remarks *selfreport.R
 	for _, remark := range m.rows.Remarks {
 		remarks.Remark(remark)
 	}
-	if m.sharedRows != "" && m.rows.Rows == 0 && records.StampOf(m.sharedRows) != m.sharedBefore {
+	if m.sharedRows != "" && m.rows.Rows == 0 && m.stampOfSharedRows() != m.sharedBefore {
 		remarks.Remark("results.jsonl is not read in a workdir that tasks share, where they may overwrite it: write rows to the file $VOLLEY_RESULTS")
 	}
 	return m.rows.FileRecorded

@@ -65,7 +65,8 @@ func metricFolders(p *Processes, c *execution, project *stage.Project) []*metric
 		top = &outputfiles.Dir{Top: c.attemptDir}
 	}
 	socket := c.socket
-	top.User = func() outputfiles.User { return taskUser(p, top, socket) }
+	job := t.job
+	top.User = func() outputfiles.User { return userOfJob(p, job, top, socket) }
 	main := &metricfiles.Folder{Path: top.Top, Visit: top.Visit, Starts: []string{"."}}
 	named := ownPaths(c)
 	if c.ownDir {

@@ -108,6 +108,9 @@ type Prepared struct {
 
 	environment *envbuild.Environment // nil: tasks get no other Python than they name
 
+	owner jobOwner
+	given []string // see filesGivenToJob
+
 	err       error // every task fails with it
 	retryable bool  // preparing again may succeed
 
@@ -294,7 +297,7 @@ func (p *Prepared) parseSpace(spec *volleyv1.JobSpec) (err error) {
 		if kind.Map.GetData() != nil {
 			return nil // see preparer.prepareData
 		}
-		m := manifestSet{dir: spec.GetSubmitDir()}
+		m := manifestSet{dir: spec.GetSubmitDir(), rights: p.owner.rights}
 		if m.manifest, err = sharding.ParseManifest(kind.Map.GetManifest()); err != nil {
 			return err
 		}
@@ -470,7 +473,7 @@ func (p *Prepared) resolveProgram(lookup *runner.Lookup, spec *volleyv1.JobSpec)
 	if strings.ContainsRune(word, '/') && !filepath.IsAbs(word) && dir == "" {
 		return // relative to each task's directory; usually an input
 	}
-	if found, err := lookup.LookPath(word, dir, p.path); err == nil {
+	if found, err := lookup.LookPathFor(p.owner.rights, word, dir, p.path); err == nil {
 		p.program = found
 	}
 }

@@ -28,6 +28,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/destination"
 	"github.com/volley-batch/volley/internal/job/outputpaths"
 	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/sys/filerights"
 	"github.com/volley-batch/volley/internal/sys/hostcache"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -84,7 +85,12 @@ func (p *preparer) prepareJob(ctx context.Context, j *Job, env *workerEnv) (_ *P
 	if reason := spec.GetAws().GetStartError(); reason != "" {
 		return nil, errors.New(reason)
 	}
+	owner := p.cfg.owners.ownerOf(j)
+	if err := cmp.Or(owner.err, owner.checkWorkdir(spec.GetWorkdir())); err != nil {
+		return nil, err
+	}
 	prep := &Prepared{
+		owner:   *owner,
 		timeout: time.Duration(spec.GetTimeoutMs()) * time.Millisecond,
 		grace:   time.Duration(spec.GetGraceMs()) * time.Millisecond,
 
@@ -135,6 +141,7 @@ func (p *preparer) prepareJob(ctx context.Context, j *Job, env *workerEnv) (_ *P
 		err = p.prepareScript(ctx, spec, prep)
 	}
 	if err == nil {
+		prep.given = filesGivenToJob(prep)
 		prep.resolveProgram(&p.lookup, spec)
 		err = p.prepareGroups(ctx, j, prep, env)
 	}
@@ -165,6 +172,7 @@ func (p *preparer) prepareData(ctx context.Context, j *Job, prep *Prepared) (err
 	if err != nil {
 		return err
 	}
+	set.SetRights(prep.owner.rights)
 	dataset.AdoptEqualCopy(ctx, j.Spec, set)
 	if prep.data.Set, err = set.OnThisNode(ctx, fetcher.extract); err != nil {
 		return err
@@ -230,7 +238,7 @@ func (p *preparer) prepareInputs(ctx context.Context, j *Job, prep *Prepared) er
 			if !sharding.IsOutside(in) {
 				return false
 			}
-			_, err := os.Stat(in.GetExternal())
+			_, err := prep.owner.rightsAt(in.GetExternal(), p.cfg).Stat(in.GetExternal())
 			return errors.Is(err, fs.ErrNotExist)
 		})
 	}
@@ -414,8 +422,9 @@ func (p *preparer) fetchInput(ctx context.Context, in *volleyv1.Input, j *Job, s
 			return write(b)
 		})
 	}
+	rights := p.cfg.owners.ownerOf(j).rightsAt(in.GetExternal(), p.cfg)
 	for try := 1; ctx.Err() == nil; try++ {
-		path, err := p.stage.Fetch(ctx, in, source)
+		path, err := filerights.Get(rights, func() (string, error) { return p.stage.Fetch(ctx, in, source) })
 		if err == nil || try == fetchTries || !isTransient(err) || ctx.Err() != nil {
 			countUpTo(max(counted, bytesToFetch(in)))
 			return path, err
@@ -480,7 +489,7 @@ func (p *preparer) prepareCompanion(c *volleyv1.Companion, prep *Prepared) error
 	if p.cfg.Sandbox == nil {
 		return nil
 	}
-	if p.cfg.slotsHaveOwnUsers() {
+	if p.cfg.slotsHaveOwnUsers() && prep.owner.account == nil {
 		prep.baseEnv = append(slices.Clip(prep.baseEnv), destination.SlotUserVariable+"=1")
 	}
 	for _, path := range c.GetPaths() {

@@ -129,6 +129,7 @@ func Open(cfg Config) (p *Processes, err error) {
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.outputsCtx, p.cancelOutputs = context.WithCancel(p.ctx)
 	openCaches(p.ctx, p.cfg)
+	cfg.owners = newOwnerFinder(p.cfg)
 	// Deal with the tasks of an earlier process first: they may hold a socket or write to a working directory.
 	box, err := openTaskSandbox(p.cfg)
 	if err != nil {
@@ -436,8 +437,8 @@ func (p *Processes) prepare(j *Job, ready func(*Prepared) bool) {
 		prep = &Prepared{err: err}
 	} else if err != nil {
 		p.log.Error("job cannot be prepared; its tasks fail", "job", j.ID, "error", err)
-		// Only a failed fetch may succeed next time.
-		prep = &Prepared{err: err, retryable: errors.Is(err, errFetch)}
+		// Only a failed fetch or lookup may succeed next time.
+		prep = &Prepared{err: err, retryable: errors.Is(err, errFetch) || errors.Is(err, errAccount)}
 	}
 	p.Cleaner.Keep(j.Number)
 	p.space.noteJobHoldsEntries(j.Number)
@@ -696,7 +697,9 @@ func (p *Processes) saveRemoteShells(t *Task, running bool) {
 // explainFailure adds to the result of a failed task the causes that its output shows.
 func (p *Processes) explainFailure(t *Task, ref output.Ref, r *Result) {
 	p.detectGPUOutOfMemory(t, ref, r)
-	p.detectDeniedMount(t, ref, r)
+	if t.job.accountName == "" {
+		p.detectDeniedMount(t, ref, r)
+	}
 }
 
 // detectDeniedMount adds a remark if a task has failed in a mount for the user id of its slot, which it cannot see.

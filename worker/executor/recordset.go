@@ -10,6 +10,7 @@ import (
 	"os"
 
 	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/sys/filerights"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/fetch"
@@ -102,6 +103,7 @@ type manifestSet struct {
 	manifest *sharding.Manifest
 	shards   *sharding.Shards
 	dir      string // base of the manifest's relative paths
+	rights   *filerights.Rights
 }
 
 func (m manifestSet) recordsOf(index, count uint64) ([]sharding.Run, error) {
@@ -127,23 +129,26 @@ func (m manifestSet) fileName() string {
 }
 
 func (m manifestSet) newReader(context.Context) (recordReader, error) {
-	r, err := m.manifest.Open(m.dir)
+	r, err := filerights.Get(m.rights, func() (*sharding.Reader, error) { return m.manifest.Open(m.dir) })
 	if err != nil {
 		return nil, err
 	}
-	return manifestReader{r}, nil
+	return manifestReader{r, m.rights}, nil
 }
 
 // manifestReader reads a manifestSet, whose tasks have one run of records.
-type manifestReader struct{ *sharding.Reader }
+type manifestReader struct {
+	*sharding.Reader
+	rights *filerights.Rights
+}
 
 func (r manifestReader) Point(record uint64) (sharding.Point, error) {
-	rec, err := r.Record(record)
+	rec, err := filerights.Get(r.rights, func() (sharding.Record, error) { return r.Record(record) })
 	return rec.Point, err
 }
 
 func (r manifestReader) WriteRecords(w io.Writer, records []sharding.Run) error {
-	return sharding.WriteRecords(w, r.Reader, records[0])
+	return r.rights.Do(func() error { return sharding.WriteRecords(w, r.Reader, records[0]) })
 }
 
 func (r manifestReader) pathsInPlace(runs []sharding.Run) iter.Seq[string] {

@@ -89,6 +89,7 @@ func withDirectories(opts sandbox.Options, cfg *Config) sandbox.Options {
 	if cfg.hasHostCache() {
 		opts.ReadOnly = append(opts.ReadOnly, cfg.cache.Dir())
 	}
+	opts.Private = slices.Concat(opts.Visible, opts.ReadOnly)
 	if cfg.RemoteShell != "" {
 		opts.ReadOnly = append(opts.ReadOnly, cfg.path(binDir))
 	}

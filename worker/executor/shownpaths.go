@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/sys/filerights"
 	"github.com/volley-batch/volley/worker/sandbox"
 )
 
@@ -25,7 +26,8 @@ const maxLinkHops = 40
 // collected paths: the node resolves it for the source of a mount, and the target is the cleaned text.
 type shownPaths struct {
 	image  *Image
-	secret string // a directory that must not be shown; empty: none
+	secret string             // a directory that must not be shown; empty: none
+	rights *filerights.Rights // with which links are read
 
 	paths map[string]string // by their cleaned text
 	// lastDir, the directory of the last file, is reached as lastDirAt.
@@ -49,7 +51,7 @@ func (s *shownPaths) walk(at, path string, show bool) string {
 		if names = names[1:]; show && len(names) == 0 {
 			s.show(cmp.Or(at, "/"), next)
 		}
-		target, err := os.Readlink(next)
+		target, err := filerights.Get(s.rights, func() (string, error) { return os.Readlink(next) })
 		if err != nil || !s.isVisible(at) {
 			at = next
 			continue

@@ -21,6 +21,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/job/envbuild"
 	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/sys/filerights"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/devices"
@@ -310,7 +311,7 @@ func (s *Slot) prepareForJob(t *Task) error {
 	}
 	s.closeReader()
 	if s.prep != nil {
-		if err := s.prep.uv.RemoveOfSlot(s.number); err != nil {
+		if err := errors.Join(s.prep.uv.RemoveOfSlot(s.number), s.takeSocketFromAccount()); err != nil {
 			return err
 		}
 	}
@@ -334,6 +335,14 @@ func (s *Slot) prepareForJob(t *Task) error {
 	}
 	s.prep = t.Prepared
 	return nil
+}
+
+// takeSocketFromAccount keeps the other processes of the last job's account from speaking for the next job.
+func (s *Slot) takeSocketFromAccount() error {
+	if s.prep.owner.account == nil || s.sock == nil {
+		return nil
+	}
+	return errors.Join(os.Lchown(s.sock.Path, 0, 0), os.Chmod(s.sock.Path, 0o600))
 }
 
 // selectLauncher selects what starts the processes of the next task.
@@ -470,6 +479,7 @@ func (s *Slot) projectOf(c *execution) *stage.Project { return cmp.Or(c.project,
 // enterDir creates the task's working directory, with its inputs and records.
 func (s *Slot) enterDir(c *execution) error {
 	t := c.task
+	c.rights = s.p.cfg.owners.rightsInDirOf(t.job)
 	if c.dir = t.Spec.GetWorkdir(); c.dir == "" {
 		err := s.fetchOwnInputs(c)
 		if err == nil {
@@ -489,14 +499,15 @@ func (s *Slot) enterDir(c *execution) error {
 		}
 	}
 	if !c.ownDir || c.project != nil || s.prep.hasInput(selfreport.FileName) { // left by a manual run, for example
-		c.staleResults = selfreport.StampIn(c.dir)
+		c.staleResults = c.stampOfResults()
 	}
 	if c.mapTask != nil {
 		c.resultsPath = c.resultsPathFor()
 	}
 	if writesParts(t.Spec) {
 		c.hasPartsDir = true
-		if err := makePartsDir(c.partsDir(), s.p.cfg.tasksHaveOtherUser()); err != nil {
+		isMadeByUser := c.rights != nil && s.prep.owner.account != nil
+		if err := c.rights.Do(func() error { return makePartsDir(c.partsDir(), s.p.cfg.tasksHaveOtherUser() && !isMadeByUser) }); err != nil {
 			return err
 		}
 	}
@@ -515,8 +526,10 @@ func (s *Slot) enterDir(c *execution) error {
 	}
 	// Never follow a link: in a shared directory a task may have planted one, to make the worker write
 	// where the task may not.
-	_ = os.Remove(c.recordsPath)
-	f, err := os.OpenFile(c.recordsPath, os.O_CREATE|os.O_WRONLY|os.O_EXCL, 0o644)
+	f, err := filerights.Get(c.rights, func() (*os.File, error) {
+		_ = os.Remove(c.recordsPath)
+		return os.OpenFile(c.recordsPath, os.O_CREATE|os.O_WRONLY|os.O_EXCL, 0o644)
+	})
 	if err != nil {
 		return fmt.Errorf("records: %w", err)
 	}
@@ -553,7 +566,7 @@ func (s *Slot) prepareRank(c *execution) error {
 			return err
 		}
 	}
-	if err := s.rankOf(c).WriteHostsFile(); err != nil {
+	if err := c.rights.Do(s.rankOf(c).WriteHostsFile); err != nil {
 		return fmt.Errorf("file of hosts: %w", err)
 	}
 	return nil
@@ -640,6 +653,7 @@ func (s *Slot) buildCommand(c *execution) error {
 		StopSignal: p.stopSignal,
 		Shown:      s.hiddenFiles(c),
 		StandbyKey: standbyKey(t),
+		Owner:      describeOwner(s, c, s.spec.Owner.Given[:0]),
 	}
 	if p.inImage {
 		if t.Image == nil { // rather than run it on the node's files
@@ -669,6 +683,7 @@ func (s *Slot) setUvEnv(c *execution) error {
 	}
 	env := s.command.env
 	env.Set(uvproject.Variable, dir)
+	c.uvDir = dir
 	var paths []string
 	if own, _ := env.Lookup("PYTHONPATH"); own != "" {
 		paths = append(paths, own)
@@ -750,7 +765,7 @@ func (s *Slot) hiddenFiles(c *execution) (list []string) {
 		secret = s.p.cfg.DataDir
 	}
 	if im != nil {
-		shown := shownPaths{image: im, secret: secret}
+		shown := shownPaths{image: im, secret: secret, rights: s.prep.owner.rights}
 		for path := range s.externalFiles(c) {
 			shown.add(path)
 		}
@@ -937,7 +952,7 @@ func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
 		return
 	}
 	if r.ExitCode == exitNoProgram || r.ExitCode == exitNotFound || r.ExitCode == exitSyntax {
-		merged.Remark(runner.WindowsScript(c.dir, s.command.words()))
+		c.rights.Try(func() { merged.Remark(runner.WindowsScript(c.dir, s.command.words())) })
 	}
 	if r.Outcome == volleyv1.Outcome_OUTCOME_FAILED {
 		merged.Remark(s.unreadableFileRemark(c))
@@ -984,7 +999,7 @@ func (s *Slot) removeRecorded(c *execution, path string) {
 	if s.outputs != nil && c.ownDir {
 		s.outputs.removeLater(filepath.Base(path))
 	} else {
-		_ = taskfile.Remove(path)
+		c.removeFile(path)
 	}
 }
 
@@ -992,11 +1007,13 @@ func (s *Slot) removeRecorded(c *execution, path string) {
 // is recorded.
 func (s *Slot) readResultsFile(c *execution, r *Result, m *selfreport.Report) (removable bool) {
 	var none selfreport.Stamp
+	m.Rights = c.rights
 	if isGuestRank(c.task) { // results.json is the owner's
 		return m.MergeNamedFile(c.dir, c.resultsJSONName())
 	}
 	if sharesResultsJSON(c.task) {
-		if now := selfreport.StampIn(c.dir); now != none && now != c.staleResults && r.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED && c.task.Spec.GetMetric() == nil {
+		now := c.stampOfResults()
+		if isNew := now != none && now != c.staleResults; isNew && r.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED && c.task.Spec.GetMetric() == nil {
 			m.Remark(sharedResults) // with a metric, the job's summary says this
 		}
 		return m.MergeNamedFile(c.dir, c.resultsJSONName())
@@ -1072,12 +1089,11 @@ func (s *Slot) leaveDir(c *execution) {
 	c.removePartsDir()
 	removeWandbConfig(c)
 	if c.recordsPath != "" {
-		// The task may have removed it.
-		_ = taskfile.Remove(c.recordsPath)
+		c.removeFile(c.recordsPath)
 	}
 	if !c.ownDir {
 		if s.prep != nil && s.prep.script.File() != nil {
-			_ = os.Remove(c.sharedScript())
+			c.removeFile(c.sharedScript())
 		}
 		return
 	}
@@ -1088,7 +1104,7 @@ func (s *Slot) leaveDir(c *execution) {
 
 // unreadableFileRemark names an external file that the user of a failed task cannot read; empty: there is none.
 func (s *Slot) unreadableFileRemark(c *execution) string {
-	if s.p.sandbox == nil {
+	if s.p.sandbox == nil || s.prep.owner.account != nil {
 		return ""
 	}
 	info, err := os.Stat(c.dir)
@@ -1112,7 +1128,7 @@ func (s *Slot) unreachableProgramRemark(c *execution, r *Result) string {
 		return ""
 	}
 	info, err := os.Stat(c.dir)
-	if err != nil {
+	if err != nil || s.prep.owner.account != nil {
 		return ""
 	}
 	for _, path := range runner.ProgramsOf(s.spec.Dir, append([]string{s.spec.Path}, s.command.words()...)) {
@@ -1223,7 +1239,7 @@ func (s *Slot) restoreCheckpoint(c *execution) error {
 	case err == nil:
 		s.setSaver(sv)
 		if c.task.Spec.GetCheckpoint().GetWholeDir() {
-			c.staleResults = selfreport.StampIn(c.dir)
+			c.staleResults = c.stampOfResults()
 		}
 		return s.resolveResumeArgs(c)
 	case errors.Is(err, saver.ErrNoSharedStore):
@@ -1516,6 +1532,7 @@ func (s *Slot) saveAdoptedOutputs(c *execution, r *Result) {
 // adoptExecution makes the process of x the current one.
 func (s *Slot) adoptExecution(t *Task, x *Adopted) *execution {
 	s.current = execution{task: t, index: x.index, count: x.count, dir: x.dir, attemptDir: taskfile.AttemptDir(s.p.work, x.dir), ownDir: x.ownDir, recordsPath: x.records, staleResults: x.staleResults}
+	s.current.rights = s.p.cfg.owners.rightsInDirOf(t.job)
 	s.current.followToStablePath()
 	s.current.hasShellFile, s.current.hasPartsDir = t.Spec.GetRun() != "", writesParts(t.Spec)
 	s.current.metricFiles = metricFilesOfAdopted(s.p, t, x)

@@ -5,11 +5,13 @@ package executor
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/volley-batch/volley/internal/job/visit"
@@ -20,6 +22,7 @@ import (
 	"github.com/volley-batch/volley/worker/internal/taskdir"
 	"github.com/volley-batch/volley/worker/script"
 	"github.com/volley-batch/volley/worker/stage"
+	"github.com/volley-batch/volley/worker/taskfile"
 )
 
 const (
@@ -123,8 +126,19 @@ func (n *slotNotes) noteFailure(s *Slot, c *execution) (err error) {
 	n.note.Files = map[string][]byte{}
 	for _, file := range []string{c.recordsPath, filepath.Join(c.dir, script.FileName)} {
 		if info, err := os.Lstat(file); err == nil && c.ownDir && info.Mode().IsRegular() && info.Size() <= maxNotedFile {
-			n.note.Files[strings.TrimPrefix(file, c.attemptDir+"/")], _ = os.ReadFile(file)
+			n.note.Files[strings.TrimPrefix(file, c.attemptDir+"/")] = readNotedFile(file)
 		}
 	}
 	return errors.Join(err, n.write(path))
+}
+
+// readNotedFile follows no link that a task has made to the files of another. It returns what it could read.
+func readNotedFile(path string) []byte {
+	f, err := taskfile.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	content, _ := io.ReadAll(io.LimitReader(f, maxNotedFile))
+	return content
 }

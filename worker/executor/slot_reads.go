@@ -7,6 +7,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/nodefacts"
 	"github.com/volley-batch/volley/internal/job/reads"
+	"github.com/volley-batch/volley/internal/sys/filerights"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/internal/outputfiles"
 	"github.com/volley-batch/volley/worker/internal/taskreads"
@@ -44,6 +45,15 @@ func untrackedReads(spec *volleyv1.JobSpec) *volleyv1.Reads {
 	return &volleyv1.Reads{NodeFacts: []*volleyv1.NodeFact{nodefacts.OwnSetup()}}
 }
 
+// newRecorderAs lists the folders of a workdir as the user. If the worker cannot act as that, no task starts either.
+func newRecorderAs(user *filerights.Rights, spec *volleyv1.JobSpec) (r *taskreads.Recorder) {
+	user.Try(func() { r = taskreads.NewRecorder(spec) })
+	if r == nil {
+		return taskreads.NewRecorder(spec)
+	}
+	return r
+}
+
 // beginTask is called for each task whose job is prepared.
 func (r *slotReads) beginTask(p *Processes, t *Task) {
 	if r.job != t.job {
@@ -54,9 +64,10 @@ func (r *slotReads) beginTask(p *Processes, t *Task) {
 				if t.Spec.GetWorkdir() != "" {
 					t.Prepared.inputChecks.files.Changed() // its first check opens every input, which is no task's doing
 				}
-				t.job.recorder = taskreads.NewRecorder(t.Spec)
+				t.job.recorder = newRecorderAs(p.cfg.owners.rightsInDirOf(t.job), t.Spec)
+				t.job.recorder.Rights = t.Prepared.owner.rights
 				t.job.recorder.IsRecordData = t.Prepared.data.HasCellFile
-				t.job.recorder.Node = nodefacts.NewRecorder(context.Background(), t.Spec, taskUser(p, &outputfiles.Dir{}, "").Call)
+				t.job.recorder.Node = nodefacts.NewRecorder(context.Background(), t.Spec, userOfJob(p, t.job, &outputfiles.Dir{}, "").Call)
 				if t.Prepared.environment.HasFittedTorch() {
 					t.job.recorder.Node.AcceptFittedTorch()
 				}

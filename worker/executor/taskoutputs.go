@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -92,7 +91,7 @@ func (o *taskOutputs) checkTo() error {
 	if destination.IsURL(to) || filepath.IsAbs(to) {
 		return nil
 	}
-	if _, err := os.Stat(dir); err != nil {
+	if _, err := o.slot.p.cfg.owners.ownerOf(o.task.job).rights.Stat(dir); err != nil {
 		return fmt.Errorf("it has no %s", dir)
 	}
 	return nil
@@ -118,9 +117,18 @@ func (o *taskOutputs) addProcess(c *execution, offsets []sharding.Run) {
 
 func (o *taskOutputs) userOf(dir *outputfiles.Dir) outputfiles.User {
 	if o.slot.sock == nil {
-		return taskUser(o.slot.p, dir, "")
+		return userOfJob(o.slot.p, o.task.job, dir, "")
 	}
-	return taskUser(o.slot.p, dir, o.slot.sock.Path)
+	return userOfJob(o.slot.p, o.task.job, dir, o.slot.sock.Path)
+}
+
+// userOfJob is taskUser where the job is known, and with it the groups of its account.
+func userOfJob(p *Processes, j *Job, dir *outputfiles.Dir, socket string) outputfiles.User {
+	if j.accountName == "" || !p.cfg.tasksHaveOtherUser() {
+		return taskUser(p, dir, socket)
+	}
+	r := p.cfg.owners.ownerOf(j).rights
+	return outputfiles.User{UID: r.UID, GID: r.GID, Groups: r.Groups}
 }
 
 // taskUser returns the user of the process in dir. The sandbox, which may be in the supervisor, shows that of a slot

@@ -9,7 +9,6 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/wandb"
 	"github.com/volley-batch/volley/sharding"
-	"github.com/volley-batch/volley/worker/taskfile"
 )
 
 // wandbFlushVariable is the seconds after which wandb writes what a program has logged. Its default, 15, would delay stop rules.
@@ -29,7 +28,9 @@ func passWandbConfig(b *commandBuilder, c *execution) error {
 	b.env.Set(wandb.ConfigVariable, path+".yaml")
 	b.env.Set(wandbFlushVariable, "1")
 	removeWandbConfig(c)
-	return errors.Join(writeWandbConfig(path+".yaml", config.YAML()), writeWandbConfig(path+".json", config.JSON()))
+	return c.rights.Do(func() error {
+		return errors.Join(writeWandbConfig(path+".yaml", config.YAML()), writeWandbConfig(path+".json", config.JSON()))
+	})
 }
 
 func writeWandbConfig(path, text string) error {
@@ -44,7 +45,7 @@ func writeWandbConfig(path, text string) error {
 // removeWandbConfig must be called before checking which files the task has left.
 func removeWandbConfig(c *execution) {
 	if c.dir != "" && sharding.SweepOf(c.task.Spec).GetWandb() != nil {
-		_ = taskfile.Remove(c.sharedScript() + ".yaml") // the task may have removed them
-		_ = taskfile.Remove(c.sharedScript() + ".json")
+		c.removeFile(c.sharedScript() + ".yaml")
+		c.removeFile(c.sharedScript() + ".json")
 	}
 }

@@ -11,8 +11,8 @@
 // The disk holds what tasks are waiting for or working on, and beyond that at most [Limits] for all jobs
 // together. Once tasks release records as they go, fewer are fetched for those that have not started.
 //
-// A file has the folders and name of its key, in a directory of its own below that of the [Store]. Tasks of
-// all users can read it, but cannot list those directories or guess their names. After a crash the names are
+// A file has the folders and name of its key, in a directory of its own below that of the [Store]. A sandbox shows
+// a task only [Job.Dir]. Without one, tasks cannot list those directories or guess their names. After a crash the names are
 // the same for the next agent. [Open] removes what was left, except for jobs whose tasks still run.
 // Of those, [Job.RemoveUnclaimed] keeps only the files of the adopted tasks.
 // A process never gets a directory that another has changed, or that an earlier agent has left.

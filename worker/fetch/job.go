@@ -337,3 +337,6 @@ func ObjectError(err error) error {
 	}
 	return nil
 }
+
+// Dir returns the directory that has all its files.
+func (j *Job) Dir() string { return j.dir }

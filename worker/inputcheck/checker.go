@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/sys/filerights"
 	"github.com/volley-batch/volley/internal/sys/statcache"
 	"github.com/volley-batch/volley/internal/text"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -37,6 +38,9 @@ const (
 // Checker checks the inputs of one job. Its methods may be called concurrently. A nil Checker has
 // nothing to check.
 type Checker struct {
+	// Rights are those with which it reads; nil: the worker's. They are set before the first check.
+	Rights *filerights.Rights
+
 	ctx    context.Context //nolint:containedctx // of the worker: ends the reading
 	checks atomic.Uint64   // number of checks that have begun
 
@@ -146,6 +150,11 @@ func (c *Checker) Changed() string {
 func (c *Checker) check() {
 	c.checks.Add(1)
 	c.changed = ""
+	c.Rights.Try(c.checkFiles)
+	c.checkedAt = time.Now()
+}
+
+func (c *Checker) checkFiles() {
 	for i := range c.files {
 		if f := &c.files[i]; !f.isUnchanged() && c.changed == "" {
 			c.changed = f.name
@@ -154,7 +163,6 @@ func (c *Checker) check() {
 			break
 		}
 	}
-	c.checkedAt = time.Now()
 }
 
 type file struct {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/data/rows"
+	"github.com/volley-batch/volley/internal/sys/filerights"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -29,6 +30,8 @@ type Process struct {
 	// Path is its file of rows, and Before the stamp of what was there before it started.
 	Path   string
 	Before Stamp `json:",omitzero"`
+	// Rights are those with which Path is read; nil: the worker's.
+	Rights *filerights.Rights `json:",omitempty"`
 	// Files: the records are files.
 	Files bool `json:",omitempty"`
 	// ErrorsInFile: the key "error" makes a record fail in the file too, not only on the socket.
@@ -385,7 +388,7 @@ func (c *Collector) readSocketRows(p *pass) {
 // openFile returns nil without an error if the process has written no file.
 func (c *Collector) openFile() (f *resultsFile, err error) {
 	if !c.proc.Before.matchesFile(c.proc.Path) {
-		if f, err = openResults(c.proc.Path); errors.Is(err, fs.ErrNotExist) {
+		if f, err = openResults(c.proc.Path, c.proc.Rights); errors.Is(err, fs.ErrNotExist) {
 			err = nil
 		}
 	}

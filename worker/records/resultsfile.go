@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/volley-batch/volley/internal/data/rows"
+	"github.com/volley-batch/volley/internal/sys/filerights"
 	"github.com/volley-batch/volley/worker/taskfile"
 )
 
@@ -45,7 +46,7 @@ func StampOf(path string) Stamp {
 		return Stamp{}
 	}
 	s := stampOfInfo(info)
-	if f, err := openResults(path); err == nil {
+	if f, err := openResults(path, nil); err == nil {
 		s.Tail = f.tailSum(s.Size)
 		f.close()
 	}
@@ -78,8 +79,10 @@ type resultsFile struct {
 
 // openResults opens a regular file. A pipe or link that a task has put there must not block the worker or make
 // it read another file.
-func openResults(path string) (*resultsFile, error) {
-	f, err := taskfile.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOFOLLOW, 0)
+func openResults(path string, rights *filerights.Rights) (*resultsFile, error) {
+	f, err := rights.Open(func() (*os.File, error) {
+		return taskfile.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOFOLLOW, 0)
+	})
 	if errors.Is(err, syscall.ELOOP) {
 		return nil, errors.New("is a symbolic link")
 	}

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+
+	"github.com/volley-batch/volley/internal/sys/filerights"
 )
 
 // Lookup resolves the names of commands and remembers what it found on PATH.
@@ -19,7 +21,10 @@ type Lookup struct {
 	known map[lookupKey]string
 }
 
-type lookupKey struct{ name, path string }
+type lookupKey struct {
+	name, path string
+	uid        uint32
+}
 
 // maxLookups bounds the memory; a worker that sees more commands starts over.
 const maxLookups = 4096
@@ -32,22 +37,37 @@ const maxLookups = 4096
 // exec.LookPath is not used, because it searches the worker's PATH, not the
 // task's, and knows no directory but its own.
 func (l *Lookup) LookPath(name, dir, path string) (string, error) {
+	return l.LookPathFor(nil, name, dir, path)
+}
+
+// LookPathFor is LookPath that looks with the rights of the task's user where the worker is refused, as under root_squash.
+func (l *Lookup) LookPathFor(user *filerights.Rights, name, dir, path string) (string, error) {
+	check := func(path string) error {
+		err := checkExecutable(path)
+		if errors.Is(err, os.ErrPermission) {
+			return user.Do(func() error { return checkExecutable(path) })
+		}
+		return err
+	}
 	switch {
 	case name == "":
 		return "", &StartError{Reason: "command is empty"}
 	case strings.IndexByte(name, 0) >= 0:
 		return "", &StartError{Reason: fmt.Sprintf("command %q has a zero byte", name)}
 	case filepath.IsAbs(name):
-		return name, lookupError(name, checkExecutable(name))
+		return name, lookupError(name, checkNamedProgram(name))
 	case strings.ContainsRune(name, '/'):
 		abs := filepath.Join(dir, name)
-		return abs, lookupError(name, checkExecutable(abs))
+		return abs, lookupError(name, checkNamedProgram(abs))
 	}
-	key := lookupKey{name, path}
+	key := lookupKey{name: name, path: path}
+	if user != nil {
+		key.uid = user.UID
+	}
 	l.mu.Lock()
 	found, ok := l.known[key]
 	l.mu.Unlock()
-	if ok && checkExecutable(found) == nil {
+	if ok && check(found) == nil {
 		return found, nil
 	}
 	var denied error
@@ -58,7 +78,7 @@ func (l *Lookup) LookPath(name, dir, path string) (string, error) {
 			continue
 		}
 		candidate := filepath.Join(elem, name)
-		err := checkExecutable(candidate)
+		err := check(candidate)
 		if err == nil {
 			l.mu.Lock()
 			if l.known == nil || len(l.known) >= maxLookups {
@@ -97,6 +117,15 @@ func checkExecutable(path string) error {
 		return errNotExecutable
 	}
 	return nil
+}
+
+// checkNamedProgram leaves the answer to exec if a file server refuses root, since it may admit the task's user.
+func checkNamedProgram(path string) error {
+	err := checkExecutable(path)
+	if errors.Is(err, os.ErrPermission) && os.Geteuid() == 0 {
+		return nil
+	}
+	return err
 }
 
 func lookupError(name string, err error) error {

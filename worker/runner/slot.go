@@ -73,6 +73,26 @@ func (s *Slot) Start(spec *Spec) (*Task, error) {
 		s.standby.dismiss() // before the sandbox is cleared for another job
 		s.standby = nil
 	}
+	box, heedsOwner := spec.Confine.(OwnerConfinement)
+	if !heedsOwner {
+		if a := spec.Owner.Account; a != nil {
+			return nil, &StartError{Reason: "without a sandbox, this worker cannot run tasks as the account " + a.Name}
+		}
+		return s.startAloneOrShared(spec)
+	}
+	if err := box.BeginTask(spec.Owner); err != nil {
+		return nil, &StartError{Reason: "sandbox: " + err.Error(), Err: err}
+	}
+	t, err := s.startAloneOrShared(spec)
+	if err != nil {
+		box.EndTask()
+		return nil, err
+	}
+	t.box = box
+	return t, nil
+}
+
+func (s *Slot) startAloneOrShared(spec *Spec) (*Task, error) {
 	// Other tasks are not forked by this thread or by package vfork, or have output to copy at once.
 	holdsCPU := s.cpu.beforeStart(time.Now(), spec.Sharing.Name == "" && spec.Limits == Limits{} && !spec.Host && spec.Stdout != 0 && !s.pipes.busy)
 	if spec.Sharing.Name != "" {

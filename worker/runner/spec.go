@@ -93,6 +93,8 @@ type Spec struct {
 	Host bool
 	// Confine, if set, is where the task runs. It belongs to the slot.
 	Confine Confinement
+	// Owner decides what Confine gives the task.
+	Owner Owner
 	// Shown are host paths that the task may read although Confine would hide them.
 	Shown []string
 	// Sharing, if set, makes the task share its sandbox with tasks of other slots, where Confine is a Sharer.

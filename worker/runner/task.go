@@ -16,6 +16,8 @@ import (
 
 // Task is a started task.
 type Task struct {
+	box OwnerConfinement // is told of its end; may be nil
+
 	pid        int
 	slot       *Slot       // nil: the sampler does not look at it
 	group      cgroup      // nil: none
@@ -188,6 +190,9 @@ func (t *Task) awaitGroup() (killed bool) {
 // Wait blocks until the task has ended and is reaped. It must be called once,
 // by the slot's goroutine.
 func (t *Task) Wait() Result {
+	if t.box != nil {
+		defer t.box.EndTask()
+	}
 	if t.sharer == nil {
 		return t.wait()
 	}

@@ -31,7 +31,7 @@ func (b *Beside) Leave(attr *syscall.ProcAttr) {
 		t.Leave(attr)
 	default:
 		attr.Sys.Credential = nil
-		t.box.forks.unlock(1)
+		t.box.forks.unlock(t.sharers())
 		_ = t.leaveFiles()
 	}
 }

@@ -53,6 +53,24 @@ func chownTree(dir string, id identity) error {
 	return give(".") // last: its owner shows that the whole tree is done
 }
 
+// chownTreeIn is chownTree for a directory that a task names in its own, top. It leaves alone where a link leads out of that.
+func chownTreeIn(top, dir string, id identity) error {
+	resolved, _ := filepath.EvalSymlinks(dir) // empty: there is nothing to give
+	if _, isInside := resolvedWithin(resolved, []string{top}); !isInside {
+		return nil
+	}
+	return chownTree(resolved, id)
+}
+
+// chownFile gives the user a file in a directory that only the worker can change, and closes it to others.
+func chownFile(path string, id identity) error {
+	var st unix.Stat_t
+	if err := unix.Lstat(path, &st); err != nil || st.Uid == id.uid {
+		return nil //nolint:nilerr // the task does without a missing one, or fails by itself
+	}
+	return errors.Join(os.Chmod(path, 0o600), os.Lchown(path, int(id.uid), int(id.gid)))
+}
+
 // makePrivate chowns a working directory with its content to the user, and closes it to others. One
 // that the user already owns is skipped: the worker gives files that it adds later the directory's
 // owner.

@@ -46,6 +46,19 @@
 // Systems other than Linux have no layer. Open logs each layer that is not in effect, and States
 // reports it.
 //
+// # Views
+//
+// The user id of a slot passes from person to person, and equal content is stored once. So modes cannot say whose a
+// file is. Instead, Options.Private are covered, and what a task's runner.Owner names is mounted at its usual path
+// (showFilesOf in view_linux.go). A new kind of file is closed until the worker names it there. The view also has a /proc with
+// hidepid. Sockets cannot be mounted, since the next agent makes them anew, so their directory relies on ownership.
+// With one account for all tasks there is no view.
+//
+// # Accounts
+//
+// A task with runner.Owner.Account has that in place of the slot's user. The slot builds new namespaces when the
+// account changes, and never kills by its id. Paths for its image are opened with its rights.
+//
 // # Images
 //
 // A task with a runner.Container has the same layers, and another mount namespace: a layout, whose root is an

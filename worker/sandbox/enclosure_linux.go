@@ -19,6 +19,8 @@ type enclosure struct {
 	box *Sandbox
 	// number selects the user id and the directory for temporary files.
 	number int
+	tenant tenant
+	view   *view // nil: tasks see all of Options.Private
 	id     identity
 	cred   *syscall.Credential // nil: the worker's own
 	ns     *namespace          // nil: the machine's files
@@ -30,22 +32,26 @@ type enclosure struct {
 }
 
 // openEnclosure kills what an earlier holder of the number has left running. Its files stay until wipe.
-func openEnclosure(s *Sandbox, number int) (_ *enclosure, err error) {
+func openEnclosure(s *Sandbox, number int, of tenant) (_ *enclosure, err error) {
 	if s.opts.User.None {
 		return &enclosure{box: s, number: number, id: s.own, tmp: &scratch{}}, nil // only for images
 	}
-	e := &enclosure{box: s, number: number, id: s.own, tmpDir: filepath.Join(s.opts.Home, "tmp", s.opts.TmpPrefix+strconv.Itoa(number))}
+	e := &enclosure{box: s, number: number, tenant: of, id: s.own, tmpDir: filepath.Join(s.opts.Home, "tmp", s.opts.TmpPrefix+strconv.Itoa(number))}
 	if s.switchesUser {
 		if e.id, err = s.identity(number); err != nil {
 			return nil, err
 		}
+		if a := of.account; a != nil {
+			e.id = identity{a.UID, a.GID, a.Groups}
+			e.tmpDir += "-" + formatID(a.UID) // its processes may outlive the enclosure, and keep the directory
+		}
 		e.cred = &syscall.Credential{Uid: e.id.uid, Gid: e.id.gid, Groups: e.id.groups}
-		if err := s.killTasks(e.id.uid); err != nil {
+		if err := e.killProcesses(); err != nil {
 			return nil, err
 		}
 	}
 	if s.hasNamespaces {
-		if e.ns, err = s.layout(e.id, e.tmpDir).build(); err != nil {
+		if err := e.openNamespaces(); err != nil {
 			return nil, fmt.Errorf("sandbox: private files of user %d: %w", e.id.uid, err)
 		}
 	} else if err := e.openTmp(); err != nil {
@@ -53,6 +59,33 @@ func openEnclosure(s *Sandbox, number int) (_ *enclosure, err error) {
 	}
 	e.setVariables()
 	return e, nil
+}
+
+// openNamespaces sets view and ns.
+func (e *enclosure) openNamespaces() (err error) {
+	s := e.box
+	if s.opts.User.PerSlot() && !e.tenant.seesAll {
+		e.view, err = openView(&s.opts, s.host)
+		if err != nil {
+			return err
+		}
+	}
+	l := s.layout(e.id, e.tmpDir)
+	l.base = e.view.namespace()
+	l.isAccount = e.tenant.account != nil
+	e.ns, err = l.build()
+	if err != nil {
+		e.view.close()
+	}
+	return err
+}
+
+// killProcesses ends all that have the enclosure's user, unless that is a person, who has logins and other tasks.
+func (e *enclosure) killProcesses() error {
+	if e.tenant.account != nil {
+		return nil
+	}
+	return e.box.killTasks(e.id.uid)
 }
 
 // openTmp makes a directory for temporary files without a mount namespace.
@@ -78,7 +111,7 @@ func (e *enclosure) setVariables() {
 	if e.ns != nil {
 		tmp = tmpDir
 	} else if link := e.box.tmpLink; link != nil {
-		tmp = filepath.Join(link.path, strconv.Itoa(e.number))
+		tmp = filepath.Join(link.path, filepath.Base(e.tmpDir))
 	}
 	e.vars[0] = "TMPDIR=" + tmp
 	if e.cred == nil {
@@ -87,6 +120,10 @@ func (e *enclosure) setVariables() {
 	home, name := tmp, taskName
 	if u := &e.box.opts.User; u.Name != "" {
 		home, name = u.Home, u.Name
+	}
+	if a := e.tenant.account; a != nil {
+		home = a.Home
+		name = a.Name
 	}
 	e.vars[1], e.vars[2], e.vars[3] = "HOME="+home, "USER="+name, "LOGNAME="+name
 }
@@ -146,7 +183,7 @@ func (e *enclosure) wipe() error {
 func (e *enclosure) destroy() error {
 	var err error
 	if e.cred != nil {
-		err = e.box.killTasks(e.id.uid)
+		err = e.killProcesses()
 	}
 	if e.images != nil {
 		err = errors.Join(err, e.images.close())
@@ -154,6 +191,7 @@ func (e *enclosure) destroy() error {
 	if e.ns != nil {
 		e.ns.close()
 	}
+	e.view.close()
 	e.tmp.close()
 	return errors.Join(err, os.RemoveAll(e.tmpDir))
 }

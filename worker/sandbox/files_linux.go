@@ -84,6 +84,10 @@ type layout struct {
 	readOnly []string
 	// tmp is the directory behind /tmp and /var/tmp.
 	tmp string
+	// base is the namespace of which this is a copy; nil: the worker's.
+	base *os.File
+	// isAccount: the machine knows the user, if only by a directory server.
+	isAccount bool
 }
 
 // dirsToCover returns the directories to hide under an empty tmpfs: the worker's home, and the topmost
@@ -147,7 +151,7 @@ type binding struct {
 }
 
 func (l *layout) buildHere(covers []string) (_ *namespace, err error) {
-	if err := enterNewMountNamespace(nil); err != nil {
+	if err := enterNewMountNamespace(l.base); err != nil {
 		return nil, err
 	}
 	// Opened here: only what is mounted in this namespace can be bound.
@@ -164,7 +168,9 @@ func (l *layout) buildHere(covers []string) (_ *namespace, err error) {
 		}
 		bindings = append(bindings, binding{dir, fd, slices.Contains(l.readOnly, dir)})
 	}
-	l.bindAccounts()
+	if !l.isAccount {
+		l.bindAccounts()
+	}
 	w := &namespace{tmp: &scratch{}, shm: &scratch{}, hostDirs: make(map[string]*os.File)}
 	defer func() {
 		if err != nil {

@@ -32,7 +32,7 @@ func (l *forkLimit) lock(tasks int) {
 	forkLimitMu.Lock()
 	if err := setProcessLimit(l.perTask * uint64(tasks)); err != nil {
 		l.warned.Do(func() {
-			l.log.Warn("without CAP_SYS_RESOURCE, --task-processes bounds the ranks of a job on this node together, not each of them", "processes", l.perTask, "error", err)
+			l.log.Warn("without CAP_SYS_RESOURCE, --task-processes bounds the ranks of a job, or the tasks of an account, on this node together, not each of them", "processes", l.perTask, "error", err)
 		})
 	}
 }

@@ -151,6 +151,7 @@ type testTask struct {
 	bare    runner.Confinement // in place of the slot's
 	stdin   *os.File
 	shown   []string
+	owner   runner.Owner
 	sharing runner.Sharing
 	limits  runner.Limits
 	// program, in container, runs in place of this one.
@@ -172,6 +173,7 @@ func (s *testSlot) start(t *testing.T, task testTask) (*os.File, <-chan runner.R
 	}
 	spec.Stdout, spec.Stderr, spec.Shown, spec.Sharing = int(in.Fd()), int(in.Fd()), task.shown, task.sharing
 	spec.Container, spec.Limits, spec.Host = task.container, task.limits, task.started != nil
+	spec.Owner = task.owner
 	if task.program != "" {
 		spec.Path, spec.Args[0] = task.program, task.program
 	}

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/volley-batch/volley/internal/sys/filerights"
 	"github.com/volley-batch/volley/worker/runner"
 )
 
@@ -90,7 +91,7 @@ func (b *imageBuilder) build() error {
 }
 
 func (b *imageBuilder) enterNamespace() error {
-	var base *os.File
+	base := b.site.base
 	if b.ranks != nil {
 		base = b.ranks.ns
 	}
@@ -262,7 +263,7 @@ func (b *imageBuilder) planTaskPaths() error {
 		return err
 	}
 	var writable []string
-	for _, dir := range []string{paths.Dir, paths.Sockets} {
+	for _, dir := range []string{b.site.homeOfAccount(), paths.Dir, paths.Sockets} {
 		if dir == "" || b.givesWay(dir) {
 			continue
 		}
@@ -340,7 +341,9 @@ func (b *imageBuilder) planWorkerDirs() error {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return err
 		}
-		if _, err := b.planPath(dir, dir, slices.Contains(b.site.ReadOnly, dir)); err != nil {
+		// A cover is closed to writes by itself, and must go on receiving the mounts of the view.
+		isCovered := b.site.base != nil && slices.Contains(b.site.private, dir)
+		if _, err := b.planPath(dir, dir, !isCovered && slices.Contains(b.site.ReadOnly, dir)); err != nil {
 			return err
 		}
 	}
@@ -638,6 +641,9 @@ func (b *imageBuilder) coverHome(m *plannedMount) error {
 // openMountPoint opens a path of the image, and makes it if it is missing.
 func (b *imageBuilder) openMountPoint(path string, isDir bool) (int, error) {
 	fd, err := b.root.open(path)
+	if errors.Is(err, os.ErrPermission) { // it lies in a mount with root_squash
+		fd, err = filerights.Get(b.site.tenant.rights(), func() (int, error) { return b.root.open(path) })
+	}
 	if !errors.Is(err, os.ErrNotExist) {
 		return fd, err
 	}

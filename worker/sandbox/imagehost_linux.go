@@ -25,10 +25,11 @@ type imageHost struct {
 	helpers map[[2]uint32]*helper
 }
 
-func newImageHost(s *Sandbox, id identity, forRanks bool) (_ *imageHost, err error) {
+func newImageHost(e *enclosure, forRanks bool) (_ *imageHost, err error) {
+	s := e.box
 	h := &imageHost{box: s, helpers: make(map[[2]uint32]*helper), site: imageSite{
 		Home: s.opts.Home, Visible: s.opts.Visible, ReadOnly: s.opts.ReadOnly, ForRanks: forRanks,
-		id: id, guarded: s.switchesUser, noIDMaps: s.opts.noIDMaps,
+		id: e.id, tenant: e.tenant, base: e.view.namespace(), private: s.opts.Private, guarded: s.switchesUser, noIDMaps: s.opts.noIDMaps,
 	}}
 	mayMount, err := s.mayMount()
 	if mayMount {
@@ -46,7 +47,7 @@ func (h *imageHost) plan(c *runner.Container) (*imagePlan, error) {
 			return p, nil
 		}
 	}
-	p, err := newImagePlan(c, h.site.id, h.box.opts.cdiDirs)
+	p, err := newImagePlan(c, &h.site, h.box.opts.cdiDirs)
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@
 package sandbox
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -31,7 +32,8 @@ type addedFile struct {
 	Link string
 }
 
-func newImagePlan(c *runner.Container, outside identity, cdiDirs []string) (*imagePlan, error) {
+func newImagePlan(c *runner.Container, site *imageSite, cdiDirs []string) (*imagePlan, error) {
+	outside := site.id
 	if err := validateContainer(c); err != nil {
 		return nil, err
 	}
@@ -54,6 +56,12 @@ func newImagePlan(c *runner.Container, outside identity, cdiDirs []string) (*ima
 	}
 	if !filepath.IsAbs(u.Home) || !image.isDir(u.Home) {
 		u.Home = tmpDir
+	}
+	if a := site.tenant.account; a != nil && u.UID == a.UID {
+		u.Name = a.Name
+		u.Home = cmp.Or(site.homeOfAccount(), u.Home)
+		// First, since the image may have another user of that id.
+		passwd = fmt.Appendf(nil, "%s:x:%d:%d::%s:/bin/sh\n%s", u.Name, u.UID, u.GID, u.Home, passwd)
 	}
 	p := &imagePlan{Container: *c, User: u, defaults: []string{"TMPDIR=" + tmpDir, "HOME=" + u.Home, "USER=" + u.Name, "LOGNAME=" + u.Name}}
 	p.Files = []addedFile{

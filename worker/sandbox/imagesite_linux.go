@@ -10,6 +10,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/volley-batch/volley/internal/sys/filerights"
 )
 
 // imageSite is where the tasks of one enclosure run in images, and what they may see of the node. Exported
@@ -21,7 +23,11 @@ type imageSite struct {
 	// ForRanks: all tasks have the same /tmp and /dev/shm, which are never emptied.
 	ForRanks bool
 
-	id identity // of the tasks, as this process sees them
+	id     identity // of the tasks, as this process sees them
+	tenant tenant
+	// base is the namespace of the view, which covers the directories private; nil: there is none.
+	base    *os.File
+	private []string
 	// guarded: the tasks have another user than the worker, and must not get at its files.
 	guarded bool
 	// inHelper: this process is in a user namespace.
@@ -32,6 +38,14 @@ type imageSite struct {
 
 func (s *imageSite) isVisible(path string) bool {
 	return withinAny(path, s.Visible) || withinAny(path, s.ReadOnly)
+}
+
+// homeOfAccount returns the home that is mounted in images; empty: none.
+func (s *imageSite) homeOfAccount() string {
+	if s.tenant.account == nil {
+		return ""
+	}
+	return HomeInImages(s.tenant.account.Home, s.tenant.rights())
 }
 
 func withinAny(path string, dirs []string) bool {
@@ -56,7 +70,7 @@ func (s *imageSite) openMountSource(path string) (source, error) {
 	if withinAny(path, s.ReadOnly) {
 		return s.openAsTask(path) // the worker's own path may have links
 	}
-	fd, err := openResolving(unix.AT_FDCWD, path, 0, unix.RESOLVE_NO_SYMLINKS)
+	fd, err := filerights.Get(s.tenant.rights(), func() (int, error) { return openResolving(unix.AT_FDCWD, path, 0, unix.RESOLVE_NO_SYMLINKS) })
 	if errors.Is(err, unix.ELOOP) {
 		return source{}, errors.New("its path on the node has a symbolic link: name where that leads")
 	}
@@ -73,6 +87,9 @@ func (s *imageSite) openAsTask(path string) (source, error) {
 		return source{fd: fd}, err
 	}
 	resolved, err := filepath.EvalSymlinks(path)
+	if errors.Is(err, os.ErrPermission) { // root_squash
+		resolved, err = filerights.Get(s.tenant.rights(), func() (string, error) { return filepath.EvalSymlinks(path) })
+	}
 	if err != nil {
 		return source{}, err
 	}
@@ -91,13 +108,22 @@ func (s *imageSite) openAsTask(path string) (source, error) {
 		return s.guard(start, resolved)
 	}
 	defer closeFD(start)
-	fd, _, err := openBelowAsUser(start, top, resolved, s.id)
+	fd, err := s.openBelow(start, top, resolved)
 	if err != nil {
 		return source{}, err
 	}
 	src, err := s.guard(fd, resolved)
 	src.readOnly = src.readOnly || privateDirOf(resolved) != "" // as enclosure.show has it
 	return src, err
+}
+
+// openBelow is openBelowAsUser. For an account the kernel decides, which also knows ACLs and file servers.
+func (s *imageSite) openBelow(start int, top, path string) (int, error) {
+	if s.tenant.account == nil {
+		fd, _, err := openBelowAsUser(start, top, path, s.id)
+		return fd, err
+	}
+	return filerights.Get(s.tenant.rights(), func() (int, error) { return openResolving(start, "./"+path[len(top):], 0, unix.RESOLVE_NO_SYMLINKS) })
 }
 
 // guard keeps the worker's directory out of a source, whose path has no links. It closes fd if it fails.

@@ -61,7 +61,7 @@ func tryEmptyImage(s *Sandbox) (err error) {
 	defer os.RemoveAll(dir)
 	// On a thread of its own, which is the parent of a helper.
 	return onThread(func() error {
-		h, err := newImageHost(s, id, false)
+		h, err := newImageHost(&enclosure{box: s, id: id}, false)
 		if err != nil {
 			return err
 		}

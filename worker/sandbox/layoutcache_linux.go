@@ -26,8 +26,8 @@ const (
 	maxRemovals = 8
 )
 
-// errThreadLost says that a thread has stayed in an image.
-var errThreadLost = errors.New("the worker's thread cannot leave the image")
+// errThreadLost says that a thread has stayed in an image or a view.
+var errThreadLost = errors.New("the worker's thread cannot leave the task's files")
 
 // layoutCache starts the processes of one enclosure in images, and owns their layouts. The process must be
 // allowed to mount. It is safe for concurrent use.

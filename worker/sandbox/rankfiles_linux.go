@@ -22,7 +22,7 @@ func newRankFiles(site *imageSite, sharedMemoryBytes int64) (_ *rankFiles, err e
 		return nil, err
 	}
 	err = onThread(func() (err error) {
-		if err := enterNewMountNamespace(nil); err != nil {
+		if err := enterNewMountNamespace(site.base); err != nil {
 			return err
 		}
 		if err := mountMemory(r.shm(), memoryOptions(sharedMemoryBytes)); err != nil {

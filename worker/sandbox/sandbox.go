@@ -44,6 +44,9 @@ type Options struct {
 	Visible []string
 	// ReadOnly are directories of which tasks read files.
 	ReadOnly []string
+	// Private are directories with the files of many jobs. Where slots have users and mount namespaces of their own, a task
+	// finds in them only what its runner.Owner names. None lies in another.
+	Private []string `json:",omitempty"`
 	// Work is the directory below which tasks have working directories of
 	// their own; those become the task's. Empty: none.
 	Work string
@@ -86,7 +89,7 @@ func (o *Options) Validate() error {
 	case o.MaxProcesses < 0:
 		return fmt.Errorf("sandbox: max processes %d is negative; use 0 for the default", o.MaxProcesses)
 	}
-	for _, dirs := range [][]string{o.Visible, o.ReadOnly} {
+	for _, dirs := range [][]string{o.Visible, o.ReadOnly, o.Private} {
 		for _, dir := range dirs {
 			if !filepath.IsAbs(dir) {
 				return fmt.Errorf("sandbox: directory %q is not absolute", dir)

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/volley-batch/volley/internal/sys/unixaccount"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -34,6 +35,8 @@ type Sandbox struct {
 	vars          [numVars]variable
 	forks         forkLimit
 	registry      *registry
+	// routedAccounts has the user ids of accounts whose routing rules are as the options say.
+	routedAccounts sync.Map
 	// imagesRefused returns why tasks cannot run in images; nil: they can. It tries at its first call.
 	imagesRefused func() error
 	// triesImagesLate keeps Images from trying: the first task in an image finds out.
@@ -252,6 +255,45 @@ func (s *Sandbox) killTasks(uid uint32) error {
 	return killAll(uid, s.block.unusedUID())
 }
 
+// admitAccount prepares for the tasks of an account, or says why they cannot run.
+func (s *Sandbox) admitAccount(a *unixaccount.Account) error {
+	first, last := s.uids()
+	isTaskUser := first <= a.UID && a.UID <= last
+	switch {
+	case a.UID == 0:
+		return fmt.Errorf("account %s is root", a.Name)
+	case !s.switchesUser, !s.opts.User.PerSlot() && !isTaskUser:
+		return fmt.Errorf("tasks cannot run as the account %s: start the worker as root, without --task-user", a.Name)
+	case s.opts.User.PerSlot() && isTaskUser:
+		return fmt.Errorf("account %s has the user id %d, which is that of a slot: name another range in --task-user", a.Name, a.UID)
+	}
+	if _, isRouted := s.routedAccounts.Load(a.UID); isRouted {
+		return nil
+	}
+	if s.opts.AllowMetadata {
+		_ = allowMetadata(a.UID, a.UID) // an error means that there was no rule to remove
+	} else if s.states.On(LayerMetadata) {
+		if err := blockMetadata(a.UID, a.UID); err != nil {
+			return fmt.Errorf("keep account %s from the metadata service: %w", a.Name, err)
+		}
+	}
+	s.routedAccounts.Store(a.UID, true)
+	return nil
+}
+
+// closeHome keeps accounts from the files of jobs where no view does: in a login, and while the worker acts for them.
+func (s *Sandbox) closeHome() error {
+	info, err := os.Stat(s.opts.Home)
+	if err != nil || !s.opts.User.PerSlot() {
+		return err
+	}
+	if info.Mode()&os.ModeSticky != 0 {
+		s.log.Warn("users who log in can read files of jobs, since the data directory is shared with them: name one of its own in --data", "directory", s.opts.Home)
+		return nil
+	}
+	return os.Chmod(s.opts.Home, info.Mode()&^0o077)
+}
+
 func (s *Sandbox) layout(id identity, tmp string) *layout {
 	return &layout{id: id, home: s.opts.Home, visible: s.opts.Visible, readOnly: s.opts.ReadOnly, tmp: tmp}
 }
@@ -271,7 +313,7 @@ func (s *Sandbox) openFiles(st states) error {
 	if err == nil {
 		s.hasNamespaces = true
 		st.on(LayerFiles, "own %s, %s and %s", tmpDir, varTmpDir, shmDir)
-		return nil
+		return s.closeHome()
 	}
 	st.off(LayerFiles, "%v; TMPDIR is private", err)
 	if !s.switchesUser {
@@ -327,11 +369,12 @@ func (s *Sandbox) tryNamespace() error {
 		return err
 	}
 	tmp := filepath.Join(s.opts.Home, "tmp", s.opts.TmpPrefix+"probe")
-	w, err := s.layout(id, tmp).build()
-	if err != nil {
+	e := &enclosure{box: s, id: id, tmpDir: tmp}
+	if err := e.openNamespaces(); err != nil {
 		return err
 	}
-	w.close()
+	e.ns.close()
+	e.view.close()
 	return os.RemoveAll(tmp)
 }
 
@@ -416,7 +459,7 @@ func inheritedVariables() (out [numVars]variable) {
 	return out
 }
 
-// openDirs lets task users traverse the shared directories but not list them: an input file is
+// openDirs lets task users traverse the shared directories but not list them. Without a view, an input file is
 // protected by its name, which is its digest.
 func (s *Sandbox) openDirs() error {
 	for _, dir := range slices.Concat(s.opts.Visible, s.opts.ReadOnly) {

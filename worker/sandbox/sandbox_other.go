@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/runner"
 )
 
 // Sandbox does nothing on this system.
@@ -65,6 +66,17 @@ type Slot struct{}
 
 // Slot makes one.
 func (s *Sandbox) Slot(int) (*Slot, error) { return &Slot{}, nil }
+
+// BeginTask implements runner.OwnerConfinement.
+func (t *Slot) BeginTask(o runner.Owner) error {
+	if o.Account != nil {
+		return fmt.Errorf("tasks cannot run as the account %s on %s", o.Account.Name, runtime.GOOS)
+	}
+	return nil
+}
+
+// EndTask implements runner.OwnerConfinement.
+func (t *Slot) EndTask() {}
 
 // Enter implements runner.Confinement.
 func (t *Slot) Enter(*syscall.ProcAttr, []string) error { return nil }

@@ -40,9 +40,10 @@ type shared struct {
 }
 
 // open makes the enclosure and the thread at its first call. Other calls wait for that.
-func (g *shared) open(s *Sandbox) error {
+func (g *shared) open(s *Sandbox, of tenant) error {
 	g.opened.Do(func() {
-		if g.enclosure, g.err = openEnclosure(s, g.number); g.err != nil {
+		g.enclosure, g.err = openEnclosure(s, g.number, of)
+		if g.err != nil {
 			return
 		}
 		if g.err = g.enclosure.wipe(); g.err != nil {

@@ -30,6 +30,9 @@ func (o *Options) Unreadable(path string, owner os.FileInfo) string {
 	if !ok || int(st.Uid) == os.Geteuid() {
 		return ""
 	}
+	if IsWithin(path, o.Home) || withinAny(path, o.Private) {
+		return "" // there the worker decides, and no mode
+	}
 	id := identity{st.Uid, st.Gid, o.User.Groups}
 	closed, err := firstClosedDir(path, id)
 	if info, serr := os.Stat(path); err == nil && serr == nil && closed == "" && !id.permits(info, 0o4) {

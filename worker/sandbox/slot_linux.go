@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -37,7 +38,9 @@ type Slot struct {
 	socket string
 	env    []string
 	// lastJob is the job of the slot's last task in this enclosure.
-	lastJob string
+	lastJob jobKey
+	// owner is that of the current or last task.
+	owner runner.Owner
 	// broken is set when the slot's thread could not return to the worker's mount namespace.
 	broken error
 	// pinned is set once a task in an image has pinned the thread, which a slot without a sandbox is not before.
@@ -45,6 +48,9 @@ type Slot struct {
 	// usesHelper says that a helper forks the current task.
 	usesHelper atomic.Bool
 }
+
+// jobKey tells jobs apart. The id alone will not do, since it comes from a variable that a job can set.
+type jobKey struct{ id, owner string }
 
 // variables that the sandbox looks at.
 const (
@@ -83,9 +89,9 @@ func (t *Slot) adaptEnv(env []string) (_ []string, job, socket, saved string) {
 		case strings.HasPrefix(item, socketVariable):
 			socket = item[len(socketVariable):]
 		case strings.HasPrefix(item, checkpointVariable):
-			saved = item[len(checkpointVariable):]
+			saved = filepath.Clean(item[len(checkpointVariable):])
 		case strings.HasPrefix(item, ranksVariable):
-			ranks = item[len(ranksVariable):]
+			ranks = filepath.Clean(item[len(ranksVariable):])
 		}
 		t.env = append(t.env, item)
 	}
@@ -118,12 +124,12 @@ func (t *Slot) chownSocket(path string, to identity) error {
 
 // switchJob kills all processes left by the previous job's tasks, which would otherwise share a user
 // with the next job.
-func (t *Slot) switchJob(job string) error {
+func (t *Slot) switchJob(job jobKey) error {
 	if job == t.lastJob {
 		return nil
 	}
-	if t.lastJob != "" {
-		if err := t.box.killTasks(t.id.uid); err != nil {
+	if t.lastJob != (jobKey{}) {
+		if err := t.killProcesses(); err != nil {
 			return err
 		}
 	}
@@ -135,7 +141,8 @@ func (t *Slot) switchJob(job string) error {
 func (t *Slot) openOwn() (err error) {
 	t.vacateOrWarn()
 	number := t.box.registry.takeNumber(t.number)
-	if t.enclosure, err = openEnclosure(t.box, number); err != nil {
+	t.enclosure, err = openEnclosure(t.box, number, t.wantedTenant())
+	if err != nil {
 		t.box.registry.releaseNumber(number)
 	}
 	return err
@@ -150,7 +157,9 @@ func (t *Slot) vacate() (err error) {
 		err = t.destroy()
 		t.box.registry.releaseNumber(t.enclosure.number)
 	}
-	t.enclosure, t.shared, t.lastJob = nil, nil, ""
+	t.enclosure = nil
+	t.shared = nil
+	t.lastJob = jobKey{}
 	return err
 }
 
@@ -162,6 +171,33 @@ func (t *Slot) vacateOrWarn() {
 	}
 }
 
+// BeginTask implements runner.OwnerConfinement.
+func (t *Slot) BeginTask(o runner.Owner) error {
+	if o.Account != nil {
+		if err := t.box.admitAccount(o.Account); err != nil {
+			return err
+		}
+	}
+	t.owner = o
+	return nil
+}
+
+// EndTask implements runner.OwnerConfinement.
+func (t *Slot) EndTask() {
+	if t.hasOwnEnclosure() && t.view != nil {
+		t.view.noteIdle()
+	}
+}
+
+func (t *Slot) wantedTenant() tenant {
+	return tenant{account: t.owner.Account, seesAll: t.owner.SeesAll && t.box.hasNamespaces}
+}
+
+// hasOwnEnclosure reports whether the slot has one for itself that suits the owner of its task.
+func (t *Slot) hasOwnEnclosure() bool {
+	return t.shared == nil && t.enclosure != nil && t.tenant.equal(t.wantedTenant())
+}
+
 // Join implements runner.Sharer.
 func (t *Slot) Join(name string, ranks int) error {
 	if t.broken != nil {
@@ -169,7 +205,7 @@ func (t *Slot) Join(name string, ranks int) error {
 	}
 	t.vacateOrWarn()
 	t.shared = t.box.registry.join(name, ranks, t.number)
-	if err := t.shared.open(t.box); err != nil {
+	if err := t.shared.open(t.box, t.wantedTenant()); err != nil {
 		t.box.registry.endRank(t.shared)
 		return err
 	}
@@ -193,12 +229,16 @@ func (t *Slot) Part() {
 	t.box.registry.endRank(t.shared)
 }
 
-// sharers is how many tasks use the enclosure of the current one.
+// sharers is how many tasks may have the user of the current one.
 func (t *Slot) sharers() int {
-	if t.shared == nil {
-		return 1
+	tasks := 1
+	if t.shared != nil {
+		tasks = t.shared.ranks
 	}
-	return t.shared.ranks
+	if t.owner.Account != nil {
+		return max(tasks, runtime.NumCPU())
+	}
+	return tasks
 }
 
 // threadError is the place for why the thread that forks the current task is out of use.
@@ -212,7 +252,7 @@ func (t *Slot) threadError() *error {
 // prepare makes the slot's enclosure ready for a task, gives the task its directory and socket, and returns
 // its adapted environment.
 func (t *Slot) prepare(dir string, taskEnv []string) ([]string, error) {
-	if !t.runsRank.Load() && (t.shared != nil || t.enclosure == nil) {
+	if !t.runsRank.Load() && !t.hasOwnEnclosure() {
 		if err := t.openOwn(); err != nil {
 			return nil, err
 		}
@@ -223,14 +263,20 @@ func (t *Slot) prepare(dir string, taskEnv []string) ([]string, error) {
 		return env, nil
 	}
 	// After Join there is no last job, so this spares the other ranks.
-	if err := t.switchJob(job); err != nil {
+	if err := t.switchJob(jobKey{job, t.owner.Name}); err != nil {
 		return nil, err
 	}
 	t.socket = socket
-	if err := t.chownSocket(socket, t.id); err != nil {
+	if t.isSocketOfOthers(socket) {
+		t.socket = ""
+	}
+	if err := t.chownSocket(t.socket, t.id); err != nil {
 		return nil, err
 	}
-	if work := t.box.opts.Work; work != "" && dir != work && IsWithin(dir, work) {
+	if err := t.giveFiles(); err != nil {
+		return nil, err
+	}
+	if work := t.box.opts.Work; t.isAttemptDir(dir) {
 		dir := taskfile.AttemptDir(work, dir)
 		if err := t.chownUvProject(filepath.Join(work, job), env); err != nil { // a stable path does not tell the job
 			return nil, err
@@ -245,6 +291,45 @@ func (t *Slot) prepare(dir string, taskEnv []string) ([]string, error) {
 	return env, nil
 }
 
+// giveFiles shows a task what its owner names. Beside the sockets nothing is covered, and it gets the files as their owner.
+func (t *Slot) giveFiles() error {
+	if t.view == nil {
+		return nil
+	}
+	for _, path := range t.owner.Given {
+		if path != t.socket && !withinAny(path, t.box.opts.Private) && withinAny(path, t.box.opts.Visible) {
+			if err := chownFile(path, t.id); err != nil {
+				return err
+			}
+		}
+	}
+	err := t.view.showFilesOf(&t.owner, t.runsRank.Load())
+	if errors.Is(err, errThreadLost) {
+		*t.threadError() = err
+	}
+	return err
+}
+
+// mayOwn reports whether the current task may get a path that it has named.
+func (t *Slot) mayOwn(path string) bool {
+	if t.view == nil || !withinAny(path, t.box.opts.Private) {
+		return true
+	}
+	return (t.owner.Dir != "" && IsWithin(path, t.owner.Dir)) || slices.Contains(t.owner.Given, path)
+}
+
+// isSocketOfOthers reports whether a job has set the variable to another path than the worker has.
+func (t *Slot) isSocketOfOthers(path string) bool {
+	return t.view != nil && len(t.box.opts.Private) > 0 && !slices.Contains(t.owner.Given, path)
+}
+
+// isAttemptDir reports whether the current task starts in a directory that the worker has made for it.
+func (t *Slot) isAttemptDir(dir string) bool {
+	work := t.box.opts.Work
+	isBelowWork := work != "" && dir != work && IsWithin(dir, work)
+	return isBelowWork && t.mayOwn(dir)
+}
+
 // chownAttemptDir gives the slot's user a directory, and the checkpoint directory saved in it. Of ranks that share one,
 // only the first does it: afterwards its files change.
 func (t *Slot) chownAttemptDir(dir, saved string) error {
@@ -253,7 +338,7 @@ func (t *Slot) chownAttemptDir(dir, saved string) error {
 		if err != nil || saved == "" || !IsWithin(saved, dir) {
 			return err
 		}
-		return errors.Join(chownTree(saved, t.id), chownParents(dir, saved, t.id))
+		return errors.Join(chownTreeIn(dir, saved, t.id), chownParents(dir, saved, t.id))
 	}
 	if !t.runsRank.Load() {
 		return chown()
@@ -266,7 +351,7 @@ func (t *Slot) chownAttemptDir(dir, saved string) error {
 func (t *Slot) chownUvProject(dir string, env []string) error {
 	for _, item := range env {
 		if value, ok := strings.CutPrefix(item, uvproject.Variable+"="); ok {
-			if shared := uvproject.CopyOf(t.box.opts.Work, dir, value); shared != "" {
+			if shared := uvproject.CopyOf(t.box.opts.Work, dir, value); shared != "" && t.mayOwn(shared) {
 				return makePrivate(shared, t.id)
 			}
 		}
@@ -318,7 +403,8 @@ func (t *Slot) EnterImage(attr *syscall.ProcAttr, spec *runner.Spec) (_ runner.S
 		return nil, fmt.Errorf("sandbox: %w", err)
 	}
 	if t.images == nil {
-		if t.images, err = newImageHost(t.box, t.id, isRank); err != nil {
+		t.images, err = newImageHost(t.enclosure, isRank)
+		if err != nil {
 			return nil, err
 		}
 	}

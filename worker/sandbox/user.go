@@ -6,8 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"os/user"
+	"path/filepath"
 	"strconv"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/sys/filerights"
 )
 
 // User is the user that tasks run as. The zero value is the default: ids of their own where the worker
@@ -62,6 +65,18 @@ func ParseUser(s string) (User, error) {
 		return User{}, fmt.Errorf("task-user %q: is root, which cannot be sandboxed; use none to run without a sandbox", s)
 	}
 	return account, nil
+}
+
+// HomeInImages returns an account's home if its tasks have that in their images; empty: the node has none for it.
+func HomeInImages(home string, account *filerights.Rights) string {
+	home = filepath.Clean(home)
+	if !filepath.IsAbs(home) || home == "/" {
+		return ""
+	}
+	if _, err := account.Stat(home + "/."); err != nil { // with the dot, an automounter mounts it
+		return ""
+	}
+	return home
 }
 
 func isDigits(s string) bool {

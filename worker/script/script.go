@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/sys/filerights"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/stage"
@@ -75,12 +76,15 @@ func (s *Script) HasName() bool { return s.hasName }
 
 // CopyTo copies File to path, in a directory that tasks share. It returns the file that the interpreter
 // should read: path, or Path if the copy fails.
-func (s *Script) CopyTo(path string) string {
+func (s *Script) CopyTo(path string) string { return s.CopyAs(nil, path) }
+
+// CopyAs is CopyTo that writes with the rights of a user.
+func (s *Script) CopyAs(user *filerights.Rights, path string) string {
 	text, err := os.ReadFile(s.path)
 	if err != nil {
 		return s.path
 	}
-	if writeNewFile(path, text) != nil {
+	if err := user.Do(func() error { return writeNewFile(path, text) }); err != nil {
 		return s.path
 	}
 	return path

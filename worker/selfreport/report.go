@@ -19,6 +19,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/metrichistory"
 	"github.com/volley-batch/volley/internal/data/results"
+	"github.com/volley-batch/volley/internal/sys/filerights"
 	"github.com/volley-batch/volley/internal/text"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/taskfile"
@@ -40,6 +41,8 @@ type Report struct {
 	// OfSeveralRecords is set for a process of a map that has several records. Several objects in its
 	// results.json are then probably meant as rows.
 	OfSeveralRecords bool
+	// Rights are those with which MergeFile and MergeNamedFile read; nil: the worker's.
+	Rights *filerights.Rights
 	// History has the numbers among the "metrics" of the lines.
 	History metrichistory.History
 }
@@ -190,12 +193,16 @@ func (m *Report) AsLine() []byte {
 // MergeFile merges the results.json in dir, and reports whether all of it was accepted. A file with the
 // stamp before is not the task's, and is ignored.
 func (m *Report) MergeFile(dir string, before Stamp) (whole bool) {
-	return m.mergeFile(taskfile.OpenFile, filepath.Join(dir, FileName), FileName, before)
+	return m.mergeFile(m.openFile, filepath.Join(dir, FileName), FileName, before)
 }
 
 // MergeNamedFile is MergeFile for a task that has a file of another name, because it shares dir.
 func (m *Report) MergeNamedFile(dir, name string) (whole bool) {
-	return m.mergeFile(taskfile.OpenFile, filepath.Join(dir, name), FileName, Stamp{})
+	return m.mergeFile(m.openFile, filepath.Join(dir, name), FileName, Stamp{})
+}
+
+func (m *Report) openFile(path string, flags int, perm os.FileMode) (*os.File, error) {
+	return m.Rights.Open(func() (*os.File, error) { return taskfile.OpenFile(path, flags, perm) })
 }
 
 // MergeSubfolderFiles takes the results.json that a task has written in a folder below dir, if paths, which are

@@ -207,6 +207,19 @@ func (p *Project) InputAt(path string) *volleyv1.Input {
 	return p.entries[p.index[path]].input
 }
 
+// LinkedContent returns the paths in the store to which the project has links. p may be nil.
+func (p *Project) LinkedContent() (paths []string) {
+	if p == nil {
+		return nil
+	}
+	for i := range p.entries {
+		if e := &p.entries[i]; e.kind == linked && hasStoredContent(e.input) {
+			paths = append(paths, e.source)
+		}
+	}
+	return paths
+}
+
 // Empty reports whether there is nothing to put in place.
 func (p *Project) Empty() bool { return p == nil || len(p.entries) == 0 }
 

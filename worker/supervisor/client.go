@@ -203,6 +203,12 @@ func (c *Client) Images() *volleyv1.ImageSupport {
 	return &volleyv1.ImageSupport{Refusal: errNoImages.Error()}
 }
 
+// ErrNoAccounts refuses a task with an account unless the supervisor KnowsOwners.
+var ErrNoAccounts = errors.New("the node still runs the supervisor of an older version of volley, which knows no accounts and is replaced when it has no tasks")
+
+// KnowsOwners says whether the supervisor heeds runner.Spec.Owner.
+func (c *Client) KnowsOwners() bool { return c.welcome.GetKnowsOwners() }
+
 // PID returns the supervisor's process ID.
 func (c *Client) PID() int { return int(c.welcome.GetPid()) }
 
@@ -433,6 +439,9 @@ type SlotClient struct {
 func (c *SlotClient) Start(s *Spawn) (err error) {
 	if s.Spec.Container != nil && c.client.welcome.GetImages() == nil {
 		return errNoImages // it would ignore the field, and run the task on the node
+	}
+	if s.Spec.Owner.Account != nil && !c.client.KnowsOwners() {
+		return ErrNoAccounts // it would run the task as the user of the slot
 	}
 	s.toProto(&c.spawnMessage)
 	if c.out, err = encodeFrame(c.out, c.client.welcome.GetVersion(), kindSpawn, &c.spawnMessage); err != nil {

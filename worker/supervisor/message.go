@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/sys/unixaccount"
 	supervisorv1 "github.com/volley-batch/volley/proto/volley/supervisor/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/runner"
@@ -46,7 +47,9 @@ func resetSpawn(m *supervisorv1.Spawn) {
 // toProto overwrites m.
 func (s *Spawn) toProto(m *supervisorv1.Spawn) {
 	p := &s.Spec
+	owner := m.GetOwner()
 	resetSpawn(m)
+	m.Owner = ownerToProto(&p.Owner, owner)
 	m.Seq, m.Record, m.Stdout, m.Stderr, m.WantPid = s.Seq, s.Record, s.Stdout, s.Stderr, s.WantPID
 	m.PermitsRenewed, m.PermitTtlNs = int64(s.PermitsRenewed), int64(s.PermitTTL)
 	m.Path, m.Dir, m.ShownPaths, m.AllowBeside = p.Path, p.Dir, p.Shown, p.Host
@@ -73,10 +76,33 @@ func (s *Spawn) fromProto(m *supervisorv1.Spawn) error {
 			Timeout: time.Duration(m.GetTimeoutNs()), Grace: time.Duration(m.GetGraceNs()), MaxOutput: m.GetMaxOutputBytes(),
 			Sharing:   runner.Sharing{Name: m.GetSharedSandbox(), Tasks: int(m.GetSandboxSharers())},
 			Container: containerFromProto(m.GetContainer()), StopSignal: syscall.Signal(m.GetStopSignal()), NamedPipes: m.GetNamedPipes(),
-			StandbyKey: m.GetStandbyKey(),
+			StandbyKey: m.GetStandbyKey(), Owner: ownerFromProto(m.GetOwner()),
 		},
 	}
 	return nil
+}
+
+// ownerToProto overwrites m, unless that is nil.
+func ownerToProto(o *runner.Owner, m *supervisorv1.Owner) *supervisorv1.Owner {
+	if o.SeesAll {
+		return nil
+	}
+	if m == nil {
+		m = new(supervisorv1.Owner)
+	}
+	*m = supervisorv1.Owner{Name: o.Name, Dir: o.Dir, GivenPaths: o.Given}
+	if a := o.Account; a != nil {
+		m.Account = &supervisorv1.Account{Name: a.Name, Uid: a.UID, Gid: a.GID, Groups: a.Groups, Home: a.Home, Shell: a.Shell}
+	}
+	return m
+}
+
+func ownerFromProto(m *supervisorv1.Owner) runner.Owner {
+	o := runner.Owner{Name: m.GetName(), Dir: m.GetDir(), Given: m.GetGivenPaths(), SeesAll: m == nil}
+	if a := m.GetAccount(); a != nil {
+		o.Account = &unixaccount.Account{Name: a.GetName(), UID: a.GetUid(), GID: a.GetGid(), Groups: a.GetGroups(), Home: a.GetHome(), Shell: a.GetShell()}
+	}
+	return o
 }
 
 func containerToProto(c *runner.Container) *supervisorv1.Container {

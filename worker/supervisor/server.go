@@ -324,7 +324,7 @@ func (s *server) refuse(conn net.Conn, reason string) {
 func (s *server) newWelcome(h *hello) *supervisorv1.Welcome {
 	return &supervisorv1.Welcome{
 		Version: h.version(), Generation: s.generation, Pid: uint32(os.Getpid()), Identity: s.cfg.Identity, Program: s.cfg.Program,
-		HidesDevices: new(s.runner.HidesNodes()), Images: s.cfg.Images, PausesTimeouts: true,
+		HidesDevices: new(s.runner.HidesNodes()), Images: s.cfg.Images, PausesTimeouts: true, KnowsOwners: true,
 	}
 }
 

@@ -97,7 +97,9 @@ func (s *Slot) Close() {
 func (s *Slot) SwitchUser(user *string) {
 	// Not all that a task can leave in a tree is noticed, and compiled modules even stay on purpose.
 	isSameUser := user != nil && s.user != nil && *user == *s.user
-	if s.spare.tree != nil && !isSameUser {
+	// A process of an account may outlive its task, and still have even an empty directory open.
+	isOtherUser := user != nil && s.user != nil && !isSameUser
+	if isOtherUser || (s.spare.tree != nil && !isSameUser) {
 		s.spare.remove()
 	}
 	s.user = user

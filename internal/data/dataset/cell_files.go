@@ -16,6 +16,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/bundle"
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
+	"github.com/volley-batch/volley/internal/sys/filerights"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -192,7 +193,7 @@ func (c *cellFiles) needsFetching() bool {
 }
 
 // checkRecord returns an error if a file of a record is missing, or is read in place and has changed.
-func (c *cellFiles) checkRecord(record uint64) error {
+func (c *cellFiles) checkRecord(record uint64, rights *filerights.Rights) error {
 	for column, cell := range c.cellsOf(record) {
 		if problem := c.problems[cell]; problem != "" {
 			return fmt.Errorf("column %q: %.300s: %s", column, c.list.at(int(cell)).name, problem)
@@ -201,7 +202,7 @@ func (c *cellFiles) checkRecord(record uint64) error {
 		if kind != LocalFile {
 			continue
 		}
-		if err := (location{dir: c.dir}).check(f); err != nil {
+		if err := (location{dir: c.dir, rights: rights}).check(f); err != nil {
 			return fmt.Errorf("column %q: %s", column, strings.TrimPrefix(strings.TrimPrefix(err.Error(), "map.over"), ": "))
 		}
 	}

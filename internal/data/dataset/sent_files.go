@@ -125,7 +125,10 @@ func (s *Set) OnThisNode(ctx context.Context, extract func(context.Context, *bun
 		return nil, err
 	}
 	here := *s
-	isInPlace := sync.OnceValue(func() bool { return sent.IsInPlace(ctx, time.Time{}) })
+	isInPlace := sync.OnceValue(func() (is bool) {
+		s.at.rights.Try(func() { is = sent.IsInPlace(ctx, time.Time{}) })
+		return is
+	})
 	if s.cells != nil && !isInPlace() {
 		here.cells = new(*s.cells)
 		here.cells.sent = sent
@@ -138,6 +141,7 @@ func (s *Set) OnThisNode(ctx context.Context, extract func(context.Context, *bun
 		if err != nil {
 			return nil, err
 		}
+		here.at.rights = nil // the copy is the worker's
 		here.at.inCopy = func(path string) string { return sent.PathIn(dir, path) }
 	default:
 		here.sent = sent

@@ -18,6 +18,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/bundle"
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/table"
+	"github.com/volley-batch/volley/internal/sys/filerights"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -198,6 +199,9 @@ func (s *Set) GrownTo(records uint64) *Set {
 	return &grown
 }
 
+// SetRights makes the set read files in place with the rights of a user. It is called right after Open.
+func (s *Set) SetRights(r *filerights.Rights) { s.at.rights = r }
+
 // IsInS3 reports whether reading a record may wait for S3.
 func (s *Set) IsInS3() bool { return s.at.bucketURL != "" }
 
@@ -333,7 +337,7 @@ func (s *Set) CheckCellFiles(record uint64) error {
 	if s.cells == nil {
 		return nil
 	}
-	return s.cells.checkRecord(record)
+	return s.cells.checkRecord(record, s.at.rights)
 }
 
 // FolderOf returns the folder of the table that has a record, as an absolute path or a URL.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/table"
+	"github.com/volley-batch/volley/internal/sys/filerights"
 	"github.com/volley-batch/volley/internal/sys/plainfile"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -34,6 +35,7 @@ type location struct {
 	bucketURL string // see index
 	// inCopy, if set, returns the path of this machine's copy of a file.
 	inCopy func(path string) string
+	rights *filerights.Rights // see Set.SetRights
 }
 
 // path returns the absolute path of a local file.
@@ -68,7 +70,7 @@ func (l location) check(f listedFile) error {
 	if f.isDeadLink() {
 		return nil
 	}
-	info, err := os.Stat(l.path(f))
+	info, err := l.rights.Stat(l.path(f))
 	if err == nil {
 		return sharding.CheckUnchanged(info, f.name, f.size, f.modTime)
 	}
@@ -86,7 +88,7 @@ func (l location) open(ctx context.Context, f listedFile) (remote.ReaderAtCloser
 	if err := l.check(f); err != nil { // first: a named pipe in its place would block Open
 		return nil, cmp.Or(sharding.NotOnThisNode(l.path(f)), err)
 	}
-	file, err := plainfile.Open(l.path(f))
+	file, err := l.rights.Open(func() (*os.File, error) { return plainfile.Open(l.path(f)) })
 	if err != nil {
 		return nil, &sharding.Error{Path: "map.over", Value: f.name, Msg: "cannot be read", Err: err, Offset: -1}
 	}

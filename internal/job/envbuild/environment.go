@@ -39,6 +39,19 @@ func (e *Environment) Release() {
 	}
 }
 
+// CacheEntries returns the directories of the cache that tasks need.
+func (e *Environment) CacheEntries() (dirs []string) {
+	if e == nil {
+		return nil
+	}
+	for _, entry := range []*hostcache.Entry{e.entry, e.sources} {
+		if entry != nil {
+			dirs = append(dirs, entry.Path)
+		}
+	}
+	return dirs
+}
+
 // Variables returns those that activate the environment, as NAME=VALUE, and the new value of PATH.
 func (e *Environment) Variables(path string) (variables []string, newPath string) {
 	if e == nil || e.Dir == "" {

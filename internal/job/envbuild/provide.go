@@ -48,6 +48,8 @@ type Request struct {
 	// Sandbox is nil if tasks have none. HasOtherUser says that their user is not that of this process.
 	Sandbox      Sandbox
 	HasOtherUser bool
+	// Owner, unless empty, is the only user whose jobs get this build: packages run code, and one recipe need not always bring the same.
+	Owner string
 	// LeavesUvToTasks says that `uv run` makes its own environment, if the node has uv.
 	LeavesUvToTasks bool
 	// Driver describes the node's GPUs. If it is zero, nvidia-smi is asked where that matters.
@@ -229,6 +231,9 @@ func (r *Request) acquire(ctx context.Context, env *Environment) (err error) {
 	key := cacheKey(want.GetRecipe(), pyenv.Platform, publicSettings(settings))
 	if r.HasOtherUser { // users share the cache, so all counts by which a job can influence the build
 		key = cacheKey(&volleyv1.Environment{Recipe: want.GetRecipe(), Tools: want.GetTools()}, r.Settings, string(r.installedArchive().GetDigest()))
+	}
+	if r.Owner != "" {
+		key = cacheKey(nil, key, r.Owner)
 	}
 	if r.torch != nil {
 		key = cacheKey(nil, key, fmt.Sprint(r.Driver, r.torch.versions))

@@ -2,6 +2,8 @@
 
 package outputfiles
 
+import "github.com/volley-batch/volley/internal/sys/filerights"
+
 // User is the one that a task runs as. The zero value is the worker's own.
 type User struct {
 	UID, GID uint32
@@ -16,4 +18,9 @@ func (u User) Call(f func()) {
 		f()
 		return nil
 	})
+}
+
+// runAs calls f on a thread that has the ids of u, and no capabilities.
+func runAs(u User, f func() error) error {
+	return (&filerights.Rights{UID: u.UID, GID: u.GID, Groups: u.Groups}).Do(f)
 }

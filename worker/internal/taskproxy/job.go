@@ -97,6 +97,13 @@ func (j *Job) Connect(p *limit.Proxy, parent string, t *Task, serve func(*limit.
 	return json.Marshal(state{URL: url, Agent: t.Agent, AuthorityKey: key, OwnRootsFile: s.ownRootsFile, NextProxy: next})
 }
 
+// Folder returns the directory with the files that Connect has named to tasks.
+func (j *Job) Folder() string {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return string(j.folder)
+}
+
 // setupFor is called under mu.
 func (j *Job) setupFor(p *limit.Proxy, parent string, t *Task) (*setup, error) {
 	key := fmt.Sprintf("%q %v", ownVariables(t), ownProxyOf(t))

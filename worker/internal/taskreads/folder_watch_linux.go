@@ -58,6 +58,13 @@ func (w *folderWatch) open() {
 	}
 }
 
+// openAsWorker precedes calls with the rights of a user, with which fanotify would not name the processes.
+func (w *folderWatch) openAsWorker() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.open()
+}
+
 // addFolder reports the opens in dir to s, as paths below name. It returns false if it cannot.
 func (w *folderWatch) addFolder(s *subscriber, dir, name string) bool {
 	w.mu.Lock()

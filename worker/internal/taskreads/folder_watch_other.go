@@ -16,3 +16,5 @@ func (*folderWatch) removeFolders(*subscriber) {}
 func (*folderWatch) takeOpens(*subscriber, bool) (map[openEvent]bool, bool) { return nil, true }
 
 func (*folderWatch) close() {}
+
+func (*folderWatch) openAsWorker() {}

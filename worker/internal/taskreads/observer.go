@@ -50,12 +50,11 @@ func (o *Observer) Begin(dir string, hasNewFolders bool, env Environment) {
 	watch := &o.monitor.watch
 	if hasNewFolders {
 		watch.removeFolders(&o.opens)
-		for name, hasInputs := range o.job.folders {
-			isWatched := watch.addFolder(&o.opens, o.pathOfFolder(dir, name), name)
-			o.isBlind = o.isBlind || (hasInputs && !isWatched)
-		}
-		for _, name := range o.job.subfolders {
-			watch.addSubfolder(&o.opens, o.pathOfFolder(dir, name), name)
+		if o.job.spec.GetWorkdir() == "" {
+			o.watchFolders(dir)
+		} else {
+			watch.openAsWorker()
+			o.job.Rights.Try(func() { o.watchFolders(dir) })
 		}
 	}
 	watch.takeOpens(&o.opens, true) // those so far are the worker's own
@@ -73,6 +72,26 @@ func (o *Observer) Begin(dir string, hasNewFolders bool, env Environment) {
 		own = ":" + own
 	}
 	env.Set("PYTHONPATH", o.monitor.hookDir()+own)
+}
+
+// watchFolders is called under mu.
+func (o *Observer) watchFolders(dir string) {
+	watch := &o.monitor.watch
+	for name, hasInputs := range o.job.folders {
+		isWatched := watch.addFolder(&o.opens, o.pathOfFolder(dir, name), name)
+		o.isBlind = o.isBlind || (hasInputs && !isWatched)
+	}
+	for _, name := range o.job.subfolders {
+		watch.addSubfolder(&o.opens, o.pathOfFolder(dir, name), name)
+	}
+}
+
+// LogPath returns the file to which the task's processes append; empty: there is none. o may be nil.
+func (o *Observer) LogPath() string {
+	if o == nil || o.log == nil {
+		return ""
+	}
+	return o.log.file.Name()
 }
 
 func (o *Observer) pathOfFolder(dir, name string) string {
@@ -177,7 +196,7 @@ func (o *Observer) collectUses(goesOn bool) {
 		o.addOpen(event, opened)
 	}
 	if !goesOn {
-		o.lookups.addToRecord(o.job)
+		o.job.Rights.Try(func() { o.lookups.addToRecord(o.job) })
 		o.originals.removeLinks()
 	}
 }

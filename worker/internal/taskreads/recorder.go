@@ -19,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/nodefacts"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/reads"
+	"github.com/volley-batch/volley/internal/sys/filerights"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -44,6 +45,8 @@ type Recorder struct {
 	Node *nodefacts.Recorder
 	// IsRecordData, unless nil, reports whether an absolute path counts for single records. It is set like Node.
 	IsRecordData func(abs string) bool
+	// Rights are those with which the user's own files are looked at; nil: the worker's. They are set like Node.
+	Rights *filerights.Rights
 
 	spec *volleyv1.JobSpec
 	// program must load the hook, or the record has a gap.
@@ -250,7 +253,7 @@ func (r *Recorder) addUseInPlace(name string, uses uint32, stamp uint64) {
 		return
 	}
 	abs := provenance.AbsolutePath(r.spec, name)
-	info, err := os.Stat(abs)
+	info, err := r.Rights.Stat(abs)
 	isOwn := r.written[name]
 	switch {
 	case uses == reads.Missed:
@@ -260,8 +263,10 @@ func (r *Recorder) addUseInPlace(name string, uses uint32, stamp uint64) {
 	case info.IsDir():
 		isOwn = r.hasChanged(info)
 	case known.GetUses()&reads.Read == 0 && r.hasChanged(info): // compiled code may have made it
-		state := provenance.Observe(context.Background(), abs, []string{abs}, 1, func(string, fs.FileInfo) bool { return false })
-		isOwn = isOwn || state.CreatedAt >= r.beganAt.UnixMilli()
+		r.Rights.Try(func() {
+			state := provenance.Observe(context.Background(), abs, []string{abs}, 1, func(string, fs.FileInfo) bool { return false })
+			isOwn = isOwn || state.CreatedAt >= r.beganAt.UnixMilli()
+		})
 	}
 	switch {
 	case !isOwn:
@@ -276,7 +281,7 @@ func (r *Recorder) addOpenInPlace(name string, uses uint32) {
 	if strings.HasPrefix(path.Base(name), ".") {
 		return // of git or an editor
 	}
-	info, err := os.Stat(provenance.AbsolutePath(r.spec, name))
+	info, err := r.Rights.Stat(provenance.AbsolutePath(r.spec, name))
 	switch {
 	case err != nil || r.hasChanged(info):
 		if r.uses[name] != nil {
