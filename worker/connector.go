@@ -182,6 +182,7 @@ func (c *connector) runSession(ctx context.Context, timeout time.Duration) (welc
 	var wg sync.WaitGroup
 	wg.Go(func() { s.checkLoop(ctx, c.log) })
 	if c.procs != nil {
+		wg.Go(func() { s.accounts.Run(ctx, c.procs.CheckAccount, s.wakeWriter) })
 		wg.Go(func() {
 			taskmetrics.SendLive(ctx, c.sched.appendTrackers, func(u []*volleyv1.HistoryUpdate) { s.sendMetrics(ctx, u) })
 		})

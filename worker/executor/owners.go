@@ -87,7 +87,7 @@ func (f *ownerFinder) bindAccount(o *jobOwner, name string) error {
 	}
 	isTaskUser := f.cfg.tasksHaveOtherUser() && f.cfg.Sandbox.User.First == a.UID
 	if !isTaskUser && !f.cfg.slotsHaveOwnUsers() {
-		return fmt.Errorf("account %s needs a worker that is root, without --task-user", name)
+		return fmt.Errorf("account %s: that needs a worker that is root, without --task-user", name)
 	}
 	o.account = a
 	o.rights = &filerights.Rights{UID: a.UID, GID: a.GID, Groups: a.Groups}

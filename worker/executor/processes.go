@@ -382,6 +382,21 @@ func (p *Processes) ImageSupport() (support *volleyv1.ImageSupport) {
 	return support
 }
 
+// CheckAccount says why tasks cannot run as a Unix account; nil: they can. It may block on a directory server.
+func (p *Processes) CheckAccount(name string) error {
+	var o jobOwner
+	if err := p.cfg.owners.bindAccount(&o, name); err != nil {
+		return err
+	}
+	if o.account == nil || p.Supervisor == nil {
+		return nil
+	}
+	if c := p.Supervisor.Client(); c != nil && !c.KnowsOwners() {
+		return supervisor.ErrNoAccounts
+	}
+	return nil
+}
+
 // SandboxLabel returns the node label that names the sandbox layers in effect; nil: there is no sandbox.
 func (p *Processes) SandboxLabel() *volleyv1.Label {
 	if p.sandbox == nil {

@@ -62,10 +62,11 @@ func chownTreeIn(top, dir string, id identity) error {
 	return chownTree(resolved, id)
 }
 
-// chownFile gives the user a file in a directory that only the worker can change, and closes it to others.
+// chownFile gives the user a file in a directory that only the worker can change, and closes it to others. For
+// sockets, which pass from task to task, see Slot.chownSocket.
 func chownFile(path string, id identity) error {
 	var st unix.Stat_t
-	if err := unix.Lstat(path, &st); err != nil || st.Uid == id.uid {
+	if err := unix.Lstat(path, &st); err != nil || st.Uid == id.uid || st.Mode&unix.S_IFMT == unix.S_IFSOCK {
 		return nil //nolint:nilerr // the task does without a missing one, or fails by itself
 	}
 	return errors.Join(os.Chmod(path, 0o600), os.Lchown(path, int(id.uid), int(id.gid)))

@@ -285,6 +285,7 @@ func TestShown(t *testing.T) {
 	data, closed, link := filepath.Join(dir, "data"), filepath.Join(dir, "closed"), filepath.Join(dir, "link")
 	must(t, os.Mkdir(closed, 0o700))
 	must(t, os.Symlink(w.home, link))
+	must(t, os.Symlink(dir, filepath.Join(dir, "again")))
 	beside := filepath.Join(filepath.Dir(w.home), "data") // the worker's directory
 	for _, path := range []string{data, filepath.Join(closed, "data"), beside} {
 		must(t, os.WriteFile(path, nil, 0o644))
@@ -301,10 +302,11 @@ func TestShown(t *testing.T) {
 		{path: beside, see: beside, ok: true},
 		{path: beside, see: filepath.Join(w.home, "spool", "reports")},
 		{path: filepath.Join(closed, "data"), see: filepath.Join(closed, "data"), why: closed + " is closed to the task's user"},
-		{path: filepath.Join(link, "spool", "reports"), see: filepath.Join(link, "spool", "reports"), why: "symbolic link"},
+		{path: filepath.Join(link, "spool", "reports"), see: filepath.Join(link, "spool", "reports"), why: link + " is closed"},
+		{path: filepath.Join(dir, "again", "data"), see: filepath.Join(dir, "again", "data"), why: "symbolic link"},
 		{path: filepath.Join(w.home, "spool", "reports"), see: filepath.Join(w.home, "spool", "reports")},
 		{path: filepath.Join(dir, "none", "x"), see: filepath.Join(dir, "none", "x")},
-		{path: w.path("key.pem"), see: w.path("key.pem"), why: "key.pem is closed to the task's user"},
+		{path: w.path("key.pem"), see: w.path("key.pem")},
 	} {
 		task := testTask{attempt: "read", args: []string{tt.see}, dir: "1/0.1", job: "1"}
 		if at := PathToShow(tt.path, w.home); at != "" {
