@@ -64,6 +64,7 @@ nav:
           - Rent EC2 Spot instances: ec2.md
           - Run on Kubernetes: kubernetes.md
           - Run a cluster: operations.md
+          - Monitor a cluster: monitoring.md
       - Recurring work:
           - Chain jobs: pipelines.md
           - Build a month-end job net: month-end.md

@@ -1424,6 +1424,13 @@ func (c *Client) Devices(ctx context.Context, node string) ([]*volleyv1.DeviceIn
 	return r.GetDevices(), err
 }
 
+// Problems lists what is wrong with the cluster, the most severe first. A coordinator that is too old for that
+// returns an error with the gRPC code Unimplemented.
+func (c *Client) Problems(ctx context.Context) ([]*volleyv1.Problem, error) {
+	r, err := call(ctx, c, "list problems", volleyv1.NewProblemServiceClient(c.conn).ListProblems, &volleyv1.ListProblemsRequest{})
+	return r.GetProblems(), err
+}
+
 // RunningTasks lists running tasks, see ClusterService.ListTasks.
 func (c *Client) RunningTasks(ctx context.Context, req *volleyv1.ListTasksRequest) (*volleyv1.ListTasksResponse, error) {
 	return call(ctx, c, "list tasks", c.cluster.ListTasks, req)

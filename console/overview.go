@@ -9,6 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/volley-batch/volley/internal/cluster/health"
 	"github.com/volley-batch/volley/internal/text/failure"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -26,6 +30,7 @@ type overviewPage struct {
 	GPUs                             gpuCounts
 	Jobs, RunningTasks, WaitingTasks uint64
 	Schedules                        paged[recentRuns]
+	Problems                         paged[*volleyv1.Problem]
 	IsHeld                           bool
 	Running, Waiting, Failing        paged[overviewJob]
 	Succeeded                        paged[*volleyv1.Job]
@@ -36,12 +41,21 @@ type overviewPage struct {
 
 func readOverview(r *request) (*page, error) {
 	p := &overviewPage{request: r}
-	for _, read := range []func() error{p.readSchedules, p.readQueues, p.readUse, p.readJobs, p.readSucceeded} {
+	for _, read := range []func() error{p.readProblems, p.readSchedules, p.readQueues, p.readUse, p.readJobs, p.readSucceeded} {
 		if err := read(); err != nil {
 			return nil, err
 		}
 	}
 	return &page{Template: "overview.html", Title: r.T("Overview"), Data: p}, nil
+}
+
+func (p *overviewPage) readProblems() error {
+	problems, err := p.client.Problems(p.Context())
+	if status.Code(err) == codes.Unimplemented { // an older coordinator
+		return nil
+	}
+	p.Problems = cutPage(p.request, "problems", health.DropInfos(problems), overviewRows)
+	return err
 }
 
 func (p *overviewPage) readSchedules() (err error) {

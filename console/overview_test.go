@@ -46,6 +46,17 @@ func TestOverviewFollowsANightToItsRepair(t *testing.T) {
 	}
 }
 
+func TestOverviewListsProblems(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	viewer := c.signIn(t, pki.Viewer, "bob")
+	if page := viewer.get(""); strings.Contains(page, "no-ready-node") {
+		t.Errorf("what only informs is listed:\n%s", page)
+	}
+	c.signIn(t, pki.Submitter, "ann").submit("run: echo")
+	viewer.get("", `id="problems"`, "queue-blocked", "job 1 would not start", "cancel the job")
+}
+
 func TestJobsOfTasksCountForTheirNight(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)

@@ -62,6 +62,8 @@ func TestMetrics(t *testing.T) {
 	text := scraped(t, s.MetricsAddr())
 	for _, want := range []string{
 		`volley_coordinator_leader 1`, `volley_coordinator_sessions 1`, `,version="v1"} 1`,
+		`volley_problem_info{kind="gpu-failed",severity="critical",subject="n/gpu1"} 1`,
+		`volley_problems{kind="queue-blocked",severity="warning"} 1`, `volley_problems{kind="node-lost",severity="warning"} 0`,
 		`volley_nodes{state="ready"} 1`, `volley_nodes{state="lost"} 0`,
 		`volley_devices{pool="lab",state="ready"} 1`, `volley_devices_given{pool="lab"} 0`,
 		`volley_preempted_tasks_total 0`, `volley_jobs{queue="night"} 1`, `volley_tasks{queue="night",state="runnable"} 7`, `volley_tasks{queue="night",state="running"} 0`,

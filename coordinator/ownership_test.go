@@ -269,7 +269,7 @@ var otherCalls = strings.Fields(`
 	RegisterDefinition GetDefinition ListDefinitions DeregisterDefinition
 	PutSchedule GetSchedule ListSchedules ListScheduleRuns PauseSchedule RunSchedule DeleteSchedule
 	ListPools PutPool DeletePool TryPool ResumePool ListLaunches GetSpaceUsage
-	ListReceivers PutReceiver DeleteReceiver TestReceiver
+	ListReceivers PutReceiver DeleteReceiver TestReceiver ListProblems
 	GetAwsSettings PutAwsSettings CreateAwsKey GetPersonalAwsKey ListAwsKeys RevokeAwsKey PutAwsRecord ListAwsRecords DeleteAwsRecord
 	GetUsage ListShares PutShare DeleteShare ListQuotas PutQuota DeleteQuota GetSharePolicy PutSharePolicy`)
 

@@ -44,6 +44,7 @@ import (
 	"github.com/volley-batch/volley/internal/cluster/scrape"
 	"github.com/volley-batch/volley/internal/cluster/secret"
 	"github.com/volley-batch/volley/internal/cluster/wire"
+	"github.com/volley-batch/volley/internal/data/objstore"
 	"github.com/volley-batch/volley/internal/data/objstore/rpcstore"
 	"github.com/volley-batch/volley/internal/sys/usage"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -280,6 +281,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	a.HoldSchedules = c.HoldSchedules
 	rules := awsbatch.NewRuleRunner(s.conn)
 	a.AwsSpec, a.AwsBodies = rules.ScheduledSpec, rules.Messages
+	a.Health = s.healthSources()
 	s.api = api.New(a)
 	s.awsKeys = auth.NewAwsKeyGate(auth.Config{Audit: c.Audit, Logger: c.Logger}, s.api.Aws.Key)
 	if c.TLS == nil && c.Cluster == nil {
@@ -353,6 +355,9 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 		afterRestoreGrace(run, c.DataDir, func() { collectBlobsLoop(run, &c, s.engine, s.api.Blobs) })
 	})
 	s.running.Go(func() { scrubBlobsLoop(run, &c, blobs) })
+	if c.OpenStore != nil {
+		s.running.Go(func() { s.coordinators.storeCheck.Run(run, objstore.OpenLazily(c.OpenStore), storeCheckInterval) })
+	}
 	if s.auth != nil {
 		startRevocationSync(run, &s.running, s.engine, s.auth.Revocations, s.portMux)
 		s.running.Go(func() { s.registrar.run(run) })
@@ -378,6 +383,18 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	return s, nil
 }
 
+// healthSources may be called before s.coordinators is set.
+func (s *Server) healthSources() api.HealthSources {
+	sources := api.HealthSources{
+		StoreError:   s.dispatch.StoreError,
+		Coordinators: func(ctx context.Context) []*volleyv1.Coordinator { return s.coordinators.askAllMembers(ctx) },
+	}
+	if s.cfg.CA != nil && s.cfg.Cluster != nil { // only a cluster records its first admin
+		sources.AuthorityEnds = s.cfg.CA.Certificate().NotAfter
+	}
+	return sources
+}
+
 // serveHTTP starts to serve the metrics and the AWS Batch endpoint, until ctx ends.
 func (s *Server) serveHTTP(ctx context.Context, secrets *secret.Keeper) error {
 	// Not Conn, on which the answers to clients that poll would hold up a worker of this process.
@@ -388,7 +405,8 @@ func (s *Server) serveHTTP(ctx context.Context, secrets *secret.Keeper) error {
 	interceptors, _ := s.interceptors(s.trustedAuthentication())
 	direct := newDirectConn(conn, interceptors)
 	s.api.Register(direct)
-	metrics := scrape.New(s.cfg.Logger, &collector{engine: s.engine, dispatch: s.dispatch, version: s.cfg.Version, log: s.cfg.Logger})
+	problems := &problemCollector{leads: s.engine.Leading, service: s.api.Problems, log: s.cfg.Logger}
+	metrics := scrape.New(s.cfg.Logger, problems, &collector{engine: s.engine, dispatch: s.dispatch, version: s.cfg.Version, log: s.cfg.Logger})
 	endpoint := awsbatch.NewEndpoint(awsbatch.EndpointConfig{
 		Conn: direct, Secret: func(k *volleyv1.AwsKey) (string, error) { return auth.AwsSecret(secrets, k) }, BadSignature: s.awsKeys.RecordBadSignature,
 	})

@@ -30,6 +30,7 @@ import (
 	"github.com/volley-batch/volley/internal/cluster/gossip"
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/data/chunkstream"
+	"github.com/volley-batch/volley/internal/data/objstore"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -53,7 +54,12 @@ type coordinatorService struct {
 	started time.Time
 	tls     pki.Source
 	audit   *audit.Log
+
+	storeCheck objstore.WriteChecker
 }
+
+// storeCheckInterval is how often a coordinator tries to write to its store.
+const storeCheckInterval = 15 * time.Second
 
 var errStandalone = status.Error(codes.FailedPrecondition, "this coordinator is alone: it was not made by `volley coordinator init`, and no other can join it")
 
@@ -101,6 +107,7 @@ func (m *coordinatorService) ownStatus() *volleyv1.Coordinator {
 		AppliedIndex: st.DeliveredIndex, SnapshotIndex: st.SnapshotIndex, LogBytes: st.LogBytes,
 		DiskFreeBytes: int64(st.FreeBytes), UptimeMs: time.Since(m.started).Milliseconds(),
 	}
+	c.StoreError = m.storeCheck.Failure()
 	reportClock(c, m.tls)
 	if m.audit != nil {
 		if err := m.audit.Failure(); err != nil {
@@ -131,24 +138,29 @@ func (m *coordinatorService) ListCoordinators(ctx context.Context, _ *volleyv1.L
 	if err := m.engine.View(ctx, func(st *state.State) { out.ClusterId = st.ClusterID() }); err != nil {
 		return nil, memberError(err)
 	}
+	out.Coordinators = m.askAllMembers(ctx)
+	return out, nil
+}
+
+// askAllMembers returns the status of each coordinator. It is for the leader.
+func (m *coordinatorService) askAllMembers(ctx context.Context) []*volleyv1.Coordinator {
 	if m.peers.standalone() {
-		out.Coordinators = []*volleyv1.Coordinator{m.ownStatus()}
-		return out, nil
+		return []*volleyv1.Coordinator{m.ownStatus()}
 	}
 	list := m.peers.raft().Members()
-	out.Coordinators = make([]*volleyv1.Coordinator, len(list))
+	all := make([]*volleyv1.Coordinator, len(list))
 	var wg sync.WaitGroup
 	for n, p := range list {
-		wg.Go(func() { out.Coordinators[n] = m.memberStatus(ctx, p) })
+		wg.Go(func() { all[n] = m.memberStatus(ctx, p) })
 	}
 	wg.Wait()
 	last := m.engine.Journal().Stats().DeliveredIndex
-	for _, c := range out.Coordinators {
+	for _, c := range all {
 		if c.GetAppliedIndex() < last && c.GetUnreachable() == "" {
 			c.Lag = last - c.GetAppliedIndex()
 		}
 	}
-	return out, nil
+	return all
 }
 
 // memberStatus asks a member for its status, and overrides what the leader

@@ -77,7 +77,7 @@ race: test-programs playwright uv ## Run whole packages of concurrent code, the 
 
 .PHONY: test-go-guides
 test-go-guides: TIMEOUT = 60m
-test-go-guides: .bin/tiers ## Run only the Go tests of make test-guides (GOTEST='-run TestProject')
+test-go-guides: .bin/tiers prometheus ## Run only the Go tests of make test-guides (GOTEST='-run TestProject')
 	@$(call go-test,guides,-count=1 -v)
 
 .PHONY: project-sklearn
@@ -160,6 +160,21 @@ uv: ## Install uv for the tests, into .bin
 .PHONY: playwright
 playwright: ## Install Playwright for the console's tests, into .bin
 	@$(call install-python,.bin/browser,test/browser/requirements.txt,$(WITHOUT_PIP)) || echo 'the test in a browser is left out'
+
+PROMETHEUS_VERSION := 2.42.0
+PROMETHEUS := $(CURDIR)/.bin/prometheus-$(PROMETHEUS_VERSION)
+
+.PHONY: prometheus
+prometheus: ## Unpack Prometheus into .bin, for the guide to monitoring (Debian 12)
+	@$(MAKE) --no-print-directory -s '$(PROMETHEUS)/installed' || echo 'the test with Prometheus is left out'
+
+# Installing the package would start a service. Debian keeps only the newest revision of a version.
+download-prometheus = apt-get download -qq 'prometheus=$(PROMETHEUS_VERSION)+*'
+
+$(PROMETHEUS)/installed:
+	rm -rf '$(@D)' && mkdir -p '$(@D)'
+	cd '$(@D)' && { $(download-prometheus) || { apt-get update -qq && $(download-prometheus); }; } && dpkg -x prometheus_*.deb . && rm prometheus_*.deb
+	touch '$@'
 
 # The last entry of the tests' list.
 RELEASE := $(shell sed -n 's/^var releases = .*"\(.*\)"}$$/\1/p' test/compat/main_test.go)

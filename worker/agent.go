@@ -42,6 +42,8 @@ const (
 	lastOutputTimeout = 30 * time.Second
 	// byeMargin is the time reserved for the bye before the machine ends.
 	byeMargin = 3 * time.Second
+	// storeCheckInterval is long because every worker writes, and a bucket bills each request.
+	storeCheckInterval = time.Minute
 
 	// accountsName is the file in which the next agent finds the GPU usage of the tasks that it adopts.
 	accountsName = "gpu-accounts.json"
@@ -329,6 +331,9 @@ func (a *Agent) Run(ctx context.Context) error {
 	wg.Go(func() { a.reports.flushLoop(inner) })
 	wg.Go(func() { a.gossip.hintLoop(inner) })
 	wg.Go(func() { a.devs.Run(inner) })
+	if a.cfg.OutputStore != "" {
+		wg.Go(func() { a.connector.storeCheck.Run(inner, a.cfg.Store, storeCheckInterval) })
+	}
 	if a.cfg.HTTP != "" {
 		wg.Go(func() { a.metrics.serve(inner) })
 	}

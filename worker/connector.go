@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/internal/cluster/wire"
+	"github.com/volley-batch/volley/internal/data/objstore"
 	"github.com/volley-batch/volley/internal/job/fields"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -84,6 +85,8 @@ type connector struct {
 	devs      *devices.Manager
 	sampler   *tasksample.Sampler
 	procs     *executor.Processes // nil with Config.Executor
+
+	storeCheck objstore.WriteChecker
 }
 
 // connectLoop keeps a session until ctx ends. It returns an error only if the coordinator refuses this worker.
@@ -333,6 +336,7 @@ func (c *connector) writeLoop(ctx context.Context, s *session) error {
 	sentDrain := c.mustSendReady()
 	store := c.cfg.OutputStore
 	var disk *volleyv1.DiskShortage // last sent
+	sentStoreError := ""
 	for {
 		report, drain, ask := c.nextReport(sentDrain)
 		m := &volleyv1.ConnectRequest{Drain: drain && !sentDrain, Ready: !drain && sentDrain, Heartbeat: ask, LeaseUses: c.permits.takeUseReports(), OutputStore: store}
@@ -395,6 +399,10 @@ func (c *connector) writeLoop(ctx context.Context, s *session) error {
 			c.mu.Lock()
 			c.core.NoteHeartbeat(c.cfg.boot())
 			c.mu.Unlock()
+		}
+		if failure := c.storeCheck.Failure(); failure != sentStoreError { // the next heartbeat is soon enough
+			m.StoreError = new(failure)
+			sentStoreError = failure
 		}
 		if err := s.stream.Send(m); err != nil {
 			return err

@@ -9,6 +9,8 @@ import (
 	"io/fs"
 	"iter"
 	"os"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/doctor"
 	"github.com/volley-batch/volley/cmd/internal/folder"
+	"github.com/volley-batch/volley/internal/cluster/health"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/sandbox"
@@ -24,6 +27,7 @@ import (
 
 func newDoctorCommand(a *app) *cobra.Command {
 	var data []string
+	var isStrict bool
 	c := &cobra.Command{
 		Use:   "doctor",
 		Short: "Check a data directory or a cluster for problems",
@@ -35,20 +39,23 @@ files, certificate expiry, free space and sync latency. While the server is runn
 it skips what is being written. It always checks the machine's settings.
 
 With --coordinator, --context, VOLLEY_ADDR or a current context it checks the cluster:
-response times, leader, replication lag, missing nodes, clocks, versions, and tasks
-that wait for a store, a disk or a paused site.
+response times, clocks, versions, tasks that wait for a store, a disk or a paused site,
+and the cluster's list of problems, such as failed GPUs, full disks, a store that cannot
+be written to, certificates that expire, and lost nodes or coordinators.
 
 Without any of these it checks .volley here or above.
 
-Each line is OK, WARN or FAIL; warnings and failures say what to do.`,
+Each line is OK, WARN or FAIL; warnings and failures say what to do. The exit status is
+1 if a line is FAIL. Most problems of a cluster are WARN unless you give --strict.`,
 		Example: "  volley doctor --data /var/lib/volley\n  volley doctor --coordinator 127.0.0.1:7480 -o json",
 		Args:    cobra.NoArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return runDoctor(cmd.Context(), a, data) },
+		RunE:    func(cmd *cobra.Command, _ []string) error { return runDoctor(cmd.Context(), a, data, isStrict) },
 	}
 	c.Flags().StringArrayVar(&data, "data", nil, "state `directory` of a coordinator or a worker (repeatable)")
 	if err := c.MarkFlagDirname("data"); err != nil {
 		panic(err) // the flag was just added
 	}
+	c.Flags().BoolVar(&isStrict, "strict", false, "fail for every problem of the cluster that is critical or a warning")
 	a.outputFlag(c, "table", "table, json or yaml")
 	return c
 }
@@ -56,7 +63,7 @@ Each line is OK, WARN or FAIL; warnings and failures say what to do.`,
 // errCheckFailed sets the exit status; the findings are already printed.
 var errCheckFailed = fmt.Errorf("a check has failed: %w", errTaskFailed)
 
-func runDoctor(ctx context.Context, a *app, data []string) error {
+func runDoctor(ctx context.Context, a *app, data []string, isStrict bool) error {
 	format, err := a.format()
 	if err == nil && (format == render.FormatWide || format == render.FormatName) {
 		err = usagef("output format %q: want one of table, json, yaml", format)
@@ -83,11 +90,14 @@ func runDoctor(ctx context.Context, a *app, data []string) error {
 	report := append(doctor.Machine(), doctor.Images(sandbox.ProbeImages(imageProbeDir(data)))...)
 	for _, dir := range data {
 		report = append(report, doctor.Directory(ctx, dir)...)
-		report = append(report, checkLocalWaits(ctx, dir)...)
+		report = append(report, checkRunningFolder(ctx, dir)...)
 	}
 	if o.Addr != "" {
 		o.RetryFor = -1
 		report = append(report, checkCluster(ctx, o)...)
+	}
+	if isStrict {
+		doctor.FailProblems(report)
 	}
 	if err := printDoctorReport(a, report, format); err != nil {
 		return err
@@ -120,18 +130,14 @@ func checkCluster(ctx context.Context, o client.Options) doctor.Report {
 	}
 	defer func() { _ = c.Close() }() // nothing was written
 	report := doctor.Cluster(ctx, c, o.Addr, version())
-	if report.Count(doctor.Fail) > 0 {
+	if slices.ContainsFunc(report, func(f doctor.Finding) bool { return f.Check == "reach" && f.Level == doctor.Fail }) {
 		return report
-	}
-	// An older standalone coordinator does not implement this call.
-	if r, err := c.Coordinators(ctx); err == nil && len(r.GetCoordinators()) > 0 {
-		report = append(report, doctor.Coordinators(r.GetCoordinators(), version())...)
 	}
 	return append(report, checkWaits(ctx, c)...)
 }
 
-// checkLocalWaits is checkWaits for a .volley in which a command is running.
-func checkLocalWaits(ctx context.Context, dir string) doctor.Report {
+// checkRunningFolder returns the problems and waits of a .volley in which a command is running.
+func checkRunningFolder(ctx context.Context, dir string) doctor.Report {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // that command may be suspended
 	defer cancel()
 	c, err := folder.DialOwner(ctx, dir)
@@ -139,7 +145,8 @@ func checkLocalWaits(ctx context.Context, dir string) doctor.Report {
 		return nil // nothing runs there
 	}
 	defer func() { _ = c.Close() }() // nothing was written
-	return checkWaits(ctx, c)
+	problems, _ := c.Problems(ctx)   // the command may be of an older version, or be ending
+	return append(doctor.Problems(health.DropInfos(problems)), checkWaits(ctx, c)...)
 }
 
 // checkWaits lists pending jobs apart: there may be very many, and few have postponed tasks.
@@ -160,6 +167,8 @@ func printDoctorReport(a *app, report doctor.Report, format render.Format) error
 				{Name: "subject", Value: f.Subject},
 				{Name: "detail", Value: f.Detail},
 				{Name: "remedy", Value: f.Remedy},
+				{Name: "kind", Value: f.Kind},
+				{Name: "severity", Value: f.Severity},
 			}); err != nil {
 				return err
 			}
@@ -179,6 +188,10 @@ func printDoctorReport(a *app, report doctor.Report, format render.Format) error
 		}
 	}
 	bad, odd := report.Count(doctor.Fail), report.Count(doctor.Warn)
-	_, err := fmt.Fprintf(a.out, "%s: %d failed, %s\n", render.Plural(len(report), "check"), bad, render.Plural(odd, "warning"))
+	summary := fmt.Sprintf("%s: %d failed, %s", render.Plural(len(report), "check"), bad, render.Plural(odd, "warning"))
+	if kinds := doctor.ProblemKinds(report); len(kinds) > 0 {
+		summary += "; " + style.Red("the cluster has problems: "+render.Clean(strings.Join(kinds, ", ")))
+	}
+	_, err := fmt.Fprintln(a.out, summary)
 	return err
 }

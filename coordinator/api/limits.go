@@ -165,17 +165,24 @@ func (s *limitService) ListLimits(ctx context.Context, req *volleyv1.ListLimitsR
 	}
 	out := &volleyv1.ListLimitsResponse{}
 	for _, l := range limits {
-		var info *volleyv1.LimitInfo
-		if s.permits != nil {
-			info = readLimitInfo(ctx, s.engine, s.permits, l.Limit.GetName())
-		}
-		if info == nil {
-			info = &volleyv1.LimitInfo{}
-		}
-		info.Limit, info.Jobs = l.Limit, jobs[l.Limit.GetName()]
+		info := s.describeLimit(ctx, l.Limit)
+		info.Jobs = jobs[l.Limit.GetName()]
 		out.Limits = append(out.Limits, info)
 	}
 	return out, nil
+}
+
+// describeLimit returns a limit with its current use, but without the count of its jobs.
+func (s *limitService) describeLimit(ctx context.Context, limit *volleyv1.Limit) *volleyv1.LimitInfo {
+	var info *volleyv1.LimitInfo
+	if s.permits != nil {
+		info = readLimitInfo(ctx, s.engine, s.permits, limit.GetName())
+	}
+	if info == nil {
+		info = &volleyv1.LimitInfo{}
+	}
+	info.Limit = limit
+	return info
 }
 
 // readLimitInfo is Permits.LimitInfo as the caller may see it. A server's words may quote a request or its key, so

@@ -119,6 +119,8 @@ type Config struct {
 	// Gossip adds the gossip view of the nodes to the response of ListNodes. May
 	// be nil.
 	Gossip func(*volleyv1.ListNodesResponse)
+	// Health is for the list of problems.
+	Health HealthSources
 	// Permits grants permits and reports the live usage of limits. May be nil.
 	Permits Permits
 	// Secrets encrypts the secrets of jobs. If it is nil, jobs with secrets are
@@ -149,6 +151,7 @@ type Server struct {
 	Aws     *AwsCache
 
 	Notifier *notify.Notifier
+	Problems volleyv1.ProblemServiceServer
 
 	jobs    jobService
 	cluster *clusterService
@@ -263,8 +266,10 @@ func New(c Config) *Server {
 		histories:   &historyService{engine: c.Engine, points: cache, outputs: outputs, live: c.Histories, usage: &taskusage.Recorder{}},
 	}
 	s.jobs.flows = flows.Config{Engine: c.Engine, Submitter: s.jobs.submitter, Points: cache, Outputs: outputs, Log: c.Log}
+	problems := &problemService{engine: c.Engine, workers: c.Workers, waits: waits, limits: s.limits, version: c.Version, sources: c.Health}
+	s.Problems = problems
 	s.Notifier = notify.New(notify.Config{
-		Engine: c.Engine, Send: channel.Workdir(c.NotifyDir).Send, ExplainJob: s.jobs.ExplainJob, ListLimits: s.limits.ListLimits, ReadTail: s.jobs.readTail,
+		Engine: c.Engine, Send: channel.Workdir(c.NotifyDir).Send, ExplainJob: s.jobs.ExplainJob, ReadHealth: problems.readFacts, ReadTail: s.jobs.readTail,
 		AddRankErrors: newRankErrorReader(&s.jobs).CompleteCause,
 		AllWaitSince:  waits.AllWaitSince, UnusualSilence: waits.Silences.DescribeUnusual, AwsBodies: c.AwsBodies, Secrets: c.Secrets, Log: c.Log, LeaveBacklog: c.LeaveNotifications,
 	})
@@ -287,6 +292,7 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 	volleyv1.RegisterSubmitServiceServer(r, &s.jobs)
 	volleyv1.RegisterFlowServiceServer(r, &flowService{secrets: s.jobs.submitter.secrets, engine: s.jobs.flows.Engine})
 	volleyv1.RegisterClusterServiceServer(r, s.cluster)
+	volleyv1.RegisterProblemServiceServer(r, s.Problems)
 	volleyv1.RegisterBlobServiceServer(r, s.Blobs)
 	volleyv1.RegisterOutputServiceServer(r, s.outputs)
 	volleyv1.RegisterPartServiceServer(r, &partService{engine: s.hub.engine, hub: s.hub, points: s.points, blobs: s.Blobs})

@@ -67,6 +67,8 @@ var accessRules = map[string]accessRule{
 	cluster + "ListNodes":     {minRole: pki.Viewer},
 	cluster + "GetServerInfo": {minRole: pki.Viewer, worker: true, coordinator: true},
 
+	volleyv1.ProblemService_ListProblems_FullMethodName: {minRole: pki.Viewer},
+
 	// Input files may hold secrets, such as keys in a script. Viewers see the
 	// output of tasks, not their files.
 	blobs + "FindMissingBlobs": {minRole: pki.Submitter, coordinator: true},

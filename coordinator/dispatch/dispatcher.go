@@ -477,6 +477,17 @@ func (d *Dispatcher) Disk(worker uint32) *volleyv1.DiskShortage {
 	return s.disk
 }
 
+// StoreError returns why a connected worker cannot write to its store, or is empty.
+func (d *Dispatcher) StoreError(worker uint32) string {
+	s := d.session(worker)
+	if s == nil {
+		return ""
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.storeError
+}
+
 // LastHeard reports whether the worker has a session, and when it last sent a
 // message (zero: not since this coordinator started).
 func (d *Dispatcher) LastHeard(worker uint32) (connected bool, at time.Time) {

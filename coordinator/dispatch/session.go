@@ -69,6 +69,8 @@ type session struct {
 	jobs map[uint64]bool
 	// outputStore names the shared output store that the worker can read.
 	outputStore string
+	// storeError is why the worker cannot write to that store, or empty.
+	storeError string
 	// disk is the shortage that keeps the worker from starting tasks, or nil.
 	disk *volleyv1.DiskShortage
 }
@@ -307,6 +309,11 @@ func (s *session) handle(ctx context.Context, m *volleyv1.ConnectRequest) error 
 		if err := s.handleDeviceEvents(ctx, m.GetDeviceEvents(), m.GetForeignUses()); err != nil {
 			return err
 		}
+	}
+	if m.StoreError != nil {
+		s.mu.Lock()
+		s.storeError = m.GetStoreError()
+		s.mu.Unlock()
 	}
 	if m.GetOutputStore() != "" {
 		s.mu.Lock()

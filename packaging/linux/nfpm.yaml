@@ -15,6 +15,7 @@ contents:
   - {src: completions/volley.fish, dst: /usr/share/fish/vendor_completions.d/volley.fish}
   - {src: completions/volley.zsh, dst: /usr/share/zsh/vendor-completions/_volley, packager: deb}
   - {src: completions/volley.zsh, dst: /usr/share/zsh/site-functions/_volley, packager: rpm}
+  - {src: monitoring/*, dst: /usr/share/volley/monitoring/}
   - {src: LICENSE, dst: /usr/share/doc/volley/copyright}
   - {src: NOTICE, dst: /usr/share/doc/volley/NOTICE}
   - {src: THIRD_PARTY_LICENSES, dst: /usr/share/doc/volley/THIRD_PARTY_LICENSES}

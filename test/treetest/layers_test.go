@@ -199,7 +199,7 @@ var layers = []layer{
 	{
 		folder: "coordinator/internal/notify",
 		allow: []string{
-			"proto", "internal", "coordinator/state", "coordinator/scheduler", "coordinator/engine", "coordinator/auth",
+			"proto", "internal", "coordinator/state", "coordinator/engine", "coordinator/auth",
 			"coordinator/internal/request", "coordinator/internal/jobspec", "coordinator/internal/reconcile", "coordinator/internal/notify/channel",
 		},
 		tests:  []string{"coordinator/journal"},

@@ -5,12 +5,15 @@ package doctor
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/cluster/health"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -19,6 +22,9 @@ import (
 type Client interface {
 	ServerInfo(context.Context) (*volleyv1.GetServerInfoResponse, error)
 	Nodes(context.Context) ([]*volleyv1.Node, error)
+	Devices(ctx context.Context, node string) ([]*volleyv1.DeviceInfo, error)
+	Coordinators(context.Context) (*volleyv1.ListCoordinatorsResponse, error)
+	Problems(context.Context) ([]*volleyv1.Problem, error)
 }
 
 const (
@@ -26,8 +32,6 @@ const (
 	rounds = 5
 	// slowAnswer is the response time that users notice.
 	slowAnswer = 500 * time.Millisecond
-	// skewed clocks make deadlines and certificates come early or late.
-	skewed, badlySkewed = time.Second, 30 * time.Second
 )
 
 // Cluster checks the cluster of the coordinator at addr. version is this program's.
@@ -54,8 +58,34 @@ func Cluster(ctx context.Context, c Client, addr, version string) (r Report) {
 		failUnreachable(&r, addr, err)
 		return r
 	}
-	checkNodes(&r, nodes, info.GetVersion(), time.Now())
-	return r
+	members, _ := c.Coordinators(ctx) // an older standalone coordinator does not implement this call
+	problems, err := c.Problems(ctx)
+	if err != nil {
+		noteMissingList(&r, addr, err)
+		problems = findProblemsHere(ctx, c, info.GetVersion(), nodes, members.GetCoordinators())
+	}
+	found := Problems(problems)
+	countNodes(&r, nodes)
+	return slices.Concat(r, describeSoundCoordinators(members.GetCoordinators(), found), compareVersions(members.GetCoordinators(), version), found)
+}
+
+func noteMissingList(r *Report, addr string, err error) {
+	const unchecked = "the store, queues, limits and most certificates were not checked"
+	if status.Code(err) == codes.Unimplemented {
+		r.ok("problems", addr, "%s: a coordinator of this version does not list its problems", unchecked)
+	} else {
+		r.warn("problems", addr, "run doctor again", "%s: %v", unchecked, err)
+	}
+}
+
+// findProblemsHere applies the coordinator's rules to the facts that a coordinator of any version tells.
+func findProblemsHere(ctx context.Context, c Client, version string, nodes []*volleyv1.Node, members []*volleyv1.Coordinator) []*volleyv1.Problem {
+	facts := &health.Facts{Now: time.Now(), Version: version, Coordinators: members}
+	for _, n := range nodes {
+		facts.Nodes = append(facts.Nodes, health.Node{Node: n})
+	}
+	facts.Devices, _ = c.Devices(ctx, "") // the other rules are of use without them
+	return health.FindProblems(facts)
 }
 
 // Unreachable returns the report for a coordinator that could not be reached.
@@ -96,89 +126,37 @@ func checkClockSkew(r *Report, addr string, told int64, skew, rtt time.Duration)
 		return
 	}
 	// The error is up to half the round trip, plus the timestamp's millisecond.
-	checkClockOffset(r, addr, "this one", skew, rtt/2+time.Millisecond)
-}
-
-// checkClockOffset checks how far a clock is ahead of another (negative: behind). within is the
-// measurement's error.
-func checkClockOffset(r *Report, subject, other string, ahead, within time.Duration) {
-	sure := max(ahead.Abs()-within, 0)
-	side := "ahead of"
-	if ahead < 0 {
-		side = "behind"
-	}
-	const remedy = "run chrony or systemd-timesyncd on both machines"
-	switch {
-	case sure >= badlySkewed:
-		r.fail("clocks", subject, remedy, "its clock is %s %s %s: certificates may not be valid yet", render.Duration(sure.Truncate(time.Millisecond)), side, other)
-	case sure >= skewed:
-		r.warn("clocks", subject, remedy, "its clock is %s %s %s", render.Duration(sure.Truncate(time.Millisecond)), side, other)
+	switch kind, text := health.CompareClocks("this one", skew, rtt/2+time.Millisecond); kind {
+	case health.ClockWrong:
+		r.fail("clocks", addr, health.ClockRemedy, "%s", text)
+	case health.ClockSkewed:
+		r.warn("clocks", addr, health.ClockRemedy, "%s", text)
 	default:
-		r.ok("clocks", subject, "its clock and %s agree within %s", other, (sure + within).Round(100*time.Microsecond))
+		r.ok("clocks", addr, "%s", text)
 	}
 }
 
-// checkNodes checks the states, versions and names of the nodes.
-func checkNodes(r *Report, nodes []*volleyv1.Node, version string, now time.Time) {
+// countNodes reports the nodes that are in a state that somebody has wanted.
+func countNodes(r *Report, nodes []*volleyv1.Node) {
+	names := map[volleyv1.NodeState][]string{}
 	ready := 0
-	by := map[volleyv1.NodeState][]string{}
-	versions := map[string][]string{}
-	ids := map[string][]string{}
-	refusals := map[string][]string{}
 	for _, n := range nodes {
-		name := render.Clean(n.GetName())
-		by[n.GetState()] = append(by[n.GetState()], name)
-		if gone := n.GetState() == volleyv1.NodeState_NODE_STATE_LOST || n.GetState() == volleyv1.NodeState_NODE_STATE_LEFT; gone {
-			continue
-		}
-		ids[name] = append(ids[name], n.GetId())
-		if n.GetVersion() != version {
-			versions[n.GetVersion()] = append(versions[n.GetVersion()], name)
-		}
-		if n.GetState() == volleyv1.NodeState_NODE_STATE_READY {
+		names[n.GetState()] = append(names[n.GetState()], render.Clean(n.GetName()))
+		if n.GetState() == volleyv1.NodeState_NODE_STATE_READY && n.GetDisk() == nil {
 			ready++
 		}
-		if text := render.ImageRefusal(n.GetImages()); text != "" {
-			refusals[text] = append(refusals[text], name)
-		}
-		if at := n.GetDrainDeadlineAt(); n.GetDrainStopping() && n.GetLeased() > 0 && now.Sub(time.UnixMilli(at)) > stuckDrain {
-			r.warn("drain", name, "check those tasks: their grace period may be long, or the node hangs", "its deadline was %s, and %s still there", render.Ago(at, now), plural(n.GetLeased(), "task is", "tasks are"))
-		}
 	}
-	some := func(state volleyv1.NodeState, l Level, remedy, what string) {
-		if list := by[state]; len(list) > 0 {
-			r.add(l, "nodes", "", remedy, "%s %s: %s", plural(len(list), "node", "nodes"), what, abbreviateNames(list))
-		}
-	}
-	switch {
-	case len(nodes) == 0:
-		r.warn("nodes", "", "start workers with `volley worker`", "there is none")
-	case ready == 0:
-		r.warn("nodes", "", "start workers with `volley worker`, or resume drained ones with `volley node resume`", "none accepts work")
-	default:
+	if ready > 0 {
 		r.ok("nodes", "", "%s work", plural(ready, "node accepts", "nodes accept"))
 	}
-	some(volleyv1.NodeState_NODE_STATE_DISCONNECTED, Warn, "check their workers' logs and the network; they are lost when their lease expires", "without a session")
-	some(volleyv1.NodeState_NODE_STATE_LOST, Warn, "check these machines; `volley node rm` removes them", "lost")
-	some(volleyv1.NodeState_NODE_STATE_DRAINING, OK, "", "draining")
-	some(volleyv1.NodeState_NODE_STATE_DRAINED, OK, "", "drained")
-	for _, v := range slices.Sorted(maps.Keys(versions)) {
-		r.warn("version", "", "upgrade them one at a time: drain, stop, start, resume", "%s of version %s, the coordinator is %s: %s", plural(len(versions[v]), "node is", "nodes are"), v, version, abbreviateNames(versions[v]))
-	}
-	for _, text := range slices.Sorted(maps.Keys(refusals)) {
-		r.warn("images", abbreviateNames(refusals[text]), noImagesRemedy, "%s", text)
-	}
-	for _, name := range slices.Sorted(maps.Keys(ids)) {
-		if len(ids[name]) > 1 {
-			r.warn("nodes", name, "give them unique names with --name", "%d nodes have this name: %s", len(ids[name]), abbreviateNames(ids[name]))
+	for _, state := range []volleyv1.NodeState{volleyv1.NodeState_NODE_STATE_DRAINING, volleyv1.NodeState_NODE_STATE_DRAINED} {
+		if list := names[state]; len(list) > 0 {
+			r.ok("nodes", "", "%s %s: %s", plural(len(list), "node", "nodes"), strings.ToLower(render.Enum(state)), abbreviateNames(list))
 		}
 	}
 }
 
-// stuckDrain is longer than the usual grace of a task.
-const stuckDrain = 2 * time.Minute
-
-func plural[N ~int | ~uint64](n N, one, many string) string {
+func plural(n int, one, many string) string {
 	if n == 1 {
 		return "1 " + one
 	}

@@ -8,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/volley-batch/volley/client"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -19,6 +22,11 @@ type fake struct {
 	mute    bool // does not tell the time
 	nodes   []*volleyv1.Node
 	err     error
+
+	devices []*volleyv1.DeviceInfo
+	members []*volleyv1.Coordinator
+	// problems is nil for a coordinator that is too old to list them.
+	problems []*volleyv1.Problem
 }
 
 func (f fake) ServerInfo(context.Context) (*volleyv1.GetServerInfoResponse, error) {
@@ -33,6 +41,19 @@ func (f fake) ServerInfo(context.Context) (*volleyv1.GetServerInfoResponse, erro
 }
 
 func (f fake) Nodes(context.Context) ([]*volleyv1.Node, error) { return f.nodes, nil }
+
+func (f fake) Devices(context.Context, string) ([]*volleyv1.DeviceInfo, error) { return f.devices, nil }
+
+func (f fake) Coordinators(context.Context) (*volleyv1.ListCoordinatorsResponse, error) {
+	return &volleyv1.ListCoordinatorsResponse{Coordinators: f.members}, nil
+}
+
+func (f fake) Problems(context.Context) ([]*volleyv1.Problem, error) {
+	if f.problems == nil {
+		return nil, status.Error(codes.Unimplemented, "unknown service")
+	}
+	return f.problems, nil
+}
 
 const (
 	ready        = volleyv1.NodeState_NODE_STATE_READY
@@ -99,6 +120,37 @@ func TestCluster(t *testing.T) {
 	}
 }
 
+func TestProblemsFailOnlyWhenAsked(t *testing.T) {
+	t.Parallel()
+	r := Cluster(t.Context(), fake{version: "v1", problems: []*volleyv1.Problem{
+		{Kind: "fan-broken", Severity: "critical", Subject: "a", Text: "of a later version", Remedy: "replace it"},
+		{Kind: "no-ready-node", Severity: "info", Text: "there is none", Remedy: "start one"},
+	}}, "addr", "v1")
+	expect(t, r, Warn, "fan", "of a later version")
+	if kinds := strings.Join(ProblemKinds(r), " "); r.Count(Fail) > 0 || kinds != "fan-broken" {
+		t.Errorf("kinds %q of %v", kinds, r)
+	}
+	FailProblems(r)
+	expect(t, r, Fail, "fan", "of a later version")
+	expect(t, r, Warn, "nodes", "there is none")
+}
+
+func TestProblemsOfAnOlderCoordinator(t *testing.T) {
+	t.Parallel()
+	full := node("a", ready)
+	full.Disk = &volleyv1.DiskShortage{Path: "/data"}
+	failed := &volleyv1.DeviceInfo{Uuid: "GPU-0", NodeId: full.GetId(), State: volleyv1.DeviceState_DEVICE_STATE_FAILED, Reason: "XID 79"}
+	r := Cluster(t.Context(), fake{version: "v1", nodes: []*volleyv1.Node{full}, devices: []*volleyv1.DeviceInfo{failed}}, "addr", "v1")
+	expect(t, r, Warn, "gpu", "XID 79")
+	expect(t, r, Warn, "disk", "/data")
+	expect(t, r, OK, "problems", "were not checked")
+}
+
+func checkMembers(t *testing.T, members []*volleyv1.Coordinator) Report {
+	t.Helper()
+	return Cluster(t.Context(), fake{version: "v1", nodes: []*volleyv1.Node{node("a", ready)}, members: members}, "addr", "v1")
+}
+
 func TestCoordinators(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
@@ -144,10 +196,10 @@ func TestCoordinators(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			expect(t, Coordinators(tt.list, "v1"), tt.level, tt.check, tt.detail)
+			expect(t, checkMembers(t, tt.list), tt.level, tt.check, tt.detail)
 		})
 	}
-	if r := Coordinators(three(func(_, _, _ *volleyv1.Coordinator) {}), "v1"); r.Count(OK) != len(r) {
+	if r := checkMembers(t, three(func(_, _, _ *volleyv1.Coordinator) {})); r.Count(OK) != len(r) {
 		t.Errorf("three that are well: %v", r)
 	}
 }

@@ -13,6 +13,9 @@
 // skipped one. Warnings and failures have a remedy. Fail means that a server would refuse to start,
 // or that data or security are at risk now. Warn means that something works but needs attention.
 //
+// What is wrong with a cluster is decided by package health. Most of its problems are warnings here, however severe
+// (levelOfKind in problems.go).
+//
 // In a directory that a process has open, files that are being written are skipped, because a write
 // in progress looks like damage.
 //

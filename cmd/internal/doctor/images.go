@@ -3,16 +3,15 @@
 package doctor
 
 import (
+	"github.com/volley-batch/volley/internal/cluster/health"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-const noImagesRemedy = "no action needed unless jobs have an `image`"
-
 // Images reports what a probe of this machine has found about container images.
 func Images(support *volleyv1.ImageSupport) (r Report) {
 	if text := render.ImageRefusal(support); text != "" {
-		r.warn("images", "", noImagesRemedy, "this user %s", text)
+		r.warn("images", "", health.NoImagesRemedy, "this user %s", text)
 	} else {
 		r.ok("images", "", "this user can run tasks in container images")
 	}

@@ -28,6 +28,8 @@ type Finding struct {
 	Detail string
 	// Remedy is what to do. Empty for OK.
 	Remedy string
+	// Kind and Severity are set for a problem from the list of the cluster, as in volleyv1.Problem.
+	Kind, Severity string
 }
 
 // Report holds findings in the order of the checks.

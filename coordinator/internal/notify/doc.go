@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package notify is the leader's part of notifications: it words and sends what the state has put into the outboxes of
-// receivers, notices jobs that are stuck, and serves NotifyService.
+// receivers, notices jobs that are stuck, passes on the cluster's problems (listDue in problem_tracker.go), and serves
+// NotifyService.
 //
 // A receiver has one message under way. It is journaled before its first try, and its outcome afterwards (deliverNext
 // in notifier.go), so whichever leader repeats it sends the same content under the same id. What happens until the next

@@ -16,6 +16,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/journal/journaltest"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/cluster/health"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -37,6 +38,7 @@ type leader struct {
 	mu     sync.Mutex
 	tries  map[string][]*volleyv1.Notification
 	limits []*volleyv1.LimitInfo
+	nodes  []health.Node
 }
 
 func withLeader(t *testing.T, test func(*leader)) {
@@ -61,7 +63,7 @@ func (l *leader) restart() {
 	memory, err := journaltest.NewMemory(journaltest.MemoryConfig{Disk: &l.disk})
 	l.must(err)
 	n := New(Config{
-		Engine: l, Send: l.send, ListLimits: l.listLimits, AwsBodies: everyThirdTask,
+		Engine: l, Send: l.send, ReadHealth: l.readHealth, AwsBodies: everyThirdTask,
 		UnusualSilence: func(_ *state.State, j *state.Job) *volleyv1.Silence { return l.silences[j.ID] },
 		ExplainJob: func(context.Context, *volleyv1.ExplainJobRequest) (*volleyv1.ExplainJobResponse, error) {
 			return &volleyv1.ExplainJobResponse{Reason: "no worker at " + time.Now().String()}, nil // never twice the same
@@ -100,10 +102,16 @@ func (l *leader) DoAll(ctx context.Context, commands []engine.Command) []engine.
 	return l.Engine.DoAll(ctx, commands)
 }
 
-func (l *leader) listLimits(context.Context, *volleyv1.ListLimitsRequest) (*volleyv1.ListLimitsResponse, error) {
+// readHealth takes every queue with a job to be blocked, since no worker runs.
+func (l *leader) readHealth(ctx context.Context) (*health.Facts, time.Duration, error) {
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	return &volleyv1.ListLimitsResponse{Limits: l.limits}, nil
+	f := &health.Facts{Now: time.Now(), Limits: l.limits, Nodes: l.nodes, BlockedQueues: map[string]uint64{}}
+	l.mu.Unlock()
+	return f, 0, l.View(ctx, func(st *state.State) {
+		for _, class := range st.Classes() {
+			f.BlockedQueues[class.Key.Queue] = class.Jobs()[0]
+		}
+	})
 }
 
 func (l *leader) send(ctx context.Context, c *volleyv1.Channel, m *volleyv1.Notification) error {

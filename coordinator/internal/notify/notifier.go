@@ -15,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/reconcile"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/cluster/health"
 	"github.com/volley-batch/volley/internal/cluster/secret"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -39,9 +40,10 @@ type Config struct {
 	Engine request.Engine
 	// Send makes one try, as channel.Send does.
 	Send func(context.Context, *volleyv1.Channel, *volleyv1.Notification) error
-	// These are calls of the API.
+	// ExplainJob is the call of the API.
 	ExplainJob func(context.Context, *volleyv1.ExplainJobRequest) (*volleyv1.ExplainJobResponse, error)
-	ListLimits func(context.Context, *volleyv1.ListLimitsRequest) (*volleyv1.ListLimitsResponse, error)
+	// ReadHealth gathers the facts for the list of problems, and says how long that has held the engine's loop.
+	ReadHealth func(context.Context) (*health.Facts, time.Duration, error)
 	// AllWaitSince is that of taskwaits.Registry. If it is nil, all running tasks count as working.
 	AllWaitSince func(*state.State, *state.Job) int64
 	// UnusualSilence returns Job.silence. It may be nil.
@@ -64,6 +66,7 @@ type Notifier struct {
 	cfg        Config
 	deliveries *reconcile.Queue[string] // by receiver
 	scans      *reconcile.Queue[struct{}]
+	watcher    *watcher
 
 	mu sync.Mutex
 	// attempts has the receivers that this leader has been woken for. Reconfiguring one replaces its value, so that
@@ -112,7 +115,8 @@ func New(c Config) *Notifier {
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	n := &Notifier{cfg: c, attempts: map[string]*attempts{}}
 	n.deliveries = reconcile.New(state.MaxReceivers, n.deliverNext)
-	n.scans = reconcile.New(1, (&watcher{cfg: &n.cfg}).scan)
+	n.watcher = &watcher{cfg: &n.cfg}
+	n.scans = reconcile.New(1, n.watcher.scan)
 	n.deliveries.LogErrorsTo(c.Log, "receiver")
 	n.scans.LogErrorsTo(c.Log, "search for stuck jobs")
 	return n
@@ -120,6 +124,7 @@ func New(c Config) *Notifier {
 
 // Resume continues the work of the previous leader. Call it in a view.
 func (n *Notifier) Resume(st *state.State) {
+	n.watcher.isNewTerm.Store(true)
 	if n.cfg.LeaveBacklog {
 		return
 	}

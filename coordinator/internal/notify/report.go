@@ -51,6 +51,7 @@ type report struct {
 	Folded   map[string]uint64 `json:"folded,omitempty"`
 	Command  string            `json:"command,omitempty"`
 	Link     string            `json:"link,omitempty"`
+	Problem  *volleyv1.Problem `json:"problem,omitempty"`
 
 	// The rest is set by addDetails.
 	Schedule     string                 `json:"schedule,omitempty"`
@@ -92,6 +93,14 @@ func newReport(id string, o *journalv1.Occurrence) *report {
 			r.Folded[f.GetType()] = f.GetCount()
 		}
 		r.Subject, r.Command = "Too many events were waiting, so these were only counted: "+describeCounts(r.Folded), "volley events"
+		return r
+	}
+	if p := o.GetProblem(); p != nil {
+		r.Problem = p
+		r.Subject = cleanLine(fmt.Sprintf("Problem with %s: %s", cmp.Or(p.GetSubject(), "the cluster"), p.GetKind()))
+		r.Reason = p.GetText()
+		r.Remedy = p.GetRemedy()
+		r.Command = "volley doctor"
 		return r
 	}
 	subject, command := r.nameSubject()
@@ -171,6 +180,8 @@ func (r *report) pagePath() string {
 		return "/jobs/" + r.JobID + "/flow"
 	case "node", "queue", "limit", "schedule":
 		return "/" + noun + "s"
+	case "problem":
+		return "/"
 	}
 	return "/jobs"
 }

@@ -6,15 +6,13 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/engine"
-	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/text/render"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // The types of occurrences that are no change of the state.
@@ -22,26 +20,26 @@ const (
 	jobStuck       = "job.stuck"
 	queueBlocked   = "queue.blocked"
 	limitExhausted = "limit.exhausted"
+	problemFound   = "problem.found"
 )
 
 const (
 	defaultStuckAfter = 30 * time.Minute
-	// blockedAfter outlasts the restart of a queue's only node.
-	blockedAfter = 5 * time.Minute
 	// scanInterval grows to scanShare times what a scan has cost the engine's loop.
 	scanInterval, scanShare = 5 * time.Second, 100
 	// jobsPerView bounds how long a scan holds the engine's loop at a time.
 	jobsPerView = 1000
 )
 
-// watcher finds stuck jobs, blocked queues and exhausted limits. It scans while there are receivers.
+// watcher finds stuck jobs, and reads the problems of the cluster. It scans while there are receivers.
 type watcher struct {
 	cfg *Config
 	now time.Time
 	// progress has the jobs that this scan has looked at, and lastProgress those of the one before.
 	progress, lastProgress map[uint64]progress
-	// blockedSince is by queue.
-	blockedSince map[string]time.Time
+	problems               problemTracker
+	// isNewTerm is set when leadership begins: the times that an earlier term has noted are out of date.
+	isNewTerm atomic.Bool
 	// commands are journaled after the view that has found them.
 	commands []engine.Command
 }
@@ -54,16 +52,23 @@ type progress struct {
 
 func (w *watcher) scan(ctx context.Context, _ struct{}) (next time.Time, err error) {
 	w.now, w.lastProgress, w.progress = time.Now(), w.progress, map[uint64]progress{}
-	var hasReceivers, wantsLimits bool
-	busy, err := w.viewAndJournal(ctx, func(st *state.State) {
-		hasReceivers, wantsLimits = len(st.Outboxes().All()) > 0, anyWants(st, limitExhausted)
-		w.setConditions(st, queueBlocked, w.findBlockedQueues(st))
+	if w.isNewTerm.Swap(false) {
+		w.problems = problemTracker{}
+	}
+	var hasReceivers, wantsProblems bool
+	err = w.cfg.Engine.View(ctx, func(st *state.State) {
+		hasReceivers = len(st.Outboxes().All()) > 0
+		wantsProblems = anyWants(st, problemFound) || anyWants(st, queueBlocked) || anyWants(st, limitExhausted)
 	})
+	if !wantsProblems {
+		w.problems = problemTracker{}
+	}
 	if err != nil || !hasReceivers {
 		return time.Time{}, err
 	}
-	if wantsLimits {
-		err = w.scanLimits(ctx)
+	var busy time.Duration
+	if wantsProblems {
+		busy, err = w.scanProblems(ctx)
 	}
 	for after, more := uint64(0), true; more && err == nil; {
 		var took time.Duration
@@ -98,68 +103,22 @@ func (w *watcher) raiseOnce(b *state.Outbox, o *journalv1.Occurrence) {
 	}
 }
 
-// setConditions raises the conditions of a type that hold, by name, and clears the others. A nil one is neither.
-func (w *watcher) setConditions(st *state.State, occurrenceType string, holding map[string]*journalv1.Occurrence) {
-	prefix := occurrenceType + " "
-	for _, b := range st.Outboxes().All() {
-		if !b.Wants(occurrenceType) {
-			continue
-		}
-		for name, o := range holding {
-			if o != nil {
-				o.Type, o.Name, o.Condition = occurrenceType, name, prefix+name
+// scanProblems returns how long it has held the engine's loop.
+func (w *watcher) scanProblems(ctx context.Context) (time.Duration, error) {
+	facts, busy, err := w.cfg.ReadHealth(ctx)
+	if err != nil {
+		return 0, err
+	}
+	w.problems.noteFacts(facts)
+	took, err := w.viewAndJournal(ctx, func(st *state.State) {
+		for _, b := range st.Outboxes().All() {
+			for _, o := range w.problems.listDue(b) {
 				w.raiseOnce(b, o)
 			}
 		}
-		for condition := range b.Told() {
-			name, ofType := strings.CutPrefix(condition, prefix)
-			if _, holds := holding[name]; ofType && !holds {
-				w.commands = append(w.commands, outboxCommand(b.Name(), &journalv1.OutboxChange{Change: &journalv1.OutboxChange_Clear{Clear: condition}}))
-			}
-		}
-	}
-}
-
-// findBlockedQueues returns the queues with a job that would not start even if all other work ended.
-func (w *watcher) findBlockedQueues(st *state.State) map[string]*journalv1.Occurrence {
-	blocked, before := map[string]*journalv1.Occurrence{}, w.blockedSince
-	w.blockedSince = map[string]time.Time{}
-	if !anyWants(st, queueBlocked) {
-		return nil
-	}
-	for _, class := range st.Classes() {
-		queue, first := class.Key.Queue, st.Job(class.Jobs()[0])
-		if _, found := blocked[queue]; found || scheduler.BlockCauseOf(st, first) == volleyv1.BlockCause_BLOCK_CAUSE_UNSPECIFIED {
-			continue
-		}
-		blocked[queue], w.blockedSince[queue] = nil, cmp.Or(before[queue], w.now)
-		if w.now.Sub(w.blockedSince[queue]) >= blockedAfter {
-			blocked[queue] = &journalv1.Occurrence{Job: first.ID}
-		}
-	}
-	return blocked
-}
-
-func (w *watcher) scanLimits(ctx context.Context) error {
-	list, err := w.cfg.ListLimits(ctx, &volleyv1.ListLimitsRequest{})
-	if err != nil {
-		return err
-	}
-	exhausted := map[string]*journalv1.Occurrence{}
-	for _, info := range list.GetLimits() {
-		limit := info.GetLimit()
-		if info.GetWaiting() > 0 { // a budget that is used as fast as it refills has not recovered
-			exhausted[limit.GetName()] = nil
-		}
-		if limit.GetNonReplenishable() && render.FreeSlots(info) == 0 {
-			exhausted[limit.GetName()] = &journalv1.Occurrence{Text: "its stock is used up"}
-		}
-		if spent := render.SpentBudgets(info, time.Now()); len(spent) > 0 {
-			exhausted[limit.GetName()] = &journalv1.Occurrence{Text: "its budget of " + spent[len(spent)-1]}
-		}
-	}
-	_, err = w.viewAndJournal(ctx, func(st *state.State) { w.setConditions(st, limitExhausted, exhausted) })
-	return err
+		w.commands = append(w.commands, w.problems.clearEnded(st.Outboxes().All())...)
+	})
+	return busy + took, err
 }
 
 // scanJobs looks at some jobs after the given one, and returns the last of them.

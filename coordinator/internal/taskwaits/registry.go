@@ -282,6 +282,25 @@ func (r *Registry) OfLease(l *state.Lease) (tasks uint64, until int64) {
 	return tasks, until
 }
 
+// CountStalledTransfers returns how many tasks of a worker wait because their files cannot be fetched or stored.
+func (r *Registry) CountStalledTransfers(st *state.State, worker uint32) (tasks uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for id := range r.tasks[worker] {
+		l := st.Lease(id)
+		if l == nil {
+			continue
+		}
+		r.eachOfLease(l, nil, func(w *volleyv1.Wait, n uint64) {
+			switch w.GetKind() {
+			case volleyv1.WaitKind_WAIT_KIND_OUTPUT_STORE, volleyv1.WaitKind_WAIT_KIND_CHECKPOINT_STORE, volleyv1.WaitKind_WAIT_KIND_INPUTS:
+				tasks += n
+			}
+		})
+	}
+	return tasks
+}
+
 // AllWaitSince returns since when all running tasks of a job have waited, in Unix milliseconds; 0: one of them works.
 func (r *Registry) AllWaitSince(st *state.State, j *state.Job) (since int64) {
 	r.mu.Lock()

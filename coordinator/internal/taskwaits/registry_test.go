@@ -65,6 +65,9 @@ func TestWaitsOfAJob(t *testing.T) {
 	want(nil, 2000, "2 tasks wait on node a to store outputs, since 00:00:01 UTC: over quota")
 	r.SetDisk(1, &volleyv1.DiskShortage{Path: "/data", Free: 12, Needed: 1000, Inodes: true})
 	want(new(uint64(2)), 2000, "1 task waits for disk space on node a: 12 free inodes in /data, 1000 needed")
+	if stalled := r.CountStalledTransfers(st, 1); stalled != 2 {
+		t.Errorf("%d transfers are stalled, want 2", stalled)
+	}
 	if tasks, until := r.OfLease(st.Lease(1)); tasks != 3 || until != 0 {
 		t.Errorf("%d tasks of the lease wait until %d", tasks, until)
 	}

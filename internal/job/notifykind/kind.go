@@ -14,7 +14,7 @@ func OfJobs() []string {
 }
 
 // OfReceivers returns the kinds that a receiver can ask for.
-func OfReceivers() []string { return append(OfJobs(), "node", "queue", "limit") }
+func OfReceivers() []string { return append(OfJobs(), "node", "queue", "limit", "problem") }
 
 // OrDefault returns the kinds that a job's `on` means.
 func OrDefault(kinds []string) []string {

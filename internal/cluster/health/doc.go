@@ -1,0 +1,10 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package health has the rules that say what is wrong with a cluster (Rules in rules.go).
+//
+// The leader gathers [Facts], and [FindProblems] turns them into the one list that `volley doctor`, the console,
+// notifications and the metrics read. For a coordinator that is too old for that, the doctor gathers what it can itself.
+//
+// The rules are pure and remember nothing, so a new leader finds the same problems. Every user may read the list, so
+// no text quotes a job's errors or names a user. A new rule needs a row in docs/monitoring.md, and one in TestRules.
+package health
