@@ -162,6 +162,7 @@ func (c *connector) runSession(ctx context.Context, timeout time.Duration) (welc
 	var source *logs.Source // nil: the tasks of an Executor have no output
 	if c.procs != nil {
 		source = c.procs.LogSource()
+		source.ServeShell = c.procs.Shells.HandlerFor(volleyv1.NewShellServiceClient(conn))
 		c.procs.Cleaner.SetCluster(first.GetWelcome().GetClusterId()) // before its tasks begin
 	}
 	s.log = logs.NewServer(ctx, source, s.logs)

@@ -22,7 +22,6 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/detached"
 	"github.com/volley-batch/volley/cmd/internal/taskshell"
 	"github.com/volley-batch/volley/internal/job/visit"
-	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
 	"github.com/volley-batch/volley/worker/executor"
@@ -38,7 +37,8 @@ For a failed task, the files of the project are put back while the shell is open
 The exit status is that of the shell or of COMMAND.
 
 It works on this machine, and with your own ssh or srun on the hosts of SSH and Slurm
-pools. For a task elsewhere, it prints a command that runs the task here.`,
+pools. On a cluster's other nodes the worker opens the shell, inside the task's sandbox
+and for the job's owner alone.`,
 		Example:           "  volley shell train:3\n  volley shell train:3 -- nvidia-smi\n  volley shell train:3 -L 6006 -- tensorboard --logdir .",
 		Args:              cobra.MinimumNArgs(1),
 		ValidArgsFunction: completeTask(a, 1),
@@ -56,13 +56,35 @@ pools. For a task elsewhere, it prints a command that runs the task here.`,
 func runShell(ctx context.Context, a *app, name string, command, ports []string) error {
 	var route *taskshell.Route
 	req := visit.Request{Args: command}
-	// The session ends first: a shell may stay open for days.
-	if err := a.withSession(ctx, func(s *session) (err error) {
-		route, err = locateShell(ctx, a, s, name, &req)
+	withTerminal := term.IsTerminal(int(os.Stdin.Fd())) && term.IsTerminal(int(os.Stdout.Fd()))
+	// A route of the user's own needs no session, which therefore ends first: a shell may stay open for days.
+	err := a.withSession(ctx, func(s *session) (err error) {
+		var task *volleyv1.JobDetail
+		route, task, err = locateShell(ctx, a, s, name, &req)
+		if err != nil || route != nil {
+			return err
+		}
+		through := taskshell.WorkerRoute{Service: volleyv1.NewShellServiceClient(s.Conn()), Task: req.Name, Stderr: os.Stderr}
+		err = runWithPorts(ctx, a, through, ports, func() (int, error) { return through.RunShell(ctx, command, withTerminal) })
+		if client.Kind(err) == client.Refused && task.GetChild() != nil && !task.GetJob().GetHidden() {
+			return refusedf("%v. To run that task locally:\n  %s", err, taskshell.LineByHand(task))
+		}
 		return err
-	}); err != nil {
+	})
+	if err != nil || route == nil {
 		return err
 	}
+	return runWithPorts(ctx, a, route, ports, func() (int, error) { return route.RunShell(req, withTerminal) })
+}
+
+// portRoute leads to the ports of a task's node.
+type portRoute interface {
+	IsLocal() bool
+	ForwardPort(ctx context.Context, l net.Listener, port int)
+}
+
+// runWithPorts forwards the ports of -L for as long as run, which returns an exit status, takes.
+func runWithPorts(ctx context.Context, a *app, route portRoute, ports []string, run func() (int, error)) error {
 	var forwards sync.WaitGroup
 	defer forwards.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -84,50 +106,48 @@ func runShell(ctx context.Context, a *app, name string, command, ports []string)
 		fmt.Fprintf(a.err, "http://%s leads to port %d of the task's node\n", l.Addr(), port)
 		forwards.Go(func() { route.ForwardPort(ctx, l, int(port)) })
 	}
-	status, err := route.RunShell(req, term.IsTerminal(int(os.Stdin.Fd())) && term.IsTerminal(int(os.Stdout.Fd())))
+	status, err := run()
 	if status != 0 {
 		return &reportedError{&commandExit{status}}
 	}
 	return err
 }
 
-// locateShell returns the route to a task, and names the task in req.
-func locateShell(ctx context.Context, a *app, s *session, name string, req *visit.Request) (*taskshell.Route, error) {
+// locateShell names a task in req. The route is nil if only the task's worker can open the shell.
+func locateShell(ctx context.Context, a *app, s *session, name string, req *visit.Request) (*taskshell.Route, *volleyv1.JobDetail, error) {
 	ref, err := resolveJob(ctx, s, a.err, name)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	d, err := s.Job(ctx, ref)
 	switch job := d.GetJob(); {
 	case err != nil:
-		return nil, err
+		return nil, nil, err
 	case job.GetReadOnly() || job.GetHidden():
-		return nil, refusedf("job %s belongs to %s", ref.ID, render.Clean(job.GetUser()))
+		req.Name = ref.String()
+		return nil, d, nil // the coordinator refuses, and so has it in its audit log
 	case job.GetFlow():
-		return nil, flowNeedsStep("shell", d)
+		return nil, nil, flowNeedsStep("shell", d)
 	case d.GetChild() == nil && job.GetSize() == 1:
 		return locateShell(ctx, a, s, client.ChildRef(job, 0).String(), req)
 	case d.GetChild() == nil:
-		return nil, usagef("job %s has %d tasks: name one, as in %s", ref.ID, job.GetSize(), client.ChildRef(job, 0))
+		return nil, nil, usagef("job %s has %d tasks: name one, as in %s", ref.ID, job.GetSize(), client.ChildRef(job, 0))
 	}
 	found, err := s.DescribePlaces(ctx, ref.String())
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if len(found) == 0 || len(found[0].GetChild().GetAttempts()) == 0 {
-		return nil, &client.Error{Kind: client.NotFound, Msg: fmt.Sprintf("%s has not started: `volley why %[1]s` says why", ref)}
+		return nil, nil, &client.Error{Kind: client.NotFound, Msg: fmt.Sprintf("%s has not started: `volley why %[1]s` says why", ref)}
 	}
 	place := found[0].GetPlace()
 	route := routeToTask(a, d.GetSpec(), place)
-	if route == nil {
-		return nil, refusedf("%s is not on this machine, nor on one of an SSH or Slurm pool. To run that task locally:\n  %s", ref, taskshell.LineByHand(d))
-	}
 	req.Name, req.Attempts = ref.String(), []visit.Attempt{taskshell.AttemptAt(place)}
 	req.IsRunning = found[0].GetChild().GetState() == volleyv1.JobState_JOB_STATE_RUNNING
 	if l := place.GetLogin(); l != nil && l.GetSshHost() == "" && !place.GetConnected() {
 		fmt.Fprintf(a.err, "the allocation of %s has ended, so this shell is on the login node\n", ref)
 	}
-	return route, nil
+	return route, d, nil
 }
 
 // routeToTask returns nil if no login of the user's leads to a place.

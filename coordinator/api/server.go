@@ -168,6 +168,7 @@ type Server struct {
 	schedules   *scheduleService
 	histories   *historyService
 	tags        *tagService
+	shells      *shellService
 	space       *spaceService
 	aws         *awsService
 
@@ -259,6 +260,7 @@ func New(c Config) *Server {
 		shares:  &shareService{engine: c.Engine},
 		events:  &eventService{secrets: c.Secrets, engine: c.Engine, log: c.Events, followers: followers, closed: hub.closed, calls: map[*eventReader]context.CancelCauseFunc{}},
 		tags:    &tagService{engine: c.Engine},
+		shells:  &shellService{engine: c.Engine, workers: c.Workers},
 		space:   &spaceService{engine: c.Engine, workers: c.Workers, blobs: blobs, peers: c.PeerConns, dataDir: c.DataDir, workerFiles: c.WorkerFiles, answers: c.Answers, localNode: c.LocalNode},
 		limits:  &limitService{engine: c.Engine, permits: c.Permits},
 
@@ -310,6 +312,7 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 	volleyv1.RegisterScheduleServiceServer(r, s.schedules)
 	volleyv1.RegisterHistoryServiceServer(r, s.histories)
 	volleyv1.RegisterTagServiceServer(r, s.tags)
+	volleyv1.RegisterShellServiceServer(r, s.shells)
 	volleyv1.RegisterSpaceServiceServer(r, s.space)
 	volleyv1.RegisterAwsServiceServer(r, s.aws)
 }

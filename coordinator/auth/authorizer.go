@@ -263,6 +263,10 @@ func (a *Authorizer) serveStream(srv any, ss grpc.ServerStream, c Caller, info *
 	s := &authorizedStream{ServerStream: ss, caller: c}
 	s.ctx, s.cancel = context.WithCancelCause(context.WithValue(ss.Context(), contextKey{}, shared))
 	defer s.cancel(nil)
+	shared.recordStart = func(object string) error {
+		a.Auditor.record(info.FullMethod, c, object, nil)
+		return a.Auditor.checkAuditable(s.ctx, info.FullMethod)
+	}
 	object := ""
 	worker := info.FullMethod == volleyv1.WorkerService_Connect_FullMethodName
 	if worker {
@@ -296,6 +300,9 @@ func (a *Authorizer) serveStream(srv any, ss grpc.ServerStream, c Caller, info *
 			break
 		}
 		err = <-done
+	}
+	if started := shared.object.Load(); started != nil {
+		object = "end of " + *started
 	}
 	if !shared.forwarded.Load() && (accessRules[info.FullMethod].writes && !worker || isAuthError(err)) {
 		a.Auditor.record(info.FullMethod, c, object, err)

@@ -38,6 +38,21 @@ type callState struct {
 	caller Caller
 	// forwarded is set by Vouch: another coordinator executes the call and audits it.
 	forwarded atomic.Bool
+	// recordStart writes the entry of RecordStart; nil: the call is no stream.
+	recordStart func(object string) error
+	// object is what RecordStart was given.
+	object atomic.Pointer[string]
+}
+
+// RecordStart puts the start of a long stream into the audit log. The entry at its end then names the same object. After an
+// error the call must do nothing.
+func RecordStart(ctx context.Context, object string) error {
+	c, ok := ctx.Value(contextKey{}).(*callState)
+	if !ok || c.recordStart == nil {
+		return nil // a coordinator on its own has no audit log
+	}
+	c.object.Store(&object)
+	return c.recordStart("start of " + object)
 }
 
 // FromContext returns the caller of the call that ctx belongs to. It returns false if no

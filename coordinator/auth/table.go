@@ -79,6 +79,10 @@ var accessRules = map[string]accessRule{
 
 	volleyv1.WorkerService_Connect_FullMethodName: {worker: true, local: true, writes: true},
 
+	// A shell has one entry at its start (RecordStart in caller.go) and one at its end.
+	volleyv1.ShellService_OpenShell_FullMethodName:  {minRole: pki.Submitter, writes: true, sync: true},
+	volleyv1.ShellService_ServeShell_FullMethodName: {worker: true, local: true},
+
 	// Outputs are part of results, which are not audited one by one either.
 	volleyv1.OutputService_PutOutput_FullMethodName:  {worker: true, local: true},
 	volleyv1.OutputService_PutOutputs_FullMethodName: {worker: true, local: true},

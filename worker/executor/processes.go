@@ -62,6 +62,7 @@ type Processes struct {
 	Savers             *saver.Manager
 	Disk               *diskspace.Watcher
 	Hangs              HangWatcher
+	Shells             Shells
 	// Permits serves the requests of running tasks for permits. The caller sets it before the first task runs.
 	Permits limit.Taker
 	// Answers has what limits keep. The caller sets it likewise.
@@ -125,6 +126,7 @@ func Open(cfg Config) (p *Processes, err error) {
 	}
 	p.space = newSpaceKeeper(p)
 	p.Hangs.p = p
+	p.Shells.p = p
 	addSpareProc()
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.outputsCtx, p.cancelOutputs = context.WithCancel(p.ctx)
@@ -759,7 +761,9 @@ func (p *Processes) parseAdopted(tasks []supervisor.Task) []*Adopted {
 		p.nextSlot.Store(max(p.nextSlot.Load(), int64(x.Slot)+1))
 		var err error
 		if x.taskRecord, err = parseTaskRecord(x.Record); err != nil {
-			p.log.Error("the record of a task of an earlier process is damaged; the task is stopped and queued again", "slot", x.Slot, "error", err)
+			if x.Record != nil { // a standIn has none
+				p.log.Error("the record of a task of an earlier process is damaged; the task is stopped and queued again", "slot", x.Slot, "error", err)
+			}
 			p.acks = p.Discard(x, p.acks)
 			continue
 		}

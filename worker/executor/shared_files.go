@@ -87,7 +87,7 @@ func awaitGuests(s *Slot, c *execution, r *Result) {
 	if !ownsNodeDir(t) || r.Abandoned {
 		return
 	}
-	place := placeOfProcess(s, c, nil)
+	place := placeOfProcess(s, c, nil, nil)
 	place.awaitsGuests = true
 	t.setProcessPlace(place)
 	defer t.setProcessPlace(processPlace{})

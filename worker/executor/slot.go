@@ -584,6 +584,7 @@ func (s *Slot) rankOf(c *execution) *multinode.Rank {
 
 // buildCommand fills s.spec with command line and environment.
 func (s *Slot) buildCommand(c *execution) error {
+	s.spec = runner.Spec{Owner: runner.Owner{Given: s.spec.Owner.Given[:0]}} // the note of a failure must not get that of the last task
 	p, t, b := s.prep, c.task, &s.command
 	var rank *multinode.Rank
 	if t.MultiNode != nil {
@@ -861,7 +862,7 @@ func (s *Slot) awaitExit(c *execution, proc process, began time.Time, r *Result)
 		defer s.waits.ForwardPauses(nil)
 	}
 	s.setHost(t, proc)
-	t.setProcessPlace(placeOfProcess(s, c, nil))
+	t.setProcessPlace(placeOfProcess(s, c, proc, nil))
 	exit, err := proc.wait(s.onPID)
 	t.setProcessPlace(processPlace{})
 	s.reads.observer.End()

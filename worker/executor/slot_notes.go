@@ -50,19 +50,25 @@ type slotNotes struct {
 
 // begin is called when the command of a process is built, or has failed to be. end must precede the next command.
 func (n *slotNotes) begin(s *Slot, c *execution) {
-	if cfg := s.p.cfg; !cfg.Launched && !cfg.UseBaseEnvOfJobs || cfg.InPod || cfg.tasksHaveOtherUser() {
-		return // no login leads to these tasks
-	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.p, n.job, n.attempt = s.p, c.task.job, visit.Attempt{Job: c.task.Job, Index: c.index, Number: c.task.Attempt}
 	n.note = taskdir.Note{Count: c.count, Dir: c.dir, Top: c.attemptDir, Args: s.command.args, Env: s.command.env.Env(), InImage: s.prep.inImage}
 	n.note.IsWarm = c.task.Spec.GetSpace().GetMap().GetServe()
+	if !isReachedByLogin(s.p.cfg) {
+		return // its worker opens the shell, and needs notes only of failures
+	}
 	if n.timer == nil {
 		n.timer = time.AfterFunc(taskdir.NoteDelay, n.noteRunning)
 	} else {
 		n.timer.Reset(taskdir.NoteDelay)
 	}
+}
+
+// isReachedByLogin reports whether users can enter the directories of a worker's tasks with their own login.
+func isReachedByLogin(cfg *Config) bool {
+	isStartedByUser := cfg.Launched || cfg.UseBaseEnvOfJobs
+	return isStartedByUser && !cfg.InPod && !cfg.tasksHaveOtherUser()
 }
 
 func (n *slotNotes) noteRunning() {
@@ -90,7 +96,7 @@ func (n *slotNotes) write(path string) error {
 
 // end is called before the worker cleans the directory. An abandoned process runs on, and keeps its note.
 func (n *slotNotes) end(s *Slot, c *execution, hasFailed, isAbandoned bool) {
-	if isAbandoned {
+	if isAbandoned && isReachedByLogin(s.p.cfg) {
 		n.noteRunning()
 	}
 	n.mu.Lock()
@@ -98,7 +104,9 @@ func (n *slotNotes) end(s *Slot, c *execution, hasFailed, isAbandoned bool) {
 	if n.job == nil {
 		return
 	}
-	n.timer.Stop()
+	if n.timer != nil {
+		n.timer.Stop()
+	}
 	if hasFailed && !isAbandoned {
 		if err := n.noteFailure(s, c); err != nil {
 			n.p.log.Debug("cannot record the environment of a failed task", "job", n.job.ID, "index", c.index, "error", err)
@@ -129,6 +137,7 @@ func (n *slotNotes) noteFailure(s *Slot, c *execution) (err error) {
 			n.note.Files[strings.TrimPrefix(file, c.attemptDir+"/")] = readNotedFile(file)
 		}
 	}
+	n.note.Sandbox = noteSandbox(s, c, n.job)
 	return errors.Join(err, n.write(path))
 }
 

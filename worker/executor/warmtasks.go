@@ -85,7 +85,7 @@ func (ts *warmTasks) endLog(t *warmTask, r *Result) {
 func (ts *warmTasks) beginDevices(w *WarmProgram) {
 	t := ts.oldest().task
 	beginDevices(ts.slot.p.cfg.Devices, t, t.Index, int(w.pid.Load()))
-	t.setProcessPlace(placeOfProcess(ts.slot, &w.exec, w.session))
+	t.setProcessPlace(placeOfProcess(ts.slot, &w.exec, w.proc, w.session))
 }
 
 func (ts *warmTasks) addUsage(cpuTime time.Duration, peakBytes int64) {

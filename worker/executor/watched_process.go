@@ -3,8 +3,10 @@
 package executor
 
 import (
+	"path/filepath"
 	"time"
 
+	"github.com/volley-batch/volley/internal/job/visit"
 	"github.com/volley-batch/volley/worker/internal/progressclock"
 	"github.com/volley-batch/volley/worker/output"
 	"github.com/volley-batch/volley/worker/warm"
@@ -16,20 +18,21 @@ type processPlace struct {
 	attemptDir    string        // empty: it has no directory of its own
 	checkpointDir string        // empty: it has no checkpoints
 	session       *warm.Session // nil: it is no warm program
+	process       process       // nil: see awaitsGuests
 	isRunning     bool
 	// awaitsGuests: the process has ended, but the task has not. It keeps its clock, or its job would never be silent.
 	awaitsGuests bool
 }
 
-func placeOfProcess(s *Slot, c *execution, session *warm.Session) processPlace {
-	place := processPlace{dir: c.dir, attemptDir: c.attemptDir, session: session, isRunning: true}
+func placeOfProcess(s *Slot, c *execution, proc process, session *warm.Session) processPlace {
+	place := processPlace{dir: c.dir, attemptDir: c.attemptDir, process: proc, session: session, isRunning: true}
 	if s.saver != nil {
 		place.checkpointDir = s.saver.Dir()
 	}
 	return place
 }
 
-// WatchedProcess is the running process of a task, for a HangWatcher.
+// WatchedProcess is the running process of a task, for a HangWatcher and for Shells.
 type WatchedProcess struct {
 	processPlace
 	key     progressclock.Key
@@ -62,4 +65,17 @@ func (w *WatchedProcess) readProgress(logs *output.Store) progressclock.Task {
 		t.Folders = append(t.Folders, w.attemptDir)
 	}
 	return t
+}
+
+// servesAttempt reports whether the process runs an attempt, or works in its directory dir as a warm program does. dir has no
+// links, and is empty if it does not exist.
+func (w *WatchedProcess) servesAttempt(a visit.Attempt, dir string) bool {
+	if w.process == nil || w.ref.Job != a.Job {
+		return false
+	}
+	if w.ref.Attempt == a.Number && a.Index-w.key.Index < w.key.Count {
+		return true
+	}
+	own, err := filepath.EvalSymlinks(w.attemptDir)
+	return w.session != nil && err == nil && own == dir
 }

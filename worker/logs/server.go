@@ -44,6 +44,8 @@ type Source struct {
 	Reread func(context.Context, *volleyv1.LogRequest) ([]byte, error)
 	// ReadStacks answers LogRequest.stacks likewise.
 	ReadStacks func(context.Context, *volleyv1.LogRequest) ([]byte, error)
+	// ServeShell answers LogRequest.shell_ticket, and returns when the shell has ended; nil: that is refused.
+	ServeShell func(context.Context, *volleyv1.LogRequest) error
 	// SendLeftFiles answers LogRequest.left_files for a result of Workdir; nil: that is refused.
 	SendLeftFiles func(w io.Writer, dir string, q *volleyv1.LeftFilesQuery) error
 }
@@ -211,6 +213,9 @@ func (s *Source) answer(ctx context.Context, r *volleyv1.LogRequest, emit func([
 	}
 	if r.GetLeftFiles() != nil && s.SendLeftFiles != nil {
 		return s.SendLeftFiles(writerFunc(emit), s.Workdir(s.refOf(r)), r.GetLeftFiles())
+	}
+	if r.GetShellTicket() != "" && s.ServeShell != nil {
+		return s.ServeShell(ctx, r)
 	}
 	if r.GetStacks() != nil && s.ReadStacks != nil {
 		data, err := s.ReadStacks(ctx, r)

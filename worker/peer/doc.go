@@ -21,6 +21,8 @@
 // Output is not buffered, so a slow reader slows the program. Up to rsh.Window bytes of input are
 // buffered, so that signals do not wait behind input that the program does not read.
 //
+// A [Shell] runs such a program for the job's owner. It comes through the coordinator, and needs no Server.
+//
 // # Concurrency
 //
 // All methods of [Server] may be called by any goroutine. A nil Server is that of a worker with

@@ -58,16 +58,9 @@ func runProgram(stream serverStream, start *volleyv1.ExecStart, find FindRank) e
 	if err != nil {
 		return sendEnd(stream, exitNotStarted, err)
 	}
-	var theirs, ours [3]*os.File // the two ends of the pipes for stdin, stdout and stderr
-	for i := range theirs {
-		r, w, err := os.Pipe()
-		if err != nil {
-			closeFiles(theirs, ours)
-			return sendEnd(stream, exitNotStarted, err)
-		}
-		if theirs[i], ours[i] = w, r; i == 0 {
-			theirs[i], ours[i] = r, w
-		}
+	theirs, ours, err := openPipes()
+	if err != nil {
+		return sendEnd(stream, exitNotStarted, err)
 	}
 	b := &runner.Beside{Line: start.GetLine(), Args: start.GetArgv()}
 	for _, e := range start.GetEnv() {
@@ -84,6 +77,18 @@ func runProgram(stream serverStream, start *volleyv1.ExecStart, find FindRank) e
 		return sendEnd(stream, exitNotStarted, err)
 	}
 	return relayProgram(stream, program, ours)
+}
+
+// openPipes returns the program's and the worker's ends of pipes for stdin, stdout and stderr.
+func openPipes() (theirs, ours [3]*os.File, err error) {
+	theirs[0], ours[0], err = os.Pipe()
+	for i := 1; i < len(ours) && err == nil; i++ {
+		ours[i], theirs[i], err = os.Pipe()
+	}
+	if err != nil {
+		closeFiles(theirs, ours)
+	}
+	return theirs, ours, err
 }
 
 func closeFiles(sets ...[3]*os.File) {

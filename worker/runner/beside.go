@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/term"
+
 	"github.com/volley-batch/volley/worker/proctree"
 )
 
@@ -89,3 +91,28 @@ func (c *BesideControl) Stop() {
 }
 
 const reasonCallerGone = "nobody waits for it any more"
+
+// TakeTerminal makes a program whose standard input is a terminal the leader of a session there, so that Ctrl-C and job
+// control work.
+func TakeTerminal(attr *syscall.ProcAttr) {
+	if term.IsTerminal(int(attr.Files[0])) {
+		attr.Sys.Setpgid = false // a session has a group of its own
+		attr.Sys.Setsid = true
+		attr.Sys.Setctty = true
+	}
+}
+
+// giveStreams lets a user open pipes and terminals again, as /dev/stderr. user may be nil.
+func giveStreams(files []uintptr, user *syscall.Credential) {
+	if user == nil {
+		return
+	}
+	for _, fd := range files {
+		var st syscall.Stat_t
+		err := syscall.Fstat(int(fd), &st)
+		isPipe := err == nil && st.Mode&syscall.S_IFMT == syscall.S_IFIFO
+		if isPipe || term.IsTerminal(int(fd)) {
+			_ = syscall.Fchown(int(fd), int(user.Uid), -1) // the descriptors work without it
+		}
+	}
+}

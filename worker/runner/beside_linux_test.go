@@ -145,8 +145,8 @@ func TestBesideStopped(t *testing.T) {
 		t.Errorf("%+v", res)
 	}
 	plain, _, ended := start(t, r, shell("sleep 1000"))
-	if err := <-runBeside(t, r, plain, Beside{Line: "true"}).failed; err == nil {
-		t.Error("it was let beside a task that is for itself")
+	if res := <-runBeside(t, r, plain, Beside{Line: "exit 3"}).ended; res.ExitCode != 3 {
+		t.Errorf("beside a task without Spec.Host: %+v", res)
 	}
 	plain.Kill("enough")
 	<-ended

@@ -152,14 +152,15 @@ func (p *pipes) awaitExit(most time.Duration) bool {
 	return p.wait(false, most)
 }
 
-// copyUntilExit copies output until the process exits or both pipes are closed, and reports whether it has
-// seen the exit.
-func (p *pipes) copyUntilExit(pid int) (exited bool) {
+// copyUntilExit copies output until the process exits or, without a pidFD, both pipes are closed. It reports
+// whether it has seen the exit.
+func (p *pipes) copyUntilExit(pid int, thread *waitingThread) (exited bool) {
 	gather := firstGather
 	if p.busy {
 		gather = 0
 	}
-	for p.isOpen() {
+	for p.isOpen() || p.pidFD >= 0 {
+		thread.serveRequest()
 		switch {
 		case p.pidFD < 0:
 			p.wait(true, exitPollEvery)

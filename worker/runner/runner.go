@@ -280,7 +280,7 @@ func (r *Runner) serve(c chan runRequest) {
 func (r *Runner) NewSlot() *Slot {
 	runtime.LockOSThread()
 	clearSignalMask()
-	s := &Slot{r: r}
+	s := &Slot{r: r, threadID: currentThreadID()}
 	s.sys = newSysProcAttr()
 	s.attr.Sys = &s.sys
 	s.attr.Files = s.files[:]
@@ -292,7 +292,7 @@ func (r *Runner) NewSlot() *Slot {
 	return s
 }
 
-// RunBeside runs a program beside a task that was started with Spec.Host: in its
+// RunBeside runs a program beside a task: in its
 // cgroup and directory, with its environment. It calls started once it runs, and
 // blocks until it has ended and what it has started was killed. It is killed when the
 // task ends, whose Wait waits for that.
@@ -326,6 +326,14 @@ func (r *Runner) runBeside(of *Task, b *Beside, started func(*Task)) (Result, er
 	if err != nil {
 		return Result{}, err
 	}
+	// Another thread waits, since the sandbox of this one may forbid signals to the program.
+	ended := make(chan Result)
+	go func() { ended <- awaitBeside(of, t, mark, started) }()
+	return <-ended, nil
+}
+
+// awaitBeside waits for the program t, and kills what it has left with mark in the environment.
+func awaitBeside(of, t *Task, mark string, started func(*Task)) Result {
 	if started != nil {
 		started(t)
 	}
@@ -338,5 +346,5 @@ func (r *Runner) runBeside(of *Task, b *Beside, started func(*Task)) (Result, er
 	delete(of.beside, t)
 	of.mu.Unlock()
 	of.besides.Done()
-	return res, nil
+	return res
 }

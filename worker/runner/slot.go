@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"os"
 	"runtime"
-	"slices"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -26,6 +25,9 @@ type Slot struct {
 	pipes  pipes // of the task that runs
 	cgroup slotCgroup
 	cpu    cpuHold
+	// env is the environment of the current task, for programs beside it.
+	env      []string
+	threadID int
 	// standby is what the current or last task may leave for the next; nil: nothing.
 	standby *standby
 	// current is the task that the sampler looks at.
@@ -156,6 +158,7 @@ func (s *Slot) start(spec *Spec, sharer Sharer) (*Task, error) {
 		return nil, err
 	}
 	t.starter = s.starter
+	t.user = s.sys.Credential
 	if err := t.pipes.chown(s.sys.Credential); err != nil {
 		s.leave(spec)
 		t.pipes.close()
@@ -164,7 +167,12 @@ func (s *Slot) start(spec *Spec, sharer Sharer) (*Task, error) {
 	limits := spec.Limits
 	if spec.Host {
 		limits.Group = s.r.groups != nil
-		t.env, t.dir = slices.Clone(s.attr.Env), s.attr.Dir
+	}
+	s.env = append(s.env[:0], s.attr.Env...)
+	t.env = s.env
+	t.dir = s.attr.Dir
+	if sharer == nil && t.pipes != nil {
+		t.thread.id = s.threadID
 	}
 	s.r.orphans.begin(t)
 	resumed := spec.StandbyKey != "" && s.startFromStandby(t, spec)
@@ -349,12 +357,21 @@ func (s *Slot) openPipes(spec *Spec) (*pipes, error) {
 	return p, nil
 }
 
-// startBeside forks under the task's lock, so that the task's Wait does not miss the program and its sandbox
-// stays as it is.
+// startBeside forks on the task's own thread if that can be had, and otherwise on this one.
 func (s *Slot) startBeside(of *Task, spec *Spec) (t *Task, err error) {
 	if err := spec.Validate(); err != nil {
 		return nil, err
 	}
+	start := func() { t, err = s.startUnlessEnded(of, spec) }
+	if hasRun := of.thread.tryCall(start); !hasRun {
+		start()
+	}
+	return t, err
+}
+
+// startUnlessEnded forks under the task's lock, so that the task's Wait does not miss the program and its sandbox
+// stays as it is.
+func (s *Slot) startUnlessEnded(of *Task, spec *Spec) (t *Task, err error) {
 	of.mu.Lock()
 	defer of.mu.Unlock()
 	switch {
@@ -378,6 +395,8 @@ func (s *Slot) forkBeside(of *Task, spec *Spec) (t *Task, err error) {
 		return nil, err
 	}
 	defer s.leave(spec)
+	TakeTerminal(&s.attr)
+	giveStreams(s.files[:], of.user)
 	t = &Task{grace: spec.Grace, starter: of.starter}
 	t.startedAt = time.Now()
 	if of.group != nil {

@@ -88,7 +88,7 @@ type Spec struct {
 	// StopSignal, if set, stops the task as `docker stop` does: it goes to the first process alone, in place of
 	// SIGTERM to all, and the others are killed when that one has ended.
 	StopSignal syscall.Signal
-	// Host allows Runner.RunBeside for this task. It then gets a cgroup, if any is available, even
+	// Host announces Runner.RunBeside for this task. It then gets a cgroup, if any is available, even
 	// without limits.
 	Host bool
 	// Confine, if set, is where the task runs. It belongs to the slot.

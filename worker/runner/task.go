@@ -4,6 +4,7 @@ package runner
 
 import (
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -31,12 +32,14 @@ type Task struct {
 	startedAt  time.Time
 	grace      time.Duration
 	stopSignal syscall.Signal
+	user       *syscall.Credential // nil: the worker's
 
 	// besides counts the programs that run beside the task.
 	besides sync.WaitGroup
+	thread  waitingThread
 
 	mu sync.Mutex
-	// With Spec.Host: the programs beside the task, and their environment and directory.
+	// The programs beside the task, and their environment and directory. env is the slot's again once it has exited.
 	beside map[*Task]struct{}
 	env    []string
 	dir    string
@@ -204,6 +207,7 @@ func (t *Task) Wait() Result {
 
 func (t *Task) wait() Result {
 	err := t.copyOutputUntilExit()
+	t.thread.isDone.Store(true)
 	killed := t.awaitGroup()
 	ended := time.Now()
 	if t.slot != nil {
@@ -294,7 +298,7 @@ func (t *Task) copyOutputUntilExit() error {
 		}
 		LeaveCPU()
 	}
-	if t.pipes != nil && t.pipes.copyUntilExit(t.pid) {
+	if t.pipes != nil && t.pipes.copyUntilExit(t.pid, &t.thread) {
 		return nil
 	}
 	if t.starter != nil && t.starter.HelperThread() != 0 {
@@ -354,13 +358,15 @@ func (t *Task) enforceMemoryLimit() {
 // besideSpec is the program as the runner starts it.
 func (t *Task) besideSpec(b *Beside) (*Spec, string, error) {
 	t.mu.Lock()
-	env, dir := t.env, t.dir
-	t.mu.Unlock()
-	if env == nil {
-		return nil, "", errors.New("the task does not allow programs beside it")
+	if t.exited {
+		t.mu.Unlock()
+		return nil, "", ErrEnded
 	}
+	env := slices.Clone(t.env)
+	dir := t.dir
+	t.mu.Unlock()
 	mark := besideVariable + "=" + strconv.Itoa(t.PID()) + "." + strconv.Itoa(syscall.Getpid()) + "." + strconv.FormatUint(besideNumber.Add(1), 10)
-	e := NewEnvBuilder(append(append(append([]string{}, env...), b.Env...), mark))
+	e := NewEnvBuilder(append(append(env, b.Env...), mark))
 	spec := &Spec{Env: e.Env(), Dir: dir, Args: b.Args, Stdin: b.Stdin, Stdout: b.Stdout, Stderr: b.Stderr, Grace: besideGrace}
 	if b.Line != "" {
 		spec.Path, spec.Args = besideShell, []string{besideShell, "-c", b.Line}

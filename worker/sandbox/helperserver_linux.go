@@ -155,6 +155,9 @@ func (s *helperServer) handle(r *helperRequest, reply *helperReply) (err error) 
 		sys.UseCgroupFD, sys.CgroupFD = true, fds[3]
 	}
 	attr := &syscall.ProcAttr{Dir: r.Dir, Env: r.Env, Files: []uintptr{uintptr(fds[0]), uintptr(fds[1]), uintptr(fds[2])}, Sys: sys}
+	if r.Beside != 0 {
+		runner.TakeTerminal(attr)
+	}
 	p := &runner.Program{Path: r.Path, Args: r.Args, Attr: attr, DataLimit: r.DataLimit, Beside: r.Beside}
 	reply.PID, err = s.layouts.start(s.plan, &r.Paths, p)
 	reply.Found = p.Found

@@ -28,6 +28,9 @@ type imageTask struct {
 }
 
 func (t *imageTask) Start(p *runner.Program) (int, error) {
+	if t.inBorrowed { // so p is to run beside the task, in a layout that the helper would take back
+		return 0, errors.New("a worker that is not root can enter the image of this task only if its job sets resources.memory")
+	}
 	if t.helper != nil {
 		if pid, ok := t.helper.startInBorrowed(t.plan, &t.paths, p); ok {
 			t.inBorrowed = true

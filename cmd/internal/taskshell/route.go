@@ -117,6 +117,26 @@ func (r Route) Stream(ctx context.Context, req visit.Request, input io.Reader, r
 // ForwardPort connects each client of l to a port on the node's loopback, until ctx ends. `ssh -L` would not lead
 // beyond a login node.
 func (r Route) ForwardPort(ctx context.Context, l net.Listener, port int) {
+	serveConnections(ctx, l, func(conn net.Conn) {
+		// A pipe between them, so that the end of the program is not held up by a read of conn.
+		input, sent, err := os.Pipe()
+		if err != nil {
+			return
+		}
+		defer input.Close()
+		go func() {
+			defer sent.Close()
+			_, _ = io.Copy(sent, conn)
+		}()
+		_ = r.Stream(ctx, visit.Request{Port: port}, input, func(data io.Reader) error { // Stderr has the cause
+			_, err := io.Copy(conn, data)
+			return err
+		})
+	})
+}
+
+// serveConnections calls serve for each client of l, side by side. When ctx ends, it closes l and all connections.
+func serveConnections(ctx context.Context, l net.Listener, serve func(net.Conn)) {
 	var connections sync.WaitGroup
 	defer connections.Wait()
 	context.AfterFunc(ctx, func() { _ = l.Close() })
@@ -125,24 +145,10 @@ func (r Route) ForwardPort(ctx context.Context, l net.Listener, port int) {
 		if err != nil {
 			return
 		}
-		// A pipe between them, so that the end of the program is not held up by a read of conn.
-		input, sent, err := os.Pipe()
-		if err != nil {
-			_ = conn.Close()
-			continue
-		}
 		connections.Go(func() {
-			defer sent.Close()
-			_, _ = io.Copy(sent, conn)
-		})
-		connections.Go(func() {
-			defer input.Close()
+			defer conn.Close()
 			defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-			_ = r.Stream(ctx, visit.Request{Port: port}, input, func(data io.Reader) error { // Stderr has the cause
-				_, err := io.Copy(conn, data)
-				return err
-			})
-			_ = conn.Close()
+			serve(conn)
 		})
 	}
 }

@@ -38,6 +38,8 @@ type Note struct {
 	Layout, Originals string
 	// Files are the records and the script that the worker had written, by their paths below Top.
 	Files map[string][]byte
+	// Sandbox is what the worker needs to start a process in the same sandbox. Only a failure has it.
+	Sandbox json.RawMessage `json:",omitempty"`
 }
 
 // NotePath returns the file for a note. work is the root of the working directories.

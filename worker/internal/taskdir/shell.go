@@ -6,18 +6,16 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/volley-batch/volley/internal/job/visit"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/sharding"
-	"github.com/volley-batch/volley/worker/stage"
 )
 
 // NoteDelay is how long a process runs before it gets a note, so that short tasks cost no file.
@@ -52,55 +50,17 @@ func runShell(r visit.Request) (int, error) {
 		tellUser("warning: the environment of %s is not recorded, so this is that of your login", r.Name)
 		note = &Note{Dir: top, Env: os.Environ()}
 	case note.Top != "":
-		top = cmp.Or(top, fmt.Sprintf("%s/%d/%d.%d", work, a.Job, a.Index, a.Number))
-		undo, err := restoreDir(note, top, filepath.Dir(NotePath(work, a, Failed)))
+		undo, err := RestoreDir(work, a, note, os.Stderr)
 		if err != nil {
 			return 0, err
 		}
-		defer undo()
+		// The current directory follows the task's if the worker ends, and moves it.
+		if err := os.Chdir(note.Top); err != nil {
+			return 0, err
+		}
+		defer undo(".")
 	}
 	return startShell(r, note)
-}
-
-// restoreDir puts the files that the worker has taken out of an ended task's directory into top, and changes the paths
-// in the note to that place. The last shell that calls undo takes the files out again.
-func restoreDir(note *Note, top, notesDir string) (undo func(), _ error) {
-	for _, texts := range [][]string{note.Args, note.Env} {
-		for i := range texts {
-			texts[i] = strings.ReplaceAll(texts[i], note.Top, top)
-		}
-	}
-	note.Dir = top + strings.TrimPrefix(note.Dir, note.Top)
-	// The current directory follows top if the worker ends, and moves it.
-	if err := errors.Join(os.MkdirAll(note.Dir, 0o755), os.Chdir(top)); err != nil {
-		return nil, err
-	}
-	lock, err := os.Open(".")
-	if err != nil {
-		return nil, err
-	}
-	_ = syscall.Flock(int(lock.Fd()), syscall.LOCK_SH) // not every file system has locks
-	for path, content := range note.Files {
-		_ = os.WriteFile(path, content, 0o755) // its program says if it is missing
-	}
-	var layout []stage.LaidFile
-	if err := readJSON(filepath.Join(notesDir, note.Layout), &layout); err != nil {
-		tellUser("warning: the files of the project cannot be put back, since the task's worker has not listed them")
-	}
-	project, differing := stage.PutBack(layout, top, note.Originals)
-	if len(differing) > 0 {
-		tellUser("warning: missing, or changed since the task ran: %s", render.FirstNames(differing))
-	}
-	return func() {
-		defer lock.Close()
-		if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); !errors.Is(err, syscall.EWOULDBLOCK) {
-			for path := range note.Files {
-				_ = os.Remove(path)
-			}
-			project.Strip(".")
-			_ = os.Remove(top) // if it is empty
-		}
-	}, nil
 }
 
 func startShell(r visit.Request, note *Note) (int, error) {
@@ -111,17 +71,23 @@ func startShell(r visit.Request, note *Note) (int, error) {
 		if bash, err := exec.LookPath("bash"); err == nil {
 			args = append(args[:1], bash, "--norc")
 		}
-		tellUser("directory: %s", render.Clean(note.Dir))
-		for i, word := range note.Args {
-			note.Args[i] = sharding.ShellQuote(word)
-		}
-		if len(note.Args) > 0 {
-			tellUser("command:   %.1000s", render.Clean(strings.Join(note.Args, " ")))
-		}
+		DescribeProcess(os.Stderr, note)
 	}
 	cmd := exec.Command("/usr/bin/env", args...) // it searches the task's PATH
 	cmd.Dir, cmd.Env = note.Dir, env
 	return visit.RunInForeground(cmd)
+}
+
+// DescribeProcess tells the user of an interactive shell where and how the task was started.
+func DescribeProcess(out io.Writer, note *Note) {
+	fmt.Fprintf(out, "directory: %s\n", render.Clean(note.Dir))
+	var words []string
+	for _, word := range note.Args {
+		words = append(words, sharding.ShellQuote(word))
+	}
+	if len(words) > 0 {
+		fmt.Fprintf(out, "command:   %.1000s\n", render.Clean(strings.Join(words, " ")))
+	}
 }
 
 // shellEnv returns the variables of the task, without those by which a program would speak for it.

@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package taskdir
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/volley-batch/volley/internal/job/visit"
+)
+
+func TestRestoreFollowsNoLinkOfTheTask(t *testing.T) {
+	t.Parallel()
+	work := filepath.Join(t.TempDir(), "work")
+	outside := t.TempDir()
+	top := work + "/1/0.1"
+	must(t, os.MkdirAll(top, 0o700))
+	must(t, os.Symlink(outside, top+"/src"))
+	must(t, os.Symlink(outside+"/file", top+"/script"))
+	note := &Note{Top: "/before", Dir: "/before/src/deep", Files: map[string][]byte{"script": nil, "src/records": nil, "records": []byte("one")}}
+	undo, err := RestoreDir(work, visit.Attempt{Job: 1, Number: 1}, note, io.Discard)
+	must(t, err)
+	if entries, _ := os.ReadDir(outside); len(entries) > 0 {
+		t.Errorf("it has written outside: %v", entries)
+	}
+	if text, err := os.ReadFile(top + "/records"); string(text) != "one" {
+		t.Errorf("the records are %q, %v", text, err)
+	}
+	undo(top)
+	if _, err := os.Stat(top + "/records"); err == nil {
+		t.Error("the records have stayed")
+	}
+}
