@@ -5,6 +5,7 @@ package api
 import (
 	"context"
 	"fmt"
+	"io/fs"
 	"slices"
 	"strings"
 	"sync"
@@ -29,7 +30,7 @@ const (
 
 // checkSharedPath rejects a map whose data are read in place if a worker that could get its tasks cannot
 // read them. Workers that are too old to be asked, or do not answer in time, count as able to.
-func checkSharedPath(ctx context.Context, engine Engine, workers Workers, spec *volleyv1.JobSpec) error {
+func checkSharedPath(ctx context.Context, engine Engine, workers Workers, spec *volleyv1.JobSpec, user string) error {
 	path := spec.GetSpace().GetMap().GetData().GetSharedPath()
 	// Only the commands of a .volley directory set base_env, and its workers are on their machine.
 	if path == "" || len(spec.GetBaseEnv()) > 0 || spec.GetDeferred().GetRecords().GetStored() { // the file of then may be gone
@@ -40,7 +41,13 @@ func checkSharedPath(ctx context.Context, engine Engine, workers Workers, spec *
 		return err
 	}
 	asked := len(answers)
-	if answers = slices.DeleteFunc(answers, func(a pathAnswer) bool { return a.whyNot == "" }); len(answers) == 0 {
+	hasAccount := false
+	if err := engine.View(ctx, func(st *state.State) { hasAccount = st.Access().Bindings().AccountOf(user) != "" }); err != nil {
+		return request.ToStatus(err)
+	}
+	// Workers look as root, whom a file server with root_squash refuses where it admits the account.
+	answers = slices.DeleteFunc(answers, func(a pathAnswer) bool { return a.whyNot == "" || (hasAccount && a.whyNot == fs.ErrPermission.Error()) })
+	if len(answers) == 0 {
 		return nil
 	}
 	slices.SortFunc(answers, func(a, b pathAnswer) int { return strings.Compare(a.node, b.node) })

@@ -39,7 +39,7 @@ func TestSharedPath(t *testing.T) {
 		{&volleyv1.JobSpec{BaseEnv: []string{"PATH=/bin"}}, ""},
 	} {
 		tt.spec.Space = &volleyv1.Space{Kind: &volleyv1.Space_Map{Map: &volleyv1.Map{Data: &volleyv1.DataSet{SharedPath: "/data/a.jpg"}}}}
-		if got := status.Convert(checkSharedPath(t.Context(), c.engine, c.Dispatch, tt.spec)).Message(); got != tt.want {
+		if got := status.Convert(checkSharedPath(t.Context(), c.engine, c.Dispatch, tt.spec, "")).Message(); got != tt.want {
 			t.Errorf("%v:\ngot  %s\nwant %s", tt.spec, got, tt.want)
 		}
 	}

@@ -250,7 +250,7 @@ func (s *submitter) prepareEntry(ctx context.Context, who request.Caller, req *v
 	if err := s.checkForCaller(ctx, who, p); err != nil {
 		return nil, err
 	}
-	if err := checkSharedPath(ctx, s.engine, s.workers, spec); err != nil {
+	if err := checkSharedPath(ctx, s.engine, s.workers, spec, who.User); err != nil {
 		return nil, err
 	}
 	if spec.NextInScoreGroup, err = jobspec.FindScoreGroups(spec); err != nil {
