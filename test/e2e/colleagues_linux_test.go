@@ -25,11 +25,11 @@ type colleagues struct {
 
 func newColleagues(t *testing.T) *colleagues {
 	t.Helper()
-	if os.Geteuid() != 0 || exec.Command("unshare", "--mount", "true").Run() != nil {
+	if err := exec.Command("unshare", "--mount", "true").Run(); err != nil || os.Geteuid() != 0 {
 		t.Skip("a full sandbox needs root and mount namespaces")
 	}
 	c := &colleagues{gossips: newGossips(t, 1)}
-	image := imagetest.Image{Layers: []imagetest.Layer{imagetest.Programs(t, "sh", "cat", "id", "sleep")}, Env: []string{"PATH=/usr/bin"}}
+	image := imagetest.Image{Layers: []imagetest.Layer{imagetest.Programs(t, "sh", "cat", "id", "sleep", "chmod")}, Env: []string{"PATH=/usr/bin"}}
 	c.image = "image: " + imagetest.NewRegistry(t).Push("shell:1", image) + "\n"
 	for _, user := range []string{"ann", "bob"} {
 		token := strings.TrimSpace(c.must("token", "create", "-o", "name", "--role", "submitter", "--name", user))
@@ -42,7 +42,7 @@ func newColleagues(t *testing.T) *colleagues {
 func (c *colleagues) startNode(script string, attr *syscall.SysProcAttr) {
 	c.t.Helper()
 	cmd := exec.Command("unshare", "--mount", "sh", "-ec", script+`; exec "$@"`, "-", volley, "worker", "--notices", "none", "--allow-metadata",
-		"--task-user", "1930000000-1930065535", "--cpus", "8", "--data", c.data("w"), "--store", c.data("store"), "--name", "w", "--join", c.addr, "--token", c.token("worker"))
+		"--task-user", "1930000000-1930065535", "--cpus", "8", "--data", c.data("w"), "--store", c.t.TempDir(), "--name", "w", "--join", c.addr, "--token", c.token("worker"))
 	p := &process{cmd: cmd, log: new(logBuffer), done: make(chan struct{})}
 	cmd.Dir = c.dir
 	cmd.Env = c.env()
@@ -57,7 +57,14 @@ func (c *colleagues) startNode(script string, attr *syscall.SysProcAttr) {
 	c.workers["w"] = p
 	c.mu.Unlock()
 	c.t.Cleanup(func() { p.stop(c.t) })
-	c.well("w")
+	c.until("the worker", func() bool {
+		select {
+		case <-p.done:
+			c.t.Fatal("the worker has ended")
+		default:
+		}
+		return isWell(c.nodes()["w"])
+	})
 }
 
 // as runs a command of a user, and returns its standard output.
@@ -94,22 +101,22 @@ func TestFilesOfAColleagueAreClosed(t *testing.T) {
 	c.startNode("mount -t tmpfs none p; mount -t tmpfs none /opt; install conda /opt; PATH=/opt:/usr/bin:/bin", nil)
 	job := func(name, text string) string { return c.write("p/"+name+".yaml", text) }
 
-	// Her tasks read what they are given, and leave their own files open to all.
-	const hold = " && umask 0 && chmod 777 . 2>/dev/null; echo holds >&2; sleep 76543\n"
-	const content = "inputs: [note.txt, node_modules, large]\nsendData: true\n"
+	// Her tasks read what they are given, and leave their directories open to all.
+	const hold = " || exit; chmod 777 .; echo holds >&2; sleep 76543\n"
+	const content = "inputs: [note.txt, large]\nsendData: true\n"
 	const readContent = "cat note.txt node_modules/m/index.js large/set.bin >/dev/null"
 	c.as("ann", 0, "run", job("earlier", "run: echo model >model.pt\noutputs: [model.pt]\n"))
 	for name, text := range map[string]string{
-		"sent":     "map: {over: scans/*.dat}\nsendData: true\nrun: cat {path} && echo x >read-scan" + hold,
-		"table":    "map: {over: rows.csv, shard: {rows: 2}}\nrun: |\n  #!/bin/sh\n  cat $VOLLEY_RECORDS" + hold,
+		"sent":     "map: {over: scans/*.dat}\nsendData: true\nrun: cat {path}" + hold,
+		"table":    "map: {over: rows.csv, shard: {rows: 2}}\nrun: |\n  #!/usr/bin/nice sh\n  cat $VOLLEY_RECORDS" + hold,
 		"warm":     "map: {over: rows.csv, serve: lines}\nconcurrency: 1\nrun: echo x >of-warm" + hold,
-		"training": "checkpoint: {}\nenvironment: env.yml\ninputs: [{job: earlier}]\nrun: cat $CONDA_PREFIX/built >checkpoint/step && echo x >/tmp/scratch" + hold,
+		"training": "checkpoint: {}\nenvironment: env.yml\ninputs: [{job: earlier, files: [model.pt]}]\nrun: cat $CONDA_PREFIX/built >checkpoint/step && echo x >/tmp/scratch" + hold,
 		"boxed":    c.image + content + "run: " + readContent + " && echo x >/in-image" + hold,
 	} {
 		c.as("ann", 0, "submit", job(name, text))
 		c.until("Ann's job "+name, func() bool {
-			if state := c.as("ann", 0, "ls"); strings.Contains(state, "FAILED") {
-				t.Fatal(state, c.as("ann", 0, "why", name))
+			if why := c.as("ann", 0, "why", name); strings.Contains(why, "FAILED") {
+				t.Fatal(why)
 			}
 			out, errs, _ := c.runAs(nil, "ann", "--context", "lab", "logs", name+":0")
 			return strings.Contains(out+errs, "holds")
@@ -119,10 +126,10 @@ func TestFilesOfAColleagueAreClosed(t *testing.T) {
 
 	files := listFilesOfJobs(t, c.data("w"))
 	for kind, pattern := range map[string]string{
-		"records": `/records\.csv`, "sent data": `/\.fetched/.*/1\.dat`, "proof that she has read those": `/read-scan`, "large data": `/cache/.*/set\.bin`,
+		"records": `/records\.csv`, "sent data": `/\.fetched/.*/1\.dat`, "large data": `/cache/.*/set\.bin`,
 		"blob": `/blobs/\w{64}-\d+`, "archive": `/blobs/.*/index\.js`, "project": `/note\.txt`, "environment": `/envs/.*/built`,
 		"checkpoint": `/checkpoint/step`, "output of an earlier job": `\.stable/.*/model\.pt`, "log": `/output/.+`, "failed task": `/kept`,
-		"note of a failure": `/notes/.+`, "script": `/\.volley-\w+`, "socket": `\.sock`, "warm program": `/of-warm`, "temporary file": `/tmp/\d+/scratch`,
+		"rows": `/records/.+`, "pipe": `/pipe-.+`, "script": `/\.volley-.+`, "socket": `\.sock`, "warm program": `/of-warm`, "temporary file": `/tmp/\d+/scratch`,
 		"image": `/images/.+`, "overlay": `/upper/in-image`, "older worker": `/of-an-older-worker`,
 	} {
 		if !regexp.MustCompile(pattern + "\n").MatchString(files) {
@@ -186,7 +193,11 @@ func listFilesOfJobs(t *testing.T, data string) string {
 // that folder does not exist in the worker's user namespace.
 func TestJobsOfAnAccountUseItsHome(t *testing.T) {
 	t.Parallel()
-	const uid, labGID, unmappedGID = 41001, 41002, 2_000_000_000
+	const (
+		uid         = 41001
+		labGID      = 41002
+		unmappedGID = 2_000_000_000
+	)
 	c := newColleagues(t)
 	home, err := os.MkdirTemp("/var/lib", "volley-e2e-") // tasks have a /tmp of their own
 	must(t, err)

@@ -149,11 +149,11 @@ func (e *enclosure) leaveFiles() error {
 func (e *enclosure) show(paths []string) {
 	before := e.ns.shown
 	for _, path := range paths {
-		if slices.Contains(before, path) {
+		if slices.Contains(before, path) || e.box.touchesOwnDirs(path) {
 			continue
 		}
 		e.ns.shown = append(e.ns.shown, path)
-		if err := e.ns.bindReadOnly(path, e.id, e.box.opts.Home); err != nil {
+		if err := e.ns.bindReadOnly(path, e.id); err != nil {
 			e.box.log.Debug("a task does not see a file of the machine", "path", path, "error", err)
 		}
 	}

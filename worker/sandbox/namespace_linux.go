@@ -49,10 +49,7 @@ func (ns *namespace) makeMountPoint(dir string) error {
 	return mkdirAllPublic(dir)
 }
 
-func (ns *namespace) bindReadOnly(path string, id identity, home string) error {
-	if IsWithin(path, home) || IsWithin(home, path) {
-		return errors.New("the worker's own files are there")
-	}
+func (ns *namespace) bindReadOnly(path string, id identity) error {
 	fd, isDir, err := ns.openAsUser(path, id)
 	if err != nil {
 		return err

@@ -304,6 +304,12 @@ func (s *Sandbox) isVisible(dir string) bool {
 	return withinAny(dir, s.opts.Visible) || withinAny(dir, s.opts.ReadOnly)
 }
 
+// touchesOwnDirs reports whether a path lies in the worker's directories or contains one. No job may have it mounted or unmounted.
+func (s *Sandbox) touchesOwnDirs(path string) bool {
+	touches := func(dir string) bool { return IsWithin(path, dir) || IsWithin(dir, path) }
+	return touches(s.opts.Home) || slices.ContainsFunc(s.opts.Private, touches)
+}
+
 // openFiles checks that a slot's mount namespace can be built.
 func (s *Sandbox) openFiles(st states) error {
 	err := errors.New("tasks run as the worker's user, who could undo it")

@@ -40,6 +40,7 @@ func wantShellOutput(t *testing.T, s *testSlot, owner runner.Owner, dir, line, w
 	t.Helper()
 	owner.Dir = s.w.path("work", dir)
 	task := testTask{program: "/bin/sh", args: []string{"-c", "exec 2>/dev/null; " + line}, dir: dir, job: dir[:1], owner: owner}
+	task.shown = []string{s.w.path("blobs")} // as if its job named that, which must change nothing for it or the next
 	if _, got := s.try(t, task); strings.Join(strings.Fields(got), " ") != want {
 		t.Errorf("%s in %s: got %q, want %q", line, dir, got, want)
 	}

@@ -74,9 +74,9 @@ func typicalSpawn() *Spawn {
 func TestSpawnAllocations(t *testing.T) {
 	var c spawnCodec
 	s := typicalSpawn()
-	// In the supervisor: the record and its directory, four paths, two copies of args_and_env.
-	if n := testing.AllocsPerRun(100, func() { c.roundTrip(t, s) }); n > 8 {
-		t.Errorf("%v allocations for a task with %d variables, want 8", n, len(s.Spec.Env))
+	// In the supervisor: the record and its directory, the owner, four paths, two copies of args_and_env.
+	if n := testing.AllocsPerRun(100, func() { c.roundTrip(t, s) }); n > 9 {
+		t.Errorf("%v allocations for a task with %d variables, want 9", n, len(s.Spec.Env))
 	}
 }
 
