@@ -151,6 +151,7 @@ var writesWithoutReceipt = map[string]string{
 	"TestReceiver":       "it journals nothing",
 	"CreateToken":        "only a cluster has it",
 	"Renew":              "only a cluster has it",
+	"RenewExpired":       "only a cluster has it",
 	"RemoveCoordinator":  "only a cluster has it",
 	"ChangeGossipKeys":   "only a cluster has it",
 	"TransferLeadership": "only a cluster has it",
