@@ -75,6 +75,7 @@ var exitStatuses = func() map[string][]int {
 		"checkpoint commit": {exitOK, exitUsage, exitUnreachable, exitRefused, exitInterrupted},
 		"login":             asks, "context": {exitOK, exitUsage, exitNotFound}, "context ls": {exitOK, exitUsage}, "context use": {exitOK, exitUsage, exitNotFound}, "context rm": {exitOK, exitUsage, exitNotFound},
 		"token": ofJob, "token create": asks, "token ls": asks, "token revoke": ofJob, "identity": asks, "identity ls": asks, "identity revoke": asks,
+		"identity bind": asks, "identity unbind": asks,
 		"audit": {exitOK, exitUsage, exitNotFound}, "audit verify": {exitOK, exitFailed, exitUsage, exitNotFound}, "audit show": {exitOK, exitUsage, exitNotFound},
 		"aws": ofJob, "aws env": asks, "aws show": asks, "aws set": ofJob, "aws apply": ofJob, "aws stacks": ofJob, "aws key": ofJob, "key create": asks, "key ls": asks, "key revoke": ofJob,
 		"recall": asks, "nodes": asks, "coordinator": asks, "worker": asks, "dev": asks, "version": {exitOK, exitUsage},
