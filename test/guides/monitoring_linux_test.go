@@ -54,7 +54,8 @@ func TestMonitoring(t *testing.T) {
 	c.awaitMessagesOnce("node-1/gpu3: gpu-failed", "node-1: node-disk-full")
 	report := c.run("volley doctor")
 	t.Log(report)
-	if !strings.HasSuffix(report, "the cluster has problems: gpu-failed, node-disk-full") || c.command("volley doctor --strict").Run() == nil {
+	strictErr := c.command("volley doctor --strict").Run()
+	if !strings.HasSuffix(report, "the cluster has problems: gpu-failed, node-disk-full") || strictErr == nil {
 		t.Error("the doctor does not name both problems, or passes with --strict")
 	}
 
