@@ -330,7 +330,7 @@ func (s *session) handle(ctx context.Context, m *volleyv1.ConnectRequest) error 
 	if m.GetWaits() != nil || m.GetDisk() != nil || m.GetSilences() != nil {
 		s.d.noteWaits(s, m)
 	}
-	if m.GetDisk() != nil && s.hello.GetLaunchId() != "" && s.isCurrent() {
+	if m.GetDisk() != nil && s.isCurrent() {
 		// After an error, the worker's tasks wait for space there.
 		_ = s.d.engine.View(ctx, func(st *state.State) {
 			if w := st.WorkerByNode(node); w != nil {

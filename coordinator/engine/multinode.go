@@ -74,6 +74,13 @@ func (t *holdTimers) tick(s *state.State, propose proposeFunc) {
 		if ms := j.Spec.GetMultiNode().GetHoldMs(); ms > 0 {
 			limit = time.Duration(ms) * time.Millisecond
 		}
+		if w := lateWorkerWithFullDisk(s, j, h); w != nil {
+			// After an error, the next tick tries again.
+			_ = propose(&journalv1.Entry{Op: &journalv1.Entry_GangRelease{GangRelease: &journalv1.GangRelease{
+				Job: job, Attempt: h.attempt, Reason: "node " + w.Name() + " has a full disk",
+			}}})
+			continue
+		}
 		if at < h.imageUntil {
 			continue
 		}
@@ -89,6 +96,16 @@ func (t *holdTimers) tick(s *state.State, propose proposeFunc) {
 			t.recordMisses(late, at)
 		}
 	}
+}
+
+// lateWorkerWithFullDisk returns a worker for which the other ranks would wait in vain, or nil.
+func lateWorkerWithFullDisk(s *state.State, j *state.Job, h multiNodeHold) *state.Worker {
+	for _, num := range lateWorkers(s, j, h) {
+		if w := s.Worker(num); w.HasFullDisk() {
+			return w
+		}
+	}
+	return nil
 }
 
 // holdOf returns the hold of a job's current attempt, and starts one if there is none.

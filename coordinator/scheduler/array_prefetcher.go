@@ -48,7 +48,7 @@ func prefetchArrays(r *round) {
 	}
 	for _, num := range r.dirty {
 		w := s.Worker(num)
-		if w.Status != state.NodeReady || !w.Hello.GetKnowsQueuedLeases() {
+		if !canStartTasks(w) || !w.Hello.GetKnowsQueuedLeases() {
 			continue
 		}
 		for l := range s.UnqueuedLeases(w) {

@@ -78,6 +78,9 @@ func tableWrittenBy(s *state.State, c *state.Job) string {
 func (load companionLoad) leastLoadedWorker(s *state.State, c *state.Job) (best *state.Worker, bestPool string) {
 	var fewest int64
 	for _, w := range s.Workers() {
+		if avoidsFullDisk(s, c, w) {
+			continue
+		}
 		n := load[companionsOn{w.Num, c.Spec.GetCompanion().GetKind()}]
 		isBetter := best == nil || cmp.Or(comparePermanentFirst(w, best), cmp.Compare(n, fewest)) < 0
 		if w.Status != state.NodeReady || n >= max(leastCompanions, w.Capacity.CPUMilli/1000) || !isBetter || !c.Place.Matches(w) {

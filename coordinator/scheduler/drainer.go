@@ -128,6 +128,9 @@ func (d *drainer) begin(r *round) {
 
 // waitsFor reports whether the class could start a task on the worker if that were empty.
 func (d *drainer) waitsFor(c *state.Class, w *state.Worker) bool {
+	if w.HasFullDisk() {
+		return false
+	}
 	return w.Status == state.NodeReady && d.r.needsOf(c).fitsOn(w) && !d.r.isHeldBack(c) && d.r.reserved.quotas.allowsWorker(c.Key, w)
 }
 
@@ -258,7 +261,7 @@ func (d *drainer) candidates(c *state.Class) iter.Seq[*state.Worker] {
 	return func(yield func(*state.Worker) bool) {
 		needs, n := d.r.needsOf(c), 0
 		for _, w := range d.r.s.Workers() {
-			if w.Status == state.NodeReady && needs.fitsOn(w) && d.r.reserved.quotas.allowsWorker(c.Key, w) {
+			if canStartTasks(w) && needs.fitsOn(w) && d.r.reserved.quotas.allowsWorker(c.Key, w) {
 				if n++; n > maxDrainCandidates || !yield(w) {
 					return
 				}
@@ -466,7 +469,7 @@ func isCloser(a, b *state.Worker, shape state.Shape) bool {
 // grantOne gives the first job of the class one slot on the worker, outside of its owner's turn.
 func (d *drainer) grantOne(c *state.Class, w *state.Worker) bool {
 	r := d.r
-	if w.Status != state.NodeReady || fits(w.Room(), c.Key.Shape) == 0 || r.decisions >= maxDecisions {
+	if !canStartTasks(w) || fits(w.Room(), c.Key.Shape) == 0 || r.decisions >= maxDecisions {
 		return false
 	}
 	j := r.s.Job(c.Jobs()[0])

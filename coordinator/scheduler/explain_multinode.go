@@ -255,6 +255,8 @@ func (m *shortage) addIfRecoverable(s *state.State, j *state.Job, w *state.Worke
 	switch {
 	case w.Status == state.NodeLost && (m.group.countFitting(&whole) > 0 || devices):
 		m.missing = append(m.missing, fmt.Sprintf("%s is lost", w.Name()))
+	case w.Status == state.NodeReady && w.HasFullDisk() && m.group.countFitting(&whole) > 0:
+		m.missing = append(m.missing, w.Name()+" has a full disk")
 	case w.Status == state.NodeReady && devices:
 		m.missing = append(m.missing, fmt.Sprintf("%d of the %d devices of %s %s out of use (%s)", out, all, w.Name(), verb(uint64(out), "is", "are"), formatUnusableDevices(w)))
 	case w.Status == state.NodeReady && m.group.countFitting(&whole) > 0 && jobOutlivesWorker(s, j, w):

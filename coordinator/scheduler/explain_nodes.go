@@ -79,6 +79,7 @@ func surveyNodes(s *state.State, j *state.Job) (n nodeSurvey) {
 			if n.endingSoon++; n.lastToEnd == nil || w.EndsAt() > n.lastToEnd.EndsAt() {
 				n.lastToEnd = w
 			}
+		case holds && w.HasFullDisk() && fitsNodeWithSpace(s, j): // its free room would mislead; explainSharedHosts names it
 		case holds:
 			if n.largeEnough == 0 || hasMoreRoom(w.Room(), n.best.Room(), j.Shape) {
 				n.best = w

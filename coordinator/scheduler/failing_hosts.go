@@ -39,7 +39,7 @@ const (
 // findAvoidance avoids a host only while another does better, so a job that fails everywhere is not held up. Every wait
 // is bounded by retryWait, by a task of the job that runs elsewhere, or by a launch. now is in Unix milliseconds.
 func findAvoidance(s *state.State, j *state.Job, w *state.Worker, now int64) avoidance {
-	if avoidsFullDisk(s, j, w, now) {
+	if avoidsFullDisk(s, j, w) {
 		return avoidAll
 	}
 	host := s.Launches().HostOf(w)

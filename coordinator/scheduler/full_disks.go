@@ -4,19 +4,29 @@ package scheduler
 
 import (
 	"math"
+	"slices"
 
 	"github.com/volley-batch/volley/coordinator/state"
 )
 
-// avoidsFullDisk reports whether the job should leave a worker that can start nothing. Without another host it stays,
-// where its wait names the disk. now is in Unix milliseconds.
-func avoidsFullDisk(s *state.State, j *state.Job, w *state.Worker, now int64) bool {
-	if !w.HasFullDisk() || j.MultiNode() != nil || j.Spec.GetCompanion() != nil {
+// avoidsFullDisk reports whether the job should leave a worker that can start nothing. If no other node could ever
+// run it, it stays, where its wait names the disk. Multi-node jobs are never placed there, and the engine releases them.
+func avoidsFullDisk(s *state.State, j *state.Job, w *state.Worker) bool {
+	if !w.HasFullDisk() || j.MultiNode() != nil {
 		return false
 	}
-	host := s.Launches().HostOf(w)
-	return runsOnBetterHost(s, j, host) || hasBetterRoom(s, j, host, true, now) || awaitsOtherHost(s, j, w, true)
+	return fitsNodeWithSpace(s, j) || awaitsOtherHost(s, j, w, true)
 }
+
+// fitsNodeWithSpace counts busy nodes too: a job that waited on the full one would lose its turn there.
+func fitsNodeWithSpace(s *state.State, j *state.Job) bool {
+	needs := classNeeds{key: state.ClassKey{Shape: j.Shape}, place: &j.Place, taskEnd: taskEndIfStarted(s, j)}
+	needs.keepsOffDevices = j.Shape.GPU == 0 && s.KeepsOffDevices(j.Spec.GetQueue(), j.Shape, &j.Place)
+	return slices.ContainsFunc(s.Workers(), func(w *state.Worker) bool { return canStartTasks(w) && needs.fitsOn(w) })
+}
+
+// canStartTasks reports whether room on the worker is worth waiting or preempting for.
+func canStartTasks(w *state.Worker) bool { return w.Status == state.NodeReady && !w.HasFullDisk() }
 
 // takeBackFromFullDisks is called in full plans. The rebalancer takes only backlogs, and would leave a task in each slot.
 func takeBackFromFullDisks(r *round) {
@@ -26,7 +36,7 @@ func takeBackFromFullDisks(r *round) {
 			continue
 		}
 		for _, id := range w.Leases() {
-			if l := r.s.Lease(id); avoidsFullDisk(r.s, r.s.Job(l.Job), w, r.now()) {
+			if l := r.s.Lease(id); avoidsFullDisk(r.s, r.s.Job(l.Job), w) {
 				takeBackUnstarted(l, math.MaxUint64, r.emit)
 			}
 		}

@@ -118,7 +118,7 @@ func roomBefore(s *state.State, k state.KeptRoom) state.Room {
 
 // mayStartOn repeats those checks of a worker whose answer may have changed since room was kept on it.
 func mayStartOn(s *state.State, j *state.Job, w *state.Worker) bool {
-	return w.Status == state.NodeReady && j.Place.Matches(w) && !jobOutlivesWorker(s, j, w)
+	return canStartTasks(w) && j.Place.Matches(w) && !jobOutlivesWorker(s, j, w)
 }
 
 // release gives up a room; for a multi-node job, all its rooms.

@@ -270,6 +270,9 @@ func (pl *multiNodePlacer) mayHostGroup(j *state.Job, w *state.Worker, p *nodeGr
 
 // suitsGroup is mayHostGroup whatever the worker is kept for.
 func (pl *multiNodePlacer) suitsGroup(j *state.Job, w *state.Worker, p *nodeGroup) bool {
+	if w.HasFullDisk() {
+		return false
+	}
 	return j.Place.Matches(w) && !jobOutlivesWorker(pl.s, j, w) && (!w.HasDevices() || !pl.groupKeepsOffDevices(j, p))
 }
 

@@ -36,6 +36,9 @@ func yieldsToPermanent(reserved *reservations, rules *deviceRules, l *state.Leas
 		if w.IsLaunched() {
 			return false
 		}
+		if w.HasFullDisk() {
+			return true
+		}
 		isOpen := !reserved.kept.has(w.Num) && !reserved.isReserved(w) && !keepsRoom(s, w)
 		found = isOpen && j.Place.Matches(w) && fits(w.Room(), j.Shape) > 0 && !jobOutlivesWorker(s, j, w)
 		visits++

@@ -75,7 +75,7 @@ func (pf *prefetcher) plan(s *state.State, dirty []uint32, full bool, target tim
 		return
 	}
 	for _, num := range dirty {
-		if w := s.Worker(num); w.Status == state.NodeReady && w.Hello.GetKnowsQueuedLeases() && pf.granted < maxQueuedPerPlan {
+		if w := s.Worker(num); canStartTasks(w) && w.Hello.GetKnowsQueuedLeases() && pf.granted < maxQueuedPerPlan {
 			pf.topUp(w)
 		}
 	}

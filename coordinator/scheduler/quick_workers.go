@@ -62,7 +62,7 @@ func (q *quickWorkers) chooseWorkers(r *round) {
 	var nums []uint32
 	takes, fitting := map[uint32]int64{}, 0
 	for _, w := range r.s.Workers() {
-		if w.Status != state.NodeReady || w.HasDevices() || !needs.fitsOn(w) {
+		if !canStartTasks(w) || w.HasDevices() || !needs.fitsOn(w) {
 			continue
 		}
 		if fitting++; fitting > maxDrainCandidates {

@@ -162,7 +162,7 @@ type reservation struct {
 // isValid reports whether the job can still start as reserved. With full it checks the room, too.
 func (l *reservation) isValid(s *state.State, full bool) bool {
 	for num := range l.spareRoom {
-		if w := s.Worker(num); w.Status != state.NodeReady {
+		if w := s.Worker(num); !canStartTasks(w) {
 			return false
 		}
 	}
@@ -174,7 +174,7 @@ func (l *reservation) stillFits(s *state.State) bool {
 	j := s.Job(l.job)
 	for num, groups := range l.nodesByWorker {
 		w := s.Worker(num)
-		if w.Status != state.NodeReady || jobOutlivesWorker(s, j, w) {
+		if !canStartTasks(w) || jobOutlivesWorker(s, j, w) {
 			return false
 		}
 		room := w.EmptyRoom()

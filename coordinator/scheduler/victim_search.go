@@ -386,6 +386,9 @@ func (vs *victimSearch) mayPreemptOn(needs classNeeds, w *state.Worker) bool {
 			return false
 		}
 	}
+	if w.HasFullDisk() {
+		return false
+	}
 	return needs.mayRunOn(w) && !jobOutlivesWorker(vs.s, j, w) &&
 		(vs.freesQuota || fits(w.Room(), j.Shape) == 0 || keepsRoom(vs.s, w) || vs.reserve.deniesNow(vs.s, j.Shape, w))
 }

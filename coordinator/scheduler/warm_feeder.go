@@ -95,6 +95,9 @@ func (f warmFeeder) missingTasks(j *state.Job, l *state.Lease) uint64 {
 
 // mayExtend reports whether the job's next tasks could run under the lease. A retry cannot, so the lease runs out for it.
 func (f warmFeeder) mayExtend(j *state.Job, l *state.Lease, w *state.Worker) bool {
+	if w.HasFullDisk() {
+		return false
+	}
 	s := f.r.s
 	return j.Live() && j.NextAttempt() == 1 && j.MayExtend(l) && l.Need() == j.Shape && !j.MeasuringGPUUse() &&
 		w.Status == state.NodeReady && w.DevicesUsable(l) && j.Place.Matches(w) && !jobOutlivesWorker(s, j, w) &&

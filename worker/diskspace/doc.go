@@ -5,5 +5,5 @@
 // be kept for a restart.
 //
 // The worker does not hand waiting tasks back, because the coordinator would grant them to this node again
-// at once. The coordinator takes them back itself when another node is idle.
+// at once. The coordinator takes them back itself if another node could run them.
 package diskspace
