@@ -33,6 +33,7 @@ import (
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/job/fields"
 	"github.com/volley-batch/volley/internal/job/inputtree"
+	"github.com/volley-batch/volley/internal/job/queuelimits"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -1480,6 +1481,11 @@ func (c *Client) UpdateQueue(ctx context.Context, q *volleyv1.Queue, fields ...s
 		isSet("blocked_timeouts") && len(got.GetBlockedTimeouts()) < len(q.GetBlockedTimeouts())) {
 		return got, &Error{Kind: Refused, Op: "set queue " + q.GetName(), Msg: fmt.Sprintf(
 			"the coordinator%s is too old for a queue's state, pools, tags and timeouts, and has stored only the other settings: upgrade it", c.atAddr())}
+	}
+	hasSetLimits := len(fields) == 0 && queuelimits.AreSet(q) // an older coordinator refuses their names
+	if err == nil && hasSetLimits && !queuelimits.AreSet(r.GetQueue()) {
+		return r.GetQueue(), &Error{Kind: Refused, Op: "set queue " + q.GetName(), Msg: fmt.Sprintf(
+			"the coordinator%s is too old for a queue's defaults and maxima, and has stored only the other settings: upgrade it", c.atAddr())}
 	}
 	return r.GetQueue(), err
 }

@@ -23,7 +23,8 @@ func newQueueCommand(a *app) *cobra.Command {
 		Use:   "queue COMMAND",
 		Short: "List queues and change their settings",
 		Long: `A job file names its queue. Queues need not be created: one without settings has the
-defaults. Settings apply at once to all jobs of the queue.`,
+defaults. Settings apply at once to all jobs of the queue, except that those for time,
+memory and disk apply to new jobs.`,
 		Example: "  volley queue ls\n  volley queue set notebooks --gpu-idle-reclaim 30m",
 	}, newQueueLsCommand(a), newQueueShowCommand(a), newQueueSetCommand(a), newQueueRmCommand(a))
 }
@@ -126,7 +127,7 @@ func printQueue(a *app, q *volleyv1.QueueInfo, format render.Format) error {
 		_, err := fmt.Fprintln(a.out, q.GetQueue().GetName())
 		return err
 	}
-	return printFields(a, appendTagsField([][2]string{
+	return printFields(a, appendTagsField(appendQueueLimitFields([][2]string{
 		{"queue", q.GetQueue().GetName()},
 		{"jobs", fmt.Sprintf("%d: %s runnable, %d running", q.GetJobs(), render.Plural(q.GetRunnable(), "task"), q.GetRunning())},
 		{"tier", tierText(q.GetQueue())},
@@ -136,7 +137,7 @@ func printQueue(a *app, q *volleyv1.QueueInfo, format render.Format) error {
 		{"state", enabledText(q.GetQueue().GetDisabled())},
 		{"pools", queuePoolsText(q.GetQueue())},
 		{"blocked jobs cancelled", blockedTimeoutsText(q.GetQueue())},
-	}, q.GetQueue().GetTags()))
+	}, q.GetQueue()), q.GetQueue().GetTags()))
 }
 
 // findQueue returns a queue. One without settings or jobs has only its name.
@@ -184,8 +185,13 @@ given stay as they are.
                     --cpu-on-gpu-nodes=false switches it off.
 --gpu-idle-reclaim  stop a task that has not used its GPUs for this long, and queue
                     it again without using up an attempt; the second time it fails.
-                    0: never. volley why reports idle tasks either way.`,
+                    0: never. volley why reports idle tasks either way.
+
+The defaults and maxima for timeout, memory and disk hold for each task of new jobs.
+A job without a value gets the default, or else the maximum. A job above a maximum is
+refused.`,
 		Example: "  volley queue set urgent --tier 10 --users ann,@ops\n  volley queue set notebooks --gpu-idle-reclaim 30m\n  volley queue set night --cpu-on-gpu-nodes\n" +
+			"  volley queue set default --default-timeout 4h --max-timeout 2d --max-disk 200GiB\n" +
 			"  volley queue set night --pools steady,spot --cancel-blocked node-size=10m",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -202,6 +208,7 @@ given stay as they are.
 	c.Flags().StringSliceVar(&o.pools, "pools", nil, "where its tasks run, as a `list` in the order of preference; '': on any node")
 	registerFlagCompleter(a, c, "pools", offerListedPools)
 	c.Flags().StringSliceVar(&o.cancelBlocked, "cancel-blocked", nil, "when jobs that cannot start are cancelled, as a `list` such as node-size=10m")
+	registerQueueLimitFlags(c.Flags())
 	o.onOff.register(c, "accept jobs again", "accept no more jobs")
 	c.ValidArgsFunction = completeQueue(a, 1)
 	return c
@@ -211,8 +218,13 @@ func runQueueSet(ctx context.Context, a *app, name string, o *queueSetOptions, f
 	given := func(flags ...string) bool { return slices.ContainsFunc(flags, f.Changed) }
 	ofSharing, ofGPUs := given("tier", "priority", "users", "no-preempt"), given("cpu-on-gpu-nodes", "gpu-idle-reclaim")
 	ofPools := given("pools", "cancel-blocked") || o.onOff.given()
+	limitFields, err := readQueueLimitFlags(f, &volleyv1.Queue{})
+	if err != nil {
+		return err
+	}
+	ofScheduling := ofSharing || ofGPUs || ofPools
 	switch d := time.Duration(o.idle); {
-	case !ofSharing && !ofGPUs && !ofPools:
+	case !ofScheduling && len(limitFields) == 0:
 		return usagef("queue set %s: nothing to set: give --tier, --pools, --users or another flag of `volley queue set --help`", name)
 	case d != 0 && d < time.Second:
 		return usagef("--gpu-idle-reclaim %v: want at least 1s, or 0 for never", d)
@@ -231,7 +243,8 @@ func runQueueSet(ctx context.Context, a *app, name string, o *queueSetOptions, f
 		if err != nil {
 			return err
 		}
-		q, fields := info.GetQueue(), []string(nil)
+		q := info.GetQueue()
+		fields, _ := readQueueLimitFlags(f, q) // checked above
 		for _, setting := range []struct {
 			given bool
 			field string
@@ -265,6 +278,9 @@ func runQueueSet(ctx context.Context, a *app, name string, o *queueSetOptions, f
 		}
 		if ofGPUs {
 			a.printf("queue %s: CPU tasks on GPU nodes: %s; idle GPUs taken back: %s\n", name, yesOrNo(q.GetCpuOnGpuNodes()), idleReclaimText(q))
+		}
+		if len(limitFields) > 0 {
+			printQueueLimits(a, q)
 		}
 		if ofPools {
 			a.printf("queue %s: %s; pools: %s; blocked jobs cancelled: %s\n", name, enabledText(q.GetDisabled()), queuePoolsText(q), blockedTimeoutsText(q))

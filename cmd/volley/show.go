@@ -14,6 +14,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/progress"
+	"github.com/volley-batch/volley/internal/job/queuelimits"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -174,6 +175,7 @@ func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) err
 	addOwnershipFacts(&f, d)
 	f.add("queue", "%s, priority %d", j.Queue, j.Priority)
 	f.add("resources", "%s", resourcesText(d.Spec.GetResources()))
+	f.add("from queue", "%s", queuelimits.DescribeGiven(d.Spec))
 	f.add("exclusive", "%s", exclusiveText(d.Spec.GetResources()))
 	f.add("placement", "%s", placementText(d.Spec.GetPlacement()))
 	addNodeFacts(ctx, s, &f, client.Ref{ID: j.Id}, d.Spec)
@@ -276,6 +278,9 @@ func resourcesText(r *volleyv1.Resources) string {
 	cpu := cpusText(milli) + " CPU"
 	if r.GetMemoryBytes() > 0 {
 		cpu += ", " + render.Bytes(r.GetMemoryBytes())
+	}
+	if r.GetDiskBytes() > 0 {
+		cpu += ", " + render.Bytes(r.GetDiskBytes()) + " of disk"
 	}
 	if text := gpuRequestText(r); text != "" {
 		return cpu + ", " + text

@@ -16,6 +16,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/job/builtin"
+	"github.com/volley-batch/volley/internal/job/queuelimits"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -52,6 +53,8 @@ func (s *queueService) PutQueue(ctx context.Context, req *volleyv1.PutQueueReque
 	}
 	if len(update) == 0 && req.GetMode() == volleyv1.PutMode_PUT_MODE_UNSPECIFIED {
 		update = fieldsKnownToCaller(q)
+	} else if len(update) == 0 {
+		update = allButUnsetLimits(q)
 	}
 	out := &volleyv1.PutQueueResponse{Queue: q}
 	ctx = engine.WithResponse(ctx, out)
@@ -59,6 +62,9 @@ func (s *queueService) PutQueue(ctx context.Context, req *volleyv1.PutQueueReque
 		name := q.GetName()
 		update.keepOthers(q, st.Queue(name))
 		q.Name = name
+		if err := queuelimits.CheckSettings(q); err != nil {
+			return request.Invalid("%v", err)
+		}
 		return checkPutMode(req.GetMode(), "queue", name, st.Queue(name) != nil || name == builtin.Queue)
 	}}); err != nil {
 		return nil, request.ToStatus(err)
@@ -102,6 +108,9 @@ func checkedQueue(q *volleyv1.Queue) (*volleyv1.Queue, error) {
 		Name: q.GetName(), CpuOnGpuNodes: q.GetCpuOnGpuNodes(), GpuIdleReclaimMs: q.GetGpuIdleReclaimMs(),
 		Tier: q.GetTier(), Users: q.GetUsers(), NoPreempt: q.GetNoPreempt(),
 		Disabled: q.GetDisabled(), Pools: q.GetPools(), Tags: tags, AwsJson: q.GetAwsJson(), BlockedTimeouts: timeouts,
+		DefaultTimeoutMs: q.GetDefaultTimeoutMs(), MaxTimeoutMs: q.GetMaxTimeoutMs(),
+		DefaultMemoryBytes: q.GetDefaultMemoryBytes(), MaxMemoryBytes: q.GetMaxMemoryBytes(),
+		DefaultDiskBytes: q.GetDefaultDiskBytes(), MaxDiskBytes: q.GetMaxDiskBytes(),
 	}, nil
 }
 

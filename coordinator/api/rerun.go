@@ -179,6 +179,9 @@ func journalRerun(ctx context.Context, eng Engine, job uint64, out *volleyv1.Rer
 			if err != nil {
 				return err
 			}
+			if err := checkQueueLimitsOfRerun(st, j); err != nil {
+				return err
+			}
 			op.Rerun, err = plan(st, j)
 			if err == nil && op.Rerun == nil {
 				return refuseRerunOfLiveFlow(j.IDString())

@@ -192,10 +192,10 @@ func (s *submitter) journalAll(ctx context.Context, who request.Caller, jobs []s
 		commands = append(commands, engine.Command{Entry: entry, Views: engine.Views{
 			Before: func(st *state.State) error {
 				if op.GetCompletesJob() != 0 { // it is in its queue already
-					return nil
+					return applyQueueLimitsToCompletion(st, op)
 				}
 				op.IdempotencyKey = who.StoredKey(st, key)
-				return cmp.Or(who.CheckMayUseQueue(st, op.GetSpec()), keepOneLiveAttempt(st, entry, jobs[i].req.GetReuse()))
+				return cmp.Or(who.CheckMayUseQueue(st, op.GetSpec()), applyQueueLimits(st, op.GetSpec()), keepOneLiveAttempt(st, entry, jobs[i].req.GetReuse()))
 			},
 			After: func(st *state.State, r state.Result) { created[n] = st.Job(r.Job).Proto() },
 		}})
@@ -386,7 +386,7 @@ func (s *submitter) checkSample(ctx context.Context, who request.Caller, stored 
 		return err
 	}
 	var refusal error
-	err = s.engine.View(ctx, func(st *state.State) { refusal = who.CheckMayUseQueue(st, spec) })
+	err = s.engine.View(ctx, func(st *state.State) { refusal = cmp.Or(who.CheckMayUseQueue(st, spec), applyQueueLimits(st, spec)) })
 	return cmp.Or(request.ToStatus(err), refusal)
 }
 

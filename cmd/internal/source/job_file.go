@@ -345,7 +345,12 @@ func (w *jobFileWriter) addCheckpoint() {
 func resourcesNode(r *volleyv1.Resources) *yaml.Node {
 	node := newLine()
 	node.setNumber("cpu", float64(r.GetCpuMilli())/1000, "")
-	node.setNumber("memory", float64(r.GetMemoryBytes())/(1<<20), "MiB")
+	if !r.GetMemoryFromQueue() {
+		node.setNumber("memory", float64(r.GetMemoryBytes())/(1<<20), "MiB")
+	}
+	if !r.GetDiskFromQueue() {
+		node.setNumber("disk", float64(r.GetDiskBytes())/(1<<20), "MiB")
+	}
 	gpu := newLine()
 	gpu.setNumber("count", float64(r.GetGpu()), "")
 	gpu.setNumber("share", float64(r.GetGpuRequest().GetShareMilli())/1000, "")

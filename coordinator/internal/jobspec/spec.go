@@ -410,6 +410,7 @@ func checkResources(field string, r *volleyv1.Resources, array bool) error {
 	}{
 		{"cpu_milli", r.GetCpuMilli(), math.MaxInt64},
 		{"memory_bytes", r.GetMemoryBytes(), math.MaxInt64},
+		{"disk_bytes", r.GetDiskBytes(), math.MaxInt64},
 		{"gpu", r.GetGpu(), maxGPU},
 		{"gpu_request.memory_bytes", r.GetGpuRequest().GetMemoryBytes(), math.MaxInt64},
 	} {

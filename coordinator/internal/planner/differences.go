@@ -11,6 +11,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	"github.com/volley-batch/volley/internal/image/imagespec"
+	"github.com/volley-batch/volley/internal/job/queuelimits"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -121,8 +122,10 @@ func noteChangedResources(p *volleyv1.PlanJobResponse, now *volleyv1.JobSpec, be
 	same := func(a, b *volleyv1.Resources) bool {
 		return proto.Equal(cmp.Or(a, &volleyv1.Resources{}), cmp.Or(b, &volleyv1.Resources{}))
 	}
-	if !same(now.GetResources(), before.Spec.GetResources()) ||
-		!slices.EqualFunc(now.GetMultiNode().GetGroups(), before.Spec.GetMultiNode().GetGroups(), func(a, b *volleyv1.NodeGroup) bool {
+	now = queuelimits.AsSubmitted(now)
+	was := queuelimits.AsSubmitted(before.Spec)
+	if !same(now.GetResources(), was.GetResources()) ||
+		!slices.EqualFunc(now.GetMultiNode().GetGroups(), was.GetMultiNode().GetGroups(), func(a, b *volleyv1.NodeGroup) bool {
 			return same(a.GetResources(), b.GetResources())
 		}) {
 		p.Reasons = append(p.Reasons, fmt.Sprintf("resources changed since job %d, but results are reused anyway: --fresh runs all again", before.ID))

@@ -7,9 +7,11 @@ import (
 	"maps"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/volley-batch/volley/internal/job/builtin"
+	"github.com/volley-batch/volley/internal/job/queuelimits"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -20,8 +22,9 @@ import (
 // The values of a secret are compared only if both specs have one, and the API returns none. So a client that has a
 // plan should use its DifferingSettings, which the coordinator makes with this function and the values.
 func DifferingSettings(stored, wanted *volleyv1.JobSpec) []string {
-	var c comparison
-	c.compareJobs(stored, wanted)
+	submitted := queuelimits.AsSubmitted(stored)
+	c := comparison{hadQueueValues: submitted != stored}
+	c.compareJobs(submitted, queuelimits.AsSubmitted(wanted))
 	return c.keys
 }
 
@@ -30,6 +33,8 @@ type comparison struct {
 	keys []string
 	// prefix is that of the step that is being compared, such as "steps.train.".
 	prefix string
+	// hadQueueValues: it is no longer known whether the stored job came with empty resources or with none.
+	hadQueueValues bool
 }
 
 func (c *comparison) note(key string) {
@@ -48,6 +53,10 @@ func (c *comparison) compareJobs(stored, wanted *volleyv1.JobSpec) {
 		case "group": // without one, the coordinator chooses the submitter's first
 			if wanted.GetGroup() != "" && wanted.GetGroup() != stored.GetGroup() {
 				c.note(r.key)
+			}
+		case "resources": 
+			if !c.hadQueueValues || proto.Size(stored.GetResources())+proto.Size(wanted.GetResources()) > 0 {
+				c.compareField(r, stored.ProtoReflect(), wanted.ProtoReflect(), "")
 			}
 		case "secrets":
 			c.compareSecrets(stored.GetSecrets(), wanted.GetSecrets())

@@ -78,3 +78,16 @@ func TestDifferingSettings(t *testing.T) {
 		t.Errorf("without a stored spec: %q", got)
 	}
 }
+
+func TestValuesFromTheQueueAreNoSettings(t *testing.T) {
+	t.Parallel()
+	stored := &volleyv1.JobSpec{TimeoutMs: 5000, TimeoutFromQueue: true, Resources: &volleyv1.Resources{DiskBytes: 1 << 30, DiskFromQueue: true}}
+	for _, wanted := range []*volleyv1.JobSpec{{}, {Resources: &volleyv1.Resources{}}} {
+		if keys := DifferingSettings(stored, wanted); len(keys) > 0 {
+			t.Errorf("%v differs in %v", wanted, keys)
+		}
+	}
+	if keys := DifferingSettings(stored, &volleyv1.JobSpec{TimeoutMs: 9000}); len(keys) != 1 {
+		t.Errorf("a job with its own timeout differs in %v", keys)
+	}
+}

@@ -23,6 +23,7 @@ var table = []message{
 		{"max_failures", 8, coordinator, 0, "maxFailures"},
 		{"budget", 10, both, 0, "budget"},
 		{"timeout_ms", 6, nobody, public, "timeout"},
+		{"timeout_from_queue", 10, nobody, public | incidental, ""},
 		{"silence_timeout_ms", 10, both, public, "silenceTimeout"},
 		{"grace_ms", 6, nobody, public, "grace"},
 		{"depends_on", 6, nobody, public | planned, "dependsOn"},
@@ -229,6 +230,9 @@ var table = []message{
 		{"gpu", 6, nobody, public, "resources.gpu"},
 		{"gpu_request", 6, nobody, public, "resources.gpu"},
 		{"exclusive", 6, nobody, public, "resources.exclusive"},
+		{"disk_bytes", 10, both, public, "resources.disk"},
+		{"memory_from_queue", 10, nobody, public | incidental, ""},
+		{"disk_from_queue", 10, nobody, public | incidental, ""},
 	}},
 	{"GpuRequest", []row{
 		{"share_milli", 6, nobody, public, ""},

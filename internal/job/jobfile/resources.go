@@ -31,6 +31,10 @@ var resourceFields = []field[*volleyv1.Resources]{
 		read: func(d *decoder, n *node, path string, r *volleyv1.Resources) { r.MemoryBytes, _ = d.size(n, path) },
 	},
 	{
+		key: "disk", typ: "size", def: "no limit", doc: "What a task may write to its own working directory and its private /tmp; a task that holds more is killed. No space is reserved.", example: "disk: 20GiB",
+		read: func(d *decoder, n *node, path string, r *volleyv1.Resources) { r.DiskBytes, _ = d.size(n, path) },
+	},
+	{
 		key: "gpu", typ: "number | auto | mapping", def: "0",
 		doc:     "Number of GPUs, or a share of one from 0.01 to 1. With auto the first tasks of an array are measured, and then as many share a GPU as their memory and load allow. A mapping chooses a model. See docs/gpus.md.",
 		example: "gpu: 1", read: readGPU,
