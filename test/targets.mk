@@ -107,6 +107,11 @@ test-long: test-programs ## Run the tests with all their seeds and at full size
 	$(LONG_TEST) ./coordinator/permit ./worker/checkpoint ./worker/output -args -seeds 300
 	$(LONG_TEST) ./internal/data/objstore ./internal/data/objstore/s3store -args -objstore.full
 	$(LONG_TEST) ./test/nemesis -run 'TestNemesis$$'
+	$(MAKE) --no-print-directory soak
+
+.PHONY: soak
+soak: ## Look for leaks in a cluster with mixed jobs and faults, for 30 minutes (SOAK='-duration 2h -volley /path/to/volley')
+	CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 0 -v -run '^TestSoak$$' ./test/soak -args -duration 30m $(SOAK)
 
 # Lines that are older than this commit, the release 0.4.0, are not checked.
 CONDITIONS_SINCE := 05949873838ee1a6f37807cd4a94cc9f640cd5ef

@@ -357,6 +357,7 @@ var layers = []layer{
 	{folder: "worker/records", allow: []string{"proto", "sharding", "internal", "worker/taskfile"}, reason: "it follows the records of a task, and starts no process"},
 	{folder: "worker/warm", allow: []string{"sharding", "internal"}, reason: "the protocol of warm programs; it knows no process and no job"},
 	{folder: "worker/diskspace", allow: []string{"proto"}, reason: "it measures disks; which task starts is the agent's business"},
+	{folder: "worker/internal/taskdisk", allow: []string{"internal", "worker/diskspace", "worker/proctree"}, reason: "it counts files; where those of a task are, it is told"},
 	{folder: "worker/imagestore", allow: []string{"proto", "internal", "worker/diskspace"}, reason: "it unpacks images; which job needs one, and which peer has it, it is told"},
 	{
 		folder: "worker/tasksocket", allow: []string{"proto", "internal", "worker/limit", "worker/saver", "worker/selfreport", "worker/warm"},
@@ -373,7 +374,7 @@ var layers = []layer{
 		allow: []string{
 			"proto", "sharding", "internal", "internal/job/resumeargs", "internal/data/destination", "internal/job/outputpaths", "internal/job/configfile", "internal/job/wandb", "worker/internal/outputfiles", "internal/data/dataset", "internal/data/dataset/remote", "worker/fetch",
 			"worker/runner", "worker/sandbox", "worker/supervisor", "worker/proctree", "worker/output", "worker/logs", "worker/stage", "worker/workdir", "worker/script", "worker/internal/answers", "worker/internal/taskproxy", "worker/internal/taskreads", "worker/internal/taskdir",
-			"worker/selfreport", "worker/inputcheck", "worker/retention", "worker/diskspace", "worker/tasksocket", "worker/tasksample", "worker/limit", "worker/internal/taskmetrics",
+			"worker/selfreport", "worker/inputcheck", "worker/retention", "worker/diskspace", "worker/internal/taskdisk", "worker/tasksocket", "worker/tasksample", "worker/limit", "worker/internal/taskmetrics",
 			"worker/internal/metricfiles", "worker/warm", "worker/saver", "worker/checkpoint", "worker/multinode", "worker/peer", "worker/devices", "worker/gpu", "worker/core", "worker/records",
 			"worker/internal/pystack", "worker/internal/gpuwatch", "worker/internal/progressclock", "worker/imagestore", "worker/taskfile", "worker/uvproject", "internal/job/envbuild", "internal/job/pyenv",
 		},
@@ -427,6 +428,7 @@ var layers = []layer{
 		folder: "test/growth", tests: []string{"internal", "coordinator/journal", "coordinator/state", "coordinator/engine"},
 		reason: "it starts the binary, and replays its journal to see how large a snapshot would be",
 	},
+	{folder: "test/soak", tests: []string{"internal"}, reason: "it starts the binary, and measures it from outside"},
 	{folder: "test/treetest", reason: "it reads the sources, and runs none of them"},
 	{
 		folder: "test/compat", tests: []string{"internal"},

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"runtime"
 	"sync"
 	"time"
 
@@ -34,10 +35,14 @@ type Page struct {
 	text []byte
 }
 
-// New makes a page of what the collectors have.
+// New makes a page of what the collectors have, and the number of goroutines.
 func New(log *slog.Logger, collectors ...prometheus.Collector) *Page {
 	p := &Page{registry: prometheus.NewRegistry(), log: log}
 	p.registry.MustRegister(collectors...)
+	// A leak of goroutines is the only kind that cannot be seen from outside the process.
+	p.registry.MustRegister(prometheus.NewGaugeFunc(
+		prometheus.GaugeOpts{Name: "go_goroutines", Help: "Number of goroutines that currently exist."},
+		func() float64 { return float64(runtime.NumGoroutine()) }))
 	return p
 }
 

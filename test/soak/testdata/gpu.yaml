@@ -1,0 +1,3 @@
+run: sleep 1
+array: 6
+resources: {gpu: 0.5}

@@ -1,0 +1,3 @@
+run: head -c 50000 /dev/urandom > model
+array: 2
+outputs: [model]
