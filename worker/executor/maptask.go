@@ -763,6 +763,8 @@ func describeFailure(r *Result, line string) string {
 		what = "timed out"
 	case r.Outcome == volleyv1.Outcome_OUTCOME_OUT_OF_MEMORY:
 		what = "out of memory"
+	case isOverDiskLimit(r.Reason):
+		what, _, _ = strings.Cut(r.Reason, "; ")
 	case r.signalled:
 		what = "killed by " + unix.SignalName(syscall.Signal(r.ExitCode-exitSignalBase))
 	}

@@ -31,6 +31,7 @@ import (
 	"github.com/volley-batch/volley/worker/fetch"
 	"github.com/volley-batch/volley/worker/imagestore"
 	"github.com/volley-batch/volley/worker/internal/answers"
+	"github.com/volley-batch/volley/worker/internal/taskdisk"
 	"github.com/volley-batch/volley/worker/internal/taskproxy"
 	"github.com/volley-batch/volley/worker/internal/taskreads"
 	"github.com/volley-batch/volley/worker/limit"
@@ -80,6 +81,7 @@ type Processes struct {
 	localSandbox  *sandbox.Sandbox // of the runner's tasks: that of sandbox, or an unconfined one
 	stage         *stage.Store
 	space         *spaceKeeper
+	diskGuard     *taskdisk.Guard
 	times         *output.Timekeeper
 	fetched       *fetch.Store
 	images        *imageLoader
@@ -125,6 +127,7 @@ func Open(cfg Config) (p *Processes, err error) {
 		}),
 	}
 	p.space = newSpaceKeeper(p)
+	p.diskGuard = taskdisk.New(taskdisk.Config{Dir: p.work, MinBytes: cfg.MinFreeBytes, Stat: cfg.StatDisk, OnShortage: p.Disk.Check})
 	p.Hangs.p = p
 	p.Shells.p = p
 	addSpareProc()
@@ -312,6 +315,7 @@ func (p *Processes) Run(ctx context.Context) {
 	defer wg.Wait()
 	wg.Go(func() { p.Cleaner.Run(ctx) })
 	wg.Go(func() { p.times.Run(ctx) })
+	wg.Go(func() { p.diskGuard.Run(ctx) })
 	wg.Go(func() { p.space.run(ctx) })
 	wg.Go(func() { p.space.trimCache(ctx) })
 	if p.Archiver != nil {

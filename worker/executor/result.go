@@ -109,6 +109,9 @@ func (r *Result) setExit(res *runner.Result) {
 	r.Outcome, r.ExitCode, r.signalled = res.Outcome, res.ExitCode, res.Signal != 0
 	r.StartedAt, r.Duration = res.StartedAt, res.Duration
 	r.PeakKiB, r.CPUMillis = uint64(res.PeakMemoryBytes)>>10, uint64(res.CPUTime.Milliseconds())
+	if isOverDiskLimit(res.Reason) { // other kills by the worker are not charged
+		r.Outcome = volleyv1.Outcome_OUTCOME_FAILED
+	}
 	if res.Reason != "" {
 		r.Reason = res.Reason
 	}

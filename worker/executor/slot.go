@@ -138,6 +138,7 @@ func (s *Slot) Run(t *Task, r *Result) {
 	defer t.Metrics.Forget()
 	defer s.waits.NoteSlots(t.Permit)()
 	defer nameFailureAsECS(t.Spec, r)
+	defer excuseStartOnFullDisk(s.p, t, r)
 	if s.warm != nil || len(t.Displaced) > 0 {
 		s.makeRoom(t)
 	}
@@ -786,6 +787,7 @@ func (s *Slot) execute(c *execution, r *Result) {
 	t := c.task
 	// A supervisor that takes the spec with the task also tells the pid of a long task by itself.
 	c.needsPID = !t.Devices.IsEmpty() || !t.job.IsShort.Load() && t.job.encoded == nil || s.saver != nil
+	c.needsPID = c.needsPID || diskLimitOf(t) > 0 || t.MultiNode != nil // to find its /tmp
 	if s.sock != nil {
 		c.socket = s.sock.Path
 	}
@@ -863,7 +865,9 @@ func (s *Slot) awaitExit(c *execution, proc process, began time.Time, r *Result)
 	}
 	s.setHost(t, proc)
 	t.setProcessPlace(placeOfProcess(s, c, proc, nil))
+	disk := beginDiskUse(s, c, proc, &t.pid)
 	exit, err := proc.wait(s.onPID)
+	diskBlame := disk.end(&exit, err)
 	t.setProcessPlace(processPlace{})
 	s.reads.observer.End()
 	s.setHost(t, nil)
@@ -885,6 +889,7 @@ func (s *Slot) awaitExit(c *execution, proc process, began time.Time, r *Result)
 	s.gpuRemark = remarkOnGPUs(s.p.cfg.Devices, t, c.index, r)
 	endDevices(s.p.cfg.Devices, t, c.index, r)
 	t.blameCutShells(r)
+	excuseFullDisk(t, diskBlame, r)
 }
 
 // awaitSharedSignal holds back a failure that may come from the end of the machine: Slurm, PBS and a shutdown

@@ -294,6 +294,7 @@ func (x *warmRun) start() (err error) {
 	if w.proc, err = s.launcher.start(); err != nil {
 		return err
 	}
+	w.disk = beginDiskUse(s, c, w.proc, &w.pid)
 	c.task = &Task{JobID: t.JobID, Lease: t.Lease, Attempt: t.Attempt} // t is reused; these name the files of the process
 	w.pid.Store(int64(w.proc.pid()))
 	runner.LeaveCPU() // which Wait cannot do for this thread
@@ -637,6 +638,7 @@ func (x *warmRun) collectEnd(w *WarmProgram, timedOut time.Duration, probedAt ti
 	if end.Outcome == volleyv1.Outcome_OUTCOME_FAILED || end.Outcome == volleyv1.Outcome_OUTCOME_GPU_OUT_OF_MEMORY {
 		endDevices(s.p.cfg.Devices, t, t.Index, &end.Result)
 	}
+	excuseFullDisk(t, w.diskBlame, &end.Result)
 	return end
 }
 

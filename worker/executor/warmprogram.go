@@ -11,6 +11,7 @@ import (
 	"github.com/volley-batch/volley/internal/sys/ballast"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/devices"
+	"github.com/volley-batch/volley/worker/internal/taskdisk"
 	"github.com/volley-batch/volley/worker/warm"
 	"github.com/volley-batch/volley/worker/workdir"
 )
@@ -46,6 +47,9 @@ type WarmProgram struct {
 	exited  chan struct{} // closed when exit and waitErr are set
 	exit    processExit
 	waitErr error
+
+	disk      *diskUse
+	diskBlame taskdisk.Blame // set with exit
 
 	dismiss   sync.Once
 	dismissed chan struct{}
@@ -115,6 +119,7 @@ func (w *WarmProgram) wait() {
 		w.pid.Store(int64(pid))
 		w.hasPID <- struct{}{}
 	})
+	w.diskBlame = w.disk.end(&w.exit, w.waitErr)
 }
 
 // end tells the program that no more records come, and blocks until it has ended.

@@ -155,9 +155,6 @@ func resolvedWithin(path string, dirs []string) (string, bool) {
 	return "", false
 }
 
-// layoutsDir is the directory in Home that holds what tasks write in images.
-const layoutsDir = "containers"
-
 // makeDir makes a directory for a layout. Its name begins with the id of this process: see removeAbandoned.
 func (s *imageSite) makeDir() (string, error) {
 	parent := filepath.Join(s.Home, layoutsDir)

@@ -88,6 +88,14 @@ func IsSilent(status string) bool { return strings.TrimPrefix(status, "Stopped: 
 // Revoked is the detail that a worker reports for a task that the coordinator stopped.
 const Revoked = "revoked by the coordinator"
 
+// These begin the details of attempts that have ended for lack of disk space.
+const (
+	// DiskLimit is for a task that has written more than its resources.disk.
+	DiskLimit = "DiskLimitExceeded"
+	// DiskFilledByOthers is for a task that its worker reports as stopped, so that the attempt is not charged.
+	DiskFilledByOthers = "something else filled the node's disk, so this attempt does not count"
+)
+
 // ResumesForOutputs begins the reason of a plan whose finished tasks run again, from their checkpoints.
 const ResumesForOutputs = "the added outputs need a resume from the last checkpoint"
 
@@ -134,6 +142,9 @@ func Short(exit *int32, detail, status string) string {
 // Full describes why an attempt failed: its detail, the exit code, and the status reason if that
 // adds something.
 func Full(exit *int32, detail, status string) string {
+	if strings.HasPrefix(detail, DiskFilledByOthers) {
+		return detail // its status reason is that of any task that a worker has stopped
+	}
 	// The status reason says why it was revoked. The exit code is omitted, because "exit code 0"
 	// for a failed task would confuse.
 	if rest, ok := strings.CutPrefix(detail, Revoked); ok && status != "" && status != Exited {
