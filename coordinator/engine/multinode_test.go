@@ -213,3 +213,15 @@ func TestHoldBeginsAfterTheImage(t *testing.T) {
 	pass(20, map[uint32][]string{1: {"other"}, 2: {id}})
 	between(t, "released", r.heldFor(job, time.Minute, "n1"), 8*time.Second, 11*time.Second)
 }
+
+func TestFullDiskEndsAHold(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, Options{})
+	r.join(2)
+	job := r.multiNode(2, 0)
+	r.core.State().WorkerByNode("n2").SetFullDisk(true)
+	r.heldFor(job, time.Minute, "n1", "n2")
+	if _, why, _, _ := r.core.State().Job(job).MultiNode().LastEnd(); why != "node n2 has a full disk" {
+		t.Errorf("released because of %q", why)
+	}
+}

@@ -13,7 +13,7 @@ import (
 	"github.com/volley-batch/volley/internal/text/why"
 )
 
-// fieldWithSmallDisk has the sandboxed worker w1, with 160 MiB and 5000 inodes.
+// fieldWithSmallDisk has the sandboxed worker w1, with 256 MiB and 5000 inodes. It keeps a copy of the program there.
 func fieldWithSmallDisk(t *testing.T) *field {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -21,7 +21,7 @@ func fieldWithSmallDisk(t *testing.T) *field {
 	}
 	f := newField(surviving(t), t)
 	f.coordinator()
-	if out, code := f.runs("w1", "/bin/sh", "-c", `mkdir "$0" && mount -t tmpfs -o size=160m,nr_inodes=5000,mode=0700 none "$0"`, f.path("w1")); code != 0 {
+	if out, code := f.runs("w1", "/bin/sh", "-c", `mkdir "$0" && mount -t tmpfs -o size=256m,nr_inodes=5000,mode=0700 none "$0"`, f.path("w1")); code != 0 {
 		t.Fatal(out)
 	}
 	f.worker("w1", "--cpus", "4", "--task-user", "auto")

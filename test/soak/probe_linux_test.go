@@ -26,12 +26,12 @@ const (
 	goroutines  = "goroutines"
 	descriptors = "descriptors"
 	diskMiB     = "disk, MiB"
-	logsMiB     = "rotated logs, MiB"
+	logsMiB     = "journal and audit, MiB"
 	supervisors = "supervisor's "
 )
 
-// rotatedLogs are the folders that grow up to fixed bounds, which take longer to reach than a soak lasts.
-var rotatedLogs = []string{"journal", "events", "audit"}
+// logFolders are shown, but not judged. Journal and events take hours to reach their bounds, and audit files are never deleted.
+var logFolders = []string{"journal", "events", "audit"}
 
 // sample has figures by name.
 type sample map[string]float64
@@ -85,7 +85,7 @@ func (s sample) addDisk(dataDir string) error {
 			return fs.SkipDir // a copy of the program, beside which a leak would look small
 		}
 		figure := diskMiB
-		if top, _, _ := strings.Cut(strings.TrimPrefix(path, dataDir+"/"), "/"); slices.Contains(rotatedLogs, top) {
+		if top, _, _ := strings.Cut(strings.TrimPrefix(path, dataDir+"/"), "/"); slices.Contains(logFolders, top) {
 			figure = logsMiB
 		}
 		var stat syscall.Stat_t

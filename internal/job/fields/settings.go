@@ -22,9 +22,10 @@ import (
 // The values of a secret are compared only if both specs have one, and the API returns none. So a client that has a
 // plan should use its DifferingSettings, which the coordinator makes with this function and the values.
 func DifferingSettings(stored, wanted *volleyv1.JobSpec) []string {
-	submitted := queuelimits.AsSubmitted(stored)
-	c := comparison{hadQueueValues: submitted != stored}
-	c.compareJobs(submitted, queuelimits.AsSubmitted(wanted))
+	was := queuelimits.AsSubmitted(stored)
+	is := queuelimits.AsSubmitted(wanted)
+	c := comparison{hadQueueValues: was != stored || is != wanted}
+	c.compareJobs(was, is)
 	return c.keys
 }
 
@@ -33,7 +34,7 @@ type comparison struct {
 	keys []string
 	// prefix is that of the step that is being compared, such as "steps.train.".
 	prefix string
-	// hadQueueValues: it is no longer known whether the stored job came with empty resources or with none.
+	// hadQueueValues: it is no longer known whether a job came with empty resources or with none.
 	hadQueueValues bool
 }
 
