@@ -45,7 +45,8 @@ func (c *usageCluster) apply(e *journalv1.Entry) {
 	e.TimeMs = c.now
 	if e.GetUsageMark() == nil {
 		var err error
-		if c.reread, err = Read(bytes.NewReader(snapshotBytesOf(c.t, c.reread))); err != nil {
+		c.reread, err = Read(bytes.NewReader(snapshotBytesOf(c.t, c.reread)))
+		if err != nil {
 			c.t.Fatal(err)
 		}
 	}
