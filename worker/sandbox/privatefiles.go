@@ -12,11 +12,16 @@ import (
 // layoutsDir is the directory in Home that holds what tasks write in images.
 const layoutsDir = "containers"
 
+// slotTmpLink leads to the temporary directory of a slot, whose name may have another number, and an account's id.
+func slotTmpLink(home string, slot int) string {
+	return filepath.Join(home, "tmp", "slot-"+strconv.Itoa(slot))
+}
+
 // FindPrivateFiles returns the directory below Options.Home that holds the /tmp of a task, and in an image also what
-// else it writes. It need not exist. The sandbox may belong to another process, so the directories of ranks and images
+// else it writes; empty: it has none. The sandbox may belong to another process, so the directories of ranks and images
 // are recognized through the task's pid. With 0, the answer is that of the slot.
 func FindPrivateFiles(home string, slot, pid int) string {
-	ofSlot := filepath.Join(home, "tmp", strconv.Itoa(slot))
+	ofSlot, _ := os.Readlink(slotTmpLink(home, slot))
 	seen, err := os.Stat(fmt.Sprintf("/proc/%d/root/tmp", pid))
 	isSeen := func(dir string) bool {
 		info, err := os.Stat(dir)
@@ -28,7 +33,7 @@ func FindPrivateFiles(home string, slot, pid int) string {
 	for parent, tmp := range map[string]string{"tmp": ".", layoutsDir: "tmp"} {
 		entries, _ := os.ReadDir(filepath.Join(home, parent)) // there may be none
 		for _, entry := range entries {
-			if dir := filepath.Join(home, parent, entry.Name()); isSeen(filepath.Join(dir, tmp)) {
+			if dir := filepath.Join(home, parent, entry.Name()); entry.IsDir() && isSeen(filepath.Join(dir, tmp)) {
 				return dir
 			}
 		}

@@ -137,6 +137,18 @@ func (t *Slot) switchJob(job jobKey) error {
 	return nil
 }
 
+// publishTmpDir tells FindPrivateFiles which directory the slot has for itself; empty: none.
+func (t *Slot) publishTmpDir(dir string) {
+	if t.box.opts.User.None || t.box.opts.TmpPrefix != "" {
+		return
+	}
+	link := slotTmpLink(t.box.opts.Home, t.number)
+	_ = os.Remove(link) // there may be none
+	if dir != "" {
+		_ = os.Symlink(dir, link) // without it, the directory is found by the task's pid
+	}
+}
+
 // openOwn gives the slot an enclosure for itself.
 func (t *Slot) openOwn() (err error) {
 	t.vacateOrWarn()
@@ -144,12 +156,15 @@ func (t *Slot) openOwn() (err error) {
 	t.enclosure, err = openEnclosure(t.box, number, t.wantedTenant())
 	if err != nil {
 		t.box.registry.releaseNumber(number)
+	} else {
+		t.publishTmpDir(t.tmpDir)
 	}
 	return err
 }
 
 // vacate gives up the slot's enclosure.
 func (t *Slot) vacate() (err error) {
+	t.publishTmpDir("")
 	switch {
 	case t.shared != nil:
 		t.box.registry.release(t.shared)

@@ -55,7 +55,7 @@ func (c *comparison) compareJobs(stored, wanted *volleyv1.JobSpec) {
 			if wanted.GetGroup() != "" && wanted.GetGroup() != stored.GetGroup() {
 				c.note(r.key)
 			}
-		case "resources": 
+		case "resources":
 			if !c.hadQueueValues || proto.Size(stored.GetResources())+proto.Size(wanted.GetResources()) > 0 {
 				c.compareField(r, stored.ProtoReflect(), wanted.ProtoReflect(), "")
 			}
