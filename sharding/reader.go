@@ -42,6 +42,8 @@ type Reader struct {
 	dir string
 	// copies, if set, is read in place of the files; see MatchesCopies.
 	copies map[string]io.ReaderAt
+	// open, if set, replaces os.Open.
+	open func(name string) (*os.File, error)
 
 	file int // the open file; -1: none
 	f    *os.File
@@ -53,6 +55,9 @@ type Reader struct {
 	path   []byte // FILES: the raw record
 	fields [][]byte
 }
+
+// OpenFilesWith makes the reader call open in place of os.Open, so that a worker can refuse a file.
+func (r *Reader) OpenFilesWith(open func(name string) (*os.File, error)) { r.open = open }
 
 // Close closes the open file.
 func (r *Reader) Close() error {
@@ -167,7 +172,11 @@ func (r *Reader) seek(f int, n uint64) error {
 		if err := checkInfo(info, r.m.files[f]); err != nil {
 			return err
 		}
-		file, err := os.Open(name)
+		open := os.Open
+		if r.open != nil {
+			open = r.open
+		}
+		file, err := open(name)
 		if err != nil {
 			return err
 		}

@@ -133,6 +133,9 @@ func (m manifestSet) newReader(context.Context) (recordReader, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.OpenFilesWith(func(name string) (*os.File, error) {
+		return m.rights.Open(func() (*os.File, error) { return os.Open(name) })
+	})
 	return manifestReader{r, m.rights}, nil
 }
 
