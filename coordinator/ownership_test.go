@@ -257,8 +257,8 @@ var jobCalls = map[string]jobCall{
 	"DeleteJobs": {changes, false, func(id string) proto.Message { return &volleyv1.DeleteJobsRequest{JobIds: []string{id}} }},
 }
 
-// indirectCalls reach jobs by names, keys and digests: see TestSideDoors, TestFlowsOfOthers, and TestOutputsOfOthers in test/e2e.
-var indirectCalls = strings.Fields(`SubmitJob SubmitJobs PlanJob FindMissingBlobs PutBlob PutBlobs GetBlob GetBlobs ReadOutput GetFlow SendFlowEvent MarkStep`)
+// indirectCalls reach jobs by names, keys and digests: see TestSideDoors, TestFlowsOfOthers, and TestOutputsOfOthers and TestShellOnACluster in test/e2e.
+var indirectCalls = strings.Fields(`SubmitJob SubmitJobs PlanJob FindMissingBlobs PutBlob PutBlobs GetBlob GetBlobs ReadOutput GetFlow SendFlowEvent MarkStep OpenShell`)
 
 // otherCalls have nothing of a job in their responses but what is public. Package auth has their roles.
 var otherCalls = strings.Fields(`
@@ -274,7 +274,7 @@ var otherCalls = strings.Fields(`
 	GetUsage ListShares PutShare DeleteShare ListQuotas PutQuota DeleteQuota GetSharePolicy PutSharePolicy`)
 
 // privilegedCalls have all of any job, and are for admins or workers.
-var privilegedCalls = strings.Fields(`BackupCoordinator Connect Exec GetBlock CopyImage PutOutput PutOutputs GetObject PutObject ListObjects DeleteObjects RemoveBlobs`)
+var privilegedCalls = strings.Fields(`BackupCoordinator Connect Exec GetBlock CopyImage PutOutput PutOutputs GetObject PutObject ListObjects DeleteObjects RemoveBlobs ServeShell`)
 
 // TestOwnership makes every call of the API as each of ann's colleagues. It fails for a call that is in
 // none of the lists above.

@@ -309,10 +309,8 @@ func (x *ServeShellRequest) GetOutput() *ExecResponse {
 }
 
 type ServeShellResponse struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Request *OpenShellRequest      `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
-	// In the first message: the Unix account to which the user is bound now.
-	Account       string `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Request       *OpenShellRequest      `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -354,13 +352,6 @@ func (x *ServeShellResponse) GetRequest() *OpenShellRequest {
 	return nil
 }
 
-func (x *ServeShellResponse) GetAccount() string {
-	if x != nil {
-		return x.Account
-	}
-	return ""
-}
-
 var File_volley_v1_shell_proto protoreflect.FileDescriptor
 
 const file_volley_v1_shell_proto_rawDesc = "" +
@@ -383,10 +374,9 @@ const file_volley_v1_shell_proto_rawDesc = "" +
 	"\x06output\x18\x01 \x01(\v2\x17.volley.v1.ExecResponseR\x06output\"\\\n" +
 	"\x11ServeShellRequest\x12\x16\n" +
 	"\x06ticket\x18\x01 \x01(\tR\x06ticket\x12/\n" +
-	"\x06output\x18\x02 \x01(\v2\x17.volley.v1.ExecResponseR\x06output\"e\n" +
+	"\x06output\x18\x02 \x01(\v2\x17.volley.v1.ExecResponseR\x06output\"K\n" +
 	"\x12ServeShellResponse\x125\n" +
-	"\arequest\x18\x01 \x01(\v2\x1b.volley.v1.OpenShellRequestR\arequest\x12\x18\n" +
-	"\aaccount\x18\x02 \x01(\tR\aaccount2\xa9\x01\n" +
+	"\arequest\x18\x01 \x01(\v2\x1b.volley.v1.OpenShellRequestR\arequest2\xa9\x01\n" +
 	"\fShellService\x12J\n" +
 	"\tOpenShell\x12\x1b.volley.v1.OpenShellRequest\x1a\x1c.volley.v1.OpenShellResponse(\x010\x01\x12M\n" +
 	"\n" +
