@@ -30,7 +30,7 @@ var publicFields = map[protoreflect.Name][]protoreflect.Name{
 		"id", "name", "queue", "state", "status_reason", "size", "array", "deferred", "counts", "summary", "created_at", "started_at", "stopped_at",
 		"priority", "successor", "stale_results", "lost_attempts", "labels", "task_ms", "cancelled", "finished_attempts", "nodes",
 		"ranks_per_node", "gang_attempt", "multi_node", "multi_node_sweep", "sweep_task", "user", "interruptions", "cost", "kept_done", "records", "image_wait", "waits", "silence",
-		"group", "hidden", "read_only", "cancelled_by", "terminated", "flow", "flow_id", "pinned", "ages_at", "has_unpublished_parts", "stage_times",
+		"group", "unix_account", "hidden", "read_only", "cancelled_by", "terminated", "flow", "flow_id", "pinned", "ages_at", "has_unpublished_parts", "stage_times",
 	},
 	"Event": {
 		"id", "time", "job_id", "job_name", "queue", "user", "index", "count", "state", "previous_state", "attempt", "node", "exit_code",
