@@ -75,6 +75,11 @@ func runScripts(t *testing.T, quick bool) {
 			e.Setenv("XDG_STATE_HOME", filepath.Join(e.WorkDir, "state"))
 			e.Setenv("STORED", stored)
 			e.Setenv("UV_BIN", uv)
+			// With --allow-metadata and ids that no real worker has, a sandbox leaves the machine's routing rules alone.
+			e.Setenv("TASK_USER", "auto")
+			if os.Geteuid() == 0 {
+				e.Setenv("TASK_USER", "1950000000-1950065535")
+			}
 			e.Vars = append(e.Vars, envtest.Fixed()...)
 			// Under -race every process would sleep a second before it exits.
 			e.Setenv("GORACE", "atexit_sleep_ms=0")

@@ -2,6 +2,7 @@
 """The same calls against `volley dev`, a cluster, and SSH hosts."""
 
 import importlib
+import os
 import subprocess
 import sys
 import tempfile
@@ -45,9 +46,8 @@ def test_cluster():
         call("coordinator", "init", f"--data={data}/c", "--name=c", f"--advertise={address}", "--context=test")
         with running(find_program(), "coordinator", f"--data={data}/c", f"--listen={address}"):
             token = call("token", "create", "--role=worker", "--output=name").decode().strip()
-            with running(
-                find_program(), "worker", f"--data={data}/w", "--name=w1", f"--join={address}", f"--token={token}", "--notices=none"
-            ):
+            flags = ["--notices=none", "--allow-metadata", "--task-user=1960000000-1960065535" if os.geteuid() == 0 else "--task-user=auto"]
+            with running(find_program(), "worker", f"--data={data}/w", "--name=w1", f"--join={address}", f"--token={token}", *flags):
                 wait_until(lambda: b"READY" in call("nodes"))
                 assert run_and_get_node() == "w1"
 

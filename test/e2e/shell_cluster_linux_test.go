@@ -28,7 +28,8 @@ func newShellLab(t *testing.T) shellLab {
 		envtest.Missing(t, "a sandbox needs root")
 	}
 	c := shellLab{newGossips(t, 2)}
-	worker := c.start("worker", "--notices", "none", "--allow-metadata", "--http", "off", "--cpus", "4", "--data", c.data("w1"), "--name", "w1", "--join", c.addr, "--token", c.token("worker"))
+	worker := c.start("worker", "--notices", "none", "--allow-metadata", "--task-user", "1940000000-1940065535", "--http", "off",
+		"--cpus", "4", "--data", c.data("w1"), "--name", "w1", "--join", c.addr, "--token", c.token("worker"))
 	t.Cleanup(func() {
 		worker.stop(t)
 		c.report("w1", worker)

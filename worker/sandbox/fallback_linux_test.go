@@ -56,10 +56,7 @@ func TestWithoutRoot(t *testing.T) {
 // reason.
 func TestStates(t *testing.T) {
 	var logged bytes.Buffer
-	s, err := Open(Options{Home: t.TempDir(), Logger: slog.New(slog.NewTextHandler(&logged, nil))})
-	must(t, err)
-	defer closeBox(t, s)
-	states := s.States()
+	states := newWorker(t, User{}, func(o *Options) { o.Logger = slog.New(slog.NewTextHandler(&logged, nil)) }).box.States()
 	if len(states) != len(allLayers) {
 		t.Errorf("%d layers told of, want %d", len(states), len(allLayers))
 	}

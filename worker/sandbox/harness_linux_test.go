@@ -56,6 +56,7 @@ func newWorker(t *testing.T, user User, change ...func(*Options)) *testWorker {
 	opts := Options{
 		Home: w.home, Work: w.work, Visible: []string{w.work, w.sock}, ReadOnly: []string{w.bin},
 		User: user, MaxProcesses: maxTestProcesses,
+		AllowMetadata: true, // TestMetadata tries the routing rules in a network of its own
 	}
 	for _, f := range change {
 		f(&opts)
@@ -63,7 +64,7 @@ func newWorker(t *testing.T, user User, change ...func(*Options)) *testWorker {
 	var err error
 	w.box, err = Open(opts)
 	must(t, err)
-	t.Cleanup(func() { closeBox(t, w.box) })
+	t.Cleanup(func() { must(t, w.box.Close()) })
 	w.run, err = runner.New(runner.Options{NoCgroups: true})
 	must(t, err)
 	t.Cleanup(func() { must(t, w.run.Close()) })
@@ -264,13 +265,4 @@ func (w *testWorker) spec(attempt string, args ...string) *runner.Spec {
 		Path: w.path("bin", "task"), Args: append([]string{"task"}, args...), Dir: "/",
 		Env: []string{attemptVariable + "=" + attempt, noLinger},
 	}
-}
-
-// closeBox also takes the routing rules away, which are meant to stay.
-func closeBox(t *testing.T, s *Sandbox) {
-	t.Helper()
-	if s.switchesUser {
-		must(t, allowMetadata(s.uids()))
-	}
-	must(t, s.Close())
 }

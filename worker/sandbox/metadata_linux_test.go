@@ -20,13 +20,14 @@ import (
 // services answers, the user of a task does not reach it, and root does.
 func TestMetadata(t *testing.T) {
 	w := newWorker(t, User{})
+	must(t, os.Chmod(w.home, 0o755)) // some users below start the program without a sandbox
 	image := makeImage(t, w.home)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		runtime.LockOSThread() // and never unlocked: it has another network
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-			if w.box.States().On(LayerMetadata) {
+			if w.box.States().On(LayerFiles) {
 				t.Errorf("no network to try in: %v", err)
 			}
 			return
