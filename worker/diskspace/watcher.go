@@ -32,13 +32,18 @@ type Free struct {
 	Inodes int64 // negative: the file system has no fixed number
 }
 
-// Stat returns the space on the disk of dir that is free for users other than root.
+// Stat returns the space on the disk of dir that is free for users other than root. A disk that has turned read-only, as
+// after an error, has none.
 func Stat(dir string) (Free, error) {
 	var s syscall.Statfs_t
 	if err := syscall.Statfs(dir, &s); err != nil {
 		return Free{}, fmt.Errorf("free space of %s: %w", dir, err)
 	}
 	r := Free{Bytes: int64(s.Bavail) * int64(s.Bsize), Inodes: int64(s.Ffree)} //nolint:unconvert // the types differ from system to system
+	const readOnlyFlag = 1 // ST_RDONLY of Linux, MNT_RDONLY of macOS
+	if s.Flags&readOnlyFlag != 0 {
+		r.Bytes = 0
+	}
 	if s.Files == 0 {
 		r.Inodes = -1
 	}
