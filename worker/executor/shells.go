@@ -39,6 +39,7 @@ exec /bin/sh`
 type Shells struct {
 	p     *Processes
 	count atomic.Int32 // of open calls
+	notes taskdir.NoteWriter
 
 	mu        sync.Mutex
 	standIns  map[string]*standIn // by taskdir.KeptDir
@@ -65,8 +66,11 @@ func (s *Shells) HandlerFor(coordinator volleyv1.ShellServiceClient) func(contex
 
 func (s *Shells) serveShell(shell *peer.Shell, attempt visit.Attempt) error {
 	start := shell.Start
+	unwritable := s.notes.RetryJob(s.p.work, attempt.Job)
 	proc, note := s.awaitTask(shell.Context(), attempt)
 	switch {
+	case note == nil && unwritable != nil:
+		return fmt.Errorf("node %s cannot prepare a shell: %w", s.p.cfg.Name, unwritable)
 	case note == nil:
 		return fmt.Errorf("node %s has no running process of %s, and no record of its failure", s.p.cfg.Name, start.GetJobId())
 	case start.GetPort() != 0:

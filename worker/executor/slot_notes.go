@@ -91,7 +91,7 @@ func (n *slotNotes) write(path string) error {
 		}
 		return isSecret
 	})
-	return taskdir.WriteJSON(path, note)
+	return n.p.Shells.notes.Write(path, note)
 }
 
 // end is called before the worker cleans the directory. An abandoned process runs on, and keeps its note.
@@ -129,7 +129,7 @@ func (n *slotNotes) noteFailure(s *Slot, c *execution) (err error) {
 		n.note.Layout = fmt.Sprint("layout-", c.index)
 	}
 	if failures == 1 || c.project != nil {
-		err = taskdir.WriteJSON(filepath.Join(filepath.Dir(path), n.note.Layout), stage.LayoutOf(s.projectOf(c)))
+		err = n.p.Shells.notes.Write(filepath.Join(filepath.Dir(path), n.note.Layout), stage.LayoutOf(s.projectOf(c)))
 	}
 	n.note.Files = map[string][]byte{}
 	for _, file := range []string{c.recordsPath, filepath.Join(c.dir, script.FileName)} {

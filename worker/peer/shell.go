@@ -97,7 +97,11 @@ func (s *Shell) RunBeside(task Rank, b *runner.Beside) error {
 
 // RelayPort connects the user with Start.Port, until either side hangs up.
 func (s *Shell) RelayPort() error {
-	conn, err := new(net.Dialer).DialContext(s.Context(), "tcp", "localhost:"+strconv.Itoa(int(s.Start.GetPort())))
+	port := strconv.Itoa(int(s.Start.GetPort()))
+	conn, err := new(net.Dialer).DialContext(s.Context(), "tcp", "[::1]:"+port)
+	if err != nil {
+		conn, err = new(net.Dialer).DialContext(s.Context(), "tcp", "127.0.0.1:"+port)
+	}
 	if err != nil {
 		return fmt.Errorf("nothing answers on port %d of the task's node: %w", s.Start.GetPort(), err)
 	}

@@ -33,3 +33,21 @@ func TestRestoreFollowsNoLinkOfTheTask(t *testing.T) {
 		t.Error("the records have stayed")
 	}
 }
+
+func TestNoteOfAFailureWaitsForTheDisk(t *testing.T) {
+	t.Parallel()
+	data := t.TempDir()
+	work := data + "/work"
+	attempt := visit.Attempt{Job: 1, Number: 1}
+	must(t, os.WriteFile(data+"/notes", nil, 0o600)) // in the way of the folder
+	var notes NoteWriter
+	_ = notes.Write(NotePath(work, attempt, Failed), Note{Count: 1, Dir: "/there"})
+	if err := notes.RetryJob(work, 1); err == nil {
+		t.Error("no error while the note cannot be written")
+	}
+	must(t, os.Remove(data+"/notes"))
+	must(t, notes.RetryJob(work, 1))
+	if note := FindFailure(work, attempt); note == nil || note.Dir != "/there" {
+		t.Errorf("got %+v", note)
+	}
+}
