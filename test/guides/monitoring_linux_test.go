@@ -124,7 +124,7 @@ func startMonitoredCluster(t *testing.T, bin string) *monitoredCluster {
 		if n > 1 {
 			c.run(fmt.Sprintf("volley coordinator join --data %s --name %[1]s --join 127.0.0.1:7480 --token %s", name, c.createToken("coordinator")))
 		}
-		c.coordinators[name] = c.start(fmt.Sprintf("volley coordinator --data %s --store store --listen 127.0.0.%d:7480 --http 127.0.0.%[2]d:7482", name, n))
+		c.coordinators[name] = c.start(fmt.Sprintf("volley coordinator --data %s --store store --listen 127.0.0.%d:7480 --http 127.0.0.%[2]d:7481", name, n))
 	}
 	waittest.Until(t, "three voters", func() bool { return strings.Count(c.run("volley coordinator status"), "follower") == 2 })
 	c.start("volley worker --data disk/worker --store store --name node-1 --fake-gpus gpus.yaml --notices none --peer off --task-user none" +
