@@ -13,6 +13,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/progress"
+	"github.com/volley-batch/volley/internal/job/queuelimits"
 	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -102,11 +103,20 @@ func runWhy(ctx context.Context, a *app, name string) error {
 			addGPUUseFact(&f, d.GetJob())
 			addSummaryFacts(&f, d)
 		}
+		addQueueLimitsFact(&f, d)
 		if addDefinitionFacts(&f, d); len(f.rows) > 0 {
 			_, err = fmt.Fprintf(a.out, "\n%s", f.String())
 		}
 		return err
 	})
+}
+
+// addQueueLimitsFact names the limits that may have ended a task, and that its user cannot find in the job file.
+func addQueueLimitsFact(f *facts, d *volleyv1.JobDetail) {
+	given := queuelimits.DescribeGiven(d.GetSpec())
+	if given != "" && d.GetJob().GetCounts().GetFailed() > 0 {
+		f.add("limits", "%s (from queue %s, since the job sets none)", given, render.Clean(d.GetSpec().GetQueue()))
+	}
 }
 
 // addSummaryFacts adds what an explanation leaves out: the summary of a flow, or another job's warnings.
