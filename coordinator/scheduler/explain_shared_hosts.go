@@ -55,7 +55,7 @@ func explainSharedHosts(s *state.State, j *state.Job, what string, now int64, r 
 		r.Reason += "; " + strings.Join(rules, "; ")
 	}
 	if len(full) > 0 {
-		r.Reason += "; a full disk keeps tasks from starting on " + strings.Join(full[:min(len(full), maxNamedObstacles)], ", ") + " (see `volley nodes`)"
+		r.Reason += "; a full disk keeps tasks from starting on " + strings.Join(full[:min(len(full), maxNamedObstacles)], ", ") + " (see `volley nodes`, and `volley du` for the jobs that hold the space)"
 	}
 	if len(avoided) > 0 {
 		r.Reason += "; the job avoids " + strings.Join(avoided, ", ") + ", where its tasks have failed"

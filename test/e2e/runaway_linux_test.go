@@ -47,10 +47,10 @@ func TestOnlyTheFillerOfADiskIsCharged(t *testing.T) {
 		fill, atEnd string
 		staysFull   bool
 	}{
-		"files stay":   {fmt.Sprintf(fillBytes, "dump"), "true", true},
+		"outputs stay": {fmt.Sprintf(fillBytes, "dump") + "\noutputs: [dump]", "true", true},
 		"files vanish": {fmt.Sprintf(fillBytes, "dump"), "rm dump", false},
 		"private tmp":  {fmt.Sprintf(fillBytes, "/tmp/dump"), "true", false},
-		"inodes":       {fillInodes, "true", true},
+		"inodes":       {fillInodes, "true", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := fieldWithSmallDisk(t)
@@ -75,6 +75,16 @@ func TestOnlyTheFillerOfADiskIsCharged(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRetriesOfAFillerLeaveTheNodeOpen(t *testing.T) {
+	f := fieldWithSmallDisk(t)
+	filler := f.submit("run: cat /dev/zero > dump\nretry: {attempts: 3}\noutputs: [model]")
+	f.until("its last attempt", func() bool { return f.job(filler).GetCounts().GetFailed() == 1 })
+	if told := f.volley("why", filler); !strings.Contains(told, "largest files were deleted") {
+		t.Errorf("why does not tell of the deletion: %s", told)
+	}
+	f.volley("wait", f.submit("run: 'true'"))
 }
 
 func signalShellsThatTrap(f *field) {

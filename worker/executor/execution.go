@@ -47,6 +47,7 @@ type execution struct {
 
 	proxyState []byte // see taskproxy.Job.Connect; nil: its job has no `proxy`
 
+	disk         *diskUse            // nil: it has not started, or is a warm program
 	metricFiles  *metricfiles.Reader // nil: they are not read
 	workdirVisit *workdirVisit       // nil: it has its own directory, or was adopted
 

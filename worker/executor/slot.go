@@ -865,9 +865,9 @@ func (s *Slot) awaitExit(c *execution, proc process, began time.Time, r *Result)
 	}
 	s.setHost(t, proc)
 	t.setProcessPlace(placeOfProcess(s, c, proc, nil))
-	disk := beginDiskUse(s, c, proc, &t.pid)
+	c.disk = beginDiskUse(s, c, proc, &t.pid)
 	exit, err := proc.wait(s.onPID)
-	diskBlame := disk.end(&exit, err)
+	diskBlame := c.disk.end(&exit, err)
 	t.setProcessPlace(processPlace{})
 	s.reads.observer.End()
 	s.setHost(t, nil)
@@ -981,6 +981,7 @@ func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
 	if !recycled && c.ownDir && r.succeeded() {
 		s.readResultsInSubfolder(c, &merged)
 	}
+	merged.Remark(freeFilledDisk(s.p, c, r))
 	merged.Remark(c.unsetVariable)
 	merged.Remark(s.p.Disk.Remark(r.Outcome != volleyv1.Outcome_OUTCOME_UNSPECIFIED))
 	merged.Remark(checkpointRemark)

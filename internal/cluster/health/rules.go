@@ -106,7 +106,7 @@ func Rules() []Rule {
 		},
 		{
 			Kind: NodeDiskFull, Severity: Critical, find: ofLiveNodes(describeFullNodeDisk),
-			remedy: "free some space there (`volley rm` deletes jobs that have ended); it then takes work again",
+			remedy: "free some space there (`volley du` shows which jobs hold it, `volley rm` deletes them); it then takes work again",
 		},
 		{
 			Kind: CoordinatorDiskFull, Severity: Critical, find: ofCoordinators(describeFullCoordinatorDisk),

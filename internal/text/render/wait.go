@@ -100,7 +100,7 @@ func WaitRemedy(w *volleyv1.Wait) string {
 		if strings.Contains(w.GetDetail(), "/volley-launched-") { // such a directory has no jobs of earlier runs
 			return "free some space there, or give the pool's workers a folder on a larger disk with --worker-arg=--data=DIR"
 		}
-		return "free some space there (`volley rm` deletes jobs that have ended); the tasks then start by themselves"
+		return "free some space there (`volley du` shows which jobs hold it, `volley rm` deletes them); the tasks then start by themselves"
 	case volleyv1.WaitKind_WAIT_KIND_PAUSE:
 		if w.GetRate() != "" {
 			return fmt.Sprintf("the tasks go on by themselves then; `volley limit set %s` can allow more", Clean(w.GetLimit()))

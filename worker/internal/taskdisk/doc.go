@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package taskdisk measures what running tasks have written to the worker's disk. It kills a task that exceeds its
-// limit, and says who has filled the disk.
+// limit, says who has filled the disk, and deletes the largest files of that task if it fails (see leftovers.go).
 //
 // File systems with quotas are rare on nodes, so files are counted. That happens only for a task with a limit, and for all
 // tasks while the disk runs short. A limit can thus be exceeded by what is written between two counts, which are about a
 // second apart. The free space is read more often as it shrinks, because a runaway task may delete its files the moment
 // that it fails. What a count has found is remembered with each task (see blame.go).
 //
-// A [Guard] is safe for concurrent use. Only Run, Look and the End of a process that has failed block on the disk.
+// A [Guard] is safe for concurrent use. Only Run, Look, DebtOf and the End of a process that has failed block on the disk.
 package taskdisk

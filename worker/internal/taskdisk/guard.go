@@ -120,6 +120,20 @@ func (g *Guard) End(p *Process, hasFailed bool) (blame Blame) {
 	return blame
 }
 
+// DebtOf returns what a process that has ended must give back: nothing, unless its own files have filled the disk.
+func (g *Guard) DebtOf(p *Process) Debt {
+	g.looking.Lock()
+	defer g.looking.Unlock()
+	if p.blame != Itself {
+		return Debt{}
+	}
+	free, err := g.cfg.Stat(g.cfg.Dir)
+	if err != nil {
+		return Debt{}
+	}
+	return debtAt(free, p.mostFree, g.cfg.MinBytes)
+}
+
 // WasShort reports whether the disk was short of space at the last look.
 func (g *Guard) WasShort() bool {
 	g.mu.Lock()

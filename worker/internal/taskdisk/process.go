@@ -37,9 +37,13 @@ type Process struct {
 
 func (p *Process) countNamedFiles() usage {
 	u := usage{seen: map[uint64]bool{}}
-	u.addTree(p.Dir, func(path string, info fs.FileInfo) bool { return info.ModTime().Before(p.began) && p.IsInput(path) })
+	u.addTree(p.Dir, p.isUnchangedInput)
 	u.addTree(p.TmpDir(p.PID()), nil)
 	return u
+}
+
+func (p *Process) isUnchangedInput(path string, info fs.FileInfo) bool {
+	return info.ModTime().Before(p.began) && p.IsInput(path)
 }
 
 // noteFree takes a reading of the disk, and forgets a shortage that is long over.
