@@ -89,7 +89,8 @@
 // instead of the task being killed, and it holds per process. RLIMIT_AS would
 // also count what is only reserved, and stop every program that maps a large
 // address space up front (CUDA, Java, Go) at once. With Limits.SampleMemory no rlimit is set: the sampler
-// kills a task whose processes together use more, so it can be above its limit for a moment.
+// kills a task whose processes together use more, so it can be above its limit for a moment. It does so too
+// where the worker may not set the rlimit (isRlimitRefused).
 //
 // Device nodes are hidden by the devices controller of version 1, or by a program at the device hook of
 // the task's cgroup of version 2. A mount namespace with its own /dev instead would need one more for

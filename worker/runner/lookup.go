@@ -196,6 +196,28 @@ func startError(spec *Spec, err error) error {
 	return &StartError{Reason: reason, Err: err}
 }
 
+// explainClosedDir replaces the error of a start if user, or for nil the worker, cannot enter the working directory.
+// The system reports that like a program that may not be run.
+func explainClosedDir(spec *Spec, user *syscall.Credential, err error) error {
+	if !errors.Is(err, syscall.EACCES) || spec.Dir == "" || spec.Container != nil {
+		return err
+	}
+	var rights *filerights.Rights
+	if user != nil {
+		rights = &filerights.Rights{UID: user.Uid, GID: user.Gid, Groups: user.Groups}
+	}
+	if _, dirErr := rights.Stat(spec.Dir + "/."); !errors.Is(dirErr, syscall.EACCES) {
+		return err
+	}
+	reason := fmt.Sprintf("working directory %q: permission denied", spec.Dir)
+	if account := spec.Owner.Account; account != nil {
+		reason += " for the account " + account.Name
+	} else if user != nil {
+		reason += "; tasks run as your Unix account only after an admin's `volley identity bind USER ACCOUNT`"
+	}
+	return &StartError{Reason: reason, Err: err}
+}
+
 // withoutPath strips the operation and the path, which the caller's text has.
 func withoutPath(err error) error {
 	if pe, ok := errors.AsType[*os.PathError](err); ok {

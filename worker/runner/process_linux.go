@@ -120,6 +120,22 @@ func forkWithRlimit(path string, args []string, attr *syscall.ProcAttr, dataByte
 	return pid, nil
 }
 
+// isRlimitRefused reports whether this thread may not set RLIMIT_DATA for a process of user; nil: its own. Another user's
+// process, and a value above the hard limit, take CAP_SYS_RESOURCE (prlimit(2)), which root often lacks in a container.
+func isRlimitRefused(user *syscall.Credential, dataBytes int64) bool {
+	var sets [2]unix.CapUserData
+	err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &sets[0])
+	if err == nil && sets[0].Effective&(1<<unix.CAP_SYS_RESOURCE) != 0 {
+		return false
+	}
+	if user != nil && (int(user.Uid) != os.Getuid() || int(user.Gid) != os.Getgid()) {
+		return true
+	}
+	var own unix.Rlimit
+	err = unix.Getrlimit(unix.RLIMIT_DATA, &own)
+	return err == nil && uint64(dataBytes) > own.Max
+}
+
 func limitOrKill(pid int, dataBytes int64) error {
 	limit := unix.Rlimit{Cur: uint64(dataBytes), Max: uint64(dataBytes)}
 	if err := unix.Prlimit(pid, unix.RLIMIT_DATA, &limit, nil); err != nil {

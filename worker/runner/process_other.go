@@ -18,6 +18,8 @@ import (
 // worker too.
 const haveRlimits = false
 
+func isRlimitRefused(*syscall.Credential, int64) bool { return false }
+
 func newSysProcAttr() syscall.SysProcAttr { return syscall.SysProcAttr{Setpgid: true} }
 
 func closeOnExecAll() { closeOnExecDir("/dev/fd") }

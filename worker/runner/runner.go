@@ -195,7 +195,7 @@ func (r *Runner) NoCgroups() error { return r.noGroups }
 
 // WarnNoCgroups logs what becomes of the limits of tasks without cgroups.
 func WarnNoCgroups(log *slog.Logger, reason string) {
-	log.Warn("cgroups are not usable: memory limits become RLIMIT_DATA of each process, which also counts the stacks of threads (jobs of AWS Batch are sampled instead); cpu limits are not enforced",
+	log.Warn("cgroups are not usable: memory limits become RLIMIT_DATA of each process, which also counts the stacks of threads (jobs of AWS Batch, and tasks for which the worker may not set it, are sampled instead); cpu limits are not enforced",
 		"reason", reason, "memory_enforced", haveRlimits)
 }
 

@@ -187,6 +187,7 @@ func (s *Slot) start(spec *Spec, sharer Sharer) (*Task, error) {
 		err = s.startLimited(t, spec, limits)
 	}
 	t.standby.closeTaskEnd()
+	err = explainClosedDir(spec, t.user, err) // while the thread sees the files as the task does
 	s.leave(spec)
 	s.attr.Env = nil
 	if err != nil {
@@ -303,7 +304,7 @@ func (s *Slot) startLimited(t *Task, spec *Spec, limits Limits) error {
 	t.startedAt = time.Now()
 	var err error
 	switch {
-	case limits.SampleMemory:
+	case limits.SampleMemory || isRlimitRefused(t.user, limits.MemoryBytes):
 		t.guard.limit = limits.MemoryBytes
 		t.pid, err = s.fork(spec, 0)
 	case s.r.rlimits:
