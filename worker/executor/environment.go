@@ -50,6 +50,7 @@ func provideEnvironment(ctx context.Context, p *preparer, j *Job, worker *worker
 	if cfg.slotsHaveOwnUsers() {
 		r.Owner = cfg.owners.ownerOf(j).name
 	}
+	r.Account = cfg.owners.ownerOf(j).accountRightsIn(want.GetInstalled().GetDir())
 	if r.HasOtherUser {
 		r.Env = append(addProxyVariables(slices.Clone(worker.base), os.Environ()), "HOME=/nonexistent", "PATH="+readablePath(cfg, worker))
 	}

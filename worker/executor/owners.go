@@ -135,3 +135,20 @@ func (o *jobOwner) rightsAt(path string, cfg *Config) *filerights.Rights {
 	}
 	return o.rights
 }
+
+// accountRightsIn returns those of the account; nil: there is none, or its tasks do not find dir as the node has it.
+func (o *jobOwner) accountRightsIn(dir string) *filerights.Rights {
+	if o.account == nil {
+		return nil
+	}
+	resolved, err := filerights.Get(o.rights, func() (string, error) { return filepath.EvalSymlinks(dir) })
+	if err != nil || o.rights.IsClosed(resolved) {
+		return nil
+	}
+	for _, private := range []string{"/tmp", "/var/tmp", "/dev/shm"} { // each task has its own
+		if sandbox.IsWithin(dir, private) || sandbox.IsWithin(resolved, private) {
+			return nil
+		}
+	}
+	return o.rights
+}

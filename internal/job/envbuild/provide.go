@@ -23,6 +23,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/gpulib"
 	"github.com/volley-batch/volley/internal/job/pyenv"
+	"github.com/volley-batch/volley/internal/sys/filerights"
 	"github.com/volley-batch/volley/internal/sys/hostcache"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -48,6 +49,8 @@ type Request struct {
 	// Sandbox is nil if tasks have none. HasOtherUser says that their user is not that of this process.
 	Sandbox      Sandbox
 	HasOtherUser bool
+	// Account, unless nil, is that other user, with whose rights the submitter's environment is looked for.
+	Account *filerights.Rights
 	// Owner, unless empty, is the only user whose jobs get this build: packages run code, and one recipe need not always bring the same.
 	Owner string
 	// LeavesUvToTasks says that `uv run` makes its own environment, if the node has uv.
@@ -186,11 +189,19 @@ func (r *Request) findLacking(ctx context.Context) (lacking string, mayDoWithout
 }
 
 // seesInstalled reports whether tasks can use the submitter's environment at its own path.
-func (r *Request) seesInstalled() bool {
+func (r *Request) seesInstalled() (isSeen bool) {
+	if r.HasOtherUser && r.Account == nil {
+		return false
+	}
 	want := r.Spec.GetEnvironment()
 	dir := want.GetInstalled().GetDir()
-	return !r.HasOtherUser && want.GetRecipe().GetPlatform() == pyenv.Platform && dir != "" && pyenv.FindProgram(dir+"/bin", "python") != "" &&
-		bytes.Equal(pyenv.Fingerprint(dir), want.GetInstalled().GetFingerprint())
+	if want.GetRecipe().GetPlatform() != pyenv.Platform || dir == "" {
+		return false
+	}
+	r.Account.Try(func() {
+		isSeen = pyenv.FindProgram(dir+"/bin", "python") != "" && bytes.Equal(pyenv.Fingerprint(dir), want.GetInstalled().GetFingerprint())
+	})
+	return isSeen
 }
 
 // canRunInstalled reports whether the input with the submitter's environment works on this node.
