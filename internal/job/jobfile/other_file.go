@@ -49,7 +49,8 @@ func describeOtherFile(name string, src []byte, root *node, on string) (what, hi
 		if !ok {
 			return "a script for " + s.name, "its array indexes cannot be read; docs/migrating.md shows how to write a job file for it"
 		}
-		return "a script for " + s.name, fmt.Sprintf("`volley run %s-- %s %s` runs it; docs/migrating.md shows how to translate its %s lines", flags, program, file, s.prefix)
+		return "a script for " + s.name, fmt.Sprintf("`volley run %s-- %s %s` runs it; docs/migrating.md shows how to translate its %s lines; "+
+			"on a shared home, add --set workdir=. to start it in this folder", flags, program, file, s.prefix)
 	}
 	ext := strings.ToLower(filepath.Ext(name))
 	switch base := filepath.Base(name); {

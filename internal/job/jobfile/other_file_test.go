@@ -23,6 +23,7 @@ func TestOtherFiles(t *testing.T) {
 		{"Snakefile", "rule all:\n    input: \"x.txt\"\n", "a Snakefile", "snakemake"},
 		{"points.csv", "a,b\n1,2\n", "a table", "map: {over: points.csv}"},
 		{"nb.ipynb", `{"cells": [], "nbformat": 4}`, "a notebook", "jupyter execute nb.ipynb"},
+		{"home.sbatch", "#SBATCH -N 1\necho\n", "a script for Slurm", "add --set workdir=."},
 		{stdinName, "#SBATCH -N 1\necho\n", "a script for Slurm", "bash FILE"},
 	} {
 		_, err := Parse(tt.name, []byte(tt.text))

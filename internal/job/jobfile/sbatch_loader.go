@@ -192,9 +192,6 @@ func (s *sbatchLoader) tellPlan(plan sbatch.Plan) {
 	if len(plan.Ignored) > 0 {
 		s.warn("these #SBATCH options have no effect: "+strings.Join(plan.Ignored, ", "), "docs/pools-ssh-slurm.md says what takes their place")
 	}
-	if s.directives.HasAny("--array") && s.Spec.GetSpace() == nil {
-		s.warn("the script has --array, but the job has one task", "`volley run SCRIPT` prints the command for all indexes")
-	}
 	if plan.SharesJobID {
 		s.warn("tasks in one allocation have the same SLURM_JOB_ID", "name files after VOLLEY_JOB_ID and VOLLEY_INDEX instead")
 	}

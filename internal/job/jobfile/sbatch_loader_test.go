@@ -64,3 +64,17 @@ func TestHintKeepsTarget(t *testing.T) {
 		}
 	}
 }
+
+func TestWarningOfUnusedArray(t *testing.T) {
+	t.Parallel()
+	for keys, want := range map[string]int{"": 1, "workdir: .": 1, "array: 4": 0, "env: {SLURM_ARRAY_TASK_ID: '2'}": 0} {
+		dir := tree(t, map[string]string{"job.yaml": "command: [bash, job.sbatch]\n" + keys, "job.sbatch": "#SBATCH --array=0-3\necho\n"})
+		l, err := Load(t.Context(), filepath.Join(dir, "job.yaml"), Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if strings.Count(fmt.Sprint(l.Warnings), "has --array") != want {
+			t.Errorf("%q: warnings %v, want %d about the array", keys, l.Warnings, want)
+		}
+	}
+}
