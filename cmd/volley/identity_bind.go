@@ -68,6 +68,7 @@ func bindAccount(ctx context.Context, a *app, user, account string) error {
 			return err
 		case account != "":
 			a.printf("new jobs of %s run as the account %s\n", user, account)
+			remarkOnMissingLogin(ctx, a, s, user)
 		case earlier != "":
 			a.printf("%s is no longer bound to the account %s\n", user, render.Clean(earlier))
 		default:
@@ -84,4 +85,15 @@ func bindAccount(ctx context.Context, a *app, user, account string) error {
 		}
 		return err
 	})
+}
+
+// remarkOnMissingLogin helps to notice a misspelled name. Binding before the first login is no mistake.
+func remarkOnMissingLogin(ctx context.Context, a *app, s *session, user string) {
+	identities, err := s.Identities(ctx, &volleyv1.ListIdentitiesRequest{})
+	hasLogin := slices.ContainsFunc(identities, func(i *volleyv1.Identity) bool {
+		return i.GetName() == user && pki.Role(i.GetRole()).IsUser() && !i.GetRevoked()
+	})
+	if err == nil && !hasLogin {
+		fmt.Fprintf(a.err, "%s has no login: check the name with `volley identity ls`, or give it out with `volley token create --role submitter --name %[1]s`\n", user)
+	}
 }

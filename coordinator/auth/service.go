@@ -244,7 +244,7 @@ func (s *Service) Revoke(ctx context.Context, req *volleyv1.RevokeRequest) (*vol
 		return nil, invalidArgument("serial %q and role %q, name %q: give a serial, or role and name", truncate(req.GetSerial()), truncate(req.GetRole()), truncate(req.GetName()))
 	case req.GetSerial() != "":
 		if !serialRE.MatchString(req.GetSerial()) {
-			return nil, invalidArgument("serial %q: want 32 hexadecimal digits", truncate(req.GetSerial()))
+			return nil, invalidArgument("serial %q: want 32 hexadecimal digits, or ROLE/NAME, as in %q", truncate(req.GetSerial()), "submitter/"+truncate(req.GetSerial()))
 		}
 		// The newest serial of an identity revokes its name. Otherwise a
 		// certificate that is being renewed, or was renewed since the serial was

@@ -57,7 +57,9 @@ volley "${worker[@]}" --name plain --data $site/plain --token "$(token worker pl
 plain=$!
 job=$(ann submit -o name --set array=2 -- bash job.sbatch)
 await says 'plain cannot run tasks as the account alee: .*root' ann why "$job"
-volley "${worker[@]}" --name full --data $site/full --token "$(token worker full)" > $site/full.log 2>&1 &
+# As in many containers, this worker has no cgroups and may not set the rlimits of other users.
+mount -t tmpfs -o ro none /sys/fs/cgroup
+setpriv --bounding-set -sys_resource --inh-caps -sys_resource volley "${worker[@]}" --name full --data $site/full --token "$(token worker full)" > $site/full.log 2>&1 &
 ann wait "$job"
 test "$(cat out.1)" = 'alee alee /home/alee'
 test "$(stat -c %U out.0 /home/vision/shared | uniq)" = alee
@@ -93,6 +95,25 @@ ann schedule run nightly
 await test -e by-schedule
 stat -c %U table.jsonl by-flow by-schedule by-rank2 > $site/owners
 test "$(uniq $site/owners)" = alee
+
+# Memory limits hold all the same.
+ann run --set resources.memory=64MiB -- true
+says 'OutOfMemory|out of memory' ann run --set resources.memory=32MiB -- sh -c 'dd if=/dev/zero bs=80M count=1 | sleep 1000'
+
+# Her environment is used where it is.
+as_alee python3 -m venv --without-pip venv
+as_alee touch "$(echo venv/lib/*/site-packages)/hers.py"
+as_alee tee where.py <<< 'import hers; print(hers.__file__)'
+says '^/home/alee/venv/lib' as_alee PIP_NO_INDEX=1 PATH="/home/alee/venv/bin:$PATH" volley run --logs --set workdir=. -- python where.py
+
+# Mistakes are explained.
+says '"/home/alee": permission denied' bob run --set workdir=. -- ls
+grep -q 'identity bind' $site/last.log
+install -m 700 /bin/true $site/bin/closed
+says 'command .*closed": permission denied' bob run -- closed
+says submitter/ann volley identity revoke ann
+says 'anne has no login' volley identity bind anne alee
+test -z "$(volley identity bind ann alee 2>&1 > /dev/null)"
 
 # A worker that is not root serves its own account.
 ann "${worker[@]}" --name own --data /home/vision/worker --token "$(token worker own)" --label kind=own > $site/own.log 2>&1 &
