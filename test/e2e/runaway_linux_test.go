@@ -47,10 +47,11 @@ func TestOnlyTheFillerOfADiskIsCharged(t *testing.T) {
 		fill, atEnd string
 		staysFull   bool
 	}{
-		"outputs stay": {fmt.Sprintf(fillBytes, "dump") + "\noutputs: [dump]", "true", true},
+		"files stay":   {fmt.Sprintf(fillBytes, "dump"), "true", true},
+		"outputs stay": {fmt.Sprintf(fillBytes, "dump") + "\noutputs: [dump]\nresources: {disk: 1TiB}", "true", true},
 		"files vanish": {fmt.Sprintf(fillBytes, "dump"), "rm dump", false},
 		"private tmp":  {fmt.Sprintf(fillBytes, "/tmp/dump"), "true", false},
-		"inodes":       {fillInodes, "true", false},
+		"inodes":       {fillInodes + "\nresources: {disk: 1TiB}", "true", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := fieldWithSmallDisk(t)
@@ -79,12 +80,12 @@ func TestOnlyTheFillerOfADiskIsCharged(t *testing.T) {
 
 func TestRetriesOfAFillerLeaveTheNodeOpen(t *testing.T) {
 	f := fieldWithSmallDisk(t)
-	filler := f.submit("run: cat /dev/zero > dump\nretry: {attempts: 3}\noutputs: [model]")
+	filler := f.submit("run: cat /dev/zero > dump\nresources: {disk: 1TiB}\noutputs: [model]")
 	f.until("its last attempt", func() bool { return f.job(filler).GetCounts().GetFailed() == 1 })
 	if told := f.volley("why", filler); !strings.Contains(told, "largest files were deleted") {
 		t.Errorf("why does not tell of the deletion: %s", told)
 	}
-	f.volley("wait", f.submit("run: 'true'"))
+	f.volley("wait", f.submit("run: test $VOLLEY_ATTEMPT = 3 || cat /dev/zero > dump\nretry: {attempts: 3}"))
 }
 
 func signalShellsThatTrap(f *field) {
