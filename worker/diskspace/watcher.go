@@ -40,7 +40,7 @@ func Stat(dir string) (Free, error) {
 		return Free{}, fmt.Errorf("free space of %s: %w", dir, err)
 	}
 	r := Free{Bytes: int64(s.Bavail) * int64(s.Bsize), Inodes: int64(s.Ffree)} //nolint:unconvert // the types differ from system to system
-	const readOnlyFlag = 1 // ST_RDONLY of Linux, MNT_RDONLY of macOS
+	const readOnlyFlag = 1                                                     // ST_RDONLY of Linux, MNT_RDONLY of macOS
 	if s.Flags&readOnlyFlag != 0 {
 		r.Bytes = 0
 	}

@@ -140,7 +140,7 @@ func (s *standIn) startProcess(spec *runner.Spec) error {
 	}
 	s.cleanups = append(s.cleanups, func() {
 		s.process.kill("its last shell has ended")
-		<-ended
+		<-ended //nolint:errcheck // it only tells of the kill
 	})
 	return nil
 }

@@ -105,7 +105,7 @@ func (s *Shell) RelayPort() error {
 	if err != nil {
 		return fmt.Errorf("nothing answers on port %d of the task's node: %w", s.Start.GetPort(), err)
 	}
-	defer conn.Close()
+	defer conn.Close() //nolint:errcheck // either side may have hung up
 	theirs, ours, err := openPipes()
 	if err != nil {
 		return err

@@ -146,7 +146,7 @@ func serveConnections(ctx context.Context, l net.Listener, serve func(net.Conn))
 			return
 		}
 		connections.Go(func() {
-			defer conn.Close()
+			defer conn.Close() //nolint:errcheck // either side may have hung up
 			defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 			serve(conn)
 		})
