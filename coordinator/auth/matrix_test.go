@@ -117,8 +117,8 @@ func TestMatrix(t *testing.T) {
 				err := callOnce(t.Context(), col.conn, m)
 				switch code := status.Code(err); code {
 				case codes.Unauthenticated:
-					// Join lets everybody in, and refuses its token.
-					if !strings.Contains(err.Error(), "the token is not known") {
+					// Join and RenewExpired let everybody in, and refuse the proof in the request.
+					if !strings.Contains(err.Error(), "the token is not known") && !strings.Contains(err.Error(), "no certificate to renew") {
 						continue
 					}
 				case codes.PermissionDenied:

@@ -695,7 +695,7 @@ func (s *Service) RenewExpired(ctx context.Context, req *volleyv1.RenewExpiredRe
 		return nil, err
 	}
 	if len(req.GetCertificate()) == 0 {
-		return nil, invalidArgument("certificate is missing")
+		return nil, unauthenticated("the request has no certificate to renew")
 	}
 	old, err := pki.VerifyRenewal(ca, req.GetCertificate(), req.GetCsr(), req.GetSignature())
 	if err != nil {

@@ -179,6 +179,8 @@ func listFilesOfJobs(t *testing.T, data string) string {
 			switch strings.TrimPrefix(path, top) {
 			case "/bin", "/sock/python", "/python":
 				return fs.SkipDir
+			case "/lock.owner", "/supervisor/lock.owner": // their names change, which would fail the submit that lists them
+				return fs.SkipDir
 			}
 			if err == nil && !e.IsDir() { // else it has gone meanwhile
 				fmt.Fprintln(&list, path)

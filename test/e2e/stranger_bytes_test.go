@@ -20,10 +20,12 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/testing/hostile"
 	"github.com/volley-batch/volley/internal/testing/waittest"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // usage of a process: MiB now and at its peak since the last reset, descriptors.
@@ -131,8 +133,12 @@ func (c *strangers) bytes(t *testing.T) {
 		conn := c.conn(addr, pki.ClientTLS(viewer, "h2"))
 		for _, m := range hostile.Methods() {
 			for range 3 {
+				message := hostile.Message(rng, m.Input())
+				if followsEvents(m, message) {
+					continue
+				}
 				ctx, cancel := context.WithTimeout(c.ctx, 5*time.Minute)
-				err := hostile.Call(ctx, conn, m, hostile.Message(rng, m.Input()))
+				err := hostile.Call(ctx, conn, m, message)
 				cancel()
 				if code := status.Code(err); code == codes.Unknown || code == codes.DeadlineExceeded || code == codes.Unavailable {
 					t.Errorf("%s at %s as a viewer: %v", m.Path, name, err)
@@ -204,4 +210,11 @@ func (c *strangers) gossip(t *testing.T) {
 	if n := len(c.nodes()); n != 1 {
 		t.Errorf("%d nodes", n)
 	}
+}
+
+// followsEvents reports whether a random message happens to ask for a stream that rightly never ends.
+func followsEvents(m hostile.Method, message []byte) bool {
+	request := &volleyv1.ListEventsRequest{}
+	err := proto.Unmarshal(message, request)
+	return m.Path == volleyv1.EventService_ListEvents_FullMethodName && err == nil && request.GetFollow()
 }
