@@ -242,7 +242,7 @@ func TestEscapes(t *testing.T) {
 		}
 	}
 	// Not the user ids of real workers of this machine.
-	p := c.start("worker", "--notices", "none", "--task-user", "1920000000-1920065535", "--task-processes", strconv.Itoa(processes), "--cpus", "2",
+	p := c.start("worker", "--notices", "none", "--allow-metadata", "--task-user", "1970000000-1970065535", "--task-processes", strconv.Itoa(processes), "--cpus", "2",
 		"--data", c.data("w"), "--name", "w", "--join", c.addr, "--token", c.token("worker"))
 	c.mu.Lock()
 	c.workers["w"] = p
