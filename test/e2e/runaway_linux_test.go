@@ -85,7 +85,7 @@ func TestRetriesOfAFillerLeaveTheNodeOpen(t *testing.T) {
 	if told := f.volley("why", filler); !strings.Contains(told, "largest files were deleted") {
 		t.Errorf("why does not tell of the deletion: %s", told)
 	}
-	f.volley("wait", f.submit("run: test $VOLLEY_ATTEMPT = 3 || cat /dev/zero > dump\nretry: {attempts: 3}"))
+	f.volley("wait", f.submit("run: test $VOLLEY_ATTEMPT = 3 || cat /dev/zero > dump\nretry: {attempts: 3}\nresources: {disk: 1TiB}"))
 }
 
 func signalShellsThatTrap(f *field) {

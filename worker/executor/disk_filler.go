@@ -24,8 +24,8 @@ func freeFilledDisk(p *Processes, c *execution, r *Result) (remark string) {
 	if !hasFailed || !isWorkersDir || c.disk == nil {
 		return ""
 	}
-	if !mayDeleteFilesOf(c.task.Spec, c.task.Attempt) {
-		return ""
+	if c.task.Spec.GetResources().GetDiskBytes() == 0 {
+		return "" // only a disk limit, of the job or its queue, allows the loss
 	}
 	debt := p.diskGuard.DebtOf(&c.disk.Process)
 	if debt == (taskdisk.Debt{}) {
@@ -44,13 +44,6 @@ func freeFilledDisk(p *Processes, c *execution, r *Result) (remark string) {
 	}
 	p.log.Warn("deleted the largest files of a failed attempt that has filled the disk", "job", c.task.JobID, "dir", c.attemptDir, "largest", largest)
 	return fmt.Sprintf("it filled the node's disk, so its largest files were deleted, beginning with %q", largest)
-}
-
-// mayDeleteFilesOf keeps what `volley get --left` fetches, the files of the last attempt, unless the job or its queue has
-// asked for a disk limit.
-func mayDeleteFilesOf(spec *volleyv1.JobSpec, attempt uint32) bool {
-	runsAgain := int64(attempt) < int64(spec.GetRetry().GetAttempts()) && len(spec.GetRetry().GetRules()) == 0
-	return runsAgain || spec.GetResources().GetDiskBytes() > 0
 }
 
 // findKeptInodes returns the outputs and checkpoint files in dir. They go by inode, since links may lead to them.
