@@ -1020,7 +1020,8 @@ func (s *Slot) readResultsFile(c *execution, r *Result, m *selfreport.Report) (r
 	}
 	if sharesResultsJSON(c.task) {
 		now := c.stampOfResults()
-		if isNew := now != none && now != c.staleResults; isNew && r.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED && c.task.Spec.GetMetric() == nil {
+		isNew := now != none && now != c.staleResults
+		if isNew && r.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED && c.task.Spec.GetMetric() == nil {
 			m.Remark(sharedResults) // with a metric, the job's summary says this
 		}
 		return m.MergeNamedFile(c.dir, c.resultsJSONName())

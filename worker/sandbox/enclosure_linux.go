@@ -71,7 +71,7 @@ func (e *enclosure) openNamespaces() (err error) {
 		}
 	}
 	l := s.layout(e.id, e.tmpDir)
-	l.base = e.view.namespace()
+	l.base = e.view.mountNamespace()
 	l.isAccount = e.tenant.account != nil
 	e.ns, err = l.build()
 	if err != nil {

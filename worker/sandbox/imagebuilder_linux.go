@@ -642,7 +642,7 @@ func (b *imageBuilder) coverHome(m *plannedMount) error {
 func (b *imageBuilder) openMountPoint(path string, isDir bool) (int, error) {
 	fd, err := b.root.open(path)
 	if errors.Is(err, os.ErrPermission) { // it lies in a mount with root_squash
-		fd, err = filerights.Get(b.site.tenant.rights(), func() (int, error) { return b.root.open(path) })
+		fd, err = filerights.Get(b.site.tenant.fileRights(), func() (int, error) { return b.root.open(path) })
 	}
 	if !errors.Is(err, os.ErrNotExist) {
 		return fd, err

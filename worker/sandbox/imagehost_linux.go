@@ -29,7 +29,7 @@ func newImageHost(e *enclosure, forRanks bool) (_ *imageHost, err error) {
 	s := e.box
 	h := &imageHost{box: s, helpers: make(map[[2]uint32]*helper), site: imageSite{
 		Home: s.opts.Home, Visible: s.opts.Visible, ReadOnly: s.opts.ReadOnly, ForRanks: forRanks,
-		id: e.id, tenant: e.tenant, base: e.view.namespace(), private: s.opts.Private, guarded: s.switchesUser, noIDMaps: s.opts.noIDMaps,
+		id: e.id, tenant: e.tenant, base: e.view.mountNamespace(), private: s.opts.Private, guarded: s.switchesUser, noIDMaps: s.opts.noIDMaps,
 	}}
 	mayMount, err := s.mayMount()
 	if mayMount {

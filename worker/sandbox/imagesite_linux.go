@@ -45,7 +45,7 @@ func (s *imageSite) homeOfAccount() string {
 	if s.tenant.account == nil {
 		return ""
 	}
-	return HomeInImages(s.tenant.account.Home, s.tenant.rights())
+	return HomeInImages(s.tenant.account.Home, s.tenant.fileRights())
 }
 
 func withinAny(path string, dirs []string) bool {
@@ -70,7 +70,7 @@ func (s *imageSite) openMountSource(path string) (source, error) {
 	if withinAny(path, s.ReadOnly) {
 		return s.openAsTask(path) // the worker's own path may have links
 	}
-	fd, err := filerights.Get(s.tenant.rights(), func() (int, error) { return openResolving(unix.AT_FDCWD, path, 0, unix.RESOLVE_NO_SYMLINKS) })
+	fd, err := filerights.Get(s.tenant.fileRights(), func() (int, error) { return openResolving(unix.AT_FDCWD, path, 0, unix.RESOLVE_NO_SYMLINKS) })
 	if errors.Is(err, unix.ELOOP) {
 		return source{}, errors.New("its path on the node has a symbolic link: name where that leads")
 	}
@@ -88,7 +88,7 @@ func (s *imageSite) openAsTask(path string) (source, error) {
 	}
 	resolved, err := filepath.EvalSymlinks(path)
 	if errors.Is(err, os.ErrPermission) { // root_squash
-		resolved, err = filerights.Get(s.tenant.rights(), func() (string, error) { return filepath.EvalSymlinks(path) })
+		resolved, err = filerights.Get(s.tenant.fileRights(), func() (string, error) { return filepath.EvalSymlinks(path) })
 	}
 	if err != nil {
 		return source{}, err
@@ -123,7 +123,7 @@ func (s *imageSite) openBelow(start int, top, path string) (int, error) {
 		fd, _, err := openBelowAsUser(start, top, path, s.id)
 		return fd, err
 	}
-	return filerights.Get(s.tenant.rights(), func() (int, error) { return openResolving(start, "./"+path[len(top):], 0, unix.RESOLVE_NO_SYMLINKS) })
+	return filerights.Get(s.tenant.fileRights(), func() (int, error) { return openResolving(start, "./"+path[len(top):], 0, unix.RESOLVE_NO_SYMLINKS) })
 }
 
 // guard keeps the worker's directory out of a source, whose path has no links. It closes fd if it fails.

@@ -25,8 +25,8 @@ func (t tenant) equal(other tenant) bool {
 	return hasSameIDs && a.Name == b.Name && a.Home == b.Home
 }
 
-// rights returns those with which the worker opens what a task names; nil: its own.
-func (t tenant) rights() *filerights.Rights {
+// fileRights returns those with which the worker opens what a task names; nil: its own.
+func (t tenant) fileRights() *filerights.Rights {
 	if t.account == nil {
 		return nil
 	}

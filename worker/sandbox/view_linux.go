@@ -67,8 +67,8 @@ func openView(o *Options, host *os.File) (*view, error) {
 	return v, nil
 }
 
-// namespace returns the one from which those of tasks are made. For a nil view it is nil, which stands for the worker's.
-func (v *view) namespace() *os.File {
+// mountNamespace returns the one from which those of tasks are made. For a nil view it is nil, which stands for the worker's.
+func (v *view) mountNamespace() *os.File {
 	if v == nil {
 		return nil
 	}

@@ -35,7 +35,7 @@ func (e evidence) isFiller() bool {
 	return 2*e.ofJob >= e.lost && (hasFullPart || e.isRank)
 }
 
-func (e evidence) blame(isAnyTaskFiller bool) Blame {
+func (e evidence) decideBlame(isAnyTaskFiller bool) Blame {
 	switch {
 	case e.isFiller():
 		return Itself

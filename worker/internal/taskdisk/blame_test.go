@@ -21,7 +21,7 @@ func TestBlame(t *testing.T) {
 		"filled by another program": {evidence{own: 10, ofJob: 10, tasksOfJob: 1, written: 10}, false, Unknown},
 	} {
 		tc.evidence.lost = 100
-		if got := tc.evidence.blame(tc.hasFiller); got != tc.want {
+		if got := tc.evidence.decideBlame(tc.hasFiller); got != tc.want {
 			t.Errorf("%s: blame %d, want %d", name, got, tc.want)
 		}
 	}

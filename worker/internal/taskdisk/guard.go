@@ -222,7 +222,7 @@ func (g *Guard) layBlame(list []*Process, free diskspace.Free) {
 	}
 	isAnyTaskFiller := slices.ContainsFunc(all, evidence.isFiller)
 	for i, p := range list {
-		p.blame = max(p.blame, all[i].blame(isAnyTaskFiller))
+		p.blame = max(p.blame, all[i].decideBlame(isAnyTaskFiller))
 	}
 }
 
