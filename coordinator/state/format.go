@@ -30,7 +30,7 @@ const (
 	// stamps them with any number from here to BaseFormat, and all mean BaseFormat.
 	MinStamp = 1
 
-	newestFormat = 10
+	newestFormat = 11
 )
 
 // Formats of the features that the engine leaves out, or defers, while some coordinator cannot read
