@@ -96,7 +96,7 @@ def test_only_other_packages_count(
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("release", ["c7b37c11", "05949873"])
+@pytest.mark.parametrize("release", ["c7b37c11", "05949873", "367badf3"])
 def test_upgrade_from_a_release(release: str, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("VOLLEY_BINARY")
     monkeypatch.delenv("PYTHONPATH")

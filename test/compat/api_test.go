@@ -37,6 +37,7 @@ var guardedPackages = map[string][]string{
 	"a31f7938": {"./..."},
 	"c7b37c11": {"./..."},
 	"05949873": {"./..."},
+	"367badf3": {"./..."},
 }
 
 // TestGoAPI has apidiff compare the packages that other programs can import with those of each release.

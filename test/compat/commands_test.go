@@ -19,10 +19,12 @@ var samples = map[string]string{
 	"boolfunc": "false", "int32": "-1", "number": "8", "func": "2",
 }
 
-// samplesByName are for flags whose type does not say what they take.
+// samplesByName are for flags whose type does not say what they take. A command before the name limits one to that command.
 var samplesByName = map[string]string{
 	"--dimension": "tokens=600/1m", "--compute-reservation": "50", "--half-life": "1h30m", "--lose": "1h30m", "--lost-budget": "5%",
 	"--min-run": "1h30m", "--reclaim": "a,b", "--share-decay-seconds": "3600",
+	"volley limit create --budget": "50/calendar-month", "volley limit set --budget": "50/calendar-month",
+	"volley limit create --price": "input=2.5,output=10", "volley limit set --price": "input=2.5,output=10",
 }
 
 type command struct {
@@ -51,7 +53,7 @@ func checkCommands(t *testing.T, release string) {
 			t.Parallel()
 			args := append(strings.Fields(c.path)[1:], "--help")
 			for _, f := range c.flags {
-				value := cmp.Or(samplesByName[f.name], samples[f.typ])
+				value := cmp.Or(samplesByName[c.path+" "+f.name], samplesByName[f.name], samples[f.typ])
 				if value == "" {
 					t.Fatalf("%s: no sample of type %s", f.name, f.typ)
 				}

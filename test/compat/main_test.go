@@ -14,7 +14,7 @@ import (
 )
 
 // releases are the commits that today's program is held to. Each has a folder in testdata.
-var releases = []string{"64990c2", "a31f7938", "c7b37c11", "05949873"}
+var releases = []string{"64990c2", "a31f7938", "c7b37c11", "05949873", "367badf3"}
 
 var recorded = flag.String("record", "", "run the `program` of a release in place of today's, and record its answers")
 

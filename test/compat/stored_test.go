@@ -9,11 +9,14 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -48,6 +51,12 @@ func TestStoredBackup(t *testing.T) {
 func TestStoredProject(t *testing.T) {
 	t.Parallel()
 	forEachReleaseWith(t, "project.tar.gz", func(t *testing.T, release string) { runScript(t, release, "project") })
+}
+
+// TestStoredSource repeats a result from the folder that `volley get --source` of a release wrote.
+func TestStoredSource(t *testing.T) {
+	t.Parallel()
+	forEachReleaseWith(t, "source.tar.gz", func(t *testing.T, release string) { runScript(t, release, "source") })
 }
 
 // TestStoredBatches reads and continues a table that volley.map_batches of a release wrote.
@@ -96,7 +105,7 @@ func TestStoredHost(t *testing.T) {
 
 // runScript runs testdata/RELEASE/script/NAME.txt, with the stored directories in $STORED. Beside the
 // commands of testscript it has those of answers, `await ARGS…`, which repeats `volley ARGS…` until it succeeds,
-// and `await-text TEXT FILE`. The condition [recording] holds while the release runs it.
+// `await-text TEXT FILE` and `start-api`. The condition [recording] holds while the release runs it.
 // env has more variables as NAME=VALUE, and each of them is a condition too.
 func runScript(t *testing.T, release, name string, env ...string) {
 	t.Helper()
@@ -135,8 +144,9 @@ func runScript(t *testing.T, release, name string, env ...string) {
 			return *recorded != "", nil
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"answer": answers.check,
-			"ignore": answers.ignore,
+			"answer":    answers.check,
+			"ignore":    answers.ignore,
+			"start-api": startAPI,
 			"await": func(ts *testscript.TestScript, _ bool, args []string) {
 				waittest.Until(t, fmt.Sprint("volley ", args), func() bool { return ts.Exec("volley", args...) == nil })
 			},
@@ -148,6 +158,22 @@ func runScript(t *testing.T, release, name string, env ...string) {
 			},
 		},
 	})
+}
+
+// startAPI starts a server that a job can have as its http_proxy, and puts its URL into $API. It confirms the page with
+// the ETag "stored". Its other answers are numbered, so the next one tells how many were bought.
+func startAPI(ts *testscript.TestScript, _ bool, _ []string) {
+	var bought atomic.Int64
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("If-None-Match") == `"stored"` {
+			w.WriteHeader(http.StatusNotModified)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprintf(w, `{"text": "new-%d"}`, bought.Add(1))
+	}))
+	ts.Defer(server.Close)
+	ts.Setenv("API", server.URL)
 }
 
 // unpackServers returns a new folder with the stored directories.
