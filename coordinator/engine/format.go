@@ -153,6 +153,10 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 		s.Spec = proto.CloneOf(s.GetSpec())
 		s.Spec.FreshAnswers = false // no limit keeps any yet
 	}
+	if anySpecOf(e).GetWantsNewLook() && mayWrite(j, state.FormatNewLook) != nil {
+		e.Op = proto.CloneOf(e).GetOp()
+		anySpecOf(e).WantsNewLook = false // it gets kept pages like any other job
+	}
 	if s := e.GetSubmit(); len(s.GetSpec().GetContainer().GetShownPaths()) > 0 && mayWrite(j, state.FormatProvenance) != nil {
 		s.Spec = proto.CloneOf(s.GetSpec())
 		s.Spec.Container.ShownPaths = nil // tasks need mounts for them

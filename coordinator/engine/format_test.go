@@ -61,7 +61,7 @@ func TestNewerFieldsWhileOlder(t *testing.T) {
 			{Op: &journalv1.Entry_WorkerHello{WorkerHello: &journalv1.WorkerHello{Hello: &volleyv1.Hello{
 				NodeId: "n", Name: "n", Epoch: 1, Number: 1, Capacity: &volleyv1.Resources{CpuMilli: 4000},
 			}}}},
-			{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: 1, Origins: true, ShownReasons: true, Spec: &volleyv1.JobSpec{Name: "j", FreshAnswers: true}}}},
+			{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: 1, Origins: true, ShownReasons: true, Spec: &volleyv1.JobSpec{Name: "j", FreshAnswers: true, WantsNewLook: true}}}},
 			{Op: &journalv1.Entry_WorkerReport{WorkerReport: &journalv1.WorkerReport{NodeId: "n", Epoch: 1, Session: 1, Report: &volleyv1.Report{
 				Seq: 1, Leases: []*volleyv1.LeaseReport{{LeaseId: 1, Preempted: []uint64{0, 1}, PreemptedAgoMs: []uint64{5}}},
 			}}}},

@@ -85,6 +85,13 @@ func digestRequest(req *http.Request, body []byte, kind answers.Kind) answers.Di
 	return sha256.Sum256(text)
 }
 
+// digestURL identifies a URL whoever asks for it, and however its client spells it.
+func digestURL(u *url.URL) answers.Digest {
+	query := u.Query()
+	maps.DeleteFunc(query, func(name string, _ []string) bool { return isCredentialParameter(name) })
+	return sha256.Sum256(fmt.Appendf(nil, "%q %q %q", strings.ToLower(hostPort(u)), path.Clean("/"+u.Path), query.Encode()))
+}
+
 func nameOfPair(pair string) string {
 	name, _, _ := strings.Cut(pair, "=")
 	return name

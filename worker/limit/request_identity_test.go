@@ -107,3 +107,21 @@ func TestVirtualHostsShareNoAnswers(t *testing.T) {
 		t.Error("the spelling of the URL's own host counts")
 	}
 }
+
+func TestWhichURLsAWriteAndAGetShare(t *testing.T) {
+	t.Parallel()
+	digestOf := func(target string) answers.Digest {
+		return digestURL(httptest.NewRequestWithContext(t.Context(), http.MethodGet, target, nil).URL)
+	}
+	for target, isSame := range map[string]bool{
+		"https://SHOP.example:443/%69tem/?b=x%20y&a=1":   true,
+		"https://shop.example/item?a=1&b=x+y&api_key=k1": true,
+		"https://shop.example/item?a=2&b=x+y":            false,
+		"https://shop.example/items?a=1&b=x+y":           false,
+		"https://other.example/item?a=1&b=x+y":           false,
+	} {
+		if got := digestOf(target) == digestOf("https://shop.example/item?a=1&b=x+y"); got != isSame {
+			t.Errorf("%s is the same: %t", target, got)
+		}
+	}
+}

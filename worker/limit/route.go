@@ -128,7 +128,7 @@ func (r *route) RoundTrip(req *http.Request) (*http.Response, error) {
 	keeping := r.requester.settingsOf(r.limit).GetKeepAnswers()
 	kind := classifyRequest(req, b, keeping)
 	request := answers.Request{
-		Job: r.requester.Job, Limit: r.limit, Kind: kind, Keeping: keeping, Body: b.buffered, Decompress: decompressBytes,
+		Job: r.requester.Job, Limit: r.limit, Kind: kind, Keeping: keeping, Body: b.buffered, Decompress: decompressBytes, DigestURL: digestURL,
 		AddToBill: func(delta *volleyv1.Bill) { r.requester.addToBill(r.limit, delta) },
 		Digest: func(body []byte) answers.Digest {
 			asSent := *req

@@ -210,6 +210,9 @@ func (l *Loader) Load(ctx context.Context, o Options) (_ *Job, err error) {
 	// The jobs of a definition may be unrelated too.
 	hasOwnName := o.Command == nil && o.Definition == nil || slices.ContainsFunc(o.Set, func(s string) bool { return strings.HasPrefix(s, "name=") })
 	j.Spec.FreshAnswers = o.FreshAnswers
+	if j.NoReuse && !o.Stored && j.Spec.GetFlow() == nil { // a schedule needs no field, and each step has its own
+		j.Spec.WantsNewLook = true
+	}
 	j.submission = client.Submission{
 		Spec: j.Spec, FilesStored: o.Definition != nil, Key: o.Key, Reuse: o.Reuse && mayReuse || o.KeepDone, KeepDone: o.KeepDone && hasOwnName,
 	}

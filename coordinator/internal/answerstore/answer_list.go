@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"strconv"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -77,6 +78,28 @@ func (l *answerList) writeAnswer(ctx context.Context, position int, answer *voll
 	growth := int64(len(data)) - l.entries[position].size
 	l.entries[position] = listEntry{answer.GetCallers(), int64(len(data))}
 	return growth, nil
+}
+
+// markSequence sets in_sequence for the answer to a GET, which keeps its age. It reports whether that was a change.
+func (l *answerList) markSequence(ctx context.Context, inSequence bool) (bool, error) {
+	if len(l.entries) == 0 {
+		return false, nil
+	}
+	page, object, err := l.readAnswer(ctx, 0)
+	if err != nil || page.GetInSequence() == inSequence {
+		return false, err
+	}
+	page.InSequence = inSequence
+	page.PutAt = putTimeOf(page, object).UnixMilli()
+	_, err = l.writeAnswer(ctx, 0, page)
+	return err == nil, err
+}
+
+func putTimeOf(page *volleyv1.StoredAnswer, object objstore.Object) time.Time {
+	if page.GetPutAt() == 0 {
+		return object.Changed
+	}
+	return time.UnixMilli(page.GetPutAt())
 }
 
 // chooseAnswer returns the position of the answer that a caller gets, or -1. A fresh job gets only its own.

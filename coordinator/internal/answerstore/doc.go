@@ -15,6 +15,16 @@
 // the callers that have got it, and is written again for each. The rules are in claim.go. A GET has one answer, which
 // all callers get.
 //
+// # Writes
+//
+// A URL that a task has written to has a random version, which all users of the limit share:
+//
+//	answers/CLUSTER/LIMIT/written/XX/URL.url
+//
+// A page is stored with the version that its URL had before the server was asked, and is returned only while the URL
+// still has it. So a write also expires a page that was under way, whatever its headers and credential, and no clocks
+// are compared.
+//
 // # Bound
 //
 // Answers were paid for, so none is deleted to make room: above a user's bound, new ones are refused. The sizes are

@@ -23,9 +23,10 @@ import (
 )
 
 const (
-	defaultMaxBytes = 10 << 30
-	keysPerDelete   = 1000
-	maxCachedJobs   = 1024
+	defaultMaxBytes  = 10 << 30
+	keysPerDelete    = 1000
+	maxCachedJobs    = 1024
+	maxDigestsInCall = 64
 )
 
 // Engine gives access to the state while this coordinator leads.
@@ -41,6 +42,8 @@ type Service struct {
 	Engine    Engine
 	OpenStore func(context.Context) (objstore.Store, error)
 
+	urlLocks urlLocks
+
 	mu           sync.Mutex
 	shelves      map[string]*shelf // by their prefixes
 	shelvesSince time.Time         // LeadingSince when they were made: another leader may have changed the store
@@ -49,34 +52,63 @@ type Service struct {
 
 // access is what the state says about a call of a worker.
 type access struct {
-	shelf    *shelf
-	isFresh  bool
-	maxBytes int64
+	shelf        *shelf
+	written      writtenURLs
+	isFresh      bool
+	wantsNewLook bool
+	maxBytes     int64
 }
 
-func (s *Service) openAccess(ctx context.Context, key *volleyv1.AnswerKey, job uint64) (a access, err error) {
-	if len(key.GetRequest()) != sha256.Size {
-		return a, request.Invalid("key.request has %d bytes, want %d", len(key.GetRequest()), sha256.Size)
+func checkDigests(field string, digests ...[]byte) error {
+	if len(digests) > maxDigestsInCall {
+		return request.Invalid("%s has %d digests, at most %d are allowed", field, len(digests), maxDigestsInCall)
 	}
-	var prefix string
+	for _, digest := range digests {
+		if len(digest) != sha256.Size {
+			return request.Invalid("%s has %d bytes, want %d", field, len(digest), sha256.Size)
+		}
+	}
+	return nil
+}
+
+func (s *Service) openKey(ctx context.Context, key *volleyv1.AnswerKey, job uint64) (access, error) {
+	err := checkDigests("key.request", key.GetRequest())
+	if err == nil && len(key.GetUrl()) > 0 {
+		err = checkDigests("key.url", key.GetUrl())
+	}
+	if err != nil {
+		return access{}, err
+	}
+	return s.openAccess(ctx, key.GetLimit(), job)
+}
+
+func (s *Service) openAccess(ctx context.Context, limitName string, job uint64) (a access, err error) {
+	var limitPrefix, prefix string
 	err = s.Engine.View(ctx, func(st *state.State) {
 		j := st.Job(job)
-		limit := st.Limits().Get(key.GetLimit())
+		limit := st.Limits().Get(limitName)
 		if j == nil || limit == nil {
 			return
 		}
-		prefix = formatCluster(st.ClusterID()) + key.GetLimit() + "/" + formatUser(j.User)
+		limitPrefix = formatCluster(st.ClusterID()) + limitName + "/"
+		prefix = limitPrefix + formatUser(j.User)
 		a.maxBytes = cmp.Or(limit.Limit.GetKeepAnswers().GetMaxBytes(), defaultMaxBytes)
-		a.isFresh = state.FreshRunOf(st, j) != 0 || request.HomeOfJob(st, j).FreshRun != 0
+		home := request.HomeOfJob(st, j)
+		a.isFresh = state.FreshRunOf(st, j) != 0 || home.FreshRun != 0
+		a.wantsNewLook = state.WantsNewLook(st, j) || home.WantsNewLook
 	})
 	if err != nil {
 		return a, err
 	}
 	if prefix == "" {
-		return a, status.Errorf(codes.NotFound, "job %d or limit %q is gone", job, request.Clip(key.GetLimit()))
+		return a, status.Errorf(codes.NotFound, "job %d or limit %q is gone", job, request.Clip(limitName))
 	}
 	a.shelf, err = s.openShelf(ctx, prefix)
-	return a, err
+	if err != nil {
+		return a, err
+	}
+	a.written = writtenURLs{a.shelf.objects, limitPrefix, &s.urlLocks}
+	return a, nil
 }
 
 func (s *Service) openShelf(ctx context.Context, prefix string) (*shelf, error) {
@@ -99,11 +131,15 @@ func (s *Service) openShelf(ctx context.Context, prefix string) (*shelf, error) 
 
 // TakeAnswer implements AnswerService.
 func (s *Service) TakeAnswer(ctx context.Context, req *volleyv1.TakeAnswerRequest) (*volleyv1.TakeAnswerResponse, error) {
-	a, err := s.openAccess(ctx, req.GetKey(), req.GetCaller().GetJob())
+	a, err := s.openKey(ctx, req.GetKey(), req.GetCaller().GetJob())
 	if err != nil {
 		return nil, request.ToStatus(err)
 	}
-	taken := &volleyv1.TakeAnswerResponse{}
+	version, err := a.written.takeVersion(ctx, req.GetKey().GetUrl())
+	if err != nil {
+		return nil, request.ToStatus(err)
+	}
+	taken := &volleyv1.TakeAnswerResponse{UrlVersion: version, WantsNewLook: a.wantsNewLook}
 	err = a.shelf.withList(ctx, req.GetKey().GetRequest(), func(list *answerList) error {
 		position, err := s.chooseAnswer(ctx, list, req, a.isFresh)
 		if err != nil || position < 0 {
@@ -113,9 +149,13 @@ func (s *Service) TakeAnswer(ctx context.Context, req *volleyv1.TakeAnswerReques
 		if err != nil {
 			return err
 		}
+		if answer.GetUrlVersion() != version {
+			return nil
+		}
 		taken.Sealed = answer.GetSealed()
 		if req.GetKey().GetIsGet() {
-			taken.AgeMs = max(0, time.Since(object.Changed).Milliseconds())
+			taken.AgeMs = max(0, time.Since(putTimeOf(answer, object)).Milliseconds())
+			taken.InSequence = answer.GetInSequence()
 			return nil
 		}
 		answer.Callers = withCaller(answer.GetCallers(), req.GetCaller())
@@ -171,7 +211,7 @@ func (s *Service) findReusedJobs(ctx context.Context, job uint64) (map[uint64]bo
 
 // PutAnswer implements AnswerService.
 func (s *Service) PutAnswer(ctx context.Context, req *volleyv1.PutAnswerRequest) (*volleyv1.PutAnswerResponse, error) {
-	a, err := s.openAccess(ctx, req.GetKey(), req.GetCaller().GetJob())
+	a, err := s.openKey(ctx, req.GetKey(), req.GetCaller().GetJob())
 	if err != nil {
 		return nil, request.ToStatus(err)
 	}
@@ -188,11 +228,57 @@ func (s *Service) PutAnswer(ctx context.Context, req *volleyv1.PutAnswerRequest)
 		case position == len(list.entries) && !hasRoom:
 			return status.Errorf(codes.ResourceExhausted, "the user's answers have reached their bound of %d bytes", a.maxBytes)
 		}
-		growth, err := list.writeAnswer(ctx, position, &volleyv1.StoredAnswer{Callers: []*volleyv1.Caller{req.GetCaller()}, Sealed: req.GetSealed()})
+		growth, err := list.writeAnswer(ctx, position, &volleyv1.StoredAnswer{
+			Callers: []*volleyv1.Caller{req.GetCaller()}, Sealed: req.GetSealed(), UrlVersion: req.GetUrlVersion(), InSequence: req.GetInSequence(),
+		})
 		a.shelf.size.Add(growth)
 		return err
 	})
 	return &volleyv1.PutAnswerResponse{}, request.ToStatus(err)
+}
+
+// ExpirePages implements AnswerService.
+func (s *Service) ExpirePages(ctx context.Context, req *volleyv1.ExpirePagesRequest) (*volleyv1.ExpirePagesResponse, error) {
+	if err := checkDigests("urls", req.GetUrls()...); err != nil {
+		return nil, err
+	}
+	a, err := s.openAccess(ctx, req.GetLimit(), req.GetJob())
+	if err != nil {
+		return nil, request.ToStatus(err)
+	}
+	ctx = context.WithoutCancel(ctx) // the server may have the write, also if its worker dies now
+	for _, url := range req.GetUrls() {
+		if err := a.written.noteWrite(ctx, url); err != nil {
+			return nil, request.ToStatus(err)
+		}
+	}
+	return &volleyv1.ExpirePagesResponse{}, nil
+}
+
+// MarkSequence implements AnswerService.
+func (s *Service) MarkSequence(ctx context.Context, req *volleyv1.MarkSequenceRequest) (*volleyv1.MarkSequenceResponse, error) {
+	if err := checkDigests("requests", req.GetRequests()...); err != nil {
+		return nil, err
+	}
+	a, err := s.openAccess(ctx, req.GetLimit(), req.GetJob())
+	if err != nil {
+		return nil, request.ToStatus(err)
+	}
+	ctx = context.WithoutCancel(ctx) // a worker that dies leaves no half of a sequence
+	marked := &volleyv1.MarkSequenceResponse{}
+	for position, digest := range req.GetRequests() {
+		err := a.shelf.withList(ctx, digest, func(list *answerList) error {
+			isChanged, err := list.markSequence(ctx, req.GetInSequence())
+			if isChanged {
+				marked.Changed = append(marked.Changed, uint32(position))
+			}
+			return err
+		})
+		if err != nil {
+			return nil, request.ToStatus(err)
+		}
+	}
+	return marked, nil
 }
 
 // ForgetAnswers implements AnswerService.
@@ -213,10 +299,14 @@ func (s *Service) ForgetAnswers(ctx context.Context, req *volleyv1.ForgetAnswers
 		return nil, request.ToStatus(err)
 	}
 	prefix += req.GetLimit() + "/"
+	written := writtenURLs{objects, prefix, &s.urlLocks}
 	if !req.GetAllUsers() {
 		prefix += formatUser(who.User)
 	}
 	deleted, err := deleteAnswers(ctx, objects, prefix, req.GetOlderThanMs())
+	if err == nil {
+		err = written.deleteNeedless(ctx)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// Other shelves stay, since their locks keep two callers from taking or replacing one answer.
@@ -232,7 +322,7 @@ func deleteAnswers(ctx context.Context, objects objstore.Store, prefix string, o
 		if err != nil {
 			return nil, err
 		}
-		if slices.ContainsFunc(answers, isRecent) {
+		if isWrittenURL(answers[0]) || slices.ContainsFunc(answers, isRecent) {
 			continue
 		}
 		for _, o := range answers {

@@ -17,6 +17,7 @@ func HomesOf(st *state.State, who Caller) provenance.HomeFinder {
 		}
 		return provenance.OuterJob{
 			Spec: j.Spec, StartSubdir: sharding.StartSubdir(j.Spec), CreatedAt: j.Created, StoppedAt: j.Stopped, FreshRun: state.FreshRunOf(st, j),
+			WantsNewLook: state.WantsNewLook(st, j),
 		}
 	}}
 }

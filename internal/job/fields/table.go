@@ -3,7 +3,7 @@
 package fields
 
 // NewestFormat is the highest format in the table.
-const NewestFormat = 10
+const NewestFormat = 11
 
 // table has a row for each field of JobSpec and of every message within it. The type row explains the columns:
 // name, format, who needs to know it, traits, key.
@@ -85,6 +85,7 @@ var table = []message{
 		{"login_env", 10, coordinator, identity | planned, "loginEnv"}, // the workers of a cluster ignore it anyway
 		{"declines_login_env", 10, nobody, incidental, ""},
 		{"fresh_answers", 10, nobody, incidental, ""},
+		{"wants_new_look", 11, nobody, incidental, ""},
 		{"warnings", 9, nobody, incidental, ""},
 	}},
 	{"EnvVar", []row{

@@ -29,6 +29,7 @@ func newDefinition(l *Loaded, written *volleyv1.JobSpec) *volleyv1.Definition {
 	spec.Inputs, spec.Origin, spec.Tags = l.Spec.GetInputs(), nil, nil
 	spec.Run, spec.Env, spec.MultiNode = written.GetRun(), written.GetEnv(), written.GetMultiNode()
 	spec.Outputs = written.GetOutputs()
+	spec.WantsNewLook = forbidsReuse(root)
 	if !runsImageCommand(root) {
 		spec.Command = written.GetCommand()
 	}

@@ -21,6 +21,8 @@ type Home struct {
 	OuterJob uint64
 	// FreshRun is the innermost run with --fresh whose task has led to this job; 0: none. No result of an older job counts.
 	FreshRun uint64
+	// WantsNewLook is set if it is for any job whose task has led to this one.
+	WantsNewLook bool
 }
 
 // SameHome reports whether two jobs have one home, as far as can be told.
@@ -53,6 +55,8 @@ type OuterJob struct {
 	CreatedAt, StoppedAt int64
 	// FreshRun is the job, or its flow, if that was run with --fresh; otherwise 0.
 	FreshRun uint64
+	// WantsNewLook says that it runs in order to see how things are now, as a run of a schedule does.
+	WantsNewLook bool
 }
 
 // mayHaveHad tells it from another coordinator's job with the same number. at is 0 if the time is not known.
@@ -86,6 +90,7 @@ func (f HomeFinder) HomeOf(spec *volleyv1.JobSpec) Home {
 		}
 		home.OuterJob = folder.job
 		home.FreshRun = max(home.FreshRun, outer.FreshRun)
+		home.WantsNewLook = home.WantsNewLook || outer.WantsNewLook
 		spec = outer.Spec
 		original := strings.TrimSuffix(AbsolutePath(spec, "."), outer.StartSubdir)
 		home.Dir = filepath.Join(original, strings.TrimPrefix(home.Dir, folder.Path))

@@ -238,7 +238,9 @@ type AnswerKey struct {
 	// A digest of the request, 32 bytes.
 	Request []byte `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
 	// The request is a GET, which has one answer for all callers.
-	IsGet         bool `protobuf:"varint,3,opt,name=is_get,json=isGet,proto3" json:"is_get,omitempty"`
+	IsGet bool `protobuf:"varint,3,opt,name=is_get,json=isGet,proto3" json:"is_get,omitempty"`
+	// For a GET: a digest of its URL, 32 bytes. Empty: writes are not looked for.
+	Url           []byte `protobuf:"bytes,4,opt,name=url,proto3" json:"url,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -294,14 +296,23 @@ func (x *AnswerKey) GetIsGet() bool {
 	return false
 }
 
+func (x *AnswerKey) GetUrl() []byte {
+	if x != nil {
+		return x.Url
+	}
+	return nil
+}
+
 // Answer is an HTTP response. Only workers see it: they seal it with a key that
 // is derived from the request.
 type Answer struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Status uint32                 `protobuf:"varint,1,opt,name=status,proto3" json:"status,omitempty"`
 	// As in HTTP/1.1.
-	Header        []byte `protobuf:"bytes,2,opt,name=header,proto3" json:"header,omitempty"`
-	Body          []byte `protobuf:"bytes,3,opt,name=body,proto3" json:"body,omitempty"`
+	Header []byte `protobuf:"bytes,2,opt,name=header,proto3" json:"header,omitempty"`
+	Body   []byte `protobuf:"bytes,3,opt,name=body,proto3" json:"body,omitempty"`
+	// It is one of several answers to equal GETs, and has not only led to those.
+	IsOfCursor    bool `protobuf:"varint,4,opt,name=is_of_cursor,json=isOfCursor,proto3" json:"is_of_cursor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -357,12 +368,26 @@ func (x *Answer) GetBody() []byte {
 	return nil
 }
 
+func (x *Answer) GetIsOfCursor() bool {
+	if x != nil {
+		return x.IsOfCursor
+	}
+	return false
+}
+
 // StoredAnswer is an object in the store.
 type StoredAnswer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The last caller in each of the last jobs that got it, the newest first.
-	Callers       []*Caller `protobuf:"bytes,1,rep,name=callers,proto3" json:"callers,omitempty"`
-	Sealed        []byte    `protobuf:"bytes,2,opt,name=sealed,proto3" json:"sealed,omitempty"`
+	Callers []*Caller `protobuf:"bytes,1,rep,name=callers,proto3" json:"callers,omitempty"`
+	Sealed  []byte    `protobuf:"bytes,2,opt,name=sealed,proto3" json:"sealed,omitempty"`
+	// For a GET: the version that its URL had before the server was asked.
+	UrlVersion uint64 `protobuf:"fixed64,3,opt,name=url_version,json=urlVersion,proto3" json:"url_version,omitempty"`
+	// The GET has had several answers within one try, as a scroll cursor has, or
+	// has led to such a GET. Its server is always asked.
+	InSequence bool `protobuf:"varint,4,opt,name=in_sequence,json=inSequence,proto3" json:"in_sequence,omitempty"`
+	// When a GET's answer was put, in Unix milliseconds. 0: the object's own time.
+	PutAt         int64 `protobuf:"varint,5,opt,name=put_at,json=putAt,proto3" json:"put_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -411,6 +436,82 @@ func (x *StoredAnswer) GetSealed() []byte {
 	return nil
 }
 
+func (x *StoredAnswer) GetUrlVersion() uint64 {
+	if x != nil {
+		return x.UrlVersion
+	}
+	return 0
+}
+
+func (x *StoredAnswer) GetInSequence() bool {
+	if x != nil {
+		return x.InSequence
+	}
+	return false
+}
+
+func (x *StoredAnswer) GetPutAt() int64 {
+	if x != nil {
+		return x.PutAt
+	}
+	return 0
+}
+
+// WrittenURL is an object in the store. A URL without one has the version 0.
+type WrittenURL struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Random, and not 0.
+	Version uint64 `protobuf:"fixed64,1,opt,name=version,proto3" json:"version,omitempty"`
+	// A GET has been told this version, so the next write needs another.
+	IsSeen        bool `protobuf:"varint,2,opt,name=is_seen,json=isSeen,proto3" json:"is_seen,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WrittenURL) Reset() {
+	*x = WrittenURL{}
+	mi := &file_volley_v1_answer_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WrittenURL) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WrittenURL) ProtoMessage() {}
+
+func (x *WrittenURL) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_answer_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WrittenURL.ProtoReflect.Descriptor instead.
+func (*WrittenURL) Descriptor() ([]byte, []int) {
+	return file_volley_v1_answer_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *WrittenURL) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *WrittenURL) GetIsSeen() bool {
+	if x != nil {
+		return x.IsSeen
+	}
+	return false
+}
+
 type TakeAnswerRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           *AnswerKey             `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
@@ -421,7 +522,7 @@ type TakeAnswerRequest struct {
 
 func (x *TakeAnswerRequest) Reset() {
 	*x = TakeAnswerRequest{}
-	mi := &file_volley_v1_answer_proto_msgTypes[6]
+	mi := &file_volley_v1_answer_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -433,7 +534,7 @@ func (x *TakeAnswerRequest) String() string {
 func (*TakeAnswerRequest) ProtoMessage() {}
 
 func (x *TakeAnswerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_answer_proto_msgTypes[6]
+	mi := &file_volley_v1_answer_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -446,7 +547,7 @@ func (x *TakeAnswerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeAnswerRequest.ProtoReflect.Descriptor instead.
 func (*TakeAnswerRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_answer_proto_rawDescGZIP(), []int{6}
+	return file_volley_v1_answer_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TakeAnswerRequest) GetKey() *AnswerKey {
@@ -468,14 +569,21 @@ type TakeAnswerResponse struct {
 	// Empty: there is none for this caller.
 	Sealed []byte `protobuf:"bytes,1,opt,name=sealed,proto3" json:"sealed,omitempty"`
 	// For a GET: the milliseconds since it was put.
-	AgeMs         int64 `protobuf:"varint,2,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	AgeMs int64 `protobuf:"varint,2,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	// For a GET: the present version of its URL, to be put with a new answer.
+	UrlVersion uint64 `protobuf:"fixed64,3,opt,name=url_version,json=urlVersion,proto3" json:"url_version,omitempty"`
+	// As in StoredAnswer.
+	InSequence bool `protobuf:"varint,4,opt,name=in_sequence,json=inSequence,proto3" json:"in_sequence,omitempty"`
+	// For a GET: the job runs in order to look again, as that of a schedule does.
+	// Only an age that the server or the user has chosen allows a kept page.
+	WantsNewLook  bool `protobuf:"varint,5,opt,name=wants_new_look,json=wantsNewLook,proto3" json:"wants_new_look,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TakeAnswerResponse) Reset() {
 	*x = TakeAnswerResponse{}
-	mi := &file_volley_v1_answer_proto_msgTypes[7]
+	mi := &file_volley_v1_answer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -487,7 +595,7 @@ func (x *TakeAnswerResponse) String() string {
 func (*TakeAnswerResponse) ProtoMessage() {}
 
 func (x *TakeAnswerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_answer_proto_msgTypes[7]
+	mi := &file_volley_v1_answer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -500,7 +608,7 @@ func (x *TakeAnswerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeAnswerResponse.ProtoReflect.Descriptor instead.
 func (*TakeAnswerResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_answer_proto_rawDescGZIP(), []int{7}
+	return file_volley_v1_answer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TakeAnswerResponse) GetSealed() []byte {
@@ -517,18 +625,42 @@ func (x *TakeAnswerResponse) GetAgeMs() int64 {
 	return 0
 }
 
+func (x *TakeAnswerResponse) GetUrlVersion() uint64 {
+	if x != nil {
+		return x.UrlVersion
+	}
+	return 0
+}
+
+func (x *TakeAnswerResponse) GetInSequence() bool {
+	if x != nil {
+		return x.InSequence
+	}
+	return false
+}
+
+func (x *TakeAnswerResponse) GetWantsNewLook() bool {
+	if x != nil {
+		return x.WantsNewLook
+	}
+	return false
+}
+
 type PutAnswerRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Key           *AnswerKey             `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	Caller        *Caller                `protobuf:"bytes,2,opt,name=caller,proto3" json:"caller,omitempty"`
-	Sealed        []byte                 `protobuf:"bytes,3,opt,name=sealed,proto3" json:"sealed,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Key    *AnswerKey             `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Caller *Caller                `protobuf:"bytes,2,opt,name=caller,proto3" json:"caller,omitempty"`
+	Sealed []byte                 `protobuf:"bytes,3,opt,name=sealed,proto3" json:"sealed,omitempty"`
+	// As in StoredAnswer.
+	UrlVersion    uint64 `protobuf:"fixed64,4,opt,name=url_version,json=urlVersion,proto3" json:"url_version,omitempty"`
+	InSequence    bool   `protobuf:"varint,5,opt,name=in_sequence,json=inSequence,proto3" json:"in_sequence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PutAnswerRequest) Reset() {
 	*x = PutAnswerRequest{}
-	mi := &file_volley_v1_answer_proto_msgTypes[8]
+	mi := &file_volley_v1_answer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -540,7 +672,7 @@ func (x *PutAnswerRequest) String() string {
 func (*PutAnswerRequest) ProtoMessage() {}
 
 func (x *PutAnswerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_answer_proto_msgTypes[8]
+	mi := &file_volley_v1_answer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -553,7 +685,7 @@ func (x *PutAnswerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutAnswerRequest.ProtoReflect.Descriptor instead.
 func (*PutAnswerRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_answer_proto_rawDescGZIP(), []int{8}
+	return file_volley_v1_answer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PutAnswerRequest) GetKey() *AnswerKey {
@@ -577,6 +709,20 @@ func (x *PutAnswerRequest) GetSealed() []byte {
 	return nil
 }
 
+func (x *PutAnswerRequest) GetUrlVersion() uint64 {
+	if x != nil {
+		return x.UrlVersion
+	}
+	return 0
+}
+
+func (x *PutAnswerRequest) GetInSequence() bool {
+	if x != nil {
+		return x.InSequence
+	}
+	return false
+}
+
 type PutAnswerResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -585,7 +731,7 @@ type PutAnswerResponse struct {
 
 func (x *PutAnswerResponse) Reset() {
 	*x = PutAnswerResponse{}
-	mi := &file_volley_v1_answer_proto_msgTypes[9]
+	mi := &file_volley_v1_answer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -597,7 +743,7 @@ func (x *PutAnswerResponse) String() string {
 func (*PutAnswerResponse) ProtoMessage() {}
 
 func (x *PutAnswerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_answer_proto_msgTypes[9]
+	mi := &file_volley_v1_answer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -610,7 +756,218 @@ func (x *PutAnswerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutAnswerResponse.ProtoReflect.Descriptor instead.
 func (*PutAnswerResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_answer_proto_rawDescGZIP(), []int{9}
+	return file_volley_v1_answer_proto_rawDescGZIP(), []int{10}
+}
+
+type ExpirePagesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Job   uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
+	Limit string                 `protobuf:"bytes,2,opt,name=limit,proto3" json:"limit,omitempty"`
+	// As AnswerKey.url; at most 64.
+	Urls          [][]byte `protobuf:"bytes,3,rep,name=urls,proto3" json:"urls,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExpirePagesRequest) Reset() {
+	*x = ExpirePagesRequest{}
+	mi := &file_volley_v1_answer_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExpirePagesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExpirePagesRequest) ProtoMessage() {}
+
+func (x *ExpirePagesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_answer_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExpirePagesRequest.ProtoReflect.Descriptor instead.
+func (*ExpirePagesRequest) Descriptor() ([]byte, []int) {
+	return file_volley_v1_answer_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ExpirePagesRequest) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
+func (x *ExpirePagesRequest) GetLimit() string {
+	if x != nil {
+		return x.Limit
+	}
+	return ""
+}
+
+func (x *ExpirePagesRequest) GetUrls() [][]byte {
+	if x != nil {
+		return x.Urls
+	}
+	return nil
+}
+
+type ExpirePagesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExpirePagesResponse) Reset() {
+	*x = ExpirePagesResponse{}
+	mi := &file_volley_v1_answer_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExpirePagesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExpirePagesResponse) ProtoMessage() {}
+
+func (x *ExpirePagesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_answer_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExpirePagesResponse.ProtoReflect.Descriptor instead.
+func (*ExpirePagesResponse) Descriptor() ([]byte, []int) {
+	return file_volley_v1_answer_proto_rawDescGZIP(), []int{12}
+}
+
+type MarkSequenceRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Job   uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
+	Limit string                 `protobuf:"bytes,2,opt,name=limit,proto3" json:"limit,omitempty"`
+	// GETs, as AnswerKey.request; at most 64. Those without an answer are skipped.
+	Requests      [][]byte `protobuf:"bytes,3,rep,name=requests,proto3" json:"requests,omitempty"`
+	InSequence    bool     `protobuf:"varint,4,opt,name=in_sequence,json=inSequence,proto3" json:"in_sequence,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MarkSequenceRequest) Reset() {
+	*x = MarkSequenceRequest{}
+	mi := &file_volley_v1_answer_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MarkSequenceRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MarkSequenceRequest) ProtoMessage() {}
+
+func (x *MarkSequenceRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_answer_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MarkSequenceRequest.ProtoReflect.Descriptor instead.
+func (*MarkSequenceRequest) Descriptor() ([]byte, []int) {
+	return file_volley_v1_answer_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *MarkSequenceRequest) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
+func (x *MarkSequenceRequest) GetLimit() string {
+	if x != nil {
+		return x.Limit
+	}
+	return ""
+}
+
+func (x *MarkSequenceRequest) GetRequests() [][]byte {
+	if x != nil {
+		return x.Requests
+	}
+	return nil
+}
+
+func (x *MarkSequenceRequest) GetInSequence() bool {
+	if x != nil {
+		return x.InSequence
+	}
+	return false
+}
+
+type MarkSequenceResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The positions in `requests` of those that this call has changed.
+	Changed       []uint32 `protobuf:"varint,1,rep,packed,name=changed,proto3" json:"changed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MarkSequenceResponse) Reset() {
+	*x = MarkSequenceResponse{}
+	mi := &file_volley_v1_answer_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MarkSequenceResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MarkSequenceResponse) ProtoMessage() {}
+
+func (x *MarkSequenceResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_answer_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MarkSequenceResponse.ProtoReflect.Descriptor instead.
+func (*MarkSequenceResponse) Descriptor() ([]byte, []int) {
+	return file_volley_v1_answer_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *MarkSequenceResponse) GetChanged() []uint32 {
+	if x != nil {
+		return x.Changed
+	}
+	return nil
 }
 
 type ForgetAnswersRequest struct {
@@ -626,7 +983,7 @@ type ForgetAnswersRequest struct {
 
 func (x *ForgetAnswersRequest) Reset() {
 	*x = ForgetAnswersRequest{}
-	mi := &file_volley_v1_answer_proto_msgTypes[10]
+	mi := &file_volley_v1_answer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -638,7 +995,7 @@ func (x *ForgetAnswersRequest) String() string {
 func (*ForgetAnswersRequest) ProtoMessage() {}
 
 func (x *ForgetAnswersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_answer_proto_msgTypes[10]
+	mi := &file_volley_v1_answer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -651,7 +1008,7 @@ func (x *ForgetAnswersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetAnswersRequest.ProtoReflect.Descriptor instead.
 func (*ForgetAnswersRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_answer_proto_rawDescGZIP(), []int{10}
+	return file_volley_v1_answer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ForgetAnswersRequest) GetLimit() string {
@@ -685,7 +1042,7 @@ type ForgetAnswersResponse struct {
 
 func (x *ForgetAnswersResponse) Reset() {
 	*x = ForgetAnswersResponse{}
-	mi := &file_volley_v1_answer_proto_msgTypes[11]
+	mi := &file_volley_v1_answer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -697,7 +1054,7 @@ func (x *ForgetAnswersResponse) String() string {
 func (*ForgetAnswersResponse) ProtoMessage() {}
 
 func (x *ForgetAnswersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_answer_proto_msgTypes[11]
+	mi := &file_volley_v1_answer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -710,7 +1067,7 @@ func (x *ForgetAnswersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetAnswersResponse.ProtoReflect.Descriptor instead.
 func (*ForgetAnswersResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_answer_proto_rawDescGZIP(), []int{11}
+	return file_volley_v1_answer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ForgetAnswersResponse) GetAnswers() uint64 {
@@ -751,40 +1108,76 @@ const file_volley_v1_answer_proto_rawDesc = "" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12.\n" +
 	"\bhandouts\x18\x02 \x03(\v2\x12.volley.v1.HandoutR\bhandouts\x12\x12\n" +
 	"\x04call\x18\x03 \x01(\x06R\x04call\x12\x19\n" +
-	"\bhas_left\x18\x04 \x01(\bR\ahasLeft\"R\n" +
+	"\bhas_left\x18\x04 \x01(\bR\ahasLeft\"d\n" +
 	"\tAnswerKey\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\tR\x05limit\x12\x18\n" +
 	"\arequest\x18\x02 \x01(\fR\arequest\x12\x15\n" +
-	"\x06is_get\x18\x03 \x01(\bR\x05isGet\"L\n" +
+	"\x06is_get\x18\x03 \x01(\bR\x05isGet\x12\x10\n" +
+	"\x03url\x18\x04 \x01(\fR\x03url\"n\n" +
 	"\x06Answer\x12\x16\n" +
 	"\x06status\x18\x01 \x01(\rR\x06status\x12\x16\n" +
 	"\x06header\x18\x02 \x01(\fR\x06header\x12\x12\n" +
-	"\x04body\x18\x03 \x01(\fR\x04body\"S\n" +
+	"\x04body\x18\x03 \x01(\fR\x04body\x12 \n" +
+	"\fis_of_cursor\x18\x04 \x01(\bR\n" +
+	"isOfCursor\"\xac\x01\n" +
 	"\fStoredAnswer\x12+\n" +
 	"\acallers\x18\x01 \x03(\v2\x11.volley.v1.CallerR\acallers\x12\x16\n" +
-	"\x06sealed\x18\x02 \x01(\fR\x06sealed\"f\n" +
+	"\x06sealed\x18\x02 \x01(\fR\x06sealed\x12\x1f\n" +
+	"\vurl_version\x18\x03 \x01(\x06R\n" +
+	"urlVersion\x12\x1f\n" +
+	"\vin_sequence\x18\x04 \x01(\bR\n" +
+	"inSequence\x12\x15\n" +
+	"\x06put_at\x18\x05 \x01(\x03R\x05putAt\"?\n" +
+	"\n" +
+	"WrittenURL\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\x06R\aversion\x12\x17\n" +
+	"\ais_seen\x18\x02 \x01(\bR\x06isSeen\"f\n" +
 	"\x11TakeAnswerRequest\x12&\n" +
 	"\x03key\x18\x01 \x01(\v2\x14.volley.v1.AnswerKeyR\x03key\x12)\n" +
-	"\x06caller\x18\x02 \x01(\v2\x11.volley.v1.CallerR\x06caller\"C\n" +
+	"\x06caller\x18\x02 \x01(\v2\x11.volley.v1.CallerR\x06caller\"\xab\x01\n" +
 	"\x12TakeAnswerResponse\x12\x16\n" +
 	"\x06sealed\x18\x01 \x01(\fR\x06sealed\x12\x15\n" +
-	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"}\n" +
+	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\x12\x1f\n" +
+	"\vurl_version\x18\x03 \x01(\x06R\n" +
+	"urlVersion\x12\x1f\n" +
+	"\vin_sequence\x18\x04 \x01(\bR\n" +
+	"inSequence\x12$\n" +
+	"\x0ewants_new_look\x18\x05 \x01(\bR\fwantsNewLook\"\xbf\x01\n" +
 	"\x10PutAnswerRequest\x12&\n" +
 	"\x03key\x18\x01 \x01(\v2\x14.volley.v1.AnswerKeyR\x03key\x12)\n" +
 	"\x06caller\x18\x02 \x01(\v2\x11.volley.v1.CallerR\x06caller\x12\x16\n" +
-	"\x06sealed\x18\x03 \x01(\fR\x06sealed\"\x13\n" +
-	"\x11PutAnswerResponse\"m\n" +
+	"\x06sealed\x18\x03 \x01(\fR\x06sealed\x12\x1f\n" +
+	"\vurl_version\x18\x04 \x01(\x06R\n" +
+	"urlVersion\x12\x1f\n" +
+	"\vin_sequence\x18\x05 \x01(\bR\n" +
+	"inSequence\"\x13\n" +
+	"\x11PutAnswerResponse\"P\n" +
+	"\x12ExpirePagesRequest\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x14\n" +
+	"\x05limit\x18\x02 \x01(\tR\x05limit\x12\x12\n" +
+	"\x04urls\x18\x03 \x03(\fR\x04urls\"\x15\n" +
+	"\x13ExpirePagesResponse\"z\n" +
+	"\x13MarkSequenceRequest\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x14\n" +
+	"\x05limit\x18\x02 \x01(\tR\x05limit\x12\x1a\n" +
+	"\brequests\x18\x03 \x03(\fR\brequests\x12\x1f\n" +
+	"\vin_sequence\x18\x04 \x01(\bR\n" +
+	"inSequence\"0\n" +
+	"\x14MarkSequenceResponse\x12\x18\n" +
+	"\achanged\x18\x01 \x03(\rR\achanged\"m\n" +
 	"\x14ForgetAnswersRequest\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\tR\x05limit\x12\"\n" +
 	"\rolder_than_ms\x18\x02 \x01(\x03R\volderThanMs\x12\x1b\n" +
 	"\tall_users\x18\x03 \x01(\bR\ballUsers\"G\n" +
 	"\x15ForgetAnswersResponse\x12\x18\n" +
 	"\aanswers\x18\x01 \x01(\x04R\aanswers\x12\x14\n" +
-	"\x05bytes\x18\x02 \x01(\x03R\x05bytes2\x85\x02\n" +
+	"\x05bytes\x18\x02 \x01(\x03R\x05bytes2\xae\x03\n" +
 	"\rAnswerService\x12N\n" +
 	"\n" +
 	"TakeAnswer\x12\x1c.volley.v1.TakeAnswerRequest\x1a\x1d.volley.v1.TakeAnswerResponse\"\x03\x90\x02\x02\x12K\n" +
-	"\tPutAnswer\x12\x1b.volley.v1.PutAnswerRequest\x1a\x1c.volley.v1.PutAnswerResponse\"\x03\x90\x02\x02\x12W\n" +
+	"\tPutAnswer\x12\x1b.volley.v1.PutAnswerRequest\x1a\x1c.volley.v1.PutAnswerResponse\"\x03\x90\x02\x02\x12Q\n" +
+	"\vExpirePages\x12\x1d.volley.v1.ExpirePagesRequest\x1a\x1e.volley.v1.ExpirePagesResponse\"\x03\x90\x02\x02\x12T\n" +
+	"\fMarkSequence\x12\x1e.volley.v1.MarkSequenceRequest\x1a\x1f.volley.v1.MarkSequenceResponse\"\x03\x90\x02\x02\x12W\n" +
 	"\rForgetAnswers\x12\x1f.volley.v1.ForgetAnswersRequest\x1a .volley.v1.ForgetAnswersResponse\"\x03\x90\x02\x02B9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
 
 var (
@@ -799,7 +1192,7 @@ func file_volley_v1_answer_proto_rawDescGZIP() []byte {
 	return file_volley_v1_answer_proto_rawDescData
 }
 
-var file_volley_v1_answer_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_volley_v1_answer_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_volley_v1_answer_proto_goTypes = []any{
 	(*AnswerKeeping)(nil),         // 0: volley.v1.AnswerKeeping
 	(*Handout)(nil),               // 1: volley.v1.Handout
@@ -807,12 +1200,17 @@ var file_volley_v1_answer_proto_goTypes = []any{
 	(*AnswerKey)(nil),             // 3: volley.v1.AnswerKey
 	(*Answer)(nil),                // 4: volley.v1.Answer
 	(*StoredAnswer)(nil),          // 5: volley.v1.StoredAnswer
-	(*TakeAnswerRequest)(nil),     // 6: volley.v1.TakeAnswerRequest
-	(*TakeAnswerResponse)(nil),    // 7: volley.v1.TakeAnswerResponse
-	(*PutAnswerRequest)(nil),      // 8: volley.v1.PutAnswerRequest
-	(*PutAnswerResponse)(nil),     // 9: volley.v1.PutAnswerResponse
-	(*ForgetAnswersRequest)(nil),  // 10: volley.v1.ForgetAnswersRequest
-	(*ForgetAnswersResponse)(nil), // 11: volley.v1.ForgetAnswersResponse
+	(*WrittenURL)(nil),            // 6: volley.v1.WrittenURL
+	(*TakeAnswerRequest)(nil),     // 7: volley.v1.TakeAnswerRequest
+	(*TakeAnswerResponse)(nil),    // 8: volley.v1.TakeAnswerResponse
+	(*PutAnswerRequest)(nil),      // 9: volley.v1.PutAnswerRequest
+	(*PutAnswerResponse)(nil),     // 10: volley.v1.PutAnswerResponse
+	(*ExpirePagesRequest)(nil),    // 11: volley.v1.ExpirePagesRequest
+	(*ExpirePagesResponse)(nil),   // 12: volley.v1.ExpirePagesResponse
+	(*MarkSequenceRequest)(nil),   // 13: volley.v1.MarkSequenceRequest
+	(*MarkSequenceResponse)(nil),  // 14: volley.v1.MarkSequenceResponse
+	(*ForgetAnswersRequest)(nil),  // 15: volley.v1.ForgetAnswersRequest
+	(*ForgetAnswersResponse)(nil), // 16: volley.v1.ForgetAnswersResponse
 }
 var file_volley_v1_answer_proto_depIdxs = []int32{
 	1,  // 0: volley.v1.Caller.handouts:type_name -> volley.v1.Handout
@@ -821,14 +1219,18 @@ var file_volley_v1_answer_proto_depIdxs = []int32{
 	2,  // 3: volley.v1.TakeAnswerRequest.caller:type_name -> volley.v1.Caller
 	3,  // 4: volley.v1.PutAnswerRequest.key:type_name -> volley.v1.AnswerKey
 	2,  // 5: volley.v1.PutAnswerRequest.caller:type_name -> volley.v1.Caller
-	6,  // 6: volley.v1.AnswerService.TakeAnswer:input_type -> volley.v1.TakeAnswerRequest
-	8,  // 7: volley.v1.AnswerService.PutAnswer:input_type -> volley.v1.PutAnswerRequest
-	10, // 8: volley.v1.AnswerService.ForgetAnswers:input_type -> volley.v1.ForgetAnswersRequest
-	7,  // 9: volley.v1.AnswerService.TakeAnswer:output_type -> volley.v1.TakeAnswerResponse
-	9,  // 10: volley.v1.AnswerService.PutAnswer:output_type -> volley.v1.PutAnswerResponse
-	11, // 11: volley.v1.AnswerService.ForgetAnswers:output_type -> volley.v1.ForgetAnswersResponse
-	9,  // [9:12] is the sub-list for method output_type
-	6,  // [6:9] is the sub-list for method input_type
+	7,  // 6: volley.v1.AnswerService.TakeAnswer:input_type -> volley.v1.TakeAnswerRequest
+	9,  // 7: volley.v1.AnswerService.PutAnswer:input_type -> volley.v1.PutAnswerRequest
+	11, // 8: volley.v1.AnswerService.ExpirePages:input_type -> volley.v1.ExpirePagesRequest
+	13, // 9: volley.v1.AnswerService.MarkSequence:input_type -> volley.v1.MarkSequenceRequest
+	15, // 10: volley.v1.AnswerService.ForgetAnswers:input_type -> volley.v1.ForgetAnswersRequest
+	8,  // 11: volley.v1.AnswerService.TakeAnswer:output_type -> volley.v1.TakeAnswerResponse
+	10, // 12: volley.v1.AnswerService.PutAnswer:output_type -> volley.v1.PutAnswerResponse
+	12, // 13: volley.v1.AnswerService.ExpirePages:output_type -> volley.v1.ExpirePagesResponse
+	14, // 14: volley.v1.AnswerService.MarkSequence:output_type -> volley.v1.MarkSequenceResponse
+	16, // 15: volley.v1.AnswerService.ForgetAnswers:output_type -> volley.v1.ForgetAnswersResponse
+	11, // [11:16] is the sub-list for method output_type
+	6,  // [6:11] is the sub-list for method input_type
 	6,  // [6:6] is the sub-list for extension type_name
 	6,  // [6:6] is the sub-list for extension extendee
 	0,  // [0:6] is the sub-list for field type_name
@@ -848,7 +1250,7 @@ func file_volley_v1_answer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_answer_proto_rawDesc), len(file_volley_v1_answer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,6 +21,8 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	AnswerService_TakeAnswer_FullMethodName    = "/volley.v1.AnswerService/TakeAnswer"
 	AnswerService_PutAnswer_FullMethodName     = "/volley.v1.AnswerService/PutAnswer"
+	AnswerService_ExpirePages_FullMethodName   = "/volley.v1.AnswerService/ExpirePages"
+	AnswerService_MarkSequence_FullMethodName  = "/volley.v1.AnswerService/MarkSequence"
 	AnswerService_ForgetAnswers_FullMethodName = "/volley.v1.AnswerService/ForgetAnswers"
 )
 
@@ -36,6 +38,11 @@ type AnswerServiceClient interface {
 	// For workers: returns when the answer is durable. RESOURCE_EXHAUSTED: the
 	// user's answers have reached their bound.
 	PutAnswer(ctx context.Context, in *PutAnswerRequest, opts ...grpc.CallOption) (*PutAnswerResponse, error)
+	// For workers: no page that was asked for until now at these URLs is returned
+	// again, to any user of the limit. It returns when that is durable.
+	ExpirePages(ctx context.Context, in *ExpirePagesRequest, opts ...grpc.CallOption) (*ExpirePagesResponse, error)
+	// For workers: sets StoredAnswer.in_sequence, and returns when that is durable.
+	MarkSequence(ctx context.Context, in *MarkSequenceRequest, opts ...grpc.CallOption) (*MarkSequenceResponse, error)
 	// Deletes answers of the caller, also those of a deleted limit.
 	ForgetAnswers(ctx context.Context, in *ForgetAnswersRequest, opts ...grpc.CallOption) (*ForgetAnswersResponse, error)
 }
@@ -68,6 +75,26 @@ func (c *answerServiceClient) PutAnswer(ctx context.Context, in *PutAnswerReques
 	return out, nil
 }
 
+func (c *answerServiceClient) ExpirePages(ctx context.Context, in *ExpirePagesRequest, opts ...grpc.CallOption) (*ExpirePagesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ExpirePagesResponse)
+	err := c.cc.Invoke(ctx, AnswerService_ExpirePages_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *answerServiceClient) MarkSequence(ctx context.Context, in *MarkSequenceRequest, opts ...grpc.CallOption) (*MarkSequenceResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(MarkSequenceResponse)
+	err := c.cc.Invoke(ctx, AnswerService_MarkSequence_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *answerServiceClient) ForgetAnswers(ctx context.Context, in *ForgetAnswersRequest, opts ...grpc.CallOption) (*ForgetAnswersResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ForgetAnswersResponse)
@@ -90,6 +117,11 @@ type AnswerServiceServer interface {
 	// For workers: returns when the answer is durable. RESOURCE_EXHAUSTED: the
 	// user's answers have reached their bound.
 	PutAnswer(context.Context, *PutAnswerRequest) (*PutAnswerResponse, error)
+	// For workers: no page that was asked for until now at these URLs is returned
+	// again, to any user of the limit. It returns when that is durable.
+	ExpirePages(context.Context, *ExpirePagesRequest) (*ExpirePagesResponse, error)
+	// For workers: sets StoredAnswer.in_sequence, and returns when that is durable.
+	MarkSequence(context.Context, *MarkSequenceRequest) (*MarkSequenceResponse, error)
 	// Deletes answers of the caller, also those of a deleted limit.
 	ForgetAnswers(context.Context, *ForgetAnswersRequest) (*ForgetAnswersResponse, error)
 	mustEmbedUnimplementedAnswerServiceServer()
@@ -107,6 +139,12 @@ func (UnimplementedAnswerServiceServer) TakeAnswer(context.Context, *TakeAnswerR
 }
 func (UnimplementedAnswerServiceServer) PutAnswer(context.Context, *PutAnswerRequest) (*PutAnswerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PutAnswer not implemented")
+}
+func (UnimplementedAnswerServiceServer) ExpirePages(context.Context, *ExpirePagesRequest) (*ExpirePagesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ExpirePages not implemented")
+}
+func (UnimplementedAnswerServiceServer) MarkSequence(context.Context, *MarkSequenceRequest) (*MarkSequenceResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method MarkSequence not implemented")
 }
 func (UnimplementedAnswerServiceServer) ForgetAnswers(context.Context, *ForgetAnswersRequest) (*ForgetAnswersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ForgetAnswers not implemented")
@@ -168,6 +206,42 @@ func _AnswerService_PutAnswer_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _AnswerService_ExpirePages_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ExpirePagesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AnswerServiceServer).ExpirePages(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AnswerService_ExpirePages_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AnswerServiceServer).ExpirePages(ctx, req.(*ExpirePagesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AnswerService_MarkSequence_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(MarkSequenceRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AnswerServiceServer).MarkSequence(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AnswerService_MarkSequence_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AnswerServiceServer).MarkSequence(ctx, req.(*MarkSequenceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _AnswerService_ForgetAnswers_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ForgetAnswersRequest)
 	if err := dec(in); err != nil {
@@ -200,6 +274,14 @@ var AnswerService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PutAnswer",
 			Handler:    _AnswerService_PutAnswer_Handler,
+		},
+		{
+			MethodName: "ExpirePages",
+			Handler:    _AnswerService_ExpirePages_Handler,
+		},
+		{
+			MethodName: "MarkSequence",
+			Handler:    _AnswerService_MarkSequence_Handler,
 		},
 		{
 			MethodName: "ForgetAnswers",

@@ -905,6 +905,9 @@ type JobSpec struct {
 	// Its requests, and those of its steps, get no answers that were kept for
 	// other jobs, and replace those.
 	FreshAnswers bool `protobuf:"varint,700,opt,name=fresh_answers,json=freshAnswers,proto3" json:"fresh_answers,omitempty"`
+	// The job says `reuse: false`, so it gets a kept page only within an age that
+	// the server or the user has chosen. Runs of schedules and steps need not set it.
+	WantsNewLook bool `protobuf:"varint,701,opt,name=wants_new_look,json=wantsNewLook,proto3" json:"wants_new_look,omitempty"`
 	// For Job.summary. Only shown.
 	Warnings      []string `protobuf:"bytes,900,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1469,6 +1472,13 @@ func (x *JobSpec) GetNamedJobs() []*NamedJob {
 func (x *JobSpec) GetFreshAnswers() bool {
 	if x != nil {
 		return x.FreshAnswers
+	}
+	return false
+}
+
+func (x *JobSpec) GetWantsNewLook() bool {
+	if x != nil {
+		return x.WantsNewLook
 	}
 	return false
 }
@@ -8021,7 +8031,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x14volley/v1/bill.proto\x1a\x18volley/v1/calendar.proto\x1a\x15volley/v1/cause.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xa9\x1b\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x14volley/v1/bill.proto\x1a\x18volley/v1/calendar.proto\x1a\x15volley/v1/cause.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xd6\x1b\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\vdescription\x18\xa2\a \x01(\tB\x04\x80\xd3\x18\tR\vdescription\x123\n" +
@@ -8127,7 +8137,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"named_jobs\x18\xb8\x01 \x03(\v2\x13.volley.v1.NamedJobB\x04\x80\xd3\x18\tR\tnamedJobs\x12*\n" +
 	"\rfresh_answers\x18\xbc\x05 \x01(\bB\x04\x80\xd3\x18\n" +
-	"R\ffreshAnswers\x12!\n" +
+	"R\ffreshAnswers\x12+\n" +
+	"\x0ewants_new_look\x18\xbd\x05 \x01(\bB\x04\x80\xd3\x18\vR\fwantsNewLook\x12!\n" +
 	"\bwarnings\x18\x84\a \x03(\tB\x04\x80\xd3\x18\tR\bwarningsB\x0f\n" +
 	"\r_visible_gpus\"\xd7\x02\n" +
 	"\x04Flow\x12/\n" +

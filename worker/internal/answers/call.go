@@ -3,6 +3,7 @@
 package answers
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -17,9 +18,21 @@ import (
 
 // source is the Store or a slot's memory.
 type source interface {
-	// takeAnswer returns nil if there is no answer for the call.
-	takeAnswer(ctx context.Context, c *Call) (answer *volleyv1.Answer, age time.Duration, err error)
+	takeAnswer(ctx context.Context, c *Call) (keptAnswer, error)
 	putAnswer(ctx context.Context, c *Call, answer *volleyv1.Answer) error
+	// expirePages ends the use of the pages at some URLs.
+	expirePages(ctx context.Context, c *Call, urls []Digest)
+	// markSequence says whether some GETs belong to a sequence. It returns those for which that is a change.
+	markSequence(ctx context.Context, c *Call, requests []Digest, inSequence bool) []Digest
+}
+
+// keptAnswer is what a source has for a call. The fields are those of TakeAnswerResponse.
+type keptAnswer struct {
+	answer       *volleyv1.Answer // nil: none
+	age          time.Duration
+	urlVersion   uint64
+	inSequence   bool
+	wantsNewLook bool
 }
 
 // Sender sends a request to its server. It calls BeginTry when it has a permit, and EndTry before it tries again.
@@ -39,6 +52,14 @@ type Call struct {
 
 	embedding     *embeddingCall // nil: it is none, or its records never run again
 	repeatsInputs bool           // some inputs of embedding have been paid for
+
+	// These are for a GET with a source.
+	url        Digest
+	noted      *notedGet
+	isRepeat   bool // its try has sent it before
+	kept       keptAnswer
+	suspects   []Digest // what it has marked as a sequence until its answer shows whether there is one
+	inSequence bool     // for its new answer
 }
 
 // BeginTry notes that the request is under way. It blocks while the task is being stopped. c may be nil.
@@ -68,12 +89,14 @@ func (c *Call) roundTrip(req *http.Request, send Sender) (*http.Response, error)
 		return c.buyAnswer(req, send, nil)
 	}
 	c.process.awaitAbandoned(c)
-	wantsNews := c.process.noteGet(c)
-	wantsNews = wantsNews || strings.Contains(req.Header.Get("Cache-Control"), "no-")
-	answer, age, err := c.source.takeAnswer(req.Context(), c)
+	if c.request.Kind == Get {
+		return c.getPage(req, send)
+	}
+	kept, err := c.source.takeAnswer(req.Context(), c)
 	if err != nil {
 		return nil, err
 	}
+	answer := kept.answer
 	if answer != nil {
 		c.rememberVectors(answer)
 	} else if c.embedding != nil {
@@ -82,17 +105,105 @@ func (c *Call) roundTrip(req *http.Request, send Sender) (*http.Response, error)
 	if answer == nil {
 		return c.buyAnswer(req, send, nil)
 	}
-	kept := toResponse(answer, req)
-	if c.request.Kind == Get && kept.Header.Get(variantHeader) != digestVariant(kept.Header, req.Header) {
-		return c.buyAnswer(req, send, nil)
-	}
-	if c.isKeptGet() && (wantsNews || age >= lifetimeOf(kept.Header, c.request.Keeping)) {
-		makeConditional(req, kept.Header)
-		return c.buyAnswer(req, send, answer)
-	}
 	c.request.AddToBill(&volleyv1.Bill{Replayed: 1})
 	c.noteAnswer(replayed)
-	return kept, nil
+	return toResponse(answer, req), nil
+}
+
+// getPage is roundTrip for a GET.
+func (c *Call) getPage(req *http.Request, send Sender) (_ *http.Response, err error) {
+	c.url = c.request.DigestURL(req.URL)
+	c.noted, c.isRepeat = c.process.gets.noteRequest(c, req)
+	c.kept, err = c.source.takeAnswer(req.Context(), c)
+	if err != nil {
+		return nil, err
+	}
+	if c.kept.answer == nil {
+		return c.buyPage(req, send, nil)
+	}
+	page := toResponse(c.kept.answer, req)
+	if page.Header.Get(variantHeader) != digestVariant(page.Header, req.Header) {
+		return c.buyPage(req, send, nil)
+	}
+	if c.isKeptGet() && c.describePage(req, page).reasonToAsk() != "" {
+		makeConditional(req, page.Header)
+		return c.buyPage(req, send, c.kept.answer)
+	}
+	c.process.gets.noteContent(c.noted, c.kept.answer.GetHeader(), c.plainBodyOf(c.kept.answer))
+	c.request.AddToBill(&volleyv1.Bill{Replayed: 1})
+	return page, nil
+}
+
+func (c *Call) describePage(req *http.Request, page *http.Response) pageCase {
+	hasLooked := len(c.keeper.looks.listEarlier(c.digest, c.caller.GetHandouts())) > 0 // before its shard was halved
+	return pageCase{
+		header: page.Header, age: c.kept.age, keeping: c.request.Keeping,
+		saysNoCache:  strings.Contains(req.Header.Get("Cache-Control"), "no-"),
+		isRepeat:     c.isRepeat,
+		hasWritten:   c.process.hasSentWrite(),
+		inSequence:   c.kept.inSequence,
+		wantsNewLook: c.kept.wantsNewLook && !hasLooked,
+	}
+}
+
+// buyPage marks what may be a sequence before the server moves its cursor, since the worker may not live to see the answer.
+func (c *Call) buyPage(req *http.Request, send Sender, stale *volleyv1.Answer) (*http.Response, error) {
+	gets := &c.process.gets
+	beginsKnownCursor := !c.isRepeat && c.kept.answer.GetIsOfCursor()
+	if beginsKnownCursor || gets.behaviourOf(c.noted) == answeredOnce {
+		c.suspects = c.source.markSequence(c.client, c, gets.listWithOpeners(c.noted), true)
+	}
+	resp, err := c.buyAnswer(req, send, stale)
+	if err == nil && resp.StatusCode == http.StatusOK {
+		gets.noteServed(c.noted)
+	}
+	return resp, err
+}
+
+// judgeSequence learns from a page that the server has just sent or confirmed whether its GET is a sequence.
+func (c *Call) judgeSequence(page *volleyv1.Answer) {
+	gets := &c.process.gets
+	body := c.plainBodyOf(page)
+	before, after := gets.noteContent(c.noted, page.GetHeader(), body)
+	switch {
+	case after == changing && before != changing:
+		c.source.markSequence(c.process.ctx, c, gets.listWithOpeners(c.noted), true)
+	case after == constant && len(c.suspects) > 0:
+		c.source.markSequence(c.process.ctx, c, c.suspects, false)
+	}
+	c.inSequence = after == changing
+	if c.kept.inSequence && !c.inSequence { // the mark stays until a new try finds the page unchanged
+		c.inSequence = c.isRepeat || !bytes.Equal(body, c.plainBodyOf(c.kept.answer))
+	}
+	page.IsOfCursor = after == changing || (c.inSequence && c.kept.answer.GetIsOfCursor())
+}
+
+// plainBodyOf returns a body without its Content-Encoding, if that can be undone.
+func (c *Call) plainBodyOf(answer *volleyv1.Answer) []byte {
+	if header := toResponse(answer, nil).Header; header.Get("Content-Encoding") != "" {
+		if plain, err := c.request.Decompress(header, answer.GetBody(), maxAnswerBytes); err == nil {
+			return plain
+		}
+	}
+	return answer.GetBody()
+}
+
+// sendWrite expires pages twice: before the write, since the worker may not live to see its end, and after it, for
+// those that were fetched meanwhile.
+func (c *Call) sendWrite(req *http.Request, send Sender, pages source) (*http.Response, error) {
+	target := *req.URL
+	withoutQuery := target
+	withoutQuery.RawQuery = ""
+	urls := slices.Compact([]Digest{c.request.DigestURL(&target), c.request.DigestURL(&withoutQuery)})
+	pages.expirePages(c.client, c, urls)
+	resp, err := c.buyAnswer(req, send, nil)
+	if err == nil {
+		for _, location := range listLocations(&target, resp.Header) {
+			urls = append(urls, c.request.DigestURL(location))
+		}
+	}
+	pages.expirePages(c.process.ctx, c, urls)
+	return resp, err
 }
 
 // noteAnswer notes what it would cost to run the call's records again. GETs are mostly free.
@@ -108,7 +219,7 @@ func (c *Call) noteAnswer(from origin) {
 
 func (c *Call) rememberVectors(answer *volleyv1.Answer) {
 	if e := c.embedding; e != nil && len(e.inputs) > 1 {
-		c.keeper.embeddings.rememberAnswer(&remembered{e.options, slices.Clone(c.caller.GetHandouts()), answer, newEmbeddedBatch(e, answer)})
+		c.keeper.embeddings.rememberAnswer(&remembered{request: e.options, handouts: slices.Clone(c.caller.GetHandouts()), answer: answer, batch: newEmbeddedBatch(e, answer)})
 	}
 }
 
@@ -164,7 +275,8 @@ func (c *Call) renewAnswer(answer *volleyv1.Answer, confirmation *http.Response)
 	}
 	resp := toResponse(answer, confirmation.Request)
 	maps.Copy(resp.Header, confirmation.Header)
-	if lifetimeOf(resp.Header, c.request.Keeping) > 0 {
+	c.judgeSequence(answer)
+	if c.inSequence != c.kept.inSequence || lifetimeOf(resp.Header, c.request.Keeping, defaultLifetime) > 0 {
 		answer.Header = newAnswer(resp).GetHeader()
 		_ = c.source.putAnswer(c.process.ctx, c, answer) // or else it is revalidated sooner
 	}
@@ -207,13 +319,22 @@ func (c *Call) recordAnswer(resp *http.Response, client io.Writer) error {
 	if err == nil && c.hasSucceeded(resp, r.body) {
 		answer := newAnswer(resp)
 		answer.Body = r.body
-		c.rememberVectors(answer)
-		if err := c.source.putAnswer(c.process.ctx, c, answer); err != nil {
-			c.countNotKept()
-		}
+		c.keepAnswer(answer)
 	}
 	r.passOn(len(r.body))
 	return err
+}
+
+func (c *Call) keepAnswer(answer *volleyv1.Answer) {
+	c.rememberVectors(answer)
+	if c.request.Kind == Get {
+		c.judgeSequence(answer)
+	}
+	if err := c.source.putAnswer(c.process.ctx, c, answer); err != nil {
+		c.countNotKept()
+	} else if c.kept.wantsNewLook && c.process.MayRepeat {
+		c.keeper.looks.rememberAnswer(&remembered{request: c.digest, handouts: slices.Clone(c.caller.GetHandouts())})
+	}
 }
 
 func (c *Call) hasSucceeded(resp *http.Response, body []byte) bool {

@@ -12,6 +12,16 @@
 // A server bills a request whether or not its client waits. So a request that is under way outlives its client and its
 // process, and a task that is stopped first gets its answers, see [Keeper.Hold].
 //
+// # Pages
+//
+// The answer to a GET is a page. The rules for using a kept one are in page_rules.go. A write expires the pages of its
+// URL before it is sent, and again before its program sees the answer.
+//
+// Equal GETs of one try that get different answers are a sequence, as of a scroll cursor. No part of it is replayed, and
+// neither are the GETs that may have opened it (listWithOpeners in get_history.go): their kept pages name a cursor that
+// is used up. All are marked before the first repeat is sent, so a kill leaves no half. If the repeat brings the same
+// page, the marks are taken back. A GET that no try has repeated yet cannot be told from any other.
+//
 // # Sealing
 //
 // A stored answer is compressed, and encrypted with a key that is derived from its request. Servers repeat credentials

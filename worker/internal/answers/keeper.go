@@ -30,6 +30,7 @@ type Keeper struct {
 
 	memory     memory
 	embeddings memory // by embeddingCall.options
+	looks      memory // the GETs with which open attempts have had their new look, without answers
 	purchases  purchases
 	current    atomic.Pointer[process] // nil: none runs
 }
@@ -52,6 +53,7 @@ func (k *Keeper) EndTasks(tasks sharding.Run) {
 	}
 	k.memory.forgetHandouts(isOver)
 	k.embeddings.forgetHandouts(isOver)
+	k.looks.forgetHandouts(isOver)
 	k.purchases.forgetHandouts(isOver)
 }
 
@@ -107,14 +109,15 @@ func (k *Keeper) RoundTrip(req *http.Request, r Request, send Sender) (*http.Res
 		return send(req, nil)
 	}
 	c := &Call{keeper: k, process: p, request: r, client: req.Context(), caller: &volleyv1.Caller{Job: r.Job, Call: rand.Uint64()}, done: make(chan struct{})}
+	var from source
 	switch {
-	case !r.Kind.isKeepable():
 	case r.Keeping != nil:
-		c.source = k.Store
+		from = k.Store
 	case p.MayRepeat:
-		c.source = &k.memory
+		from = &k.memory
 	}
-	if c.source != nil {
+	if from != nil && r.Kind.isKeepable() {
+		c.source = from
 		c.digest = r.Digest(r.Body)
 	}
 	if p.Handouts != nil {
@@ -122,6 +125,9 @@ func (k *Keeper) RoundTrip(req *http.Request, r Request, send Sender) (*http.Res
 	}
 	if p.MayRepeat {
 		c.embedding = parseEmbeddingCall(req.URL.Path, r)
+	}
+	if from != nil && r.Kind == Write {
+		return c.sendWrite(req, send, from)
 	}
 	return c.roundTrip(req, send)
 }

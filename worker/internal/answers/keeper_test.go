@@ -55,7 +55,7 @@ func withBench(t *testing.T, kind Kind, test func(*bench)) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &bench{t: t, header: http.Header{"Content-Type": {"application/json"}}, format: "%d"}
 		b.request = Request{
-			Kind: kind, Keeping: &volleyv1.AnswerKeeping{}, Digest: func([]byte) Digest { return Digest{1} },
+			Kind: kind, Keeping: &volleyv1.AnswerKeeping{}, Digest: func([]byte) Digest { return Digest{1} }, DigestURL: digestTestURL,
 			AddToBill: func(delta *volleyv1.Bill) {
 				b.mu.Lock()
 				defer b.mu.Unlock()
@@ -268,7 +268,7 @@ func TestStoppedProcessGetsItsAnswersAndSendsNothing(t *testing.T) {
 			answers <- b.ask(time.Hour)
 			answers <- b.ask(time.Hour)
 		}()
-		synctest.Wait()
+		<-time.After(answerTime / 2)
 		<-b.keeper.Hold()
 		arrived := len(answers)
 		first := <-answers

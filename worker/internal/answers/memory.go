@@ -6,7 +6,6 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/volley-batch/volley/internal/job/handout"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -33,27 +32,55 @@ type remembered struct {
 	handouts []*volleyv1.Handout
 	answer   *volleyv1.Answer
 	batch    *embeddedBatch // only in Keeper.embeddings
+
+	// These are for a GET.
+	url                   Digest
+	isExpired, inSequence bool
 }
 
 func (r *remembered) size() int {
 	return entryBytes + len(r.answer.GetHeader()) + cap(r.answer.GetBody())
 }
 
-func (m *memory) takeAnswer(_ context.Context, c *Call) (*volleyv1.Answer, time.Duration, error) {
+func (m *memory) takeAnswer(_ context.Context, c *Call) (keptAnswer, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, r := range m.listNewest(c.digest) {
-		if handout.Repeats(r.handouts, c.caller.GetHandouts()) {
+		if !r.isExpired && !r.inSequence && handout.Repeats(r.handouts, c.caller.GetHandouts()) {
 			r.handouts = slices.Clone(c.caller.GetHandouts())
-			return r.answer, 0, nil
+			return keptAnswer{answer: r.answer}, nil
 		}
 	}
-	return nil, 0, nil
+	isMarked := slices.ContainsFunc(m.listNewest(c.digest), func(r *remembered) bool { return r.inSequence })
+	return keptAnswer{inSequence: c.isRepeat && isMarked}, nil
 }
 
 func (m *memory) putAnswer(_ context.Context, c *Call, answer *volleyv1.Answer) error {
-	m.rememberAnswer(&remembered{request: c.digest, handouts: slices.Clone(c.caller.GetHandouts()), answer: answer})
+	m.rememberAnswer(&remembered{request: c.digest, handouts: slices.Clone(c.caller.GetHandouts()), answer: answer, url: c.url, inSequence: c.inSequence})
 	return nil
+}
+
+func (m *memory) expirePages(_ context.Context, _ *Call, urls []Digest) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, r := range m.entries {
+		r.isExpired = r.isExpired || slices.Contains(urls, r.url)
+	}
+}
+
+func (m *memory) markSequence(_ context.Context, _ *Call, requests []Digest, inSequence bool) (changed []Digest) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, request := range requests {
+		alike := m.listNewest(request)
+		if !slices.ContainsFunc(alike, func(r *remembered) bool { return r.inSequence == inSequence }) {
+			changed = append(changed, request)
+		}
+		for _, r := range alike {
+			r.inSequence = inSequence
+		}
+	}
+	return changed
 }
 
 func (m *memory) rememberAnswer(r *remembered) {

@@ -7,9 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/volley-batch/volley/internal/job/handout"
 	"github.com/volley-batch/volley/internal/sys/clock"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const (
@@ -20,8 +18,6 @@ const (
 	// after a crash, which shows within crashDelay.
 	maxAbandoned = 10 * time.Minute
 	crashDelay   = time.Second
-	// maxNotedGets bounds process.gets.
-	maxNotedGets = 1 << 14
 	checkEvery   = 20 * time.Millisecond
 )
 
@@ -30,11 +26,11 @@ type process struct {
 	Program
 	ctx  context.Context // ends when its answers are no longer awaited
 	stop context.CancelFunc
+	gets getHistory
 
 	mu         sync.Mutex
 	underWay   map[*Call]bool
 	lastAnswer time.Time
-	gets       map[Digest][]*volleyv1.Handout // those of the last time that each was sent
 	hasWritten bool
 	hasEnded   bool
 	// Of a hold; nil: there is none. settled is closed when the process may be stopped, and reopened when the hold is over.
@@ -131,22 +127,10 @@ func (p *process) findAbandoned(request Digest) *Call {
 	return nil
 }
 
-// noteGet reports whether a GET must reach its server however young its answer is: the program may be polling, or
-// reading what it has written.
-func (p *process) noteGet(c *Call) (wantsNews bool) {
-	if !c.isKeptGet() {
-		return false
-	}
+func (p *process) hasSentWrite() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	earlier, wasSent := p.gets[c.digest]
-	if p.gets == nil || len(p.gets) == maxNotedGets {
-		p.gets = map[Digest][]*volleyv1.Handout{}
-	}
-	now := c.caller.GetHandouts()
-	p.gets[c.digest] = now
-	isSameTry := len(now) == 0 || (handout.Continues(earlier, now) && !handout.Repeats(earlier, now))
-	return p.hasWritten || (wasSent && isSameTry)
+	return p.hasWritten
 }
 
 // holdRequests is Keeper.Hold.

@@ -5,6 +5,7 @@ package answers
 import (
 	"crypto/sha256"
 	"net/http"
+	"net/url"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -39,7 +40,9 @@ type Request struct {
 	Keeping *volleyv1.AnswerKeeping
 	Body    []byte
 	// Digest identifies the request as if it had this body. It is called only if the answer is kept or remembered.
-	Digest    func(body []byte) Digest
+	Digest func(body []byte) Digest
+	// DigestURL identifies what a GET reads and a write changes.
+	DigestURL func(*url.URL) Digest
 	AddToBill func(*volleyv1.Bill)
 	// Decompress undoes the Content-Encoding of a body.
 	Decompress func(h http.Header, body []byte, maxBytes int64) ([]byte, error)

@@ -12,6 +12,7 @@ import (
 	"math"
 	"net/http"
 	"net/textproto"
+	"net/url"
 	"regexp"
 	"slices"
 	"strconv"
@@ -97,8 +98,9 @@ func toResponse(answer *volleyv1.Answer, req *http.Request) *http.Response {
 	}
 }
 
-// lifetimeOf returns for how long the answer to a GET is used without asking its server.
-func lifetimeOf(h http.Header, keeping *volleyv1.AnswerKeeping) time.Duration {
+// lifetimeOf returns for how long the answer to a GET is used without asking its server. guess holds if neither
+// the user nor the server says it.
+func lifetimeOf(h http.Header, keeping *volleyv1.AnswerKeeping, guess time.Duration) time.Duration {
 	if keeping.MaxAgeMs != nil {
 		return time.Duration(keeping.GetMaxAgeMs()) * time.Millisecond
 	}
@@ -119,7 +121,7 @@ func lifetimeOf(h http.Header, keeping *volleyv1.AnswerKeeping) time.Duration {
 	if cmp.Or(h.Get("ETag"), h.Get("Last-Modified"), h.Get("Expires")) != "" {
 		return 0
 	}
-	return defaultLifetime
+	return guess
 }
 
 // makeConditional asks the server for a 304 if a kept answer is still right.
@@ -129,4 +131,15 @@ func makeConditional(req *http.Request, kept http.Header) {
 	} else if changed := kept.Get("Last-Modified"); changed != "" {
 		req.Header.Set("If-Modified-Since", changed)
 	}
+}
+
+// listLocations returns the other URLs of its server that the answer to a write says it has changed (RFC 9111, 4.4).
+func listLocations(target *url.URL, h http.Header) (locations []*url.URL) {
+	for _, name := range []string{"Location", "Content-Location"} {
+		location, err := target.Parse(h.Get(name))
+		if err == nil && h.Get(name) != "" && strings.EqualFold(location.Hostname(), target.Hostname()) {
+			locations = append(locations, location)
+		}
+	}
+	return locations
 }

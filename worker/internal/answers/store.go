@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -28,31 +29,52 @@ type Store struct {
 	Log       *slog.Logger
 
 	warnedJob atomic.Uint64 // the last job for which a failed put was logged
+	staleJob  atomic.Uint64 // the same for a page that could not be expired or marked
+}
+
+// nameOf returns what the coordinator may know of a digest.
+func nameOf(secret Digest) []byte {
+	name := sha256.Sum256(secret[:])
+	return name[:]
+}
+
+func namesOf(secrets []Digest) (names [][]byte) {
+	for _, secret := range secrets {
+		names = append(names, nameOf(secret))
+	}
+	return names
 }
 
 func keyOf(c *Call) *volleyv1.AnswerKey {
-	name := sha256.Sum256(c.digest[:])
-	return &volleyv1.AnswerKey{Limit: c.request.Limit, Request: name[:], IsGet: c.request.Kind == Get}
+	key := &volleyv1.AnswerKey{Limit: c.request.Limit, Request: nameOf(c.digest), IsGet: c.request.Kind == Get}
+	if key.GetIsGet() {
+		key.Url = nameOf(c.url)
+	}
+	return key
 }
 
-func (s *Store) takeAnswer(ctx context.Context, c *Call) (*volleyv1.Answer, time.Duration, error) {
+func (s *Store) takeAnswer(ctx context.Context, c *Call) (keptAnswer, error) {
 	var taken *volleyv1.TakeAnswerResponse
 	err := s.callUntilReached(ctx, func(service volleyv1.AnswerServiceClient) (err error) {
 		taken, err = service.TakeAnswer(ctx, &volleyv1.TakeAnswerRequest{Key: keyOf(c), Caller: c.caller})
 		return err
 	})
 	if err != nil {
-		return nil, 0, fmt.Errorf("the kept answers of limit %s cannot be read, so the request was not sent: %w", c.request.Limit, err)
+		return keptAnswer{}, fmt.Errorf("the kept answers of limit %s cannot be read, so the request was not sent: %w", c.request.Limit, err)
 	}
+	kept := keptAnswer{urlVersion: taken.GetUrlVersion(), wantsNewLook: taken.GetWantsNewLook()}
 	if len(taken.GetSealed()) == 0 {
-		return nil, 0, nil
+		return kept, nil
 	}
 	answer, err := unsealAnswer(taken.GetSealed(), c.digest)
 	if err != nil {
 		s.Log.Warn("a kept answer is damaged, and is asked for again", "job", c.request.Job, "limit", c.request.Limit, "error", err)
-		return nil, 0, nil
+		return kept, nil
 	}
-	return answer, time.Duration(taken.GetAgeMs()) * time.Millisecond, nil
+	kept.answer = answer
+	kept.age = time.Duration(taken.GetAgeMs()) * time.Millisecond
+	kept.inSequence = taken.GetInSequence()
+	return kept, nil
 }
 
 func (s *Store) putAnswer(ctx context.Context, c *Call, answer *volleyv1.Answer) error {
@@ -61,7 +83,7 @@ func (s *Store) putAnswer(ctx context.Context, c *Call, answer *volleyv1.Answer)
 		return err
 	}
 	err = s.callUntilReached(ctx, func(service volleyv1.AnswerServiceClient) error {
-		_, err := service.PutAnswer(ctx, &volleyv1.PutAnswerRequest{Key: keyOf(c), Caller: c.caller, Sealed: sealed})
+		_, err := service.PutAnswer(ctx, &volleyv1.PutAnswerRequest{Key: keyOf(c), Caller: c.caller, Sealed: sealed, UrlVersion: c.kept.urlVersion, InSequence: c.inSequence})
 		return err
 	})
 	if err != nil && s.warnedJob.Load() != c.request.Job {
@@ -69,6 +91,36 @@ func (s *Store) putAnswer(ctx context.Context, c *Call, answer *volleyv1.Answer)
 		s.Log.Warn("cannot keep an answer", "job", c.request.Job, "limit", c.request.Limit, "error", err)
 	}
 	return err
+}
+
+func (s *Store) expirePages(ctx context.Context, c *Call, urls []Digest) {
+	s.changePages(ctx, c, func(service volleyv1.AnswerServiceClient) error {
+		_, err := service.ExpirePages(ctx, &volleyv1.ExpirePagesRequest{Job: c.request.Job, Limit: c.request.Limit, Urls: namesOf(urls)})
+		return err
+	})
+}
+
+func (s *Store) markSequence(ctx context.Context, c *Call, requests []Digest, inSequence bool) (changed []Digest) {
+	var marked *volleyv1.MarkSequenceResponse
+	s.changePages(ctx, c, func(service volleyv1.AnswerServiceClient) (err error) {
+		marked, err = service.MarkSequence(ctx, &volleyv1.MarkSequenceRequest{Job: c.request.Job, Limit: c.request.Limit, Requests: namesOf(requests), InSequence: inSequence})
+		return err
+	})
+	for position, request := range requests {
+		if slices.Contains(marked.GetChanged(), uint32(position)) {
+			changed = append(changed, request)
+		}
+	}
+	return changed
+}
+
+// changePages only logs a failure, so that a full store or an older coordinator stops no request.
+func (s *Store) changePages(ctx context.Context, c *Call, try func(volleyv1.AnswerServiceClient) error) {
+	err := s.callUntilReached(ctx, try)
+	if err != nil && ctx.Err() == nil && s.staleJob.Load() != c.request.Job {
+		s.staleJob.Store(c.request.Job)
+		s.Log.Warn("cannot expire kept pages, so tasks may get old ones", "job", c.request.Job, "limit", c.request.Limit, "error", err)
+	}
 }
 
 // callUntilReached waits for a coordinator as long as a request for a permit would.
