@@ -106,7 +106,7 @@ A flow has day, events and steps.`,
 	o.from.registerDefinitionFlag(a, c)
 	o.from.registerFlowFlags(c)
 	f := c.Flags()
-	f.BoolVar(&o.fresh, "fresh", false, "run every task, and reuse no earlier results or kept answers")
+	f.BoolVar(&o.fresh, "fresh", false, "run every task, read files again, and reuse no earlier results or kept answers")
 	f.BoolVar(&o.fresh, "no-reuse", false, "the same as --fresh")
 	f.BoolVar(&o.from.KeepDone, "keep-done", false, keepDoneHelp)
 	f.BoolVar(&o.from.Accept, "accept", false, "declare that what has changed since the last results does not matter: they stay done")
@@ -211,6 +211,7 @@ func newRunner(a *app, o runOptions, interrupt func()) (*runner, error) {
 	from := &r.options.from.Source
 	from.Reuse = !o.fresh && from.IsFile()
 	from.FreshAnswers = o.fresh
+	from.Reread = o.fresh
 	if a.script != nil {
 		from.RecordFiles = a.script.recordFiles
 		a.script.words.HasArguments = true

@@ -58,6 +58,12 @@ func (c cache) put(key string, d *description) {
 	}
 }
 
+func (c cache) forget(key string) {
+	if c != "" {
+		_ = os.Remove(c.path(key))
+	}
+}
+
 func (c cache) create() bool { return c != "" && os.MkdirAll(string(c), 0o700) == nil }
 
 // tempFile returns a file without a name. It is beside the cache if it can be,

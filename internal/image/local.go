@@ -18,6 +18,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/environment"
 	"github.com/volley-batch/volley/internal/image/imagespec"
+	"github.com/volley-batch/volley/internal/sys/filewriters"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -59,7 +60,18 @@ func Open(ctx context.Context, path, cacheDir string) (*Local, error) {
 	return open(ctx, path, newCache(cacheDir), time.Now().Add(-settleTime))
 }
 
-// open caches the description if no file has changed since settled.
+// Reread is Open, but reads the files although their description is cached, and replaces that.
+func Reread(ctx context.Context, path, cacheDir string) (*Local, error) {
+	file, choice := splitChoice(path)
+	if abs, err := filepath.Abs(file); err == nil { // or else Open fails
+		newCache(cacheDir).forget(localKey(abs, choice))
+	}
+	return Open(ctx, path, cacheDir)
+}
+
+func localKey(abs, choice string) string { return abs + "\x00" + choice }
+
+// open caches the description if no file has changed since settled, or has a writer.
 func open(ctx context.Context, path string, c cache, settled time.Time) (*Local, error) {
 	file, choice := splitChoice(path)
 	l := &Local{cache: c}
@@ -119,10 +131,11 @@ func (l *Local) describe(ctx context.Context, file, choice string, settled time.
 	if err != nil {
 		return nil, err
 	}
-	key := l.path + "\x00" + choice
+	key := localKey(l.path, choice)
 	if d := l.cache.get(key); d != nil && d.Version == version {
 		return d, nil
 	}
+	mayCache := changed.Before(settled) && !hasWriter(ctx, l.path, l.isDir)
 	f, err := l.openFiles(ctx)
 	if err != nil {
 		return nil, err
@@ -131,10 +144,26 @@ func (l *Local) describe(ctx context.Context, file, choice string, settled time.
 	if err != nil {
 		return nil, err
 	}
-	if d.Version, d.Image.Name = version, file; changed.Before(settled) {
+	d.Version = version
+	d.Image.Name = file
+	if mayCache {
 		l.cache.put(key, d)
 	}
 	return d, nil
+}
+
+// hasWriter reports whether a file at or below path could change without its fingerprint.
+func hasWriter(ctx context.Context, path string, isDir bool) (isFound bool) {
+	if !isDir {
+		return filewriters.ExistAt(path)
+	}
+	err := walk(ctx, path, kernelDirs, func(name string, info fs.FileInfo) error {
+		if !isFound && info.Mode().IsRegular() {
+			isFound = filewriters.ExistAt(filepath.Join(path, name))
+		}
+		return nil
+	})
+	return isFound || err != nil
 }
 
 // fingerprint returns what changes with any file at or below path, and the time of the last change.

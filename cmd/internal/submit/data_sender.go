@@ -92,7 +92,7 @@ func (s dataSender) sendBundle(ctx context.Context, data *jobfile.LargeData) (ob
 	mayLend := s.Embedded != nil && !data.IsSmallMap() && !s.isStored()
 	uploader := newBundleUploader(s.Client, data.Name)
 	update, end := s.beginTransfer("reading " + data.Name)
-	options := bundle.Options{OnProgress: update}
+	options := bundle.Options{OnProgress: update, Reread: s.options.Reread}
 	if !mayLend {
 		options.OnHashed = uploader.startEarly(ctx)
 	}

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/volley-batch/volley/internal/data/blobsum"
+	"github.com/volley-batch/volley/internal/sys/filewriters"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -41,6 +42,8 @@ type Options struct {
 	PieceBytes int64
 	// CacheDir remembers digests, so that unchanged files are not read again. Empty: they are.
 	CacheDir string
+	// Reread reads the files although their digests are remembered, and replaces those.
+	Reread bool
 	// OnProgress, if set, gets the bytes that were read and that have to be. Calls may be concurrent.
 	OnProgress func(done, total int64)
 	// OnHashed, if set, gets each chunk that was read, so that it can be sent while others are. Calls may be concurrent.
@@ -123,6 +126,9 @@ func hashChunks(ctx context.Context, x *Index, o Options) error {
 	defer cache.save() // also after an interrupt
 	unknown, total := make(chan int, len(x.chunks)), int64(0)
 	for n, c := range x.chunks {
+		if o.Reread {
+			cache.forget(n)
+		}
 		c.Digest = cache.get(n)
 		if c.Digest == nil {
 			unknown <- n
@@ -137,7 +143,8 @@ func hashChunks(ctx context.Context, x *Index, o Options) error {
 			var buf []byte
 			for n := range unknown {
 				begun := time.Now()
-				content, touched, err := x.readChunk(x.Root, n, buf)
+				hasWriter := false
+				content, touched, err := x.readChunk(x.Root, n, buf, func(f *os.File) { hasWriter = filewriters.Exist(f) || hasWriter })
 				if err := cmp.Or(ctx.Err(), err); err != nil {
 					return err
 				}
@@ -146,7 +153,9 @@ func hashChunks(ctx context.Context, x *Index, o Options) error {
 				}
 				x.chunks[n].Digest, buf = digestOf(content), content
 				x.checksums[n] = new(blobsum.Of(content))
-				cache.put(n, begun)
+				if !hasWriter {
+					cache.put(n, begun)
+				}
 				if o.OnHashed != nil {
 					o.OnHashed(x.chunkBlob(n))
 				}

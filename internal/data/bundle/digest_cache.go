@@ -66,6 +66,8 @@ func (c *digestCache) get(chunkNumber int) []byte {
 	return entry[sha256.Size:]
 }
 
+func (c *digestCache) forget(chunkNumber int) { delete(c.unused, string(c.keyOf(chunkNumber))) }
+
 // put remembers the digest of a chunk, unless a file was so new that another write could leave its times as they are.
 func (c *digestCache) put(chunkNumber int, readAt time.Time) {
 	for s := range c.index.spansOf(chunkNumber) {

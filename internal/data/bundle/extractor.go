@@ -188,7 +188,7 @@ func (e *extractor) getMissingChunk(ctx context.Context, number int) ([]byte, er
 	}
 	c := e.chunks[number]
 	if isWritten {
-		if content, _, err := e.readChunk(e.dir, number, nil); err == nil && bytes.Equal(digestOf(content), c.Digest) {
+		if content, _, err := e.readChunk(e.dir, number, nil, nil); err == nil && bytes.Equal(digestOf(content), c.Digest) {
 			return nil, nil
 		}
 	}

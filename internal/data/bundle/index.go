@@ -237,7 +237,8 @@ func (x *Index) contentKey(fileNumber int) []byte {
 
 // readChunk reads a chunk from the files below dir, into buf if that has room. touched is a file whose size or times
 // are not as listed, or empty.
-func (x *Index) readChunk(dir string, number int, buf []byte) (content []byte, touched string, _ error) {
+// beforeRead, unless it is nil, gets each of its files.
+func (x *Index) readChunk(dir string, number int, buf []byte, beforeRead func(*os.File)) (content []byte, touched string, _ error) {
 	for s := range x.spansOf(number) {
 		f, err := os.OpenFile(pathOf(dir, s.file), os.O_RDONLY|syscall.O_NONBLOCK, 0) // a named pipe may be in its place
 		if err != nil {
@@ -245,6 +246,9 @@ func (x *Index) readChunk(dir string, number int, buf []byte) (content []byte, t
 		}
 		if content == nil {
 			content = slices.Grow(buf[:0], int(x.chunks[number].Size))[:x.chunks[number].Size]
+		}
+		if beforeRead != nil {
+			beforeRead(f)
 		}
 		_, err = f.ReadAt(content[s.start:s.end], s.offset)
 		info, statErr := f.Stat()
@@ -276,7 +280,7 @@ func (x *Index) ReadBlob(dir string, digest []byte) ([]byte, error) {
 
 // readUnchangedChunk is readChunk, but fails if the files have other content by now.
 func (x *Index) readUnchangedChunk(dir string, number int, buf []byte) ([]byte, error) {
-	content, touched, err := x.readChunk(dir, number, buf)
+	content, touched, err := x.readChunk(dir, number, buf, nil)
 	mayDiffer := touched != "" || dir != x.Root
 	if err == nil && mayDiffer && !bytes.Equal(digestOf(content), x.chunks[number].Digest) {
 		return nil, fmt.Errorf("%s has changed since the submit", touched)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/sys/atomicfile"
+	"github.com/volley-batch/volley/internal/sys/filewriters"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
@@ -44,25 +45,46 @@ type cacheEntry struct {
 // packVersion changes when the same files give another archive.
 const packVersion = 1
 
-// Sum computes the summary of the environment in dir, or reads it from the
-// directory cache, which need not exist. An empty cache disables caching.
-func Sum(ctx context.Context, root, dir, cache string, l *Listing) (*Summary, error) {
-	file := summaryFile(root, dir, cache, l)
-	if s := readSummary(file, l); s != nil {
-		return s, nil
+// Cache says where summaries are kept.
+type Cache struct {
+	// Dir need not exist. Empty: nothing is cached.
+	Dir string
+	// Reread computes a summary although it is cached, and replaces that.
+	Reread bool
+}
+
+// Sum computes the summary of the environment in dir, or reads it from the cache.
+func Sum(ctx context.Context, root, dir string, cache Cache, l *Listing) (*Summary, error) {
+	file := summaryFile(root, dir, cache.Dir, l)
+	cached := readSummary(file, l)
+	if cached != nil && !cache.Reread {
+		return cached, nil
 	}
 	begun := time.Now()
-	identity, err := l.identify(ctx, root, dir)
+	hasWriter := false
+	identity, err := l.identify(ctx, root, dir, func(e entry) {
+		if !hasWriter && e.info.Size() > 0 { // an empty one, such as a lock, cannot change without its size
+			hasWriter = filewriters.ExistAt(filepath.Join(l.dir, e.rel))
+		}
+	})
 	if err != nil {
 		return nil, err
 	}
+	if cached != nil {
+		if bytes.Equal(cached.Identity, identity) && !hasWriter {
+			return cached, nil // which spares packing it again
+		}
+		_ = os.Remove(file) // there may be nothing to replace it
+	}
 	s := &Summary{Identity: identity}
-	writeSummary(file, l, begun, s)
+	if !hasWriter {
+		writeSummary(file, l, begun, s)
+	}
 	return s, nil
 }
 
 // identify returns Summary.Identity. Changing its encoding runs all tasks of all users again.
-func (l *Listing) identify(ctx context.Context, root, dir string) ([]byte, error) {
+func (l *Listing) identify(ctx context.Context, root, dir string, beforeRead func(entry)) ([]byte, error) {
 	identity := sha256.New()
 	recorded := readRecordedDigests(l)
 	buf := make([]byte, copyBufferBytes)
@@ -87,6 +109,7 @@ func (l *Listing) identify(ctx context.Context, root, dir string) ([]byte, error
 		case digest != nil && rewriter(root, dir, e.rel, e.info) == nil:
 			note("file", string(digest))
 		default:
+			beforeRead(e)
 			sum := sha256.New()
 			if err := l.copyFile(sum, buf, root, dir, e, func(int64) error { return nil }); err != nil {
 				return nil, fmt.Errorf("read %s: %w", filepath.Join(l.dir, e.rel), err)
@@ -157,7 +180,7 @@ var originLine = lazyregexp.New(`(?m)^\s*(?:export )?VIRTUAL_ENV=['"]?(/[^\n]*?)
 
 // IdentityBeforeMove returns the Summary.Identity that a virtual environment has where it was made, or nil if
 // it is still there. Its files go on naming that place, so only there does Sum rewrite them.
-func IdentityBeforeMove(ctx context.Context, root, cache string, l *Listing) ([]byte, error) {
+func IdentityBeforeMove(ctx context.Context, root string, cache Cache, l *Listing) ([]byte, error) {
 	line := originLine.FindStringSubmatch(readSmall(filepath.Join(l.dir, "bin", "activate")))
 	if line == nil || line[1] == l.dir {
 		return nil, nil

@@ -33,7 +33,7 @@ func summarize(t *testing.T, dir, cache string) *Summary {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := Sum(t.Context(), filepath.Dir(dir), dir, cache, l)
+	s, err := Sum(t.Context(), filepath.Dir(dir), dir, Cache{Dir: cache}, l)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -40,7 +40,7 @@ func verifyChecksums(ctx context.Context, r *report, o Options, root *node, jobD
 	if listed == nil {
 		return nil
 	}
-	cache := &digestCache{facts: statcache.Open(o.CacheDir, filepath.Join(jobDir, "checksums"))}
+	cache := openDigestCache(o, filepath.Join(jobDir, "checksums"))
 	defer cache.save()
 	for _, e := range listed.entries {
 		name := clip(e.key.text, 200)

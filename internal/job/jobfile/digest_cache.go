@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/job/project"
+	"github.com/volley-batch/volley/internal/sys/filewriters"
 	"github.com/volley-batch/volley/internal/sys/statcache"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -43,7 +44,13 @@ type digestCache struct {
 
 // openDigestCache returns the one cache that the jobs which are loaded together have for a folder.
 func openDigestCache(o Options, dir string) *digestCache {
-	return rememberFact(o.Cache, "digests", dir, func() *digestCache { return &digestCache{facts: statcache.Open(o.CacheDir, dir)} })
+	return rememberFact(o.Cache, "digests", dir, func() *digestCache {
+		facts := statcache.Open(o.CacheDir, dir)
+		if o.Reread {
+			facts.Clear()
+		}
+		return &digestCache{facts: facts}
+	})
 }
 
 func (d *digestCache) save() { d.facts.Save() }
@@ -73,11 +80,14 @@ func (d *digestCache) hash(ctx context.Context, abs string, info fs.FileInfo) (h
 	if info, err = f.Stat(); err != nil {
 		return hashedFile{}, err
 	}
+	hasWriter := filewriters.Exist(f)
 	facts, err := d.scan(ctx, f, info.Size())
 	if err != nil {
 		return hashedFile{}, err
 	}
-	d.facts.Put(abs, statcache.StampOf(info), readAt, facts)
+	if !hasWriter {
+		d.facts.Put(abs, statcache.StampOf(info), readAt, facts)
+	}
 	return hashedFile{info: info, digest: facts.Digest[:], flags: facts.Flags}, nil
 }
 

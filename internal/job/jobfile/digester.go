@@ -112,7 +112,7 @@ func (d *digester) environmentInput(ctx context.Context, it *inputItem) (*volley
 		return nil, err
 	}
 	it.identityBeforeMove, err = project.Remember(d.o.Cache, "identity before a move for "+d.dir, it.abs, func() ([]byte, error) {
-		return environment.IdentityBeforeMove(ctx, d.dir, d.o.CacheDir, it.listing)
+		return environment.IdentityBeforeMove(ctx, d.dir, environmentCache(d.o), it.listing)
 	})
 	switch {
 	case err != nil:

@@ -25,11 +25,17 @@ func startEnvironmentFacts(ctx context.Context, project *projectDir, dir string,
 		facts.packages = sync.OnceValue(func() []*environment.Package { return environment.ListPackages(dir, listing) })
 		go facts.packages()
 		if listing.Bytes <= o.ArchiveBytes {
-			facts.summary = sync.OnceValues(func() (*environment.Summary, error) { return environment.Sum(ctx, root, dir, o.CacheDir, listing) })
+			facts.summary = sync.OnceValues(func() (*environment.Summary, error) {
+				return environment.Sum(ctx, root, dir, environmentCache(o), listing)
+			})
 			go facts.summary() //nolint:errcheck // the next call returns it
 		}
 		return facts
 	})
+}
+
+func environmentCache(o Options) environment.Cache {
+	return environment.Cache{Dir: o.CacheDir, Reread: o.Reread}
 }
 
 func splitEnvironments(items []*inputItem) (environments, others []*inputItem) {

@@ -138,7 +138,12 @@ func (il *imageLoader) open(ctx context.Context, n *node, key string) (_ *volley
 	if dirContains(il.path, il.dir) {
 		return nil, fmt.Errorf("the image %s contains the job's own directory, so each run would change it", clip(n.text, 200))
 	}
-	if il.local, err = project.Remember(il.o.Cache, "local image", name, func() (*image.Local, error) { return image.Open(ctx, name, il.o.CacheDir) }); err != nil {
+	open := image.Open
+	if il.o.Reread {
+		open = image.Reread
+	}
+	il.local, err = project.Remember(il.o.Cache, "local image", name, func() (*image.Local, error) { return open(ctx, name, il.o.CacheDir) })
+	if err != nil {
 		return nil, err
 	}
 	img, warnings := il.local.ForJob(il.variablesOfJob())

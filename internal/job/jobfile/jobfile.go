@@ -72,6 +72,8 @@ type Options struct {
 	// CacheDir is where the digests of environments and images are cached. Default: below
 	// the user's cache directory.
 	CacheDir string
+	// Reread reads files although their digests are cached, and replaces those.
+	Reread bool
 	// Getenv looks up the variables that `passEnv` and `secrets` name. Default:
 	// os.LookupEnv.
 	Getenv func(name string) (value string, ok bool)

@@ -111,6 +111,14 @@ func (c *Cache) Put(path string, stamp Stamp, readAt time.Time, facts Facts) {
 	}
 }
 
+// Clear forgets all facts, also for later commands.
+func (c *Cache) Clear() {
+	clear(c.entries)
+	if c.file != "" {
+		_ = os.Remove(c.file) // Save may find too little to replace it
+	}
+}
+
 // Save stores the cache if it has changed. An error only makes the next command read the files again.
 func (c *Cache) Save() {
 	if c.file == "" || !c.isChanged {

@@ -10,6 +10,8 @@
 // time. So a file is only remembered if it was older than a tick when it was read: 50 ms, or 2 s if its time has no
 // fraction of a second. A younger one is read again by the next command.
 //
+// A write through a memory map need not change any time. So callers put no file that has a writer (package filewriters).
+//
 // The cache is one file for each project. It is not synced: a damaged or missing one only costs the reading. Of two
 // commands that save at once, the last wins. An entry or cache that was not used for 30 days is dropped.
 //

@@ -12,7 +12,7 @@ import (
 // A cache file is the header, the entries, and the CRC-32 of all that. An entry is its path, a NUL byte and fixedBytes.
 // Change the header when the meaning of any fact changes.
 const (
-	header     = "volley file facts 1\n"
+	header     = "volley file facts 2\n"
 	fixedBytes = sha256.Size + 4*8 + 3*4
 )
 
