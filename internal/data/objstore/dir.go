@@ -4,7 +4,6 @@ package objstore
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -19,9 +18,8 @@ import (
 	"time"
 
 	"github.com/cespare/xxhash/v2"
-	"github.com/gofrs/flock"
 
-	"github.com/volley-batch/volley/internal/sys/atomicfile"
+	"github.com/volley-batch/volley/internal/sys/filerights"
 )
 
 // Names that no key can have: "+" is not allowed in one.
@@ -29,6 +27,8 @@ const (
 	tempFolder = "+tmp"
 	lockFolder = "+lock"
 )
+
+var errNotDirectory = fmt.Errorf("%w: it is not a directory", ErrNoBucket)
 
 // staleAfter is how long a temporary file may go unmodified before its writer counts as dead. If the
 // writer is alive after all, its Put fails.
@@ -44,8 +44,8 @@ const staleAfter = time.Hour
 type Dir struct {
 	root  string
 	guard rootGuard
-	// link is os.Link; tests take it away, as some file systems do.
-	link  func(from, to string) error
+	// link is files.Link; tests take it away, as some file systems do.
+	link  func(in files, from, to string) error
 	gates [lockCount]chan struct{}
 }
 
@@ -65,30 +65,34 @@ func OpenDirAsIs(root string) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Dir{root: root, guard: rootGuard{path: root}, link: os.Link}
+	d := &Dir{root: root, guard: rootGuard{path: root}, link: files.Link}
 	for i := range d.gates {
 		d.gates[i] = make(chan struct{}, 1)
 	}
-	info, err := os.Stat(root)
+	t, err := openTree(root)
 	if err != nil {
 		return nil, d.wrapError("open", "", err)
 	}
-	if !info.IsDir() {
-		return nil, fmt.Errorf("open %s: %w: it is not a directory", root, ErrNoBucket)
-	}
-	d.guard.adoptRoot(info)
+	defer t.close()
+	d.guard.adoptRoot(t)
 	return d, nil
 }
 
 // removeStaleTemps removes stale temporary files. Errors are ignored, since they only cost space.
 func (d *Dir) removeStaleTemps() {
-	entries, err := os.ReadDir(filepath.Join(d.root, tempFolder))
+	t, err := openTree(d.root)
 	if err != nil {
 		return
 	}
+	defer t.close()
+	if info, err := t.Lstat(tempFolder); err != nil || !info.IsDir() {
+		return // a link leads to files that are not temporary
+	}
+	entries, _ := t.readFolder(tempFolder)
 	for _, e := range entries {
-		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > staleAfter {
-			os.Remove(filepath.Join(d.root, tempFolder, e.Name()))
+		name := path.Join(tempFolder, e.Name())
+		if info, err := t.Lstat(name); err == nil && time.Since(info.ModTime()) > staleAfter {
+			_ = t.Remove(name)
 		}
 	}
 }
@@ -98,7 +102,12 @@ func (d *Dir) Get(ctx context.Context, key string, offset, n int64) (io.ReadClos
 	if err := CheckRange(key, offset); err != nil {
 		return nil, Object{}, err
 	}
-	f, err := os.Open(d.path(key))
+	t, err := openTree(d.root)
+	if err != nil {
+		return nil, Object{}, d.wrapError("get", key, err)
+	}
+	defer t.close()
+	f, err := t.OpenFile(key, os.O_RDONLY, 0)
 	if err != nil {
 		return nil, Object{}, d.wrapError("get", key, notFound(err))
 	}
@@ -223,46 +232,35 @@ func (d *Dir) PutStream(ctx context.Context, key string, body io.Reader, cond Co
 	if err := errors.Join(CheckKey(key), cond.Check()); err != nil {
 		return Object{}, err
 	}
-	if err := d.guard.checkRoot(); err != nil {
+	t, err := d.guard.openCheckedTree()
+	if err != nil {
 		return Object{}, d.wrapError("put", key, err)
 	}
-	temp := filepath.Join(d.root, tempFolder, rand.Text())
-	defer os.Remove(temp)
-	obj, err := d.writeTemp(ctx, temp, body)
+	defer t.close()
+	temp := newTempName()
+	defer t.Remove(temp) //nolint:errcheck // it may have been renamed
+	obj, err := writeTemp(ctx, t, temp, body)
 	if err != nil {
 		return Object{}, d.wrapError("put", key, err)
 	}
 	obj.Key = key
-	path := d.path(key)
-	// A Delete removes folders that it has emptied, perhaps this one between two steps.
-	for range 100 {
-		if err = d.makeFolder(filepath.Dir(path)); err == nil {
-			err = d.moveIntoPlace(ctx, temp, key, cond)
-		}
-		if !errors.Is(err, fs.ErrNotExist) {
-			break
-		}
-	}
+	err = t.retryInFolder(path.Dir(key), func() error { return d.moveIntoPlace(ctx, t, temp, key, cond) })
 	switch {
 	case err == nil:
-		err = errors.Join(syncFolder(filepath.Dir(path)), d.guard.checkRoot())
-	case errors.Is(err, syscall.ENOTDIR), errors.Is(err, fs.ErrExist):
+		err = errors.Join(t.syncFolder(path.Dir(key)), d.guard.checkRoot())
+	case errors.Is(err, syscall.ENOTDIR), errors.Is(err, syscall.EISDIR), errors.Is(err, fs.ErrExist):
 		err = errKeyIsFolder
 	}
 	if err != nil {
 		return Object{}, d.wrapError("put", key, err)
 	}
-	d.guard.noteWritten(key)
+	d.guard.noteWritten(t, key)
 	return obj, nil
 }
 
 // writeTemp writes a temporary file, and makes it durable.
-func (d *Dir) writeTemp(ctx context.Context, temp string, body io.Reader) (obj Object, err error) {
-	if err := mkdir(filepath.Dir(temp)); err != nil {
-		return Object{}, err
-	}
-	// Permissions follow the directory and the umask, as for any other file.
-	f, err := os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
+func writeTemp(ctx context.Context, t *tree, temp string, body io.Reader) (obj Object, err error) {
+	f, err := t.createFile(temp, t.root.forObject())
 	if err != nil {
 		return Object{}, err
 	}
@@ -276,40 +274,39 @@ func (d *Dir) writeTemp(ctx context.Context, temp string, body io.Reader) (obj O
 }
 
 // moveIntoPlace moves a staged file to its key, if the condition holds.
-func (d *Dir) moveIntoPlace(ctx context.Context, temp, key string, cond Condition) error {
-	path := d.path(key)
+func (d *Dir) moveIntoPlace(ctx context.Context, t *tree, temp, key string, cond Condition) error {
 	if cond.Absent {
 		// link fails atomically if the target exists, also over NFS, so write-once objects never wait
 		// for a lock.
-		err := d.link(temp, path)
+		err := d.link(t, temp, key)
 		if errors.Is(err, fs.ErrExist) {
-			return existsError(temp, path)
+			return existsError(t, temp, key)
 		}
-		if !errors.Is(err, errors.ErrUnsupported) && !errors.Is(err, syscall.EPERM) {
+		if !lacksHardLinks(err) {
 			return err
 		}
 	}
-	unlock, err := d.lock(ctx, key)
+	unlock, err := d.lock(ctx, t, key)
 	if err != nil {
 		return err
 	}
 	defer unlock()
 	switch {
 	case cond.Absent: // the file system has no hard links
-		if _, err := os.Lstat(path); err == nil {
-			return existsError(temp, path)
+		if _, err := t.Lstat(key); err == nil {
+			return existsError(t, temp, key)
 		}
 	case cond.Tag != "":
-		if err := checkTag(ctx, path, cond.Tag); err != nil {
+		if err := checkTag(ctx, t, key, cond.Tag); err != nil {
 			return err
 		}
 	}
-	return os.Rename(temp, path)
+	return t.Rename(temp, key)
 }
 
 // existsError returns the result of a create-only Put whose path exists.
-func existsError(temp, path string) error {
-	there, err := os.Stat(path)
+func existsError(t *tree, temp, key string) error {
+	there, err := t.Lstat(key)
 	if err != nil {
 		return ErrCondition // it existed a moment ago
 	}
@@ -317,15 +314,15 @@ func existsError(temp, path string) error {
 		return errKeyIsFolder
 	}
 	// The link succeeded, but the NFS reply was lost and the client retried.
-	if ours, err := os.Stat(temp); err == nil && os.SameFile(ours, there) {
+	if ours, err := t.Lstat(temp); err == nil && os.SameFile(ours, there) {
 		return nil
 	}
 	return ErrCondition
 }
 
 // checkTag returns ErrCondition unless the file has the tag.
-func checkTag(ctx context.Context, path, want string) error {
-	f, err := os.Open(path)
+func checkTag(ctx context.Context, t *tree, key, want string) error {
+	f, err := t.OpenFile(key, os.O_RDONLY, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return ErrCondition
 	}
@@ -340,44 +337,6 @@ func checkTag(ctx context.Context, path, want string) error {
 	return err
 }
 
-// makeFolder durably creates a folder and its parents, but never the root: see OpenDir.
-func (d *Dir) makeFolder(path string) error {
-	if path == d.root {
-		return nil
-	}
-	err := os.Mkdir(path, 0o777)
-	if errors.Is(err, fs.ErrNotExist) {
-		if err := d.makeFolder(filepath.Dir(path)); err != nil {
-			return err
-		}
-		err = os.Mkdir(path, 0o777)
-	}
-	if errors.Is(err, fs.ErrExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	return syncFolder(filepath.Dir(path))
-}
-
-// mkdir creates a folder unless it exists.
-func mkdir(path string) error {
-	if err := os.Mkdir(path, 0o777); err != nil && !errors.Is(err, fs.ErrExist) {
-		return err
-	}
-	return nil
-}
-
-// syncFolder syncs the entries of a folder.
-func syncFolder(path string) error {
-	err := atomicfile.SyncPath(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil // whoever deleted the object has removed the folder
-	}
-	return err
-}
-
 // List implements Store.
 func (d *Dir) List(ctx context.Context, prefix string) iter.Seq2[Object, error] {
 	return func(yield func(Object, error) bool) {
@@ -385,12 +344,14 @@ func (d *Dir) List(ctx context.Context, prefix string) iter.Seq2[Object, error] 
 			yield(Object{}, err)
 			return
 		}
-		if err := d.guard.checkRoot(); err != nil {
+		t, err := d.guard.openCheckedTree()
+		if err != nil {
 			yield(Object{}, d.wrapError("list", prefix, err))
 			return
 		}
+		defer t.close()
 		folder, _ := path.Split(prefix)
-		if !d.walk(ctx, folder, prefix, yield) {
+		if !d.walk(ctx, t, folder, prefix, yield) {
 			return
 		}
 		if err := d.guard.checkRoot(); err != nil { // the list may be cut short
@@ -401,8 +362,8 @@ func (d *Dir) List(ctx context.Context, prefix string) iter.Seq2[Object, error] 
 
 // walk lists one folder, "" or with a slash at its end, and those below it. It returns
 // false when the caller wants no more.
-func (d *Dir) walk(ctx context.Context, folder, prefix string, yield func(Object, error) bool) bool {
-	entries, err := os.ReadDir(d.path(folder))
+func (d *Dir) walk(ctx context.Context, t *tree, folder, prefix string, yield func(Object, error) bool) bool {
+	entries, err := t.readFolder(folder)
 	if err == nil {
 		err = ctx.Err()
 	}
@@ -432,12 +393,12 @@ func (d *Dir) walk(ctx context.Context, folder, prefix string, yield func(Object
 		switch {
 		case e.IsDir():
 			if strings.HasPrefix(name, prefix) || strings.HasPrefix(prefix, name) {
-				if !d.walk(ctx, name, prefix, yield) {
+				if !d.walk(ctx, t, name, prefix, yield) {
 					return false
 				}
 			}
 		case e.Type().IsRegular() && strings.HasPrefix(name, prefix):
-			info, err := e.Info()
+			info, err := filerights.Get(t.rights, e.Info)
 			if errors.Is(err, fs.ErrNotExist) {
 				continue
 			}
@@ -470,8 +431,13 @@ func (d *Dir) Delete(ctx context.Context, keys ...string) error {
 }
 
 func (d *Dir) remove(ctx context.Context, key string) error {
-	file := d.path(key)
-	if _, err := os.Lstat(file); err != nil {
+	t, err := openTree(d.root)
+	if err != nil {
+		return err
+	}
+	defer t.close()
+	info, err := t.Lstat(key)
+	if err != nil {
 		if err := d.guard.checkRoot(); err != nil {
 			return err
 		}
@@ -480,22 +446,21 @@ func (d *Dir) remove(ctx context.Context, key string) error {
 		}
 		return err
 	}
+	if info.IsDir() {
+		return nil
+	}
 	// The lock keeps this from falling between another writer's check and its rename.
-	unlock, err := d.lock(ctx, key)
+	unlock, err := d.lock(ctx, t, key)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	// Not os.Remove, which takes an empty folder for a file.
-	if err := syscall.Unlink(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		if info, statErr := os.Lstat(file); statErr == nil && info.IsDir() {
-			return nil
-		}
+	if err := t.Remove(key); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	// Remove the parent folders that became empty.
-	for folder := filepath.Dir(file); folder != d.root; folder = filepath.Dir(folder) {
-		if os.Remove(folder) != nil {
+	for folder := path.Dir(key); folder != "." && !slices.Contains(ownFolders, folder); folder = path.Dir(folder) {
+		if t.Remove(folder) != nil {
 			break
 		}
 	}
@@ -513,7 +478,7 @@ const (
 
 // lock takes the cross-process lock for replacing or deleting an object. It is held for one check and
 // rename, and is released if the process dies.
-func (d *Dir) lock(ctx context.Context, key string) (unlock func(), err error) {
+func (d *Dir) lock(ctx context.Context, t *tree, key string) (unlock func(), err error) {
 	i := xxhash.Sum64String(key) % lockCount
 	gate := d.gates[i] // our own goroutines queue here, without polling
 	select {
@@ -526,21 +491,31 @@ func (d *Dir) lock(ctx context.Context, key string) (unlock func(), err error) {
 			<-gate
 		}
 	}()
-	folder := filepath.Join(d.root, lockFolder)
-	if err := mkdir(folder); err != nil {
+	file, err := t.openLock(fmt.Sprintf("%s/%02d", lockFolder, i))
+	if err != nil {
 		return nil, err
 	}
-	// NFS wants a file that is open for writing.
-	file := flock.New(filepath.Join(folder, fmt.Sprintf("%02d", i)),
-		flock.SetFlag(os.O_CREATE|os.O_RDWR), flock.SetPermissions(0o666))
-	if _, err := file.TryLockContext(ctx, lockPoll); err != nil {
+	if err := awaitFileLock(ctx, file); err != nil {
+		file.Close()
 		if errors.Is(err, errors.ErrUnsupported) {
 			return nil, fmt.Errorf("%w: it has no file locks, which Lustre has when mounted with -o flock (%w)", ErrUnsupported, err)
 		}
 		return nil, err
 	}
 	return func() {
-		_ = file.Close() // unlocks; an error would leave nothing to do
+		_ = syscall.Flock(int(file.Fd()), syscall.LOCK_UN) // a child between fork and exec has the file too
+		file.Close()
 		<-gate
 	}, nil
+}
+
+func awaitFileLock(ctx context.Context, f *os.File) error {
+	for ctx.Err() == nil {
+		err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+		if !errors.Is(err, syscall.EWOULDBLOCK) && !errors.Is(err, syscall.EINTR) {
+			return os.NewSyscallError("flock", err)
+		}
+		time.Sleep(lockPoll)
+	}
+	return ctx.Err()
 }

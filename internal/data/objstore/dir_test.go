@@ -89,6 +89,18 @@ func TestDirWithoutLinks(t *testing.T) {
 	objstoretest.Run(t, func(t *testing.T) objstore.Store { return objstore.WithoutLinks(openDir(t, t.TempDir())) })
 }
 
+// TestDirOfAGroup: root takes another way to the files of a store to which others can write.
+func TestDirOfAGroup(t *testing.T) {
+	t.Parallel()
+	objstoretest.Run(t, func(t *testing.T) objstore.Store {
+		root := t.TempDir()
+		if err := os.Chmod(root, 0o770); err != nil {
+			t.Fatal(err)
+		}
+		return openDir(t, root)
+	})
+}
+
 func TestDirProcesses(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()

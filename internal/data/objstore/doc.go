@@ -17,6 +17,12 @@
 // A Put that fails with another error may have taken effect, or may still do so, because a response can
 // be lost. After ErrCondition a writer must check whether the object is its own.
 //
+// # A directory that several users share
+//
+// New entries of a [Dir] get the owner, group and mode of its root, whatever the umask, as far as the writer may give them
+// (tree in dir_tree.go). Root follows no link out of a store to which others can write, and acts as the store's owner
+// where a file server squashes it (openFiles in dir_files.go). Users' tables and destinations are not written through a Dir.
+//
 // # Errors
 //
 // Errors wrap one of the kinds below where it is known. [Permanent] reports whether a retry is

@@ -9,6 +9,6 @@ import (
 
 // WithoutLinks makes a store that of a file system without hard links.
 func WithoutLinks(d *Dir) *Dir {
-	d.link = func(string, string) error { return fmt.Errorf("link: %w", errors.ErrUnsupported) }
+	d.link = func(files, string, string) error { return fmt.Errorf("link: %w", errors.ErrUnsupported) }
 	return d
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -35,21 +34,19 @@ func inodeOf(info fs.FileInfo) uint64 {
 	return 0
 }
 
-func (g *rootGuard) adoptRoot(info fs.FileInfo) {
-	g.inode.Store(inodeOf(info))
-	g.isUnused.Store(!g.hasContent())
+func (g *rootGuard) adoptRoot(t *tree) {
+	g.inode.Store(t.inode)
+	g.isUnused.Store(!hasContent(t))
 	g.isMarked.Store(false)
 }
 
 // hasContent counts only folders: a probe makes none, and a mount point may hold a note.
-func (g *rootGuard) hasContent() bool {
-	entries, _ := os.ReadDir(g.path) // what cannot be read has none
+func hasContent(t *tree) bool {
+	entries, _ := t.readFolder(".") // what cannot be read has none
 	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.IsDir() && CheckKey(e.Name()) == nil })
 }
 
-func (g *rootGuard) markPath() string {
-	return filepath.Join(g.path, lockFolder, fmt.Sprint("root-", g.inode.Load()))
-}
+func (g *rootGuard) markName() string { return fmt.Sprint(lockFolder, "/root-", g.inode.Load()) }
 
 // checkRoot returns an error if the directory is missing or is another one.
 func (g *rootGuard) checkRoot() error {
@@ -58,24 +55,36 @@ func (g *rootGuard) checkRoot() error {
 	if err != nil || inodeOf(info) == g.inode.Load() {
 		return err
 	}
-	if _, err := os.Stat(g.markPath()); err == nil {
+	t, err := openTree(g.path)
+	if err != nil {
+		return err
+	}
+	defer t.close()
+	if _, err := t.Lstat(g.markName()); err == nil {
 		return nil
 	}
-	if !isUnused || !g.hasContent() {
+	if !isUnused || !hasContent(t) {
 		return errOtherRoot
 	}
-	g.adoptRoot(info)
+	g.adoptRoot(t)
 	return nil
 }
 
+// openCheckedTree is openTree after checkRoot.
+func (g *rootGuard) openCheckedTree() (*tree, error) {
+	if err := g.checkRoot(); err != nil {
+		return nil, err
+	}
+	return openTree(g.path)
+}
+
 // noteWritten follows a Put that has succeeded.
-func (g *rootGuard) noteWritten(key string) {
+func (g *rootGuard) noteWritten(t *tree, key string) {
 	if strings.Contains(key, "/") {
 		g.isUnused.Store(false)
 	}
 	if !g.isMarked.Load() {
-		_ = mkdir(filepath.Dir(g.markPath())) // then the next fails too
-		err := mkdir(g.markPath())
+		err := t.makeFolder(g.markName())
 		g.isMarked.Store(err == nil)
 	}
 }
