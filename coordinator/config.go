@@ -36,6 +36,8 @@ type Config struct {
 	// OpenStore opens the object store for outputs, when it is first needed. All coordinators of a cluster need the
 	// same. Default: outputs are kept in DataDir.
 	OpenStore func(context.Context) (objstore.Store, error)
+	// StoreDir is the absolute path of that store, if it is a directory. It is only checked for its permissions.
+	StoreDir string
 	// OpenWorkerStore opens the store for the logs and checkpoints of workers that have none. Default: they are kept
 	// in WorkerStoreDir, and by default that is below DataDir.
 	OpenWorkerStore func(context.Context) (objstore.Store, error)

@@ -387,6 +387,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 // healthSources may be called before s.coordinators is set.
 func (s *Server) healthSources() api.HealthSources {
 	sources := api.HealthSources{
+		StoreDir:     s.cfg.StoreDir,
 		StoreError:   s.dispatch.StoreError,
 		Coordinators: func(ctx context.Context) []*volleyv1.Coordinator { return s.coordinators.askAllMembers(ctx) },
 	}

@@ -107,6 +107,8 @@ func runCoordinator(ctx context.Context, a *app, o coordinatorOptions) (err erro
 	if err := o.http.check(); err != nil {
 		return err
 	}
+	c.StoreDir = storeDirectory(a.getenv, o.store)
+	go repairStore(ctx, c.StoreDir, log)
 	a.signals.stopsInOrder.Store(true)
 	c.HTTP, c.HTTPCert, c.HTTPKey = o.http.addr, o.http.cert, o.http.key
 	if several, err := loadClusterConfig(o, &c); err != nil || several {

@@ -22,6 +22,7 @@ import (
 	"github.com/volley-batch/volley/internal/cluster/health"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/executor"
 	"github.com/volley-batch/volley/worker/sandbox"
 )
 
@@ -88,7 +89,9 @@ func runDoctor(ctx context.Context, a *app, data []string, isStrict bool) error 
 		}
 	}
 	report := append(doctor.Machine(), doctor.Images(sandbox.ProbeImages(imageProbeDir(data)))...)
+	stores := []string{storeDirectory(a.getenv, "")}
 	for _, dir := range data {
+		stores = append(stores, executor.FindStoreDir(dir))
 		report = append(report, doctor.Directory(ctx, dir)...)
 		report = append(report, checkRunningFolder(ctx, dir)...)
 		report = append(report, checkMovedFolder(ctx, opener(a).Hosts(dir))...)
@@ -97,6 +100,7 @@ func runDoctor(ctx context.Context, a *app, data []string, isStrict bool) error 
 		o.RetryFor = -1
 		report = append(report, checkCluster(ctx, o)...)
 	}
+	report = doctor.AppendOpenStores(report, stores)
 	if isStrict {
 		doctor.FailProblems(report)
 	}

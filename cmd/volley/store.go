@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -83,6 +84,58 @@ func storeLabels(getenv func(string) string, where string) []*volleyv1.Label {
 	return []*volleyv1.Label{{Key: builtin.StoreLabel, Value: dir}}
 }
 
+// storeDirectory returns the absolute path of the store of --store or VOLLEY_STORE, or "" if that is no directory.
+func storeDirectory(getenv func(string) string, where string) string {
+	where = cmp.Or(where, getenv(storeVariable))
+	isURL := strings.HasPrefix(where, "s3:") || strings.Contains(where, "://")
+	if where == "" || isURL || namesCoordinatorStore(getenv, where) {
+		return ""
+	}
+	dir, _ := filepath.Abs(where) // openStore reports the error
+	return dir
+}
+
+// storePatience is how long a server's start waits for optional work on a directory, whose file server may hang.
+const storePatience = 2 * time.Second
+
+// resolveStoreDirectory is storeDirectory without symbolic links, if the store answers in time.
+func resolveStoreDirectory(getenv func(string) string, where string) string {
+	dir := storeDirectory(getenv, where)
+	if dir == "" {
+		return ""
+	}
+	answer := make(chan string, 1)
+	go func() {
+		resolved, _ := filepath.EvalSymlinks(dir) // openStore reports the error
+		answer <- resolved
+	}()
+	select {
+	case resolved := <-answer:
+		return cmp.Or(resolved, dir)
+	case <-time.After(storePatience):
+		return dir
+	}
+}
+
+// repairStore lets other servers use what an older version of this one has made in dir, which may be "". For a large
+// store that goes on in the background.
+func repairStore(ctx context.Context, dir string, log *slog.Logger) {
+	if dir == "" {
+		return
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		if err := objstore.RepairPermissions(ctx, dir); err != nil {
+			log.Debug("the permissions in the store are repaired at the next start", "store", dir, "error", err)
+		}
+	}()
+	select {
+	case <-done:
+	case <-time.After(storePatience):
+	}
+}
+
 // storedLogs returns a coordinator's reader of the store. It does not wait for the store, so that
 // the coordinator starts without it.
 func storedLogs(getenv func(string) string, where string) *logs.StoreReader {
@@ -121,6 +174,7 @@ func openWorkerStore(ctx context.Context, a *app, where string) (objstore.Store,
 	if where == builtin.CoordinatorStore {
 		a.logger().Warn("the store is the directory ./coordinator; for the coordinator's store, write --store coordinator://")
 	}
+	repairStore(ctx, storeDirectory(a.getenv, where), a.logger())
 	ctx, cancel := context.WithTimeout(ctx, storeProbeTimeout)
 	defer cancel()
 	if err := objstore.Probe(ctx, store); err != nil {

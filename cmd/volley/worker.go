@@ -208,6 +208,7 @@ func runWorker(ctx context.Context, a *app, o workerOptions) error {
 	}
 	c.UseCoordinatorStore = c.Store == nil && (o.launch.id != "" || namesCoordinatorStore(a.getenv, o.store))
 	if c.Store != nil {
+		c.Sandbox.Store = resolveStoreDirectory(a.getenv, o.store)
 		c.OutputStore = storeFingerprint(a.getenv, o.store)
 		c.Labels = append(c.Labels, storeLabels(a.getenv, o.store)...)
 	}

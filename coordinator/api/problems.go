@@ -13,11 +13,15 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/health"
 	"github.com/volley-batch/volley/internal/cluster/pki"
+	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/job/builtin"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // HealthSources are the facts for the list of problems that only the coordinator's server has. Each may be unset.
 type HealthSources struct {
+	// StoreDir is the coordinator's store, if that is a directory.
+	StoreDir string
 	// StoreError is that of dispatch.Dispatcher.
 	StoreError func(worker uint32) string
 	// Coordinators asks all coordinators for their status.
@@ -36,6 +40,7 @@ type problemService struct {
 	limits  *limitService
 	version string
 	sources HealthSources
+	stores  objstore.ExposureChecker
 }
 
 // ListProblems implements ProblemService.
@@ -64,12 +69,15 @@ func (s *problemService) readFacts(ctx context.Context) (_ *health.Facts, busy t
 	}); err != nil {
 		return nil, 0, err
 	}
+	storeDirs := []string{s.sources.StoreDir}
 	for i, worker := range workers {
+		storeDirs = append(storeDirs, storeOfNode(f.Nodes[i]))
 		addSessionState(s.workers, f.Nodes[i].Node, worker)
 		if s.sources.StoreError != nil {
 			f.Nodes[i].StoreError = s.sources.StoreError(worker)
 		}
 	}
+	f.OpenStores = s.stores.FindOpen(storeDirs)
 	for _, limit := range limits {
 		f.Limits = append(f.Limits, s.limits.describeLimit(ctx, limit))
 	}
@@ -77,6 +85,16 @@ func (s *problemService) readFacts(ctx context.Context) (_ *health.Facts, busy t
 		f.Coordinators = s.sources.Coordinators(ctx)
 	}
 	return f, busy, ctx.Err() // once ctx has ended, all other coordinators seem lost
+}
+
+// storeOfNode returns where a live node has its store, or "". As for logs, the coordinator looks at the same path.
+func storeOfNode(n health.Node) string {
+	for _, label := range n.GetLabels() {
+		if label.GetKey() == builtin.StoreLabel && !n.IsGone() {
+			return label.GetValue()
+		}
+	}
+	return ""
 }
 
 func (s *problemService) addNodeFacts(f *health.Facts, st *state.State) (workers []uint32) {

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/volley-batch/volley/internal/data/objstore"
 	"github.com/volley-batch/volley/internal/sys/filerights"
 	"github.com/volley-batch/volley/internal/sys/unixaccount"
 	"github.com/volley-batch/volley/worker/sandbox"
@@ -58,6 +59,7 @@ func newOwnerFinder(cfg *Config) *ownerFinder {
 			f.unbound.Closed = append(f.unbound.Closed, resolved)
 		}
 	}
+	f.unbound.Closed = append(f.unbound.Closed, objstore.ListOwnFolders(cfg.Sandbox.Store)...)
 	return f
 }
 

@@ -140,6 +140,13 @@ func (c *taskSandbox) close() error {
 	return c.box.Close()
 }
 
+// FindStoreDir returns the store of the last worker of a data directory, or "" if that is unknown or no directory.
+func FindStoreDir(dataDir string) string {
+	text, _ := os.ReadFile(filepath.Join(dataDir, supervisorDir, sandboxName))
+	opts, _ := sandbox.ParseOptions(string(text))
+	return opts.Store
+}
+
 // labelOfLayers returns a label with the value "full", "none", or the layers that are in effect.
 func labelOfLayers(states sandbox.States) *volleyv1.Label {
 	var on []string

@@ -26,7 +26,8 @@
 //   - files: a mount namespace with private /tmp and /var/tmp (on the worker's disk) and /dev/shm,
 //     emptied before each task. Host paths there that a job names (runner.Spec.Shown) are mounted
 //     read-only. Of the worker's data directory only what tasks use is visible, at its usual path. A
-//     parent directory that is closed to the task's user is covered by an empty one.
+//     parent directory that is closed to the task's user is covered by an empty one, and so is
+//     Options.Store, also in images (hideStore in storecover_linux.go).
 //   - processes: a Landlock domain for each slot (Linux 6.12, with the fix of
 //     6.15): signals, tracing and abstract sockets end there.
 //   - forks: RLIMIT_NPROC, counted for the user id, so for the task. It is set on the worker's process,

@@ -20,6 +20,7 @@ type enclosure struct {
 	// number selects the user id and the directory for temporary files.
 	number int
 	tenant tenant
+	store  hiddenStore
 	view   *view // nil: tasks see all of Options.Private
 	id     identity
 	cred   *syscall.Credential // nil: the worker's own
@@ -51,6 +52,10 @@ func openEnclosure(s *Sandbox, number int, of tenant) (_ *enclosure, err error) 
 		}
 	}
 	if s.hasNamespaces {
+		e.store, err = s.storeCover.hideStore(s.opts.Store, s.log)
+		if err != nil {
+			return nil, fmt.Errorf("sandbox: %w", err)
+		}
 		if err := e.openNamespaces(); err != nil {
 			return nil, fmt.Errorf("sandbox: private files of user %d: %w", e.id.uid, err)
 		}
@@ -65,19 +70,27 @@ func openEnclosure(s *Sandbox, number int, of tenant) (_ *enclosure, err error) 
 func (e *enclosure) openNamespaces() (err error) {
 	s := e.box
 	if s.opts.User.PerSlot() && !e.tenant.seesAll {
-		e.view, err = openView(&s.opts, s.host)
+		e.view, err = openView(&s.opts, s.host, e.store.ns)
 		if err != nil {
 			return err
 		}
 	}
 	l := s.layout(e.id, e.tmpDir)
-	l.base = e.view.mountNamespace()
+	l.base = e.baseNamespace()
 	l.isAccount = e.tenant.account != nil
 	e.ns, err = l.build()
 	if err != nil {
 		e.view.close()
 	}
 	return err
+}
+
+// baseNamespace returns the one from which those of its tasks are made; nil: the worker's.
+func (e *enclosure) baseNamespace() *os.File {
+	if e.view != nil {
+		return e.view.ns
+	}
+	return e.store.ns
 }
 
 // killProcesses ends all that have the enclosure's user, unless that is a person, who has logins and other tasks.
@@ -153,10 +166,21 @@ func (e *enclosure) show(paths []string) {
 			continue
 		}
 		e.ns.shown = append(e.ns.shown, path)
-		if err := e.ns.bindReadOnly(path, e.id); err != nil {
+		if err := e.bindWithoutStore(path); err != nil {
 			e.box.log.Debug("a task does not see a file of the machine", "path", path, "error", err)
 		}
 	}
+}
+
+// bindWithoutStore covers a store within the path again, since a bind leaves out the mounts below its source.
+func (e *enclosure) bindWithoutStore(path string) error {
+	if err := e.ns.bindReadOnly(path, e.id); err != nil {
+		return err
+	}
+	if err := e.store.coverWithin(filepath.Clean(path)); err != nil {
+		return errors.Join(err, unix.Unmount(path, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW))
+	}
+	return nil
 }
 
 // hideShown undoes all calls of show.

@@ -342,7 +342,7 @@ func (b *imageBuilder) planWorkerDirs() error {
 			return err
 		}
 		// A cover is closed to writes by itself, and must go on receiving the mounts of the view.
-		isCovered := b.site.base != nil && slices.Contains(b.site.private, dir)
+		isCovered := slices.Contains(b.site.private, dir)
 		if _, err := b.planPath(dir, dir, !isCovered && slices.Contains(b.site.ReadOnly, dir)); err != nil {
 			return err
 		}

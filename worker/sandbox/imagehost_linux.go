@@ -29,8 +29,11 @@ func newImageHost(e *enclosure, forRanks bool) (_ *imageHost, err error) {
 	s := e.box
 	h := &imageHost{box: s, helpers: make(map[[2]uint32]*helper), site: imageSite{
 		Home: s.opts.Home, Visible: s.opts.Visible, ReadOnly: s.opts.ReadOnly, ForRanks: forRanks,
-		id: e.id, tenant: e.tenant, base: e.view.mountNamespace(), private: s.opts.Private, guarded: s.switchesUser, noIDMaps: s.opts.noIDMaps,
+		id: e.id, tenant: e.tenant, base: e.baseNamespace(), guarded: s.switchesUser, noIDMaps: s.opts.noIDMaps,
 	}}
+	if e.view != nil {
+		h.site.private = s.opts.Private
+	}
 	mayMount, err := s.mayMount()
 	if mayMount {
 		h.layouts, err = newLayoutCache(h.site, s.log)

@@ -25,8 +25,9 @@ type imageSite struct {
 
 	id     identity // of the tasks, as this process sees them
 	tenant tenant
-	// base is the namespace of the view, which covers the directories private; nil: there is none.
-	base    *os.File
+	// base is the namespace of which layouts are copies; nil: the worker's.
+	base *os.File
+	// private are the directories that base covers; nil: there is no view.
 	private []string
 	// guarded: the tasks have another user than the worker, and must not get at its files.
 	guarded bool

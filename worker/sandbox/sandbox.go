@@ -47,6 +47,8 @@ type Options struct {
 	// Private are directories with the files of many jobs. Where slots have users and mount namespaces of their own, a task
 	// finds in them only what its runner.Owner names. None lies in another.
 	Private []string `json:",omitempty"`
+	// Store is the directory of the worker's object store, which the files layer hides. Empty: it is no directory.
+	Store string `json:",omitempty"`
 	// Work is the directory below which tasks have working directories of
 	// their own; those become the task's. Empty: none.
 	Work string
@@ -96,8 +98,10 @@ func (o *Options) Validate() error {
 			}
 		}
 	}
-	if o.Work != "" && !filepath.IsAbs(o.Work) {
-		return fmt.Errorf("sandbox: directory %q is not absolute", o.Work)
+	for _, dir := range []string{o.Work, o.Store} {
+		if dir != "" && !filepath.IsAbs(dir) {
+			return fmt.Errorf("sandbox: directory %q is not absolute", dir)
+		}
 	}
 	return nil
 }

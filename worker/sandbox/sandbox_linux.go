@@ -35,6 +35,7 @@ type Sandbox struct {
 	vars          [numVars]variable
 	forks         forkLimit
 	registry      *registry
+	storeCover    storeCover
 	// routedAccounts has the user ids of accounts whose routing rules are as the options say.
 	routedAccounts sync.Map
 	// imagesRefused returns why tasks cannot run in images; nil: they can. It tries at its first call.
@@ -175,6 +176,7 @@ func (s *Sandbox) Close() error {
 
 func (s *Sandbox) free() {
 	s.block.release()
+	s.storeCover.close()
 	if s.tmpLink != nil {
 		_ = s.tmpLink.remove() // holds no data
 	}

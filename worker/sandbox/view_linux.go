@@ -41,10 +41,11 @@ type shownFile struct {
 	isDir bool
 }
 
-func openView(o *Options, host *os.File) (*view, error) {
+// openView makes it from a copy of the namespace base, or with nil of the worker's.
+func openView(o *Options, host, base *os.File) (*view, error) {
 	v := &view{host: host}
 	err := onThread(func() (err error) {
-		if err := enterNewMountNamespace(nil); err != nil {
+		if err := enterNewMountNamespace(base); err != nil {
 			return err
 		}
 		for _, dir := range o.Private {
@@ -65,14 +66,6 @@ func openView(o *Options, host *os.File) (*view, error) {
 		return nil, err
 	}
 	return v, nil
-}
-
-// mountNamespace returns the one from which those of tasks are made. For a nil view it is nil, which stands for the worker's.
-func (v *view) mountNamespace() *os.File {
-	if v == nil {
-		return nil
-	}
-	return v.ns
 }
 
 // showFilesOf shows what an owner names, and unless keepsOthers is set, nothing else. The thread must be pinned, and

@@ -3,6 +3,7 @@
 package health
 
 import (
+	"io/fs"
 	"slices"
 	"time"
 
@@ -23,6 +24,8 @@ type Facts struct {
 	BlockedQueues map[string]uint64
 	// PausedPools and FailingReceivers are names.
 	PausedPools, FailingReceivers []string
+	// OpenStores has, by path, the modes of the stores that every user of the machine can enter.
+	OpenStores map[string]fs.FileMode
 	// AuthorityEnds is zero without a certificate authority.
 	AuthorityEnds time.Time
 	// LastAdmin is the admin's certificate that ends last, of those that are not revoked. Zero: there is none.

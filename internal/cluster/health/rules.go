@@ -56,6 +56,7 @@ const (
 	NodeVersionDiffers            = "node-version-differs"
 	NodeWithoutImages             = "node-without-images"
 	NodeNameShared                = "node-name-shared"
+	StoreOpen                     = "store-open"
 )
 
 // Remedies that several rules have, or that the doctor also gives for its own machine.
@@ -118,7 +119,7 @@ func Rules() []Rule {
 		},
 		{
 			Kind: CoordinatorStoreFailing, Severity: Critical, find: ofCoordinators(describeCoordinatorStore),
-			remedy: storeRemedy,
+			remedy: storeRemedy + "; under systemd, a directory must be in the unit's ReadWritePaths=",
 		},
 		{
 			Kind: AuditLogFailing, Severity: Critical, find: ofCoordinators(describeAuditLog),
@@ -228,6 +229,7 @@ func Rules() []Rule {
 			Kind: NodeNameShared, Severity: Info, find: findSharedNames,
 			remedy: "give them unique names with --name",
 		},
+		OpenStoreRule(),
 	}
 }
 

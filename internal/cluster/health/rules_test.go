@@ -106,6 +106,7 @@ func TestRules(t *testing.T) {
 		{"two leaders", "several-leaders", func(f *Facts) { f.Coordinators[1].Leader = true }},
 		{"queues", "queue-blocked x, queue-blocked y", func(f *Facts) { f.BlockedQueues = map[string]uint64{"y": 1, "x": 2} }},
 		{"budget", "limit-exhausted api", func(f *Facts) { f.Limits[0].RateStates[0].SpentUntil = 1 }},
+		{"open store", "store-open /srv", func(f *Facts) { f.OpenStores = map[string]os.FileMode{"/srv": 0o755} }},
 		{"pool", "pool-paused ec2", func(f *Facts) { f.PausedPools = []string{"ec2"} }},
 		{"receiver", "receiver-failing ops", func(f *Facts) { f.FailingReceivers = []string{"ops"} }},
 	} {
