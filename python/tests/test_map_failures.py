@@ -126,6 +126,8 @@ class StatusError(Exception):
     def __init__(self, message, *, response):
         super().__init__(message)
         self.response, self.status_code, self.headers = response, 400, {"Authorization": "made-up-key"}
+        self.access_token = "made-up-token"
+        self.key = "row-7"
         self.body = {"message": message, "code": "too_long"}
 
 
@@ -136,6 +138,7 @@ def test_large_exception_keeps_its_class(message, response):
     error = Failure.parse(text).to_exception("a test")
     assert len(text.encode()) <= 4096 and isinstance(error, StatusError) and str(error).startswith(message[:100])
     assert (error.status_code, error.body["code"], error.response, error.headers) == (400, "too_long", None, None)
+    assert (error.access_token, error.key) == (None, "row-7")
 
 
 @pytest.mark.quick

@@ -23,6 +23,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/builtin"
 	"github.com/volley-batch/volley/internal/job/envbuild"
 	"github.com/volley-batch/volley/internal/job/outputpaths"
+	"github.com/volley-batch/volley/internal/job/sbatch"
 	"github.com/volley-batch/volley/internal/sys/hostcache"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -148,6 +149,9 @@ type Prepared struct {
 	upstreams []string          // names of the variables that hold the URL of a limited upstream
 	path      string            // PATH in baseEnv
 	envPrefix map[string]string // from the name of a parameter to "VOLLEY_PARAM_X="
+
+	// loginValues are the entries of baseEnv that come from a login, the worker's or an sbatch submitter's. No file may have them.
+	loginValues []string
 
 	awsJobID string // AWS_BATCH_JOB_ID, without the index of a task
 	// wrapper is the command line that starts the task's program; nil: it is started directly.
@@ -362,9 +366,11 @@ func (p *Prepared) buildBaseEnv(j *Job, spec *volleyv1.JobSpec, worker *workerEn
 		base = slices.Concat([]string{"PATH=" + defaultPath}, imageEnv)
 		p.inImage, p.entrypoint = true, c.GetEntrypoint()
 	}
+	login := loginVariablesFor(spec, worker)
+	p.loginValues = selectLoginValues(slices.Concat(login, sbatch.SelectInherited(spec, p.sbatchEnv)), base)
 	// Later entries win.
 	p.baseEnv = appendEnvDefaults(make([]string, 0, len(base)+len(spec.GetEnv())+jobVariables), spec)
-	p.baseEnv = append(p.baseEnv, loginVariablesFor(spec, worker)...)
+	p.baseEnv = append(p.baseEnv, login...)
 	p.baseEnv = append(p.baseEnv, base...)
 	p.baseEnv = append(p.baseEnv, p.sbatchEnv...)
 	p.baseEnv = append(p.baseEnv, multinode.BindingDefaults(spec)...)

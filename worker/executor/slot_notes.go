@@ -8,16 +8,12 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 
 	"github.com/volley-batch/volley/internal/job/visit"
-	"github.com/volley-batch/volley/internal/sys/proxyenv"
-	"github.com/volley-batch/volley/internal/text/lazyregexp"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/internal/taskdir"
 	"github.com/volley-batch/volley/worker/script"
@@ -32,9 +28,6 @@ const (
 	maxNotedFile = 256 << 10
 )
 
-// credentialName is for variables that nobody has declared: those of a pool's setup, or of the submitter of an sbatch script.
-var credentialName = lazyregexp.New(`(?i)(TOKEN|SECRET|PASSWORD|PASSWD|_KEY|JWT)(_|$)`)
-
 // slotNotes writes the notes from which `volley shell` learns how the processes of a slot were started.
 type slotNotes struct {
 	mu    sync.Mutex  // shared with the timer
@@ -45,6 +38,7 @@ type slotNotes struct {
 	job         *Job
 	attempt     visit.Attempt
 	note        taskdir.Note // with the slot's own buffers, and with secrets
+	loginValues []string     // see Prepared
 	runningPath string       // of its note; empty: none is written yet
 }
 
@@ -54,6 +48,7 @@ func (n *slotNotes) begin(s *Slot, c *execution) {
 	defer n.mu.Unlock()
 	n.p, n.job, n.attempt = s.p, c.task.job, visit.Attempt{Job: c.task.Job, Index: c.index, Number: c.task.Attempt}
 	n.note = taskdir.Note{Count: c.count, Dir: c.dir, Top: c.attemptDir, Args: s.command.args, Env: s.command.env.Env(), InImage: s.prep.inImage}
+	n.loginValues = s.prep.loginValues
 	n.note.IsWarm = c.task.Spec.GetSpace().GetMap().GetServe()
 	if !isReachedByLogin(s.p.cfg) {
 		return // its worker opens the shell, and needs notes only of failures
@@ -81,17 +76,7 @@ func (n *slotNotes) noteRunning() {
 }
 
 func (n *slotNotes) write(path string) error {
-	note := n.note
-	note.Env = slices.DeleteFunc(proxyenv.Undo(note.Env), func(variable string) bool {
-		name, _, _ := strings.Cut(variable, "=")
-		isSecret := n.job.hasSecret(name) || credentialName.MatchString(name) && !strings.HasPrefix(name, "VOLLEY_") &&
-			!slices.ContainsFunc(n.job.Spec.GetEnv(), func(v *volleyv1.EnvVar) bool { return v.GetName() == name })
-		if isSecret {
-			note.Secrets = append(note.Secrets, name)
-		}
-		return isSecret
-	})
-	return n.p.Shells.notes.Write(path, note)
+	return n.p.Shells.notes.Write(path, withoutPrivateValues(n.note, n.job, n.loginValues))
 }
 
 // end is called before the worker cleans the directory. An abandoned process runs on, and keeps its note.

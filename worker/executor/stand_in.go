@@ -94,6 +94,7 @@ func (s *standIn) start(attempt visit.Attempt) error {
 	for _, name := range s.note.Secrets {
 		fmt.Fprintf(&warnings, "warning: the secret %s is not set in this shell\n", name)
 	}
+	s.note.AddLoginValues(readOwnLogin(s.p.cfg, os.Environ()), &warnings)
 	s.warnings = warnings.String()
 	return s.startProcess(s.buildSpec(&noted, owner))
 }

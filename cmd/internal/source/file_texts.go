@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/secretvar"
 )
 
 // minSecretBytes is the length of the shortest value that is taken for a secret. Shorter ones occur in files by chance.
@@ -45,7 +45,12 @@ func isBelowAny(dirs []string, path string) bool {
 
 // isSecret spares values that no secret has, as in SORT_KEY=age or PAD_TOKEN=<pad>.
 func isSecret(name, value string) bool {
-	return len(value) >= minSecretBytes && jobfile.LooksLikeSecret(name, value)
+	return len(value) >= minSecretBytes && secretvar.IsSecret(name, value)
+}
+
+// movesToSecrets is isSecret for the `env` of a job file that is written, whose identity depends on the answer.
+func movesToSecrets(name, value string) bool {
+	return isSecret(name, value) && secretvar.IsOutsideJobIdentity(name, value)
 }
 
 // findSecrets returns, for each secret whose value a file below dir has, the names of those files. It looks for the given

@@ -197,7 +197,7 @@ func (w *jobFileWriter) variablesNode(variables []*volleyv1.EnvVar) mapping {
 			if w.mayRead(name) {
 				w.addWarning("the task had %s=%s, which a job file cannot set", name, v.GetValue())
 			}
-		case isSecret(name, v.GetValue()) && len(sharding.Placeholders(v.GetValue())) == 0:
+		case movesToSecrets(name, v.GetValue()) && len(sharding.Placeholders(v.GetValue())) == 0:
 			w.secrets = append(w.secrets, name)
 			w.secretValues[name] = v.GetValue()
 		default:

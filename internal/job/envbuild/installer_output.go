@@ -9,6 +9,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/pyenv"
 	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/internal/text/secretvar"
 )
 
 const (
@@ -45,7 +46,7 @@ func (o *installerOutput) endLine() {
 		return
 	}
 	for name, value := range o.settings {
-		if isCredential(name) && value != "" {
+		if secretvar.IsSecretName(name) && value != "" {
 			line = strings.ReplaceAll(line, value, "***")
 		}
 	}

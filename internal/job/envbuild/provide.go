@@ -25,6 +25,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/pyenv"
 	"github.com/volley-batch/volley/internal/sys/filerights"
 	"github.com/volley-batch/volley/internal/sys/hostcache"
+	"github.com/volley-batch/volley/internal/text/secretvar"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -274,16 +275,12 @@ func (r *Request) acquire(ctx context.Context, env *Environment) (err error) {
 func publicSettings(settings pyenv.Settings) string {
 	var lines []string
 	for name, value := range settings {
-		if !isCredential(name) {
+		if !secretvar.IsOutsideBuildIdentity(name) {
 			lines = append(lines, name+"="+pyenv.HideLogins(value))
 		}
 	}
 	slices.Sort(lines)
 	return strings.Join(lines, "\n")
-}
-
-func isCredential(name string) bool {
-	return slices.ContainsFunc([]string{"PASS", "TOKEN", "SECRET", "KEY", "NETRC"}, func(word string) bool { return strings.Contains(name, word) })
 }
 
 func cacheKey(m proto.Message, more ...string) string {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/secretvar"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -81,8 +82,6 @@ var (
 	// unsetRE matches the messages of programs about an unset variable.
 	unsetRE      = lazyregexp.New(`(?i)keyerror|key not found|unbound variable|not (set|defined)|unset|undefined|environ|\benv\b|getenv|missing|required|must be set|^\S+: (line )?\d+: \w+: `)
 	identifierRE = lazyregexp.New(`[A-Za-z_]\w+`)
-	// secretRE matches names of variables that probably hold secrets.
-	secretRE = lazyregexp.New(`(?i)key|token|secret|passw|credential|auth`)
 )
 
 // searchPaths maps error messages to the search path variables that may be
@@ -118,7 +117,7 @@ func missingVariableHint(spec *volleyv1.JobSpec, output string, unpassed func(st
 		for _, name := range names {
 			switch {
 			case !unpassed(name) || hasVariable(spec, name):
-			case secretRE.MatchString(name):
+			case secretvar.IsSecretName(name):
 				return fmt.Sprintf("%s is set in your shell, but tasks do not have it: write `secrets: [%[1]s]`, or `--secret %[1]s`", name)
 			default:
 				return fmt.Sprintf("%s is set in your shell, but tasks do not have it: write `passEnv: [%[1]s]`, or `--env %[1]s`", name)

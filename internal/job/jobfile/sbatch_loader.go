@@ -12,6 +12,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/sbatch"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/secretvar"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -163,7 +164,7 @@ func (s *sbatchLoader) addSubmitterEnv(ctx context.Context, inputs []*inputItem)
 	read, _ := findUnsentVariables(s.o, spec, texts)
 	read = append(read, "LOADEDMODULES")
 	slices.Sort(read)
-	plain, _ := splitSecrets(s.o, slices.Compact(read))
+	plain, _ := splitSecrets(s.o, secretvar.IsOutsideJobIdentity, slices.Compact(read))
 	for _, name := range plain {
 		if value, _ := s.o.Getenv(name); value != "" {
 			spec.Env = append(spec.Env, &volleyv1.EnvVar{Name: "SUBMITTED_" + name, Value: sharding.EscapeTemplate(strings.ToValidUTF8(value, "?"))})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/sbatch"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/secretvar"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -55,7 +56,7 @@ func warnOfUnsentVariables(r *report, o Options, spec *volleyv1.JobSpec, root *n
 		return
 	}
 	var keys []string
-	plain, secrets := splitSecrets(o, names)
+	plain, secrets := splitSecrets(o, secretvar.IsSecret, names)
 	if len(plain) > 0 {
 		keys = append(keys, "`passEnv: ["+strings.Join(plain, ", ")+"]`")
 	}

@@ -10,18 +10,13 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/secretvar"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-var (
-	// localVariableRE matches the variables that a task gets anyway, or that describe the submitter's session.
-	localVariableRE = lazyregexp.New(`^(PATH|HOME|LANG|LC_ALL|TZ|USER|LOGNAME|TMPDIR|_|PWD|OLDPWD|SHLVL|SHELL|TERM|COLUMNS|LINES|HOSTNAME|` +
-		`(?i:VOLLEY_|AWS_BATCH_).*|.*_VISIBLE_DEVICES)$`)
-	// secretNameRE is narrower than secretRE, since a secret does not count for reuse: MAX_TOKENS is none.
-	secretNameRE = lazyregexp.New(`(?i)(KEYS?|TOKEN|AUTH|AUTHORIZATION|COOKIE|HEADERS|WEBHOOK|_PASS|_PWD|_PAT|_DSN|_JWT)(_|\d|$)|SECRET|PASSW|PASSPHRASE|CREDENTIAL|CONNECTION_STRING`)
-	// secretValueRE matches a URL with a login.
-	secretValueRE = lazyregexp.New(`(?i)://[^/\s]+@|[?&;](\w*(token|key|password)|sig)=`)
-)
+// localVariableRE matches the variables that a task gets anyway, or that describe the submitter's session.
+var localVariableRE = lazyregexp.New(`^(PATH|HOME|LANG|LC_ALL|TZ|USER|LOGNAME|TMPDIR|_|PWD|OLDPWD|SHLVL|SHELL|TERM|COLUMNS|LINES|HOSTNAME|` +
+	`(?i:VOLLEY_|AWS_BATCH_).*|.*_VISIBLE_DEVICES)$`)
 
 func isVariablePattern(name string) bool { return strings.Contains(name, "*") }
 
@@ -51,16 +46,11 @@ func shellVariables(o Options) (names []string) {
 	return slices.Compact(names)
 }
 
-// LooksLikeSecret reports whether a variable has the name of a key or a password, or a URL with a login.
-func LooksLikeSecret(name, value string) bool {
-	return secretNameRE.MatchString(name) || secretValueRE.MatchString(value)
-}
-
 // splitSecrets divides variables of the submitter into ordinary ones, and those that nobody else should see.
-func splitSecrets(o Options, names []string) (plain, secrets []string) {
+func splitSecrets(o Options, isSecret func(name, value string) bool, names []string) (plain, secrets []string) {
 	for _, name := range names {
 		value, _ := o.Getenv(name)
-		if LooksLikeSecret(name, value) {
+		if isSecret(name, value) {
 			secrets = append(secrets, name)
 		} else {
 			plain = append(plain, name)
@@ -71,7 +61,7 @@ func splitSecrets(o Options, names []string) (plain, secrets []string) {
 
 // matchVariables returns the variables that a pattern adds to a job which has the spec, and passes those in taken.
 func matchVariables(o Options, pattern string, spec *volleyv1.JobSpec, taken []string) (plain, secrets []string) {
-	return splitSecrets(o, slices.DeleteFunc(shellVariables(o), func(name string) bool {
+	return splitSecrets(o, secretvar.IsOutsideJobIdentity, slices.DeleteFunc(shellVariables(o), func(name string) bool {
 		matches, _ := path.Match(pattern, name) // readPassEnv has checked it
 		return !matches || hasVariable(spec, name) || slices.Contains(taken, name)
 	}))

@@ -133,3 +133,12 @@ func TaskEnv(spec *volleyv1.JobSpec, submitter, worker []string, passesAll bool)
 	}
 	return env
 }
+
+// SelectInherited returns those variables of TaskEnv that come from a login, and not from Slurm or the job's options.
+func SelectInherited(spec *volleyv1.JobSpec, taskEnv []string) []string {
+	if len(taskEnv) == 0 {
+		return nil
+	}
+	ofOptions := TaskEnv(spec, nil, nil, false)
+	return slices.DeleteFunc(slices.Clone(taskEnv), func(v string) bool { return nodeVariable.MatchString(v) || slices.Contains(ofOptions, v) })
+}

@@ -10,8 +10,15 @@ from typing import Any
 
 from ._pickling import Classes, RemoteError, _restore_exception, dumps, is_plain, loads
 
-# Errors are stored, and shown to all who may read the job.
-_MAY_HOLD_CREDENTIALS = re.compile(r"header|hdrs|cookie|auth|secret|password|api_?key", re.IGNORECASE)
+# A copy of namePattern in internal/text/secretvar.
+_SECRET_NAME = (
+    r"(KEYS?|TOKEN|AUTH|AUTHORIZATION|COOKIE|HEADERS|WEBHOOK|_PASS|_PWD|_PAT|_DSN|_JWT)(_|\d|$)"
+    r"|SECRET|PASSW|PASSPHRASE|CREDENTIAL|CONNECTION_STRING"
+    r"|(JWT|NETRC|BEARER|CREDS|_PW)(_|\d|$)|^(DB|PG|SSH|SMTP)?PASS$|^(PAT|DSN)$"
+)
+# Errors are stored, and shown to all who may read the job. They also hold parts of HTTP messages, and in them a bare
+# "key" names what was looked up.
+_MAY_HOLD_CREDENTIALS = re.compile(rf"^(?!keys?$).*({_SECRET_NAME}|header|hdrs|cookie|auth|api_?key)", re.IGNORECASE | re.DOTALL)
 _TEXT_LENGTHS = (1000, 300, 100)
 
 

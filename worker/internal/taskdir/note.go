@@ -6,13 +6,16 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/volley-batch/volley/internal/job/visit"
 	"github.com/volley-batch/volley/internal/sys/atomicfile"
+	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/worker/workdir"
 )
 
@@ -32,6 +35,8 @@ type Note struct {
 	Args, Env []string
 	// Secrets are the names of the variables that are left out of Env.
 	Secrets []string
+	// OfLogin are the names of further ones that are left out, since their values were those of a login.
+	OfLogin []string `json:",omitempty"`
 	InImage bool
 	// Layout names a file beside the note with a stage.Project's layout, and Originals is the submitter's folder that
 	// corresponds to Top.
@@ -40,6 +45,21 @@ type Note struct {
 	Files map[string][]byte
 	// Sandbox is what the worker needs to start a process in the same sandbox. Only a failure has it.
 	Sandbox json.RawMessage `json:",omitempty"`
+}
+
+// AddLoginValues completes Env from the variables of a login of the same user, and names those that it lacks.
+func (n *Note) AddLoginValues(login []string, warnings io.Writer) {
+	var missing []string
+	for _, name := range n.OfLogin {
+		if i := slices.IndexFunc(login, func(v string) bool { return strings.HasPrefix(v, name+"=") }); i >= 0 {
+			n.Env = append(n.Env, login[i])
+		} else {
+			missing = append(missing, name)
+		}
+	}
+	if len(missing) > 0 {
+		fmt.Fprintf(warnings, "warning: set in the task's login, but not in this shell: %s\n", render.Clean(strings.Join(missing, ", ")))
+	}
 }
 
 // NotePath returns the file for a note. work is the root of the working directories.

@@ -64,6 +64,7 @@ func runShell(r visit.Request) (int, error) {
 }
 
 func startShell(r visit.Request, note *Note) (int, error) {
+	note.AddLoginValues(os.Environ(), os.Stderr)
 	args, env := r.Args, shellEnv(note)
 	if len(args) == 0 {
 		// Without rc files, which would put another Python first in PATH.
