@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/volley-batch/volley/internal/testing/hoststest"
+	"github.com/volley-batch/volley/internal/testing/waittest"
 )
 
 // TestTasksGetTheVariablesOfTheLogin has tasks that add a line to ~/runs on the host.
@@ -38,4 +39,10 @@ func TestTasksGetTheVariablesOfTheLogin(t *testing.T) {
 		}
 	}
 	u.wantOutput("not given to tasks: CORPUS, HF_HOME;", "why", "1")
+
+	// The note of a failure has no value of the login, and its shell has them all the same.
+	u.run(nil, "run", u.write("broken.yaml", "run: touch left; exit 1\nloginEnv: true\noutputs: [left]\n"), "--on", on)
+	waittest.Until(t, "the end of the worker", func() bool { return strings.Contains(u.mustRun("show", "broken"), "any that it left are on") })
+	const look = `grep -rq OfLogin ../../../notes && ! grep -rlI "HF_HOME=$HF_HOME" ../../.. ~ --exclude=.bashrc && echo has $HF_HOME`
+	u.wantOutput("has canary", "shell", "broken", "--", "sh", "-c", look)
 }

@@ -71,6 +71,15 @@ func TestUnsentVariablesAreNamed(t *testing.T) {
 	}
 }
 
+// TestPatternsKeepReleasedIdentities: 0.5.0 did not take A_PW for a secret, so its value counts for reuse.
+func TestPatternsKeepReleasedIdentities(t *testing.T) {
+	t.Parallel()
+	spec := loadIn(t, t.TempDir(), "run: a\npassEnv: [A_*]", optionsWithShell("A_PW=1 A_PASS=2")).Spec
+	if env := spec.GetEnv(); len(env) != 1 || env[0].GetName() != "A_PW" || len(spec.GetSecrets()) != 1 {
+		t.Errorf("the job has the variables %v and the secrets %v", env, spec.GetSecrets())
+	}
+}
+
 func TestPassEnvPatterns(t *testing.T) {
 	t.Parallel()
 	o := optionsWithShell("A_Z={z} A_MAX_TOKENS=9 A_API_KEY=k A_URI=db://u:p@h A_SET=no A_SORT_KEY=s A_OWN=o A_VISIBLE_DEVICES=1 B=b")
