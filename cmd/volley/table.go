@@ -88,15 +88,25 @@ func tableSummaryObject(s *tablefolder.Summary) render.Object {
 			{Name: "rows", Value: d.Rows},
 			{Name: "bytes", Value: d.Bytes},
 			{Name: "keptUntil", Value: d.KeptUntil.UnixMilli()},
+			{Name: "keptFiles", Value: uint64(len(d.KeptFiles))},
 		})
 	}
-	return render.Object{{Name: "rows", Value: s.Rows}, {Name: "unknownRows", Value: s.UnknownRows}, {Name: "runs", Value: runs}, {Name: "setAside", Value: drops}}
+	return render.Object{
+		{Name: "rows", Value: s.Rows},
+		{Name: "unknownRows", Value: s.UnknownRows},
+		{Name: "changedRows", Value: s.ChangedRows},
+		{Name: "runs", Value: runs},
+		{Name: "setAside", Value: drops},
+	}
 }
 
 func printTableSummary(w io.Writer, style render.Style, s *tablefolder.Summary) error {
 	runs := render.Table{Header: []string{"RUN", "ROWS", "VERSION", "SOURCE"}, Right: []bool{false, true}, Style: style}
 	for _, r := range s.Runs {
 		runs.Add(render.Time(r.SubmittedAt.UnixMilli()), render.Count(r.Rows), tablespec.NameVersion(r.Spec), render.Clean(tablespec.NameSource(r.Spec)))
+	}
+	if s.ChangedRows > 0 {
+		runs.Add("changed parts", render.Count(s.ChangedRows), "", "")
 	}
 	if s.UnknownRows > 0 {
 		runs.Add("not known", render.Count(s.UnknownRows), "", "")
@@ -109,7 +119,15 @@ func printTableSummary(w io.Writer, style render.Style, s *tablefolder.Summary) 
 		drops.Add(render.Time(d.ID), render.Count(d.Rows), render.Bytes(d.Bytes), d.KeptUntil.Format(time.DateOnly), strconv.FormatInt(d.ID, 10))
 	}
 	fmt.Fprintln(w)
-	return drops.Write(w)
+	if err := drops.Write(w); err != nil {
+		return err
+	}
+	for _, d := range s.Drops {
+		for _, path := range d.KeptFiles {
+			fmt.Fprintln(w, "kept until you delete it:", render.Clean(path))
+		}
+	}
+	return nil
 }
 
 func newTableRestoreCommand(a *app) *cobra.Command {
@@ -153,27 +171,57 @@ func restoreDroppedRows(ctx context.Context, a *app, to string, id int64) error 
 	a.printf("\n")
 	drops, _ := tablefolder.ListDrops(ctx, to) // the rows are restored all the same
 	for _, d := range drops {
-		if d.ID != restored.DropID {
+		if d.ID != restored.DropID && d.Rows > 0 {
 			fmt.Fprintf(a.err, "%s that the run of %s has dropped can be restored too, by the ID %d\n", render.Plural(d.Rows, "row"), render.Time(d.ID), d.ID)
 		}
 	}
 	return nil
 }
 
-// remarkOnDroppedRows says how to undo what a job that did not succeed has dropped from its table. Its plan has said so
-// too, but long before.
+// dropListingTimeout bounds how long a summary waits for the server of a table.
+const dropListingTimeout = 10 * time.Second
+
+// remarkOnDroppedRows says what the folder of a job's table shows that the job has set aside, or has left.
 func remarkOnDroppedRows(ctx context.Context, job *volleyv1.Job, spec *volleyv1.JobSpec) (remarks []*volleyv1.FailureGroup) {
-	if !spec.GetResults().GetWrittenByTasks() || job.GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED {
+	table := spec.GetResults()
+	if table == nil {
 		return nil
 	}
-	to := spec.GetResults().GetTo()
-	drops, _ := tablefolder.ListDrops(ctx, to) // the summary is right without it
+	ctx, cancel := context.WithTimeout(ctx, dropListingTimeout)
+	defer cancel()
+	drops, _ := tablefolder.ListDrops(ctx, table.GetTo()) // the summary is right without it
 	for _, d := range drops {
-		if d.ID == job.GetCreatedAt() {
-			text := fmt.Sprintf("this job has set %s of the table aside until %s: run it again to finish the new rows, or undo that with %s",
-				render.Plural(d.Rows, "row"), d.KeptUntil.Format(time.DateOnly), submit.RestoreCommand(to))
-			remarks = append(remarks, &volleyv1.FailureGroup{Reason: text})
+		// With `writer: volley`, the ID is the time of the drop itself.
+		if d.ID == job.GetCreatedAt() || (d.ID > job.GetCreatedAt() && !table.GetWrittenByTasks()) {
+			for _, text := range describeDoneDrop(job, table, d) {
+				remarks = append(remarks, &volleyv1.FailureGroup{Reason: text})
+			}
 		}
 	}
+	if table.GetWrittenByTasks() { // its submit has named the other files
+		return remarks
+	}
+	if names, _ := tablefolder.ListForeign(ctx, table.GetTo(), table.GetFormat()); len(names) > 0 {
+		text := fmt.Sprintf("%s has other files, which stay, and which readers will take for parts of the table: %s", table.GetTo(), render.FirstNames(names))
+		remarks = append(remarks, &volleyv1.FailureGroup{Reason: render.Clean(text)})
+	}
 	return remarks
+}
+
+func describeDoneDrop(job *volleyv1.Job, table *volleyv1.ResultTable, d tablefolder.Drop) (texts []string) {
+	rows := render.Plural(d.Rows, "row")
+	until := d.KeptUntil.Format(time.DateOnly)
+	switch {
+	case d.Rows == 0:
+	case !table.GetWrittenByTasks(): // its plan does not look at the table
+		texts = append(texts, fmt.Sprintf("this job has set %s of the table aside: until %s, %s undoes that", rows, until, submit.RestoreCommandFor(table.GetTo(), d.ID)))
+	case job.GetState() != volleyv1.JobState_JOB_STATE_SUCCEEDED: // its plan has said so too, but long before
+		texts = append(texts, fmt.Sprintf("this job has set %s of the table aside until %s: run it again to finish the new rows, or undo that with %s",
+			rows, until, submit.RestoreCommand(table.GetTo())))
+	}
+	if kept := uint64(len(d.KeptFiles)); kept > 0 {
+		texts = append(texts, fmt.Sprintf("this job has set aside %s that Volley cannot verify as its own, and keeps until you delete %s",
+			render.Plural(kept, "part"), render.Clean(destination.Join(table.GetTo(), tablefolder.KeptPattern))))
+	}
+	return texts
 }

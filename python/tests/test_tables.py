@@ -172,6 +172,46 @@ def test_function_with_paths_into_its_project_moves_with_it():
     assert count_by_run("edited/labels") == {"edited": 40}
 
 
+def test_recompressed_part_stays_until_its_records_run_again() -> None:
+    make_project(photos=2)
+    run_script("monday", add=True)
+    for part in Path("labels").glob("*.parquet"):
+        pq.write_table(pq.read_table(part), part, compression="gzip")
+    shutil.rmtree("photos")
+    make_project(photos=0)
+    Path("photos/07.jpg").write_text("7")
+    assert "changed outside Volley, which stay" in run_script("tuesday", add=True)
+    assert count_by_run() == {"monday": 2, "tuesday": 1}
+
+    make_project(photos=2)
+    said = run_script("again", add=True)
+    assert "2 rows of the table will be dropped" in said and "keeps until you delete" in said
+    assert count_by_run() == {"again": 2, "tuesday": 1}
+    assert "kept until you delete it" in call_volley("table", "show", "labels")
+    call_volley("table", "restore", "labels")
+    assert count_by_run() == {"monday": 2, "tuesday": 1}
+
+
+def test_change_of_writer_says_how_to_undo_it() -> None:
+    def run_job(writer: str) -> str:
+        command = 'cat row.parquet > "$VOLLEY_PART"' if writer == "tasks" else "exit 0"
+        Path("job.yaml").write_text(f"run: {command}\nmap: {{over: in.csv}}\nresults: {{to: labels, writer: {writer}}}\n")
+        return subprocess.check_output([os.environ["VOLLEY_BINARY"], "run", "job.yaml"], stderr=subprocess.STDOUT, text=True)
+
+    Path("in.csv").write_text("run\nvolley\n")
+    pq.write_table(pa.table({"run": ["tasks"]}), "row.parquet")
+    run_job("tasks")
+    call_volley(*re.findall(r"`volley (table restore .*?)`", run_job("volley"))[0].split())
+    assert count_by_run() == {"tasks": 1}
+
+    shutil.copy("row.parquet", "labels")
+    assert "has other files" in run_job("volley")
+    os.remove("labels/row.parquet")
+    assert "`volley table restore labels` undoes that" in run_job("tasks")
+    call_volley("table", "restore", "labels")
+    assert count_by_run() == {"volley": 1}
+
+
 def test_table_without_runs_as_of_release_0_4():
     make_project()
     run_script("first")

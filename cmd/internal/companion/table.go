@@ -65,6 +65,13 @@ func writeUntilColumnsChange(ctx context.Context, t Task) error {
 	if err := setTableOwner(ctx, t, &o); err != nil {
 		return err
 	}
+	jobs, err := t.Client.Describe(ctx, false, t.Job)
+	if err != nil {
+		return err
+	}
+	if len(jobs) > 0 {
+		o.SubmittedAt = jobs[0].GetJob().GetCreatedAt()
+	}
 	stream, err := volleyv1.NewJobServiceClient(t.Conn).ListResults(ctx, &volleyv1.ListResultsRequest{JobId: t.Job, Records: o.Rows == export.Records, Follow: true})
 	if err != nil {
 		return err

@@ -69,6 +69,8 @@ type Job struct {
 	hasJoined bool
 	// hasRowsOfOtherRecords says that its table has rows which are of none of its records.
 	hasRowsOfOtherRecords bool
+	// dropsWholeFiles says that it takes files out of its table, whatever records their rows are of.
+	dropsWholeFiles bool
 	// mayNeedProbe says that it runs on other machines, and so did an earlier job that it is compared with.
 	mayNeedProbe bool
 	// isAllReused says that PlanSubmit has found no task to run.

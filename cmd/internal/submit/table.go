@@ -135,9 +135,11 @@ func (t tableOpener) openTable(ctx context.Context, spec *volleyv1.JobSpec) (war
 	if err := t.enterHistory(spec.GetResults(), opened.History); err != nil {
 		return nil, err
 	}
+	t.job.dropsWholeFiles = opened.WholeRows > 0
+	warnings = append(warnings, warnOfChangedParts(o.To, opened)...)
 	published := opened.Inventory.PublishedRows()
 	if rows := published - min(spec.GetResults().GetHistory().GetStayingRows(), published); rows > 0 && !t.reuses { // such a job has no plan
-		warnings = append(warnings, describeDrop(spec, rows, t.job.hasRowsOfOtherRecords))
+		warnings = append(warnings, describeDrop(spec, rows, t.job))
 	}
 	return append(warnings, warnOfTable(spec, opened.History)...), nil
 }

@@ -17,30 +17,37 @@ import (
 
 // DroppedRowsText tells of PlanJobResponse.dropped_rows.
 func DroppedRowsText(j *Job, rows uint64) string {
-	return describeDrop(j.Spec, rows, j.hasRowsOfOtherRecords)
+	return describeDrop(j.Spec, rows, j)
 }
 
-func describeDrop(spec *volleyv1.JobSpec, rows uint64, hasRowsOfOtherRecords bool) string {
+func describeDrop(spec *volleyv1.JobSpec, rows uint64, j *Job) string {
 	which := ","
-	if spec.GetResults().GetAdds() {
+	if spec.GetResults().GetAdds() && !j.dropsWholeFiles {
 		which = ", since records of this run have the same key,"
 	}
 	text := fmt.Sprintf("%s of the table will be dropped%s and set aside for %d days: %s undoes that",
 		render.Plural(rows, "row"), which, tablefolder.AsideDays, RestoreCommand(spec.GetResults().GetTo()))
-	if hasRowsOfOtherRecords && !spec.GetResults().GetAdds() {
+	if j.hasRowsOfOtherRecords && !spec.GetResults().GetAdds() {
 		text += ", and " + inCallersWords(spec, "add=True", "`add: true` under `results`") + " keeps the rows of other records"
 	}
 	return text
 }
 
 // RestoreCommand returns, between backquotes, what brings back the rows that the last run has dropped from a table.
-func RestoreCommand(to string) string {
+func RestoreCommand(to string) string { return "`volley table restore " + quoteTablePath(to) + "`" }
+
+// RestoreCommandFor is RestoreCommand for one drop.
+func RestoreCommandFor(to string, id int64) string {
+	return fmt.Sprintf("`volley table restore %s %d`", quoteTablePath(to), id)
+}
+
+func quoteTablePath(to string) string {
 	if dir, err := os.Getwd(); err == nil && filepath.IsAbs(to) {
 		if relative, err := filepath.Rel(dir, to); err == nil && filepath.IsLocal(relative) && !strings.HasPrefix(relative, "-") {
 			to = relative
 		}
 	}
-	return "`volley table restore " + render.Clean(sharding.ShellQuote(to)) + "`"
+	return render.Clean(sharding.ShellQuote(to))
 }
 
 func inCallersWords(spec *volleyv1.JobSpec, python, yaml string) string {
@@ -48,6 +55,19 @@ func inCallersWords(spec *volleyv1.JobSpec, python, yaml string) string {
 		return python
 	}
 	return yaml
+}
+
+// warnOfChangedParts says what becomes of the parts that Volley has not written as they are.
+func warnOfChangedParts(to string, opened *tablefolder.Opened) (warnings []string) {
+	if names := opened.ChangedStaying; len(names) > 0 {
+		warnings = append(warnings, render.Clean(fmt.Sprintf("%s%s has parts that were changed outside Volley, which stay as they are, and get no new columns: %s",
+			warningPrefix, to, render.FirstNames(names))))
+	}
+	if names := opened.ChangedLeaving; len(names) > 0 {
+		warnings = append(warnings, render.Clean(fmt.Sprintf("%s%s has parts that were changed outside Volley, which this run cannot reuse; "+
+			"it sets them aside with all their rows, also those of other records: %s", warningPrefix, to, render.FirstNames(names))))
+	}
+	return warnings
 }
 
 // warnOfTable says what a job should know of the rows that its table has. h may be nil.

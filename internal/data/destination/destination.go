@@ -135,6 +135,8 @@ func Open(ctx context.Context, where string) (io.ReadCloser, error) {
 type Entry struct {
 	Name string
 	Size int64 // in bytes
+	// ETag changes with the content of an object. A local file has none.
+	ETag string
 }
 
 // List returns the files directly in a folder, sorted by name. A missing folder has none.
@@ -142,7 +144,7 @@ func List(ctx context.Context, folder string) (entries []Entry, _ error) {
 	if IsURL(folder) {
 		objects, err := remote.ListFolder(ctx, folder)
 		for _, o := range objects {
-			entries = append(entries, Entry{path.Base(o.Key), o.Size})
+			entries = append(entries, Entry{path.Base(o.Key), o.Size, o.ETag})
 		}
 		slices.SortFunc(entries, func(a, b Entry) int { return strings.Compare(a.Name, b.Name) })
 		return entries, err
@@ -151,7 +153,7 @@ func List(ctx context.Context, folder string) (entries []Entry, _ error) {
 	for _, e := range found {
 		info, statErr := e.Info()
 		if statErr == nil && !info.IsDir() {
-			entries = append(entries, Entry{e.Name(), info.Size()})
+			entries = append(entries, Entry{Name: e.Name(), Size: info.Size()})
 		}
 		err = cmp.Or(err, ignoreMissing(statErr))
 	}

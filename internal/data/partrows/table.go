@@ -60,7 +60,7 @@ func (t *Table) usePart(ctx context.Context, at *volleyv1.PartRows, use func(*pa
 	case !errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("read the rows of job %s from %s: %w", t.job, t.folder, err)
 	case tablefolder.HasMarker(ctx, t.folder, t.folderID):
-		return fmt.Errorf("some rows of job %s are no longer in %s: a later run has replaced them, or a part was deleted; read the newest job, or run it again", t.job, t.folder)
+		return fmt.Errorf("some rows of job %s are no longer in %s: a later run has replaced them, or a part was deleted or changed; read the newest job, or run it again", t.job, t.folder)
 	}
 	return fmt.Errorf("the rows of job %s are in %s, which was deleted or cannot be reached from this machine: read them where that folder is, or run the job again", t.job, t.folder)
 }

@@ -18,13 +18,15 @@ import (
 
 const (
 	asideFolder = receiptFolder + "/aside"
+	// KeptPattern matches, in the folder of a table, the files that were set aside for good.
+	KeptPattern = asideFolder + "/*.kept"
 	// AsideDays is how long the rows that a run has dropped are kept.
 	AsideDays = 7
 	// maxExtraAsideBytes is by how much all drops together may exceed the largest one.
 	maxExtraAsideBytes = 5 << 30
 )
 
-var asideName = lazyregexp.New(`^(\d{13})-(\d{13})-(\d{20})-(\d+)(-fresh)?\.aside$`)
+var asideName = lazyregexp.New(`^(\d{13})-(\d{13})-(\d{20})-(\d+)(-fresh)?\.(?:aside|(part-.+)\.(whole|kept))$`)
 
 // asideNote is what the name of a file says about rows that were set aside. Times are in Unix milliseconds.
 type asideNote struct {
@@ -36,12 +38,22 @@ type asideNote struct {
 	isByFreshRun bool
 }
 
-func (n asideNote) path(to string) string {
+// pathFor takes nil for rows of a task's part. Older programs do not know the names of whole files, and so leave them.
+func (n asideNote) pathFor(to string, whole *wholeFile) string {
+	var ending string
+	switch {
+	case whole == nil:
+		ending = "aside"
+	case whole.isKept:
+		ending = whole.name + ".kept"
+	default:
+		ending = whole.name + ".whole"
+	}
 	mark := ""
 	if n.isByFreshRun {
 		mark = "-fresh"
 	}
-	return destination.Join(to, fmt.Sprintf("%s/%013d-%013d-%020d-%d%s.aside", asideFolder, n.drop, n.droppedAt, n.origin, n.rows, mark))
+	return destination.Join(to, fmt.Sprintf("%s/%013d-%013d-%020d-%d%s.%s", asideFolder, n.drop, n.droppedAt, n.origin, n.rows, mark, ending))
 }
 
 // listAside returns the files with rows that were set aside, the oldest drop first. Each is a part with an id of its
@@ -60,7 +72,11 @@ func listAside(ctx context.Context, to string) (files []*partFile, _ error) {
 		n.origin, _ = strconv.ParseUint(match[3], 10, 64)
 		n.rows, _ = strconv.ParseUint(match[4], 10, 64)
 		sum := sha256.Sum256([]byte(e.Name))
-		files = append(files, &partFile{path: destination.Join(dir, e.Name), id: max(binary.LittleEndian.Uint64(sum[:]), 1), size: e.Size, aside: n})
+		f := &partFile{path: destination.Join(dir, e.Name), id: max(binary.LittleEndian.Uint64(sum[:]), 1), size: e.Size, etag: e.ETag, aside: n}
+		if match[6] != "" {
+			f.whole = &wholeFile{name: match[6], rows: n.rows, isKept: match[7] == "kept"}
+		}
+		files = append(files, f)
 	}
 	return files, err
 }
@@ -84,8 +100,22 @@ type Drop struct {
 	Bytes int64
 	// KeptUntil is the time after which the next run deletes the rows.
 	KeptUntil time.Time
+	// KeptFiles are the paths of the files that no run deletes, since Volley's record does not show that it has made them.
+	KeptFiles []string
 
-	files []*partFile
+	files     []*partFile
+	keptBytes int64
+}
+
+func (d Drop) expiringBytes() int64 { return d.Bytes - d.keptBytes }
+
+// nextDropID returns the present time, unless a file of listAside is of that drop or a later one.
+func nextDropID(aside []*partFile) int64 {
+	id := time.Now().UnixMilli()
+	for _, f := range aside {
+		id = max(id, f.aside.drop+1)
+	}
+	return id
 }
 
 // ListDrops returns what the runs of a table have set aside, the oldest first. It only lists a folder.
@@ -104,6 +134,10 @@ func groupByDrop(files []*partFile) (drops []Drop) {
 		d.Bytes += f.size
 		d.KeptUntil = time.UnixMilli(f.aside.droppedAt).AddDate(0, 0, AsideDays) // the last file is the newest
 		d.files = append(d.files, f)
+		if f.isKept() {
+			d.KeptFiles = append(d.KeptFiles, f.path)
+			d.keptBytes += f.size
+		}
 	}
 	return drops
 }
@@ -114,13 +148,16 @@ func splitExpired(drops []Drop, now time.Time) (expired, kept []*partFile) {
 	for n, d := range drops {
 		total := int64(0)
 		for _, left := range drops[n:] {
-			total += left.Bytes
+			total += left.expiringBytes()
 		}
-		largest := slices.MaxFunc(drops[n:], func(a, b Drop) int { return cmp.Compare(a.Bytes, b.Bytes) })
-		if now.After(d.KeptUntil) || total > largest.Bytes+maxExtraAsideBytes {
-			expired = append(expired, d.files...)
-		} else {
-			kept = append(kept, d.files...)
+		largest := slices.MaxFunc(drops[n:], func(a, b Drop) int { return cmp.Compare(a.expiringBytes(), b.expiringBytes()) })
+		isOver := now.After(d.KeptUntil) || total > largest.expiringBytes()+maxExtraAsideBytes
+		for _, f := range d.files {
+			if isOver && !f.isKept() {
+				expired = append(expired, f)
+			} else {
+				kept = append(kept, f)
+			}
 		}
 	}
 	return expired, kept

@@ -3,12 +3,12 @@
 // Package tablefolder keeps the results of a job as one table in a folder or under an s3:// prefix.
 //
 //	part-17-00000-ABCDEFGH.parquet               rows; never changed once it is there
-//	_volley/part-17-00000-ABCDEFGH.parquet.rows  its receipt: the job's name and Owner, its columns, a hash of each row
+//	_volley/part-17-00000-ABCDEFGH.parquet.rows  its receipt: the job's name and Owner, its columns, its digest, a hash of each row
 //
-// A receipt is written before its part and removed after it. Only files with a receipt are ever deleted.
+// A receipt is written before its part and removed after it.
 //
 // One rule covers a kill, additions, changes and a late column. A [Writer] first gets all rows that are done. It keeps
-// each part that has the right columns and only such rows, deletes the other parts, and then writes the rows that are
+// each part that has the right columns and only such rows, discards the other parts, and then writes the rows that are
 // missing. So a reader may find too few rows while a job runs, but none twice, and one schema.
 //
 // Those first rows wait in a temporary file, with about 50 bytes of memory each. Later rows cost none.
@@ -23,17 +23,20 @@
 //	_volley/runs/TIME-JOB-N.run      a job that has written the table, as TableRun messages
 //	_volley/records/DIGEST.ids       the identities and keys of the runs' records
 //	_volley/aside/….aside            rows that a run has dropped, as Parquet
+//	_volley/aside/….NAME.whole       a part of a Writer that a run has dropped, beside its receipt
+//	_volley/aside/….NAME.kept        a dropped file that Volley may not delete
+//	_volley/manifest.json            the rows that each file had at the last look
 //
 // The coordinator's receipts say which rows belong to the table, and each file says which it has: a part that was
 // rewritten notes them in its footer. So [Open] and a [Publisher] find out all from a listing and the footers, whenever
-// the last one was killed. A part whose checksum is wrong counts as deleted.
+// the last one was killed.
 //
 // A file enters the table only by a move, and only when receipts name all its rows. A rewritten part is staged before
 // the old file is removed, and moved after that. So each row is always in some file, and in at most one that readers
 // find. Time and memory grow with the parts and their runs of rows.
 //
 // The publisher that has started last has the table, and any other stops at its next step. A job never replaces the
-// table of a newer job of its cluster. Each kind of writer removes the other's parts, if they have the same owner.
+// table of a newer job of its cluster. Each kind of writer sets the other's parts aside, if they have the same owner.
 //
 // # The table is the state
 //
@@ -48,4 +51,15 @@
 //
 // Rows that leave the table become a file of their own, with a new id, so that no part is ever merged. A later run or
 // [Restore] moves that file back. splitExpired in aside.go says for how long it is kept.
+//
+// # Files that a user has changed
+//
+// Volley deletes a file that has been in the table only if its record says that it made that content (mayDelete in
+// remover.go). The record is the digest in a Writer's receipt, or the checksum of a task's part. A run reads a whole
+// file for that only when it takes a Writer's part out or deletes it. The checksum misses a change that keeps both the
+// size and the last 16 KiB. Such a part counts as Volley's, with the rows that it has now.
+//
+// The rows of a changed part may be in any order, so they are never reused, split or rewritten. The file stands for the
+// rows that the manifest lists for it, and if it has grown, also for those of the parts that vanished at the same time.
+// It stays until one of their records gets new rows (staysInTable in whole_file.go), and is then set aside for good.
 package tablefolder

@@ -4,6 +4,7 @@ package tablefolder
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -35,6 +36,17 @@ type receipt struct {
 	// Columns is the signature of export.Parts.
 	Columns   string   `json:"columns"`
 	RowHashes []uint64 `json:"rows"`
+	// Size is in bytes, and Digest the SHA-256 of the part. The receipts of older programs have neither.
+	Size   int64  `json:"size,omitempty"`
+	Digest []byte `json:"sha256,omitempty"`
+}
+
+// decodeReceipt returns an empty receipt for a damaged one.
+func decodeReceipt(content []byte) (r receipt) {
+	if json.Unmarshal(content, &r) != nil {
+		return receipt{}
+	}
+	return r
 }
 
 // folder is the path or URL of a table.
@@ -72,6 +84,17 @@ func (f folder) listParts(ctx context.Context) (map[string]bool, error) {
 	return parts, nil
 }
 
+// ListForeign returns the names of the files in the folder of a Writer that have its format, and are no parts.
+func ListForeign(ctx context.Context, to, format string) (names []string, _ error) {
+	entries, err := destination.List(ctx, to)
+	for _, e := range entries {
+		if strings.HasSuffix(e.Name, "."+format) && !partName.MatchString(e.Name) {
+			names = append(names, e.Name)
+		}
+	}
+	return names, err
+}
+
 func errUnlisted(path string) error {
 	return fmt.Errorf("%s is not listed in %s, so its rows might be there twice: remove it", path, receiptFolder)
 }
@@ -92,9 +115,19 @@ func (f folder) writeReceipt(ctx context.Context, part string, r receipt) error 
 	return destination.Write(ctx, f.receiptPath(part), destination.Options{}, func(w io.Writer) error { return json.NewEncoder(w).Encode(r) })
 }
 
-func (f folder) writePart(ctx context.Context, part string, r receipt, write func(io.Writer) error) error {
-	if err := f.writeReceipt(ctx, part, r); err != nil {
-		return err
-	}
-	return destination.Write(ctx, f.partPath(part), destination.Options{}, write)
+// writePart stores the receipt and calls checkLease before the part appears.
+func (f folder) writePart(ctx context.Context, part string, r receipt, write func(io.Writer) error, checkLease func(context.Context) error) error {
+	return destination.Write(ctx, f.partPath(part), destination.Options{}, func(file io.Writer) error {
+		hash := sha256.New()
+		var counter textCounter
+		if err := write(io.MultiWriter(file, hash, &counter)); err != nil {
+			return err
+		}
+		r.Size = counter.bytes
+		r.Digest = hash.Sum(nil)
+		if err := f.writeReceipt(ctx, part, r); err != nil {
+			return err
+		}
+		return checkLease(ctx)
+	})
 }

@@ -41,18 +41,22 @@ func (r records) withRows() records {
 	return some
 }
 
-type keyedRow struct{ Key, Content, Number uint64 }
+// keyedRow has as its Version the job that has computed it, unless a user has corrected that.
+type keyedRow struct{ Key, Content, Number, Version uint64 }
 
 // forgetfulLab runs jobs whose coordinator knows no earlier job, so all that they reuse is the folder's.
 type forgetfulLab struct {
 	*fakeMap
 	clock int64
 	blobs map[string][]byte
+	user  *tableUser
 }
 
 func newForgetfulLab(t *testing.T, to string) *forgetfulLab {
 	t.Helper()
-	return &forgetfulLab{fakeMap: newFakeMap(t, to), clock: time.Now().Add(-time.Hour).UnixMilli(), blobs: map[string][]byte{}}
+	l := &forgetfulLab{fakeMap: newFakeMap(t, to), clock: time.Now().Add(-time.Hour).UnixMilli(), blobs: map[string][]byte{}}
+	l.user = &tableUser{lab: l, written: map[string]bool{}}
+	return l
 }
 
 func (l *forgetfulLab) storePiece(keys []uint64, identify func(key uint64) uint64) []*volleyv1.IdentityPiece {
@@ -70,6 +74,9 @@ type plannedJob struct {
 	options PublisherOptions
 	message *volleyv1.FollowPartsResponse
 	history *History
+	opened  *Opened
+	// dropped is the number of rows that its plan announces.
+	dropped uint64
 	// computed are the keys of the records that have run.
 	computed []uint64
 }
@@ -109,6 +116,8 @@ func (l *forgetfulLab) submit(source records, adds bool) *plannedJob {
 	opened, err := Open(l.Context(), j.options.Options)
 	l.must(err)
 	j.history = opened.History
+	j.opened = opened
+	j.dropped = opened.Inventory.PublishedRows() - j.history.StayingRows
 	l.runTasks(j, keys, source, l.reuseRows(j, opened))
 	return j
 }
@@ -130,6 +139,9 @@ func (l *forgetfulLab) reuseRows(j *plannedJob, opened *Opened) map[uint64]bool 
 					if !done[one.FirstRecord] && opened.Inventory.HasRows(one.Part, one.RowRun()) {
 						done[one.FirstRecord] = true
 						j.addReceipt(one)
+						if isPublished {
+							j.dropped -= one.Rows
+						}
 					}
 				}
 			}
@@ -154,7 +166,7 @@ func (l *forgetfulLab) runTasks(j *plannedJob, keys []uint64, source records, do
 			j.computed = append(j.computed, key)
 			j.addReceipt(inventory.ReceiptRun{FirstRecord: record, Receipt: rows.Receipt{Part: l.lastPart, FirstRow: uint64(len(table)), Rows: source[key] % 3, Records: 1}})
 			for n := range source[key] % 3 {
-				table = append(table, keyedRow{key, source[key], n})
+				table = append(table, keyedRow{key, source[key], n, l.job})
 			}
 		}
 		var content bytes.Buffer
@@ -198,19 +210,19 @@ func (l *forgetfulLab) readRecords() records {
 	l.Helper()
 	table := records{}
 	seen := map[keyedRow]bool{}
-	for _, f := range slices.DeleteFunc(l.listFiles(), func(f *partFile) bool { return !f.isPublished }) {
-		found, err := parquet.Read[keyedRow](bytes.NewReader(l.readFile(f.path)), f.size)
-		l.must(err)
-		for _, r := range found {
-			if content, ok := table[r.Key]; seen[r] || (ok && content != r.Content) {
-				l.Fatalf("job %d: the record %d is there twice", l.job, r.Key)
-			}
-			table[r.Key] = r.Content
-			seen[r] = true
+	for _, r := range l.user.readTable() {
+		if r.Key == ownKey {
+			continue
 		}
+		r.Version = 0
+		if content, ok := table[r.Key]; seen[r] || (ok && content != r.Content) {
+			l.Fatalf("job %d: the record %d is there twice", l.job, r.Key)
+		}
+		table[r.Key] = r.Content
+		seen[r] = true
 	}
 	for key, content := range table {
-		if !seen[keyedRow{key, content, 0}] || !seen[keyedRow{key, content, content%3 - 1}] {
+		if !seen[keyedRow{key, content, 0, 0}] || !seen[keyedRow{key, content, content%3 - 1, 0}] {
 			l.Fatalf("job %d: the record %d lacks rows", l.job, key)
 		}
 	}
@@ -240,23 +252,29 @@ func (l *forgetfulLab) runRandomHistory(seed uint64, jobs int) {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	table := records{}
 	for range jobs {
+		if rng.IntN(6) == 0 {
+			table = l.changeWriter(rng, table)
+		}
+		l.user.editTable(rng, table)
 		source := drawSource(rng)
 		adds := rng.IntN(3) > 0
+		before := table
+		rowsBefore := l.user.readTable()
+		left := l.user.withoutWholeFiles(table, source)
 		j := l.submit(source, adds)
 		for _, key := range j.computed {
-			if content, ok := table[key]; ok && content == source[key] {
+			if content, ok := left[key]; ok && content == source[key] {
 				l.Fatalf("job %d has computed the record %d again", l.job, key)
 			}
 		}
-		before := table
 		table = maps.Clone(source)
-		for key, content := range before {
+		for key, content := range left {
 			if _, isReplaced := source[key]; adds && !isReplaced {
 				table[key] = content
 			}
 		}
 		if rng.IntN(4) == 0 && !l.publish(j, rng.Int64N(12)) { // its coordinator is lost, and the user runs it again
-			published := l.readRecords()
+			published := l.user.withoutWholeFiles(l.readRecords(), source)
 			j = l.submit(source, adds)
 			for _, key := range j.computed {
 				if content, ok := published[key]; ok && content == source[key] {
@@ -269,28 +287,86 @@ func (l *forgetfulLab) runRandomHistory(seed uint64, jobs int) {
 			l.readRecords()
 		}
 		l.wantRecords(table)
-		if before != nil && rng.IntN(3) == 0 {
-			table = l.restoreDrop(before, table)
+		if before == nil {
+			continue
 		}
+		if lost := l.user.listLost(rowsBefore); uint64(len(lost)) > j.dropped { // a kill may have left a copy that is taken back
+			l.Fatalf("job %d has announced %d dropped rows, and has dropped %v", l.job, j.dropped, lost)
+		}
+		if rng.IntN(3) == 0 {
+			table = l.restoreDrop(j, before, table)
+			l.wantRows(rowsBefore)
+		}
+	}
+	l.user.waitAWeek()
+	l.run(records{1: 1}, false)
+	l.user.wantOwnFiles()
+}
+
+func (l *forgetfulLab) wantRows(rows []keyedRow) {
+	l.Helper()
+	if lost := l.user.listLost(rows); len(lost) > 0 {
+		l.Fatalf("job %d: the table lacks %v", l.job, lost)
 	}
 }
 
+// changeWriter runs a job with `writer: volley`, may undo that, and returns what the table has then.
+func (l *forgetfulLab) changeWriter(rng *rand.Rand, before records) records {
+	rowsBefore := l.user.readTable()
+	hasTaskRows := len(l.user.withoutWholeFiles(before.withRows(), nil)) > 0
+	table := drawSource(rng).withRows()
+	table[1] = 1
+	l.user.runWriter(table)
+	l.wantRecords(table)
+	if !hasTaskRows || rng.IntN(3) > 0 {
+		return table
+	}
+	l.restoreNewest()
+	l.wantRecords(before)
+	l.wantRows(rowsBefore)
+	return before
+}
+
 // restoreDrop undoes the last job, if that has dropped rows, and returns what the table has then.
-func (l *forgetfulLab) restoreDrop(before, after records) records {
+func (l *forgetfulLab) restoreDrop(j *plannedJob, before, after records) records {
 	restored, err := Restore(l.Context(), l.to, l.clock)
-	want := maps.Clone(after)
-	maps.Copy(want, before.withRows())
-	if maps.Equal(want, after) != errors.Is(err, ErrNoDrop) {
+	if j.dropped > 0 {
+		l.must(err)
+	}
+	if restored.Rows != j.dropped || (j.dropped == 0) != errors.Is(err, ErrNoDrop) {
 		l.Fatalf("job %d: %+v, %v, after %v became %v", l.job, restored, err, before, after)
 	}
+	want := maps.Clone(after)
+	if len(l.user.withoutWholeFiles(before, nil)) < len(before) { // the parts of a Writer replace all
+		clear(want)
+	}
+	maps.Copy(want, before.withRows())
 	l.wantRecords(want)
-	l.clock = max(l.clock, time.Now().UnixMilli()) + 1
+	l.passAllDrops()
 	return want
+}
+
+func (l *forgetfulLab) restoreNewest() Restored {
+	l.Helper()
+	restored, err := Restore(l.Context(), l.to, 0)
+	l.must(err)
+	l.passAllDrops()
+	return restored
+}
+
+// passAllDrops sets the lab's clock past the drops that go by the real one.
+func (l *forgetfulLab) passAllDrops() {
+	drops, err := ListDrops(l.Context(), l.to)
+	l.must(err)
+	l.clock = max(l.clock, time.Now().UnixMilli()) + 1
+	for _, d := range drops {
+		l.clock = max(l.clock, d.ID)
+	}
 }
 
 func TestTableIsTheState(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(longtest.Size(2, 150)) {
+	for seed := range uint64(longtest.Size(4, 150)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { newForgetfulLab(t, t.TempDir()).runRandomHistory(seed, 8) })
 	}
 }

@@ -29,8 +29,12 @@ type listing struct {
 	files []*partFile
 	// aside are as listAside returns them. Only readAsideFooters completes them.
 	aside []*partFile
-	// writerParts are the names of a Writer's parts, and foreign those of other Parquet files.
-	writerParts, foreign []string
+	// writerParts are those of a Writer. checkOwner counts their rows.
+	writerParts []*partFile
+	// foreign are the names of other Parquet files.
+	foreign []string
+	// manifest is set by scanTable.
+	manifest *manifest
 }
 
 // listTable lists the staged files first, so that it misses none that is published meanwhile.
@@ -47,7 +51,7 @@ func listTable(ctx context.Context, to string) (*listing, error) {
 		case f != nil:
 			l.files = append(l.files, f)
 		case partName.MatchString(e.Name):
-			l.writerParts = append(l.writerParts, e.Name)
+			l.writerParts = append(l.writerParts, newWriterPart(to, e))
 		case strings.HasSuffix(strings.ToLower(e.Name), ".parquet"):
 			l.foreign = append(l.foreign, e.Name)
 		}
@@ -69,7 +73,11 @@ func (l *listing) listPublished() []*partFile {
 // listInTable also returns the staged files of parts that have no published one, as after a kill during a rewrite.
 func (l *listing) listInTable() []*partFile {
 	published := indexFiles(l.listPublished())
-	return slices.DeleteFunc(slices.Clone(l.files), func(f *partFile) bool { return !f.isPublished && len(published[f.id]) > 0 })
+	readable := slices.DeleteFunc(slices.Concat(l.files, l.aside), func(f *partFile) bool { return f.countRows() == 0 })
+	changed := collectRows(l.manifest.listOriginals(readable)) // the user's version takes their place
+	return slices.DeleteFunc(slices.Clone(l.files), func(f *partFile) bool {
+		return !f.isPublished && (len(published[f.id]) > 0 || !f.positionsOf(changed.ofPart(f.id)).Empty())
+	})
 }
 
 // listResurfaced returns the rows that are in the table although a run has set them aside, as after a newer copy of
@@ -88,26 +96,46 @@ func (l *listing) listResurfaced() rowSets {
 }
 
 // readAsideFooters is readFooters for the rows that were set aside.
-func (l *listing) readAsideFooters(ctx context.Context, schemas *schemaSet) error {
+func (l *listing) readAsideFooters(ctx context.Context, known []*partFile, schemas *schemaSet) error {
 	aside := &listing{files: l.aside}
-	err := aside.readFooters(ctx, nil, schemas)
+	err := aside.readFooters(ctx, known, schemas)
 	l.aside = aside.files
+	l.manifest.markChangedAside(l.aside)
 	return err
 }
 
-// scanTable is listTable with the footers read, except of the known files.
+// updateManifest reads the footers of what was set aside, except of the known files, and stores nothing. It returns the
+// runs if the table has changed parts, and does not read them otherwise.
+func (l *listing) updateManifest(ctx context.Context, to string, known []*partFile, schemas *schemaSet) (runs []*run, err error) {
+	if err := l.readAsideFooters(ctx, known, schemas); err != nil {
+		return nil, err
+	}
+	if len(listWhole(l.files)) > 0 {
+		if runs, err = readRuns(ctx, to); err != nil {
+			return nil, err
+		}
+	}
+	l.manifest.update(l, runs)
+	return runs, nil
+}
+
+// scanTable is listTable with the manifest and the footers read, except of the known files.
 func scanTable(ctx context.Context, to string, known []*partFile, schemas *schemaSet) (l *listing, err error) {
 	for range maxListings {
 		if l, err = listTable(ctx, to); err != nil {
 			return nil, err
 		}
 		listed := len(l.files)
-		if err := l.readFooters(ctx, known, schemas); err != nil || len(l.files) == listed {
-			return l, err
+		if err := l.readFooters(ctx, known, schemas); err != nil {
+			return nil, err
+		}
+		if len(l.files) == listed {
+			break
 		}
 		known = l.files
 	}
-	return l, nil
+	l.manifest, err = readManifest(ctx, to)
+	return l, err
 }
 
 // readFooters drops the files that have vanished.
@@ -117,7 +145,10 @@ func (l *listing) readFooters(ctx context.Context, known []*partFile, schemas *s
 		byPath[f.path] = f
 	}
 	err := inParallel(ctx, l.files, func(f *partFile) error {
-		if before := byPath[f.path]; before != nil && before.isUnchanged(ctx, f.size) {
+		if f.whole != nil { // it was set aside, and its name says enough
+			return nil
+		}
+		if before := byPath[f.path]; before != nil && before.isUnchanged(ctx, f) {
 			*f = *before
 			return nil
 		}
@@ -131,22 +162,24 @@ func (l *listing) readFooters(ctx context.Context, known []*partFile, schemas *s
 	return err
 }
 
-// checkOwner refuses the table of another job. It returns the number of rows in the parts of a Writer.
-func (l *listing) checkOwner(ctx context.Context, o *Options) (writerRows uint64, _ error) {
+// checkOwner refuses the table of another job, and counts the rows in the parts of a Writer.
+func (l *listing) checkOwner(ctx context.Context, o *Options) error {
 	if err := l.checkOwnerOfTaskParts(ctx, o); err != nil {
-		return 0, err
+		return err
 	}
-	for _, part := range l.writerParts {
-		r, err := o.readOwnReceipt(ctx, part)
+	for _, f := range l.writerParts {
+		r, err := o.readOwnReceipt(ctx, f.name())
 		if errors.Is(err, fs.ErrNotExist) {
-			err = errUnlisted(folder(o.To).partPath(part))
+			err = errUnlisted(f.path)
 		}
 		if err != nil {
-			return 0, err
+			return err
 		}
-		writerRows += uint64(len(r.RowHashes))
+		if err := countWriterRows(ctx, f, r); err != nil {
+			return err
+		}
 	}
-	return writerRows, nil
+	return nil
 }
 
 // checkOwnerOfTaskParts gives a folder without parts to any job.

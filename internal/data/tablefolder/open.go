@@ -27,11 +27,34 @@ type Opened struct {
 	History *History
 	// Foreign are the names of Parquet files that are no parts. They are never deleted.
 	Foreign []string
+	// These name the parts that a user has changed: those that stay in the table, and those that the job will set aside.
+	ChangedStaying, ChangedLeaving []string
+	// WholeRows counts the rows that will be set aside with their files, whatever their records are.
+	WholeRows uint64
 	// AdoptedFrom names for users the job of another project or login whose table this one takes over; empty: none.
 	AdoptedFrom string
 
 	// lastWriter is a run that only the coordinator has, or nil.
 	lastWriter *run
+}
+
+// enterWholeFiles adds what the job's publisher will do with the whole files.
+func (opened *Opened) enterWholeFiles(ctx context.Context, o *Options, l *listing, runs []*run) error {
+	replaced := replacement{adds: o.Spec.GetResults().GetAdds(), keys: []*keySet{{options: o, spec: o.Spec}}}
+	plan, err := replaced.planWholeFiles(ctx, l, runs)
+	if err != nil {
+		return err
+	}
+	opened.Foreign = append(opened.Foreign, listNames(plan.foreign)...)
+	opened.WholeRows = countRowsOf(plan.leaving)
+	opened.Inventory.OtherRows = opened.WholeRows
+	opened.ChangedLeaving = listNames(slices.DeleteFunc(plan.leaving, (*partFile).isWriterPart))
+	if opened.History != nil { // else the job's records are not known yet
+		opened.ChangedStaying = listNames(plan.staying)
+		opened.History.StayingRows += countRowsOf(plan.staying)
+		opened.Inventory.OtherRows += countRowsOf(plan.staying)
+	}
+	return nil
 }
 
 // Inspect is Open without writing anything, and so without a FolderID.
@@ -43,7 +66,7 @@ func readTableState(ctx context.Context, o *Options) (*Opened, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := l.readAsideFooters(ctx, &schemas); err != nil {
+	if err := l.readAsideFooters(ctx, nil, &schemas); err != nil {
 		return nil, err
 	}
 	runs, err := readRuns(ctx, o.To)
@@ -59,6 +82,7 @@ func readTableState(ctx context.Context, o *Options) (*Opened, error) {
 		runs = append(runs, opened.lastWriter)
 		sortNewestFirst(runs)
 	}
+	l.manifest.update(l, runs)
 	if dataOf(o.Spec) != nil {
 		opened.History, err = readHistory(ctx, o, l, runs)
 		if err != nil {
@@ -69,8 +93,10 @@ func readTableState(ctx context.Context, o *Options) (*Opened, error) {
 			continuesRecords: len(opened.History.Runs) > 0 || o.Spec.GetResults().GetAdds(),
 		}
 	}
-	opened.Inventory.OtherRows, err = l.checkOwner(ctx, o)
-	if err != nil {
+	if err := l.checkOwner(ctx, o); err != nil {
+		return nil, err
+	}
+	if err := opened.enterWholeFiles(ctx, o, l, runs); err != nil {
 		return nil, err
 	}
 	var note ownerNote
@@ -110,7 +136,10 @@ func Open(ctx context.Context, o Options) (*Opened, error) {
 func removeOldMarkers(ctx context.Context, to string) {
 	dir := destination.Join(to, receiptFolder)
 	entries, _ := destination.List(ctx, dir)
-	markers := slices.DeleteFunc(entries, func(e destination.Entry) bool { return !strings.HasSuffix(e.Name, markerSuffix) })
+	markers := slices.DeleteFunc(entries, func(e destination.Entry) bool {
+		id, isMarker := strings.CutSuffix(e.Name, markerSuffix)
+		return !isMarker || !folderIDPattern.MatchString(id) || e.Size > 0
+	})
 	for _, e := range markers[:max(len(markers)+1-keptMarkers, 0)] {
 		_ = destination.Remove(ctx, destination.Join(dir, e.Name))
 	}

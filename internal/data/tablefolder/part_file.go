@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path"
 	"strconv"
 	"strings"
 
@@ -29,7 +30,7 @@ var (
 // checksumBytes is how much of a file's end its checksum covers.
 const checksumBytes = 16 << 10
 
-// partFile is a file with rows of a task's part.
+// partFile is a file with rows of a task's part, or a whole file.
 type partFile struct {
 	path        string
 	id          uint64
@@ -40,8 +41,12 @@ type partFile struct {
 	// firstRecord is in the name of a published file. aside is nil unless its rows were set aside.
 	firstRecord uint64
 	aside       *asideNote
+	// etag is from the listing in which the file was found, if any.
+	etag string
+	// whole is nil for a task's part as Volley has made it.
+	whole *wholeFile
 
-	// These are read from the file. rows are numbered as the task wrote them; nil: it is damaged, or was not read yet.
+	// These are read from the file. rows are numbered as the task wrote them; nil: it is whole or damaged, or was not read yet.
 	rows     *sharding.Set
 	schema   *parquetpart.Schema
 	checksum string
@@ -62,7 +67,7 @@ func parsePartFile(dir string, e destination.Entry, isPublished bool) *partFile 
 		return nil
 	}
 	// A number that is too large gives one that no receipt names.
-	f := &partFile{path: destination.Join(dir, e.Name), size: e.Size, isPublished: isPublished}
+	f := &partFile{path: destination.Join(dir, e.Name), size: e.Size, etag: e.ETag, isPublished: isPublished}
 	f.id, _ = strconv.ParseUint(match[2], 10, 64)
 	if isPublished {
 		f.firstRecord, _ = strconv.ParseUint(match[1], 10, 64)
@@ -70,6 +75,28 @@ func parsePartFile(dir string, e destination.Entry, isPublished bool) *partFile 
 		f.job, _ = strconv.ParseUint(match[1], 10, 64)
 	}
 	return f
+}
+
+func (f *partFile) name() string { return path.Base(f.path) }
+
+func (f *partFile) isKept() bool { return f.whole != nil && f.whole.isKept }
+
+func (f *partFile) isWriterPart() bool { return f.whole != nil && f.whole.isWriterPart() }
+
+func (f *partFile) countRows() uint64 {
+	switch {
+	case f.whole != nil:
+		return f.whole.rows
+	case f.rows != nil:
+		return f.rows.Len()
+	}
+	return 0
+}
+
+// markChanged makes f a user's file. name and rows are those of wholeFile.
+func (f *partFile) markChanged(name string, rows uint64) {
+	f.whole = &wholeFile{name: name, rows: rows, isKept: true}
+	f.rows = nil
 }
 
 // nameInTable sorts the parts by their first record, so that readers get the rows about in order.
@@ -89,7 +116,7 @@ func (f *partFile) openContent(ctx context.Context) (*OpenPart, error) {
 		return nil, err
 	}
 	checksum := f.checksumOf(content)
-	if f.isPublished && !strings.HasSuffix(f.path, checksum+".parquet") {
+	if f.whole == nil && f.contradictsName(checksum) {
 		content.Close()
 		return nil, fmt.Errorf("%s: %w", f.path, errDamagedPart)
 	}
@@ -104,20 +131,36 @@ func (f *partFile) openContent(ctx context.Context) (*OpenPart, error) {
 	return nil, fmt.Errorf("%s: %w: %w", f.path, errDamagedPart, err)
 }
 
-// readFooter completes f. Damage is no error.
+func (f *partFile) contradictsName(checksum string) bool {
+	return f.isPublished && !strings.HasSuffix(f.path, checksum+".parquet")
+}
+
+// readFooter completes f, and finds out whether a published file was changed. Damage is no error.
 func (f *partFile) readFooter(ctx context.Context, schemas *schemaSet) error {
-	part, err := f.openContent(ctx)
-	if errors.Is(err, errDamagedPart) {
-		return nil
-	}
+	content, err := destination.OpenFile(ctx, f.path)
 	if err != nil {
 		return err
 	}
-	defer part.Close()
-	f.size, f.rows, f.schema, f.checksum = part.content.Size, part.TaskRows, schemas.intern(part.Schema()), part.checksum
-	f.hasRareEncodings = part.HasRareEncodings()
+	defer content.Close()
+	f.size = content.Size
+	f.checksum = f.checksumOf(content)
+	f.rows = nil
 	f.blankColumns = nil
 	f.filledColumns = nil
+	isChanged := f.contradictsName(f.checksum)
+	switch part, err := parquetpart.Open(content, content.Size); {
+	case err == nil:
+		f.rows = part.OriginalRows()
+		f.schema = schemas.intern(part.Schema())
+		f.hasRareEncodings = part.HasRareEncodings()
+	case content.ReadError() != nil, f.isPublished && !isChanged:
+		return fmt.Errorf("read %s: %w", f.path, errors.Join(err, content.ReadError()))
+	}
+	if f.whole != nil {
+		f.rows = nil
+	} else if isChanged {
+		f.markChanged(f.name(), f.countRows())
+	}
 	return nil
 }
 
@@ -132,16 +175,25 @@ func (f *partFile) copyRows(ctx context.Context, w io.Writer, wanted *sharding.S
 }
 
 // isUnchanged compares a file that was read before with a new listing. In S3 it spares the requests for the checksum.
-func (f *partFile) isUnchanged(ctx context.Context, size int64) bool {
-	if f.size != size || destination.IsURL(f.path) {
-		return f.size == size
-	}
-	content, err := destination.OpenFile(ctx, f.path)
-	if err != nil {
+func (f *partFile) isUnchanged(ctx context.Context, listed *partFile) bool {
+	if f.size != listed.size {
 		return false
 	}
+	if f.etag != "" && f.etag == listed.etag {
+		return true
+	}
+	isSame, _ := f.hasSameChecksum(ctx) // the caller then reads it, and gets the error
+	return isSame
+}
+
+// hasSameChecksum reports whether the file is still the one whose footer was read.
+func (f *partFile) hasSameChecksum(ctx context.Context) (bool, error) {
+	content, err := destination.OpenFile(ctx, f.path)
+	if err != nil {
+		return false, err
+	}
 	defer content.Close()
-	return f.checksumOf(content) == f.checksum
+	return f.checksumOf(content) == f.checksum, nil
 }
 
 // positionsOf returns where in the file those of the task's rows are that it has. f may be nil.

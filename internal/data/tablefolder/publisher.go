@@ -30,8 +30,6 @@ const maxWritesAtOnce = 4
 type PublisherOptions struct {
 	Options
 	Job uint64
-	// SubmittedAt is in Unix milliseconds.
-	SubmittedAt int64
 	// Adds is ResultTable.adds.
 	Adds bool
 	// Download writes a part that was stored like an output. The error for a lost one wraps fs.ErrNotExist.
@@ -61,6 +59,11 @@ type Publisher struct {
 	// For a job that adds: the parts with rows of other records, and the paths of the columns that the table had.
 	stayingParts []*tablePart
 	oldColumns   map[string]bool
+
+	// listing is the last one of the folder, and whole says what becomes of its whole files.
+	listing  *listing
+	whole    wholeFilePlan
+	replaced replacement
 }
 
 // NewPublisher touches no file yet.
@@ -154,14 +157,17 @@ func (p *Publisher) Finish(ctx context.Context) error {
 	if err := p.updateTable(ctx, parts, schema); err != nil {
 		return err
 	}
+	if err := inParallel(ctx, p.replaced.returning, func(f *partFile) error { return p.remover().moveBack(ctx, f) }); err != nil {
+		return err
+	}
 	missing := uint64(0)
 	for _, t := range parts {
 		missing += t.missingRows()
 	}
 	if missing > 0 {
-		return fmt.Errorf("%d of its rows were in parts that are deleted from %s, or damaged: run the job file or script again, which computes only those", missing, p.options.To)
+		return fmt.Errorf("%d of its rows were in parts that are deleted from %s, or changed and set aside: run the job file or script again, which computes only those", missing, p.options.To)
 	}
-	if schema == nil {
+	if schema == nil && len(p.whole.staying)+len(p.replaced.returning) == 0 {
 		if err := p.publishEmptyPart(ctx); err != nil {
 			return err
 		}
@@ -183,7 +189,7 @@ func (p *Publisher) Finish(ctx context.Context) error {
 	return p.checkTurn(ctx)
 }
 
-// scanFolder takes the table over, finds the files of all parts, and removes the parts of a Writer.
+// scanFolder takes the table over, finds the files of all parts, and plans what becomes of the whole files.
 func (p *Publisher) scanFolder(ctx context.Context) (*listing, error) {
 	isFirst := !p.hasBegun
 	if isFirst {
@@ -192,6 +198,9 @@ func (p *Publisher) scanFolder(ctx context.Context) (*listing, error) {
 		}
 	}
 	var known []*partFile
+	if p.listing != nil {
+		known = slices.Concat(p.listing.aside, listWhole(p.listing.files))
+	}
 	for id, t := range p.parts {
 		known = append(known, t.files...)
 		t.files = nil
@@ -201,29 +210,39 @@ func (p *Publisher) scanFolder(ctx context.Context) (*listing, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := l.checkOwner(ctx, &p.options.Options); err != nil {
+		return nil, err
+	}
+	runs, err := l.updateManifest(ctx, p.options.To, known, &p.schemas)
+	if err != nil {
+		return nil, err
+	}
+	p.listing = l
 	for _, f := range l.files {
-		t := p.markChanged(f.id)
-		t.files = append(t.files, f)
+		if t := p.markChanged(f.id); f.whole == nil {
+			t.files = append(t.files, f)
+		}
 	}
 	p.aside = map[uint64]*partFile{}
 	for _, f := range l.aside {
-		p.aside[f.id] = f
-	}
-	if _, err := l.checkOwner(ctx, &p.options.Options); err != nil {
-		return nil, err
+		if f.whole == nil {
+			p.aside[f.id] = f
+		}
 	}
 	if isFirst && p.options.Adds {
 		if err := p.keepOtherRecords(ctx, l); err != nil {
 			return nil, err
 		}
 	}
-	table := folder(p.options.To)
-	return l, inParallel(ctx, l.writerParts, func(part string) error {
-		if err := p.removeFile(ctx, table.partPath(part)); err != nil {
-			return err
-		}
-		return destination.Remove(ctx, table.receiptPath(part))
-	})
+	p.whole, err = p.replaced.planWholeFiles(ctx, l, runs)
+	if err != nil {
+		return nil, err
+	}
+	return l, l.manifest.store(ctx, p.options.To, p.checkTurn)
+}
+
+func (p *Publisher) remover() remover {
+	return remover{options: &p.options.Options, drop: p.note.SubmittedAt, isByFreshRun: p.run.message.GetFacts().GetIsFresh(), checkTurn: p.checkTurn}
 }
 
 // keepOtherRecords is for a job that adds. It looks only now that it has the table, so it also sees what other jobs
@@ -240,10 +259,8 @@ func (p *Publisher) keepOtherRecords(ctx context.Context, l *listing) error {
 	if err != nil {
 		return err
 	}
-	if err := l.readAsideFooters(ctx, &p.schemas); err != nil {
-		return err
-	}
-	staying, err := findStayingRows(ctx, runs, indexFiles(l.listInTable()), l.listResurfaced(), &keySet{options: o, spec: p.run.spec})
+	p.replaced = replacement{adds: true, keys: []*keySet{{options: o, spec: p.run.spec}}}
+	staying, err := findStayingRows(ctx, runs, indexFiles(l.listInTable()), l.listResurfaced(), p.replaced.keys...)
 	if err != nil {
 		return err
 	}
@@ -271,7 +288,7 @@ func (p *Publisher) takeOver(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if _, err := l.checkOwner(ctx, o); err != nil {
+	if err := l.checkOwner(ctx, o); err != nil {
 		return err
 	}
 	var last publisherNote
@@ -315,9 +332,7 @@ func (p *Publisher) findChangedParts(ctx context.Context) ([]*tablePart, error) 
 	parts := slices.SortedFunc(maps.Values(p.changed), func(a, b *tablePart) int { return cmp.Compare(a.firstRecord, b.firstRecord) })
 	p.changed = map[uint64]*tablePart{}
 	return parts, inParallel(ctx, parts, func(t *tablePart) (err error) {
-		if err := p.offerAside(ctx, t); err != nil {
-			return err
-		}
+		p.offerAside(t)
 		t.chooseFile()
 		switch {
 		case t.missingRows() == 0:
@@ -336,23 +351,20 @@ func (p *Publisher) findChangedParts(ctx context.Context) ([]*tablePart, error) 
 }
 
 // offerAside gives a part the file in which its rows were set aside, if there is one.
-func (p *Publisher) offerAside(ctx context.Context, t *tablePart) error {
-	f := p.aside[t.id]
-	if f == nil || !t.mayNeedAside() || slices.Contains(t.files, f) {
-		return nil
+func (p *Publisher) offerAside(t *tablePart) {
+	if f := p.aside[t.id]; f != nil && t.mayNeedAside() && !slices.Contains(t.files, f) {
+		t.files = append(t.files, f)
 	}
-	err := f.readFooter(ctx, &p.schemas)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil // Finish tells
-	}
-	t.files = append(t.files, f)
-	return err
 }
 
 // updateTable first takes rows out, so that a changed record never has its old and its new rows in the table. It then
 // writes the run, so that no row enters without its record. final is the table's schema when no more rows will come,
 // and nil before.
 func (p *Publisher) updateTable(ctx context.Context, parts []*tablePart, final *parquetpart.Schema) error {
+	if err := p.remover().setWholeFilesAside(ctx, p.listing, p.whole.leaving); err != nil {
+		return err
+	}
+	p.whole.leaving = nil
 	if err := inParallel(ctx, parts, func(t *tablePart) error {
 		if t.chosen == nil || !t.chosen.isPublished {
 			return p.withdrawOtherFiles(ctx, t)
@@ -462,30 +474,18 @@ func (p *Publisher) withdrawOtherFiles(ctx context.Context, t *tablePart) error 
 
 // withdrawFile takes a file out of the table, and sets aside those of its rows that are not wanted.
 func (p *Publisher) withdrawFile(ctx context.Context, f *partFile, wanted *sharding.Set) error {
-	dropped := cmp.Or(f.rows, new(sharding.Set)).Clone()
+	dropped := f.rows.Clone()
 	dropped.Subtract(wanted)
-	aside := asideNote{
-		drop: p.note.SubmittedAt, droppedAt: time.Now().UnixMilli(), origin: f.id, rows: dropped.Len(), isByFreshRun: p.run.message.GetFacts().GetIsFresh(),
-	}.path(p.options.To)
-	switch {
-	case dropped.Empty():
-	case dropped.Equal(f.rows):
-		if err := p.checkTurn(ctx); err != nil {
-			return err
-		}
-		if err := destination.Move(ctx, f.path, aside, f.size); !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		if err := makeOwnFolders(&p.options.Options); err != nil { // the user has deleted the part, or the folder
-			return err
-		}
-		return ignoreMissing(destination.Move(ctx, f.path, aside, f.size))
-	default:
+	if dropped.Equal(f.rows) {
+		return p.remover().setPartAside(ctx, f)
+	}
+	if !dropped.Empty() {
+		aside := p.remover().noteFor(f, dropped.Len()).pathFor(p.options.To, nil)
 		if err := p.writePart(ctx, aside, func(w io.Writer) error { return f.copyRows(ctx, w, dropped, nil) }); err != nil {
 			return fmt.Errorf("set rows of %s aside: %w", f.path, err)
 		}
 	}
-	return p.removeFile(ctx, f.path)
+	return p.remover().discardPart(ctx, f)
 }
 
 func ignoreMissing(err error) error {
@@ -506,18 +506,20 @@ func (p *Publisher) moveIntoTable(ctx context.Context, t *tablePart) error {
 	f.job = 0
 	f.firstRecord = t.firstRecord
 	f.aside = nil
+	if p.whole.stayingNames[f.name()] {
+		return fmt.Errorf("a part would replace %s, which Volley has not written: move that away, and run the job file or script again", f.path)
+	}
 	return destination.Move(ctx, from, f.path, f.size)
 }
 
-func (p *Publisher) removeFile(ctx context.Context, path string) error {
-	if err := p.checkTurn(ctx); err != nil {
-		return err
-	}
-	return destination.Remove(ctx, path)
-}
-
+// removeFiles is for staged files and Volley's notes. What has been in the table goes through the remover.
 func (p *Publisher) removeFiles(ctx context.Context, paths []string) error {
-	return inParallel(ctx, paths, func(path string) error { return p.removeFile(ctx, path) })
+	return inParallel(ctx, paths, func(path string) error {
+		if err := p.checkTurn(ctx); err != nil {
+			return err
+		}
+		return destination.Remove(ctx, path)
+	})
 }
 
 // publishEmptyPart keeps a table without rows readable. Its columns are not known, and DuckDB needs one.
@@ -574,29 +576,49 @@ func (p *Publisher) shrinkAside(ctx context.Context, t *tablePart) error {
 	note := *f.aside
 	note.rows = left.Len()
 	if !left.Empty() {
-		if err := p.writePart(ctx, note.path(p.options.To), func(w io.Writer) error { return f.copyRows(ctx, w, left, nil) }); err != nil {
+		if err := p.writePart(ctx, note.pathFor(p.options.To, nil), func(w io.Writer) error { return f.copyRows(ctx, w, left, nil) }); err != nil {
 			return err
 		}
 	}
-	return p.removeFile(ctx, f.path)
+	return p.remover().deleteAside(ctx, f)
+}
+
+// finishManifest stores what the folder has at the end, without listing the table again.
+func (p *Publisher) finishManifest(ctx context.Context, parts []*tablePart, aside []*partFile) error {
+	m := p.listing.manifest
+	// The entry of a whole file is the same on either side of its move, so those that have returned count as set aside.
+	l := &listing{files: slices.Concat(p.whole.staying, p.whole.foreign), aside: slices.Concat(aside, p.replaced.returning), manifest: m}
+	for _, t := range parts {
+		if t.chosen != nil {
+			l.files = append(l.files, t.chosen)
+		}
+	}
+	m.update(l, nil)
+	m.FinishedRun = max(m.FinishedRun, p.note.SubmittedAt)
+	return m.store(ctx, p.options.To, p.checkTurn)
 }
 
 // removeOldRecords removes the rows that were set aside long enough, and what the folder no longer needs to know.
 func (p *Publisher) removeOldRecords(ctx context.Context, parts []*tablePart) error {
 	o := &p.options.Options
-	drops, err := ListDrops(ctx, o.To)
+	aside, err := listAside(ctx, o.To)
 	if err != nil {
 		return err
 	}
-	expired, kept := splitExpired(drops, time.Now())
-	held := &listing{aside: kept}
-	if err := held.readAsideFooters(ctx, &p.schemas); err != nil {
+	held := &listing{aside: aside, manifest: p.listing.manifest}
+	if err := held.readAsideFooters(ctx, p.listing.aside, &p.schemas); err != nil {
 		return err
 	}
-	var paths []string
-	for _, f := range expired {
-		paths = append(paths, f.path)
+	expired, kept := splitExpired(groupByDrop(held.aside), time.Now())
+	if err := p.remover().deleteAside(ctx, expired...); err != nil {
+		return err
 	}
+	held.aside = kept
+	if err := p.finishManifest(ctx, parts, kept); err != nil {
+		return err
+	}
+	held.files = held.manifest.listOriginals(slices.Concat(kept, p.whole.staying, p.replaced.returning))
+	var paths []string
 	newest := p.run
 	if newest.spec == nil {
 		newest = nil

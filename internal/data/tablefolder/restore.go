@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/volley-batch/volley/internal/data/inventory"
 	"github.com/volley-batch/volley/internal/data/parquetpart"
@@ -33,10 +32,11 @@ type Restored struct {
 //
 // It needs no coordinator, and stops any job that still writes the table. After a kill, call it again with the same id.
 func Restore(ctx context.Context, to string, id int64) (Restored, error) {
-	drops, err := ListDrops(ctx, to)
+	aside, err := listAside(ctx, to)
 	if err != nil {
 		return Restored{}, err
 	}
+	drops := slices.DeleteFunc(groupByDrop(aside), func(d Drop) bool { return d.Rows == 0 })
 	if id == 0 && len(drops) > 0 {
 		id = drops[len(drops)-1].ID
 	}
@@ -44,38 +44,106 @@ func Restore(ctx context.Context, to string, id int64) (Restored, error) {
 		return Restored{}, fmt.Errorf("%s: %w", to, ErrNoDrop)
 	}
 	p := NewPublisher(PublisherOptions{
-		Options:         Options{To: to, CheckLease: func(context.Context) error { return nil }, actsForOwner: true},
+		Options:         Options{To: to, SubmittedAt: nextDropID(aside), CheckLease: func(context.Context) error { return nil }, actsForOwner: true},
 		Job:             restoreJob,
-		SubmittedAt:     max(time.Now().UnixMilli(), drops[len(drops)-1].ID+1),
 		MayStillPublish: func(context.Context, uint64) (bool, error) { return true, nil },
 	})
 	l, err := p.scanFolder(ctx)
 	if err != nil {
 		return Restored{}, err
 	}
-	l.aside = slices.DeleteFunc(l.aside, func(f *partFile) bool { return f.aside.drop != id })
-	if err := l.readAsideFooters(ctx, &p.schemas); err != nil {
+	inTable := l.listInTable()
+	l.aside = slices.DeleteFunc(l.aside, func(f *partFile) bool { return f.aside.drop != id || f.countRows() == 0 })
+	if len(l.aside) == 0 {
+		return Restored{}, fmt.Errorf("the files in %s with the ID %d cannot be read", asideFolder, id)
+	}
+	runs, err := readRuns(ctx, to)
+	if err != nil {
 		return Restored{}, err
 	}
-	returning := findReturningRows(l)
-	staying, err := prepareRuns(ctx, &p.options.Options, l, returning)
+	returning := findReturningRows(l.aside, inTable)
+	if err := p.planReplacement(ctx, l, runs, returning); err != nil {
+		return Restored{}, err
+	}
+	staying, err := findUnreplacedRows(ctx, p.replaced, runs, l.aside, inTable)
 	if err != nil {
 		return Restored{}, err
 	}
 	if err := p.dropMisfits(ctx, l, staying); err != nil {
 		return Restored{}, err
 	}
+	whole, err := p.replaced.planWholeFiles(ctx, l, runs)
+	if err != nil {
+		return Restored{}, err
+	}
 	p.keepRows(staying)
 	p.keepRows(returning)
-	restored := Restored{Rows: returning.countRows(), Replaced: collectRows(l.listInTable()).countRows() - staying.countRows(), DropID: p.note.SubmittedAt}
+	restored := Restored{
+		Rows: returning.countRows() + countRowsOf(p.replaced.returning), DropID: p.note.SubmittedAt,
+		Replaced: collectRows(inTable).countRows() - staying.countRows() + countRowsOf(whole.leaving),
+	}
 	return restored, p.Finish(ctx)
 }
 
-// findReturningRows returns the rows of l.aside that the table lacks. After a kill a row may be in several files.
-func findReturningRows(l *listing) rowSets {
+// planReplacement finds out what the files of l.aside replace.
+func (p *Publisher) planReplacement(ctx context.Context, l *listing, runs []*run, returning rowSets) (err error) {
+	o := &p.options.Options
+	r := replacement{drop: l.aside[0].aside.drop}
+	r.keys, r.adds, err = prepareRuns(ctx, o, runs, l.aside, returning)
+	if err != nil {
+		return err
+	}
+	named := collectNamedRows(runs)
+	for _, f := range slices.Backward(listWhole(l.aside)) {
+		if r.isInTheWay(f) { // a move in S3 was killed and repeated
+			continue
+		}
+		r.returning = append(r.returning, f)
+		r.adds = r.adds && named.covers(l.manifest.Parts[f.whole.name].Rows)
+	}
+	if err := inParallel(ctx, r.returning, func(f *partFile) error {
+		if f.isWriterPart() { // no part of a task stays beside it
+			return nil
+		}
+		return f.readFooter(ctx, &p.schemas)
+	}); err != nil {
+		return err
+	}
+	r.keys = append(r.keys, listKeysOf(o, runs, indexFiles(l.manifest.listOriginals(r.returning)))...)
+	r.schema, err = p.findCommonSchema(ctx, asParts(l.aside))
+	if _, isConflict := errors.AsType[*parquetpart.ConflictError](err); isConflict { // a user's files come back as they were
+		for _, f := range listWhole(l.aside) {
+			f.schema = nil
+		}
+		r.schema, err = p.findCommonSchema(ctx, asParts(l.aside))
+	}
+	p.replaced = r
+	return err
+}
+
+// listKeysOf returns the keys of the records that have rows in some files.
+func listKeysOf(o *Options, runs []*run, files fileIndex) (keys []*keySet) {
+	for _, r := range runs {
+		records := sharding.NewBitmap(dataOf(r.spec).GetRecords())
+		hasRecords := false
+		r.eachHeldReceipt(files, func(held inventory.ReceiptRun, _ bool) {
+			if held.Rows > 0 {
+				records.Add(held.RecordRun())
+				hasRecords = true
+			}
+		})
+		if hasRecords {
+			keys = append(keys, &keySet{options: o, spec: r.spec, only: records})
+		}
+	}
+	return keys
+}
+
+// findReturningRows returns the rows set aside that the table lacks. After a kill a row may be in several files.
+func findReturningRows(aside, inTable []*partFile) rowSets {
 	returning := rowSets{}
-	present := collectRows(l.listInTable())
-	for _, f := range l.aside {
+	present := collectRows(inTable)
+	for _, f := range aside {
 		if f.rows == nil {
 			continue
 		}
@@ -90,21 +158,12 @@ func findReturningRows(l *listing) rowSets {
 
 // dropMisfits takes out of staying the parts whose types do not fit those of l.aside.
 func (p *Publisher) dropMisfits(ctx context.Context, l *listing, staying rowSets) error {
-	var returning []*tablePart
-	for _, f := range l.aside {
-		if f.rows != nil {
-			returning = append(returning, &tablePart{chosen: f})
-		}
-	}
-	schema, err := p.findCommonSchema(ctx, returning)
-	if err != nil {
-		return err
-	}
+	returning := asParts(l.aside)
 	for _, f := range l.listInTable() {
 		if f.rows == nil {
 			continue
 		}
-		if _, err := parquetpart.CommonSchema(schema, f.schema); err == nil {
+		if _, err := parquetpart.CommonSchema(p.replaced.schema, f.schema); err == nil {
 			continue
 		}
 		_, err := p.findCommonSchema(ctx, append(slices.Clip(returning), &tablePart{chosen: f})) // the column may be blank
@@ -117,15 +176,10 @@ func (p *Publisher) dropMisfits(ctx context.Context, l *listing, staying rowSets
 	return nil
 }
 
-// prepareRuns tells the runs of the returning rows their new parts, and returns the rows of the table that stay.
-func prepareRuns(ctx context.Context, o *Options, l *listing, returning rowSets) (rowSets, error) {
-	runs, err := readRuns(ctx, o.To)
-	if err != nil {
-		return nil, err
-	}
-	aside := indexFiles(l.aside)
+// prepareRuns tells the runs of the returning rows their new parts, and returns the keys of their records.
+func prepareRuns(ctx context.Context, o *Options, runs []*run, files []*partFile, returning rowSets) (replacing []*keySet, areAllKnown bool, _ error) {
+	aside := indexFiles(files)
 	known := rowSets{}
-	var replacing []*keySet
 	for _, r := range runs {
 		var lists receiptLists
 		records := sharding.NewBitmap(dataOf(r.spec).GetRecords())
@@ -144,18 +198,24 @@ func prepareRuns(ctx context.Context, o *Options, l *listing, returning rowSets)
 		}
 		replacing = append(replacing, &keySet{options: o, spec: r.spec, only: records})
 		if err := appendRunFile(ctx, o.To, r, lists.toMessage(nil)); err != nil {
-			return nil, err
+			return nil, false, err
 		}
 	}
+	return replacing, known.countRows() == returning.countRows(), nil
+}
+
+// findUnreplacedRows returns the rows of tasks' parts that stay in the table when some files are restored.
+func findUnreplacedRows(ctx context.Context, r replacement, runs []*run, restored, inTable []*partFile) (rowSets, error) {
+	aside := indexFiles(restored)
 	staying := rowSets{}
-	if known.countRows() == returning.countRows() {
-		found, err := findStayingRows(ctx, runs, indexFiles(l.listInTable()), rowSets{}, replacing...)
+	if r.adds {
+		found, err := findStayingRows(ctx, runs, indexFiles(inTable), rowSets{}, r.keys...)
 		if err != nil {
 			return nil, err
 		}
 		staying = found.all
 	}
-	for _, f := range l.listInTable() { // what a run has taken back already
+	for _, f := range inTable { // what a run has taken back already
 		if len(aside[f.id]) > 0 && f.rows != nil {
 			staying.ofPart(f.id).Union(f.rows)
 		}

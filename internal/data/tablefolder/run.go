@@ -4,6 +4,7 @@ package tablefolder
 
 import (
 	"cmp"
+	"encoding/json"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -162,4 +163,59 @@ func (s rowSets) countRows() (total uint64) {
 		total += set.Len()
 	}
 	return total
+}
+
+func (s rowSets) union(other rowSets) {
+	for part, set := range other {
+		s.ofPart(part).Union(set)
+	}
+}
+
+func (s rowSets) clone() rowSets {
+	clone := rowSets{}
+	clone.union(s)
+	return clone
+}
+
+// subtract also removes the parts that have no rows left.
+func (s rowSets) subtract(other rowSets) {
+	for part, set := range s {
+		if other[part] != nil {
+			set.Subtract(other[part])
+		}
+		if set.Empty() {
+			delete(s, part)
+		}
+	}
+}
+
+// covers reports whether other has rows, and s has them all.
+func (s rowSets) covers(other rowSets) bool {
+	left := other.clone()
+	left.subtract(s)
+	return len(left) == 0 && other.countRows() > 0
+}
+
+// MarshalJSON implements json.Marshaler.
+func (s rowSets) MarshalJSON() ([]byte, error) {
+	encoded := map[uint64][]byte{}
+	for part, set := range s {
+		encoded[part], _ = set.MarshalBinary() // never fails
+	}
+	return json.Marshal(encoded)
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (s *rowSets) UnmarshalJSON(text []byte) error {
+	var encoded map[uint64][]byte
+	if err := json.Unmarshal(text, &encoded); err != nil {
+		return err
+	}
+	*s = rowSets{}
+	for part, set := range encoded {
+		if err := s.ofPart(part).UnmarshalBinary(set); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -30,7 +30,12 @@ func describeLastWriter(ctx context.Context, o *Options, l *listing, runs []*run
 	r.decodeSpec()
 	// A staged part may be for records whose old rows are still in the table.
 	var published receiptLists
-	r.eachHeldReceipt(indexFiles(l.listPublished()), published.add)
+	files := l.listPublished()
+	named := collectNamedRows([]*run{r})
+	for _, f := range listWhole(files) {
+		files = append(files, &partFile{id: f.id, rows: named[f.id]})
+	}
+	r.eachHeldReceipt(indexFiles(files), published.add)
 	r.message = published.toMessage(message)
 	if r.spec == nil {
 		return nil, nil //nolint:nilnil // see above

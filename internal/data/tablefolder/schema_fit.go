@@ -18,7 +18,7 @@ func (p *Publisher) checkAddedParts(ctx context.Context, parts []*tablePart) err
 	if !p.options.Adds {
 		return nil
 	}
-	schema, err := p.findCommonSchema(ctx, slices.Concat(p.stayingParts, parts))
+	schema, err := p.findCommonSchema(ctx, slices.Concat(p.stayingParts, asParts(p.whole.staying), parts))
 	if _, isConflict := errors.AsType[*parquetpart.ConflictError](err); isConflict {
 		return fmt.Errorf("the new rows do not fit those that the table has: %w; if it is a column of the source, "+
 			"pass a DataFrame or Parquet file with the table's types, or leave the column out of keep=", err)

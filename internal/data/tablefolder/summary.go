@@ -18,6 +18,8 @@ var ErrNoTable = errors.New("no table of map_batches or of `writer: tasks` is th
 type Summary struct {
 	// Rows are all that readers find, and UnknownRows those that are of no run.
 	Rows, UnknownRows uint64
+	// ChangedRows are in parts that a user has changed, and count for no run.
+	ChangedRows uint64
 	// Runs are those with rows, the newest first.
 	Runs  []RunSummary
 	Drops []Drop
@@ -40,6 +42,15 @@ func Summarize(ctx context.Context, to string) (*Summary, error) {
 	if len(l.files)+len(l.aside) == 0 {
 		return nil, fmt.Errorf("%s: %w", to, ErrNoTable)
 	}
+	if err := l.readAsideFooters(ctx, nil, new(schemaSet)); err != nil {
+		return nil, err
+	}
+	for _, f := range l.writerParts {
+		r, _ := folder(to).readReceipt(ctx, f.name()) // without one, the part itself is read
+		if err := countWriterRows(ctx, f, r); ignoreMissing(err) != nil {
+			return nil, err
+		}
+	}
 	runs, err := readRuns(ctx, to)
 	if err != nil {
 		return nil, err
@@ -48,8 +59,10 @@ func Summarize(ctx context.Context, to string) (*Summary, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Summary{Rows: collectRows(l.listPublished()).countRows(), Drops: groupByDrop(l.aside)}
+	s := &Summary{Rows: collectRows(l.listPublished()).countRows() + countRowsOf(l.writerParts), Drops: groupByDrop(l.aside)}
 	s.UnknownRows = s.Rows - known.all.countRows()
+	s.ChangedRows = countRowsOf(listWhole(l.files))
+	s.Rows += s.ChangedRows
 	for _, r := range runs {
 		if rows := known.byRun[r]; rows > 0 {
 			s.Runs = append(s.Runs, RunSummary{time.UnixMilli(r.id.submittedAt), r.spec, rows})

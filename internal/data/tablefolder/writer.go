@@ -39,6 +39,8 @@ type Options struct {
 	// Jobs of one name and owner continue each other's table. JobID is a number.
 	JobName, JobID string
 	Owner          Owner
+	// SubmittedAt is when the job was, in Unix milliseconds. No Drop.ID of the job is less.
+	SubmittedAt int64
 	// FindOwner is for a receipt without an owner. It returns that of the job with this number, or nil if no such job is
 	// known to have written here; then the name alone counts.
 	FindOwner func(ctx context.Context, jobID string) (*Owner, error)
@@ -73,7 +75,7 @@ type Options struct {
 func (o *Options) readOwnReceipt(ctx context.Context, part string) (receipt, error) {
 	r, err := folder(o.To).readReceipt(ctx, part)
 	owner := r.Owner
-	if err == nil && owner == nil {
+	if err == nil && owner == nil && !o.actsForOwner {
 		owner, err = o.FindOwner(ctx, strings.Split(part, "-")[1])
 	}
 	if err != nil {
@@ -188,40 +190,46 @@ func (w *Writer) Flush(ctx context.Context) error {
 	return err
 }
 
-// keepValidParts takes the rows of the parts that may stay out of missing, and deletes the other parts. It changes
+// keepValidParts takes the rows of the parts that may stay out of missing, and discards the other parts. It changes
 // nothing if any part is another job's.
 func (w *Writer) keepValidParts(ctx context.Context, missing map[uint64]int) error {
 	found, err := w.folder.listParts(ctx)
 	if err != nil {
 		return err
 	}
-	var invalid []string
+	l, err := scanTable(ctx, w.options.To, nil, new(schemaSet))
+	if err != nil {
+		return err
+	}
+	// The receipt of such a part stays until Finish, in case that a lost writer still uploads it.
+	isPartMissing := slices.Contains(slices.Collect(maps.Values(found)), false)
 	outdated := map[string]receipt{}
-	for _, part := range slices.Sorted(maps.Keys(found)) {
-		if !found[part] {
-			continue // its receipt stays until Finish, in case that a lost writer still uploads it
-		}
+	for _, f := range l.writerParts {
+		part := f.name()
 		r, err := w.options.readOwnReceipt(ctx, part)
 		if err != nil {
 			return err
 		}
-		if r.Columns == w.columns {
+		if isPartMissing {
+			if err := countWriterRows(ctx, f, r); err != nil {
+				return err
+			}
+		}
+		mayHaveMergedRows := f.whole.rows > uint64(len(r.RowHashes))
+		if r.Columns == w.columns && !mayHaveMergedRows {
 			w.parts[part] = takeAllOrNone(missing, r.RowHashes)
 		}
-		if !w.parts[part] {
-			invalid = append(invalid, part)
-		} else if r.Owner == nil || r.Owner.Dir != w.options.Owner.Dir {
+		if w.parts[part] && (r.Owner == nil || r.Owner.Dir != w.options.Owner.Dir) {
 			r.Owner = &w.options.Owner
 			outdated[part] = r
 		}
 	}
-	if err := w.setTaskPartsAside(ctx); err != nil {
+	out := w.newRemover(l)
+	if err := w.setTaskPartsAside(ctx, out, l); err != nil {
 		return err
 	}
-	for _, part := range invalid {
-		if err := w.deletePart(ctx, part); err != nil {
-			return err
-		}
+	if err := w.discardOtherParts(ctx, out, l); err != nil {
+		return err
 	}
 	for part, r := range outdated {
 		_ = w.folder.writeReceipt(ctx, part, r) // the table is right without it, and the next job tries again
@@ -229,11 +237,23 @@ func (w *Writer) keepValidParts(ctx context.Context, missing map[uint64]int) err
 	return nil
 }
 
-// setTaskPartsAside removes what the same owner's jobs have written with `writer: tasks`, and stops their publisher.
-func (w *Writer) setTaskPartsAside(ctx context.Context) error {
-	l, err := scanTable(ctx, w.options.To, nil, new(schemaSet))
-	if err != nil || len(l.files) == 0 {
+func (w *Writer) newRemover(l *listing) remover {
+	return remover{options: &w.options, drop: max(nextDropID(l.aside), w.options.SubmittedAt), checkTurn: w.options.CheckLease}
+}
+
+// discardOtherParts takes out the parts of Writers that this one has neither kept nor written.
+func (w *Writer) discardOtherParts(ctx context.Context, out remover, l *listing) error {
+	others := &listing{writerParts: slices.DeleteFunc(slices.Clone(l.writerParts), func(f *partFile) bool { return w.parts[f.name()] })}
+	if err := others.checkOwner(ctx, &w.options); err != nil {
 		return err
+	}
+	return out.discardWriterParts(ctx, l, others.writerParts)
+}
+
+// setTaskPartsAside removes what the same owner's jobs have written with `writer: tasks`, and stops their publisher.
+func (w *Writer) setTaskPartsAside(ctx context.Context, out remover, l *listing) error {
+	if len(l.files) == 0 {
+		return nil
 	}
 	if err := cmp.Or(l.checkOwnerOfTaskParts(ctx, &w.options), w.options.CheckLease(ctx)); err != nil {
 		return err
@@ -244,13 +264,19 @@ func (w *Writer) setTaskPartsAside(ctx context.Context) error {
 	if err := makeOwnFolders(&w.options); err != nil {
 		return err
 	}
-	now := time.Now().UnixMilli()
-	return inParallel(ctx, l.listPublished(), func(f *partFile) error { // a waiting job may have staged the others
-		if f.rows == nil || f.rows.Empty() {
-			return destination.Remove(ctx, f.path)
-		}
-		return destination.Move(ctx, f.path, asideNote{drop: now, droppedAt: now, origin: f.id, rows: f.rows.Len()}.path(w.options.To), f.size)
-	})
+	runs, err := l.updateManifest(ctx, w.options.To, nil, new(schemaSet))
+	if err != nil {
+		return err
+	}
+	whole, err := replacement{}.planWholeFiles(ctx, l, runs)
+	if err != nil {
+		return err
+	}
+	if err := out.setWholeFilesAside(ctx, l, slices.DeleteFunc(whole.leaving, (*partFile).isWriterPart)); err != nil {
+		return err
+	}
+	own := slices.DeleteFunc(l.listPublished(), (*partFile).isKept) // a waiting job may have staged the others
+	return inParallel(ctx, own, func(f *partFile) error { return out.setPartAside(ctx, f) })
 }
 
 // takeAllOrNone counts the hashes down, unless one of them is lacking.
@@ -265,16 +291,6 @@ func takeAllOrNone(counts map[uint64]int, hashes []uint64) bool {
 		counts[hash]--
 	}
 	return true
-}
-
-func (w *Writer) deletePart(ctx context.Context, part string) error {
-	if err := w.options.CheckLease(ctx); err != nil {
-		return err
-	}
-	if err := destination.Remove(ctx, w.folder.partPath(part)); err != nil {
-		return err
-	}
-	return destination.Remove(ctx, w.folder.receiptPath(part))
 }
 
 // writeNextPart takes pending rows until the missing ones among them fill a part.
@@ -299,12 +315,7 @@ func (w *Writer) writeNextPart(ctx context.Context, missing map[uint64]int) erro
 	}
 	part := fmt.Sprintf("part-%s-%05d-%.8s.%s", w.options.JobID, len(w.parts), rand.Text(), w.options.Format)
 	w.parts[part] = true
-	return w.folder.writePart(ctx, part, r, func(file io.Writer) error {
-		if err := w.rows.WriteNext(file, wanted); err != nil {
-			return err
-		}
-		return w.options.CheckLease(ctx)
-	})
+	return w.folder.writePart(ctx, part, r, func(file io.Writer) error { return w.rows.WriteNext(file, wanted) }, w.options.CheckLease)
 }
 
 // Finish is the last Flush. It also checks that all parts are still there, and deletes what lost writers have left.
@@ -321,18 +332,30 @@ func (w *Writer) Finish(ctx context.Context) error {
 			return fmt.Errorf("%s was removed while the job ran", w.folder.partPath(part))
 		}
 	}
+	return w.removeLeftovers(ctx, found)
+}
+
+// removeLeftovers takes what listParts has found. It also deletes the parts of Writers that were set aside long enough.
+func (w *Writer) removeLeftovers(ctx context.Context, found map[string]bool) error {
+	l, err := scanTable(ctx, w.options.To, nil, new(schemaSet))
+	if err != nil {
+		return err
+	}
+	out := w.newRemover(l)
+	if err := w.discardOtherParts(ctx, out, l); err != nil {
+		return err
+	}
 	for part, isThere := range found {
-		if w.parts[part] {
+		if isThere {
 			continue
 		}
-		if isThere {
-			if _, err := w.options.readOwnReceipt(ctx, part); err != nil {
-				return err
-			}
+		if err := w.options.CheckLease(ctx); err != nil {
+			return err
 		}
-		if err := w.deletePart(ctx, part); err != nil {
+		if err := destination.Remove(ctx, w.folder.receiptPath(part)); err != nil {
 			return err
 		}
 	}
-	return nil
+	expired, _ := splitExpired(groupByDrop(l.aside), time.Now())
+	return out.deleteAside(ctx, listWhole(expired)...)
 }

@@ -110,6 +110,9 @@ func TestFilesOfOthersStay(t *testing.T) {
 	if err := errors.Join(os.WriteFile(foreign, nil, 0o600), writeRounds(o, []string{`{"n":1}`})); err != nil {
 		t.Fatal(err)
 	}
+	if names, err := ListForeign(t.Context(), o.To, "jsonl"); !slices.Equal(names, []string{filepath.Base(foreign)}) {
+		t.Errorf("foreign are %v, %v", names, err)
+	}
 	other := o
 	other.JobName = "other"
 	if err := writeRounds(other, []string{`{"n":2}`}); err == nil || !strings.Contains(err.Error(), `the table of the job "label"`) {

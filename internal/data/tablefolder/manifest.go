@@ -1,0 +1,188 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package tablefolder
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+
+	"github.com/volley-batch/volley/internal/data/destination"
+	"github.com/volley-batch/volley/internal/data/inventory"
+)
+
+const manifestFile = receiptFolder + "/manifest.json"
+
+// manifest says which rows each file had when Volley last looked, since a file that a user has changed no longer tells.
+// It may be missing or behind, after an older program or a kill. The receipts of the runs then stand in for it.
+type manifest struct {
+	// Parts are by their name in the table, also while they are set aside whole. Aside has the other files set aside.
+	Parts map[string]manifestEntry `json:"parts"`
+	Aside map[string]manifestEntry `json:"aside"`
+	// WholeBefore has, by Drop.ID, the names of the whole files that the table had before that drop.
+	WholeBefore map[int64][]string `json:"wholeBefore"`
+	// FinishedRun is when the last run was submitted whose parts are all listed, in Unix milliseconds.
+	FinishedRun int64 `json:"finishedRun"`
+
+	// stored is what the folder has.
+	stored []byte
+}
+
+type manifestEntry struct {
+	Checksum string `json:"checksum"`
+	// Rows are those that the file has, or that a changed file stands for.
+	Rows rowSets `json:"rows"`
+	// IsForeign marks a user's own file, which only has the name of a part.
+	IsForeign bool `json:"foreign,omitempty"`
+}
+
+// readManifest takes a damaged file for a missing one.
+func readManifest(ctx context.Context, to string) (*manifest, error) {
+	content, err := readFile(ctx, destination.Join(to, manifestFile))
+	if ignoreMissing(err) != nil {
+		return nil, err
+	}
+	m := &manifest{stored: content}
+	if json.Unmarshal(content, m) != nil {
+		m = &manifest{}
+	}
+	if m.WholeBefore == nil {
+		m.WholeBefore = map[int64][]string{}
+	}
+	return m, nil
+}
+
+// store writes the manifest if it has changed.
+func (m *manifest) store(ctx context.Context, to string, checkTurn func(context.Context) error) error {
+	content, err := json.Marshal(m)
+	if err != nil || bytes.Equal(content, m.stored) {
+		return err
+	}
+	if err := checkTurn(ctx); err != nil {
+		return err
+	}
+	m.stored = content
+	return writeFile(ctx, destination.Join(to, manifestFile), content)
+}
+
+// markChangedAside finds the files that were changed after they were set aside. Their footers were read.
+func (m *manifest) markChangedAside(files []*partFile) {
+	for _, f := range files {
+		if f.whole != nil {
+			continue
+		}
+		entry, isListed := m.Aside[f.name()]
+		hasOtherChecksum := isListed && entry.Checksum != f.checksum
+		if hasOtherChecksum || f.rows == nil || f.rows.Len() != f.aside.rows {
+			f.markChanged(changedPartName(f.id), f.countRows())
+		}
+	}
+}
+
+// update lists the files of l, whose footers were read. It needs the runs only for parts that have changed since.
+func (m *manifest) update(l *listing, runs []*run) {
+	before := *m
+	m.Parts = map[string]manifestEntry{}
+	m.Aside = map[string]manifestEntry{}
+	drops := map[int64]bool{}
+	for _, f := range l.aside {
+		drops[f.aside.drop] = true
+		switch entry, isListed := before.Aside[f.name()]; {
+		case f.whole == nil:
+			m.Aside[f.name()] = manifestEntry{Checksum: f.checksum, Rows: rowSets{f.aside.origin: f.rows}}
+		case isListed:
+			m.Aside[f.name()] = entry
+			m.Parts[f.whole.name] = entry
+		default:
+			m.Parts[f.whole.name] = before.Parts[f.whole.name]
+		}
+	}
+	maps.DeleteFunc(m.WholeBefore, func(drop int64, _ []string) bool { return !drops[drop] })
+	var changed []*partFile
+	for _, f := range l.listPublished() {
+		switch entry := before.Parts[f.name()]; {
+		case f.whole == nil:
+			m.Parts[f.name()] = manifestEntry{Checksum: f.checksum, Rows: rowSets{f.id: f.rows}}
+		case entry.Checksum == f.checksum:
+			m.Parts[f.name()] = entry
+		default:
+			changed = append(changed, f)
+		}
+	}
+	if len(changed) > 0 {
+		m.enterChangedParts(changed, &before, runs)
+		m.enterMergedParts(changed, m.findVanishedRows(l, &before, runs))
+	}
+}
+
+// enterChangedParts lets each file stand for the rows that its part had.
+func (m *manifest) enterChangedParts(changed []*partFile, before *manifest, runs []*run) {
+	named := collectNamedRows(runs)
+	areAllPartsKnown := len(named) > 0 && !slices.ContainsFunc(runs, func(r *run) bool { return r.spec == nil })
+	named.subtract(collectListedRows(m.Parts))
+	dropped := collectListedRows(m.Aside)
+	for _, f := range changed {
+		entry, isListed := before.Parts[f.name()]
+		if !isListed {
+			entry.Rows = rowSets{f.id: named.ofPart(f.id)}
+			entry.IsForeign = areAllPartsKnown && entry.Rows.countRows() == 0
+		}
+		left := entry.Rows.clone()
+		left.subtract(dropped)
+		if !isListed || left.countRows() >= f.whole.rows { // after a kill, a listed part still has the rows that were set aside
+			entry.Rows = left
+		}
+		entry.Checksum = f.checksum
+		m.Parts[f.name()] = entry
+	}
+}
+
+// findVanishedRows returns the rows of the parts that a user has removed since the last look.
+func (m *manifest) findVanishedRows(l *listing, before *manifest, runs []*run) rowSets {
+	vanished := collectNamedRows(slices.DeleteFunc(slices.Clone(runs), func(r *run) bool { return r.id.submittedAt <= before.FinishedRun }))
+	vanished.union(collectListedRows(before.Parts))
+	vanished.subtract(collectRows(l.listInTable()))
+	vanished.subtract(collectListedRows(m.Parts))
+	vanished.subtract(collectListedRows(m.Aside))
+	return vanished
+}
+
+// enterMergedParts lets each file that has grown stand for the vanished rows too, since it may have them now.
+func (m *manifest) enterMergedParts(changed []*partFile, vanished rowSets) {
+	for _, f := range changed {
+		if entry := m.Parts[f.name()]; len(vanished) > 0 && f.whole.rows > entry.Rows.countRows() {
+			merged := entry.Rows.clone()
+			merged.union(vanished)
+			m.Parts[f.name()] = manifestEntry{Checksum: f.checksum, Rows: merged}
+		}
+	}
+}
+
+// listOriginals returns, for indexFiles, the parts that the whole ones among some files stand for.
+func (m *manifest) listOriginals(files []*partFile) (originals []*partFile) {
+	for _, f := range listWhole(files) {
+		for id, rows := range m.Parts[f.whole.name].Rows {
+			originals = append(originals, &partFile{id: id, rows: rows})
+		}
+	}
+	return originals
+}
+
+func collectListedRows(entries map[string]manifestEntry) rowSets {
+	all := rowSets{}
+	for _, entry := range entries {
+		all.union(entry.Rows)
+	}
+	return all
+}
+
+// collectNamedRows returns the rows that have receipts, whether the folder still has them or not.
+func collectNamedRows(runs []*run) rowSets {
+	named := rowSets{}
+	for _, r := range runs {
+		r.eachGroup(func(group inventory.ReceiptGroup, _ bool) { named.add(group.Receipt) })
+	}
+	return named
+}
