@@ -207,11 +207,15 @@ func (k *link) usePoolStore(url string, objects objstore.Store) {
 }
 
 // askUnneeded asks the coordinator which of the jobs it has forgotten. It does nothing without a session,
-// or while the previous question is still unsent.
+// and replaces a question that is still unsent.
 func (k *link) askUnneeded(jobs []uint64) {
 	s := k.currentSession()
 	if s == nil {
 		return
+	}
+	select {
+	case <-s.leftJobs:
+	default:
 	}
 	select {
 	case s.leftJobs <- &volleyv1.JobList{Jobs: jobs}:
