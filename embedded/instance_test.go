@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/testing/waittest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
 )
@@ -236,4 +237,56 @@ func TestAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	release()
+}
+
+// slowReports is a connection of a worker on which a report takes longer than the worker needs to leave.
+type slowReports struct{ grpc.ClientStream }
+
+func (s slowReports) SendMsg(m any) error {
+	if r, ok := m.(*volleyv1.ConnectRequest); ok && r.GetReport() != nil {
+		select {
+		case <-time.After(300 * time.Millisecond):
+		case <-s.Context().Done():
+			return io.ErrUnexpectedEOF
+		}
+	}
+	return s.ClientStream.SendMsg(m)
+}
+
+// An attempt counts even if its worker detaches before the coordinator has heard of its start.
+func TestAttemptStoppedByDetachCounts(t *testing.T) {
+	t.Parallel()
+	dir := shortDir(t)
+	in := open(t, Config{Dir: dir})
+	intercept := grpc.WithStreamInterceptor(func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, streamer grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+		s, err := streamer(ctx, desc, cc, method, opts...)
+		return slowReports{s}, err
+	})
+	a, err := worker.New(worker.Config{
+		DataDir: filepath.Join(dir, "worker"), Supervisor: []string{os.Args[0], asSupervisor}, Apart: func(job uint64) bool { return job == 1 },
+		Dial: func(context.Context) (grpc.ClientConnInterface, io.Closer, error) {
+			conn, err := client.Connect(client.Options{Addr: in.endpoint.Addr, Token: in.endpoint.Token}, append(worker.DialOptions(), intercept)...)
+			return conn, conn, err
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- a.Run(t.Context()) }()
+	wait(t, in.Client(), submit(t, in, &volleyv1.JobSpec{Name: "starts-the-supervisor", Run: "true"}))
+	started := filepath.Join(filepath.Dir(dir), "started")
+	id := submit(t, in, &volleyv1.JobSpec{Name: "own", Run: "test -e " + started + " && exit; echo > " + started + "; exec sleep 600"})
+	waittest.File(t, started)
+	if !a.Detach() {
+		t.Fatal("the agent has no supervisor")
+	}
+	if err := <-ended; err != nil {
+		t.Fatal(err)
+	}
+	closeNow(t, in)
+	in = open(t, Config{Dir: dir, Worker: true, Supervisor: []string{os.Args[0], asSupervisor}})
+	if j := wait(t, in.Client(), id); j.FinishedAttempts != 2 {
+		t.Errorf("%d attempts, want 2", j.FinishedAttempts)
+	}
 }

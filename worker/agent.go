@@ -427,12 +427,7 @@ func (a *Agent) shutdown(deliver bool) {
 	// The wait is bounded: SIGKILL follows SIGTERM after the grace period.
 	_ = a.mu.await(context.Background(), func() bool { return a.sched.busy == 0 })
 	if deliver {
-		ctx, cancel := context.WithTimeout(context.Background(), byeTimeout)
-		defer cancel()
-		a.reports.flush()
-		if err := a.mu.await(ctx, func() bool { return a.core.Pending() == 0 || a.link.session == nil }); err != nil {
-			a.log.Warn("coordinator did not acknowledge the last reports; they stay in the spool")
-		}
+		a.deliverReports()
 	}
 	// Upload before the bye: once the worker is known to be gone, its output is read from the store.
 	a.storeLastOutput()
@@ -446,6 +441,16 @@ func (a *Agent) shutdown(deliver bool) {
 		if s != nil {
 			s.sayBye(ctx)
 		}
+	}
+}
+
+// deliverReports cuts the last reports, and waits up to byeTimeout for a connected coordinator to record them.
+func (a *Agent) deliverReports() {
+	ctx, cancel := context.WithTimeout(context.Background(), byeTimeout)
+	defer cancel()
+	a.reports.flush()
+	if err := a.mu.await(ctx, func() bool { return a.core.Pending() == 0 || a.link.session == nil }); err != nil {
+		a.log.Warn("coordinator did not acknowledge the last reports; they stay in the spool")
 	}
 }
 
@@ -494,6 +499,7 @@ func (a *Agent) detachTasks() {
 	a.devs.Detach()
 	a.mu.Lock()
 	a.sched.stopping = true
+	stopsOwnTasks := a.sched.busyUnsupervised() > 0
 	for _, s := range a.sched.slots {
 		if s.lease != nil && (!s.task.Supervised || s.lease.isWarm()) { // a warm program needs its connection
 			a.sched.preemptSlot(s, "worker is leaving")
@@ -506,6 +512,9 @@ func (a *Agent) detachTasks() {
 	awaitPrograms := a.sched.programs.dismissAll()
 	a.mu.Unlock()
 	awaitPrograms()
+	if stopsOwnTasks {
+		a.deliverReports() // after the next Hello, an attempt whose start is still in the spool would not count
+	}
 	a.reports.flush()
 	a.procs.Supervisor.Detach()
 }
