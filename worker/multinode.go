@@ -37,6 +37,8 @@ func (g *multiNode) ready() bool {
 	return !g.returned && !g.over && g.lease.Unstarted() == 0 && g.waiting == g.RanksHere() && g.waiting == g.lease.Running()
 }
 
+func (g *multiNode) hasRanksElsewhere() bool { return len(g.NodesHere) < int(g.Nodes) }
+
 // releasePort frees the rendezvous port.
 func (g *multiNode) releasePort() {
 	if g.portReservation != nil {

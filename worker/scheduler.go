@@ -673,8 +673,29 @@ func (sc *scheduler) preemptSlot(s *slot, reason string) {
 	}
 	if g := s.lease.multiNode; g != nil {
 		sc.multiNode.leave(g)
+		if g.hasRanksElsewhere() && sc.link.session != nil {
+			sc.preemptAtRevoke(s, reason)
+			return
+		}
 	}
 	s.stop(core.Moved, reason)
+}
+
+// revokeTimeout is how long a rank of a leaving worker runs on if the coordinator does not answer.
+const revokeTimeout = endMargin / 2
+
+// preemptAtRevoke leaves the signal to the revoke with which the coordinator answers multiNodeJobs.leave. Ranks
+// on other workers exit when this one does, and if the coordinator heard of that first, the job would fail.
+func (sc *scheduler) preemptAtRevoke(s *slot, reason string) {
+	s.held.Stop(core.Moved)
+	l := s.lease
+	time.AfterFunc(revokeTimeout, func() {
+		sc.mu.Lock()
+		defer sc.mu.Unlock()
+		if s.lease == l {
+			s.stop(core.Moved, reason)
+		}
+	})
 }
 
 func (sc *scheduler) newSlot() *slot {

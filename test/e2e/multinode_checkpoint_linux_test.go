@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"os"
@@ -10,8 +11,10 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/volley-batch/volley/internal/testing/buildtest"
 	"github.com/volley-batch/volley/internal/testing/netns"
@@ -40,15 +43,20 @@ func TestMultiNodeMoves(t *testing.T) {
 	}
 	f.until("the workers", func() bool { return strings.Count(f.volley("nodes"), "READY") == 4 })
 
-	// It takes as long at either size, so that it outlasts the faults.
-	steps, every, pause := sized("3000", "12000"), sized(75, 300), sized("5ms", "1ms")
+	// Only the third attempt has an end, so the job outlasts the faults however slowly they come.
+	const every = 75
 	id := f.submit(fmt.Sprintf(`name: heat
 run: |
-  echo "$VOLLEY_NODE" > %s/at.$VOLLEY_ATTEMPT.$RANK
-  exec %s --steps %s --every %d --pause %s
+  echo "$VOLLEY_NODE" > %[1]s/at.$VOLLEY_ATTEMPT.$RANK
+  steps=1000000000
+  if [ $VOLLEY_ATTEMPT = 3 ]; then
+    until [ -s %[1]s/steps ]; do sleep 0.2; done
+    steps=$(cat %[1]s/steps)
+  fi
+  exec %[1]s/heat --steps $steps --every %[2]d --pause 5ms
 multiNode: {nodes: {min: 2, max: 3}}
 checkpoint: {}
-`, f.dir, f.path("heat"), steps, every, pause))
+`, f.dir, every))
 	saved := regexp.MustCompile(`(?m)^\S+ +(\d+) `)
 	number := func() string {
 		m := saved.FindAllStringSubmatch(f.volley("checkpoint", "ls", id, "--store", f.path("store")), -1)
@@ -63,13 +71,20 @@ checkpoint: {}
 	f.kill(replaced)
 	f.worker(replaced)
 	f.until("the workers", func() bool { return strings.Count(f.volley("nodes"), "READY") == 4 })
-	for attempt := 1; attempt <= 2; attempt++ {
+	hostOf := func(attempt, rank int) string {
+		return strings.TrimSpace(f.read(fmt.Sprintf("at.%d.%d", attempt, rank)))
+	}
+	// The ranks tell each other of a stop, and that is faster than the link between two machines.
+	preemptWithSlowLink := func(attempt int, from, to string) {
 		before := number()
 		f.until("another checkpoint", func() bool { return number() != before })
-		f.volley("node", "preempt", strings.TrimSpace(f.read(fmt.Sprintf("at.%d.1", attempt))), "--in", "100s")
-		f.until("the next attempt", func() bool { return f.read(fmt.Sprintf("at.%d.0", attempt+1)) != "" })
+		f.net.Set(f.hosts[from].Addr(), f.hosts[to].Addr(), netns.Link{Delay: 300 * time.Millisecond})
+		f.volley("node", "preempt", hostOf(attempt, 1), "--in", "100s")
+		f.until("the next attempt", func() bool { return hostOf(attempt+1, 0) != "" })
+		f.net.Set(f.hosts[from].Addr(), f.hosts[to].Addr(), netns.Link{})
 	}
-	f.volley("wait", id)
+	preemptWithSlowLink(1, hostOf(1, 1), "c")
+	preemptWithSlowLink(2, "c", hostOf(2, 0))
 
 	at := func(attempt int, what string) (steps []string) {
 		for _, m := range regexp.MustCompile(what+` step (\d+)`).FindAllStringSubmatch(f.volley("logs", id, "--attempt", fmt.Sprint(attempt)), -1) {
@@ -77,6 +92,14 @@ checkpoint: {}
 		}
 		return steps
 	}
+	reached, err := strconv.Atoi(cmp.Or(at(2, "stopped at")...))
+	if err != nil {
+		t.Fatalf("the step at which attempt 2 has stopped: %v", err)
+	}
+	steps := strconv.Itoa(reached + every*sized(2, 40))
+	f.write("steps", steps)
+	f.volley("wait", id)
+
 	for attempt, ranks := range []int{3, 3, 2} {
 		begun := at(attempt+1, "begins at")
 		if len(begun) != ranks || len(slices.Compact(begun)) != 1 {
@@ -89,7 +112,8 @@ checkpoint: {}
 			t.Errorf("attempt %d begins at step %s; the ranks before were stopped at %v", attempt+1, begun[0], stopped)
 		}
 	}
-	if out := f.volley("show", id+"#0", "-o", "json"); strings.Count(out, "Stopped: Host EC2 (instance w") != 2 {
+	// Rank 0 may have exited before its worker knew why, and then shows its exit code.
+	if out := f.volley("show", id+"#1", "-o", "json"); strings.Count(out, "Host EC2 (instance w") != 2 {
 		t.Errorf("the attempts have other reasons:\n%s", out)
 	}
 
