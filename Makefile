@@ -6,9 +6,12 @@ GO ?= go
 # Without the directory's name in what is compiled, all clones and worktrees share Go's build cache.
 export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 
+# Under test/cpu-time, each step notes its time.
+TIMED_STEP := $(if $(CPU_TIME_LOG),"$(CURDIR)/test/cpu-time" step)
+
 # The compiler needs a fifth less time when it collects garbage less often.
 ifeq ($(findstring -toolexec,$(GOFLAGS)),)
-GOFLAGS += '-toolexec=env GOGC=1600 GOMEMLIMIT=2GiB'
+GOFLAGS += '-toolexec=env GOGC=1600 GOMEMLIMIT=2GiB $(TIMED_STEP)'
 endif
 
 # Debug information takes a tenth of its time, and the linker drops it from the program and from tests.
@@ -79,12 +82,11 @@ test: ## Run the unit tests and each main kind of job; needs only Go and Python
 	@$(MAKE) --no-print-directory -k -j 2 test-go-quick test-python-quick
 
 .PHONY: test-system
-test-system: ## Run the other tests: race detector, clusters, SSH, Slurm, browser; as root it installs packages
-	@echo 'Into .bin and the caches go gotestsum, an S3 server, the AWS CLI, uv, Playwright, pytest and the last release.'
-	@echo 'As root on Debian, apt-get installs what is missing of systemd, sshd, Slurm, Open MPI, PyTorch, scikit-learn, Chromium, Node.js and small tools.'
-	@rm -rf '$(RERUNS)'; code=0; \
+test-system: ## Run the other tests: race detector, clusters, SSH, Slurm, browser; make deps installs their packages
+	@echo 'Into .bin and the caches go an S3 server, the AWS CLI, moto, uv, Playwright, pytest and the last release.'
+	@code=0; \
 	$(MAKE) --no-print-directory -k -j $(TEST_GROUPS) test-processes test-concurrent test-python-system || code=$$?; \
-	$(MAKE) --no-print-directory flaky; exit $$code
+	$(MAKE) --no-print-directory print-flaky-logs; exit $$code
 
 .PHONY: test-guides
 test-guides: ## Run the manual's guides with real libraries, which it installs into .bin

@@ -43,10 +43,10 @@ bench-compare: $(BENCHSTAT) ## Run benchmarks and compare with bench/baseline.tx
 	$(BENCHMARKS) >"$$out" || { cat "$$out"; exit 1; }; \
 	$(BENCHSTAT) bench/baseline.txt "$$out"
 
-BENCH_ONCE = $(GO) test -short -vet=off -run '^$$' -bench . -benchtime 1x -timeout 15m
+BENCH_ONCE = test/own-network $(GO) test -short -vet=off -run '^$$' -bench . -benchtime 1x -timeout 15m
 
 .PHONY: bench-once
-bench-once: ## Run every benchmark once with small inputs, so that none rots
+bench-once: test-programs ## Run every benchmark once with small inputs, so that none rots
 	@# Of the packages that have some: to link the tests of all others takes a minute.
 	CGO_ENABLED=0 $(BENCH_ONCE) $$(grep -rl '^func Benchmark' --include='*_test.go' . | grep -v '^./bench/limits/' | xargs -n 1 dirname | sort -u)
 	CGO_ENABLED=$(CGO) $(BENCH_ONCE) ./worker/gpu

@@ -5,9 +5,9 @@
 # Flags for pytest, for instance PYTEST='-k hydra'.
 PYTEST ?=
 
-# pytest runs the tests of python/ that have some marks ($2), in a virtual environment ($1).
+# pytest runs the tests of python/ that have some marks ($2), in a virtual environment ($1). $3 is a command to run it under.
 pytest = cd python && CGO_ENABLED=0 PYTHONDONTWRITEBYTECODE= PYTHONPATH= PYTEST_ADDOPTS= VOLLEY_BINARY='$(CURDIR)/.bin/host/volley' \
-	'$(CURDIR)/$(1)/bin/python' -m pytest -q -m '$(2)' $(PYTEST)
+	$(3) $(TIMED_STEP) '$(CURDIR)/$(1)/bin/python' -m pytest -q -m '$(2)' $(PYTEST)
 
 .PHONY: .bin/python-tests
 .bin/python-tests:
@@ -28,11 +28,15 @@ $(SPARKS):
 
 .PHONY: test-python
 test-python: .bin/host/volley .bin/python-tests ## Run the quick and the system tests of the Python package (PYTEST='-k hydra')
-	$(call pytest,.bin/python-tests,quick or system)
+	$(call pytest,.bin/python-tests,quick or system,../test/own-network)
 
-.PHONY: test-python-quick test-python-system
-test-python-quick test-python-system: test-python-%: .bin/host/volley .bin/python-tests
-	$(call pytest,.bin/python-tests,$*)
+.PHONY: test-python-quick
+test-python-quick: .bin/host/volley .bin/python-tests
+	$(call pytest,.bin/python-tests,quick)
+
+.PHONY: test-python-system
+test-python-system: .bin/host/volley .bin/python-tests
+	$(call pytest,.bin/python-tests,system,../test/own-network)
 
 .PHONY: test-python-guides
 test-python-guides: .bin/host/volley .bin/python-tests-long

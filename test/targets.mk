@@ -20,8 +20,10 @@ TEST_GROUPS ?= $(shell echo $$(($(CORES) > 4 ? $(CORES) / 2 : 2)))
 RACE ?= $(shell { command -v gcc || command -v clang; } >/dev/null 2>&1 && echo 1 || echo 0)
 RACE_FLAG = $(if $(filter 1,$(RACE)),-race)
 
-# One file for each group, with the tests that failed and ran again.
-RERUNS := $(CURDIR)/.bin/reruns
+# The first logs of tests that ran again. Each run has a folder of its own, and erases no other.
+ifndef FLAKY_LOGS
+export FLAKY_LOGS := $(CURDIR)/.bin/flaky/$(shell date -u +%Y%m%d-%H%M%S)
+endif
 
 # Cases of each property test.
 export RAPID_CHECKS ?= 40
@@ -40,17 +42,15 @@ export GORACE ?= atexit_sleep_ms=0 clear_shadow_mmap_threshold=134217728
 TEST_FLAGS = -vet=off -timeout $(TIMEOUT) $(GOTEST)
 
 # only-group is the flag that has each package run only its tests of a group ($1).
-only-group = -exec "'$(CURDIR)/.bin/tiers' exec $(1)"
+only-group = -exec '$(TIMED_STEP) "$(CURDIR)/.bin/tiers" exec $(1)'
 
 # go-test runs a group ($1) with flags ($2).
 go-test = packages=$$(.bin/tiers packages $(1)) && CGO_ENABLED=0 $(GO) test $(call only-group,$(1)) $(TEST_FLAGS) $(2) $$packages
 
-# go-test-rerun runs the packages of a group ($1) and more ($4) with flags ($2), with or without cgo ($3).
-# A test that fails runs once more by itself, since machines are busy; not after a data race.
-go-test-rerun = packages=$$(.bin/tiers packages $(1)) && mkdir -p '$(RERUNS)' && rm -f '$(RERUNS)/$@' && \
-	CGO_ENABLED=$(3) $(GOTESTSUM) --format standard-quiet \
-	--rerun-fails=1 --rerun-fails-max-failures=8 --rerun-fails-run-root-test --rerun-fails-abort-on-data-race \
-	--rerun-fails-report='$(RERUNS)/$@' --packages "$(4) $$packages" -- $(TEST_FLAGS) $(2)
+# go-test-system runs the packages of a group ($1) and more ($4) with flags ($2), with or without cgo ($3).
+# It cannot download, so a prerequisite must fetch what the tests need.
+go-test-system = packages=$$(.bin/tiers packages $(1)) && VOLLEY_TEST_FLAKY_LOGS='$(FLAKY_LOGS)' CGO_ENABLED=$(3) \
+	test/own-network $(GO) test $(TEST_FLAGS) $(2) $(4) $$packages
 
 # Two more packages than cores run at once, since many tests wait for a timer or a disk.
 .PHONY: test-go-quick
@@ -59,12 +59,12 @@ test-go-quick: .bin/tiers .bin/host/volley ## Run only the Go tests of make test
 	@$(call go-test,quick,-p $$(($(CORES) + 2)))
 
 .PHONY: test-processes
-test-processes: test-programs aws-clients uv playwright last-release .bin/python-tests ## Run only the system tests without the race detector: clusters, simulations, much data
-	@$(call go-test-rerun,processes,$(call only-group,processes),0)
+test-processes: test-programs aws-clients moto uv playwright last-release .bin/python-tests ## Run only the system tests without the race detector: clusters, simulations, much data
+	@$(call go-test-system,processes,$(call only-group,processes),0)
 
 .PHONY: test-concurrent
 test-concurrent: test-programs ## Run only the tests of concurrent code, in random order under the race detector
-	@$(call go-test-rerun,race,$(call only-group,race) $(RACE_FLAG) -shuffle=on,$(RACE))
+	@$(call go-test-system,race,$(call only-group,race) $(RACE_FLAG) -shuffle=on,$(RACE))
 
 # Earlier names, for the groups that have their tests.
 .PHONY: test-serial test-bulk
@@ -73,11 +73,11 @@ test-bulk: test-processes
 
 .PHONY: race
 race: test-programs playwright uv ## Run whole packages of concurrent code, the sandbox and the commands' scripts under the race detector
-	@$(call go-test-rerun,race,-race -shuffle=on,1,./cmd/volley ./worker/sandbox)
+	@$(call go-test-system,race,-race -shuffle=on,1,./cmd/volley ./worker/sandbox)
 
 .PHONY: test-go-guides
 test-go-guides: TIMEOUT = 60m
-test-go-guides: .bin/tiers prometheus ## Run only the Go tests of make test-guides (GOTEST='-run TestProject')
+test-go-guides: .bin/tiers moto prometheus ## Run only the Go tests of make test-guides (GOTEST='-run TestProject')
 	@$(call go-test,guides,-count=1 -v)
 
 .PHONY: project-sklearn
@@ -88,7 +88,7 @@ project-sklearn: ## Run a project with scikit-learn by hand, with volley run, an
 aws-pipelines: ## Run pipelines of Airflow, Metaflow and Snakemake through the AWS Batch endpoint
 	@$(MAKE) --no-print-directory test-go-guides GOTEST='-run TestAWSPipelines'
 
-LONG_TEST = CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout $(TIMEOUT)
+LONG_TEST = CGO_ENABLED=0 test/own-network $(GO) test -count=1 -vet=off -timeout $(TIMEOUT)
 
 .PHONY: test-long
 test-long: test-programs ## Run the tests with all their seeds and at full size
@@ -128,31 +128,29 @@ lint-conditions: .bin/conditions .bin/python-lint ## Check that the conditions i
 	exit $$code
 
 .PHONY: flaky
-flaky: ## List the tests that failed and ran again in the last make test-system
-	@list=$$(cat '$(RERUNS)'/* 2>/dev/null); \
-	if [ -n "$$list" ]; then echo 'These tests failed and ran again; those that passed then are FLAKY:'; echo "$$list"; \
-	else echo 'No test had to run again.'; fi
+flaky: ## List the tests that failed and ran again in this clone, with their first logs
+	@grep -rsa -e '--- FAIL' .bin/flaky || echo 'No test had to run again.'
 
-# What several packages of tests build: once before them, and they find it in Go's cache.
+# CI may keep nothing but what was printed.
+.PHONY: print-flaky-logs
+print-flaky-logs:
+	@for log in '$(FLAKY_LOGS)'/*.log; do [ ! -e "$$log" ] || { echo "FLAKY: a listed test ran again after $$log:"; cat "$$log"; }; done
+
+# What the tests would download, and what several packages of them build.
 .PHONY: test-programs
-test-programs: deps $(GOTESTSUM) .bin/tiers .bin/host/volley
+test-programs: .bin/tiers .bin/host/volley
+	@test/system-packages check
+	$(GO) mod download
+	cd internal/tools/metadatamock && $(GO) mod download
 	CGO_ENABLED=0 $(GO) tool -modfile=internal/tools/s3/go.mod -n versitygw >/dev/null
 
 .PHONY: deps
 deps: ## Install the system packages of make test-system (Debian, root), or name the missing ones
-	@missing=; PATH=$$PATH:/usr/sbin; for c in systemd-analyze:systemd systemctl:systemd unshare:util-linux nsenter:util-linux strace:strace runuser:util-linux useradd:passwd pgrep:procps mpirun:openmpi-bin \
-		sshd:openssh-server ip:iproute2 slurmctld:slurmctld slurmd:slurmd sbatch:slurm-client munged:munge chromium:chromium curl:curl wget:wget node:nodejs $(EXTRA_DEPS); do \
-		command -v "$${c%:*}" >/dev/null || case " $$missing " in *" $${c#*:} "*) ;; *) missing="$$missing $${c#*:}" ;; esac; \
-	done; \
-	for m in mpi4py torch sklearn; do \
-		/usr/bin/python3 -c "import importlib.util, sys; sys.exit(importlib.util.find_spec('$$m') is None)" 2>/dev/null || missing="$$missing python3-$$m"; \
-	done; \
-	if [ "$$(uname)" != Linux ]; then echo 'nothing to install: tests of Linux alone say that they are left out'; \
-	elif [ -z "$$missing" ]; then echo 'all that the tests need is there'; \
-	elif [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; then echo "installing with apt-get, for the tests:$$missing"; \
-		case $$missing in *openssh-server*) mkdir -p /etc/ssh; touch /etc/ssh/sshd_not_to_be_run; echo '/etc/ssh/sshd_not_to_be_run keeps the new sshd from serving port 22' ;; esac; \
-		apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $$missing; \
-	else echo "missing, and the tests that need them say so:$$missing"; fi
+	@test/system-packages install $(EXTRA_DEPS)
+
+.PHONY: moto
+moto: ## Install moto for the tests of EC2, into .bin
+	@$(call install-python,.bin/moto,internal/testing/mototest/requirements.txt,$(WITHOUT_PIP)) || echo 'the tests with moto are left out'
 
 .PHONY: aws-clients
 aws-clients: ## Install the AWS CLI and boto3 for the tests, into .bin

@@ -11,10 +11,9 @@ BUF := $(TOOLS)/buf
 GOFUMPT := $(TOOLS)/gofumpt
 BENCHSTAT := $(TOOLS)/benchstat
 GOLANGCI_LINT := $(TOOLS)/golangci-lint
-GOTESTSUM := $(TOOLS)/gotestsum
 
 .PHONY: tools
-tools: $(BUF) $(GOFUMPT) $(BENCHSTAT) $(GOTESTSUM) $(GOLANGCI_LINT) ## Build the pinned tools into .bin
+tools: $(BUF) $(GOFUMPT) $(BENCHSTAT) $(GOLANGCI_LINT) ## Build the pinned tools into .bin
 
 # build-tool builds a package ($2) of a module file ($1). Unlike `go build`, `go run` keeps what it has
 # linked in Go's cache, so that a new clone only copies it.
@@ -25,9 +24,6 @@ $(BUF):
 
 $(GOFUMPT):
 	$(call build-tool,internal/tools/go.mod,mvdan.cc/gofumpt)
-
-$(GOTESTSUM):
-	$(call build-tool,internal/tools/go.mod,gotest.tools/gotestsum)
 
 $(BENCHSTAT):
 	$(call build-tool,internal/tools/go.mod,golang.org/x/perf/cmd/benchstat)

@@ -17,4 +17,7 @@
 //
 // The groups are quick, guides, and the two halves of `make test-system`: race, which repeats the quick
 // tests of concurrent code too, and processes, which has the system tests without the race detector.
+//
+// If VOLLEY_TEST_FLAKY_LOGS names a folder, exec runs the failed tests of flaky.txt once more, and keeps the
+// first log there. It does not if anything else is wrong (testsToRerun in rerun.go).
 package main

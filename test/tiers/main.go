@@ -46,6 +46,13 @@ func runCommand(tree fs.FS, args []string) error {
 		}
 		// With -skip, the caller can still choose among the group's tests with -run.
 		argv := slices.Insert(args[2:], 1, "-test.skip="+patternOfOthers(tests, args[1]))
+		reruns, err := newRerunner()
+		if err != nil {
+			return err
+		}
+		if len(reruns.listed) > 0 {
+			return reruns.run(os.Stdout, argv)
+		}
 		return syscall.Exec(argv[0], argv, os.Environ())
 	}
 	return fmt.Errorf("want list, environment, packages GROUP or exec GROUP PROGRAM, with one of the groups %v", allGroups)

@@ -54,7 +54,7 @@ func InstallPython(tb testing.TB, dir, requirements string) {
 // RunOnline runs a command in the developer's environment, for instance to download a model, and returns its output.
 func RunOnline(tb testing.TB, program string, args ...string) string {
 	tb.Helper()
-	if group := os.Getenv(envtest.GroupVariable); group != "guides" && group != "processes" {
+	if os.Getenv(envtest.GroupVariable) != "guides" {
 		tb.Skip("it downloads real libraries: run `make test-guides`")
 	}
 	cmd := waittest.Command(tb, program, args...)

@@ -19,7 +19,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/volley-batch/volley/internal/testing/guidetest"
+	"github.com/volley-batch/volley/internal/testing/envtest"
 	"github.com/volley-batch/volley/internal/testing/porttest"
 	"github.com/volley-batch/volley/internal/testing/waittest"
 )
@@ -33,12 +33,8 @@ const (
 	QuotaVCPUs = 256
 )
 
-var (
-	//go:embed requirements.txt
-	requirements []byte
-	//go:embed leftovers.py
-	leftoversScript string
-)
+//go:embed leftovers.py
+var leftoversScript string
 
 // Interceptor answers a call itself, or has pass write the account's answer. Calls come concurrently.
 type Interceptor func(w http.ResponseWriter, call Call, pass func(http.ResponseWriter))
@@ -63,14 +59,25 @@ func Environ(endpoint string) []string {
 	}
 }
 
+// findPython returns the interpreter of the environment that `make moto` installs.
+func findPython(t testing.TB) string {
+	t.Helper()
+	envtest.RefuseQuickTier(t, "moto")
+	goMod, err := exec.Command("go", "env", "GOMOD").Output()
+	if err != nil {
+		t.Fatalf("find the module: %v", err)
+	}
+	dir := filepath.Join(filepath.Dir(string(goMod)), ".bin", "moto")
+	if _, err := os.Stat(filepath.Join(dir, "installed")); err != nil {
+		envtest.Missing(t, "moto is missing: run `make moto`")
+	}
+	return filepath.Join(dir, "bin", "python")
+}
+
 // Start runs moto until the test ends.
 func Start(t testing.TB) *Server {
 	t.Helper()
-	pinned := filepath.Join(t.TempDir(), "requirements.txt")
-	if err := os.WriteFile(pinned, requirements, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	s := &Server{python: filepath.Join(guidetest.Python(t, pinned), "python"), moto: &url.URL{Scheme: "http", Host: porttest.Addr(t)}}
+	s := &Server{python: findPython(t), moto: &url.URL{Scheme: "http", Host: porttest.Addr(t)}}
 	moto := exec.Command(s.python, "-m", "moto.server", "-H", s.moto.Hostname(), "-p", s.moto.Port())
 	if err := moto.Start(); err != nil {
 		t.Fatal(err)
