@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -28,7 +29,15 @@ func init() {
 		fmt.Fprintln(os.Stderr, "isolate the tests:", err)
 		os.Exit(1)
 	}
+	if os.Getenv(GroupVariable) == "quick" {
+		heapBallast = make([]byte, 32<<20)
+		runtime.KeepAlive(heapBallast)
+	}
 }
+
+// heapBallast keeps unit tests from collecting garbage every few MiB. GOGC would also change the programs
+// that they start, and multiply the heaps that are large already.
+var heapBallast []byte
 
 func isolateProcess() error {
 	syscall.Umask(0o022)

@@ -74,11 +74,15 @@ func findPython(t testing.TB) string {
 	return filepath.Join(dir, "bin", "python")
 }
 
+// pythonEnviron lets Python keep bytecode, or each script would compile boto3 again.
+func pythonEnviron() []string { return append(os.Environ(), "PYTHONDONTWRITEBYTECODE=") }
+
 // Start runs moto until the test ends.
 func Start(t testing.TB) *Server {
 	t.Helper()
 	s := &Server{python: findPython(t), moto: &url.URL{Scheme: "http", Host: porttest.Addr(t)}}
 	moto := exec.Command(s.python, "-m", "moto.server", "-H", s.moto.Hostname(), "-p", s.moto.Port())
+	moto.Env = pythonEnviron()
 	if err := moto.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -148,7 +152,8 @@ func listPrices(request []byte) string {
 func (s *Server) RunPython(t testing.TB, script string, args ...string) string {
 	t.Helper()
 	cmd := waittest.Command(t, s.python, append([]string{"-c", script}, args...)...)
-	cmd.Env, cmd.Stderr = append(os.Environ(), Environ(s.moto.String())...), t.Output()
+	cmd.Env = append(pythonEnviron(), Environ(s.moto.String())...)
+	cmd.Stderr = t.Output()
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
