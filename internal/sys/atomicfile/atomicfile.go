@@ -16,6 +16,13 @@ import (
 // Prefix begins the names of files that are not complete.
 const Prefix = ".part-"
 
+// IsTemporary reports whether a name is Prefix and a rand.Text, as Create makes them. Other programs use the prefix too.
+func IsTemporary(name string) bool {
+	const randomLength = 26
+	random, hasPrefix := strings.CutPrefix(name, Prefix)
+	return hasPrefix && len(random) >= randomLength && strings.Trim(random, "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567") == ""
+}
+
 // File is the new content of a file. Write it, then call Commit or CommitNoSync. Call Discard in any case.
 type File struct {
 	*os.File
@@ -104,7 +111,7 @@ func RemoveLeftovers(dir string) error {
 		return nil
 	}
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), Prefix) {
+		if IsTemporary(e.Name()) {
 			err = errors.Join(err, os.Remove(filepath.Join(dir, e.Name())))
 		}
 	}

@@ -4,6 +4,7 @@ package atomicfile
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -11,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/volley-batch/volley/internal/testing/foreigntest"
 )
 
 func want(t *testing.T, path, text string) {
@@ -108,7 +111,8 @@ func TestRemoveLeftovers(t *testing.T) {
 	if list := names(t, dir); len(list) != 1 || list[0] != "other" {
 		t.Errorf("files %q, want other", list)
 	}
-	if err := RemoveLeftovers(filepath.Join(dir, "missing")); err != nil {
+	foreigntest.Plant(t, dir, ".part-00000.crc", ".part-A", filepath.Base(f.Name())+".bak")
+	if err := errors.Join(RemoveLeftovers(dir), RemoveLeftovers(filepath.Join(dir, "missing"))); err != nil {
 		t.Error(err)
 	}
 }
