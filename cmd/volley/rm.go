@@ -25,6 +25,7 @@ type rmOptions struct {
 	store     string
 	hosts     bool
 	force     bool
+	forget    bool
 }
 
 func newRmCommand(a *app) *cobra.Command {
@@ -62,6 +63,8 @@ results exist only there. The program and the cache stay while another project u
 	f.StringVar(&o.store, "store", "", "`directory` or s3://BUCKET/PREFIX where the workers of a cluster keep checkpoints (default: $VOLLEY_STORE)")
 	f.BoolVar(&o.hosts, "hosts", false, "remove what Volley keeps on hosts; the arguments are hosts")
 	f.BoolVar(&o.force, "force", false, "with --hosts: also delete the files that tasks have left, and forget a named host that does not answer")
+	f.BoolVar(&o.forget, "forget", false, "with --hosts: only forget the named hosts, and delete nothing there")
+	c.MarkFlagsMutuallyExclusive("force", "forget")
 	for _, ofJobs := range []string{"all", "older-than", "name", "state", "store", "output"} {
 		c.MarkFlagsMutuallyExclusive("hosts", ofJobs)
 	}
@@ -77,6 +80,8 @@ func runRm(ctx context.Context, a *app, names []string, o rmOptions) error {
 	}
 	described := o.all || o.olderThan > 0 || o.name != "" || len(o.states) > 0
 	switch {
+	case o.forget && (!o.hosts || len(names) == 0):
+		return usagef("--forget is for named hosts, as in `volley rm --hosts gpu3 --forget`")
 	case o.hosts:
 		return runRmHosts(ctx, a, names, o)
 	case o.force:

@@ -43,6 +43,9 @@ func runRmHosts(ctx context.Context, a *app, names []string, o rmOptions) error 
 			a.printf("this folder remembers no hosts; `volley rm --hosts HOST` cleans any other\n")
 			return nil
 		}
+		if o.forget {
+			return forgetHosts(a, state.UsedHosts(), hosts, o.dryRun)
+		}
 		if !o.dryRun {
 			if err := s.AwaitEndOfMachines(ctx); err != nil {
 				return err
@@ -73,6 +76,21 @@ func checkHostsAreUnneeded(ctx context.Context, s *session) error {
 	return nil
 }
 
+// forgetHosts does not log in, so it is safe for a host that turns out to answer again.
+func forgetHosts(a *app, used hostspace.UsedHosts, hosts []hostspace.Host, isDryRun bool) error {
+	for _, h := range hosts {
+		if isDryRun {
+			a.printf("%s would be forgotten\n", render.Clean(h.Name))
+			continue
+		}
+		if err := used.Forget(h); err != nil {
+			return err
+		}
+		a.printf("%s is forgotten, and its files stay\n", render.Clean(h.Name))
+	}
+	return nil
+}
+
 func printCleanedHost(a *app, o hostspace.Outcome, isDryRun bool) {
 	host := render.Clean(o.Host.Name)
 	verb := "removed"
@@ -99,7 +117,7 @@ func settleCleanedHost(a *app, used hostspace.UsedHosts, o hostspace.Outcome, is
 		a.warn(fmt.Sprintf("%s is not cleaned, and this folder forgets it: %v", host, o.Err))
 	case o.Err != nil:
 		return &client.Error{Kind: client.Unreachable, Msg: fmt.Sprintf(
-			"%s is not cleaned: %v; repeat the command later, or forget the host with `volley rm --hosts %[1]s --force`", host, o.Err)}
+			"%s is not cleaned: %v; repeat the command later, or forget the host with `volley rm --hosts %[1]s --forget`", host, o.Err)}
 	case isDryRun || len(o.Reasons) > 0:
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/volley-batch/volley/client"
@@ -57,7 +58,7 @@ func (c Cleaner) Clean(ctx context.Context, hosts []Host) ([]Outcome, error) {
 		refusals = errors.Join(refusals, c.checkMayClean(s))
 	}
 	if refusals != nil {
-		return nil, &client.Error{Kind: client.Refused, Msg: refusals.Error()}
+		return nil, &client.Error{Kind: client.Refused, Msg: refusals.Error() + c.describeWhatElseForceDeletes(surveys)}
 	}
 	// Hosts may share a home. So they take turns, and the project leaves all of them before anything shared goes.
 	outcomes := make([]Outcome, len(hosts))
@@ -138,6 +139,30 @@ func (c Cleaner) checkMayClean(s Survey) error {
 		s.Host.Name, where)
 }
 
+// describeWhatElseForceDeletes returns lines for a refusal that advises --force, since that flag reaches further.
+func (c Cleaner) describeWhatElseForceDeletes(surveys []Survey) string {
+	var lines strings.Builder
+	advisesForce := false
+	for _, s := range surveys {
+		if s.Err != nil {
+			fmt.Fprintf(&lines, "\n%s has not answered, and may have such files too: with --force, name only the other hosts", s.Host.Name)
+		}
+		for _, item := range s.Items {
+			switch {
+			case item.status != statusLeft:
+			case item.Owner == ThisProject:
+				advisesForce = !c.DiscardsLeftFiles
+			case item.Owner == Shared:
+				fmt.Fprintf(&lines, "\n--force may also delete %s on %s, which tasks of an earlier release have left", render.Clean(item.Path), s.Host.Name)
+			}
+		}
+	}
+	if !advisesForce {
+		return ""
+	}
+	return lines.String()
+}
+
 func (c Cleaner) removeUnused(ctx context.Context, o *Outcome, s Survey) {
 	var unused []Item
 	for _, item := range s.Items {
@@ -154,6 +179,8 @@ func (c Cleaner) removeUnused(ctx context.Context, o *Outcome, s Survey) {
 // findReasonToKeep decides on what is still there when the project's own items have gone. It is empty for one that may go.
 func (c Cleaner) findReasonToKeep(item Item, s Survey) string {
 	switch {
+	case item.status == statusForeign:
+		return render.Clean(item.Path) + " cannot be read, or has files that Volley has not made"
 	case item.Kind == kindLocks, item.Kind == kindTemporary:
 		return describeProcesses(s.processes) // they have no value without a process on this machine
 	case item.Kind == kindDigests && len(s.processes) > 0:
@@ -215,14 +242,15 @@ func scriptToStrip(items []Item) (script string) {
 }
 
 func goesWithProject(item Item) bool {
-	return item.Owner == ThisProject && item.status != statusLive && item.status != statusElsewhere
+	return item.Owner == ThisProject && (item.status == "" || item.status == statusLeft)
 }
 
-// addItemsOfGoneNotes adds the shared items in places that only the project's own notes have named.
+// addItemsOfGoneNotes adds the shared items in places that only the project's own notes have named, and the
+// foreign ones, so that the user hears of them.
 func addItemsOfGoneNotes(now, before []Item) []Item {
 	for _, item := range before {
 		isListed := slices.ContainsFunc(now, func(other Item) bool { return other.Path == item.Path })
-		if item.Owner == Shared && !isListed {
+		if (item.Owner == Shared || item.status == statusForeign) && !isListed {
 			now = append(now, item)
 		}
 	}

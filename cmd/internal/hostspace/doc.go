@@ -3,7 +3,8 @@
 // Package hostspace lists and removes what Volley keeps on the SSH hosts of a folder.
 //
 // A host needs no volley for that: survey.sh reports what is there, and the decisions are made here. Only names that
-// Volley makes, and that belong to the user, are ever reported.
+// Volley makes, and that belong to the user, are ever reported. A folder with such a name stays if it cannot be
+// listed, or if it has other entries than Volley makes there. So a new kind of entry needs its pattern in survey.sh.
 //
 // A project is known by the authority that admits its workers ([ProjectID]), which moves with its state. The id is in
 // the names of the folders that its tasks have left, and of the note that each worker writes ([NoteUse]). The program and

@@ -3,6 +3,7 @@
 package hostspace
 
 import (
+	"crypto/rand"
 	"errors"
 	"os"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/cluster/pki"
+	"github.com/volley-batch/volley/internal/testing/foreigntest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -75,7 +77,7 @@ func (h testHome) wantPaths(want []string) {
 // addProject leaves what a project leaves that has run on gpu1 and gpu2, and has been recalled.
 func (h testHome) addProject(name, cacheDir string) Project {
 	state := ".local/state/volley/" + name + "-0123abcd"
-	h.writeFiles(state+"/lock", cacheDir+"/host-cache/files/a", ".cache/volley/bin/0123456789abcdef01234567/volley")
+	h.writeFiles(state+"/lock", cacheDir+"/host-cache/files/0123456789abcdef-444", ".cache/volley/bin/0123456789abcdef01234567/volley")
 	_, err := pki.CreateCA(filepath.Join(h.dir, state, "coordinator/launched"), pki.NewClusterID())
 	h.must(err)
 	p := ReadProject(filepath.Join(h.dir, state))
@@ -150,8 +152,8 @@ func TestMeasureKnowsAMovedProject(t *testing.T) {
 	home := newTestHome(t)
 	home.addProject("first", ".cache/volley")
 	const state = "/.local/state/volley/first-0123abcd"
-	home.writeFiles(state+"/token", ".local/state/volley/projects/old@gpu1@0")
-	home.must(os.Chtimes(home.dir+"/.local/state/volley/projects/old@gpu1@0", time.Time{}, time.Unix(1, 0)))
+	home.writeFiles(state+"/token", ".local/state/volley/projects/old@gpu1@0123abcd")
+	home.must(os.Chtimes(home.dir+"/.local/state/volley/projects/old@gpu1@0123abcd", time.Time{}, time.Unix(1, 0)))
 	got := map[string]bool{}
 	for _, item := range Measure(t.Context(), []Host{gpu1}, Project{MovedTo: home.dir + state})[0].Items {
 		got[item.Kind+" "+string(item.Owner)] = item.Bytes > 0
@@ -173,6 +175,7 @@ func TestReasonsToKeep(t *testing.T) {
 		survey Survey
 		stays  bool
 	}{
+		"a folder with files of the user":       {Item{Kind: kindTemporary, Owner: Shared, status: statusForeign}, Survey{}, true},
 		"an unused cache":                       {cache, Survey{}, false},
 		"a cache beside a hand-started worker":  {cache, byHand, false},
 		"locks beside a hand-started worker":    {locks, byHand, true},
@@ -236,5 +239,83 @@ func TestHostOfAnotherLaptopGetsOwnOptions(t *testing.T) {
 	got := UsedHosts{t.TempDir()}.AddHostsOfPools([]Host{first, gpu2}, []*volleyv1.PoolInfo{info}, "gpu1")
 	if diff := cmp.Diff([]Host{first, gpu2, {"gpu3", first.Options}}, got); diff != "" {
 		t.Error(diff)
+	}
+}
+
+//test:system
+func TestSimilarNamesAreNotOurs(t *testing.T) {
+	home := newTestHome(t)
+	foreigntest.Plant(t, home.dir+"/tmp-gpu1", "volley-environment-3.11/bin/python", "volley-environment-311/pyvenv.cfg",
+		"volley-environment-2024/1", "volley-environment-7", "volley-kept-trainingdata/a.csv", "volley-launched-0123abcd-0.bak/pid",
+		"volley-launched-notes-of-the-night-shift-1/a")
+	foreigntest.Plant(t, home.dir+"/.local/state/volley", "first-0123abcd.bak/lock", "projects/ann@lab@notes")
+	ofUser := home.listPaths()
+	p := home.addProject("first", ".cache/volley")
+	p.StateName = "first-0123abcd"
+	home.writeFiles("tmp-gpu1/volley-environment-123456789/987654321", "tmp-gpu1/volley-launched-"+rand.Text()+"/pid",
+		"tmp-gpu1/volley-kept-abcdefghijkl/summary.json", ".local/state/volley/first-0123abcd-2/lock",
+		".cache/volley/pilots/volley-0123456789-a.log", ".cache/volley/environments/files-0123456789abcdef")
+	for _, o := range home.clean(Cleaner{Project: p, DiscardsLeftFiles: true}, gpu1, gpu2) {
+		if len(o.Reasons) > 0 {
+			t.Errorf("%s is not clean: %q", o.Host.Name, o.Reasons)
+		}
+	}
+	home.wantPaths(append(ofUser, "/tmp-gpu2"))
+}
+
+//test:system
+func TestFoldersWithFilesOfTheUserStay(t *testing.T) {
+	home := newTestHome(t)
+	p := home.addProject("first", ".cache/volley")
+	home.writeFiles("tmp-gpu1/volley-0123456789-build/pid")
+	fileByFolder := map[string]string{
+		".cache/volley/bin/0123456789abcdef01234567":     "wrapper.sh",
+		".cache/volley/host-cache":                       "data/imagenet/a.jpg",
+		".cache/volley/pilots":                           "mine.sh",
+		".cache/volley/environments":                     "torch/pyvenv.cfg",
+		"tmp-gpu1/volley-0123456789-build":               "main.c",
+		"tmp-gpu1/volley-kept-" + p.ID + "-abcdefghijkl": "best.pt",
+		"scratch/volley-kept-" + p.ID + "-abcdefghijkl":  "work/good/model.pt",
+	}
+	for folder, file := range fileByFolder {
+		foreigntest.Plant(t, home.dir, folder+"/"+file)
+	}
+	reasons := strings.Join(home.clean(Cleaner{Project: p, DiscardsLeftFiles: true}, gpu1, gpu2)[0].Reasons, "\n")
+	for folder := range fileByFolder {
+		if !strings.Contains(reasons, folder) {
+			t.Errorf("%s is not named in:\n%s", folder, reasons)
+		}
+	}
+}
+
+//test:system
+func TestUnreadableFolderIsNotEmpty(t *testing.T) {
+	home := newTestHome(t)
+	p := home.addProject("first", ".cache/volley")
+	// Root can read every folder, so find itself fails for those that end in 99.
+	bin := t.TempDir()
+	home.must(os.WriteFile(bin+"/find", []byte(`#!/bin/sh
+case "$1 $2" in *"99 -prune") ;; *"99 -"*) exit 1 ;; esac
+PATH=${PATH#*:}
+exec find "$@"
+`), 0o700))
+	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
+	foreigntest.Plant(t, home.dir, "tmp-gpu1/volley-99/a", "tmp-gpu1/volley-launched-0123abcd-99/a",
+		"tmp-gpu2/volley-kept-"+p.ID+"-abcdefghijkl/work/99/0.1/model.pt")
+	home.clean(Cleaner{Project: p}, gpu1)
+	if _, err := (Cleaner{Project: p}).Clean(t.Context(), []Host{gpu2}); client.Kind(err) != client.Refused {
+		t.Errorf("got %v, want a refusal", err)
+	}
+}
+
+func TestAdviceToForceNamesAllThatWouldGo(t *testing.T) {
+	t.Parallel()
+	others := []Survey{{Host: gpu2, Err: errors.New("no route")}, {Host: gpu1, Items: []Item{{Path: "/old", Owner: Shared, status: statusLeft}}}}
+	if got := (Cleaner{}).describeWhatElseForceDeletes(others); got != "" {
+		t.Errorf("without that advice: %q", got)
+	}
+	got := Cleaner{}.describeWhatElseForceDeletes(append(others, Survey{Items: []Item{{Owner: ThisProject, status: statusLeft}}}))
+	if !strings.Contains(got, "gpu2 has not answered") || !strings.Contains(got, "/old on gpu1") {
+		t.Errorf("got %q", got)
 	}
 }

@@ -44,6 +44,8 @@ const (
 	statusLive = "live"
 	// statusLeft is that of a folder with files that tasks have left.
 	statusLeft = "left"
+	// statusForeign is that of a folder that cannot be listed, or has entries that Volley does not make. It always stays.
+	statusForeign = "foreign"
 	// statusElsewhere is that of a note about another host with the same home.
 	statusElsewhere = "elsewhere"
 )
