@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
@@ -22,6 +23,7 @@ import (
 	"github.com/volley-batch/volley/internal/cluster/gossip"
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/sys/dirlock"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
 	"github.com/volley-batch/volley/worker/executor"
@@ -37,6 +39,9 @@ const (
 	launchDirPrefix = "volley-launched-"
 	maxTokenBytes   = 1024
 )
+
+// launchDirRE matches the names from makeLaunchDir, from removerOfLaunchDir, and of release 0.3.0.
+var launchDirRE = lazyregexp.New(`^` + launchDirPrefix + `([0-9a-f]{8}-\d+|[A-Z2-7]{26}|\d+)$`)
 
 // launchOptions are the flags with which a pool starts a worker.
 type launchOptions struct {
@@ -182,7 +187,10 @@ func removerOfLaunchDir(dir string) func() {
 		was, _ := held.Stat()
 		now, _ := os.Lstat(dir)
 		if os.SameFile(was, now) {
-			if err := executor.KeepTaskFiles(dir); err != nil {
+			if err := executor.KeepTaskFiles(dir); errors.Is(err, executor.ErrTaskFilesNotMoved) {
+				fmt.Fprintf(os.Stderr, "volley: %s stays for the next worker: %v\n", dir, err)
+				return
+			} else if err != nil {
 				fmt.Fprintln(os.Stderr, "volley: not all files of tasks are kept:", err)
 			}
 			aside := filepath.Join(filepath.Dir(dir), launchDirPrefix+rand.Text())
@@ -200,8 +208,12 @@ func removeAbandonedLaunchDirs(ctx context.Context, parent string) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	// A worker writes this file once it has its lock.
-	started, _ := filepath.Glob(filepath.Join(parent, launchDirPrefix+"*", "pid"))
-	for _, path := range started {
+	started, _ := fs.Glob(os.DirFS(parent), launchDirPrefix+"*/pid")
+	for _, name := range started {
+		if !launchDirRE.MatchString(filepath.Dir(name)) {
+			continue
+		}
+		path := filepath.Join(parent, name)
 		dir := filepath.Dir(path)
 		info, err := os.Lstat(dir)
 		if err != nil || !info.IsDir() || int(info.Sys().(*syscall.Stat_t).Uid) != os.Geteuid() {

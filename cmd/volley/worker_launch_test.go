@@ -12,6 +12,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/sys/dirlock"
+	"github.com/volley-batch/volley/internal/testing/foreigntest"
 	"github.com/volley-batch/volley/worker"
 )
 
@@ -29,14 +30,24 @@ func TestReadTokenFile(t *testing.T) {
 func TestOnlyAbandonedLaunchDirsAreRemoved(t *testing.T) {
 	t.Parallel()
 	parent := t.TempDir()
-	stays := map[string]bool{"volley-launched-killed/pid": false, "volley-launched-alive/pid": true, "volley-launched-joining/key": true, "other/pid": true}
+	const (
+		killed    = "volley-launched-0123abcd-0"
+		alive     = "volley-launched-0123abcd-1"
+		joining   = "volley-launched-0123abcd-2"
+		unmovable = "volley-launched-0123abcd-3"
+	)
+	foreigntest.Plant(t, parent, "other/pid", killed+".bak/pid", "volley-launched-by-hand/pid", unmovable+"/pid", unmovable+"/work/1/0.1/model.pt")
+	if err := os.Symlink(parent+"/unmounted/kept", filepath.Join(parent, unmovable, "kept")); err != nil {
+		t.Fatal(err)
+	}
+	stays := map[string]bool{killed + "/pid": false, alive + "/pid": true, joining + "/key": true}
 	for name := range stays {
 		path := filepath.Join(parent, name)
 		if err := errors.Join(os.Mkdir(filepath.Dir(path), 0o700), os.WriteFile(path, nil, 0o600)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	lock, err := dirlock.Acquire(t.Context(), worker.LockPaths(filepath.Join(parent, "volley-launched-alive"))[0], dirlock.Options{})
+	lock, err := dirlock.Acquire(t.Context(), worker.LockPaths(filepath.Join(parent, alive))[0], dirlock.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -30,6 +30,9 @@ func PlanKeepingTaskFilesOf(project, data, shared string) (string, error) {
 	return taskdir.PlanKeeping(project, data, shared)
 }
 
+// ErrTaskFilesNotMoved is wrapped by the error of KeepTaskFiles if the data directory must stay.
+var ErrTaskFilesNotMoved = taskdir.ErrNotMoved
+
 // KeepTaskFiles moves what tasks have left out of a data directory that is about to be removed.
 func KeepTaskFiles(data string) error { return taskdir.Keep(data) }
 

@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/data/destination"
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/worker/stage"
 	"github.com/volley-batch/volley/worker/workdir"
 )
@@ -37,6 +39,12 @@ const (
 	pendingName = "pending"
 	summaryName = "summary.json"
 )
+
+// keptNameRE matches the names from PlanKeeping.
+var keptNameRE = lazyregexp.New(`^` + keptPrefix + `([0-9a-f]{12}-)?[a-z2-7]{12}$`)
+
+// ErrNotMoved is wrapped by the error of Keep if the data directory still has the only copy of what tasks have left.
+var ErrNotMoved = errors.New("the files of tasks cannot be moved")
 
 // summary is what Keep has done.
 type summary struct {
@@ -65,6 +73,15 @@ func Keep(data string) error {
 	if kept == "" {
 		return nil
 	}
+	paths := pathsToKeep(filepath.Join(data, workName))
+	err := moveToKeptDir(data, kept, paths)
+	if err != nil && slices.ContainsFunc(paths, mayHaveFiles) {
+		return errors.Join(ErrNotMoved, err)
+	}
+	return err
+}
+
+func moveToKeptDir(data, kept string, paths []string) error {
 	var disk syscall.Statfs_t
 	if err := syscall.Statfs(filepath.Dir(kept), &disk); err != nil {
 		return err
@@ -78,7 +95,7 @@ func Keep(data string) error {
 	if !isOwnDir(kept) {
 		return fmt.Errorf("cannot make the directory %s", kept)
 	}
-	for _, path := range pathsToKeep(filepath.Join(data, workName)) {
+	for _, path := range paths {
 		m.moveTree(path)
 	}
 	done := summary{Bytes: m.movedBytes}
@@ -128,14 +145,14 @@ type mover struct {
 }
 
 func (m *mover) moveTree(top string) {
-	hasFiles := false
-	walkFiles(top, func(_ string, info fs.FileInfo) { hasFiles, m.movedBytes = true, m.movedBytes+info.Size() })
-	if !hasFiles {
+	if !mayHaveFiles(top) {
 		return
 	}
+	walkFiles(top, func(_ string, info fs.FileInfo) { m.movedBytes += info.Size() })
 	if err := m.rename(top); err == nil {
 		return
 	}
+	openFolders(top)
 	walkFiles(top, func(path string, info fs.FileInfo) {
 		if err := m.moveFile(path, info); err != nil {
 			m.err, m.movedBytes = err, m.movedBytes-info.Size()
@@ -172,6 +189,36 @@ func (m *mover) moveFile(path string, info fs.FileInfo) error {
 	})
 }
 
+// mayHaveFiles reports whether a tree has a regular file, a link, or a folder that cannot be listed.
+func mayHaveFiles(top string) (found bool) {
+	_ = filepath.WalkDir(top, func(_ string, e fs.DirEntry, err error) error {
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		found = err != nil || e.Type()&^fs.ModeSymlink == 0
+		if found {
+			return fs.SkipAll
+		}
+		return nil
+	})
+	return found
+}
+
+// openFolders lets files be moved out of the folders that a task has closed or made read-only.
+func openFolders(top string) {
+	root, err := os.OpenRoot(top) // a link of the task must not lead elsewhere
+	if err != nil {
+		return
+	}
+	defer root.Close() //nolint:errcheck // no file is open in it
+	_ = fs.WalkDir(root.FS(), ".", func(path string, e fs.DirEntry, err error) error {
+		if err == nil && e.IsDir() {
+			_ = root.Chmod(path, 0o700) // the move reports what stays closed
+		}
+		return nil
+	})
+}
+
 // walkFiles calls each for the regular files and links that it can find below top.
 func walkFiles(top string, each func(string, fs.FileInfo)) {
 	_ = filepath.Walk(top, func(path string, info fs.FileInfo, err error) error {
@@ -188,7 +235,7 @@ func trimKept(parent string, room int64) {
 	var dirs []fs.FileInfo
 	entries, _ := os.ReadDir(parent)
 	for _, e := range entries {
-		if info, err := e.Info(); err == nil && strings.HasPrefix(e.Name(), keptPrefix) && isOwnDir(filepath.Join(parent, e.Name())) {
+		if info, err := e.Info(); err == nil && isKeptDir(filepath.Join(parent, e.Name())) {
 			dirs = append(dirs, info)
 		}
 	}
@@ -201,6 +248,18 @@ func trimKept(parent string, room int64) {
 			_ = stage.RemoveAll(dir) // the next worker tries again
 		}
 	}
+}
+
+// isKeptDir reports whether a directory has the name and only the entries that PlanKeeping and Keep give one.
+func isKeptDir(dir string) bool {
+	if !keptNameRE.MatchString(filepath.Base(dir)) || !isOwnDir(dir) {
+		return false
+	}
+	own := []string{workName, workdir.NotesDir(workName, ""), pendingName, summaryName}
+	entries, err := os.ReadDir(dir)
+	return err == nil && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		return !slices.Contains(own, e.Name()) && !atomicfile.IsTemporary(e.Name())
+	})
 }
 
 // isOwnDir guards against other users, who can make any name in /var/tmp.

@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/volley-batch/volley/internal/job/visit"
+	"github.com/volley-batch/volley/internal/testing/foreigntest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -78,13 +79,15 @@ func TestTrimKept(t *testing.T) {
 		hours, bytes int64
 		stays        bool
 	}{
-		keptPrefix + "new": {1, 60, true}, keptPrefix + "fits": {30, 30, true}, keptPrefix + "beyond": {40, 30, false},
-		keptPrefix + "running": {50, 0, true}, keptPrefix + "old": {400, 0, false}, "foreign": {400, 200, true},
+		keptPrefix + "new222222222": {1, 60, true}, keptPrefix + "fits22222222": {30, 30, true}, keptPrefix + "beyond222222": {40, 30, false},
+		keptPrefix + "running22222": {50, 0, true}, keptPrefix + "old222222222": {400, 0, false}, "foreign": {400, 200, true},
 	}
 	for name, d := range dirs {
 		must(t, WriteJSON(filepath.Join(parent, name, summaryName), summary{Bytes: d.bytes}))
 		must(t, os.Chtimes(filepath.Join(parent, name), time.Time{}, time.Now().Add(-time.Duration(d.hours)*time.Hour)))
 	}
+	foreigntest.Plant(t, parent, keptPrefix+"models/work/a", keptPrefix+"trainingdata/a.csv", keptPrefix+"abcdefghijkl.bak/"+summaryName,
+		keptPrefix+"abcdefghijkl/"+summaryName, keptPrefix+"abcdefghijkl/best.pt")
 	trimKept(parent, 100)
 	for name, d := range dirs {
 		if isOwnDir(filepath.Join(parent, name)) != d.stays {
@@ -103,4 +106,33 @@ func TestNoteOfFusedTasks(t *testing.T) {
 			t.Errorf("task %d has the note %v", index, note)
 		}
 	}
+}
+
+func TestClosedFolderOfATaskIsKept(t *testing.T) {
+	t.Parallel()
+	const closed = "/work/1/0.1/private"
+	for _, movesEachFile := range []bool{false, true} {
+		data := t.TempDir()
+		kept, err := PlanKeeping("", data, "")
+		must(t, err)
+		must(t, WriteJSON(data+closed+"/model", 1))
+		must(t, os.Chmod(data+closed, 0))
+		if movesEachFile { // as to another disk
+			must(t, WriteJSON(kept+"/work/1/in-the-way", 1))
+		}
+		must(t, Keep(data))
+		must(t, os.Chmod(kept+closed, 0o700))
+		_, err = os.Stat(kept + closed + "/model")
+		must(t, err)
+	}
+}
+
+func TestFileThatWasEditedInAShellStays(t *testing.T) {
+	t.Parallel()
+	work := filepath.Join(t.TempDir(), "work")
+	note := &Note{Top: "/before", Dir: "/before", Files: map[string][]byte{"script": []byte("true")}}
+	undo, err := RestoreDir(work, visit.Attempt{Job: 1, Number: 1}, note, io.Discard)
+	must(t, err)
+	foreigntest.Plant(t, note.Top, "script")
+	undo(note.Top)
 }

@@ -3,6 +3,7 @@
 package taskdir
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -68,12 +69,23 @@ func RestoreDir(work string, a visit.Attempt, note *Note, warnings io.Writer) (u
 	}
 	return func(dir string) {
 		if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); !errors.Is(err, syscall.EWOULDBLOCK) {
-			for path := range note.Files {
-				_ = root.Remove(path)
+			for path, content := range note.Files {
+				removeIfUnchanged(root, path, content)
 			}
 			project.Strip(dir)
 			_ = os.Remove(top) // if it is empty
 		}
 		_ = errors.Join(lock.Close(), root.Close()) // only read
 	}, nil
+}
+
+// removeIfUnchanged keeps a file that the user has edited in the shell.
+func removeIfUnchanged(root *os.Root, path string, content []byte) {
+	info, err := root.Lstat(path)
+	if err != nil || !info.Mode().IsRegular() || info.Size() != int64(len(content)) {
+		return
+	}
+	if now, err := root.ReadFile(path); err == nil && bytes.Equal(now, content) {
+		_ = root.Remove(path)
+	}
 }
