@@ -52,6 +52,9 @@ except for pinned checkpoints and what other jobs reuse or start from.`,
 				a.printf("%s: %s\n", map[bool]string{false: "deleted", true: "to be deleted now"}[dry], amount(c.Deleted))
 				a.printf("unused, deleted in a day: %s\n", amount(c.Condemned.Plus(c.Waiting)))
 				a.printf("not in a checkpoint yet, kept for now: %s\n", amount(c.Young))
+				if c.Unknown > 0 {
+					fmt.Fprintf(a.err, "kept below blocks/ and lines/: %s that Volley has not made\n", render.Plural(c.Unknown, "file"))
+				}
 				return collectOutput(cmd.Context(), a, s, objects, dry)
 			})
 		},

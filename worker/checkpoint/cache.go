@@ -13,12 +13,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/volley-batch/volley/internal/sys/atomicfile"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
 // Cache keeps restored blocks on local disk, for other tasks that start from the same files. It is safe
@@ -89,13 +90,30 @@ func OpenCache(dir string, maxBytes int64) (*Cache, error) {
 		c.serveSlots <- struct{}{}
 	}
 	for _, info := range infos {
-		if strings.HasPrefix(info.Name(), atomicfile.Prefix) { // left by a crash
+		if atomicfile.IsTemporary(info.Name()) { // left by a crash
 			_ = os.Remove(c.path(info.Name()))
 			continue
 		}
-		c.add(info.Name(), info.Size())
+		if cachedNameRE.MatchString(info.Name()) {
+			c.add(info.Name(), info.Size())
+		}
 	}
 	return c, nil
+}
+
+// cachedNameRE matches what block.name returns.
+var cachedNameRE = lazyregexp.New(`^[0-9a-f]{64}$`)
+
+// RemoveCache removes the blocks of a cache that is not open, and then its directory if that is empty. The same directory
+// has the blocks of a store, in folders, if a worker's --store is its --data.
+func RemoveCache(dir string) {
+	entries, _ := os.ReadDir(dir) // what stays only costs space
+	for _, e := range entries {
+		if cachedNameRE.MatchString(e.Name()) || atomicfile.IsTemporary(e.Name()) {
+			_ = os.Remove(filepath.Join(dir, e.Name()))
+		}
+	}
+	_ = syscall.Rmdir(dir) // os.Remove would take a link
 }
 
 func (c *Cache) path(name string) string { return filepath.Join(c.dir, name) }

@@ -99,7 +99,7 @@ func TestCache(t *testing.T) {
 		t.Errorf("one block was damaged and one was gone, and %d were read", n)
 	}
 
-	left := filepath.Join(dir, atomicfile.Prefix+"123")
+	left := filepath.Join(dir, atomicfile.Prefix+strings.Repeat("A", 26))
 	if err := os.WriteFile(left, []byte("half"), 0o600); err != nil {
 		t.Fatal(err)
 	}

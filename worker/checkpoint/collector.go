@@ -14,10 +14,19 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
 )
 
-const condemnedKey = "condemned"
+const (
+	condemnedKey = "condemned"
+	// clockKey is overwritten, so it is no name that a user would give a file in the same folder.
+	clockKey = "volley-clock"
+)
+
+// manifestKeyRE matches the keys of manifests, which end in a time, and those of what ranks and nodes share in a
+// history CLUSTER/JOB/INDEX. The collector leaves all other objects alone.
+var manifestKeyRE = lazyregexp.New(`/\d+(-\d+)?-[0-9a-f]{15,16}$|/\d+/\d+/\d+\.(\d+\.\d+|node-[a-z0-9-]+)$`)
 
 func readCondemned(ctx context.Context, s objstore.Store) (*checkpointv1.Condemned, string, error) {
 	m := &checkpointv1.Condemned{}
@@ -39,6 +48,8 @@ type CollectStats struct {
 	Waiting, Young Amount
 	// Manifests counts the deleted manifests that no head referred to.
 	Manifests int
+	// Unknown counts the objects among blocks and histories that Volley has not made. They stay.
+	Unknown int
 }
 
 // Amount is a number of blocks and their total size.
@@ -75,6 +86,7 @@ func (g *collector) run(ctx context.Context, dry bool) error {
 		b, ok := parseBlock(o)
 		switch {
 		case !ok:
+			g.stats.Unknown++
 		case g.now.Sub(o.Changed) > DeleteDelay:
 			candidates[b] = o.Size
 		default:
@@ -132,10 +144,10 @@ func withoutSize(b block) block { return block{sum: b.sum, generation: b.generat
 
 // storeTime reads the clock of the store, by writing an object.
 func storeTime(ctx context.Context, store objstore.Store) (time.Time, error) {
-	if _, err := store.Put(ctx, "clock", bytes.NewReader(nil), objstore.Condition{}); err != nil {
+	if _, err := store.Put(ctx, clockKey, bytes.NewReader(nil), objstore.Condition{}); err != nil {
 		return time.Time{}, err
 	}
-	body, o, err := store.Get(ctx, "clock", 0, 0)
+	body, o, err := store.Get(ctx, clockKey, 0, 0)
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -151,8 +163,10 @@ func (g *collector) markLiveBlocks(ctx context.Context) (stray []string, err err
 		}
 		if name, ok := strings.CutSuffix(strings.TrimPrefix(o.Key, historiesPrefix), "/head"); ok {
 			histories = append(histories, name)
-		} else {
+		} else if manifestKeyRE.MatchString(o.Key) {
 			g.unreferenced[o.Key] = o.Changed
+		} else {
+			g.stats.Unknown++
 		}
 	}
 	for _, history := range histories {
@@ -285,5 +299,5 @@ func parseBlock(o objstore.Object) (b block, ok bool) {
 		return b, false
 	}
 	copy(b.sum[:], id)
-	return b, true
+	return b, o.Key == b.key()
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
 const (
@@ -27,6 +28,9 @@ const (
 	// maxCachedRecords bounds the records of indexes that are kept in memory.
 	maxCachedRecords = 1 << 20
 )
+
+// packKeyRE matches the keys of packs: CLUSTER/NODE/EPOCH.SEQUENCE.FIRST-LAST.
+var packKeyRE = lazyregexp.New(`^` + ArchivePrefix + `[^/]+/[^/]+/\d{20}\.\d{8,}\.\d+-\d+$`)
 
 // Archive is the output of the workers of one cluster in an object store. It may be used from
 // several goroutines.
@@ -91,7 +95,7 @@ func (a *Archive) Packs(ctx context.Context, node string) ([]Pack, error) {
 		p := Pack{Key: o.Key, Bytes: o.Size}
 		name := o.Key[strings.LastIndexByte(o.Key, '/')+1:]
 		var epoch, seq uint64
-		if n, err := fmt.Sscanf(name, "%d.%d.%d-%d", &epoch, &seq, &p.First, &p.Last); err == nil && n == 4 {
+		if n, err := fmt.Sscanf(name, "%d.%d.%d-%d", &epoch, &seq, &p.First, &p.Last); err == nil && n == 4 && packKeyRE.MatchString(o.Key) {
 			list = append(list, p)
 		}
 	}

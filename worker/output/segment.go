@@ -41,7 +41,7 @@ func segmentID(name string) (uint32, bool) {
 		}
 	}
 	id, err := strconv.ParseUint(base, 10, 32)
-	return uint32(id), err == nil && id > 0
+	return uint32(id), err == nil && id > 0 && base == fmt.Sprintf("%06d", id)
 }
 
 func openSegment(dir string, ref Ref, segment uint32, stream Stream) (*os.File, error) {

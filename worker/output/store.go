@@ -14,6 +14,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -172,7 +173,7 @@ func (s *Store) loadAndClean() error {
 			continue
 		}
 		s.nextSeg = max(s.nextSeg, id+1)
-		if seg := s.segments[id]; (seg == nil || seg.entries == 0) && !slices.Contains(s.opts.Keep, id) {
+		if s.isUnusedSegment(id, e) {
 			if err := os.Remove(filepath.Join(s.dir, e.Name())); err != nil {
 				return err
 			}
@@ -186,6 +187,22 @@ func (s *Store) loadAndClean() error {
 		}
 	}
 	return s.compactIfWasteful()
+}
+
+// isUnusedSegment reports whether Open may remove a file. One that the index does not know may be a user's, since batch
+// systems name their logs like segments. But those logs are neither private nor padded with zeros.
+func (s *Store) isUnusedSegment(id uint32, file fs.DirEntry) bool {
+	if slices.Contains(s.opts.Keep, id) {
+		return false
+	}
+	if seg := s.segments[id]; seg != nil {
+		return seg.entries == 0
+	}
+	info, err := file.Info()
+	if err != nil || info.Mode().Perm()&0o007 != 0 {
+		return false
+	}
+	return info.Size() == 0 || strings.HasPrefix(file.Name(), "0")
 }
 
 // recoverUnfinished records the output of the attempts that were killed with the last process. Those

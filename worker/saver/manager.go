@@ -190,7 +190,7 @@ func (m *Manager) EvictCachedBlocks(shouldGo func(job string) bool) {
 	}
 	if m.cfg.CacheBytes == 0 {
 		if shouldGo("") {
-			_ = os.RemoveAll(m.path(CacheDir))
+			checkpoint.RemoveCache(m.path(CacheDir))
 		}
 	} else if _, err := m.Repo(); err == nil {
 		m.Cache().EvictIf(shouldGo)

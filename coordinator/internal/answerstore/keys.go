@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
 func formatCluster(id string) string { return "answers/" + id + "/" }
@@ -19,7 +20,10 @@ func formatUser(name string) string { return fmt.Sprintf("%.16x/", sha256.Sum256
 
 func formatRequest(digest []byte) string { return fmt.Sprintf("%x/%x.", digest[:1], digest[1:]) }
 
-// listByRequest yields the objects under a prefix, all those of a request together.
+// answerKeyRE matches the end of an answer's key: user, request and position.
+var answerKeyRE = lazyregexp.New(`/[0-9a-f]{32}/[0-9a-f]{2}/[0-9a-f]{62}\.\d+$`)
+
+// listByRequest yields the answers under a prefix, all those of a request together.
 func listByRequest(ctx context.Context, objects objstore.Store, prefix string) iter.Seq2[[]objstore.Object, error] {
 	return func(yield func([]objstore.Object, error) bool) {
 		var group []objstore.Object
@@ -27,6 +31,9 @@ func listByRequest(ctx context.Context, objects objstore.Store, prefix string) i
 			if err != nil {
 				yield(nil, err)
 				return
+			}
+			if !answerKeyRE.MatchString(o.Key) {
+				continue
 			}
 			if len(group) > 0 && !strings.HasPrefix(group[0].Key, strings.TrimSuffix(o.Key, path.Ext(o.Key))) {
 				if !yield(group, nil) {

@@ -322,7 +322,7 @@ func deleteAnswers(ctx context.Context, objects objstore.Store, prefix string, o
 		if err != nil {
 			return nil, err
 		}
-		if isWrittenURL(answers[0]) || slices.ContainsFunc(answers, isRecent) {
+		if slices.ContainsFunc(answers, isRecent) {
 			continue
 		}
 		for _, o := range answers {

@@ -9,13 +9,13 @@ import (
 	"io"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -122,4 +122,7 @@ func (w writtenURLs) deleteNeedless(ctx context.Context) error {
 	return nil
 }
 
-func isWrittenURL(o objstore.Object) bool { return strings.HasSuffix(o.Key, ".url") }
+// writtenKeyRE matches the end of what keyOf returns.
+var writtenKeyRE = lazyregexp.New(`/` + writtenFolder + `[0-9a-f]{2}/[0-9a-f]{62}\.url$`)
+
+func isWrittenURL(o objstore.Object) bool { return writtenKeyRE.MatchString(o.Key) }

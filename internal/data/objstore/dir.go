@@ -460,6 +460,9 @@ func (d *Dir) remove(ctx context.Context, key string) error {
 	}
 	// Remove the parent folders that became empty.
 	for folder := path.Dir(key); folder != "." && !slices.Contains(ownFolders, folder); folder = path.Dir(folder) {
+		if info, err := t.Lstat(folder); err != nil || !info.IsDir() { // Remove would take a link to a folder that is not empty
+			break
+		}
 		if t.Remove(folder) != nil {
 			break
 		}

@@ -14,8 +14,8 @@ import (
 var (
 	// ownFolders stay when they are empty, since a sandbox may have mounts on them.
 	ownFolders = []string{tempFolder, lockFolder, "files", "answers", "output", "lines", "blocks"}
-	// ownFiles hold nothing of any user.
-	ownFiles = []string{"clock", "condemned"}
+	// ownFiles hold nothing of any user. Releases up to 0.5.0 wrote "clock".
+	ownFiles = []string{"volley-clock", "clock", "condemned"}
 )
 
 // isForeign reports whether somebody else than Volley or the file system has made an entry of the root.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/objstore"
 	"github.com/volley-batch/volley/internal/data/objstore/objstoretest"
+	"github.com/volley-batch/volley/internal/testing/foreigntest"
 )
 
 func newDir(t *testing.T) objstore.Store {
@@ -142,5 +143,19 @@ func TestFindMissing(t *testing.T) {
 		if missing, err := s.FindMissing(t.Context(), digests); len(missing) != count-1 || err != nil {
 			t.Errorf("%d of %d are missing: %v", len(missing), count, err)
 		}
+	}
+}
+
+func TestCollectKeepsFilesOfTheUser(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	part := "ab/" + strings.Repeat("ab", 32) + "/1000000000000-ABCDEFGHIJ.00000.last"
+	foreigntest.Plant(t, dir+"/files", "report.pdf", "c/notes", "c/"+part+".bak", "c/copy/"+part, "c2/"+part)
+	objects, err := objstore.OpenDir(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := storeOn(objects, "c").Collect(t.Context(), nil, time.Now()); err != nil {
+		t.Error(err)
 	}
 }

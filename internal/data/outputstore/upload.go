@@ -17,8 +17,8 @@ import (
 
 const lastSuffix = ".last"
 
-// partKeyRE finds the name of an upload, its digest and its time.
-var partKeyRE = lazyregexp.New(`^(.*/([0-9a-f]{64})/(\d{13})-\w+)\.\d{5}(?:\.last)?$`)
+// partKeyRE finds the name of an upload, its digest and its time. A user's copy in another folder is no upload.
+var partKeyRE = lazyregexp.New(`^(files/[^/]+/[0-9a-f]{2}/([0-9a-f]{64})/(\d{13})-\w+)\.\d{5}(?:\.last)?$`)
 
 // newUploadName returns a name that sorts after those of earlier uploads to the folder.
 func newUploadName(folder string) string {
