@@ -35,7 +35,8 @@ func TestWorkerStoreIsLimitedAndCollected(t *testing.T) {
 			t.Errorf("a worker may change %s", key)
 		}
 	}
-	futureLog, block := "output/"+info.GetClusterId()+"/node/1.1.7-7", "blocks/00/"+strings.Repeat("0", 64)
+	futureLog := "output/" + info.GetClusterId() + "/node/00000000000000000001.00000001.7-7"
+	block := "blocks/00/" + strings.Repeat("0", 64)
 	dir, past := filepath.Join(s.cfg.DataDir, "objects"), time.Now().Add(-48*time.Hour)
 	if err := errors.Join(putObject(futureLog), putObject(block), os.Chtimes(filepath.Join(dir, block), past, past), os.Chtimes(dir+".collected", past, past), s.Collect(ctx)); err != nil {
 		t.Fatal(err)

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/volley-batch/volley/internal/testing/foreigntest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/retention"
 )
@@ -266,4 +267,22 @@ func TestAgentNotes(t *testing.T) {
 	if _, err := New(Config{DataDir: dir, Dial: c.dial}); err == nil || !strings.Contains(err.Error(), "running") {
 		t.Errorf("a note that cannot be written: %v", err)
 	}
+}
+
+func TestDataDirectoryKeepsFilesOfTheUser(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	hash := strings.Repeat("ab", 32)
+	foreigntest.Plant(t, dir, ".part-00000.crc", "jobs/train.yaml", "jobs/7/script.sh", "jobs/007", "gangs/notes", "records/2024-05-01-12.csv",
+		"output/123456.out", "blobs/"+hash, "blobs/video.part", "blobs/family.tree", "images/"+hash+"/cat.jpg", "images/.part-1/a",
+		"work/thesis/v1.0/main.tex", "notes/todo", "spool/mail")
+	a, err := New(Config{DataDir: dir, Dial: newCoordinator(t).dial})
+	must(t, err)
+	_, err = a.procs.TakeAdoption() // as with a supervisor
+	must(t, err)
+	must(t, a.Close())
+	must(t, Sweep(dir, func(jobs []uint64) []uint64 { return jobs }))
+	_, closeImages, err := OpenImages(dir, nil)
+	must(t, err)
+	must(t, closeImages())
 }

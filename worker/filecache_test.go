@@ -7,6 +7,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/volley-batch/volley/internal/testing/waittest"
@@ -27,7 +28,8 @@ func TestFileCacheYields(t *testing.T) {
 			t.Parallel()
 			x := &site{t: t, c: newCoordinator(t), dir: t.TempDir(), led: newLedger(t)}
 			blobs, gate := filepath.Join(x.dir, "blobs"), filepath.Join(x.dir, "gate")
-			if err := errors.Join(os.Mkdir(blobs, 0o700), os.WriteFile(blobs+"/of-an-earlier-process", []byte("old"), 0o600)); err != nil {
+			ofEarlierProcess := filepath.Join(blobs, strings.Repeat("0", 64)+"-444")
+			if err := errors.Join(os.Mkdir(blobs, 0o700), os.WriteFile(ofEarlierProcess, []byte("old"), 0o600)); err != nil {
 				t.Fatal(err)
 			}
 			awaitCached := func(files int) {

@@ -14,12 +14,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/volley-batch/volley/internal/data/blobstream"
 	"github.com/volley-batch/volley/internal/data/outputstore"
 	"github.com/volley-batch/volley/internal/sys/atomicfile"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
 // MaxSize is the size in bytes of the largest blob: a layer of a container
@@ -35,13 +35,12 @@ var (
 	ErrNotFound = errors.New("there is no such blob")
 )
 
-const (
-	// partialPrefix starts the names of incomplete files: those of atomicfile, and
-	// ".partial-" of the first release.
-	partialPrefix = ".part"
-	// markerPrefix starts the names of files in which releases up to 0.4.0 noted when they had hashed a blob.
-	markerPrefix = ".verified-"
-)
+// packNameRE matches the names of packs. A file that is taken for one, and is none, is removed as damaged.
+var packNameRE = lazyregexp.New(`^` + PackPrefix + `[A-Z2-7]{26,}$`)
+
+// leftoverRE matches the names of the first release's incomplete files, of scratch files, and of the files in which
+// releases up to 0.4.0 noted when they had hashed a blob.
+var leftoverRE = lazyregexp.New(`^\.(partial-\d+|part-\d+|verified-.*)$`)
 
 // Store is a directory of blobs.
 type Store struct {
@@ -75,9 +74,9 @@ func Open(dir string) (*Store, error) {
 	s.OnDamage(func(string) {})
 	s.PackOnlyIf(func() bool { return true })
 	for _, name := range names {
-		if strings.HasPrefix(name, PackPrefix) {
+		if packNameRE.MatchString(name) {
 			s.packs.unread = append(s.packs.unread, filepath.Join(dir, name))
-		} else if strings.HasPrefix(name, partialPrefix) || strings.HasPrefix(name, markerPrefix) {
+		} else if atomicfile.IsTemporary(name) || leftoverRE.MatchString(name) {
 			if err := os.Remove(filepath.Join(dir, name)); err != nil {
 				return nil, fmt.Errorf("open blobs: %w", err)
 			}

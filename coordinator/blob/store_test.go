@@ -12,6 +12,9 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
+
+	"github.com/volley-batch/volley/internal/testing/foreigntest"
 )
 
 func store(t *testing.T, s *Store, content []byte) {
@@ -224,5 +227,18 @@ func TestArchive(t *testing.T) {
 		if _, err := to.ReadArchive(bytes.NewReader(b)); err == nil {
 			t.Errorf("%s: no error", name)
 		}
+	}
+}
+
+func TestFilesOfTheUserAreNoDamagedBlobs(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	foreigntest.Plant(t, dir, "pack-list.txt", ".partitions", "model.pt")
+	s, err := Open(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.RemoveAllBefore([][]byte{make([]byte, 32)}, time.Now()); err != nil {
+		t.Error(err)
 	}
 }

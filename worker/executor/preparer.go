@@ -567,12 +567,7 @@ func (p *preparer) installRemoteShell() (string, error) {
 	at := filepath.Join(dir, remoteShellName)
 	err := os.MkdirAll(dir, 0o711)
 	if err == nil {
-		if err = os.Remove(at); errors.Is(err, fs.ErrNotExist) {
-			err = nil
-		}
-	}
-	if err == nil && os.Link(program, at) != nil { // another file system
-		err = copyProgram(program, at)
+		err = linkOrCopyProgram(program, at)
 	}
 	if err == nil {
 		err = installMPIAgent(dir)
@@ -612,4 +607,19 @@ func isTransient(err error) bool {
 	default:
 		return false
 	}
+}
+
+// linkOrCopyProgram replaces the file at a path, unless that is the program: the user may have installed it there.
+func linkOrCopyProgram(program, at string) error {
+	original, _ := os.Stat(program) // the copy reports it
+	if there, err := os.Lstat(at); err == nil && os.SameFile(original, there) {
+		return nil
+	}
+	if err := os.Remove(at); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := os.Link(program, at); err != nil { // another file system
+		return copyProgram(program, at)
+	}
+	return nil
 }

@@ -48,7 +48,11 @@ func openRecordLogs(dir string, epoch uint64, adopted []*Adopted) (*recordLogs, 
 	l := &recordLogs{dir: dir, epoch: epoch}
 	for _, e := range entries {
 		f := recordLog{path: filepath.Join(dir, e.Name())}
-		if _, err := fmt.Sscanf(e.Name(), recordLogName, &f.lease, &f.index, &f.epoch, &f.number); err == nil {
+		if _, err := fmt.Sscanf(e.Name(), recordLogName, &f.lease, &f.index, &f.epoch, &f.number); err != nil {
+			continue
+		}
+		// Sscanf alone would take a user's 2024-01-02-03.csv too.
+		if strings.TrimSuffix(e.Name(), warmSuffix) == fmt.Sprintf(recordLogName, f.lease, f.index, f.epoch, f.number) {
 			l.found = append(l.found, f)
 		}
 	}

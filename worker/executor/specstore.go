@@ -54,7 +54,11 @@ func (s specStore) load(needed func(job uint64) bool) (jobs []*volleyv1.WorkerJo
 	for _, e := range entries {
 		path := filepath.Join(s.dir, e.Name())
 		number, err := strconv.ParseUint(e.Name(), 10, 64)
-		if err != nil || !needed(number) {
+		isSpec := err == nil && path == s.path(number) && e.Type().IsRegular()
+		if !isSpec && !atomicfile.IsTemporary(e.Name()) {
+			continue
+		}
+		if !isSpec || !needed(number) {
 			if err := os.Remove(path); err != nil {
 				return nil, fmt.Errorf("worker: %w", err)
 			}

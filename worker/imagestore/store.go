@@ -174,9 +174,9 @@ func open(o Options) (_ *Store, err error) {
 		return nil, err
 	}
 	for _, d := range names {
-		if strings.HasPrefix(d.Name(), atomicfile.Prefix) {
+		if atomicfile.IsTemporary(d.Name()) {
 			s.removeTree(s.path(d.Name()))
-		} else if _, err := imagespec.ParseDigest("sha256:" + d.Name()); err == nil {
+		} else if _, err := imagespec.ParseDigest("sha256:" + d.Name()); err == nil && d.IsDir() {
 			s.load(d.Name())
 		}
 	}
@@ -187,8 +187,9 @@ func open(o Options) (_ *Store, err error) {
 // load adds an image of an earlier process.
 func (s *Store) load(id string) {
 	if _, err := os.Stat(s.path(id, rootDir)); errors.Is(err, fs.ErrNotExist) {
-		// Somebody has made room by hand.
-		s.removeTree(s.path(id))
+		// Somebody has made room by hand, or it is a user's folder that is named by a digest.
+		os.Remove(s.path(id, recordFile))
+		os.Remove(s.path(id))
 		return
 	}
 	e := &entry{store: s, id: id, state: volleyv1.NodeImageState_NODE_IMAGE_STATE_READY, usedAt: time.Unix(0, 0)}

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/sys/atomicfile"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -73,13 +74,19 @@ func (s Store) HasRemoteShells(lease, rank uint64) bool {
 	return err == nil
 }
 
-// RemoveLeases removes the files of the leases for which unneeded returns true. Other files count as lease 0.
+// storeFileRE matches the names from startPath and shellsPath.
+var storeFileRE = lazyregexp.New(`^\d+(\.\d+)?$`)
+
+// RemoveLeases removes the files of the leases for which unneeded returns true. Unfinished files count as lease 0.
 func (s Store) RemoveLeases(unneeded func(lease uint64) bool) error {
 	entries, err := os.ReadDir(s.Dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	for _, e := range entries {
+		if !storeFileRE.MatchString(e.Name()) && !atomicfile.IsTemporary(e.Name()) {
+			continue
+		}
 		name, _, _ := strings.Cut(e.Name(), ".")
 		if lease, _ := strconv.ParseUint(name, 10, 64); unneeded(lease) {
 			err = errors.Join(err, removeIfThere(filepath.Join(s.Dir, e.Name())))

@@ -279,6 +279,9 @@ func (c *Cleaner) removeIfOld(number uint64, before time.Time) bool {
 // RemoveNow removes the files of jobs that were deleted.
 func (c *Cleaner) RemoveNow(ctx context.Context, jobs []uint64) {
 	for _, n := range jobs {
+		if c.wasThereBefore(n) {
+			continue
+		}
 		if err := removeJob(c.cfg.Output, c.cfg.Work, n, strconv.FormatUint(n, 10)); err != nil {
 			c.cfg.Logger.Warn("cannot remove the files of a deleted job", "job", n, "error", err)
 			continue
@@ -289,6 +292,14 @@ func (c *Cleaner) RemoveNow(ctx context.Context, jobs []uint64) {
 	}
 	c.Flush()
 	c.cfg.Removed(ctx, jobs)
+}
+
+// wasThereBefore reports whether the files under a job's number are those of an earlier cluster, or a user's.
+func (c *Cleaner) wasThereBefore(number uint64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, found := slices.BinarySearch(c.origin.Others, number)
+	return found
 }
 
 // saveSoon has the list of forgotten jobs written, at once unless that was done recently. Called under mu.

@@ -3,11 +3,15 @@
 package retention
 
 import (
+	"context"
 	"log/slog"
 	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/volley-batch/volley/internal/testing/foreigntest"
+	"github.com/volley-batch/volley/worker/output"
 )
 
 func TestListOfManyForgottenJobsIsWrittenRarely(t *testing.T) {
@@ -40,4 +44,21 @@ func TestListOfManyForgottenJobsIsWrittenRarely(t *testing.T) {
 		c.Keep(7)
 		wantSaved("when a job is needed again", 999)
 	})
+}
+
+func TestDeletedJobLeavesEarlierFilesOfItsNumber(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	foreigntest.Plant(t, dir, "work/1/0.1/model.pt")
+	logs, err := output.Open(dir+"/output", output.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = logs.Close() }()
+	c, err := Open(Config{Dir: dir, Work: dir + "/work", Output: logs, Removed: func(context.Context, []uint64) {}, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.SetCluster("next")
+	c.RemoveNow(t.Context(), []uint64{1})
 }

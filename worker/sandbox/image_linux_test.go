@@ -360,7 +360,7 @@ func TestImageWithoutIDMap(t *testing.T) {
 func TestImageLayoutsGo(t *testing.T) {
 	w := newWorker(t, User{})
 	c, s := w.image(t), w.slot(t, 0)
-	putFile(t, w.path(layoutsDir, "99999999-1", "upper", "x"), "", 0o644)
+	putFile(t, w.path(layoutsDir, "9999999-123456789", "upper", "x"), "", 0o644)
 	left := func(want int) {
 		t.Helper()
 		waittest.Until(t, "layouts are removed", func() bool {

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/volley-batch/volley/internal/sys/filerights"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
 // imageSite is where the tasks of one enclosure run in images, and what they may see of the node. Exported
@@ -170,11 +171,17 @@ func (s *imageSite) makeDir() (string, error) {
 	return dir, err
 }
 
+// layoutNameRE matches the names from makeDir. It misses the rare short random number, and so a user's 2024-05.
+var layoutNameRE = lazyregexp.New(`^\d{1,7}-\d{5,10}$`)
+
 // removeAbandoned removes the directories of processes that were killed.
 func (s *imageSite) removeAbandoned() {
 	parent := filepath.Join(s.Home, layoutsDir)
 	entries, _ := os.ReadDir(parent) // there may be none yet
 	for _, e := range entries {
+		if !layoutNameRE.MatchString(e.Name()) || !e.IsDir() {
+			continue
+		}
 		var pid int
 		if _, err := fmt.Sscanf(e.Name(), "%d-", &pid); err == nil && pid > 0 && errors.Is(unix.Kill(pid, 0), unix.ESRCH) {
 			_ = os.RemoveAll(filepath.Join(parent, e.Name())) // the next slot tries again

@@ -85,7 +85,7 @@ func TestArchiveIsUnpackedOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	file, _ := s.contentName(in)
-	must(t, os.Rename(filepath.Join(s.dir, file), filepath.Join(s.dir, "0123.other"+unpackedSuffix)))
+	must(t, os.Rename(filepath.Join(s.dir, file), filepath.Join(s.dir, strings.Repeat("01", 32)+".other"+unpackedSuffix)))
 	_, err = Open(s.dir)
 	must(t, err)
 	if left, err := os.ReadDir(s.dir); err != nil || len(left) != 0 {

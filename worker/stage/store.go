@@ -22,8 +22,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
 	"github.com/volley-batch/volley/internal/sys/bootid"
 	"github.com/volley-batch/volley/internal/sys/hostcache"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -61,17 +63,8 @@ func Open(dir string) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open blob store: %w", err)
 	}
-	half, err := filepath.Glob(filepath.Join(dir, "*"+partialMarker+"*"))
-	if err != nil {
-		return nil, fmt.Errorf("open blob store: %w", err)
-	}
-	for _, p := range half {
-		if err := RemoveAll(p); err != nil {
-			return nil, fmt.Errorf("open blob store: %w", err)
-		}
-	}
 	s := &Store{dir: dir, boot: bootSuffix(), fetching: make(map[string]chan struct{}), refCounts: make(map[string]int), overdue: make(map[string]bool)}
-	if err := s.sweepUnpacked(); err != nil {
+	if err := s.removeUnusable(); err != nil {
 		return nil, fmt.Errorf("open blob store: %w", err)
 	}
 	return s, nil
@@ -116,6 +109,15 @@ const CacheDir = "cache"
 
 // partialMarker is in the names of files and directories that are not complete; also in atomicfile.Prefix.
 const partialMarker = ".part"
+
+// contentPattern matches what contentName returns. The store leaves entries with other names alone.
+const contentPattern = `[0-9a-f]{64}(-[0-7]+|(\.\w+)?\.tree)`
+
+var (
+	contentNameRE = lazyregexp.New(`^` + contentPattern + `$`)
+	// partialNameRE matches the names from addArchive and removeContent, and those of the first release's transfers.
+	partialNameRE = lazyregexp.New(`^(\.part\d+|` + contentPattern + `\.part\d*)$`)
+)
 
 // ValidateInput checks one input, without regard to the others.
 func ValidateInput(in *volleyv1.Input) error {
@@ -365,7 +367,7 @@ func (s *Store) Sweep(before time.Time) error {
 		info, err := e.Info()
 		switch {
 		case err != nil || !info.ModTime().Before(before):
-		case e.Name() == CacheDir || strings.Contains(e.Name(), partialMarker):
+		case !contentNameRE.MatchString(e.Name()):
 		case s.refCounts[e.Name()] > 0:
 			s.overdue[e.Name()] = true
 		default:
@@ -405,7 +407,7 @@ func (s *Store) Transfers() int { return int(s.transfers.Load()) }
 func (s *Store) UnusedTimes() (times []time.Time) {
 	entries, _ := os.ReadDir(s.dir) // Sweep reports it
 	s.mu.Lock()
-	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return s.refCounts[e.Name()] > 0 || e.Name() == CacheDir })
+	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return s.refCounts[e.Name()] > 0 || !contentNameRE.MatchString(e.Name()) })
 	s.mu.Unlock()
 	for _, e := range entries {
 		if info, err := e.Info(); err == nil {
@@ -437,12 +439,15 @@ func bootSuffix() string {
 	return ""
 }
 
-// sweepUnpacked removes the archives that were unpacked in an earlier boot.
-func (s *Store) sweepUnpacked() error {
-	list, err := filepath.Glob(filepath.Join(s.dir, "*"+unpackedSuffix))
-	for _, path := range list {
-		if !strings.HasSuffix(path, s.boot+unpackedSuffix) {
-			err = errors.Join(err, RemoveAll(path))
+// removeUnusable removes what is not complete, and the archives that were unpacked in an earlier boot.
+func (s *Store) removeUnusable() error {
+	entries, err := os.ReadDir(s.dir)
+	for _, e := range entries {
+		name := e.Name()
+		isPartial := strings.Contains(name, partialMarker) && (atomicfile.IsTemporary(name) || partialNameRE.MatchString(name))
+		isArchive := strings.HasSuffix(name, unpackedSuffix) && contentNameRE.MatchString(name)
+		if isPartial || (isArchive && !strings.HasSuffix(name, s.boot+unpackedSuffix)) {
+			err = errors.Join(err, RemoveAll(filepath.Join(s.dir, name)))
 		}
 	}
 	return err

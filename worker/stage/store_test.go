@@ -166,7 +166,7 @@ func TestSweepAndLeftovers(t *testing.T) {
 	if _, err := s.Fetch(t.Context(), unused, give("unused")); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(s.dir, "ff-444"+partialMarker+"123"), nil, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(s.dir, strings.Repeat("ff", 32)+"-444"+partialMarker+"123"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	s, err = Open(s.dir) // the next process

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/sys/atomicfile"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
 // ListFolder returns the paths of all that is below root, except for what skip names by its relative path. It follows
@@ -84,9 +85,14 @@ func listNewestFirst(dir string) (paths []string) {
 // maxUnusedAge is how long the submitter remembers digests and lent files after their last submit.
 const maxUnusedAge = 30 * 24 * time.Hour
 
-// writeAndTrim writes a file, and removes those beside it that are older than maxUnusedAge.
+var digestNameRE = lazyregexp.New(`^([0-9a-f]{32}){1,2}$`)
+
+// writeAndTrim writes a file that is named by a digest, and removes such files beside it that are older than maxUnusedAge.
 func writeAndTrim(path string, content []byte) error {
 	for _, other := range listNewestFirst(filepath.Dir(path)) {
+		if name := filepath.Base(other); !digestNameRE.MatchString(name) && !atomicfile.IsTemporary(name) {
+			continue
+		}
 		if info, err := os.Stat(other); err == nil && time.Since(info.ModTime()) > maxUnusedAge {
 			os.Remove(other)
 		}

@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
 // maxScanCacheBytes holds the scans of some 40 million records.
@@ -52,12 +54,15 @@ func (c scanCache) store(path string, s *fileScan) {
 	}
 }
 
+// scanNameRE matches the names from pathOf, and those that a killed store leaves.
+var scanNameRE = lazyregexp.New(`^([0-9a-f]{64}|new-\d+)$`)
+
 // trim removes the scans that were not used for longest, until the rest has at most so many bytes.
 func (c scanCache) trim(bytes int64) {
 	entries, _ := os.ReadDir(string(c))
 	var files []fs.FileInfo
 	for _, e := range entries {
-		if info, err := e.Info(); err == nil {
+		if info, err := e.Info(); err == nil && scanNameRE.MatchString(e.Name()) {
 			files = append(files, info)
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/sys/dirlock/dirlocktest"
+	"github.com/volley-batch/volley/internal/testing/foreigntest"
 	"github.com/volley-batch/volley/internal/testing/waittest"
 )
 
@@ -203,6 +204,7 @@ func TestChangedDataIsBuiltAgain(t *testing.T) {
 func TestTrim(t *testing.T) {
 	t.Parallel()
 	c := newProcess(t, t.TempDir())
+	foreigntest.Plant(t, c.dir, "mine/model.pt", "data/imagenet/a.jpg", "files/.notes")
 	for name, age := range map[string]time.Duration{"env/aged": MaxAge + time.Hour, "env/old": time.Hour, "data/new": 0, "tasks/a": 5 * time.Hour} {
 		addUnused(t, c, name, age)
 	}
@@ -310,8 +312,10 @@ func TestTrimPrograms(t *testing.T) {
 	ages := map[string]time.Duration{own: 2 * MaxAge, old: 2 * MaxAge, recent: time.Hour, "tools": 2 * MaxAge}
 	for name, age := range ages {
 		must(t, os.MkdirAll(bin+name, 0o755))
+		must(t, os.WriteFile(bin+name+"/volley", nil, 0o700))
 		setAge(t, bin+name, age)
 	}
+	foreigntest.Plant(t, bin, strings.Repeat("d", 24)+"/wrapper.sh")
 	TrimPrograms(bin + own + "/volley")
 	for name := range ages {
 		if isGone := modeOf(bin+name) == 0; isGone != (name == old) {

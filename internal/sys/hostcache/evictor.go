@@ -12,8 +12,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
 	"github.com/volley-batch/volley/internal/sys/dirlock"
 	"github.com/volley-batch/volley/internal/sys/dirsize"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
 const (
@@ -24,6 +26,9 @@ const (
 	// recentUse is how long the default bound spares an entry. Else data above the bound would travel for each run.
 	recentUse = 24 * time.Hour
 )
+
+// digestKeyRE matches the keys that are a digest, alone or with a mode, a try, or the ending of an unfinished entry.
+var digestKeyRE = lazyregexp.New(`^([0-9a-f]{32}){1,2}(-\d+|\.part|\.[A-Z2-7]{26})?$`)
 
 // evictor removes entries that no process holds. What it fails to remove, a later call tries again.
 type evictor struct {
@@ -50,6 +55,9 @@ func (v evictor) list(ctx context.Context) []listedEntry {
 		keys, _ := os.ReadDir(filepath.Join(v.dir, kind.Name()))
 		for _, key := range keys {
 			e := listedEntry{kind: kind.Name(), name: kind.Name() + "/" + key.Name()}
+			if !v.isEntry(e.name) {
+				continue
+			}
 			e.bytes, e.usedAt = v.measure(ctx, e.name)
 			// A hidden file is being written, and gets its key by a rename.
 			e.isHeld = held[e.name] || key.Name()[0] == '.' && time.Since(e.usedAt) < deadAfter
@@ -68,6 +76,12 @@ func (v evictor) list(ctx context.Context) []listedEntry {
 	slices.SortFunc(all, byUse)
 	slices.SortFunc(ofTasks, byUse)
 	return append(all, ofTasks...)
+}
+
+// isEntry tells a KIND/KEY from a user's file. A builder first makes the folder of the marker. What is only held has none.
+func (v evictor) isEntry(name string) bool {
+	key := filepath.Base(name)
+	return digestKeyRE.MatchString(key) || atomicfile.IsTemporary(key) || modeOf(filepath.Dir(markerPath(v.dir, name))) != 0
 }
 
 func (v evictor) measure(ctx context.Context, name string) (bytes int64, usedAt time.Time) {

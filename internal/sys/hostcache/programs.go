@@ -21,8 +21,12 @@ func TrimPrograms(own string) {
 	copies, _ := fs.Glob(os.DirFS(bin), strings.Repeat("[0-9a-f]", 24)) // the pattern is valid
 	for _, name := range copies {
 		dir := filepath.Join(bin, name)
-		if info, err := os.Lstat(dir); err == nil && time.Since(info.ModTime()) > MaxAge {
-			os.RemoveAll(dir)
+		if info, err := os.Lstat(dir); err == nil && info.IsDir() && time.Since(info.ModTime()) > MaxAge {
+			unfinished, _ := fs.Glob(os.DirFS(dir), "volley.??????") // from mktemp
+			for _, program := range append(unfinished, "volley") {
+				os.Remove(filepath.Join(dir, program))
+			}
+			os.Remove(dir) // unless the user has put more there
 		}
 	}
 }

@@ -8,10 +8,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/volley-batch/volley/internal/sys/atomicfile"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
 const (
@@ -146,11 +146,14 @@ func (c *Cache) Save() {
 	c.isChanged = false
 }
 
+// fileNameRE matches the names that Open gives.
+var fileNameRE = lazyregexp.New(`^` + filePrefix + `[0-9a-f]{16}$`)
+
 // removeUnused removes the caches of other projects that were not used for keepDays. One that is used is saved daily.
 func removeUnused(dir string, today uint32) {
 	files, _ := os.ReadDir(dir)
 	for _, file := range files {
-		if !strings.HasPrefix(file.Name(), filePrefix) {
+		if !fileNameRE.MatchString(file.Name()) {
 			continue
 		}
 		if info, err := file.Info(); err == nil && dayOf(info.ModTime())+keepDays < today {

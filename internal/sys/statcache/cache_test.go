@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/volley-batch/volley/internal/testing/foreigntest"
 	"github.com/volley-batch/volley/internal/testing/waittest"
 )
 
@@ -132,4 +133,11 @@ func TestStampSeesAnEditThatKeepsSizeAndTime(t *testing.T) {
 	if write("2") == before {
 		t.Error("the stamp is the same")
 	}
+}
+
+func TestOtherFilesOfTheFolderStay(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	foreigntest.Plant(t, dir, "files-to-send.txt", "files-0123456789abcdef.bak")
+	removeUnused(dir, dayOf(time.Now()))
 }
