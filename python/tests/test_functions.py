@@ -408,6 +408,14 @@ assert not child or os.wait()[1] == 0
     assert os.listdir() == ["script.py"]
 
 
+def test_staging_keeps_files_of_the_user():
+    from volley._sending import _staged
+
+    with _staged({"function": b""}):
+        Path(".volley-function/notes").write_text("mine")
+    assert os.listdir(".volley-function") == ["notes"]
+
+
 def test_limits_of_a_map_are_for_each_item():
     inside = []
 

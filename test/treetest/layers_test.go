@@ -74,7 +74,7 @@ var layers = []layer{
 		reason: "the job file becomes a JobSpec; what happens to it then is the coordinator's business",
 	},
 	{folder: "internal/job/query", allow: []string{"internal/data/export", "proto", "sharding", "internal"}, reason: "results in, results out; it makes no call"},
-	{folder: "cmd/internal/runlock", reason: "files and their locks; it makes no call"},
+	{folder: "cmd/internal/runlock", tests: []string{"internal"}, reason: "files and their locks; it makes no call"},
 	{folder: "internal/job/envbuild", allow: []string{"proto", "internal", "internal/job/pyenv"}, tests: []string{"sharding", "internal/job/jobfile"}, reason: "workers and login nodes build environments"},
 	{folder: "cmd/internal/ratespec", allow: []string{"proto", "internal", "internal/job/jobfile"}, reason: "a window is written like a duration of a job file"},
 	{

@@ -3,14 +3,17 @@
 package detached
 
 import (
+	"crypto/rand"
 	"errors"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/sys/mirror"
+	"github.com/volley-batch/volley/internal/testing/foreigntest"
 	"github.com/volley-batch/volley/internal/testing/waittest"
 )
 
@@ -92,5 +95,27 @@ func TestStateOnHostIsNeverOverwritten(t *testing.T) {
 	}
 	if checkToken(place{Dir: first.Dir, Token: second.Token}) == nil {
 		t.Error("the pointer of another move was accepted")
+	}
+}
+
+func TestRecallKeepsFilesOfTheUser(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	foreigntest.Plant(t, dir, "notes", "coordinator/journal.bak/raft.db", "coordinator/journal/raft.db.bak", "coordinator/blobs/pack-list", "worker/objects/blocks/a")
+	outdated := []string{dir + "/coordinator/journal/snapshots/1-2-3/state.bin", dir + "/coordinator/blobs/pack-" + rand.Text()}
+	for _, path := range outdated {
+		if err := writeJSON(path, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ours, theirs := net.Pipe()
+	defer ours.Close()
+	sent := make(chan error)
+	go func() { sent <- mirror.Send(theirs, stateTree(t.TempDir())) }()
+	if err := errors.Join(mirror.Receive(ours, localStateTree(dir), func() error { return nil }), <-sent); err != nil {
+		t.Fatal(err)
+	}
+	if slices.ContainsFunc(outdated, fileExists) {
+		t.Error("what the coordinator has deleted on the host stays here")
 	}
 }

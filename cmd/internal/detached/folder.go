@@ -356,9 +356,8 @@ func (f Folder) copyState(ctx context.Context, p *process, transfer func(mirror.
 	defer p.cutAtEnd(ctx)()
 	lock, err := lockState(ctx, f.Dir)
 	if err == nil {
-		tree := stateTree(f.Dir)
+		tree := localStateTree(f.Dir)
 		tree.OnProgress = f.OnProgress
-		tree.Merge = append(tree.Merge, "worker/objects") // local tasks may have saved checkpoints meanwhile
 		err = errors.Join(transfer(tree), lock.Release())
 	}
 	return cmp.Or(ctx.Err(), p.closeAndExplain(err))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/internal/sys/mirror"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
 // Command is the first argument of the processes on the hosts. An operation follows.
@@ -162,6 +163,10 @@ func splice(a, b io.ReadWriter) {
 	<-ended
 }
 
+// droppedByCoordinatorRE matches the files that a coordinator deletes: snapshots, packs, and those of providers. Any other
+// file that the host lacks at a recall has been put into the folder meanwhile, by the user or by a local task, and stays.
+var droppedByCoordinatorRE = lazyregexp.New(`^coordinator/(journal/snapshots/.*|blobs/` + blob.PackPrefix + `[A-Z2-7]{26,}|pools/.*)$`)
+
 // stateTree is what moves of a state directory. The logs and working directories of local tasks stay.
 func stateTree(dir string) mirror.Tree {
 	return mirror.Tree{
@@ -170,4 +175,11 @@ func stateTree(dir string) mirror.Tree {
 		Merge:    []string{"coordinator/blobs"}, // for reply.DataFiles; a coordinator removes what no job needs
 		Replaced: blob.PackPrefix,
 	}
+}
+
+// localStateTree is stateTree on the user's machine.
+func localStateTree(dir string) mirror.Tree {
+	tree := stateTree(dir)
+	tree.MayRemove = droppedByCoordinatorRE.MatchString
+	return tree
 }

@@ -123,11 +123,11 @@ func Recall(ctx context.Context, hosts detached.Folder, abandon bool) (wasAbando
 
 // Attach is detached.Attach for the folder of a command. If that fails, it leaves no new state directory.
 func Attach(ctx context.Context, o *Opener, via detached.Pool, state string) (detached.Attached, error) {
-	_, missing := o.FindDir(false)
 	dir, err := o.FindDir(true)
 	if err != nil {
 		return detached.Attached{}, err
 	}
+	_, missing := os.Lstat(dir)
 	done, err := attachUnderLock(ctx, o, dir, via, state)
 	if err == nil {
 		return done, o.With(ctx, Needs{}, func(*Session) error { return nil }) // it completes the directory

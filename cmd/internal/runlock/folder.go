@@ -41,7 +41,10 @@ func (f Folder) VisitAbandoned(visit func(id string, createdAt int64) (isSettled
 	files, _ := os.ReadDir(string(f)) // it is missing until a job is held
 	for _, file := range files {
 		var id, createdAt int64
-		if _, err := fmt.Sscanf(file.Name(), "%d-%d", &id, &createdAt); err != nil {
+		if _, err := fmt.Sscanf(file.Name(), "%d-%d", &id, &createdAt); err != nil || file.Name() != fmt.Sprintf("%d-%d", id, createdAt) {
+			continue
+		}
+		if info, err := file.Info(); err != nil || info.Size() > 0 { // a lock is empty
 			continue
 		}
 		lock := flock.New(filepath.Join(string(f), file.Name()), flock.SetFlag(os.O_RDWR))

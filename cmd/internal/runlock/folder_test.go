@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/volley-batch/volley/internal/testing/foreigntest"
 )
 
 func TestOnlyUnlockedJobsAreAbandoned(t *testing.T) {
@@ -23,6 +25,7 @@ func TestOnlyUnlockedJobsAreAbandoned(t *testing.T) {
 		}
 	}
 	expect("", true)
+	foreigntest.Plant(t, string(f), "2024-05-01.log", "2024-11")
 	release, err := f.Hold("1", 100)
 	if err != nil {
 		t.Fatal(err)

@@ -64,7 +64,7 @@ type exporter struct {
 }
 
 // Export writes what a task ran with into dir, which must be empty or not exist. The job file comes last, and after an
-// error dir is empty again.
+// error dir has only what others have put there meanwhile.
 func Export(ctx context.Context, store Store, t *Task, dir string) (*Exported, error) {
 	if found, err := os.ReadDir(dir); len(found) > 0 {
 		return nil, newRefusal("%s is not empty, and its files could change the result: name a new folder with --to", render.Clean(dir))

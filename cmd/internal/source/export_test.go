@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/testing/foreigntest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -125,5 +126,15 @@ func TestCompare(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, got); err != nil || diff != "" {
 		t.Error(err, diff)
+	}
+}
+
+func TestFailedExportKeepsWhatOthersHaveWritten(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	foreigntest.Plant(t, dir, "src/notes", "job.yaml") // after Export has found the folder empty
+	err := writeFolder(t.Context(), nil, dir, "", []entry{{name: "src/lib/a.py", text: []byte("a")}, {name: "job.yaml", text: []byte("b")}})
+	if left, _ := os.ReadDir(dir + "/src"); err == nil || len(left) != 1 {
+		t.Errorf("error %v, left %v", err, left)
 	}
 }

@@ -41,7 +41,7 @@ func (e entry) isLost(ctx context.Context, store Store) bool {
 }
 
 // writeFolder writes the entries into an empty or new dir, the last one after all others. No name or link of another user's
-// job can lead a write out of dir. After an error dir is empty.
+// job can lead a write out of dir. After an error, what it has written is removed.
 func writeFolder(ctx context.Context, store Store, dir, startDir string, entries []entry) error {
 	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return err
@@ -51,27 +51,42 @@ func writeFolder(ctx context.Context, store Store, dir, startDir string, entries
 		return err
 	}
 	defer func() { _ = root.Close() }() // it only reads the folder
-	writeOne := func(ctx context.Context, e entry) error {
+	isWritten := make([]bool, len(entries))
+	writeOne := func(ctx context.Context, i int) error {
+		e := entries[i]
 		if err := writeEntry(ctx, store, root, path.Join(startDir, e.name), e); err != nil {
 			return fmt.Errorf("write %s: %w", e.name, err)
 		}
+		isWritten[i] = true
 		return nil
 	}
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(filesAtOnce)
-	for _, e := range entries[:len(entries)-1] {
-		group.Go(func() error { return writeOne(groupCtx, e) })
+	for i := range len(entries) - 1 {
+		group.Go(func() error { return writeOne(groupCtx, i) })
 	}
 	if err = group.Wait(); err == nil {
-		err = writeOne(ctx, entries[len(entries)-1])
+		err = writeOne(ctx, len(entries)-1)
 	}
 	if err != nil {
-		written, _ := os.ReadDir(dir) // the first error is the one to report
-		for _, e := range written {
-			_ = root.RemoveAll(e.Name())
+		for i, e := range entries {
+			name := path.Join(startDir, e.name)
+			if isWritten[i] {
+				_ = root.Remove(name) // the first error is the one to report
+			}
+			removeEmptyFolders(root, name)
 		}
 	}
 	return err
+}
+
+// removeEmptyFolders removes name and its parents, as far as they are empty folders.
+func removeEmptyFolders(root *os.Root, name string) {
+	for ; name != path.Dir(name); name = path.Dir(name) {
+		if info, err := root.Lstat(name); err == nil && info.IsDir() {
+			_ = root.Remove(name)
+		}
+	}
 }
 
 func writeEntry(ctx context.Context, store Store, root *os.Root, name string, e entry) error {
@@ -95,8 +110,11 @@ func writeEntry(ctx context.Context, store Store, root *os.Root, name string, e 
 	} else {
 		err = e.content.copyTo(ctx, store, f)
 	}
-	if err = errors.Join(err, f.Close()); err != nil || e.modifiedMs == 0 {
-		return err
+	if err = errors.Join(err, f.Close()); err == nil && e.modifiedMs != 0 {
+		err = root.Chtimes(name, time.Time{}, time.UnixMilli(e.modifiedMs)) // tools like make compare the times
 	}
-	return root.Chtimes(name, time.Time{}, time.UnixMilli(e.modifiedMs)) // tools like make compare the times
+	if err != nil {
+		_ = root.Remove(name)
+	}
+	return err
 }

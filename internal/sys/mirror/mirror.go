@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -40,6 +41,8 @@ type Tree struct {
 	Merge []string
 	// Replaced begins the names of files that go even there, because the sender has their content under other names.
 	Replaced string
+	// MayRemove narrows which of the files that the sender lacks are removed. It may be nil.
+	MayRemove func(path string) bool
 	// Omit are single files to exclude, which may be many.
 	Omit map[string]bool
 	// OnProgress gets bytes. It may be nil.
@@ -68,8 +71,14 @@ func (t Tree) has(path string) bool {
 // keepsSurplus reports whether the receiver keeps a file that the sender lacks.
 func (t Tree) keepsSurplus(path string) bool {
 	name := filepath.Base(path)
+	if atomicfile.IsTemporary(name) {
+		return false
+	}
+	if t.MayRemove != nil && !t.MayRemove(path) {
+		return true
+	}
 	isReplaced := t.Replaced != "" && strings.HasPrefix(name, t.Replaced)
-	return isWithin(path, t.Merge) && !isReplaced && !strings.HasPrefix(name, atomicfile.Prefix)
+	return isWithin(path, t.Merge) && !isReplaced
 }
 
 func (t Tree) listFiles() (files []file, err error) {
@@ -77,6 +86,9 @@ func (t Tree) listFiles() (files []file, err error) {
 		err = errors.Join(err, fs.WalkDir(os.DirFS(t.Dir), root, func(path string, entry fs.DirEntry, err error) error {
 			if errors.Is(err, fs.ErrNotExist) || !t.has(path) {
 				return nil
+			} else if err == nil && entry.Type() == fs.ModeSymlink && slices.Contains(t.Last, path) {
+				// It would not be sent, and the copy that comes back would overwrite what it leads to.
+				return fmt.Errorf("%s is a symbolic link: put what it leads to in its place", filepath.Join(t.Dir, path))
 			} else if err != nil || !entry.Type().IsRegular() {
 				return err
 			}
@@ -191,7 +203,7 @@ func (t Tree) update(in *gob.Decoder, out *gob.Encoder) error {
 	for path := range surplus {
 		if !t.keepsSurplus(path) {
 			err = errors.Join(err, os.Remove(filepath.Join(t.Dir, path)))
-			os.Remove(filepath.Join(t.Dir, filepath.Dir(path))) // if it is empty now
+			_ = syscall.Rmdir(filepath.Join(t.Dir, filepath.Dir(path))) // if it is empty now; os.Remove would take a link
 		}
 	}
 	return err

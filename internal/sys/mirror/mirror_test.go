@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/volley-batch/volley/internal/testing/foreigntest"
 )
 
 type contents = map[string]string
@@ -119,5 +121,20 @@ func TestReceiverKeepsToItsTree(t *testing.T) {
 			t.Errorf("%s was accepted", path)
 		}
 		wantContents(t, to, contents{})
+	}
+}
+
+func TestLinkedLogIsRefused(t *testing.T) {
+	t.Parallel()
+	linked := newTree(t, 1, contents{"s/x": "x"})
+	if err := os.Symlink(t.TempDir(), linked.Dir+"/s/a-log"); err != nil {
+		t.Fatal(err)
+	}
+	foreigntest.Plant(t, linked.Dir, "s/a-log/db")
+	other := newTree(t, 1, contents{"s/a-log/db": "new"})
+	for _, ends := range [][2]Tree{{linked, other}, {other, linked}} {
+		if _, err, _ := copyTree(ends[0], ends[1], 1<<30, nil); err == nil {
+			t.Error("the copy has succeeded")
+		}
 	}
 }
