@@ -121,5 +121,6 @@ nav:
       - Storage: storage.md
       - Performance: performance.md
       - Testing: testing.md
+      - Code that deletes: deleting.md
       - Changelog: repository/CHANGELOG.md
       - Vulnerabilities: repository/SECURITY.md
