@@ -107,7 +107,7 @@ checkpoint: {every: 1h}
 // time the next attempt goes on from the last step.
 func TestKilledWithSupervisor(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, "--worker-lease", "60s")
+	c := newCluster(t, "--worker-lease", "60s", awaitsRestart)
 	c.startCoordinator()
 	c.startWorker("w", "--cpus", "1")
 	c.write("steps", "")

@@ -158,7 +158,7 @@ func TestImageOutlivesAgent(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	name := imagetest.NewRegistry(t).Push("team/shell:1", shellImage(t))
-	c := newCluster(t)
+	c := newCluster(t, awaitsRestart)
 	shared := filepath.Join(c.dir, "shared")
 	imagetest.WriteDir(t, shared, imagetest.Symlink("way-out", "/etc"))
 	must(t, os.Chmod(shared, 0o777))

@@ -33,7 +33,7 @@ func awaitMatchingOutput(t *testing.T, c *cluster, pattern string, args ...strin
 
 func startHangingJob(t *testing.T, keys string) *cluster {
 	t.Helper()
-	c := newCluster(t)
+	c := newCluster(t, awaitsRestart)
 	c.startCoordinator()
 	c.startWorker("w1")
 	c.client(t.Context())

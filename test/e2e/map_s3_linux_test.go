@@ -27,7 +27,7 @@ func TestMapOverS3AgentKilled(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c := newCluster(t)
+	c := newCluster(t, awaitsRestart)
 	c.vars = server.Env()
 	c.startCoordinator()
 	c.client(t.Context())

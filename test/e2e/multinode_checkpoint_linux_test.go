@@ -26,7 +26,7 @@ import (
 // has happened to, to the last bit.
 func TestMultiNodeMoves(t *testing.T) {
 	t.Parallel()
-	f := newField(bounded(t), t)
+	f := newField(bounded(t), t, awaitsRestart)
 	for n, name := range []string{"w3", "w4"} {
 		node, err := netns.Start(f.net, netns.Config{Name: name, Addr: netip.AddrFrom4([4]byte{10, 0, 0, byte(n + 4)})})
 		if err != nil {

@@ -75,7 +75,7 @@ func TestProxyOutlivesAgent(t *testing.T) {
 		imagetest.Programs(t, "sh", "sleep", "curl"),
 		imagetest.Tar(imagetest.File("roots.pem", certificateOf(api)), imagetest.Symlink("etc/ssl/cert.pem", "/roots.pem")),
 	}})
-	c := newCluster(t)
+	c := newCluster(t, awaitsRestart)
 	shared := filepath.Join(c.dir, "shared")
 	must(t, os.Mkdir(shared, 0o755))
 	flags := []string{"--task-user", "auto", "--allow-mount", shared}

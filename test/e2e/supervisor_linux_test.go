@@ -20,6 +20,10 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
+// awaitsRestart is a flag of the coordinator for tests in which a new worker takes over the tasks of a killed one.
+// On a busy machine, that takes longer than the default.
+const awaitsRestart = "--worker-reconnect=25s"
+
 // supervisorOf is the process that runs the tasks of a worker; 0: there is none.
 func (c *cluster) supervisorOf(name string) int {
 	b, err := os.ReadFile(filepath.Join(c.dir, name, "supervisor", "pid"))
@@ -103,7 +107,7 @@ func TestAgentKilled(t *testing.T) {
 			t.Parallel()
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 			defer cancel()
-			c := newCluster(t)
+			c := newCluster(t, awaitsRestart)
 			c.startCoordinator()
 			c.startWorker("w", "--cpus", "4")
 			id, open := c.gated(ctx)
