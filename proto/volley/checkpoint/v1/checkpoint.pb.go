@@ -461,15 +461,19 @@ type NodeShare struct {
 	// The request of node 0 that this answers, or is. The largest uint64 means
 	// that the ranks of the node have ended.
 	Round uint64 `protobuf:"varint,1,opt,name=round,proto3" json:"round,omitempty"`
-	// The program vouches for the files: it has asked for the checkpoint, or has
-	// succeeded.
+	// The program vouches for the files: it has asked for the checkpoint, or all
+	// ranks of the node have exited with 0.
 	Vouched bool `protobuf:"varint,2,opt,name=vouched,proto3" json:"vouched,omitempty"`
 	// Each file that the directory has had in this attempt.
 	Writes []*FileWrites `protobuf:"bytes,3,rep,name=writes,proto3" json:"writes,omitempty"`
 	// The outputs that are still as they were restored.
 	UntouchedOutputs [][]byte `protobuf:"bytes,4,rep,name=untouched_outputs,json=untouchedOutputs,proto3" json:"untouched_outputs,omitempty"`
 	// Only from node 0: the writes of all nodes that are no longer compared.
-	Settled       []*FileWrites `protobuf:"bytes,5,rep,name=settled,proto3" json:"settled,omitempty"`
+	Settled []*FileWrites `protobuf:"bytes,5,rep,name=settled,proto3" json:"settled,omitempty"`
+	// Not set by the only node of a job, and by programs up to 0.5.0.
+	Log *FolderLog `protobuf:"bytes,6,opt,name=log,proto3" json:"log,omitempty"`
+	// The ranks have vouched after the stop signal, so their work is not done.
+	Stopped       bool `protobuf:"varint,7,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -539,6 +543,431 @@ func (x *NodeShare) GetSettled() []*FileWrites {
 	return nil
 }
 
+func (x *NodeShare) GetLog() *FolderLog {
+	if x != nil {
+		return x.Log
+	}
+	return nil
+}
+
+func (x *NodeShare) GetStopped() bool {
+	if x != nil {
+		return x.Stopped
+	}
+	return false
+}
+
+// FolderLog is what one node has seen happen in its checkpoint directory during
+// an attempt. Paths are relative to that directory, which is ".".
+type FolderLog struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In their order.
+	Changes []*FolderChange `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"`
+	// Sorted by path, and those of one path by age.
+	Versions []*FileVersion `protobuf:"bytes,2,rep,name=versions,proto3" json:"versions,omitempty"`
+	// The rounds that the program has asked for, in their order.
+	Commits []uint64 `protobuf:"varint,3,rep,packed,name=commits,proto3" json:"commits,omitempty"`
+	// The kernel has reported all changes, also those of short-lived folders.
+	Watched bool       `protobuf:"varint,4,opt,name=watched,proto3" json:"watched,omitempty"`
+	Clock   *NodeClock `protobuf:"bytes,5,opt,name=clock,proto3" json:"clock,omitempty"`
+	// The folders with content beside the directory, such as "../out.tmp".
+	FoldersBeside [][]byte `protobuf:"bytes,6,rep,name=folders_beside,json=foldersBeside,proto3" json:"folders_beside,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FolderLog) Reset() {
+	*x = FolderLog{}
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FolderLog) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FolderLog) ProtoMessage() {}
+
+func (x *FolderLog) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FolderLog.ProtoReflect.Descriptor instead.
+func (*FolderLog) Descriptor() ([]byte, []int) {
+	return file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *FolderLog) GetChanges() []*FolderChange {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+func (x *FolderLog) GetVersions() []*FileVersion {
+	if x != nil {
+		return x.Versions
+	}
+	return nil
+}
+
+func (x *FolderLog) GetCommits() []uint64 {
+	if x != nil {
+		return x.Commits
+	}
+	return nil
+}
+
+func (x *FolderLog) GetWatched() bool {
+	if x != nil {
+		return x.Watched
+	}
+	return false
+}
+
+func (x *FolderLog) GetClock() *NodeClock {
+	if x != nil {
+		return x.Clock
+	}
+	return nil
+}
+
+func (x *FolderLog) GetFoldersBeside() [][]byte {
+	if x != nil {
+		return x.FoldersBeside
+	}
+	return nil
+}
+
+// FolderChange is the removal or the renaming of a folder.
+type FolderChange struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Path  []byte                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// Empty: it was removed, or moved out of the directory.
+	RenamedTo []byte  `protobuf:"bytes,2,opt,name=renamed_to,json=renamedTo,proto3" json:"renamed_to,omitempty"`
+	At        *Moment `protobuf:"bytes,3,opt,name=at,proto3" json:"at,omitempty"`
+	// The folder has had a file on this node.
+	HadFiles      bool `protobuf:"varint,4,opt,name=had_files,json=hadFiles,proto3" json:"had_files,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FolderChange) Reset() {
+	*x = FolderChange{}
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FolderChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FolderChange) ProtoMessage() {}
+
+func (x *FolderChange) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FolderChange.ProtoReflect.Descriptor instead.
+func (*FolderChange) Descriptor() ([]byte, []int) {
+	return file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *FolderChange) GetPath() []byte {
+	if x != nil {
+		return x.Path
+	}
+	return nil
+}
+
+func (x *FolderChange) GetRenamedTo() []byte {
+	if x != nil {
+		return x.RenamedTo
+	}
+	return nil
+}
+
+func (x *FolderChange) GetAt() *Moment {
+	if x != nil {
+		return x.At
+	}
+	return nil
+}
+
+func (x *FolderChange) GetHadFiles() bool {
+	if x != nil {
+		return x.HadFiles
+	}
+	return false
+}
+
+// FileVersion is one content of a path.
+type FileVersion struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Path  []byte                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// As in File. Both numbers are 0 for a folder.
+	Mode       uint32  `protobuf:"varint,2,opt,name=mode,proto3" json:"mode,omitempty"`
+	Size       int64   `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`
+	ModifiedNs int64   `protobuf:"varint,4,opt,name=modified_ns,json=modifiedNs,proto3" json:"modified_ns,omitempty"`
+	Written    *Moment `protobuf:"bytes,5,opt,name=written,proto3" json:"written,omitempty"`
+	// Not set: it is still there, or was overwritten.
+	Removed *Moment `protobuf:"bytes,6,opt,name=removed,proto3" json:"removed,omitempty"`
+	// It says nothing about saves, like a log or a folder.
+	Incidental bool `protobuf:"varint,7,opt,name=incidental,proto3" json:"incidental,omitempty"`
+	// Of a small file that is gone by now, or the target of such a link.
+	Content       []byte `protobuf:"bytes,8,opt,name=content,proto3,oneof" json:"content,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FileVersion) Reset() {
+	*x = FileVersion{}
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FileVersion) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FileVersion) ProtoMessage() {}
+
+func (x *FileVersion) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FileVersion.ProtoReflect.Descriptor instead.
+func (*FileVersion) Descriptor() ([]byte, []int) {
+	return file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *FileVersion) GetPath() []byte {
+	if x != nil {
+		return x.Path
+	}
+	return nil
+}
+
+func (x *FileVersion) GetMode() uint32 {
+	if x != nil {
+		return x.Mode
+	}
+	return 0
+}
+
+func (x *FileVersion) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *FileVersion) GetModifiedNs() int64 {
+	if x != nil {
+		return x.ModifiedNs
+	}
+	return 0
+}
+
+func (x *FileVersion) GetWritten() *Moment {
+	if x != nil {
+		return x.Written
+	}
+	return nil
+}
+
+func (x *FileVersion) GetRemoved() *Moment {
+	if x != nil {
+		return x.Removed
+	}
+	return nil
+}
+
+func (x *FileVersion) GetIncidental() bool {
+	if x != nil {
+		return x.Incidental
+	}
+	return false
+}
+
+func (x *FileVersion) GetContent() []byte {
+	if x != nil {
+		return x.Content
+	}
+	return nil
+}
+
+// Moment says when a node has seen something happen.
+type Moment struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Bounds, in Unix nanoseconds by the clock of the node.
+	EarliestNs int64 `protobuf:"varint,1,opt,name=earliest_ns,json=earliestNs,proto3" json:"earliest_ns,omitempty"`
+	LatestNs   int64 `protobuf:"varint,2,opt,name=latest_ns,json=latestNs,proto3" json:"latest_ns,omitempty"`
+	// The last of FolderLog.commits before it; 0: none.
+	Commit uint64 `protobuf:"varint,3,opt,name=commit,proto3" json:"commit,omitempty"`
+	// How many of FolderLog.changes came before it.
+	Changes       uint32 `protobuf:"varint,4,opt,name=changes,proto3" json:"changes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Moment) Reset() {
+	*x = Moment{}
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Moment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Moment) ProtoMessage() {}
+
+func (x *Moment) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Moment.ProtoReflect.Descriptor instead.
+func (*Moment) Descriptor() ([]byte, []int) {
+	return file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Moment) GetEarliestNs() int64 {
+	if x != nil {
+		return x.EarliestNs
+	}
+	return 0
+}
+
+func (x *Moment) GetLatestNs() int64 {
+	if x != nil {
+		return x.LatestNs
+	}
+	return 0
+}
+
+func (x *Moment) GetCommit() uint64 {
+	if x != nil {
+		return x.Commit
+	}
+	return 0
+}
+
+func (x *Moment) GetChanges() uint32 {
+	if x != nil {
+		return x.Changes
+	}
+	return 0
+}
+
+// NodeClock relates the clock of a node to that of the store.
+type NodeClock struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Equal for nodes that read the same clock; empty: not known.
+	BootId string `protobuf:"bytes,1,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
+	// How far the store is ahead, and by how much that may be wrong.
+	OffsetNs int64 `protobuf:"varint,2,opt,name=offset_ns,json=offsetNs,proto3" json:"offset_ns,omitempty"`
+	ErrorNs  int64 `protobuf:"varint,3,opt,name=error_ns,json=errorNs,proto3" json:"error_ns,omitempty"`
+	// When that was measured, in Unix nanoseconds by the clock of the node.
+	MeasuredNs    int64 `protobuf:"varint,4,opt,name=measured_ns,json=measuredNs,proto3" json:"measured_ns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeClock) Reset() {
+	*x = NodeClock{}
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeClock) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeClock) ProtoMessage() {}
+
+func (x *NodeClock) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeClock.ProtoReflect.Descriptor instead.
+func (*NodeClock) Descriptor() ([]byte, []int) {
+	return file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *NodeClock) GetBootId() string {
+	if x != nil {
+		return x.BootId
+	}
+	return ""
+}
+
+func (x *NodeClock) GetOffsetNs() int64 {
+	if x != nil {
+		return x.OffsetNs
+	}
+	return 0
+}
+
+func (x *NodeClock) GetErrorNs() int64 {
+	if x != nil {
+		return x.ErrorNs
+	}
+	return 0
+}
+
+func (x *NodeClock) GetMeasuredNs() int64 {
+	if x != nil {
+		return x.MeasuredNs
+	}
+	return 0
+}
+
 // FileWrites counts the versions that one attempt has written to one path.
 type FileWrites struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -547,14 +976,16 @@ type FileWrites struct {
 	// The attempt began with a file at this path.
 	Restored bool `protobuf:"varint,3,opt,name=restored,proto3" json:"restored,omitempty"`
 	// CRC-32 of a small file that the attempt has written.
-	Checksum      uint32 `protobuf:"fixed32,4,opt,name=checksum,proto3" json:"checksum,omitempty"`
+	Checksum uint32 `protobuf:"fixed32,4,opt,name=checksum,proto3" json:"checksum,omitempty"`
+	// The file is a restored one that has only been renamed.
+	Moved         bool `protobuf:"varint,5,opt,name=moved,proto3" json:"moved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FileWrites) Reset() {
 	*x = FileWrites{}
-	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[6]
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -566,7 +997,7 @@ func (x *FileWrites) String() string {
 func (*FileWrites) ProtoMessage() {}
 
 func (x *FileWrites) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[6]
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -579,7 +1010,7 @@ func (x *FileWrites) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileWrites.ProtoReflect.Descriptor instead.
 func (*FileWrites) Descriptor() ([]byte, []int) {
-	return file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP(), []int{6}
+	return file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *FileWrites) GetPath() []byte {
@@ -610,6 +1041,13 @@ func (x *FileWrites) GetChecksum() uint32 {
 	return 0
 }
 
+func (x *FileWrites) GetMoved() bool {
+	if x != nil {
+		return x.Moved
+	}
+	return false
+}
+
 // Block is an object that holds file content.
 type Block struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -623,7 +1061,7 @@ type Block struct {
 
 func (x *Block) Reset() {
 	*x = Block{}
-	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[7]
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -635,7 +1073,7 @@ func (x *Block) String() string {
 func (*Block) ProtoMessage() {}
 
 func (x *Block) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[7]
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -648,7 +1086,7 @@ func (x *Block) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Block.ProtoReflect.Descriptor instead.
 func (*Block) Descriptor() ([]byte, []int) {
-	return file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP(), []int{7}
+	return file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Block) GetSha256() []byte {
@@ -696,7 +1134,7 @@ type File struct {
 
 func (x *File) Reset() {
 	*x = File{}
-	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[8]
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -708,7 +1146,7 @@ func (x *File) String() string {
 func (*File) ProtoMessage() {}
 
 func (x *File) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[8]
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -721,7 +1159,7 @@ func (x *File) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use File.ProtoReflect.Descriptor instead.
 func (*File) Descriptor() ([]byte, []int) {
-	return file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP(), []int{8}
+	return file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *File) GetPath() []byte {
@@ -792,7 +1230,7 @@ type Condemned struct {
 
 func (x *Condemned) Reset() {
 	*x = Condemned{}
-	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[9]
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -804,7 +1242,7 @@ func (x *Condemned) String() string {
 func (*Condemned) ProtoMessage() {}
 
 func (x *Condemned) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[9]
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -817,7 +1255,7 @@ func (x *Condemned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condemned.ProtoReflect.Descriptor instead.
 func (*Condemned) Descriptor() ([]byte, []int) {
-	return file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP(), []int{9}
+	return file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Condemned) GetSentences() []*Sentence {
@@ -840,7 +1278,7 @@ type Sentence struct {
 
 func (x *Sentence) Reset() {
 	*x = Sentence{}
-	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[10]
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -852,7 +1290,7 @@ func (x *Sentence) String() string {
 func (*Sentence) ProtoMessage() {}
 
 func (x *Sentence) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[10]
+	mi := &file_volley_checkpoint_v1_checkpoint_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -865,7 +1303,7 @@ func (x *Sentence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sentence.ProtoReflect.Descriptor instead.
 func (*Sentence) Descriptor() ([]byte, []int) {
-	return file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP(), []int{10}
+	return file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Sentence) GetTimeMs() int64 {
@@ -930,19 +1368,61 @@ const file_volley_checkpoint_v1_checkpoint_proto_rawDesc = "" +
 	"\x05Share\x124\n" +
 	"\x06commit\x18\x01 \x01(\v2\x1c.volley.checkpoint.v1.CommitR\x06commit\x12\x16\n" +
 	"\x06failed\x18\x02 \x01(\tR\x06failed\x123\n" +
-	"\x04node\x18\x03 \x01(\v2\x1f.volley.checkpoint.v1.NodeShareR\x04node\"\xde\x01\n" +
+	"\x04node\x18\x03 \x01(\v2\x1f.volley.checkpoint.v1.NodeShareR\x04node\"\xab\x02\n" +
 	"\tNodeShare\x12\x14\n" +
 	"\x05round\x18\x01 \x01(\x04R\x05round\x12\x18\n" +
 	"\avouched\x18\x02 \x01(\bR\avouched\x128\n" +
 	"\x06writes\x18\x03 \x03(\v2 .volley.checkpoint.v1.FileWritesR\x06writes\x12+\n" +
 	"\x11untouched_outputs\x18\x04 \x03(\fR\x10untouchedOutputs\x12:\n" +
-	"\asettled\x18\x05 \x03(\v2 .volley.checkpoint.v1.FileWritesR\asettled\"n\n" +
+	"\asettled\x18\x05 \x03(\v2 .volley.checkpoint.v1.FileWritesR\asettled\x121\n" +
+	"\x03log\x18\x06 \x01(\v2\x1f.volley.checkpoint.v1.FolderLogR\x03log\x12\x18\n" +
+	"\astopped\x18\a \x01(\bR\astopped\"\x9a\x02\n" +
+	"\tFolderLog\x12<\n" +
+	"\achanges\x18\x01 \x03(\v2\".volley.checkpoint.v1.FolderChangeR\achanges\x12=\n" +
+	"\bversions\x18\x02 \x03(\v2!.volley.checkpoint.v1.FileVersionR\bversions\x12\x18\n" +
+	"\acommits\x18\x03 \x03(\x04R\acommits\x12\x18\n" +
+	"\awatched\x18\x04 \x01(\bR\awatched\x125\n" +
+	"\x05clock\x18\x05 \x01(\v2\x1f.volley.checkpoint.v1.NodeClockR\x05clock\x12%\n" +
+	"\x0efolders_beside\x18\x06 \x03(\fR\rfoldersBeside\"\x8c\x01\n" +
+	"\fFolderChange\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\fR\x04path\x12\x1d\n" +
+	"\n" +
+	"renamed_to\x18\x02 \x01(\fR\trenamedTo\x12,\n" +
+	"\x02at\x18\x03 \x01(\v2\x1c.volley.checkpoint.v1.MomentR\x02at\x12\x1b\n" +
+	"\thad_files\x18\x04 \x01(\bR\bhadFiles\"\xa5\x02\n" +
+	"\vFileVersion\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\fR\x04path\x12\x12\n" +
+	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x12\n" +
+	"\x04size\x18\x03 \x01(\x03R\x04size\x12\x1f\n" +
+	"\vmodified_ns\x18\x04 \x01(\x03R\n" +
+	"modifiedNs\x126\n" +
+	"\awritten\x18\x05 \x01(\v2\x1c.volley.checkpoint.v1.MomentR\awritten\x126\n" +
+	"\aremoved\x18\x06 \x01(\v2\x1c.volley.checkpoint.v1.MomentR\aremoved\x12\x1e\n" +
+	"\n" +
+	"incidental\x18\a \x01(\bR\n" +
+	"incidental\x12\x1d\n" +
+	"\acontent\x18\b \x01(\fH\x00R\acontent\x88\x01\x01B\n" +
+	"\n" +
+	"\b_content\"x\n" +
+	"\x06Moment\x12\x1f\n" +
+	"\vearliest_ns\x18\x01 \x01(\x03R\n" +
+	"earliestNs\x12\x1b\n" +
+	"\tlatest_ns\x18\x02 \x01(\x03R\blatestNs\x12\x16\n" +
+	"\x06commit\x18\x03 \x01(\x04R\x06commit\x12\x18\n" +
+	"\achanges\x18\x04 \x01(\rR\achanges\"}\n" +
+	"\tNodeClock\x12\x17\n" +
+	"\aboot_id\x18\x01 \x01(\tR\x06bootId\x12\x1b\n" +
+	"\toffset_ns\x18\x02 \x01(\x03R\boffsetNs\x12\x19\n" +
+	"\berror_ns\x18\x03 \x01(\x03R\aerrorNs\x12\x1f\n" +
+	"\vmeasured_ns\x18\x04 \x01(\x03R\n" +
+	"measuredNs\"\x84\x01\n" +
 	"\n" +
 	"FileWrites\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\fR\x04path\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x1a\n" +
 	"\brestored\x18\x03 \x01(\bR\brestored\x12\x1a\n" +
-	"\bchecksum\x18\x04 \x01(\aR\bchecksum\"S\n" +
+	"\bchecksum\x18\x04 \x01(\aR\bchecksum\x12\x14\n" +
+	"\x05moved\x18\x05 \x01(\bR\x05moved\"S\n" +
 	"\x05Block\x12\x16\n" +
 	"\x06sha256\x18\x01 \x01(\fR\x06sha256\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\rR\x04size\x12\x1e\n" +
@@ -979,40 +1459,52 @@ func file_volley_checkpoint_v1_checkpoint_proto_rawDescGZIP() []byte {
 	return file_volley_checkpoint_v1_checkpoint_proto_rawDescData
 }
 
-var file_volley_checkpoint_v1_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_volley_checkpoint_v1_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_volley_checkpoint_v1_checkpoint_proto_goTypes = []any{
-	(*Head)(nil),       // 0: volley.checkpoint.v1.Head
-	(*Commit)(nil),     // 1: volley.checkpoint.v1.Commit
-	(*Note)(nil),       // 2: volley.checkpoint.v1.Note
-	(*Manifest)(nil),   // 3: volley.checkpoint.v1.Manifest
-	(*Share)(nil),      // 4: volley.checkpoint.v1.Share
-	(*NodeShare)(nil),  // 5: volley.checkpoint.v1.NodeShare
-	(*FileWrites)(nil), // 6: volley.checkpoint.v1.FileWrites
-	(*Block)(nil),      // 7: volley.checkpoint.v1.Block
-	(*File)(nil),       // 8: volley.checkpoint.v1.File
-	(*Condemned)(nil),  // 9: volley.checkpoint.v1.Condemned
-	(*Sentence)(nil),   // 10: volley.checkpoint.v1.Sentence
-	nil,                // 11: volley.checkpoint.v1.Note.MetricsEntry
+	(*Head)(nil),         // 0: volley.checkpoint.v1.Head
+	(*Commit)(nil),       // 1: volley.checkpoint.v1.Commit
+	(*Note)(nil),         // 2: volley.checkpoint.v1.Note
+	(*Manifest)(nil),     // 3: volley.checkpoint.v1.Manifest
+	(*Share)(nil),        // 4: volley.checkpoint.v1.Share
+	(*NodeShare)(nil),    // 5: volley.checkpoint.v1.NodeShare
+	(*FolderLog)(nil),    // 6: volley.checkpoint.v1.FolderLog
+	(*FolderChange)(nil), // 7: volley.checkpoint.v1.FolderChange
+	(*FileVersion)(nil),  // 8: volley.checkpoint.v1.FileVersion
+	(*Moment)(nil),       // 9: volley.checkpoint.v1.Moment
+	(*NodeClock)(nil),    // 10: volley.checkpoint.v1.NodeClock
+	(*FileWrites)(nil),   // 11: volley.checkpoint.v1.FileWrites
+	(*Block)(nil),        // 12: volley.checkpoint.v1.Block
+	(*File)(nil),         // 13: volley.checkpoint.v1.File
+	(*Condemned)(nil),    // 14: volley.checkpoint.v1.Condemned
+	(*Sentence)(nil),     // 15: volley.checkpoint.v1.Sentence
+	nil,                  // 16: volley.checkpoint.v1.Note.MetricsEntry
 }
 var file_volley_checkpoint_v1_checkpoint_proto_depIdxs = []int32{
 	1,  // 0: volley.checkpoint.v1.Head.commits:type_name -> volley.checkpoint.v1.Commit
 	2,  // 1: volley.checkpoint.v1.Commit.note:type_name -> volley.checkpoint.v1.Note
-	11, // 2: volley.checkpoint.v1.Note.metrics:type_name -> volley.checkpoint.v1.Note.MetricsEntry
-	7,  // 3: volley.checkpoint.v1.Manifest.blocks:type_name -> volley.checkpoint.v1.Block
-	8,  // 4: volley.checkpoint.v1.Manifest.files:type_name -> volley.checkpoint.v1.File
+	16, // 2: volley.checkpoint.v1.Note.metrics:type_name -> volley.checkpoint.v1.Note.MetricsEntry
+	12, // 3: volley.checkpoint.v1.Manifest.blocks:type_name -> volley.checkpoint.v1.Block
+	13, // 4: volley.checkpoint.v1.Manifest.files:type_name -> volley.checkpoint.v1.File
 	4,  // 5: volley.checkpoint.v1.Manifest.share:type_name -> volley.checkpoint.v1.Share
-	8,  // 6: volley.checkpoint.v1.Manifest.outputs:type_name -> volley.checkpoint.v1.File
+	13, // 6: volley.checkpoint.v1.Manifest.outputs:type_name -> volley.checkpoint.v1.File
 	1,  // 7: volley.checkpoint.v1.Share.commit:type_name -> volley.checkpoint.v1.Commit
 	5,  // 8: volley.checkpoint.v1.Share.node:type_name -> volley.checkpoint.v1.NodeShare
-	6,  // 9: volley.checkpoint.v1.NodeShare.writes:type_name -> volley.checkpoint.v1.FileWrites
-	6,  // 10: volley.checkpoint.v1.NodeShare.settled:type_name -> volley.checkpoint.v1.FileWrites
-	10, // 11: volley.checkpoint.v1.Condemned.sentences:type_name -> volley.checkpoint.v1.Sentence
-	7,  // 12: volley.checkpoint.v1.Sentence.blocks:type_name -> volley.checkpoint.v1.Block
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	11, // 9: volley.checkpoint.v1.NodeShare.writes:type_name -> volley.checkpoint.v1.FileWrites
+	11, // 10: volley.checkpoint.v1.NodeShare.settled:type_name -> volley.checkpoint.v1.FileWrites
+	6,  // 11: volley.checkpoint.v1.NodeShare.log:type_name -> volley.checkpoint.v1.FolderLog
+	7,  // 12: volley.checkpoint.v1.FolderLog.changes:type_name -> volley.checkpoint.v1.FolderChange
+	8,  // 13: volley.checkpoint.v1.FolderLog.versions:type_name -> volley.checkpoint.v1.FileVersion
+	10, // 14: volley.checkpoint.v1.FolderLog.clock:type_name -> volley.checkpoint.v1.NodeClock
+	9,  // 15: volley.checkpoint.v1.FolderChange.at:type_name -> volley.checkpoint.v1.Moment
+	9,  // 16: volley.checkpoint.v1.FileVersion.written:type_name -> volley.checkpoint.v1.Moment
+	9,  // 17: volley.checkpoint.v1.FileVersion.removed:type_name -> volley.checkpoint.v1.Moment
+	15, // 18: volley.checkpoint.v1.Condemned.sentences:type_name -> volley.checkpoint.v1.Sentence
+	12, // 19: volley.checkpoint.v1.Sentence.blocks:type_name -> volley.checkpoint.v1.Block
+	20, // [20:20] is the sub-list for method output_type
+	20, // [20:20] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_volley_checkpoint_v1_checkpoint_proto_init() }
@@ -1021,13 +1513,14 @@ func file_volley_checkpoint_v1_checkpoint_proto_init() {
 		return
 	}
 	file_volley_checkpoint_v1_checkpoint_proto_msgTypes[2].OneofWrappers = []any{}
+	file_volley_checkpoint_v1_checkpoint_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_checkpoint_v1_checkpoint_proto_rawDesc), len(file_volley_checkpoint_v1_checkpoint_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package folderlog
+
+import (
+	"iter"
+	"path"
+	"strings"
+)
+
+// parentFolder is the path of the folder in which the directory lies.
+const parentFolder = ".."
+
+func isOutside(name string) bool {
+	return name == parentFolder || strings.HasPrefix(name, parentFolder+"/")
+}
+
+// IsWithin reports whether name is folder, or lies below it.
+func IsWithin(name, folder string) bool {
+	if folder == "." {
+		return !isOutside(name)
+	}
+	rest, ok := strings.CutPrefix(name, folder)
+	return ok && (rest == "" || rest[0] == '/')
+}
+
+// rebase returns the path that name gets when a folder around it is renamed.
+func rebase(name, from, to string) string {
+	if from != "." {
+		name = strings.TrimPrefix(name, from)
+	}
+	return path.Join(to, name)
+}
+
+// pathAndParents yields name and the folders around it, up to ".".
+func pathAndParents(name string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for at := name; yield(at) && at != path.Dir(at); {
+			at = path.Dir(at)
+		}
+	}
+}
