@@ -34,11 +34,19 @@
 //
 // # Nodes that share files
 //
-// With MultiNode.share_files a checkpoint is the union of the directories of all nodes (uniteTrees in node_union.go), and
-// each node restores all of it. The program names no step. When its directory rests, the main node writes a request into
-// the store ([Node.RunRound]), and each node answers with its files and with how often it has seen each one written
-// ([WriteCounter]). The union is committed unless these counts show half a save (findFlaw in save_tally.go). Times
-// would not do: a rank that hangs before it writes its part leaves a directory that is as quiet as a complete one.
+// With MultiNode.share_files a checkpoint is what one shared folder would hold, and each node restores all of it. That is
+// promised to ranks that write distinct files, and that wait for each other when one removes or renames a folder.
+//
+// The program names no step. When its directory rests, the main node writes a request into the store ([Node.RunRound]).
+// Each node answers with its files, with how often it has seen each one written ([WriteCounter]), and with the log of
+// package folderlog. The logs put each file where the other nodes would have moved it (replayFolderChanges in shared_folder.go),
+// and the directories are united (uniteTrees in node_union.go). The union is committed unless the counts show half a save
+// (findFlaw in save_tally.go). Times would not do: a rank that hangs before it writes its part leaves a directory that is
+// as quiet as a complete one. Ranks that ask for the checkpoint, or exit with 0, are trusted further (findFlaw in node.go).
+//
+// A node does not see that rank 0 has renamed a folder, so its next save overwrites what a shared folder would keep. Such a
+// version comes from the last checkpoint, or from the log if it is small. Otherwise that earlier save is left out whole,
+// with a warning: refusing would end all checkpoints for as long as the program keeps that save.
 //
 // # Contents of a checkpoint
 //

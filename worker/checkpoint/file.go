@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/volley-batch/volley/internal/sys/filewriters"
 )
 
 // file is an entry of the checkpoint directory, as it was listed.
@@ -163,6 +165,16 @@ func (f *file) matches(now stamp) bool {
 // openFile opens a file for reading. It neither follows a final link nor blocks on a named pipe.
 func openFile(root *os.Root, path string) (*os.File, error) {
 	return root.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOFOLLOW, 0)
+}
+
+// isOpenForWriting is false where the system does not tell. Then only changes of the file count.
+func isOpenForWriting(root *os.Root, path string) (bool, error) {
+	f, err := openFile(root, path)
+	if err != nil {
+		return false, err
+	}
+	defer f.Close()
+	return filewriters.Exist(f), nil
 }
 
 // rereadPause is how long to wait for a file that is being written.

@@ -55,7 +55,7 @@ func (h *History) Last() *checkpointv1.Commit { return lastCommit(h.head) }
 // DirName names the working directory in which the checkpoints were written; empty: it is not known.
 func (h *History) DirName() string { return h.head.GetDirName() }
 
-// RemoveLargeSavedFiles frees the space of the large files that the last checkpoint has.
+// RemoveLargeSavedFiles frees the space of the large files that the last checkpoint has as they are now.
 func (h *History) RemoveLargeSavedFiles(dir string) {
 	root, err := h.openRoot(dir)
 	if err != nil {
@@ -63,7 +63,11 @@ func (h *History) RemoveLargeSavedFiles(dir string) {
 	}
 	defer root.Close() //nolint:errcheck // nothing was written through it
 	for _, f := range h.stored.committed {
-		if f.mode.IsRegular() && !f.isSmall() {
+		if !f.mode.IsRegular() || f.isSmall() {
+			continue
+		}
+		info, err := root.Lstat(f.path)
+		if err == nil && info.Size() == f.stamp.size && info.ModTime().UnixNano() == f.stamp.modified {
 			_ = root.Remove(f.path) // else it goes with its job
 		}
 	}

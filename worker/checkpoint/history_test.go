@@ -374,3 +374,21 @@ func TestOpenFails(t *testing.T) {
 		t.Errorf("%v, %v", l, err)
 	}
 }
+
+func TestOnlySavedVersionsAreRemoved(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	h := open(t, NewRepo(openDir(t)), 1)
+	large := noise(1, smallFileBytes)
+	if err := errors.Join(overwrite(dir, "saved.pt", large), overwrite(dir, "changed.pt", large)); err != nil {
+		t.Fatal(err)
+	}
+	commit(t, h, dir, nil)
+	if err := errors.Join(overwrite(dir, "changed.pt", large+"more"), overwrite(dir, "new.pt", large)); err != nil {
+		t.Fatal(err)
+	}
+	want := shown(t, dir)
+	delete(want, "saved.pt")
+	h.RemoveLargeSavedFiles(dir)
+	same(t, shown(t, dir), want)
+}

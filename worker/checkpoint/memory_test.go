@@ -23,6 +23,8 @@ type memory struct {
 	time    time.Time
 	n       int
 	objects map[string]stored
+	// followsClock: it has the time of the process instead.
+	followsClock bool
 }
 
 type stored struct {
@@ -33,6 +35,9 @@ type stored struct {
 func (m *memory) now() time.Time {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if m.followsClock {
+		return time.Now()
+	}
 	m.time = m.time.Add(time.Microsecond)
 	return m.time
 }
@@ -70,6 +75,9 @@ func (m *memory) Put(_ context.Context, key string, body io.ReadSeeker, cond obj
 	}
 	m.n++
 	o = stored{objstore.Object{Key: key, Size: int64(len(data)), Tag: fmt.Sprint(m.n), Changed: m.time}, data}
+	if m.followsClock {
+		o.Changed = time.Now()
+	}
 	m.objects[key] = o
 	return o.Object, nil
 }

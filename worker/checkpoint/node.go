@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/sys/bootid"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
 )
@@ -25,6 +26,32 @@ var ErrNoWholeSave = errors.New("the ranks have no whole save")
 
 // finalRound is that of a node whose ranks have ended. Its share answers all later rounds.
 const finalRound = math.MaxUint64
+
+// occasion is that of a checkpoint. It decides how far the files are taken on trust.
+type occasion int
+
+const (
+	atRest       occasion = iota // the ranks run, and their files have rested
+	afterFailure                 // some rank has failed, or was killed
+	afterStop                    // all have exited with 0, some of them after the stop signal
+	afterSuccess
+	onRequest
+)
+
+func (o occasion) isVouched() bool { return o != atRest && o != afterFailure }
+
+func occasionOfEnd(shares []*checkpointv1.Manifest) occasion {
+	end := afterSuccess
+	for _, m := range shares {
+		switch node := m.GetShare().GetNode(); {
+		case !node.GetVouched():
+			return afterFailure
+		case node.GetStopped():
+			end = afterStop
+		}
+	}
+	return end
+}
 
 // NodePlace is the place of a node in its attempt.
 type NodePlace struct {
@@ -44,15 +71,22 @@ type Node struct {
 	// round is the last one that this node has started or answered.
 	round    uint64
 	conflict string
+	// warning is sharedFolder.warning of the last checkpoint that this node has made.
+	warning string
+	bootID  string
+	clock   *checkpointv1.NodeClock // nil: not measured yet
 }
 
 // NewNode returns the view of the node whose directory counter watches.
 func NewNode(h *History, place NodePlace, counter *WriteCounter) *Node {
-	return &Node{history: h, place: place, counter: counter, judge: saveJudge{ranks: int(place.Ranks)}}
+	return &Node{history: h, place: place, counter: counter, judge: saveJudge{ranks: int(place.Ranks)}, bootID: bootid.Read()}
 }
 
 // Conflict names a file that nodes have written differently in a checkpoint that this one has made; empty: none.
 func (n *Node) Conflict() string { return n.conflict }
+
+// Warning says how the last checkpoint that this node has made differs from a shared folder; empty: in nothing that is known.
+func (n *Node) Warning() string { return strings.ToValidUTF8(n.warning, "?") }
 
 func (n *Node) keyPrefix() string {
 	return manifestKey(n.history.name, fmt.Sprintf("%d.", n.history.attempt.Lease))
@@ -63,16 +97,29 @@ func (n *Node) requestKey() string { return n.keyPrefix() + "node-request" }
 func (n *Node) shareKey(node uint32) string { return fmt.Sprintf("%snode-%d", n.keyPrefix(), node) }
 
 // RunRound asks all nodes for their files, and returns the checkpoint that has them; nil: there are none. It is for the
-// main node. With a note the program vouches for the files, and otherwise the error may be ErrNoWholeSave.
+// main node. With a note the program vouches for the files. The error may be ErrNoWholeSave.
 func (n *Node) RunRound(ctx context.Context, note *checkpointv1.Note) (*checkpointv1.Commit, error) {
 	n.round = max(n.round+1, uint64(n.history.repo.now().UnixNano())) // also new after a restart of the worker
-	own := &checkpointv1.NodeShare{Round: n.round, Vouched: note != nil}
+	shares, err := n.gatherShares(ctx, note != nil)
+	if err != nil {
+		n.counter.withdrawCommit(n.round)
+		return nil, err
+	}
+	if note == nil {
+		return n.commitShares(ctx, shares, nil, atRest)
+	}
+	return n.commitShares(ctx, shares, note, onRequest)
+}
+
+// gatherShares blocks until all nodes have answered n.round.
+func (n *Node) gatherShares(ctx context.Context, isVouched bool) ([]*checkpointv1.Manifest, error) {
+	own := &checkpointv1.NodeShare{Round: n.round, Vouched: isVouched}
 	files, err := n.counter.takeSnapshot(own, &n.history.stored)
 	if err != nil {
 		return nil, err
 	}
 	if n.place.Nodes > 1 {
-		request := &checkpointv1.Share{Node: &checkpointv1.NodeShare{Round: n.round, Vouched: note != nil}}
+		request := &checkpointv1.Share{Node: &checkpointv1.NodeShare{Round: n.round, Vouched: isVouched}}
 		if err := n.writeShare(ctx, n.requestKey(), &checkpointv1.Manifest{Share: request}); err != nil {
 			return nil, err
 		}
@@ -87,7 +134,7 @@ func (n *Node) RunRound(ctx context.Context, note *checkpointv1.Note) (*checkpoi
 			return nil, err
 		}
 		if !slices.Contains(shares, nil) {
-			return n.commitShares(ctx, shares, note, note != nil)
+			return shares, nil
 		}
 		if err := backoff.Sleep(ctx); err != nil {
 			return nil, err
@@ -112,7 +159,15 @@ func (n *Node) AnswerRound(ctx context.Context) error {
 // CommitAtEnd adds the share of a node whose ranks have ended. It waits for nobody: the last node makes the checkpoint,
 // and the others get nil.
 func (n *Node) CommitAtEnd(ctx context.Context, hasSucceeded bool) (*checkpointv1.Commit, error) {
-	own := &checkpointv1.NodeShare{Round: finalRound, Vouched: hasSucceeded}
+	return n.commitFinalShare(ctx, &checkpointv1.NodeShare{Round: finalRound, Vouched: hasSucceeded})
+}
+
+// CommitAfterStop is CommitAtEnd for a node whose ranks have all exited with 0 after the stop signal. They vouch for their files.
+func (n *Node) CommitAfterStop(ctx context.Context) (*checkpointv1.Commit, error) {
+	return n.commitFinalShare(ctx, &checkpointv1.NodeShare{Round: finalRound, Vouched: true, Stopped: true})
+}
+
+func (n *Node) commitFinalShare(ctx context.Context, own *checkpointv1.NodeShare) (*checkpointv1.Commit, error) {
 	for name, count := range n.judge.settled {
 		own.Settled = append(own.Settled, &checkpointv1.FileWrites{Path: []byte(name), Count: uint32(count)})
 	}
@@ -127,8 +182,7 @@ func (n *Node) CommitAtEnd(ctx context.Context, hasSucceeded bool) (*checkpointv
 	for _, w := range shares[n.place.Main].GetShare().GetNode().GetSettled() {
 		n.judge.settled[string(w.GetPath())] = int(w.GetCount())
 	}
-	isVouched := !slices.ContainsFunc(shares, func(m *checkpointv1.Manifest) bool { return !m.GetShare().GetNode().GetVouched() })
-	c, err := n.commitShares(ctx, shares, nil, isVouched)
+	c, err := n.commitShares(ctx, shares, nil, occasionOfEnd(shares))
 	if err == nil {
 		n.deleteShares(ctx)
 	}
@@ -209,11 +263,43 @@ func (n *Node) uploadShare(ctx context.Context, share *checkpointv1.NodeShare, s
 			share.UntouchedOutputs = append(share.UntouchedOutputs, []byte(f.path))
 		}
 	}
+	if err := n.addClock(ctx, share); err != nil {
+		return nil, err
+	}
 	m, c := manifestWithOutputs(files, outputs)
 	c.Sent = sent
 	c.UntilMs = untilMs
 	m.Share = &checkpointv1.Share{Commit: c, Node: share}
 	return m, nil
+}
+
+// addClock completes the log of a share. The store is all that nodes have in common, so each compares its clock with the
+// time that the store gives to a new object.
+func (n *Node) addClock(ctx context.Context, share *checkpointv1.NodeShare) error {
+	const (
+		validFor   = time.Minute
+		resolution = time.Second // of times in S3
+	)
+	if n.place.Nodes == 1 {
+		share.Log = nil
+		return nil
+	}
+	began := n.counter.now()
+	if began.Sub(time.Unix(0, n.clock.GetMeasuredNs())).Abs() > validFor {
+		key := n.shareKey(n.place.Number) + "-clock"
+		if err := n.writeShare(ctx, key, &checkpointv1.Manifest{Share: &checkpointv1.Share{}}); err != nil {
+			return err
+		}
+		took := n.counter.now().Sub(began)
+		o, err := readObject(ctx, n.history.repo.store, key, &checkpointv1.Manifest{})
+		if err != nil {
+			return err
+		}
+		offset := o.Changed.Add(resolution / 2).Sub(began.Add(took / 2))
+		n.clock = &checkpointv1.NodeClock{BootId: n.bootID, OffsetNs: int64(offset), ErrorNs: int64(resolution+took) / 2, MeasuredNs: began.UnixNano()}
+	}
+	share.Log.Clock = n.clock
+	return nil
 }
 
 // refreshHead learns of the checkpoints that other nodes have made, and of a store that has lost them.
@@ -255,12 +341,12 @@ func (n *Node) readShare(ctx context.Context, node uint32, into **checkpointv1.M
 }
 
 // commitShares makes a checkpoint of the shares of all nodes, if they are of one save.
-func (n *Node) commitShares(ctx context.Context, shares []*checkpointv1.Manifest, note *checkpointv1.Note, isVouched bool) (*checkpointv1.Commit, error) {
+func (n *Node) commitShares(ctx context.Context, shares []*checkpointv1.Manifest, note *checkpointv1.Note, why occasion) (*checkpointv1.Commit, error) {
 	h := n.history
 	if err := n.refreshHead(ctx); err != nil {
 		return nil, err
 	}
-	if !isVouched && h.HasExplicitCommit() {
+	if !why.isVouched() && h.HasExplicitCommit() {
 		return h.Last(), nil
 	}
 	var dirs, outputDirs []nodeTree
@@ -274,9 +360,25 @@ func (n *Node) commitShares(ctx context.Context, shares []*checkpointv1.Manifest
 		outputDirs = append(outputDirs, outputs)
 		sent += m.GetShare().GetCommit().GetSent()
 	}
-	files, err := n.findWholeSave(dirs, isVouched)
+	before, committed, err := n.readLastCheckpoint(ctx)
 	if err != nil {
 		return nil, err
+	}
+	shared := replayFolderChanges(dirs, committed)
+	files, flaw := n.findWholeSave(shared, why)
+	if flaw != "" {
+		return nil, fmt.Errorf("%w: %s", ErrNoWholeSave, strings.ToValidUTF8(flaw, "?"))
+	}
+	if why == afterFailure {
+		files = withoutNextVersions(shared, files)
+	}
+	fromLogs := slices.DeleteFunc(slices.Clone(files), func(f *file) bool { return f.copied == nil })
+	if err := (&uploader{blocks: h.repo.blocks, streams: maxStreams}).uploadFiles(ctx, fromLogs); err != nil {
+		return nil, err
+	}
+	n.warning = shared.warning
+	if shared.flaw != "" {
+		n.warning = "the last checkpoint may be incomplete, since " + shared.flaw
 	}
 	outputs, _ := uniteTrees(outputDirs) // the job's result names their conflicts
 	m, c := manifestWithOutputs(files, outputs)
@@ -287,42 +389,60 @@ func (n *Node) commitShares(ctx context.Context, shares []*checkpointv1.Manifest
 	c.Note = note
 	c.Sent = min(sent, c.GetBytes())
 	c.UntilMs = shares[n.place.Main].GetShare().GetCommit().GetUntilMs()
-	return n.commitUnion(ctx, m, c)
+	return n.commitUnion(ctx, before, m, c)
 }
 
-// findWholeSave returns the union of the directories. Of ranks that have died in a save, that of the step before will do.
-func (n *Node) findWholeSave(dirs []nodeTree, isVouched bool) ([]*file, error) {
-	followRenames(dirs)
-	files, conflict := uniteTrees(dirs)
-	flaw := ""
-	if !isVouched {
-		flaw = n.judge.findFlaw(dirs, files, n.history.repo.now())
+// readLastCheckpoint returns nothing if there is none.
+func (n *Node) readLastCheckpoint(ctx context.Context) (m *checkpointv1.Manifest, files []*file, err error) {
+	h := n.history
+	if h.Last() != nil {
+		m, err = h.repo.readManifest(ctx, h.name, h.Last())
 	}
+	if err == nil {
+		files, err = filesOf(m)
+	}
+	return m, files, err
+}
+
+// findWholeSave returns the union of the directories, or why it is no whole save. Of ranks that have died in a save, that of
+// the step before will do.
+func (n *Node) findWholeSave(shared *sharedFolder, why occasion) (_ []*file, flaw string) {
+	if shared.flaw != "" && why != afterSuccess { // after which nothing else would keep the files
+		return nil, shared.flaw
+	}
+	files, conflict := uniteTrees(shared.trees)
+	flaw = n.findFlaw(shared, files, why)
 	if flaw == "" {
 		n.conflict = cmp.Or(n.conflict, conflict)
-		return files, nil
+		return files, ""
 	}
-	if earlier, ok := withoutNewestStep(dirs); ok && n.round == finalRound {
+	if earlier, ok := withoutNewestStep(shared.trees); ok && n.round == finalRound {
 		files, _ = uniteTrees(earlier)
-		if tallySaves(earlier, files, n.judge.ranks, n.judge.settled).findFlaw() == "" {
-			return files, nil
+		if cmp.Or(findUnfinishedTidying(shared, files), tallySaves(earlier, files, n.judge.ranks, n.judge.settled).findFlaw()) == "" {
+			return files, ""
 		}
 	}
-	return nil, fmt.Errorf("%w: %s", ErrNoWholeSave, flaw)
+	return nil, flaw
+}
+
+func (n *Node) findFlaw(shared *sharedFolder, files []*file, why occasion) string {
+	switch why {
+	case onRequest, afterSuccess:
+		return ""
+	case afterStop:
+		return cmp.Or(findUnfinishedTidying(shared, files), findRankWithoutNewPart(shared, files, tallySaves(shared.trees, files, n.judge.ranks, n.judge.settled)))
+	}
+	flaw := n.judge.findFlaw(shared.trees, files, n.history.repo.now())
+	if why == atRest && len(patternsOfFilledFolders(files)) > 0 {
+		return flaw
+	}
+	return cmp.Or(flaw, findUnfinishedTidying(shared, files), findHalfFilledFolder(shared, files))
 }
 
 // commitUnion adds c to the head. If only outputs have changed, the newest checkpoint gets them instead.
-func (n *Node) commitUnion(ctx context.Context, m *checkpointv1.Manifest, c *checkpointv1.Commit) (*checkpointv1.Commit, error) {
+func (n *Node) commitUnion(ctx context.Context, before, m *checkpointv1.Manifest, c *checkpointv1.Commit) (*checkpointv1.Commit, error) {
 	h := n.history
 	last := h.Last()
-	var before *checkpointv1.Manifest
-	var err error
-	if last != nil {
-		before, err = h.repo.readManifest(ctx, h.name, last)
-	}
-	if err != nil {
-		return nil, err
-	}
 	isSameSave := c.GetNote() == nil && haveSameVersions(before.GetFiles(), m.GetFiles())
 	if isSameSave && (last == nil || haveSameVersions(before.GetOutputs(), m.GetOutputs())) {
 		return last, nil
@@ -334,7 +454,7 @@ func (n *Node) commitUnion(ctx context.Context, m *checkpointv1.Manifest, c *che
 		return nil, err
 	}
 	var unused []string
-	err = h.updateHead(ctx, func(head *checkpointv1.Head) {
+	err := h.updateHead(ctx, func(head *checkpointv1.Head) {
 		switch newest := lastCommit(head); {
 		case newest.GetManifest() == c.GetManifest(): // applied already; the response was lost
 		case newest.GetManifest() != last.GetManifest(): // another node has ended at the same time

@@ -46,6 +46,7 @@ func (a *twoNodes) checkNoError(err error) {
 func (a *twoNodes) newCounter(dir string) *WriteCounter {
 	counter := NewWriteCounter(dir, Attempt{LastQuietFile: dir + ".counts"}, func(*os.Root, string) (bool, bool) { return false, false })
 	counter.now = func() time.Time { return a.now }
+	a.Cleanup(counter.stopWatching)
 	return counter
 }
 

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
+	"github.com/volley-batch/volley/worker/internal/folderlog"
 )
 
 // nodeTree is what one node has of a directory.
@@ -18,6 +19,10 @@ type nodeTree struct {
 	files []*file
 	// writes has each path that the node has had in this attempt.
 	writes map[string]*checkpointv1.FileWrites
+	// log is nil for outputs, for the only node, and from an older worker.
+	log *checkpointv1.FolderLog
+	// clearedBy has the paths that the node still has although another node has tidied their folder, and that folder.
+	clearedBy map[string]string
 }
 
 // isGiven reports whether the attempt began with a path, and has at most appended to it.
@@ -25,12 +30,36 @@ func (t nodeTree) isGiven(name string) bool {
 	return t.writes[name].GetRestored() && t.writes[name].GetCount() == 0
 }
 
+// isInherited reports whether the file at a path is from an earlier attempt, under this name or another.
+func (t nodeTree) isInherited(name string) bool { return t.isGiven(name) || t.writes[name].GetMoved() }
+
+// presenceOf takes nil for a path that the node no longer has.
+func (t nodeTree) presenceOf(f *file) folderlog.Presence {
+	switch {
+	case f == nil:
+		return folderlog.Absent
+	case t.isGiven(f.path):
+		return folderlog.Restored
+	}
+	return folderlog.Written
+}
+
+// countArrival counts a version that another node's renaming has brought to a path; empty: it was removed.
+func (t nodeTree) countArrival(name string, isWritten bool) {
+	if name == "" {
+		return
+	}
+	w := t.writes[name]
+	isMoved := !isWritten && (w.GetCount() == 0 || w.GetMoved())
+	t.writes[name] = &checkpointv1.FileWrites{Count: w.GetCount() + 1, Restored: w.GetRestored(), Checksum: w.GetChecksum(), Moved: isMoved}
+}
+
 // treesOfShare returns the checkpoint directory and the outputs of a node.
 func treesOfShare(m *checkpointv1.Manifest) (dir, outputs nodeTree, _ error) {
 	dirFiles, dirErr := filesOf(m)
 	outputFiles, outputsErr := outputsOf(m)
-	dir = nodeTree{dirFiles, map[string]*checkpointv1.FileWrites{}}
-	outputs = nodeTree{outputFiles, map[string]*checkpointv1.FileWrites{}}
+	dir = nodeTree{files: dirFiles, writes: map[string]*checkpointv1.FileWrites{}, log: m.GetShare().GetNode().GetLog()}
+	outputs = nodeTree{files: outputFiles, writes: map[string]*checkpointv1.FileWrites{}}
 	for _, w := range m.GetShare().GetNode().GetWrites() {
 		dir.writes[string(w.GetPath())] = w
 	}
@@ -74,12 +103,10 @@ func uniteTrees(trees []nodeTree) (union []*file, conflict string) {
 	return union, conflict
 }
 
-// isRemoved reports whether one node has removed a path for all: a restored file that nobody has written again, or the
-// folder of an old step, which programs leave to rank 0.
+// isRemoved reports whether one node has removed a restored file, which nobody has written again.
 func isRemoved(trees []nodeTree, versions []nodeFile) bool {
-	first := versions[0]
-	if first.mode.IsDir() {
-		return first.node > 0 && trees[0].writes[first.path] != nil && !temporaryRE.MatchString(first.path)
+	if versions[0].mode.IsDir() {
+		return false
 	}
 	isWritten := slices.ContainsFunc(versions, func(v nodeFile) bool { return !trees[v.node].isGiven(v.path) })
 	return !isWritten && len(versions) < len(trees)
@@ -89,7 +116,7 @@ func isRemoved(trees []nodeTree, versions []nodeFile) bool {
 func chooseVersion(trees []nodeTree, versions []nodeFile) nodeFile {
 	longest := versions[0]
 	for _, v := range versions {
-		if !trees[v.node].isGiven(v.path) {
+		if !trees[v.node].isInherited(v.path) {
 			return v
 		}
 		if v.stamp.size > longest.stamp.size {
@@ -101,7 +128,7 @@ func chooseVersion(trees []nodeTree, versions []nodeFile) nodeFile {
 
 func areInConflict(trees []nodeTree, chosen, other nodeFile) bool {
 	switch name := chosen.path; {
-	case other.node == chosen.node, trees[other.node].isGiven(name), isByproduct(name):
+	case other.node == chosen.node, trees[other.node].isInherited(name), isByproduct(name):
 		return false
 	case chosen.mode.Type() != other.mode.Type(), chosen.stamp.size != other.stamp.size, chosen.target != other.target:
 		return true
@@ -121,7 +148,12 @@ func withoutNewestStep(trees []nodeTree) (earlier []nodeTree, ok bool) {
 		}
 	}
 	for _, t := range trees {
-		t.files = slices.DeleteFunc(slices.Clone(t.files), func(f *file) bool { return stepOf(f.path) == newest })
+		isEmptied := map[string]bool{}
+		for _, f := range t.files {
+			wasEmptied, isKnown := isEmptied[path.Dir(f.path)]
+			isEmptied[path.Dir(f.path)] = (wasEmptied || !isKnown) && stepOf(f.path) == newest
+		}
+		t.files = slices.DeleteFunc(slices.Clone(t.files), func(f *file) bool { return stepOf(f.path) == newest || isEmptied[f.path] })
 		t.writes = maps.Clone(t.writes)
 		maps.DeleteFunc(t.writes, func(name string, _ *checkpointv1.FileWrites) bool { return stepOf(name) == newest })
 		earlier = append(earlier, t)
@@ -131,9 +163,9 @@ func withoutNewestStep(trees []nodeTree) (earlier []nodeTree, ok bool) {
 	})
 }
 
-// followRenames gives the temporary folders of all nodes the names that they have got on the first: programs leave that
-// to rank 0. It changes the trees.
-func followRenames(trees []nodeTree) {
+// guessRenamings gives the temporary folders of all nodes the names that they have got on the first. It is for a first
+// node whose log may lack renamings, and changes the trees.
+func guessRenamings(trees []nodeTree) {
 	for node := 1; node < len(trees); node++ {
 		t := &trees[node]
 		moved := map[string]*file{}

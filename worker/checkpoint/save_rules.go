@@ -124,6 +124,11 @@ func findLateFile(t *saveTally) string {
 			bySaves[k.saves] = k
 		}
 	}
+	for _, k := range t.goneKinds {
+		if k.isInEverySave() && slices.ContainsFunc(k.paths, func(p countedPath) bool { return t.awaited[p.name] }) {
+			bySaves[k.saves] = k
+		}
+	}
 	for _, saves := range slices.Sorted(maps.Keys(bySaves)) {
 		if ahead := bySaves[saves+1]; ahead != nil {
 			return fmt.Sprintf("%s is one save behind %s", bySaves[saves].glob(), ahead.glob())

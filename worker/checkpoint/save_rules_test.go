@@ -17,7 +17,7 @@ import (
 // parseTrees reads nodes such as "a.pt:2 *b.pt:0 | -c.pt:1": paths with their versions, * if restored, - if gone.
 func parseTrees(text string) (trees []nodeTree) {
 	for node := range strings.SplitSeq(text, "|") {
-		tree := nodeTree{writes: map[string]*checkpointv1.FileWrites{}}
+		tree := nodeTree{writes: map[string]*checkpointv1.FileWrites{}, log: &checkpointv1.FolderLog{}}
 		for word := range strings.FieldsSeq(node) {
 			name, versions, _ := strings.Cut(strings.TrimLeft(word, "-*"), ":")
 			count, _ := strconv.Atoi(versions)
@@ -25,6 +25,9 @@ func parseTrees(text string) (trees []nodeTree) {
 				tree.writes[name] = &checkpointv1.FileWrites{Count: uint32(count), Restored: strings.Contains(word, "*")}
 				if word[0] != '-' {
 					tree.files = append(tree.files, &file{path: name, mode: mode, offset: uint32(len(trees))})
+				}
+				if word[0] == '-' && mode.IsDir() {
+					tree.log.Changes = append(tree.log.Changes, &checkpointv1.FolderChange{Path: []byte(name)})
 				}
 				name = path.Dir(name)
 			}
@@ -88,7 +91,7 @@ func TestSaveRules(t *testing.T) {
 		{"DeepSpeed's first save begins", "s/mp_rank_00_model_states.pt:1 |", 2, "the beginning of one"},
 	} {
 		trees := parseTrees(c.nodes)
-		followRenames(trees)
+		replayFolderChanges(trees, nil)
 		union, _ := uniteTrees(trees)
 		got := tallySaves(trees, union, c.ranks, nil).findFlaw()
 		if !strings.Contains(got, c.flaw) || (got == "") != (c.flaw == "") {
@@ -108,7 +111,9 @@ func TestUniteTrees(t *testing.T) {
 		"| only/b:1":                  "only@1 only/b@1",
 		"clash:1 | clash/b:1 other:1": "clash@0 other@1",
 	} {
-		union, _ := uniteTrees(parseTrees(nodes))
+		trees := parseTrees(nodes)
+		replayFolderChanges(trees, nil)
+		union, _ := uniteTrees(trees)
 		var got []string
 		for _, f := range union {
 			got = append(got, fmt.Sprintf("%s@%d", f.path, f.offset))

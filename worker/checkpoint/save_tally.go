@@ -18,6 +18,8 @@ type saveTally struct {
 	written []string
 	// kinds have a file that is present, and goneKinds have none. Both are in the order of their patterns.
 	kinds, goneKinds []*fileKind
+	// awaited has the paths that one node has cleared away for another, from a folder that is in use again.
+	awaited map[string]bool
 }
 
 // findFlaw returns the reason of the first rule that has one.
@@ -43,7 +45,7 @@ func (t *saveTally) versionCounts() map[string]int {
 
 // tallySaves counts the versions that came after those in settled.
 func tallySaves(trees []nodeTree, union []*file, ranks int, settled map[string]int) *saveTally {
-	t := &saveTally{nodes: len(trees), ranks: ranks, present: map[string]bool{}}
+	t := &saveTally{nodes: len(trees), ranks: ranks, present: map[string]bool{}, awaited: findAwaitedPaths(trees, union)}
 	paths := countPaths(trees, settled)
 	kinds := map[string]*fileKind{}
 	for _, f := range union {
@@ -79,6 +81,20 @@ func tallySaves(trees []nodeTree, union []*file, ranks int, settled map[string]i
 	return t
 }
 
+func findAwaitedPaths(trees []nodeTree, union []*file) map[string]bool {
+	inUse := map[string]bool{}
+	for _, f := range union {
+		inUse[path.Dir(f.path)] = true
+	}
+	awaited := map[string]bool{}
+	for _, tree := range trees {
+		for name, folder := range tree.clearedBy {
+			awaited[name] = inUse[folder]
+		}
+	}
+	return awaited
+}
+
 func countPaths(trees []nodeTree, settled map[string]int) map[string]countedPath {
 	paths := map[string]countedPath{}
 	for node, tree := range slices.Backward(trees) {
@@ -91,7 +107,10 @@ func countPaths(trees []nodeTree, settled map[string]int) map[string]countedPath
 					p.numbers = append(p.numbers, number)
 				}
 			}
-			if w.GetCount() > 0 {
+			switch {
+			case w.GetMoved() && p.writer < 0: // any node may have written it, in an earlier attempt
+				p.versions = int(w.GetCount()) - settled[name]
+			case !w.GetMoved() && w.GetCount() > 0:
 				p.writer = node
 				p.versions = int(w.GetCount()) - settled[name]
 			}

@@ -14,6 +14,7 @@ import (
 	"maps"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -21,6 +22,7 @@ import (
 	"github.com/volley-batch/volley/internal/sys/atomicfile"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
+	"github.com/volley-batch/volley/worker/internal/folderlog"
 )
 
 const (
@@ -49,6 +51,8 @@ type WriteCounter struct {
 
 	mu     sync.Mutex
 	counts writeCounts
+	// recorder logs into counts.Log, from Begin or Load on.
+	recorder *folderlog.Recorder
 	// listed is the directory at the last listing, and open has its files that were being written.
 	listed    []*file
 	open      map[string]openWrite
@@ -58,6 +62,7 @@ type WriteCounter struct {
 	lastRest  time.Duration // that the last new version needs
 	isStored  bool          // Attempt.LastQuietFile has counts
 	loadErr   error
+	stoppedAt time.Time // when the ranks got the stop signal; zero: they have not
 }
 
 // writeCounts is what the next worker process needs to go on counting.
@@ -66,6 +71,9 @@ type writeCounts struct {
 	Series map[string]seriesWrites // by seriesOf
 	// GivenOutputs has the modification times of the outputs with which the attempt began.
 	GivenOutputs map[string]int64
+	// RestoredFiles has the modification times of the files with which it began, by inode.
+	RestoredFiles map[uint64]int64
+	Log           folderlog.State
 }
 
 // pathWrites describes one path, and the last version that was seen closed.
@@ -77,10 +85,13 @@ type pathWrites struct {
 	EdgeSum        uint32
 	Checksum       uint32 // see FileWrites
 	IsLog          bool   // it may grow while it is read
+	IsAppended     bool   // it is the version before with more at its end
 	SeenAt         time.Time
 	// Truncated: its format shows it. Shrunk: it is smaller than the version before. Unproven: it took a while to write,
 	// and there is nothing to compare it with.
 	Truncated, Shrunk, Unproven bool
+	// BegunAfterStop: its writer had caught the stop signal.
+	BegunAfterStop bool
 }
 
 type seriesWrites struct {
@@ -96,7 +107,7 @@ type openWrite struct {
 
 // NewWriteCounter returns a counter for dir, which Begin or Load prepares. checkEnd says what the format of a file shows.
 func NewWriteCounter(dir string, attempt Attempt, checkEnd func(root *os.Root, name string) (complete, truncated bool)) *WriteCounter {
-	counts := writeCounts{Paths: map[string]*pathWrites{}, Series: map[string]seriesWrites{}, GivenOutputs: map[string]int64{}}
+	counts := writeCounts{Paths: map[string]*pathWrites{}, Series: map[string]seriesWrites{}, GivenOutputs: map[string]int64{}, RestoredFiles: map[uint64]int64{}}
 	return &WriteCounter{dir: dir, attempt: attempt, checkEnd: checkEnd, now: time.Now, counts: counts, quietAt: time.Now()}
 }
 
@@ -115,16 +126,24 @@ func (w *WriteCounter) Begin() error {
 			return err
 		}
 	}
-	return w.withListing(func(root *os.Root, files []*file) error {
-		for _, f := range files {
-			p := &pathWrites{Restored: true}
-			p.setVersion(root, f)
-			w.counts.Paths[f.path] = p
-			w.counts.Series[seriesOf(f.path)] = seriesWrites{Size: f.stamp.size}
-		}
-		w.listed = files
-		return nil
-	})
+	dir := &recordedDir{counter: w}
+	defer dir.close()
+	if _, err := dir.ListFolders(); err != nil {
+		return err
+	}
+	for _, f := range dir.files {
+		p := &pathWrites{Restored: true}
+		p.setVersion(dir.root, f)
+		w.counts.Paths[f.path] = p
+		w.counts.Series[seriesOf(f.path)] = seriesWrites{Size: f.stamp.size}
+		w.counts.RestoredFiles[f.stamp.inode] = f.stamp.modified
+	}
+	w.recorder = folderlog.NewRecorder(&w.counts.Log, filepath.Base(w.dir), w.now)
+	err := w.observeDir(dir)
+	if err != nil {
+		w.recorder.Close()
+	}
+	return err
 }
 
 // Load goes on where an earlier worker process has stopped.
@@ -136,11 +155,13 @@ func (w *WriteCounter) Load() {
 		err = gob.NewDecoder(bytes.NewReader(data)).Decode(&w.counts)
 	}
 	w.loadErr = err
+	w.recorder = folderlog.NewRecorder(&w.counts.Log, filepath.Base(w.dir), w.now)
 }
 
 // Run counts until ctx ends.
 func (w *WriteCounter) Run(ctx context.Context) {
 	defer w.storeCounts()
+	defer w.stopWatching()
 	var storedAt time.Time
 	shortest := time.Duration(0) // of recent listings: a single slow one says only that the machine was busy
 	for ctx.Err() == nil {
@@ -151,14 +172,43 @@ func (w *WriteCounter) Run(ctx context.Context) {
 		began := time.Now()
 		w.countOnce()
 		shortest = min(time.Since(began), 2*shortest+time.Millisecond)
-		_ = clock.Sleep(ctx, max(countEvery, scanPauseFactor*shortest))
+		_ = clock.Sleep(ctx, scanPauseFactor*shortest)
+		w.awaitFolderEvent(countEvery - scanPauseFactor*shortest)
 	}
+}
+
+// awaitFolderEvent blocks for limit, unless a folder comes or goes: a new one must be watched before anything in it is renamed.
+func (w *WriteCounter) awaitFolderEvent(limit time.Duration) {
+	hasEvent := false
+	for deadline := time.Now().Add(limit); !hasEvent && limit >= time.Millisecond; limit = time.Until(deadline) {
+		w.recorder.AwaitEvent(limit)
+		w.mu.Lock()
+		hasEvent = w.recorder.LogEvents()
+		w.mu.Unlock()
+	}
+}
+
+func (w *WriteCounter) stopWatching() {
+	w.countOnce()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.recorder.Close()
+}
+
+// withdrawCommit is folderlog.Recorder.WithdrawCommit.
+func (w *WriteCounter) withdrawCommit(round uint64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.recorder.WithdrawCommit(round)
+	w.isStored = false
 }
 
 func (w *WriteCounter) countOnce() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	_ = w.withListing(w.countVersions) // takeSnapshot reports an error that lasts
+	dir := &recordedDir{counter: w}
+	defer dir.close()
+	_ = w.observeDir(dir) // takeSnapshot reports an error that lasts
 }
 
 func (w *WriteCounter) storeCounts() {
@@ -189,21 +239,42 @@ func (w *WriteCounter) IsSaving() bool {
 	return w.checkRested() != nil && w.now().Sub(w.changedAt) < openIdleTime
 }
 
-func (w *WriteCounter) withListing(use func(*os.Root, []*file) error) error {
-	root, err := (&scanner{workDir: w.attempt.WorkDir}).openRoot(w.dir)
-	if err != nil {
-		return err
+// NoteStopSignal is called just before the ranks get it.
+func (w *WriteCounter) NoteStopSignal() {
+	w.countOnce()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.stoppedAt.IsZero() {
+		w.stoppedAt = w.now()
 	}
-	defer root.Close() //nolint:errcheck // nothing was written through it
-	files, err := listTree(root)
-	if err != nil {
-		return err
+}
+
+// TrustSaveAtStop is for ranks that have ended within their grace period. What they have begun to write after the signal
+// needs no earlier version to compare it with. Their exit status says nothing, if it is that of a shell or of torchrun.
+func (w *WriteCounter) TrustSaveAtStop() {
+	w.countOnce()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, p := range w.counts.Paths {
+		p.Unproven = p.Unproven && !p.BegunAfterStop
 	}
-	return use(root, w.attempt.Excluded.removeFrom(files))
+}
+
+// observeDir lists the directory, and counts and logs what has changed.
+func (w *WriteCounter) observeDir(dir *recordedDir) error {
+	hasNews, err := w.recorder.Observe(dir)
+	w.isStored = w.isStored && !hasNews
+	return err
+}
+
+// isRestoredFile reports whether the attempt began with this content, under whatever name.
+func (w *WriteCounter) isRestoredFile(f *file) bool {
+	modified, ok := w.counts.RestoredFiles[f.stamp.inode]
+	return ok && modified == f.stamp.modified
 }
 
 // countVersions compares a listing with the one before.
-func (w *WriteCounter) countVersions(root *os.Root, files []*file) error {
+func (w *WriteCounter) countVersions(root *os.Root, files []*file) {
 	if w.now().After(w.restsAt) {
 		w.quietAt = w.now()
 	}
@@ -219,6 +290,7 @@ func (w *WriteCounter) countVersions(root *os.Root, files []*file) error {
 		case !f.mode.IsRegular() || isByproduct(f.path):
 			p.Count = 1
 			p.IsLog = true
+			p.IsAppended = p.isPrefixOf(root, f)
 			p.setVersion(root, f)
 			w.isStored = false
 		case isBeingWritten(root, f):
@@ -232,7 +304,6 @@ func (w *WriteCounter) countVersions(root *os.Root, files []*file) error {
 	}
 	w.listed = files
 	w.open = open
-	return nil
 }
 
 func isBeingWritten(root *os.Root, f *file) bool {
@@ -282,16 +353,18 @@ func (w *WriteCounter) noteOpenFile(root *os.Root, f *file, open map[string]open
 func (w *WriteCounter) noteClosedFile(root *os.Root, f *file, p *pathWrites) {
 	w.isStored = false
 	isAppended := p.isPrefixOf(root, f)
+	p.IsAppended = isAppended
 	p.IsLog = isAppended && !bytes.Contains(readPart(root, f.path, 0, prefixBytes), []byte{0})
 	p.setVersion(root, f)
 	series, hasEarlier := w.counts.Series[seriesOf(f.path)]
-	_, wasOpen := w.open[f.path]
+	opened, wasOpen := w.open[f.path]
 	complete, truncated := w.checkEnd(root, f.path)
 	isWhole := complete || f.stamp.changed > f.stamp.modified // it was renamed into place
 	isSmaller := isVisiblySmaller(f, &file{stamp: stamp{size: series.Size}}) || (wasOpen && f.stamp.size < series.Size-series.Size/10)
 	p.Truncated = truncated
 	p.Shrunk = !isWhole && isSmaller
 	p.Unproven = !isWhole && wasOpen && !hasEarlier
+	p.BegunAfterStop = !w.stoppedAt.IsZero() && opened.since.After(w.stoppedAt)
 	p.SeenAt = w.now()
 	if p.IsLog {
 		return
@@ -334,12 +407,12 @@ func (w *WriteCounter) checkRested() error {
 	return nil
 }
 
-// checkWhole returns an error if a rank may have died while it wrote a file.
-func (w *WriteCounter) checkWhole(hasEnded bool) error {
+// checkWhole returns an error if a rank may have died while it wrote a file. Against ranks that vouch, only a proof counts.
+func (w *WriteCounter) checkWhole(hasEnded, isVouched bool) error {
 	for _, f := range w.listed {
 		p := w.counts.Paths[f.path]
 		looksCut := p.Shrunk || (hasEnded && p.Unproven)
-		isDoubtful := looksCut && w.now().Sub(p.SeenAt) < doubtTime
+		isDoubtful := looksCut && !isVouched && w.now().Sub(p.SeenAt) < doubtTime
 		isOfLastSave := w.changedAt.Sub(p.SeenAt) < doubtTime
 		isTruncated := p.Truncated && isOfLastSave
 		isCut := f.saving || isTruncated || isDoubtful
@@ -354,7 +427,7 @@ func (w *WriteCounter) checkWhole(hasEnded bool) error {
 	return nil
 }
 
-// takeSnapshot returns the directory as it is now, and fills in share.Writes. Unless share is vouched for, it returns
+// takeSnapshot returns the directory as it is now, and fills in share.Writes and share.Log. Unless share is vouched for, it returns
 // ErrNoWholeSave in the middle of a save.
 func (w *WriteCounter) takeSnapshot(share *checkpointv1.NodeShare, stored *storedFiles) ([]*file, error) {
 	w.mu.Lock()
@@ -362,27 +435,9 @@ func (w *WriteCounter) takeSnapshot(share *checkpointv1.NodeShare, stored *store
 	if w.loadErr != nil {
 		return nil, fmt.Errorf("%w: the worker was restarted, and has lost count of the saves", ErrNoWholeSave)
 	}
-	files := []*file{}
-	err := w.withListing(func(root *os.Root, listed []*file) error {
-		err := w.countVersions(root, listed)
-		hasEnded := share.GetRound() == finalRound
-		if !share.GetVouched() && !hasEnded {
-			err = w.checkRested()
-		}
-		if !share.GetVouched() && err == nil {
-			err = w.checkWhole(hasEnded)
-		}
-		if err != nil {
-			return err
-		}
-		for _, f := range listed {
-			own := *f
-			own.isLog = f.isLog || w.counts.Paths[f.path].IsLog
-			files = append(files, &own)
-		}
-		stored.reuseBlocks(files)
-		return copyNewFiles(root, files)
-	})
+	dir := &recordedDir{counter: w}
+	defer dir.close()
+	files, err := w.copySave(dir, share, stored)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = errors.New("the checkpoint directory is gone")
 	}
@@ -391,9 +446,43 @@ func (w *WriteCounter) takeSnapshot(share *checkpointv1.NodeShare, stored *store
 	}
 	for _, name := range slices.Sorted(maps.Keys(w.counts.Paths)) {
 		p := w.counts.Paths[name]
-		share.Writes = append(share.Writes, &checkpointv1.FileWrites{Path: []byte(name), Count: p.Count, Restored: p.Restored, Checksum: p.Checksum})
+		isMoved := p.Count > 0 && w.isRestoredFile(&file{stamp: stamp{inode: p.Inode, modified: p.Modified}})
+		share.Writes = append(share.Writes, &checkpointv1.FileWrites{Path: []byte(name), Count: p.Count, Restored: p.Restored, Checksum: p.Checksum, Moved: isMoved})
+	}
+	share.Log = w.recorder.Export(dir)
+	if share.GetVouched() && share.GetRound() != finalRound {
+		w.recorder.AddCommit(share.GetRound())
+		w.isStored = false
 	}
 	return files, nil
+}
+
+func (w *WriteCounter) copySave(dir *recordedDir, share *checkpointv1.NodeShare, stored *storedFiles) ([]*file, error) {
+	if err := w.observeDir(dir); err != nil {
+		return nil, err
+	}
+	if err := w.checkSave(share); err != nil {
+		return nil, err
+	}
+	files := []*file{}
+	for _, f := range dir.files {
+		own := *f
+		own.isLog = f.isLog || w.counts.Paths[f.path].IsLog
+		files = append(files, &own)
+	}
+	stored.reuseBlocks(files)
+	return files, copyNewFiles(dir.root, files)
+}
+
+// checkSave returns why the last listing cannot be this share.
+func (w *WriteCounter) checkSave(share *checkpointv1.NodeShare) error {
+	switch {
+	case share.GetVouched() && !share.GetStopped():
+		return nil
+	case share.GetRound() == finalRound:
+		return w.checkWhole(true, share.GetVouched())
+	}
+	return cmp.Or(w.checkRested(), w.checkWhole(false, false))
 }
 
 // copyNewFiles sets file.copied of the files without blocks, as far as maxCopiedBytes goes.

@@ -56,8 +56,9 @@ type execution struct {
 	resumeArgs []string // to add to its command
 
 	// Of a rank with a nodeDir. A guest has the owner's attemptDir and homeDir, without ownDir.
-	ownersSaver    *saver.Saver // of a guest; nil: there is none
-	hasFailedGuest bool         // of the owner: the files are no result
+	ownersSaver    *saver.Saver  // of a guest; nil: there is none
+	worstRank      saver.RankEnd // of the owner
+	hasFailedGuest bool          // of the owner: the files are no result
 
 	// ownInputs are the files that this task alone gets from other jobs, and project has them beside those of its job.
 	ownInputs []*volleyv1.Input

@@ -3,6 +3,7 @@
 package executor
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/volley-batch/volley/worker/saver"
@@ -29,6 +30,14 @@ type guestsEnd struct {
 	lastRank uint64
 	// hasFailure: one has failed or was stopped. isAbandoned: one runs on for the next agent.
 	hasFailure, isAbandoned bool
+	// ends has that of each.
+	ends []saver.RankEnd
+	// lastResult is that of lastRank, while it can still get a remark.
+	lastResult *Result
+}
+
+func (e guestsEnd) worstWith(owner saver.RankEnd) saver.RankEnd {
+	return slices.Min(append([]saver.RankEnd{owner}, e.ends...))
 }
 
 // openToGuests lets the guests start in the directory of the owner's execution.
@@ -58,7 +67,11 @@ func (d *nodeDir) removeGuest(t *Task, r *Result) {
 	if !isHandedBack && (!r.succeeded() || t.IsStopped()) {
 		d.end.hasFailure = true
 	}
+	if !isHandedBack {
+		d.end.ends = append(d.end.ends, rankEndOf(r))
+	}
 	end := d.end
+	end.lastResult = r
 	var last func(guestsEnd)
 	if d.guests == 0 {
 		last = d.afterGuests

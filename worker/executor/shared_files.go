@@ -4,6 +4,7 @@ package executor
 
 import (
 	"path/filepath"
+	"syscall"
 	"time"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -34,6 +35,22 @@ func endsByStop(t *Task) bool {
 	node := t.MultiNode.NodeOf(t.Index)
 	_, _, isHostOnly := sharding.RankCommand(t.Spec, node)
 	return isHostOnly || (t.Spec.GetMultiNode().GetEnd() == volleyv1.GangEnd_GANG_END_MAIN && node != t.MultiNode.MainNode)
+}
+
+func rankEndOf(r *Result) saver.RankEnd {
+	const maxSignal = 64
+	signal := syscall.Signal(r.ExitCode - 128) // as a shell reports it
+	switch {
+	case r.Lost, r.Abandoned, r.Outcome == volleyv1.Outcome_OUTCOME_NOT_STARTED:
+		return saver.RankKilled
+	case r.ExitCode == 0:
+		return saver.RankExitedWith0
+	case signal == syscall.SIGTERM, signal == syscall.SIGINT:
+		return saver.RankExited
+	case signal > 0 && signal <= maxSignal:
+		return saver.RankKilled
+	}
+	return saver.RankExited
 }
 
 // openNodeDir is called by the owner when the directory is restored.
@@ -99,6 +116,7 @@ func awaitGuests(s *Slot, c *execution, r *Result) {
 		select {
 		case end := <-ended:
 			c.hasFailedGuest = end.hasFailure
+			c.worstRank = end.worstWith(rankEndOf(r))
 			r.Abandoned = end.isAbandoned
 			return
 		case <-stopped: // perhaps alone, as when its GPU has failed
@@ -108,11 +126,11 @@ func awaitGuests(s *Slot, c *execution, r *Result) {
 			waits = false
 		}
 	}
-	handOverNodeDir(s, c)
+	handOverNodeDir(s, c, rankEndOf(r))
 }
 
 // handOverNodeDir leaves the last checkpoint and the tidying to the last guest.
-func handOverNodeDir(s *Slot, c *execution) {
+func handOverNodeDir(s *Slot, c *execution, owner saver.RankEnd) {
 	sv := s.saver
 	home := c.pathAtHome(c.attemptDir)
 	log := s.p.log.With("job", c.task.JobID, "index", c.index)
@@ -124,7 +142,10 @@ func handOverNodeDir(s *Slot, c *execution) {
 	s.workdir.Abandon()
 	c.task.MultiNode.dirOf(c.index).callAfterGuests(func(end guestsEnd) {
 		if sv != nil {
-			sv.FinishAsRank(end.lastRank, saver.End{MayStillRun: end.isAbandoned})
+			sv.FinishAsRank(end.lastRank, saver.End{MayStillRun: end.isAbandoned, WorstRank: end.worstWith(owner)})
+		}
+		if end.lastResult != nil {
+			end.lastResult.Reason = joinReasons(end.lastResult.Reason, sv.Warning())
 		}
 		if end.isAbandoned {
 			return

@@ -1422,6 +1422,7 @@ func (s *Slot) endSaving(c *execution, r *Result) string {
 		Lost:        r.Lost,
 		MayStillRun: r.Abandoned || r.Lost && !s.awaitLostTask(r),
 
+		WorstRank:     c.worstRank,
 		OutputsStored: s.outputs != nil && len(s.outputs.files) > 0,
 	})
 	r.Abandoned = r.Abandoned || sv.IsHandedOver()

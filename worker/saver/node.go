@@ -38,7 +38,8 @@ type nodeSaver struct {
 	saver   *Saver
 	place   checkpoint.NodePlace
 	counter *checkpoint.WriteCounter
-	warning atomic.Pointer[string]
+	// warning says why there is no new checkpoint, and lack is checkpoint.Node.Warning.
+	warning, lack atomic.Pointer[string]
 
 	// These belong to whoever has Saver.history.
 	node    *checkpoint.Node
@@ -166,6 +167,7 @@ func (n *nodeSaver) noteRound(c *checkpointv1.Commit, err error) {
 	}
 	n.flaw = nil
 	n.warning.Store(nil)
+	n.lack.Store(new(n.node.Warning()))
 	if s.isOwn(c) && c.GetNumber() > s.reportedNumber {
 		s.committedAt = time.Now()
 		s.failureLogged = false
@@ -185,7 +187,7 @@ func (n *nodeSaver) awaitEndOfSave(limit time.Duration) {
 // saveLast is Saver.saveLast when all ranks of the node have ended.
 func (n *nodeSaver) saveLast(end End) (warning string) {
 	s := n.saver
-	warning = s.Warning()
+	warning = *cmp.Or(n.warning.Load(), new(""))
 	ctx, cancel := context.WithTimeout(s.manager.finishCtx, FinalCommitTimeout)
 	defer cancel()
 	for {
@@ -209,7 +211,7 @@ func (n *nodeSaver) saveLast(end End) (warning string) {
 	if n.node == nil {
 		return warning
 	}
-	return cmp.Or(warning, n.node.Conflict())
+	return cmp.Or(warning, n.node.Warning(), n.node.Conflict())
 }
 
 func (n *nodeSaver) commitAtEnd(ctx context.Context, end End) error {
@@ -219,7 +221,16 @@ func (n *nodeSaver) commitAtEnd(ctx context.Context, end End) error {
 	if !end.Completed {
 		n.saver.history.NoteInterrupted(n.saver.stoppedAt)
 	}
-	c, err := n.node.CommitAtEnd(ctx, end.Completed && !end.Lost)
+	if end.WorstRank != RankKilled {
+		n.counter.TrustSaveAtStop()
+	}
+	var c *checkpointv1.Commit
+	var err error
+	if end.WorstRank == RankExitedWith0 && !end.Completed {
+		c, err = n.node.CommitAfterStop(ctx)
+	} else {
+		c, err = n.node.CommitAtEnd(ctx, end.Completed && !end.Lost)
+	}
 	n.noteRound(c, err)
 	return err
 }

@@ -215,13 +215,13 @@ func (s *Saver) Status() *Status {
 	return s.status.Load()
 }
 
-// Warning says why a running task has got no checkpoint for a long time; empty: nothing is known. s may be nil. Any
-// goroutine may call it.
+// Warning says why a running task has got no checkpoint for a long time, or what its checkpoints lack; empty: nothing is
+// known. s may be nil. Any goroutine may call it.
 func (s *Saver) Warning() string {
 	if s == nil || s.node == nil {
 		return ""
 	}
-	return *cmp.Or(s.node.warning.Load(), new(""))
+	return *cmp.Or(s.node.warning.Load(), s.node.lack.Load(), new(""))
 }
 
 // Before the task starts.
@@ -836,6 +836,7 @@ func (s *Saver) BeforeStop(stop func()) {
 		switch {
 		case s.node != nil:
 			s.node.awaitEndOfSave(s.pauseTime())
+			s.node.counter.NoteStopSignal()
 		case s.trigger != nil:
 			s.triggerFinalSave(s.finalSaveTime())
 		default:
@@ -981,12 +982,16 @@ func (s *Saver) Finish(end End) (warning string) {
 }
 
 // FinishAsRank is Stop and Finish for the last rank of a node, after the one that has started the Saver has failed.
+// Warning then returns that of Finish.
 func (s *Saver) FinishAsRank(rank uint64, end End) {
 	s.Stop()
 	s.reportsAs = rank
 	warning := s.Finish(end)
 	if warning != "" {
 		s.log.Warn("trouble with the checkpoints of a node", "warning", warning)
+	}
+	if s.node != nil {
+		s.node.warning.Store(&warning)
 	}
 }
 

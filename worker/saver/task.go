@@ -85,6 +85,8 @@ type End struct {
 	Signalled bool
 	// Completed: it has succeeded without being told to stop.
 	Completed bool
+	// WorstRank is the least RankEnd of those that share its directory.
+	WorstRank RankEnd
 	// OutputsStored: its outputs are stored for its result.
 	OutputsStored bool
 	// NotStarted: there was no process.
@@ -94,6 +96,17 @@ type End struct {
 	// MayStillRun: its processes may be alive, so its directory is left to the next worker process.
 	MayStillRun bool
 }
+
+// RankEnd says how much of a chance a rank has had to complete its files, whether it was told to stop or not.
+type RankEnd int
+
+const (
+	// RankKilled also stands for an end that is not known.
+	RankKilled RankEnd = iota
+	// RankExited is any other status, including that of a shell that the stop signal has ended.
+	RankExited
+	RankExitedWith0
+)
 
 // HistoryName is the name that the checkpoints of a task have in the store.
 func HistoryName(cluster, job string, index uint64) string {
