@@ -54,3 +54,29 @@ func TestCacheRemovesOnlyCachedBlocks(t *testing.T) {
 		t.Error("the cached block stays")
 	}
 }
+
+func TestHistoryDeletesOnlyWhatItsHeadLists(t *testing.T) {
+	t.Parallel()
+	top := t.TempDir()
+	foreigntest.Plant(t, top, "store/lines/c/1/0/head.bak", "store/lines/c/1/0/1.node-0.bak", "mine/model.pt")
+	store, err := objstore.OpenDir(filepath.Join(top, "store"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	repo := NewRepo(store)
+	h := open(t, repo, 1)
+	dir := t.TempDir()
+	for size := range 5 {
+		if err := overwrite(dir, "model.pt", strings.Repeat("x", size)); err != nil {
+			t.Fatal(err)
+		}
+		commit(t, h, dir, nil)
+	}
+	if _, err := repo.Get(t.Context(), h.name, 0, filepath.Join(top, "mine")); err == nil {
+		t.Error("a checkpoint was restored into a folder with other files")
+	}
+	NewNode(h, NodePlace{}, nil).deleteShares(t.Context())
+	if removed, _, err := repo.Remove(t.Context(), h.name, 0, false); removed == 0 || err != nil {
+		t.Errorf("removed %d checkpoints: %v", removed, err)
+	}
+}

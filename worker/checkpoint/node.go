@@ -200,7 +200,7 @@ func (n *Node) deleteShares(ctx context.Context) {
 		}
 		var lease uint64
 		_, err = fmt.Sscanf(strings.TrimPrefix(o.Key, prefix), "%d.node-", &lease)
-		if err == nil && lease <= n.history.attempt.Lease {
+		if err == nil && lease <= n.history.attempt.Lease && manifestKeyRE.MatchString(o.Key) {
 			keys = append(keys, o.Key)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 
 	"github.com/volley-batch/volley/internal/sys/atomicfile"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/worker/checkpoint"
 )
 
@@ -67,6 +68,9 @@ func (u *unsavedRecord) write(path string) error {
 	return err
 }
 
+// recordNameRE matches the names that Manager.taskPath gives.
+var recordNameRE = lazyregexp.New(`^\d+\.\d+$`)
+
 // readRecords reads the records of earlier processes, and removes those that cannot be used.
 func readRecords(dir string, log *slog.Logger) (list []unsavedRecord, err error) {
 	if err := atomicfile.RemoveLeftovers(dir); err != nil {
@@ -77,6 +81,9 @@ func readRecords(dir string, log *slog.Logger) (list []unsavedRecord, err error)
 		return nil, err
 	}
 	for _, e := range entries {
+		if !recordNameRE.MatchString(e.Name()) {
+			continue
+		}
 		path := filepath.Join(dir, e.Name())
 		u, err := readRecord(path)
 		if err != nil {
