@@ -45,7 +45,7 @@
 // as quiet as a complete one. Ranks that ask for the checkpoint, or exit with 0, are trusted further (findFlaw in node.go).
 //
 // A node does not see that rank 0 has renamed a folder, so its next save overwrites what a shared folder would keep. Such a
-// version comes from the last checkpoint, or from the log if it is small. Otherwise that earlier save is left out whole,
+// version comes from the last checkpoint, or from the log if it is small. Otherwise that earlier save is set aside,
 // with a warning: refusing would end all checkpoints for as long as the program keeps that save.
 //
 // # Contents of a checkpoint

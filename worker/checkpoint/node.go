@@ -372,6 +372,7 @@ func (n *Node) commitShares(ctx context.Context, shares []*checkpointv1.Manifest
 	if why == afterFailure {
 		files = withoutNextVersions(shared, files)
 	}
+	files = shared.setIncompleteAside(files)
 	fromLogs := slices.DeleteFunc(slices.Clone(files), func(f *file) bool { return f.copied == nil })
 	if err := (&uploader{blocks: h.repo.blocks, streams: maxStreams}).uploadFiles(ctx, fromLogs); err != nil {
 		return nil, err
@@ -407,10 +408,11 @@ func (n *Node) readLastCheckpoint(ctx context.Context) (m *checkpointv1.Manifest
 // findWholeSave returns the union of the directories, or why it is no whole save. Of ranks that have died in a save, that of
 // the step before will do.
 func (n *Node) findWholeSave(shared *sharedFolder, why occasion) (_ []*file, flaw string) {
+	files, conflict := uniteTrees(shared.trees)
+	shared.checkArrivals(files, n.judge.ranks)
 	if shared.flaw != "" && why != afterSuccess { // after which nothing else would keep the files
 		return nil, shared.flaw
 	}
-	files, conflict := uniteTrees(shared.trees)
 	flaw = n.findFlaw(shared, files, why)
 	if flaw == "" {
 		n.conflict = cmp.Or(n.conflict, conflict)

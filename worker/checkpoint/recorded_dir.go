@@ -96,6 +96,8 @@ func (d *recordedDir) OpenFolder(name string) (*os.File, error) {
 	return root.OpenFile(below, os.O_RDONLY|syscall.O_DIRECTORY, 0)
 }
 
+func (*recordedDir) MayBeOfSave(name string) bool { return !isByproduct(name) }
+
 func (d *recordedDir) ReadEntry(name string) []byte {
 	f := d.byPath[name]
 	if f.mode&fs.ModeSymlink != 0 {

@@ -12,7 +12,7 @@ import (
 
 // What the names of files say about the saves of ranks that share a directory.
 var (
-	byproductRE = lazyregexp.New(`(?i)\.(out|err|lock|pid|png|jpe?g|gif|svg|html|wav|mp4)$|trace\.json(\.gz)?$|(^|/)(wandb|mlruns|\.hydra)/`)
+	byproductRE = lazyregexp.New(`(?i)\.(out|err|lock|pid|png|jpe?g|gif|svg|html|wav|mp4)$|trace\.json(\.gz)?$|(^|/)(wandb|mlruns|\.hydra|\.volley-incomplete)/`)
 	temporaryRE = lazyregexp.New(`(?i)(^|[/._-])(tmp|temp([/._-]\D|/|$))|\.(partial|part|new)$`)
 	weightsRE   = lazyregexp.New(`\.(ckpt|pt|pth|bin|pkl|npz|safetensors|keras|h5|msgpack)$`)
 	// trainingStateRE matches the names that belong to every save, and occasionalRE the paths that do not.

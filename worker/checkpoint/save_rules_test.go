@@ -27,7 +27,7 @@ func parseTrees(text string) (trees []nodeTree) {
 					tree.files = append(tree.files, &file{path: name, mode: mode, offset: uint32(len(trees))})
 				}
 				if word[0] == '-' && mode.IsDir() {
-					tree.log.Changes = append(tree.log.Changes, &checkpointv1.FolderChange{Path: []byte(name)})
+					tree.log.Changes = append(tree.log.Changes, &checkpointv1.FolderChange{Path: []byte(name), HadFiles: true})
 				}
 				name = path.Dir(name)
 			}

@@ -16,6 +16,9 @@ import (
 	"github.com/volley-batch/volley/worker/internal/folderlog"
 )
 
+// incompleteFolder gets the earlier saves that lack a file, so that no program loads them by mistake.
+const incompleteFolder = ".volley-incomplete"
+
 // sharedFolder puts the files of each node where the removals and renamings of the other nodes would have put them.
 type sharedFolder struct {
 	trees  []nodeTree
@@ -43,14 +46,8 @@ func replayFolderChanges(trees []nodeTree, committed []*file) *sharedFolder {
 		logs = append(logs, t.log)
 	}
 	s := &sharedFolder{trees: trees, replay: folderlog.NewReplay(logs), committed: indexByPath(committed), incomplete: map[string]bool{}}
-	if folder, node := s.replay.FindFolderOutside(); folder != "" {
-		s.flaw = fmt.Sprintf("node %d has its part in %s, which is outside checkpoint.dir", node, path.Base(folder))
-	}
 	for node := range trees {
 		s.moveFilesOfNode(node)
-	}
-	for node := range trees {
-		trees[node].files = slices.DeleteFunc(trees[node].files, s.isInIncompleteFolder)
 	}
 	if !trees[0].log.GetWatched() {
 		guessRenamings(trees)
@@ -64,6 +61,46 @@ func indexByPath(files []*file) map[string]*file {
 		byPath[f.path] = f
 	}
 	return byPath
+}
+
+// checkArrivals looks for a save that one node has moved into the directory without the parts of the others.
+func (s *sharedFolder) checkArrivals(union []*file, ranks int) {
+	for _, a := range s.replay.FindArrivals() {
+		tally := tallySaves(s.trees, union, ranks, nil)
+		lacksParts := slices.ContainsFunc(tally.kinds, func(k *fileKind) bool {
+			hasArrived := slices.ContainsFunc(k.paths, func(p countedPath) bool { return folderlog.IsWithin(p.name, a.To) })
+			isOfOthers := slices.ContainsFunc(k.paths, func(p countedPath) bool {
+				return folderlog.IsWithin(p.name, a.To) && p.writer != a.Node && tally.present[p.name]
+			})
+			return hasArrived && !isOfOthers && (len(k.parts) > 1 || k.mayBeOfAllRanks(len(s.trees), ranks))
+		})
+		reason := fmt.Sprintf("node %d has moved a save into checkpoint.dir from outside, where the parts of other nodes stay", a.Node)
+		switch {
+		case lacksParts && a.IsLeftBehind:
+			s.flaw = cmp.Or(s.flaw, reason)
+		case lacksParts, a.IsLeftBehind:
+			s.warning = "checkpoints may be incomplete, since " + reason
+		}
+	}
+}
+
+// isWrittenBelow reports whether a lower node has written a path too, and so wins the clash.
+func (s *sharedFolder) isWrittenBelow(node int, name string) bool {
+	return slices.ContainsFunc(s.trees[:node], func(t nodeTree) bool { return t.writes[name] != nil && !t.isInherited(name) })
+}
+
+// setIncompleteAside returns the union with the incomplete saves below incompleteFolder.
+func (s *sharedFolder) setIncompleteAside(union []*file) []*file {
+	files := indexByPath(union)
+	for _, f := range union {
+		if !s.isInIncompleteFolder(f) {
+			continue
+		}
+		delete(files, f.path)
+		addWithFolders(files, path.Join(incompleteFolder, f.path), f, nil)
+	}
+	aside, _ := uniteTrees([]nodeTree{{files: slices.Collect(maps.Values(files))}})
+	return aside
 }
 
 func (s *sharedFolder) isInIncompleteFolder(f *file) bool {
@@ -81,25 +118,20 @@ func (s *sharedFolder) moveFilesOfNode(node int) {
 	placed := s.placeVersions(node, local)
 	var newest placement
 	for _, p := range placed {
-		if p.IsCurrent && !p.Version.GetIncidental() && p.writtenAt() > newest.writtenAt() {
+		if !p.Version.GetIncidental() && p.writtenAt() > newest.writtenAt() {
 			newest = p
 		}
 	}
 	files := map[string]*file{}
 	for _, name := range slices.Sorted(maps.Keys(placed)) {
 		p := placed[name]
-		if !p.Version.GetIncidental() {
+		if !p.Version.GetIncidental() && !s.isWrittenBelow(node, name) {
 			s.checkPlacement(node, p, newest)
 		}
 		if p.content == nil {
 			continue
 		}
-		moved := *p.content
-		moved.path = name
-		files[name] = &moved
-		for folder := path.Dir(name); folder != "." && files[folder] == nil; folder = path.Dir(folder) {
-			files[folder] = findFolder(folder, local, &moved)
-		}
+		addWithFolders(files, name, p.content, local)
 		if len(p.Moves) > 0 {
 			t.writes[name].Moved = false
 			t.writes[name].Checksum = p.checksum()
@@ -108,12 +140,17 @@ func (s *sharedFolder) moveFilesOfNode(node int) {
 	t.files = slices.Collect(maps.Values(files))
 }
 
-// findFolder returns the folder of that name which the node has, or else a new one for a file.
-func findFolder(name string, local map[string]*file, content *file) *file {
-	if f := local[name]; f != nil && f.mode.IsDir() {
-		return f
+// addWithFolders adds a copy of f under a name, and the folders around it: those of local, or else new ones.
+func addWithFolders(files map[string]*file, name string, f *file, local map[string]*file) {
+	moved := *f
+	moved.path = name
+	files[name] = &moved
+	for folder := path.Dir(name); folder != "." && files[folder] == nil; folder = path.Dir(folder) {
+		files[folder] = local[folder]
+		if local[folder] == nil || !local[folder].mode.IsDir() {
+			files[folder] = &file{path: folder, mode: fs.ModeDir | 0o755, stamp: stamp{modified: f.stamp.modified}}
+		}
 	}
-	return &file{path: name, mode: fs.ModeDir | 0o755, stamp: stamp{modified: content.stamp.modified}}
 }
 
 // placeVersions returns what a node has at each path of the shared folder, apart from folders with content. It counts
@@ -193,7 +230,7 @@ func (s *sharedFolder) checkPlacement(node int, p, newest placement) {
 	case p.Doubt != nil:
 		reason = fmt.Sprintf("node %d may have written %s before or after another node tidied %s", node, p.Version.GetPath(), p.Doubt.GetPath())
 	case p.content == nil:
-		reason = fmt.Sprintf("node %d has overwritten its %s before a checkpoint had it", node, p.Version.GetPath())
+		reason = fmt.Sprintf("node %d has overwritten or removed its %s before a checkpoint had it", node, p.Version.GetPath())
 	default:
 		return
 	}
@@ -205,7 +242,7 @@ func (s *sharedFolder) checkPlacement(node int, p, newest placement) {
 		s.flaw = cmp.Or(s.flaw, reason)
 	default:
 		s.incomplete[folder] = true
-		s.warning = cmp.Or(s.warning, fmt.Sprintf("checkpoints lack earlier saves such as %s, since %s: let rank 0 run `volley checkpoint commit` after each save", folder, reason))
+		s.warning = cmp.Or(s.warning, fmt.Sprintf("checkpoints have earlier saves such as %s only in part, below %s, since %s", folder, incompleteFolder, reason))
 	}
 }
 

@@ -350,8 +350,9 @@ func TestOverwrittenPartComesFromTheLastCheckpoint(t *testing.T) {
 			}
 		}
 		a.checkNoError(os.RemoveAll(filepath.Join(a.shared, "step-1")))
+		a.checkNoError(fileOp{0, "write", incompleteFolder + "/step-1/rank0.pt", noise(1, smallFileBytes)}.applyTo(a.shared, time.Now()))
 		a.wantCheckpointOf(a.readTree(a.shared))
-		if got := a.nodes[0].Warning(); !strings.Contains(got, "lack earlier saves such as step-1") {
+		if got := a.nodes[0].Warning(); !strings.Contains(got, "step-1 only in part") {
 			a.Errorf("the save that no checkpoint has had gets the warning %q", got)
 		}
 	})
@@ -388,8 +389,50 @@ func TestPartOutsideTheDirectoryIsNoSave(t *testing.T) {
 	runOnTwoNodes(t, func(a *twinAttempt) {
 		a.writeParts("../out.new", "second")
 		a.applyOps(fileOp{0, "remove", ".", ""}, fileOp{0, "move", "../out.new", "."})
-		a.wantNoWholeSave(a.runRound(&checkpointv1.Note{}), "node 1 has its part in out.new")
+		a.wantNoWholeSave(a.runRound(&checkpointv1.Note{}), "into checkpoint.dir from outside")
 	})
+}
+
+func TestSaveThatRank0MovesIn(t *testing.T) {
+	for name, c := range map[string]struct {
+		staging, ofRank0, ofRank1 string
+		warns                     bool
+	}{
+		"beside a log":      {"../tmp", "model.pt", "train.log", false},
+		"beside a cache":    {"../tmp", "model.pt", "cache.bin", true},
+		"a model, from far": {"../scratch/tmp", "model.pt", "train.log", false},
+		"a shard, from far": {"../scratch/tmp", "shard-0.bin", "shard-1.bin", true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runOnTwoNodes(t, func(a *twinAttempt) {
+				a.applyOps(fileOp{0, "write", c.staging + "/" + c.ofRank0, "x"}, fileOp{1, "write", c.staging + "/" + c.ofRank1, "x"})
+				a.applyOps(fileOp{0, "move", c.staging, "step-1"})
+				a.checkNoError(a.runRound(&checkpointv1.Note{}))
+				if got := a.nodes[0].Warning(); strings.Contains(got, "from outside") != c.warns {
+					a.Errorf("the warning is %q", got)
+				}
+			})
+		})
+	}
+}
+
+func TestAllRanksCleanUpAfterTheRenaming(t *testing.T) {
+	for _, size := range []int{10, smallFileBytes} {
+		t.Run(fmt.Sprint("size=", size), func(t *testing.T) {
+			runOnTwoNodes(t, func(a *twinAttempt) {
+				a.writeParts("step-1.tmp", noise(1, size))
+				a.trainFor(0)
+				a.applyOps(fileOp{0, "move", "step-1.tmp", "step-1"}, fileOp{1, "remove", "step-1.tmp", ""})
+				err := a.runRound(&checkpointv1.Note{})
+				if size == smallFileBytes {
+					a.wantNoWholeSave(err, "removed its step-1.tmp/rank1.pt")
+					return
+				}
+				a.checkNoError(err)
+				a.wantCheckpointOf(a.readTree(a.shared))
+			})
+		})
+	}
 }
 
 func TestStoppedRankWithoutItsPartIsNoSave(t *testing.T) {

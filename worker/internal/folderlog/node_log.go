@@ -16,13 +16,14 @@ type nodeLog struct {
 	*checkpointv1.FolderLog
 	// commits are those that all nodes have. They divide the attempt into periods.
 	commits []uint64
-	// changesOf has the changes by the path of their folder, and hasMade by that and its new name.
+	// changesOf has the changes by the path of their folder, and repeats by that, its new name and the period.
 	changesOf map[string][]*checkpointv1.FolderChange
-	hasMade   map[[2]string]bool
+	repeats   map[periodKey][]*checkpointv1.FolderChange
 	// versionsOf has the versions by path. The other two leave out incidental ones. All are in the order of writing.
 	versionsOf   map[string][]*checkpointv1.FileVersion
 	writesIn     map[periodKey][]*checkpointv1.FileVersion // by each folder around them
 	writesOfKind map[periodKey][]*checkpointv1.FileVersion // by kindOf
+	newestOfKind map[string]*checkpointv1.FileVersion
 	// numberInKind is the position in writesOfKind.
 	numberInKind map[*checkpointv1.FileVersion]int
 	// foreignChanges has, by folder, the changes of other nodes that apply to the files of this one.
@@ -43,13 +44,14 @@ type periodKey struct {
 func indexLog(log *checkpointv1.FolderLog, commits []uint64) *nodeLog {
 	n := &nodeLog{
 		FolderLog: log, commits: commits,
-		changesOf: map[string][]*checkpointv1.FolderChange{}, hasMade: map[[2]string]bool{},
-		versionsOf: map[string][]*checkpointv1.FileVersion{}, numberInKind: map[*checkpointv1.FileVersion]int{},
+		changesOf: map[string][]*checkpointv1.FolderChange{}, repeats: map[periodKey][]*checkpointv1.FolderChange{},
+		newestOfKind: map[string]*checkpointv1.FileVersion{},
+		versionsOf:   map[string][]*checkpointv1.FileVersion{}, numberInKind: map[*checkpointv1.FileVersion]int{},
 		writesIn: map[periodKey][]*checkpointv1.FileVersion{}, writesOfKind: map[periodKey][]*checkpointv1.FileVersion{},
 	}
 	for _, c := range log.GetChanges() {
 		n.changesOf[string(c.GetPath())] = append(n.changesOf[string(c.GetPath())], c)
-		n.hasMade[namesOf(c)] = true
+		n.repeats[n.keyOf(c)] = append(n.repeats[n.keyOf(c)], c)
 	}
 	for _, v := range log.GetVersions() {
 		n.versionsOf[string(v.GetPath())] = append(n.versionsOf[string(v.GetPath())], v)
@@ -59,6 +61,7 @@ func indexLog(log *checkpointv1.FolderLog, commits []uint64) *nodeLog {
 			continue
 		}
 		kind := n.kindOf(v)
+		n.newestOfKind[kind.name] = v
 		n.numberInKind[v] = len(n.writesOfKind[kind])
 		n.writesOfKind[kind] = append(n.writesOfKind[kind], v)
 		for folder := range pathAndParents(string(v.GetPath())) {
@@ -69,8 +72,27 @@ func indexLog(log *checkpointv1.FolderLog, commits []uint64) *nodeLog {
 	return n
 }
 
-func namesOf(c *checkpointv1.FolderChange) [2]string {
-	return [2]string{string(c.GetPath()), string(c.GetRenamedTo())}
+func (n *nodeLog) keyOf(c *checkpointv1.FolderChange) periodKey {
+	return periodKey{n.periodOf(c.GetAt()), string(c.GetPath()) + "//" + string(c.GetRenamedTo())}
+}
+
+// hasMirrored reports whether this node has made the change of another for itself. It then takes care of its own files, and
+// need not wait. If it has done so less often, as only at its start, each time stands for the other's nearest.
+func (n *nodeLog) hasMirrored(other *nodeLog, c *checkpointv1.FolderChange) bool {
+	own := n.repeats[n.keyOf(c)]
+	others := other.repeats[n.keyOf(c)]
+	if len(own) == 0 || len(own) >= len(others) {
+		return len(own) > 0
+	}
+	shift, _ := (&race{writer: n, tidier: other, change: c}).compareClocks()
+	nearest := findNearest(own, c.GetAt().GetLatestNs()-int64(shift))
+	return findNearest(others, nearest.GetAt().GetLatestNs()+int64(shift)) == c
+}
+
+func findNearest(changes []*checkpointv1.FolderChange, ns int64) *checkpointv1.FolderChange {
+	return changes[sort.Search(len(changes)-1, func(i int) bool {
+		return ns-changes[i].GetAt().GetLatestNs() <= changes[i+1].GetAt().GetLatestNs()-ns
+	})]
 }
 
 func isRemoval(c *checkpointv1.FolderChange) bool { return len(c.GetRenamedTo()) == 0 }

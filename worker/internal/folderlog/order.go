@@ -4,7 +4,10 @@ package folderlog
 
 import (
 	"cmp"
+	"io/fs"
 	"math"
+	"path"
+	"slices"
 	"time"
 
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
@@ -146,13 +149,29 @@ func (r *race) isSaveAhead(last *checkpointv1.Moment) bool {
 }
 
 // wasRemovedFirst reports whether the writer itself had removed the version before the change. Without a proof, that holds for a
-// path that is gone now, as that of a temporary file is.
+// temporary file: its path is gone now, and not because the writer has cleaned up the whole folder.
 func (r *race) wasRemovedFirst(presence Presence) bool {
 	if r.version.GetRemoved() == nil {
 		return false
 	}
-	o := r.proveOrder(r.version.GetRemoved())
-	return o == before || (o == undecided && presence == Absent)
+	if o := r.proveOrder(r.version.GetRemoved()); o != undecided {
+		return o == before
+	}
+	wentWithFolder := slices.ContainsFunc(r.writer.changesOf[string(r.change.GetPath())], func(c *checkpointv1.FolderChange) bool {
+		return isRemoval(c) && c.GetAt().GetEarliestNs() == r.version.GetRemoved().GetEarliestNs()
+	})
+	return presence == Absent && !wentWithFolder
+}
+
+// mayBeRmdir reports whether the tidier may have removed a folder only because it was empty on its node. That is not so if it
+// has kept the folder with the writer's newest file of this kind.
+func (r *race) mayBeRmdir() bool {
+	if !isRemoval(r.change) || r.change.GetHadFiles() || fs.FileMode(r.version.GetMode()).IsDir() {
+		return false
+	}
+	newest := r.writer.newestOfKind[r.writer.kindOf(r.version).name]
+	folders := r.tidier.versionsOf[path.Dir(string(newest.GetPath()))]
+	return len(folders) == 0 || folders[len(folders)-1].GetRemoved() != nil
 }
 
 func timeBetween(from, to *checkpointv1.Moment) time.Duration {

@@ -11,6 +11,9 @@ import (
 // parentFolder is the path of the folder in which the directory lies.
 const parentFolder = ".."
 
+// elsewhere stands for any place outside the directory that is not watched.
+const elsewhere = "../.."
+
 func isOutside(name string) bool {
 	return name == parentFolder || strings.HasPrefix(name, parentFolder+"/")
 }

@@ -3,6 +3,7 @@
 package folderlog
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"maps"
@@ -19,6 +20,8 @@ import (
 const (
 	// maxListings is how often Recorder.Observe lists a directory whose folders keep changing.
 	maxListings = 5
+	// maxNamesBeside is how much is read of a folder beside the directory, which may be a data set.
+	maxNamesBeside = 64
 	// maxVersions bounds the log of one path, such as a heartbeat.
 	maxVersions = 4096
 	// Versions of up to maxKeptFile bytes stay in memory, up to maxKeptBytes in all. So the seeds and counters that other nodes add
@@ -40,6 +43,8 @@ type Directory interface {
 	OpenFolder(name string) (*os.File, error)
 	// ReadEntry returns the bytes of a file or the target of a link; nil: it has changed.
 	ReadEntry(name string) []byte
+	// MayBeOfSave is false for the name of a log and the like.
+	MayBeOfSave(name string) bool
 }
 
 // Entry is a file, a folder or a link.
@@ -154,8 +159,9 @@ func (r *Recorder) LogEvents() bool {
 	r.hasMissed = r.hasMissed || !isComplete
 	for _, e := range events {
 		switch {
+		case e.hasArrived && e.cookie == 0: // the next listing has the new folder
 		case e.hasArrived:
-			r.logChange(r.departures[e.cookie], r.pathOfEvent(e))
+			r.logChange(cmp.Or(r.departures[e.cookie], elsewhere), r.pathOfEvent(e))
 			delete(r.departures, e.cookie)
 		case e.cookie == 0:
 			r.logChange(r.pathOfEvent(e), "")
@@ -375,7 +381,7 @@ func (r *Recorder) Export(dir Directory) *checkpointv1.FolderLog {
 	}
 	for _, name := range readNames(dir, parentFolder, -1) {
 		beside := path.Join(parentFolder, name)
-		if name != r.name && len(readNames(dir, beside, 1)) > 0 {
+		if name != r.name && slices.ContainsFunc(readNames(dir, beside, maxNamesBeside), dir.MayBeOfSave) {
 			log.FoldersBeside = append(log.FoldersBeside, []byte(beside))
 		}
 	}

@@ -36,6 +36,8 @@ func (*unwatchedDir) OpenFolder(string) (*os.File, error) { return nil, fs.ErrPe
 
 func (d *unwatchedDir) ReadEntry(string) []byte { return make([]byte, d.entries[0].Size) }
 
+func (*unwatchedDir) MayBeOfSave(string) bool { return true }
+
 func TestListingsShowWhatNoEventHas(t *testing.T) {
 	for listings, want := range map[string]string{
 		"a=1 | a=1 b=2":             "",

@@ -68,7 +68,7 @@ func (r *Replay) collectForeignChanges(writer *nodeLog) {
 	writer.foreignChanges = map[string][]tidying{}
 	for _, tidier := range r.tidiers {
 		for folder, all := range tidier.changesOf {
-			changes := slices.DeleteFunc(slices.Clone(all), func(c *checkpointv1.FolderChange) bool { return !r.appliesTo(writer, tidier, c) })
+			changes := slices.DeleteFunc(slices.Clone(all), func(c *checkpointv1.FolderChange) bool { return writer.hasMirrored(tidier, c) })
 			if len(changes) > 0 {
 				writer.foreignChanges[folder] = append(writer.foreignChanges[folder], tidying{tidier, changes})
 			}
@@ -145,6 +145,9 @@ func findRaces(name string, of race) (races []race) {
 			first := sort.Search(len(foreign.changes), func(i int) bool { return proveWrite(of, foreign.changes[i]) != after })
 			for _, c := range foreign.changes[first:] {
 				of.change = c
+				if of.version != nil && of.mayBeRmdir() {
+					continue
+				}
 				races = append(races, of)
 				if proveWrite(of, c) == before {
 					break
@@ -173,13 +176,6 @@ func proveWrite(of race, c *checkpointv1.FolderChange) order {
 	return of.orderByProof()
 }
 
-// appliesTo reports whether a change is meant for the files of the writer too. It is not if that node does the same for
-// itself, or if a node other than the first drops a folder that it has never used, as a rmdir would in vain.
-func (r *Replay) appliesTo(writer, tidier *nodeLog, c *checkpointv1.FolderChange) bool {
-	isUnused := isRemoval(c) && !c.GetHadFiles() && tidier != r.nodes[0]
-	return !isUnused && !writer.hasMade[namesOf(c)]
-}
-
 // followChanges applies a change and the later ones of the same tidier: no other node has the folder under its new name.
 func followChanges(route Route, first race) Route {
 	for c := first.change; c != nil; c = first.tidier.findNextChange(route.Path, c) {
@@ -194,19 +190,29 @@ func followChanges(route Route, first race) Route {
 	return route
 }
 
-// FindFolderOutside returns a folder beside the directory that one node has moved into it, and in which another node
-// has left its own files; empty: there is none. Only the last renaming of a node counts, which is that of its last save.
-func (r *Replay) FindFolderOutside() (folder string, node int) {
-	for _, tidier := range r.tidiers {
+// Arrival is a folder that one node has moved into the directory. What other nodes had written to it is in no log.
+type Arrival struct {
+	Node     int
+	From, To string
+	// IsLeftBehind: another node is known to have files at From.
+	IsLeftBehind bool
+}
+
+// FindArrivals looks only at the last renaming of each node, which is that of its last save.
+func (r *Replay) FindArrivals() (arrivals []Arrival) {
+	for node, tidier := range r.nodes {
 		c := tidier.findLastRenaming()
-		for node, writer := range r.nodes {
-			hasFolder := slices.ContainsFunc(writer.GetFoldersBeside(), func(name []byte) bool { return string(name) == string(c.GetPath()) })
-			if hasFolder && !writer.hasMade[namesOf(c)] {
-				return string(c.GetPath()), node
-			}
+		a := Arrival{Node: node, From: string(c.GetPath()), To: string(c.GetRenamedTo())}
+		if !isOutside(a.From) {
+			continue
 		}
+		a.IsLeftBehind = slices.ContainsFunc(r.nodes, func(writer *nodeLog) bool {
+			hasFolder := slices.ContainsFunc(writer.GetFoldersBeside(), func(name []byte) bool { return string(name) == a.From })
+			return hasFolder && !writer.hasMirrored(tidier, c)
+		})
+		arrivals = append(arrivals, a)
 	}
-	return "", 0
+	return arrivals
 }
 
 // FindRenamedFolders returns the names that folders had before any node renamed them.

@@ -25,7 +25,7 @@ func parseLog(text string, clock *checkpointv1.NodeClock) *checkpointv1.FolderLo
 		case what == "-":
 			log.Versions[len(log.Versions)-1].Removed = at
 		case isChange:
-			log.Changes = append(log.Changes, &checkpointv1.FolderChange{Path: []byte(from), RenamedTo: []byte(to), At: at, HadFiles: len(log.Versions) > 0})
+			log.Changes = append(log.Changes, &checkpointv1.FolderChange{Path: []byte(from), RenamedTo: []byte(to), At: at, HadFiles: true})
 		default:
 			log.Versions = append(log.Versions, &checkpointv1.FileVersion{Path: []byte(what), Written: at})
 		}
@@ -72,6 +72,9 @@ func TestOrderRules(t *testing.T) {
 		{"later changes follow", "5s:b> 5s:a>b 5s:b>c/d 5s:c>e", "1s:a/1", nil, "e/d/1"},
 		{"the whole directory", "5s:.>", "1s:a/1", nil, "gone"},
 		{"the writer does the same", "9s:a>", "0s:a> 1s:a/1", nil, "a/1"},
+		{"the writer did so only at its start", "0s:a> 9s:a>", "0s:a> 3s:a/1", nil, "gone"},
+		{"the writer did so only this time", "0s:a> 59s:a>", "50s:a> 51s:a/1", nil, "a/1"},
+		{"they take turns", "commit 9s:a>", "0s:a> 1s:a/1 commit", nil, "gone"},
 		{"the writer has removed it first", "9s:a>b", "1s:a/1 2s:- 20s:a/1", nil, "a/1"},
 		{"the writer has removed it later", "9s:a>b", "1s:a/1 19s:- 20s:a/1", nil, "b/1 a/1"},
 		{"an older worker, cleared", "1s:a/0 9s:a> 9s:a/0", "", nil, "a/1"},
@@ -84,11 +87,13 @@ func TestOrderRules(t *testing.T) {
 	}
 }
 
-func TestUnusedFolderOfAnotherNodeTakesNothingAlong(t *testing.T) {
-	for other, want := range map[string]string{"9s:a>": "a/0", "1s:a/1 9s:a>": "gone"} {
-		replay := NewReplay([]*checkpointv1.FolderLog{parseLog("1s:a/0", nil), parseLog(other, nil)})
-		if got := describeRoutes(replay.TracePath(0, "a/0", Written)); got != want {
-			t.Errorf("%s: got %q, want %q", other, got, want)
+func TestFolderThatWasEmptyOnTheTidier(t *testing.T) {
+	for tidier, want := range map[string]string{"9s:a1>": "a1/x", "5s:a2 9s:a1> 9s:-": "a1/x", "5s:a2 9s:a1>": "gone"} {
+		log := parseLog(tidier, nil)
+		log.Changes[0].HadFiles = false
+		replay := NewReplay([]*checkpointv1.FolderLog{log, parseLog("1s:a1/x 5s:a2/x", nil)})
+		if got := describeRoutes(replay.TracePath(1, "a1/x", Written)); got != want {
+			t.Errorf("%s: got %q, want %q", tidier, got, want)
 		}
 	}
 }
