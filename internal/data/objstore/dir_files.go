@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -29,13 +30,29 @@ func openFiles(root string, of permissions) (files, *filerights.Rights, error) {
 	if os.Geteuid() != 0 || !of.letsOthersWrite(0) {
 		return filesByPath{root: root}, nil, nil
 	}
+	// A file server that distrusts root still believes the owner's id.
 	isSquashed := errors.Is(unix.Access(root, unix.R_OK|unix.W_OK|unix.X_OK), unix.EACCES)
-	if isSquashed && of.uid != 0 { // a file server that distrusts root still believes the owner's id
+	linkOwners := listOwnersOfLinks(root)
+	if !isSquashed && slices.Equal(linkOwners, []int{0}) { // the administrator has moved a folder to another disk
+		return filesByPath{root: root}, nil, nil
+	}
+	if (isSquashed || len(linkOwners) > 0) && of.uid != 0 {
 		owner := &filerights.Rights{UID: uint32(of.uid), GID: uint32(of.gid)}
 		return filesByPath{root, owner}, owner, nil
 	}
 	confined, err := os.OpenRoot(root) // so that nobody's link leads root out of the store
 	return confined, nil, err
+}
+
+// listOwnersOfLinks returns, once each, the users who have put a symbolic link in the place of one of ownFolders.
+func listOwnersOfLinks(root string) (uids []int) {
+	for _, folder := range ListOwnFolders(root) {
+		if info, err := os.Lstat(folder); err == nil && info.Mode()&fs.ModeSymlink != 0 {
+			uids = append(uids, permissionsOf(info).uid)
+		}
+	}
+	slices.Sort(uids)
+	return slices.Compact(uids)
 }
 
 // filesByPath follows all symbolic links.

@@ -10,10 +10,15 @@ import (
 	"os"
 	"path"
 	"syscall"
+
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
 // squashedUID is whom an NFS server with root_squash takes root for, by default.
 const squashedUID = 65534
+
+// ownSubfolderRE matches the folders of blocks, and all below the id of a cluster.
+var ownSubfolderRE = lazyregexp.New(`^blocks/[0-9a-f]{2}$|^[a-z]+/[a-zA-Z2-7]{26}(/|$)`)
 
 // RepairPermissions gives the root's permissions to the folders and locks that this user has made with a version up to
 // 0.5.0, which lock out the other servers. Objects stay as they are: to replace or delete one takes only its folder.
@@ -54,7 +59,8 @@ func repairEntry(ctx context.Context, t *tree, name string) error {
 		return nil
 	}
 	for _, e := range entries {
-		if err == nil && (e.IsDir() || name == lockFolder) {
+		isOwnFolder := e.IsDir() && ownSubfolderRE.MatchString(path.Join(name, e.Name()))
+		if err == nil && (isOwnFolder || name == lockFolder) {
 			err = repairEntry(ctx, t, path.Join(name, e.Name()))
 		}
 	}
@@ -74,6 +80,7 @@ func repairOwnEntry(t *tree, name string) (isFolder bool, _ error) {
 		return false, nil
 	}
 	has := permissionsOf(info)
+	want.mode &^= 0o007 &^ has.mode // what was closed to the public stays so
 	isOwn := has.uid == os.Geteuid() || (has.uid == squashedUID && os.Geteuid() == 0)
 	if !isOwn || has == want {
 		return info.IsDir(), nil

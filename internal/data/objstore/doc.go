@@ -20,7 +20,8 @@
 // # A directory that several users share
 //
 // New entries of a [Dir] get the owner, group and mode of its root, whatever the umask, as far as the writer may give them
-// (tree in dir_tree.go). Root follows no link out of a store to which others can write, and acts as the store's owner
+// (tree in dir_tree.go). Root follows no link out of a store to which others can write, unless it has itself put a link
+// in the place of a top folder. It acts as the store's owner if somebody else has, and
 // where a file server squashes it (openFiles in dir_files.go). Users' tables and destinations are not written through a Dir.
 //
 // # Errors

@@ -76,16 +76,18 @@ func useStore(t *testing.T, as server, root string) error {
 		if err != nil {
 			return err
 		}
-		_, kept := put(t.Context(), d, "files/c/kept", "x", Condition{})
-		_, brief := put(t.Context(), d, "output/c/n/brief", "x", Condition{})
+		_, kept := put(t.Context(), d, "files/"+clusterID+"/kept", "x", Condition{})
+		_, brief := put(t.Context(), d, "output/"+clusterID+"/n/brief", "x", Condition{})
 		_, listed := SumBytes(t.Context(), d, "")
-		body, _, got := d.Get(t.Context(), "files/c/kept", 0, -1)
+		body, _, got := d.Get(t.Context(), "files/"+clusterID+"/kept", 0, -1)
 		if got == nil {
 			body.Close()
 		}
-		return errors.Join(kept, brief, listed, got, d.Delete(t.Context(), "output/c/n/brief"), Probe(t.Context(), d))
+		return errors.Join(kept, brief, listed, got, d.Delete(t.Context(), "output/"+clusterID+"/n/brief"), Probe(t.Context(), d))
 	})
 }
+
+const clusterID = "abcdefghijklmnopqrstuvwxyz"
 
 func readPermissions(t *testing.T, path string) permissions {
 	t.Helper()
@@ -160,7 +162,7 @@ func TestServersOfDifferentUsersShareAStore(t *testing.T) {
 func TestRepairOfWhatAnOlderWorkerLeft(t *testing.T) {
 	t.Parallel()
 	root := makeRoot(t, permissions{serviceID, serviceID, 0o700})
-	for _, folder := range []string{tempFolder, lockFolder, "files/c", "output/c/n", "datasets"} {
+	for _, folder := range []string{tempFolder, lockFolder, "files/" + clusterID, "output/" + clusterID + "/n", "datasets", "files/payroll"} {
 		must(t, os.MkdirAll(filepath.Join(root, folder), 0o755))
 	}
 	for i := range lockCount {
@@ -171,7 +173,7 @@ func TestRepairOfWhatAnOlderWorkerLeft(t *testing.T) {
 		t.Fatalf("before the repair: %v", err)
 	}
 	must(t, RepairPermissions(t.Context(), root), useStore(t, asService, root))
-	for _, name := range []string{"/datasets", "/datasets/empty"} {
+	for _, name := range []string{"/datasets", "/datasets/empty", "/files/payroll"} {
 		if got := readPermissions(t, root+name); got.uid != 0 {
 			t.Errorf("%s is not Volley's, and has got %v", name, got)
 		}
@@ -185,6 +187,7 @@ func TestRootFollowsNoLinkOutOfASharedStore(t *testing.T) {
 		root := makeRoot(t, permissions{serviceID, serviceID, 0o700})
 		outside := t.TempDir()
 		must(t, os.Symlink(outside, filepath.Join(root, name)), os.WriteFile(outside+"/old", nil, 0o600), os.Chtimes(outside+"/old", time.Time{}, time.Unix(1, 0)))
+		must(t, os.Lchown(filepath.Join(root, name), serviceID, serviceID))
 		if err := useStore(t, asRoot, root); err == nil {
 			t.Errorf("%s: the link is not refused", name)
 		}
@@ -199,6 +202,16 @@ func TestRootFollowsNoLinkOutOfASharedStore(t *testing.T) {
 		if strings.Join(left, " ") != outside+"/old" || readPermissions(t, outside).uid != 0 {
 			t.Errorf("%s: the folder outside has changed: %v", name, left)
 		}
+	}
+}
+
+//test:system
+func TestFolderOfASharedStoreMayBeALink(t *testing.T) {
+	t.Parallel()
+	for _, maker := range []int{0, serviceID} {
+		root := makeRoot(t, permissions{serviceID, serviceID, 0o700})
+		must(t, os.Symlink(makeRoot(t, permissions{maker, maker, 0o700}), root+"/files"), os.Lchown(root+"/files", maker, maker))
+		must(t, useStore(t, asRoot, root))
 	}
 }
 
