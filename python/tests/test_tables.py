@@ -192,6 +192,20 @@ def test_recompressed_part_stays_until_its_records_run_again() -> None:
     assert count_by_run() == {"monday": 2, "tuesday": 1}
 
 
+def test_changed_part_with_a_narrower_type_keeps_the_table_readable():
+    make_project(photos=2)
+    run_script("monday", add=True)
+    for part in Path("labels").glob("*.parquet"):
+        table = pq.read_table(part)
+        pq.write_table(table.set_column(table.column_names.index("label"), "label", table["label"].cast(pa.int8())), part)
+    shutil.rmtree("photos")
+    make_project(photos=0)
+    Path("photos/07.jpg").write_text("7000")
+    ended = subprocess.run(**script_call("tuesday", add=True), capture_output=True, text=True, check=False)
+    assert ended.returncode != 0 and "does not rewrite" in ended.stderr
+    assert count_by_run() == {"monday": 2}
+
+
 def test_change_of_writer_says_how_to_undo_it() -> None:
     def run_job(writer: str) -> str:
         command = 'cat row.parquet > "$VOLLEY_PART"' if writer == "tasks" else "exit 0"

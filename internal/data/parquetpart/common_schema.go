@@ -53,6 +53,21 @@ func commonField(a, b *field, path string) (common *field, err error) {
 	return common, nil
 }
 
+// CheckNotWidened returns a ConflictError if a common schema stores one of the columns of part in another type.
+func CheckNotWidened(part, common *Schema) error { return checkNotWidened(part.root, common.root, "") }
+
+func checkNotWidened(f, common *field, path string) (err error) {
+	if f.kind == leafField && !f.isStoredLike(common) {
+		return conflictError(path, f, common)
+	}
+	for i, child := range f.children {
+		if other := common.matchingChild(i, child.name); other != nil {
+			err = cmp.Or(err, checkNotWidened(child, other, childPath(path, f, child)))
+		}
+	}
+	return err
+}
+
 // ConflictError says that no type holds the values of two parts.
 type ConflictError struct {
 	// Column is a path such as boxes[].label.

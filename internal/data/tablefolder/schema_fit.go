@@ -26,6 +26,11 @@ func (p *Publisher) checkAddedParts(ctx context.Context, parts []*tablePart) err
 	if err != nil || schema == nil {
 		return err
 	}
+	for _, changed := range asParts(p.whole.staying) {
+		if err := parquetpart.CheckNotWidened(changed.chosen.schema, schema); err != nil {
+			return fmt.Errorf("the new rows do not fit %s, which Volley does not rewrite since it was changed: %w", changed.chosen.name(), err)
+		}
+	}
 	return checkLetterCase(schema.ColumnPaths(), p.oldColumns)
 }
 
