@@ -135,6 +135,25 @@ func (k *fileKind) isInEverySave() bool {
 	return isRegular && !k.isUnsure && !occasionalRE.MatchString(k.pattern)
 }
 
+// partName is the end of the pattern from its last name with a number, such as rank#/shard.dat; empty: it has no number.
+func (k *fileKind) partName() string {
+	number := strings.LastIndex(k.pattern, "#")
+	if number < 0 {
+		return ""
+	}
+	return k.pattern[strings.LastIndex(k.pattern[:number], "/")+1:]
+}
+
+// listWriters returns each node once.
+func (k *fileKind) listWriters() (nodes []int) {
+	for _, p := range k.paths {
+		if p.writer >= 0 && !slices.Contains(nodes, p.writer) {
+			nodes = append(nodes, p.writer)
+		}
+	}
+	return nodes
+}
+
 func (k *fileKind) glob() string { return strings.ReplaceAll(k.pattern, "#", "*") }
 
 func (k *fileKind) holdsModel() bool {

@@ -409,7 +409,9 @@ func (n *Node) readLastCheckpoint(ctx context.Context) (m *checkpointv1.Manifest
 // the step before will do.
 func (n *Node) findWholeSave(shared *sharedFolder, why occasion) (_ []*file, flaw string) {
 	files, conflict := uniteTrees(shared.trees)
-	shared.checkArrivals(files, n.judge.ranks)
+	tally := tallySaves(shared.trees, files, n.judge.ranks, nil)
+	shared.checkArrivals(tally)
+	shared.checkCopies(tally)
 	if shared.flaw != "" && why != afterSuccess { // after which nothing else would keep the files
 		return nil, shared.flaw
 	}

@@ -64,15 +64,14 @@ func indexByPath(files []*file) map[string]*file {
 }
 
 // checkArrivals looks for a save that one node has moved into the directory without the parts of the others.
-func (s *sharedFolder) checkArrivals(union []*file, ranks int) {
+func (s *sharedFolder) checkArrivals(tally *saveTally) {
 	for _, a := range s.replay.FindArrivals() {
-		tally := tallySaves(s.trees, union, ranks, nil)
 		lacksParts := slices.ContainsFunc(tally.kinds, func(k *fileKind) bool {
 			hasArrived := slices.ContainsFunc(k.paths, func(p countedPath) bool { return folderlog.IsWithin(p.name, a.To) })
 			isOfOthers := slices.ContainsFunc(k.paths, func(p countedPath) bool {
 				return folderlog.IsWithin(p.name, a.To) && p.writer != a.Node && tally.present[p.name]
 			})
-			return hasArrived && !isOfOthers && (len(k.parts) > 1 || k.mayBeOfAllRanks(len(s.trees), ranks))
+			return hasArrived && !isOfOthers && (len(k.parts) > 1 || k.mayBeOfAllRanks(tally.nodes, tally.ranks))
 		})
 		reason := fmt.Sprintf("node %d has moved a save into checkpoint.dir from outside, where the parts of other nodes stay", a.Node)
 		switch {
@@ -80,6 +79,37 @@ func (s *sharedFolder) checkArrivals(union []*file, ranks int) {
 			s.flaw = cmp.Or(s.flaw, reason)
 		case lacksParts, a.IsLeftBehind:
 			s.warning = "checkpoints may be incomplete, since " + reason
+		}
+	}
+}
+
+// checkCopies looks for a save that one node has copied, or moved file by file, and so without the parts of the others.
+func (s *sharedFolder) checkCopies(tally *saveTally) {
+	isShared := map[string]bool{}
+	writersOfPresent := map[string][]int{}
+	for _, k := range tally.kinds {
+		isShared[k.partName()] = isShared[k.partName()] || len(k.listWriters()) > 1
+		writersOfPresent[k.partName()] = append(writersOfPresent[k.partName()], k.listWriters()...)
+	}
+	writersOfGone := map[string][]int{}
+	for _, k := range tally.goneKinds {
+		for _, p := range k.paths {
+			if p.writer >= 0 && s.trees[p.writer].clearedBy[p.name] != "" {
+				writersOfGone[k.partName()] = append(writersOfGone[k.partName()], p.writer)
+			}
+		}
+	}
+	for _, k := range tally.kinds {
+		writers := k.listWriters()
+		if len(writers) != 1 || k.partName() == "" {
+			continue
+		}
+		reason := fmt.Sprintf("only node %d has written %s (a rank cannot copy or move single files of other nodes)", writers[0], k.glob())
+		switch {
+		case isShared[k.partName()]:
+			s.warning = cmp.Or(s.warning, "checkpoints may be incomplete, since "+reason)
+		case slices.ContainsFunc(writersOfGone[k.partName()], func(node int) bool { return !slices.Contains(writersOfPresent[k.partName()], node) }):
+			s.flaw = cmp.Or(s.flaw, reason)
 		}
 	}
 }

@@ -416,6 +416,23 @@ func TestSaveThatRank0MovesIn(t *testing.T) {
 	}
 }
 
+func TestSaveThatRank0Copies(t *testing.T) {
+	runOnTwoNodes(t, func(a *twinAttempt) {
+		a.applyOps(fileOp{0, "write", "best/rank0.pt", "first"})
+		a.checkNoError(a.runRound(&checkpointv1.Note{}))
+		if got := a.nodes[0].Warning(); !strings.Contains(got, "only node 0 has written best/rank*.pt") {
+			a.Errorf("the warning is %q", got)
+		}
+	})
+}
+
+func TestSaveThatRank0MovesFileByFile(t *testing.T) {
+	runOnTwoNodes(t, func(a *twinAttempt) {
+		a.applyOps(fileOp{0, "move", "latest/rank0.pt", "rank0.pt"}, fileOp{0, "remove", "latest", ""})
+		a.wantNoWholeSave(a.runRound(&checkpointv1.Note{}), "only node 0 has written rank*.pt")
+	})
+}
+
 func TestAllRanksCleanUpAfterTheRenaming(t *testing.T) {
 	for _, size := range []int{10, smallFileBytes} {
 		t.Run(fmt.Sprint("size=", size), func(t *testing.T) {
