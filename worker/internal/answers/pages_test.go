@@ -264,6 +264,7 @@ func TestRulesForAKeptPage(t *testing.T) {
 	t.Parallel()
 	unset := &volleyv1.AnswerKeeping{}
 	chosen := &volleyv1.AnswerKeeping{MaxAgeMs: new(time.Minute.Milliseconds())}
+	future := time.Now().Add(time.Hour).UTC().Format(http.TimeFormat)
 	minute := http.Header{"Cache-Control": {"max-age=60"}}
 	for _, tc := range []struct {
 		want string
@@ -275,6 +276,7 @@ func TestRulesForAKeptPage(t *testing.T) {
 		{"may-read-own-write", pageCase{keeping: chosen, hasWritten: true}},
 		{"part-of-sequence", pageCase{keeping: chosen, inSequence: true}},
 		{"aged", pageCase{keeping: unset, age: time.Hour}},
+		{"aged", pageCase{keeping: unset, header: http.Header{"Date": {future}, "Expires": {future}}}},
 		{"new-look", pageCase{keeping: unset, wantsNewLook: true}},
 		{"", pageCase{keeping: chosen, wantsNewLook: true}},
 		{"", pageCase{keeping: unset, wantsNewLook: true, header: minute}},

@@ -116,6 +116,9 @@ func lifetimeOf(h http.Header, keeping *volleyv1.AnswerKeeping, guess time.Durat
 		}
 	}
 	if expires, err := http.ParseTime(h.Get("Expires")); err == nil && time.Now().Before(expires) {
+		if sent, err := http.ParseTime(h.Get("Date")); err == nil { // the server's clock may be ahead
+			return expires.Sub(sent)
+		}
 		return math.MaxInt64
 	}
 	if cmp.Or(h.Get("ETag"), h.Get("Last-Modified"), h.Get("Expires")) != "" {
