@@ -73,20 +73,28 @@ type Node struct {
 	conflict string
 	// warning is sharedFolder.warning of the last checkpoint that this node has made.
 	warning string
-	bootID  string
-	clock   *checkpointv1.NodeClock // nil: not measured yet
+	// shortfall is Head.shortfall when the attempt began.
+	shortfall string
+	bootID    string
+	clock     *checkpointv1.NodeClock // nil: not measured yet
 }
 
 // NewNode returns the view of the node whose directory counter watches.
 func NewNode(h *History, place NodePlace, counter *WriteCounter) *Node {
-	return &Node{history: h, place: place, counter: counter, judge: saveJudge{ranks: int(place.Ranks)}, bootID: bootid.Read()}
+	return &Node{history: h, place: place, counter: counter, judge: saveJudge{ranks: int(place.Ranks)}, bootID: bootid.Read(), shortfall: h.head.GetShortfall()}
 }
 
 // Conflict names a file that nodes have written differently in a checkpoint that this one has made; empty: none.
 func (n *Node) Conflict() string { return n.conflict }
 
 // Warning says how the last checkpoint that this node has made differs from a shared folder; empty: in nothing that is known.
-func (n *Node) Warning() string { return strings.ToValidUTF8(n.warning, "?") }
+// Otherwise the main node says that of the one with which it began, since summaries show only a job's last attempt.
+func (n *Node) Warning() string {
+	if n.warning == "" && n.place.Number == n.place.Main {
+		return n.shortfall
+	}
+	return strings.ToValidUTF8(n.warning, "?")
+}
 
 func (n *Node) keyPrefix() string {
 	return manifestKey(n.history.name, fmt.Sprintf("%d.", n.history.attempt.Lease))
@@ -175,8 +183,12 @@ func (n *Node) commitFinalShare(ctx context.Context, own *checkpointv1.NodeShare
 		return nil, err
 	}
 	shares := make([]*checkpointv1.Manifest, n.place.Nodes)
-	if err := n.readShares(ctx, shares); err != nil || slices.Contains(shares, nil) {
+	if err := n.readShares(ctx, shares); err != nil {
+		n.recordShortfall(ctx, err)
 		return nil, err
+	}
+	if slices.Contains(shares, nil) {
+		return nil, nil //nolint:nilnil // another node will be the last
 	}
 	n.judge = saveJudge{ranks: n.judge.ranks, settled: map[string]int{}}
 	for _, w := range shares[n.place.Main].GetShare().GetNode().GetSettled() {
@@ -186,7 +198,16 @@ func (n *Node) commitFinalShare(ctx context.Context, own *checkpointv1.NodeShare
 	if err == nil {
 		n.deleteShares(ctx)
 	}
+	n.recordShortfall(ctx, err)
 	return c, err
+}
+
+// recordShortfall takes the error of the last checkpoint. A program that asks for its checkpoints expects no other.
+func (n *Node) recordShortfall(ctx context.Context, err error) {
+	if errors.Is(err, ErrNoWholeSave) && !n.history.HasExplicitCommit() {
+		text := strings.ToValidUTF8(fmt.Sprintf("an earlier attempt got no last checkpoint, since %v", err), "?")
+		_ = n.history.updateHead(ctx, func(head *checkpointv1.Head) { head.Shortfall = text }) // that attempt's reason has it too
+	}
 }
 
 // deleteShares deletes those of this attempt and of earlier ones. What is left behind is harmless until Collect finds it.
@@ -468,6 +489,7 @@ func (n *Node) commitUnion(ctx context.Context, before, m *checkpointv1.Manifest
 			newest.Manifest = c.GetManifest()
 		default:
 			unused = h.appendCommit(head, c)
+			head.Shortfall = strings.ToValidUTF8(n.warning, "?")
 		}
 	})
 	if err != nil {

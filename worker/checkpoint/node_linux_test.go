@@ -126,6 +126,9 @@ func TestNodesNeverMixTwoSaves(t *testing.T) {
 
 	a = startTwoNodes(t, repo, 2)
 	a.wantOnBothNodes("one", "rank0.pt", "rank1.pt")
+	if got := a.nodes[0].Warning(); !strings.Contains(got, "rank 1 has written") {
+		t.Errorf("the next attempt says %q", got)
+	}
 	a.wantCheckpoint(1)
 	a.writeAndRest(1, "rank1.pt", "two")
 	a.wantFlaw("rank 0 has written")

@@ -96,6 +96,14 @@ func (d *recordedDir) OpenFolder(name string) (*os.File, error) {
 	return root.OpenFile(below, os.O_RDONLY|syscall.O_DIRECTORY, 0)
 }
 
+func (d *recordedDir) NoteUnseenWrite(name string) {
+	paths := d.counter.counts.Paths
+	if paths[name] == nil {
+		paths[name] = &pathWrites{}
+	}
+	paths[name].Count++
+}
+
 func (*recordedDir) MayBeOfSave(name string) bool { return !isByproduct(name) }
 
 func (d *recordedDir) ReadEntry(name string) []byte {

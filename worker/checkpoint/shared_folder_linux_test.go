@@ -433,6 +433,20 @@ func TestSaveThatRank0MovesFileByFile(t *testing.T) {
 	})
 }
 
+func TestWriteThatIsRenamedAtOnceStillCounts(t *testing.T) {
+	runOnTwoNodes(t, func(a *twinAttempt) {
+		a.applyOps(fileOp{1, "write", "latest/rank1.pt", "second"})
+		for _, op := range []fileOp{{0, "write", "latest/rank0.pt", "second"}, {0, "move", "latest", "best"}} {
+			a.checkNoError(errors.Join(op.applyTo(a.nodes[0].counter.dir, time.Now()), op.applyTo(a.shared, time.Now())))
+		}
+		a.trainFor(time.Minute)
+		a.writeParts("latest", "third")
+		a.trainFor(time.Minute)
+		a.checkNoError(a.runRound(nil))
+		a.wantCheckpointOf(a.readTree(a.shared))
+	})
+}
+
 func TestAllRanksCleanUpAfterTheRenaming(t *testing.T) {
 	for _, size := range []int{10, smallFileBytes} {
 		t.Run(fmt.Sprint("size=", size), func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -75,6 +76,7 @@ func (n *nodeSaver) openNode(ctx context.Context) error {
 	err := n.saver.openHistory(ctx)
 	if err == nil && n.node == nil {
 		n.node = checkpoint.NewNode(n.saver.history, n.place, n.counter)
+		n.lack.Store(new(n.node.Warning()))
 	}
 	return err
 }
@@ -211,7 +213,7 @@ func (n *nodeSaver) saveLast(end End) (warning string) {
 	if n.node == nil {
 		return warning
 	}
-	return cmp.Or(warning, n.node.Warning(), n.node.Conflict())
+	return strings.Trim(cmp.Or(warning, n.node.Conflict()+"; "+n.node.Warning()), "; ")
 }
 
 func (n *nodeSaver) commitAtEnd(ctx context.Context, end End) error {

@@ -43,6 +43,8 @@ type Directory interface {
 	OpenFolder(name string) (*os.File, error)
 	// ReadEntry returns the bytes of a file or the target of a link; nil: it has changed.
 	ReadEntry(name string) []byte
+	// NoteUnseenWrite tells of a version that no listing has shown closed at this path, since its folder was renamed first.
+	NoteUnseenWrite(name string)
 	// MayBeOfSave is false for the name of a log and the like.
 	MayBeOfSave(name string) bool
 }
@@ -239,7 +241,7 @@ func (r *Recorder) logEntries(dir Directory) {
 			r.markHadFiles(path.Dir(e.Path))
 		}
 		if !e.IsRestored && !r.isLogged(e.Path, e) {
-			r.logBeforeRenamings(e)
+			r.logBeforeRenamings(dir, e)
 		}
 	}
 	for _, e := range entries {
@@ -285,7 +287,7 @@ func (r *Recorder) isLogged(name string, e Entry) bool {
 }
 
 // logBeforeRenamings logs a file under the path at which it was written, if its folder was renamed before any listing saw it.
-func (r *Recorder) logBeforeRenamings(e Entry) {
+func (r *Recorder) logBeforeRenamings(dir Directory, e Entry) {
 	name := e.Path
 	written := r.sinceListing()
 	for _, c := range slices.Backward(r.state.Changes[r.state.ListedChanges:]) {
@@ -295,12 +297,15 @@ func (r *Recorder) logBeforeRenamings(e Entry) {
 		}
 	}
 	wasOpen := r.state.Present[name]
-	wasSeen := wasOpen || r.isLogged(name, e)
+	wasSeen := !wasOpen && r.isLogged(name, e)
 	if name == e.Path || wasSeen || e.IsIncidental {
 		return
 	}
-	e.Path = name
-	r.addVersion(e, written).Removed = r.sinceListing()
+	dir.NoteUnseenWrite(name)
+	if !wasOpen {
+		e.Path = name
+		r.addVersion(e, written).Removed = r.sinceListing()
+	}
 }
 
 func (r *Recorder) logEntry(dir Directory, e Entry) {

@@ -38,6 +38,8 @@ func (d *unwatchedDir) ReadEntry(string) []byte { return make([]byte, d.entries[
 
 func (*unwatchedDir) MayBeOfSave(string) bool { return true }
 
+func (*unwatchedDir) NoteUnseenWrite(string) {}
+
 func TestListingsShowWhatNoEventHas(t *testing.T) {
 	for listings, want := range map[string]string{
 		"a=1 | a=1 b=2":             "",

@@ -35,7 +35,10 @@ type Head struct {
 	Commits []*Commit `protobuf:"bytes,2,rep,name=commits,proto3" json:"commits,omitempty"`
 	// Names the working directory of the task, so that all attempts run at one
 	// path. Empty: written by an older version.
-	DirName       string `protobuf:"bytes,3,opt,name=dir_name,json=dirName,proto3" json:"dir_name,omitempty"`
+	DirName string `protobuf:"bytes,3,opt,name=dir_name,json=dirName,proto3" json:"dir_name,omitempty"`
+	// With MultiNode.share_files, for the next attempt to say: why the newest
+	// checkpoint differs from what the ranks of the last one have left.
+	Shortfall     string `protobuf:"bytes,4,opt,name=shortfall,proto3" json:"shortfall,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -87,6 +90,13 @@ func (x *Head) GetCommits() []*Commit {
 func (x *Head) GetDirName() string {
 	if x != nil {
 		return x.DirName
+	}
+	return ""
+}
+
+func (x *Head) GetShortfall() string {
+	if x != nil {
+		return x.Shortfall
 	}
 	return ""
 }
@@ -1331,11 +1341,12 @@ var File_volley_checkpoint_v1_checkpoint_proto protoreflect.FileDescriptor
 
 const file_volley_checkpoint_v1_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"%volley/checkpoint/v1/checkpoint.proto\x12\x14volley.checkpoint.v1\"o\n" +
+	"%volley/checkpoint/v1/checkpoint.proto\x12\x14volley.checkpoint.v1\"\x8d\x01\n" +
 	"\x04Head\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x04R\x05lease\x126\n" +
 	"\acommits\x18\x02 \x03(\v2\x1c.volley.checkpoint.v1.CommitR\acommits\x12\x19\n" +
-	"\bdir_name\x18\x03 \x01(\tR\adirName\"\xe0\x02\n" +
+	"\bdir_name\x18\x03 \x01(\tR\adirName\x12\x1c\n" +
+	"\tshortfall\x18\x04 \x01(\tR\tshortfall\"\xe0\x02\n" +
 	"\x06Commit\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x1a\n" +
 	"\bmanifest\x18\x02 \x01(\tR\bmanifest\x12\x17\n" +
