@@ -88,6 +88,7 @@ func tableSummaryObject(s *tablefolder.Summary) render.Object {
 			{Name: "rows", Value: d.Rows},
 			{Name: "bytes", Value: d.Bytes},
 			{Name: "keptUntil", Value: d.KeptUntil.UnixMilli()},
+			{Name: "keptRows", Value: d.KeptRows},
 			{Name: "keptFiles", Value: uint64(len(d.KeptFiles))},
 		})
 	}
@@ -116,7 +117,13 @@ func printTableSummary(w io.Writer, style render.Style, s *tablefolder.Summary) 
 	}
 	drops := render.Table{Header: []string{"SET ASIDE", "ROWS", "SIZE", "KEPT UNTIL", "ID"}, Right: []bool{false, true, true}, Style: style}
 	for _, d := range s.Drops {
-		drops.Add(render.Time(d.ID), render.Count(d.Rows), render.Bytes(d.Bytes), d.KeptUntil.Format(time.DateOnly), strconv.FormatInt(d.ID, 10))
+		id := strconv.FormatInt(d.ID, 10)
+		if d.Bytes > d.KeptBytes {
+			drops.Add(render.Time(d.ID), render.Count(d.Rows-d.KeptRows), render.Bytes(d.Bytes-d.KeptBytes), d.KeptUntil.Format(time.DateOnly), id)
+		}
+		if len(d.KeptFiles) > 0 {
+			drops.Add(render.Time(d.ID), render.Count(d.KeptRows), render.Bytes(d.KeptBytes), "deleted", id)
+		}
 	}
 	fmt.Fprintln(w)
 	if err := drops.Write(w); err != nil {
@@ -210,14 +217,14 @@ func remarkOnDroppedRows(ctx context.Context, job *volleyv1.Job, spec *volleyv1.
 
 func describeDoneDrop(job *volleyv1.Job, table *volleyv1.ResultTable, d tablefolder.Drop) (texts []string) {
 	rows := render.Plural(d.Rows, "row")
-	until := d.KeptUntil.Format(time.DateOnly)
+	lifetime := submit.DescribeLifetime(d.Rows, d.KeptRows, "until "+d.KeptUntil.Format(time.DateOnly))
 	switch {
 	case d.Rows == 0:
 	case !table.GetWrittenByTasks(): // its plan does not look at the table
-		texts = append(texts, fmt.Sprintf("this job has set %s of the table aside: until %s, %s undoes that", rows, until, submit.RestoreCommandFor(table.GetTo(), d.ID)))
+		texts = append(texts, fmt.Sprintf("this job has set %s of the table aside %s: %s undoes that", rows, lifetime, submit.RestoreCommandFor(table.GetTo(), d.ID)))
 	case job.GetState() != volleyv1.JobState_JOB_STATE_SUCCEEDED: // its plan has said so too, but long before
-		texts = append(texts, fmt.Sprintf("this job has set %s of the table aside until %s: run it again to finish the new rows, or undo that with %s",
-			rows, until, submit.RestoreCommand(table.GetTo())))
+		texts = append(texts, fmt.Sprintf("this job has set %s of the table aside %s: run it again to finish the new rows, or undo that with %s",
+			rows, lifetime, submit.RestoreCommand(table.GetTo())))
 	}
 	if kept := uint64(len(d.KeptFiles)); kept > 0 {
 		texts = append(texts, fmt.Sprintf("this job has set aside %s that Volley cannot verify as its own, and keeps until you delete %s",

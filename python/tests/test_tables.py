@@ -186,8 +186,11 @@ def test_recompressed_part_stays_until_its_records_run_again() -> None:
     make_project(photos=2)
     said = run_script("again", add=True)
     assert "2 rows of the table will be dropped" in said and "keeps until you delete" in said
+    assert "7 days" not in said and "add their sources again" in said
     assert count_by_run() == {"again": 2, "tuesday": 1}
-    assert "kept until you delete it" in call_volley("table", "show", "labels")
+    shown = call_volley("table", "show", "labels")
+    assert "kept until you delete it" in shown
+    assert re.findall(r"(\S+) +\d{13}$", shown, re.MULTILINE) == ["deleted"]
     call_volley("table", "restore", "labels")
     assert count_by_run() == {"monday": 2, "tuesday": 1}
 

@@ -69,8 +69,10 @@ type Job struct {
 	hasJoined bool
 	// hasRowsOfOtherRecords says that its table has rows which are of none of its records.
 	hasRowsOfOtherRecords bool
-	// dropsWholeFiles says that it takes files out of its table, whatever records their rows are of.
-	dropsWholeFiles bool
+	// dropsRegardlessOfKey says that it takes some rows out of its table whatever records they are of.
+	dropsRegardlessOfKey bool
+	// keptRows is tablefolder.Opened.KeptRows.
+	keptRows uint64
 	// mayNeedProbe says that it runs on other machines, and so did an earlier job that it is compared with.
 	mayNeedProbe bool
 	// isAllReused says that PlanSubmit has found no task to run.

@@ -135,7 +135,11 @@ func (t tableOpener) openTable(ctx context.Context, spec *volleyv1.JobSpec) (war
 	if err := t.enterHistory(spec.GetResults(), opened.History); err != nil {
 		return nil, err
 	}
-	t.job.dropsWholeFiles = opened.WholeRows > 0
+	t.job.dropsRegardlessOfKey = opened.WholeRows > 0
+	if h := opened.History; h != nil && (h.UnknownRows > 0 || h.HasResurfacedRows) {
+		t.job.dropsRegardlessOfKey = true
+	}
+	t.job.keptRows = opened.KeptRows
 	warnings = append(warnings, warnOfChangedParts(o.To, opened)...)
 	published := opened.Inventory.PublishedRows()
 	if rows := published - min(spec.GetResults().GetHistory().GetStayingRows(), published); rows > 0 && !t.reuses { // such a job has no plan

@@ -22,15 +22,27 @@ func DroppedRowsText(j *Job, rows uint64) string {
 
 func describeDrop(spec *volleyv1.JobSpec, rows uint64, j *Job) string {
 	which := ","
-	if spec.GetResults().GetAdds() && !j.dropsWholeFiles {
+	if spec.GetResults().GetAdds() && !j.dropsRegardlessOfKey {
 		which = ", since records of this run have the same key,"
 	}
-	text := fmt.Sprintf("%s of the table will be dropped%s and set aside for %d days: %s undoes that",
-		render.Plural(rows, "row"), which, tablefolder.AsideDays, RestoreCommand(spec.GetResults().GetTo()))
+	lifetime := DescribeLifetime(rows, j.keptRows, fmt.Sprintf("for %d days", tablefolder.AsideDays))
+	text := fmt.Sprintf("%s of the table will be dropped%s and set aside %s: %s undoes that",
+		render.Plural(rows, "row"), which, lifetime, RestoreCommand(spec.GetResults().GetTo()))
 	if j.hasRowsOfOtherRecords && !spec.GetResults().GetAdds() {
 		text += ", and " + inCallersWords(spec, "add=True", "`add: true` under `results`") + " keeps the rows of other records"
 	}
 	return text
+}
+
+// DescribeLifetime says how long rows stay set aside, of which keptRows never expire. expiry says it for the others.
+func DescribeLifetime(rows, keptRows uint64, expiry string) string {
+	switch {
+	case keptRows == 0:
+		return expiry
+	case keptRows >= rows:
+		return "until you delete them"
+	}
+	return fmt.Sprintf("(%s %s, and %s until you delete them)", render.Count(rows-keptRows), expiry, render.Count(keptRows))
 }
 
 // RestoreCommand returns, between backquotes, what brings back the rows that the last run has dropped from a table.
@@ -65,7 +77,8 @@ func warnOfChangedParts(to string, opened *tablefolder.Opened) (warnings []strin
 	}
 	if names := opened.ChangedLeaving; len(names) > 0 {
 		warnings = append(warnings, render.Clean(fmt.Sprintf("%s%s has parts that were changed outside Volley, which this run cannot reuse; "+
-			"it sets them aside with all their rows, also those of other records: %s", warningPrefix, to, render.FirstNames(names))))
+			"it sets them aside with all their rows, also those of other records, which are computed anew if you add their sources again: %s",
+			warningPrefix, to, render.FirstNames(names))))
 	}
 	return warnings
 }

@@ -98,16 +98,18 @@ type Drop struct {
 	ID    int64
 	Rows  uint64
 	Bytes int64
-	// KeptUntil is the time after which the next run deletes the rows.
+	// KeptUntil is the time after which the next run deletes the rows, except those of KeptFiles.
 	KeptUntil time.Time
 	// KeptFiles are the paths of the files that no run deletes, since Volley's record does not show that it has made them.
 	KeptFiles []string
+	// KeptRows and KeptBytes are their share of Rows and Bytes.
+	KeptRows  uint64
+	KeptBytes int64
 
-	files     []*partFile
-	keptBytes int64
+	files []*partFile
 }
 
-func (d Drop) expiringBytes() int64 { return d.Bytes - d.keptBytes }
+func (d Drop) expiringBytes() int64 { return d.Bytes - d.KeptBytes }
 
 // nextDropID returns the present time, unless a file of listAside is of that drop or a later one.
 func nextDropID(aside []*partFile) int64 {
@@ -136,7 +138,8 @@ func groupByDrop(files []*partFile) (drops []Drop) {
 		d.files = append(d.files, f)
 		if f.isKept() {
 			d.KeptFiles = append(d.KeptFiles, f.path)
-			d.keptBytes += f.size
+			d.KeptRows += f.aside.rows
+			d.KeptBytes += f.size
 		}
 	}
 	return drops

@@ -62,4 +62,7 @@
 // The rows of a changed part may be in any order, so they are never reused, split or rewritten. The file stands for the
 // rows that the manifest lists for it, and if it has grown, also for those of the parts that vanished at the same time.
 // It stays until one of their records gets new rows (staysInTable in whole_file.go), and is then set aside for good.
+//
+// A part that a user has removed may return, so its run is kept until its records are replaced (outdateAbsentRows in
+// manifest.go).
 package tablefolder

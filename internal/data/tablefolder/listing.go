@@ -80,11 +80,11 @@ func (l *listing) listInTable() []*partFile {
 	})
 }
 
-// listResurfaced returns the rows that are in the table although a run has set them aside, as after a newer copy of
+// listResurfaced returns the rows that are in the table although a run has dropped them, as after a newer copy of
 // the folder was written over an older one. Rows that come back properly have another id. All footers were read.
 func (l *listing) listResurfaced() rowSets {
 	present := collectRows(l.listInTable())
-	found := rowSets{}
+	found := l.manifest.Outdated.intersection(present)
 	for _, f := range l.aside {
 		if f.rows != nil && present[f.aside.origin] != nil {
 			both := f.rows.Clone()

@@ -25,6 +25,10 @@ type manifest struct {
 	WholeBefore map[int64][]string `json:"wholeBefore"`
 	// FinishedRun is when the last run was submitted whose parts are all listed, in Unix milliseconds.
 	FinishedRun int64 `json:"finishedRun"`
+	// Absent are the rows of parts that a user has taken out of the folder, and may put back. Their runs are kept.
+	Absent rowSets `json:"absent,omitempty"`
+	// Outdated are the rows that a run would have dropped if they had not been absent.
+	Outdated rowSets `json:"outdated,omitempty"`
 
 	// stored is what the folder has.
 	stored []byte
@@ -115,6 +119,34 @@ func (m *manifest) update(l *listing, runs []*run) {
 		m.enterChangedParts(changed, &before, runs)
 		m.enterMergedParts(changed, m.findVanishedRows(l, &before, runs))
 	}
+	m.Absent = m.findVanishedRows(l, &before, nil)
+	m.Absent.union(before.Absent)
+	m.Absent.subtract(collectListedRows(m.Parts))
+}
+
+// outdateAbsentRows applies a finished job or restore to the absent rows, so that no record is doubled when they return.
+func (m *manifest) outdateAbsentRows(ctx context.Context, to string, r replacement) error {
+	missing := m.Absent.clone()
+	missing.union(m.Outdated)
+	if len(missing) == 0 {
+		return nil
+	}
+	runs, err := readRuns(ctx, to)
+	if err != nil {
+		return err
+	}
+	var staying stayingRows
+	if r.adds {
+		staying, err = findStayingRows(ctx, runs, indexFiles(m.Absent.asFiles()), m.Outdated.clone(), r.keys...)
+		if err != nil {
+			return err
+		}
+	}
+	missing.subtract(staying.all)
+	missing.subtract(collectListedRows(m.Parts))
+	m.Absent = staying.all
+	m.Outdated = missing.intersection(collectNamedRows(runs)) // rows without a run never stay anyway
+	return nil
 }
 
 // enterChangedParts lets each file stand for the rows that its part had.
@@ -163,9 +195,7 @@ func (m *manifest) enterMergedParts(changed []*partFile, vanished rowSets) {
 // listOriginals returns, for indexFiles, the parts that the whole ones among some files stand for.
 func (m *manifest) listOriginals(files []*partFile) (originals []*partFile) {
 	for _, f := range listWhole(files) {
-		for id, rows := range m.Parts[f.whole.name].Rows {
-			originals = append(originals, &partFile{id: id, rows: rows})
-		}
+		originals = append(originals, m.Parts[f.whole.name].Rows.asFiles()...)
 	}
 	return originals
 }

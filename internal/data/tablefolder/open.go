@@ -31,6 +31,8 @@ type Opened struct {
 	ChangedStaying, ChangedLeaving []string
 	// WholeRows counts the rows that will be set aside with their files, whatever their records are.
 	WholeRows uint64
+	// KeptRows counts those of them that no run will delete.
+	KeptRows uint64
 	// AdoptedFrom names for users the job of another project or login whose table this one takes over; empty: none.
 	AdoptedFrom string
 
@@ -44,6 +46,15 @@ func (opened *Opened) enterWholeFiles(ctx context.Context, o *Options, l *listin
 	plan, err := replaced.planWholeFiles(ctx, l, runs)
 	if err != nil {
 		return err
+	}
+	out := remover{options: o}
+	if err := out.markKeptFiles(ctx, plan.leaving); err != nil {
+		return err
+	}
+	for _, f := range plan.leaving {
+		if f.isKept() {
+			opened.KeptRows += f.countRows()
+		}
 	}
 	opened.Foreign = append(opened.Foreign, listNames(plan.foreign)...)
 	opened.WholeRows = countRowsOf(plan.leaving)

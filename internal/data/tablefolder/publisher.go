@@ -594,6 +594,9 @@ func (p *Publisher) finishManifest(ctx context.Context, parts []*tablePart, asid
 		}
 	}
 	m.update(l, nil)
+	if err := m.outdateAbsentRows(ctx, p.options.To, p.replaced); err != nil {
+		return err
+	}
 	m.FinishedRun = max(m.FinishedRun, p.note.SubmittedAt)
 	return m.store(ctx, p.options.To, p.checkTurn)
 }
@@ -618,6 +621,7 @@ func (p *Publisher) removeOldRecords(ctx context.Context, parts []*tablePart) er
 		return err
 	}
 	held.files = held.manifest.listOriginals(slices.Concat(kept, p.whole.staying, p.replaced.returning))
+	held.files = append(held.files, held.manifest.Absent.asFiles()...)
 	var paths []string
 	newest := p.run
 	if newest.spec == nil {

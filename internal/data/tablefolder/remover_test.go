@@ -57,12 +57,46 @@ func TestChangedPartStaysUntilItsRecordsRunAgain(t *testing.T) {
 				t.Errorf("%+v", j.opened)
 			}
 			l.wantRecords(records{1: 1, 2: 2, 4: 4})
-			if j := l.run(records{2: 5}, true); len(j.opened.ChangedLeaving) != 1 || j.dropped != 3 {
+			if j := l.run(records{2: 5}, true); len(j.opened.ChangedLeaving) != 1 || j.dropped != 3 || j.opened.KeptRows != 3 {
 				t.Errorf("%+v", j.opened)
 			}
 			l.wantRecords(records{2: 5, 4: 4})
 			l.restoreNewest()
 			l.wantRecords(records{1: 1, 2: 2, 4: 4})
+		})
+	}
+}
+
+func TestPartThatIsMovedAwayAndBack(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		isChanged, adds bool
+		meanwhile, want records
+		dropped         uint64
+	}{
+		"other records were added":   {adds: true, meanwhile: records{4: 4}, want: records{1: 1, 2: 2, 4: 4, 7: 7}},
+		"one record was replaced":    {adds: true, meanwhile: records{2: 5}, want: records{1: 1, 2: 5, 7: 7}, dropped: 2},
+		"the table was replaced":     {meanwhile: records{4: 4}, want: records{4: 4, 7: 7}, dropped: 3},
+		"changed, others were added": {isChanged: true, adds: true, meanwhile: records{4: 4}, want: records{1: 1, 2: 2, 4: 4, 7: 7}},
+		"changed, one was replaced":  {isChanged: true, adds: true, meanwhile: records{2: 5}, want: records{2: 5, 7: 7}, dropped: 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newForgetfulLab(t, t.TempDir())
+			l.run(records{1: 1, 2: 2}, true)
+			part := l.user.listParts()[0]
+			if tt.isChanged {
+				l.user.correct(part)
+			}
+			away := filepath.Join(t.TempDir(), "part")
+			l.must(os.Rename(part, away))
+			l.run(tt.meanwhile, tt.adds)
+			l.run(records{7: 7}, true)
+			l.must(os.Rename(away, part))
+			if j := l.run(records{7: 7}, true); j.dropped != tt.dropped {
+				t.Errorf("the plan drops %d rows", j.dropped)
+			}
+			l.run(records{7: 7}, true)
+			l.wantRecords(tt.want)
 		})
 	}
 }

@@ -189,6 +189,22 @@ func (s rowSets) subtract(other rowSets) {
 	}
 }
 
+func (s rowSets) intersection(other rowSets) rowSets {
+	onlyHere := s.clone()
+	onlyHere.subtract(other)
+	both := s.clone()
+	both.subtract(onlyHere)
+	return both
+}
+
+// asFiles returns, for indexFiles, parts that have just these rows.
+func (s rowSets) asFiles() (files []*partFile) {
+	for id, set := range s {
+		files = append(files, &partFile{id: id, rows: set})
+	}
+	return files
+}
+
 // covers reports whether other has rows, and s has them all.
 func (s rowSets) covers(other rowSets) bool {
 	left := other.clone()

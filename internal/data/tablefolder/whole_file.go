@@ -101,7 +101,7 @@ func (r replacement) planWholeFiles(ctx context.Context, l *listing, runs []*run
 	var untouched stayingRows
 	if r.adds {
 		var err error
-		if untouched, err = findStayingRows(ctx, runs, indexFiles(l.manifest.listOriginals(files)), rowSets{}, r.keys...); err != nil {
+		if untouched, err = findStayingRows(ctx, runs, indexFiles(l.manifest.listOriginals(files)), l.manifest.Outdated.clone(), r.keys...); err != nil {
 			return plan, err
 		}
 	}
