@@ -71,7 +71,8 @@ func (s *sharedFolder) checkArrivals(tally *saveTally) {
 			isOfOthers := slices.ContainsFunc(k.paths, func(p countedPath) bool {
 				return folderlog.IsWithin(p.name, a.To) && p.writer != a.Node && tally.present[p.name]
 			})
-			return hasArrived && !isOfOthers && (len(k.parts) > 1 || k.mayBeOfAllRanks(tally.nodes, tally.ranks))
+			hasParts := len(k.parts) > 1 || k.mayBeOfAllRanks(tally.nodes, tally.ranks)
+			return hasParts && hasArrived && !isOfOthers
 		})
 		reason := fmt.Sprintf("node %d has moved a save into checkpoint.dir from outside, where the parts of other nodes stay", a.Node)
 		switch {

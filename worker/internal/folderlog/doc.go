@@ -19,7 +19,7 @@
 // # What came first
 //
 // A barrier between a write on one node and a change on another takes less time than their clocks differ. So clocks decide
-// only what is far apart, and other evidence the rest (orderRules in order.go). Where nothing decides, no file is
+// only what is far apart, and other evidence the rest (decideOrder in order.go). Where nothing decides, no file is
 // removed, and both places of a renamed one are marked as doubtful.
 //
 // Nothing here is safe for concurrent use, except [Recorder.AwaitEvent].
