@@ -46,8 +46,6 @@ const (
 	statusLeft = "left"
 	// statusForeign is that of a folder that cannot be listed, or has entries that Volley does not make. It always stays.
 	statusForeign = "foreign"
-	// statusElsewhere is that of a note about another host with the same home.
-	statusElsewhere = "elsewhere"
 )
 
 // Owner says whose an item is.
