@@ -118,6 +118,9 @@ func (c *Call) getPage(req *http.Request, send Sender) (_ *http.Response, err er
 	if err != nil {
 		return nil, err
 	}
+	if c.kept.inSequence {
+		c.process.gets.noteEarlierSequence(c.noted)
+	}
 	if c.kept.answer == nil {
 		return c.buyPage(req, send, nil)
 	}

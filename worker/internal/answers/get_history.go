@@ -35,10 +35,15 @@ type notedGet struct {
 	request   Digest
 	server    string              // limit and host
 	handouts  []*volleyv1.Handout // of the last time that it was sent
-	previous  []Digest            // the try's last GET to the server before the first of these, if any
 	behaviour behaviour
 	content   Digest // of the first answer; zero: not known
 	clues     *clues // nil once it has left getHistory.recent
+	// previousOpener is the try's GET before the first of these, if that has supplied one of its values. It outlasts
+	// getHistory.recent, since a program may fetch thousands of items between two pages.
+	previousOpener []Digest
+
+	isRepeated    bool
+	wasInSequence bool // in an earlier try
 }
 
 func (g *notedGet) isOfTry(now []*volleyv1.Handout) bool {
@@ -71,6 +76,7 @@ func (h *getHistory) noteRequest(c *Call, req *http.Request) (g *notedGet, isRep
 		h.addRecent(g)
 	}
 	g.handouts = now
+	g.isRepeated = isRepeat
 	if h.newer == nil || len(h.newer) == maxNotedGets {
 		h.older = h.newer
 		h.newer = map[Digest]*notedGet{}
@@ -79,18 +85,32 @@ func (h *getHistory) noteRequest(c *Call, req *http.Request) (g *notedGet, isRep
 	return g, isRepeat
 }
 
-func (h *getHistory) addRecent(g *notedGet) {
-	for _, earlier := range slices.Backward(h.recent) {
+// findPrevious returns the last of some GETs that may have led to g, or nil.
+func findPrevious(gets []*notedGet, g *notedGet) *notedGet {
+	for _, earlier := range slices.Backward(gets) {
 		if earlier.mayLeadTo(g) {
-			g.previous = []Digest{earlier.request}
-			break
+			return earlier
 		}
+	}
+	return nil
+}
+
+func (h *getHistory) addRecent(g *notedGet) {
+	if previous := findPrevious(h.recent, g); previous != nil && previous.clues.suppliesValueOf(g.clues) {
+		g.previousOpener = []Digest{previous.request}
 	}
 	if len(h.recent) == maxRecentGets {
 		h.recent[0].clues = nil
 		h.recent = h.recent[1:]
 	}
 	h.recent = append(h.recent, g)
+}
+
+// noteEarlierSequence notes that the kept page of a GET is marked as part of a sequence.
+func (h *getHistory) noteEarlierSequence(g *notedGet) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	g.wasInSequence = true
 }
 
 // noteServed notes that an answer has begun, which may never be recorded.
@@ -127,17 +147,26 @@ func (h *getHistory) behaviourOf(g *notedGet) behaviour {
 	return g.behaviour
 }
 
-// listWithOpeners returns a GET after those that may have opened its cursor: the one before it, and those whose
-// answers have supplied one of its values.
+// listWithOpeners returns a GET after those that may have opened its cursor.
 func (h *getHistory) listWithOpeners(g *notedGet) []Digest {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	openers := slices.Clone(g.previous)
+	openers := slices.Clone(g.previousOpener)
 	position := max(0, slices.Index(h.recent, g))
+	if previous := findPrevious(h.recent[:position], g); previous != nil && opensCursorWithoutID(previous, g, h.recent[position+1:]) {
+		openers = append(openers, previous.request)
+	}
 	for _, earlier := range slices.Backward(h.recent[:position]) {
 		if len(openers) < maxOpeners && earlier.mayLeadTo(g) && earlier.clues.suppliesValueOf(g.clues) {
 			openers = append(openers, earlier.request)
 		}
 	}
 	return append(slices.Compact(openers), g.request)
+}
+
+// opensCursorWithoutID judges the GET before g by the order of requests alone. A cursor is read twice in a row. A page
+// that is only read between others, such as the credits that are left, is no reason to buy the one before it again.
+func opensCursorWithoutID(previous, g *notedGet, later []*notedGet) bool {
+	isReadInARow := g.isRepeated && !slices.ContainsFunc(later, func(other *notedGet) bool { return other.server == g.server })
+	return isReadInARow || previous.wasInSequence
 }

@@ -195,6 +195,36 @@ func TestCursorWithoutAnIDIsRewoundInEachTry(t *testing.T) {
 	})
 }
 
+func TestPageThatChangesBetweenOthersHasNoOpener(t *testing.T) {
+	t.Parallel()
+	withEachSource(t, func(s *site) {
+		for range 3 {
+			for _, query := range []string{"a", "b"} {
+				s.get("/search?q="+query, "/credits")
+				s.price++
+			}
+			s.beginTry()
+		}
+		if s.sent["/search"] != 2 {
+			s.t.Errorf("2 searches were bought %d times", s.sent["/search"])
+		}
+	})
+}
+
+func TestOpenerIsKnownAfterManyItems(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, &volleyv1.AnswerKeeping{})
+	for range 2 {
+		next := "/scroll?id=" + s.get("/open")
+		s.expect("1", next)
+		for item := range maxRecentGets {
+			s.get(fmt.Sprint("/item/", item))
+		}
+		s.expect("2", next)
+		s.beginTry()
+	}
+}
+
 func TestKillLeavesNoHalfOfASequence(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, &volleyv1.AnswerKeeping{})
