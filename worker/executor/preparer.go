@@ -30,6 +30,7 @@ import (
 	"github.com/volley-batch/volley/internal/sys/clock"
 	"github.com/volley-batch/volley/internal/sys/filerights"
 	"github.com/volley-batch/volley/internal/sys/hostcache"
+	"github.com/volley-batch/volley/internal/sys/lazy"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/fetch"
@@ -74,9 +75,7 @@ type preparer struct {
 
 	// shellDir holds the program with which ranks start programs on other nodes; empty: they cannot. It is
 	// set up for the first job that needs it. portableDir is the same for tasks in images.
-	shellOnce, portableOnce sync.Once
-	shellDir, portableDir   string
-	shellErr, portableErr   error
+	shellDir, portableDir lazy.Value[string]
 }
 
 // prepareJob prepares j. The inputs are checked for changes until ctx ends.
@@ -463,18 +462,20 @@ func (p *preparer) prepareTools(spec *volleyv1.JobSpec, prep *Prepared) error {
 	if spec.GetMultiNode() == nil && !prep.inImage && !p.cfg.ProvidesProgram && len(spec.GetAws().GetUlimits()) == 0 {
 		return nil
 	}
-	p.shellOnce.Do(func() { p.shellDir, p.shellErr = p.installRemoteShell() })
-	if prep.toolsDir = p.shellDir; !prep.inImage || p.shellDir == "" {
-		return p.shellErr
+	shellDir, err := p.shellDir.Get(p.installRemoteShell)
+	prep.toolsDir = shellDir
+	if !prep.inImage || shellDir == "" {
+		return err
 	}
-	p.portableOnce.Do(func() {
-		var maps []byte
-		if maps, p.portableErr = os.ReadFile("/proc/self/maps"); p.portableErr == nil {
-			p.portableDir, p.portableErr = installPortable(p.shellDir, string(maps))
+	prep.toolsDir, err = p.portableDir.Get(func() (string, error) {
+		maps, err := os.ReadFile("/proc/self/maps")
+		if err != nil {
+			return "", err
 		}
+		return installPortable(shellDir, string(maps))
 	})
-	if prep.toolsDir = p.portableDir; p.portableErr != nil {
-		return fmt.Errorf("worker: program for tasks in images: %w", p.portableErr)
+	if err != nil {
+		return fmt.Errorf("worker: program for tasks in images: %w", err)
 	}
 	if coversTools(spec, p.cfg) {
 		prep.toolsDir = movedToolsDir + strings.TrimPrefix(prep.toolsDir, p.cfg.path(binDir))
@@ -509,11 +510,11 @@ func (p *preparer) prepareCompanion(c *volleyv1.Companion, prep *Prepared) error
 			return fmt.Errorf("%s would be lost, since every task has temporary directories of its own: choose a shared folder or s3://", path)
 		}
 	}
-	p.shellOnce.Do(func() { p.shellDir, p.shellErr = p.installRemoteShell() })
-	if p.shellDir != "" {
-		prep.program = filepath.Join(p.shellDir, remoteShellName)
+	shellDir, err := p.shellDir.Get(p.installRemoteShell)
+	if shellDir != "" {
+		prep.program = filepath.Join(shellDir, remoteShellName)
 	}
-	return p.shellErr
+	return err
 }
 
 // addProxyVariables lets a companion reach S3 as its node does, unless the job names a proxy. One with a password
@@ -595,7 +596,10 @@ func copyProgram(from, to string) error {
 		return err
 	}
 	_, err = io.Copy(w, r)
-	return errors.Join(err, w.Close())
+	if err := errors.Join(err, w.Close()); err != nil {
+		return errors.Join(err, os.Remove(to)) // the part that did fit would keep the disk full
+	}
+	return nil
 }
 
 func isTransient(err error) bool {

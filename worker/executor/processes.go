@@ -442,6 +442,10 @@ func (p *Processes) prepare(j *Job, ready func(*Prepared) bool) {
 	prep, err := p.prepareOnce(j)
 	if errors.Is(err, syscall.ENOSPC) { // a file may be larger than what caches leave free
 		p.space.evictCachesWhile(p.ctx, func(int64) bool { return true })
+		// A try on a full disk would fail the job if space were freed just after it.
+		if !p.Disk.AwaitSpace(p.ctx) {
+			return
+		}
 		prep, err = p.prepareOnce(j)
 	}
 	if errors.Is(err, syscall.ENOSPC) {

@@ -4,7 +4,8 @@ package taskreads
 
 import (
 	"path/filepath"
-	"sync"
+
+	"github.com/volley-batch/volley/internal/sys/lazy"
 )
 
 // Monitor has what the observers of a worker share.
@@ -16,9 +17,8 @@ type Monitor struct {
 	// CacheDir has the inputs and environments of jobs, and counts as a part of DataDir. It may be empty.
 	CacheDir string
 
-	watch    folderWatch
-	hookOnce sync.Once
-	hookErr  error
+	watch folderWatch
+	hook  lazy.Value[struct{}] // made by installing it
 }
 
 // subscriber collects the opens in the folders of one Observer.
@@ -56,8 +56,8 @@ func (m *Monitor) SetSupervisor(pid func() int) { m.watch.supervisorPID = pid }
 func (m *Monitor) NewObserver(job *Recorder) *Observer {
 	o := &Observer{monitor: m, job: job, opens: subscriber{job: job}}
 	if job.spec.GetProvenance().GetTracking().GetPython() {
-		m.hookOnce.Do(func() { m.hookErr = installHook(m.hookDir()) })
-		if m.hookErr == nil {
+		_, err := m.hook.Get(func() (struct{}, error) { return struct{}{}, installHook(m.hookDir()) })
+		if err == nil {
 			o.log, _ = createHookLog(m.Dir) // without one, the record has a gap
 		}
 	}
