@@ -40,9 +40,9 @@ type admission struct {
 	gossip *gossiper // may be nil
 	log    *slog.Logger
 
-	// fresh is set if the coordinator started with an empty journal and was never
-	// seen as a voter. The membership that admitted it can be rolled back. That
-	// is not a removal, so it asks again.
+	// fresh is set if the coordinator started with an empty journal, until a leader
+	// has answered its request or it is seen as a voter. Before that, the membership
+	// that admitted it can be rolled back. That is not a removal, so it asks again.
 	fresh bool
 	// confirmed is set once a leader has confirmed the membership since the
 	// start.
@@ -141,6 +141,7 @@ func (a *admission) askAll(ctx context.Context, addrs []string, req *volleyv1.Ad
 		case err == nil:
 			a.confirmed, a.lastLeader = true, time.Now()
 			if !req.GetMember() {
+				a.fresh = false // it may be promoted and removed before the next step
 				return nil
 			}
 			continue

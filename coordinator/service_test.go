@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/testing/waittest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -170,6 +171,33 @@ func TestRemovedWhileRunning(t *testing.T) {
 		return err == nil
 	})
 	if err := endsItself(t, c.server(away)); !errors.Is(err, ErrRemoved) {
+		t.Errorf("it says %v", err)
+	}
+}
+
+// TestRemovedSoonAfterJoining: one that has never seen itself as a voter stays out too.
+//
+//test:system
+func TestRemovedSoonAfterJoining(t *testing.T) {
+	t.Parallel()
+	c := newTrio(t)
+	c.conf[0].Cluster.Peers = nil
+	c.conf[1].Cluster = &Cluster{NodeID: "c2", Join: true, Seeds: c.addrs[:1]}
+	svc := volleyv1.NewCoordinatorServiceClient(c.start(0).Conn())
+	joiner := c.start(1)
+	every(t, "c2 is admitted", func() bool { return joiner.peers.raft().Admission() == journal.Admitted })
+	// A request for admission may still be under way, and undo one removal.
+	removals := 0
+	every(t, "c2 ends or returns twice", func() bool {
+		if _, err := svc.RemoveCoordinator(t.Context(), &volleyv1.RemoveCoordinatorRequest{Id: "c2"}); err == nil {
+			removals++
+		}
+		return len(joiner.Err()) > 0 || removals > 2
+	})
+	if removals > 2 {
+		t.Fatal("c2 returns after each removal")
+	}
+	if err := endsItself(t, joiner); !errors.Is(err, ErrRemoved) {
 		t.Errorf("it says %v", err)
 	}
 }

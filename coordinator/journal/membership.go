@@ -223,6 +223,10 @@ func (c *membership) Join(ctx context.Context, id, addr string, empty bool) erro
 			return fmt.Errorf("readmit %s, which lost its log: %w", id, err)
 		}
 	case known:
+		// An earlier call may have given up on the change that adds the node. An empty change waits for it.
+		if err := c.change(ctx, "join", id, func([]Member) (func() raft.IndexFuture, error) { return nil, nil }); err != nil {
+			return err
+		}
 		return c.updateAddress(ctx, id, addr)
 	}
 	return c.change(ctx, "join", id, func(members []Member) (func() raft.IndexFuture, error) {
