@@ -30,6 +30,8 @@ type History struct {
 	lost *checkpointv1.Commit
 
 	inheritedDirName string
+	// inheritedShortfall is Head.shortfall of the history whose last checkpoint this one began with.
+	inheritedShortfall string
 
 	*scanner
 	stored    storedFiles
@@ -783,6 +785,9 @@ func (h *History) inherit(ctx context.Context) (*checkpointv1.Commit, error) {
 			default:
 				if !s.IsShared {
 					h.inheritedDirName = head.GetDirName()
+					if i == len(commits)-1 {
+						h.inheritedShortfall = head.GetShortfall()
+					}
 				}
 				return c, nil
 			}

@@ -8,6 +8,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/volley-batch/volley/worker/internal/folderlog"
 )
 
 // Rules for the files that ranks have left, which compare them with the last checkpoint. While the ranks run, such a rule
@@ -39,11 +41,11 @@ func findRankWithoutNewPart(s *sharedFolder, union []*file, t *saveTally) string
 
 // findUnfinishedTidying compares the kinds of folders with those of the last checkpoint. It returns a flaw if one has just been
 // cleared away, or if there is a new one that the program usually renames.
-func findUnfinishedTidying(s *sharedFolder, union []*file) string {
+func findUnfinishedTidying(s *sharedFolder, union []*file, why occasion) string {
 	before := patternsOfFilledFolders(slices.Collect(maps.Values(s.committed)))
 	now := patternsOfFilledFolders(union)
 	for _, name := range slices.Backward(s.replay.FindVacatedFolders()) {
-		if pattern := patternOf(&file{path: name}); before[pattern] && !now[pattern] {
+		if pattern := patternOf(&file{path: name}); before[pattern] && !now[pattern] && !wasScratchFolder(s, union, pattern, why) {
 			return fmt.Sprintf("the folder %s was cleared for the next one", name)
 		}
 	}
@@ -53,6 +55,30 @@ func findUnfinishedTidying(s *sharedFolder, union []*file) string {
 		}
 	}
 	return ""
+}
+
+// wasScratchFolder reports whether the ranks have a new save that does without a cleared folder, and has other names than
+// the files there. Unless they vouch for it, nothing in that folder may look like part of a save.
+func wasScratchFolder(s *sharedFolder, union []*file, folderPattern string, why occasion) bool {
+	namesInFolder := map[string]bool{}
+	for _, f := range s.committed {
+		if f.mode.IsDir() || !folderlog.IsWithin(patternOf(f), folderPattern) {
+			continue
+		}
+		if why != afterStop && looksLikeSave(f) {
+			return false
+		}
+		namesInFolder[path.Base(patternOf(f))] = true
+	}
+	return slices.ContainsFunc(union, func(f *file) bool {
+		isNew := !f.unchangedSince(s.committed[f.path]) && !namesInFolder[path.Base(patternOf(f))]
+		return isNew && looksLikeSave(f)
+	})
+}
+
+func looksLikeSave(f *file) bool {
+	isNamedSo := weightsRE.MatchString(f.path) || trainingStateRE.MatchString(f.path)
+	return isNamedSo && f.mode.IsRegular() && !isByproduct(f.path)
 }
 
 func patternsOfFilledFolders(files []*file) map[string]bool {

@@ -443,7 +443,7 @@ func (n *Node) findWholeSave(shared *sharedFolder, why occasion) (_ []*file, fla
 	}
 	if earlier, ok := withoutNewestStep(shared.trees); ok && n.round == finalRound {
 		files, _ = uniteTrees(earlier)
-		if cmp.Or(findUnfinishedTidying(shared, files), tallySaves(earlier, files, n.judge.ranks, n.judge.settled).findFlaw()) == "" {
+		if cmp.Or(findUnfinishedTidying(shared, files, why), tallySaves(earlier, files, n.judge.ranks, n.judge.settled).findFlaw()) == "" {
 			return files, ""
 		}
 	}
@@ -455,13 +455,13 @@ func (n *Node) findFlaw(shared *sharedFolder, files []*file, why occasion) strin
 	case onRequest, afterSuccess:
 		return ""
 	case afterStop:
-		return cmp.Or(findUnfinishedTidying(shared, files), findRankWithoutNewPart(shared, files, tallySaves(shared.trees, files, n.judge.ranks, n.judge.settled)))
+		return cmp.Or(findUnfinishedTidying(shared, files, why), findRankWithoutNewPart(shared, files, tallySaves(shared.trees, files, n.judge.ranks, n.judge.settled)))
 	}
 	flaw := n.judge.findFlaw(shared.trees, files, n.history.repo.now())
 	if why == atRest && len(patternsOfFilledFolders(files)) > 0 {
 		return flaw
 	}
-	return cmp.Or(flaw, findUnfinishedTidying(shared, files), findHalfFilledFolder(shared, files))
+	return cmp.Or(flaw, findUnfinishedTidying(shared, files, why), findHalfFilledFolder(shared, files))
 }
 
 // commitUnion adds c to the head. If only outputs have changed, the newest checkpoint gets them instead.

@@ -55,9 +55,9 @@ func (d *recordedDir) ListFolders() (map[string]folderlog.FolderID, error) {
 	return folders, nil
 }
 
-func (d *recordedDir) ListedEntries() []folderlog.Entry {
+func (d *recordedDir) ListedEntries(wasClosed func(name string) bool) []folderlog.Entry {
 	w := d.counter
-	w.countVersions(d.root, d.files)
+	isNew := w.countVersions(d.root, d.files, wasClosed)
 	d.byPath = make(map[string]*file, len(d.files))
 	entries := make([]folderlog.Entry, len(d.files))
 	for i, f := range d.files {
@@ -66,7 +66,7 @@ func (d *recordedDir) ListedEntries() []folderlog.Entry {
 		_, isOpen := w.open[f.path]
 		isUnchanged := f.mode.IsDir() || w.isRestoredFile(f)
 		entries[i] = folderlog.Entry{
-			Path: f.path, Mode: f.mode, IsOpen: isOpen, IsAppended: p.IsAppended,
+			Path: f.path, Mode: f.mode, IsOpen: isOpen, IsNew: isNew[f.path], IsAppended: p.IsAppended,
 			IsIncidental: p.IsLog || f.isLog || isUnchanged,
 			IsRestored:   p.Restored && p.Count == 0 && isUnchanged,
 		}

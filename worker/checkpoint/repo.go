@@ -86,6 +86,7 @@ func (r *Repo) Open(ctx context.Context, name string, attempt Attempt) (*History
 		// twice, even after its checkpoints were removed.
 		if head.GetLease() == 0 && first != nil {
 			head.Commits = append(head.Commits, first)
+			head.Shortfall = h.inheritedShortfall
 		}
 		head.Lease, head.DirName = attempt.Lease, cmp.Or(attempt.DirName, head.GetDirName(), h.inheritedDirName)
 	}); err != nil {

@@ -66,22 +66,28 @@ func indexByPath(files []*file) map[string]*file {
 // checkArrivals looks for a save that one node has moved into the directory without the parts of the others.
 func (s *sharedFolder) checkArrivals(tally *saveTally) {
 	for _, a := range s.replay.FindArrivals() {
-		lacksParts := slices.ContainsFunc(tally.kinds, func(k *fileKind) bool {
-			hasArrived := slices.ContainsFunc(k.paths, func(p countedPath) bool { return folderlog.IsWithin(p.name, a.To) })
-			isOfOthers := slices.ContainsFunc(k.paths, func(p countedPath) bool {
-				return folderlog.IsWithin(p.name, a.To) && p.writer != a.Node && tally.present[p.name]
-			})
-			hasParts := len(k.parts) > 1 || k.mayBeOfAllRanks(tally.nodes, tally.ranks)
-			return hasParts && hasArrived && !isOfOthers
-		})
 		reason := fmt.Sprintf("node %d has moved a save into checkpoint.dir from outside, where the parts of other nodes stay", a.Node)
+		lacking := slices.DeleteFunc(slices.Clone(tally.kinds), func(k *fileKind) bool { return !hasArrivedAlone(k, a, tally) })
+		isLackingPart := func(name string) bool {
+			return slices.ContainsFunc(lacking, func(k *fileKind) bool { return folderlog.IsWithin(k.pattern, patternOf(&file{path: name})) })
+		}
 		switch {
-		case lacksParts && a.IsLeftBehind:
+		case slices.ContainsFunc(a.LeftBehind, isLackingPart):
 			s.flaw = cmp.Or(s.flaw, reason)
-		case lacksParts, a.IsLeftBehind:
+		case len(lacking) > 0, len(a.LeftBehind) > 0:
 			s.warning = "checkpoints may be incomplete, since " + reason
 		}
 	}
+}
+
+// hasArrivedAlone reports whether a kind of file may have a part for each rank, and a folder has only those that came with it.
+func hasArrivedAlone(k *fileKind, a folderlog.Arrival, tally *saveTally) bool {
+	hasArrived := slices.ContainsFunc(k.paths, func(p countedPath) bool { return folderlog.IsWithin(p.name, a.To) })
+	isOfOthers := slices.ContainsFunc(k.paths, func(p countedPath) bool {
+		return folderlog.IsWithin(p.name, a.To) && p.writer != a.Node && tally.present[p.name]
+	})
+	hasParts := len(k.parts) > 1 || k.mayBeOfAllRanks(tally.nodes, tally.ranks)
+	return hasParts && hasArrived && !isOfOthers
 }
 
 // checkCopies looks for a save that one node has copied, or moved file by file, and so without the parts of the others.
@@ -106,13 +112,29 @@ func (s *sharedFolder) checkCopies(tally *saveTally) {
 			continue
 		}
 		reason := fmt.Sprintf("only node %d has written %s (a rank cannot copy or move single files of other nodes)", writers[0], k.glob())
+		hasLostParts := slices.ContainsFunc(writersOfGone[k.partName()], func(node int) bool { return !slices.Contains(writersOfPresent[k.partName()], node) })
 		switch {
-		case isShared[k.partName()]:
-			s.warning = cmp.Or(s.warning, "checkpoints may be incomplete, since "+reason)
-		case slices.ContainsFunc(writersOfGone[k.partName()], func(node int) bool { return !slices.Contains(writersOfPresent[k.partName()], node) }):
+		case hasLostParts && !isShared[k.partName()] && mayBeCopy(k, s.trees[writers[0]].log):
 			s.flaw = cmp.Or(s.flaw, reason)
+		case hasLostParts, isShared[k.partName()]:
+			s.warning = cmp.Or(s.warning, "checkpoints may be incomplete, since "+reason)
 		}
 	}
+}
+
+// mayBeCopy is false if a node's files of one kind differ in size from all that it has had under such a name in other folders.
+func mayBeCopy(k *fileKind, log *checkpointv1.FolderLog) bool {
+	var sizes []int64
+	sizesElsewhere := map[int64]bool{}
+	for _, v := range log.GetVersions() {
+		switch pattern := patternOf(&file{path: string(v.GetPath())}); {
+		case pattern == k.pattern:
+			sizes = append(sizes, v.GetSize())
+		case path.Base(pattern) == path.Base(k.pattern):
+			sizesElsewhere[v.GetSize()] = true
+		}
+	}
+	return len(sizesElsewhere) == 0 || slices.ContainsFunc(sizes, func(size int64) bool { return sizesElsewhere[size] })
 }
 
 // isWrittenBelow reports whether a lower node has written a path too, and so wins the clash.
@@ -228,10 +250,11 @@ func (s *sharedFolder) placeVersions(node int, local map[string]*file) map[strin
 
 // findContent returns nil if a version was overwritten before anything had kept it.
 func (s *sharedFolder) findContent(route folderlog.Route, current *file) *file {
-	if route.IsCurrent {
+	v := route.Version
+	isCopiedAgain := current != nil && current.stamp.size == v.GetSize() && current.stamp.modified == v.GetModifiedNs()
+	if route.IsCurrent || isCopiedAgain {
 		return current
 	}
-	v := route.Version
 	names := []string{string(v.GetPath())}
 	for _, move := range route.Moves {
 		names = append(names, move.To)

@@ -27,7 +27,7 @@ import (
 // fileOp is what one rank does to its directory.
 type fileOp struct {
 	node int
-	// verb is write (with the content in arg), move (to arg) or remove.
+	// verb is write or copy (with the content in arg), move (to arg) or remove.
 	verb, name, arg string
 }
 
@@ -37,6 +37,9 @@ func (op fileOp) applyTo(dir string, now time.Time) error {
 	switch op.verb {
 	case "write":
 		return errors.Join(os.MkdirAll(filepath.Dir(name), 0o755), os.WriteFile(name, []byte(op.arg), 0o644), os.Chtimes(name, now, now))
+	case "copy": // as cp -p does
+		op.verb = "write"
+		return errors.Join(renewChangeTime(filepath.Dir(dir)), op.applyTo(dir, time.Unix(1e8, 0)))
 	case "move":
 		if err := os.Rename(name, filepath.Join(dir, op.arg)); !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -44,6 +47,23 @@ func (op fileOp) applyTo(dir string, now time.Time) error {
 		return nil
 	}
 	return os.RemoveAll(name)
+}
+
+// renewChangeTime repeats a chmod until the coarse clock of the file system, which virtual time does not move, has ticked.
+func renewChangeTime(name string) error {
+	const enough = 3 // the old ctime, that of this tick, and that of the next
+	seen := map[int64]bool{}
+	for len(seen) < enough {
+		info, err := os.Stat(name)
+		if err == nil {
+			err = os.Chmod(name, info.Mode())
+		}
+		if err != nil {
+			return err
+		}
+		seen[stampOf(info).changed] = true
+	}
+	return nil
 }
 
 // savingProgram is a random way to save, with one rank on each node.
@@ -57,7 +77,9 @@ type savingProgram struct {
 	keepSteps int
 	// commits: rank 0 asks for its checkpoints. Only then may a rank add a file now and then.
 	commits, renamesParts bool
-	trainingTime          time.Duration
+	// copiesFrozen: each rank adds the same file, with the same modification time, to each save.
+	copiesFrozen bool
+	trainingTime time.Duration
 }
 
 func pickOne[T any](random *rand.Rand, of ...T) T { return of[random.IntN(len(of))] }
@@ -72,6 +94,7 @@ func newSavingProgram(random *rand.Rand) savingProgram {
 		keepSteps: pickOne(random, 1, 2, 100),
 		commits:   pickOne(random, true, false), renamesParts: pickOne(random, true, false, false),
 		trainingTime: pickOne(random, 3*time.Second, 10*time.Minute),
+		copiesFrozen: pickOne(random, true, false, false),
 	}
 	if p.commits {
 		p.trainingTime = pickOne(random, 0, p.trainingTime)
@@ -90,6 +113,9 @@ func (p savingProgram) opsOfSave(random *rand.Rand, step int) (save, prune []fil
 		for _, node := range random.Perm(p.nodes) {
 			name := fill(path.Join(folder, p.part), node)
 			content := fill("rank R at step S", node)
+			if p.copiesFrozen {
+				ops = append(ops, fileOp{node, "copy", fill(folder+"/frozen-rankR.pt", node), fill("frozen R", node)})
+			}
 			if p.renamesParts {
 				ops = append(ops, fileOp{node, "write", name + ".tmp", content}, fileOp{node, "move", name + ".tmp", name})
 			} else {
@@ -398,10 +424,11 @@ func TestSaveThatRank0MovesIn(t *testing.T) {
 		staging, ofRank0, ofRank1 string
 		warns                     bool
 	}{
-		"beside a log":      {"../tmp", "model.pt", "train.log", false},
-		"beside a cache":    {"../tmp", "model.pt", "cache.bin", true},
-		"a model, from far": {"../scratch/tmp", "model.pt", "train.log", false},
-		"a shard, from far": {"../scratch/tmp", "shard-0.bin", "shard-1.bin", true},
+		"beside a log":             {"../tmp", "model.pt", "train.log", false},
+		"beside a cache":           {"../tmp", "model.pt", "cache.bin", true},
+		"numbered, beside a cache": {"../tmp", "model-0.pt", "cache1.arrow", true},
+		"a model, from far":        {"../scratch/tmp", "model.pt", "train.log", false},
+		"a shard, from far":        {"../scratch/tmp", "shard-0.bin", "shard-1.bin", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runOnTwoNodes(t, func(a *twinAttempt) {
@@ -430,6 +457,82 @@ func TestSaveThatRank0MovesFileByFile(t *testing.T) {
 	runOnTwoNodes(t, func(a *twinAttempt) {
 		a.applyOps(fileOp{0, "move", "latest/rank0.pt", "rank0.pt"}, fileOp{0, "remove", "latest", ""})
 		a.wantNoWholeSave(a.runRound(&checkpointv1.Note{}), "only node 0 has written rank*.pt")
+	})
+}
+
+func TestRank0WritesAnotherFileWithTheNameOfAPart(t *testing.T) {
+	runOnTwoNodes(t, func(a *twinAttempt) {
+		a.applyOps(fileOp{0, "write", "merged/rank0.pt", "the weights of all"}, fileOp{0, "remove", "latest", ""})
+		a.checkNoError(a.runRound(&checkpointv1.Note{}))
+		a.wantCheckpointOf(a.readTree(a.shared))
+	})
+}
+
+func TestChmodIsNoWrite(t *testing.T) {
+	runOnTwoNodes(t, func(a *twinAttempt) {
+		a.writeParts("step-2", "second")
+		a.applyOps(fileOp{0, "remove", "latest", ""})
+		a.trainFor(time.Minute)
+		a.checkNoError(renewChangeTime(filepath.Join(a.nodes[1].counter.dir, "latest/rank1.pt")))
+		a.checkNoError(a.runRound(&checkpointv1.Note{}))
+		a.wantCheckpointOf(a.readTree(a.shared))
+	})
+}
+
+func TestFileThatGrowsFromSaveToSaveStaysInEach(t *testing.T) {
+	runOnTwoNodes(t, func(a *twinAttempt) {
+		for step := range 3 {
+			a.writeParts("saving", fmt.Sprint(step))
+			a.applyOps(fileOp{1, "write", "saving/seen.ids", strings.Repeat("id\n", step+1)}, fileOp{0, "move", "saving", fmt.Sprint("step-", step)})
+			a.checkNoError(a.runRound(&checkpointv1.Note{}))
+			a.wantCheckpointOf(a.readTree(a.shared))
+		}
+	})
+}
+
+func TestRanksRemoveAFolderAtTheirEnd(t *testing.T) {
+	for name, c := range map[string]struct {
+		removed       string
+		end           func(*twinAttempt) error
+		saves, counts bool
+	}{
+		"a cache, at a kill":          {"cache/batch.npy", (*twinAttempt).killRanks, true, true},
+		"tensors, at the stop signal": {"cache/batch.pt", (*twinAttempt).stopRanks, true, true},
+		"part of the save, at a kill": {"optimizer/moments.npy", (*twinAttempt).killRanks, true, false},
+		"no save, at the stop signal": {"cache/batch.pt", (*twinAttempt).stopRanks, false, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runOnTwoNodes(t, func(a *twinAttempt) {
+				a.applyOps(fileOp{0, "write", c.removed, "x"})
+				a.trainFor(time.Minute)
+				a.checkNoError(a.runRound(nil))
+				want := a.readTree(a.shared)
+				if c.saves {
+					a.writeParts("latest", "second")
+				}
+				a.applyOps(fileOp{0, "remove", path.Dir(c.removed), ""})
+				if err := c.end(a); (err == nil) != c.counts {
+					a.Errorf("the last checkpoint: %v", err)
+				}
+				if c.counts {
+					want = a.readTree(a.shared)
+				}
+				a.wantCheckpointOf(want)
+			})
+		})
+	}
+}
+
+func TestNextJobSaysThatTheLastSaveIsMissing(t *testing.T) {
+	runOnTwoNodes(t, func(a *twinAttempt) {
+		a.applyOps(fileOp{0, "remove", "latest", ""})
+		a.wantNoWholeSave(a.stopRanks(), "was cleared")
+		earlier := a.nodes[0].history
+		next, err := earlier.repo.Open(a.Context(), earlier.name+"0", Attempt{Lease: 2, From: []Source{{History: earlier.name}}})
+		a.checkNoError(err)
+		if got := NewNode(next, NodePlace{}, nil).Warning(); !strings.Contains(got, "was cleared") {
+			a.Errorf("the warning is %q", got)
+		}
 	})
 }
 

@@ -73,6 +73,7 @@ type writeCounts struct {
 	GivenOutputs map[string]int64
 	// RestoredFiles has the modification times of the files with which it began, by inode.
 	RestoredFiles map[uint64]int64
+	RestoredAt    int64 // their latest ctime
 	Log           folderlog.State
 }
 
@@ -81,6 +82,7 @@ type pathWrites struct {
 	Count          uint32
 	Restored       bool
 	Size, Modified int64
+	Changed        int64 // ctime
 	Inode          uint64
 	EdgeSum        uint32
 	Checksum       uint32 // see FileWrites
@@ -137,6 +139,7 @@ func (w *WriteCounter) Begin() error {
 		w.counts.Paths[f.path] = p
 		w.counts.Series[seriesOf(f.path)] = seriesWrites{Size: f.stamp.size}
 		w.counts.RestoredFiles[f.stamp.inode] = f.stamp.modified
+		w.counts.RestoredAt = max(w.counts.RestoredAt, f.stamp.changed)
 	}
 	w.recorder = folderlog.NewRecorder(&w.counts.Log, filepath.Base(w.dir), w.now)
 	err := w.observeDir(dir)
@@ -273,8 +276,9 @@ func (w *WriteCounter) isRestoredFile(f *file) bool {
 	return ok && modified == f.stamp.modified
 }
 
-// countVersions compares a listing with the one before.
-func (w *WriteCounter) countVersions(root *os.Root, files []*file) {
+// countVersions compares a listing with the one before, and returns the paths with a new, closed version.
+func (w *WriteCounter) countVersions(root *os.Root, files []*file, wasClosed func(name string) bool) (isNew map[string]bool) {
+	isNew = map[string]bool{}
 	if w.now().After(w.restsAt) {
 		w.quietAt = w.now()
 	}
@@ -285,6 +289,13 @@ func (w *WriteCounter) countVersions(root *os.Root, files []*file) {
 			p = &pathWrites{}
 			w.counts.Paths[f.path] = p
 		}
+		if p.hasVersion(f) && w.isCopiedAgain(f, p, wasClosed) {
+			p.Inode = 0 // no file has this version now
+			delete(w.counts.RestoredFiles, f.stamp.inode)
+		}
+		if !p.hasVersion(f) && w.isRestoredFile(f) && w.isBornAfter(f, w.counts.RestoredAt) {
+			delete(w.counts.RestoredFiles, f.stamp.inode)
+		}
 		switch {
 		case p.hasVersion(f):
 		case !f.mode.IsRegular() || isByproduct(f.path):
@@ -293,10 +304,12 @@ func (w *WriteCounter) countVersions(root *os.Root, files []*file) {
 			p.IsAppended = p.isPrefixOf(root, f)
 			p.setVersion(root, f)
 			w.isStored = false
+			isNew[f.path] = !f.mode.IsDir()
 		case isBeingWritten(root, f):
 			w.noteOpenFile(root, f, open)
 		default:
 			w.noteClosedFile(root, f, p)
+			isNew[f.path] = true
 		}
 	}
 	if len(files) < len(w.listed) { // what replaces them may not be there yet
@@ -304,6 +317,20 @@ func (w *WriteCounter) countVersions(root *os.Root, files []*file) {
 	}
 	w.listed = files
 	w.open = open
+	return isNew
+}
+
+// isCopiedAgain tells cp -p of the same file from a chmod. Either may leave all but the ctime as it was.
+func (w *WriteCounter) isCopiedAgain(f *file, p *pathWrites, wasClosed func(name string) bool) bool {
+	if !f.mode.IsRegular() || p.Changed == f.stamp.changed {
+		return false
+	}
+	return wasClosed(f.path) || w.isBornAfter(f, p.Changed)
+}
+
+// isBornAfter tells a new file from the removed one whose inode it has got, and which had this ctime.
+func (w *WriteCounter) isBornAfter(f *file, changed int64) bool {
+	return birthTime(filepath.Join(w.dir, f.path)) > changed
 }
 
 func isBeingWritten(root *os.Root, f *file) bool {
@@ -521,6 +548,7 @@ func (p *pathWrites) hasVersion(f *file) bool {
 }
 
 func (p *pathWrites) setVersion(root *os.Root, f *file) {
+	p.Changed = f.stamp.changed
 	p.Size = f.stamp.size
 	p.Modified = f.stamp.modified
 	p.Inode = f.stamp.inode

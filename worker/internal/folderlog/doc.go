@@ -11,7 +11,8 @@
 //
 // Versions come from the listings that the caller makes. Changes of folders come from inotify, since a folder may be
 // made, filled and renamed between two listings. What inotify has not reported (there is none, its queue has overflowed,
-// the worker was restarted) is found by comparing the inodes of two listings.
+// the worker was restarted) is found by comparing the inodes of two listings. Only inotify tells a second cp -p of the same
+// file, which keeps its size and modification time, from a chmod.
 //
 // A rank can only tidy what its node has. If it removes single files, as with rm latest/*, nothing shows whether it meant
 // those of other nodes too, and they stay.

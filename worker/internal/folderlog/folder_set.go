@@ -28,6 +28,14 @@ type folderEvent struct {
 	cookie     uint32
 	name       string
 	hasArrived bool
+	// isClosedFile: it says instead that a file, which was open for writing, has been closed.
+	isClosedFile bool
+}
+
+// watchedName is how events name a file.
+type watchedName struct {
+	watch int32
+	name  string
 }
 
 // folderSet has the folders of a directory by path, as far as changes have been logged.

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"slices"
 	"sort"
-	"strings"
 
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
 )
@@ -115,8 +114,7 @@ func (n *nodeLog) periodOf(m *checkpointv1.Moment) int {
 
 // kindOf is equal for the versions of one period whose paths differ only in their digits.
 func (n *nodeLog) kindOf(v *checkpointv1.FileVersion) periodKey {
-	texts := strings.FieldsFunc(string(v.GetPath()), func(r rune) bool { return '0' <= r && r <= '9' })
-	return periodKey{n.periodOf(v.GetWritten()), strings.Join(texts, "#")}
+	return periodKey{n.periodOf(v.GetWritten()), patternOf(string(v.GetPath()))}
 }
 
 // findWritesAround returns when this node last wrote into a folder before its change c, and when first after it; nil: not

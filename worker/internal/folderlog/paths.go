@@ -43,3 +43,8 @@ func pathAndParents(name string) iter.Seq[string] {
 		}
 	}
 }
+
+// patternOf is equal for paths that differ only in their digits.
+func patternOf(name string) string {
+	return strings.Join(strings.FieldsFunc(name, func(r rune) bool { return '0' <= r && r <= '9' }), "#")
+}

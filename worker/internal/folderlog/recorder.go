@@ -38,7 +38,8 @@ type Directory interface {
 	// ListFolders lists the directory anew, and returns its folders by path, including ".".
 	ListFolders() (map[string]FolderID, error)
 	// ListedEntries returns what the attempt has written, by the last listing. It is called once for a listing that counts.
-	ListedEntries() []Entry
+	// wasClosed is true for a file that a writer is known to have closed since the listing before.
+	ListedEntries(wasClosed func(name string) bool) []Entry
 	// OpenFolder also opens paths that begin with "..", if they belong to the task.
 	OpenFolder(name string) (*os.File, error)
 	// ReadEntry returns the bytes of a file or the target of a link; nil: it has changed.
@@ -56,6 +57,7 @@ type Entry struct {
 	// Size and Modified (Unix nanoseconds) are 0 for a folder.
 	Size, Modified int64
 	IsOpen         bool
+	IsNew          bool // it was written since the listing before, whatever Size and Modified say
 	IsAppended     bool // it is the version before with more at its end
 	IsIncidental   bool // see checkpointv1.FileVersion
 	IsRestored     bool // the attempt began with it at this path
@@ -86,6 +88,10 @@ type Recorder struct {
 	departures map[uint32]string
 	// hasNews: the log has grown since Observe has last said so.
 	hasNews bool
+	// closedBefore has the files that writers had closed when the present listing began, and closedSince those for the next.
+	closedBefore, closedSince map[watchedName]bool
+	// exportedAt is the time of the last Export, in Unix nanoseconds.
+	exportedAt int64
 
 	contents  map[*checkpointv1.FileVersion][]byte
 	keptOrder []*checkpointv1.FileVersion
@@ -101,8 +107,9 @@ func NewRecorder(state *State, name string, now func() time.Time) *Recorder {
 		state.Versions = map[string][]*checkpointv1.FileVersion{}
 	}
 	return &Recorder{
-		state: state, name: name, now: now, watcher: newWatcher(), hasMissed: state.ListedAt != 0,
+		state: state, name: name, now: now, watcher: newWatcher(), hasMissed: state.ListedAt != 0, exportedAt: state.ListedAt,
 		departures: map[uint32]string{}, contents: map[*checkpointv1.FileVersion][]byte{},
+		closedBefore: map[watchedName]bool{}, closedSince: map[watchedName]bool{},
 	}
 }
 
@@ -121,6 +128,8 @@ func (r *Recorder) Observe(dir Directory) (hasNews bool, _ error) {
 	r.LogEvents()
 	for range maxListings {
 		began := r.now().UnixNano()
+		maps.Copy(r.closedBefore, r.closedSince)
+		clear(r.closedSince)
 		folders, err := dir.ListFolders()
 		if err != nil {
 			return false, err
@@ -137,6 +146,7 @@ func (r *Recorder) Observe(dir Directory) (hasNews bool, _ error) {
 		r.logUnreportedChanges(folders)
 		r.watchFolders(dir, folders)
 		r.logEntries(dir)
+		clear(r.closedBefore)
 		r.state.ListedAt = began
 		r.state.ListedChanges = len(r.state.Changes)
 		hasNews = r.hasNews
@@ -161,6 +171,8 @@ func (r *Recorder) LogEvents() bool {
 	r.hasMissed = r.hasMissed || !isComplete
 	for _, e := range events {
 		switch {
+		case e.isClosedFile:
+			r.closedSince[watchedName{e.watch, e.name}] = true
 		case e.hasArrived && e.cookie == 0: // the next listing has the new folder
 		case e.hasArrived:
 			r.logChange(cmp.Or(r.departures[e.cookie], elsewhere), r.pathOfEvent(e))
@@ -171,7 +183,7 @@ func (r *Recorder) LogEvents() bool {
 			r.departures[e.cookie] = r.pathOfEvent(e)
 		}
 	}
-	return len(events) > 0
+	return slices.ContainsFunc(events, func(e folderEvent) bool { return !e.isClosedFile })
 }
 
 func (r *Recorder) pathOfEvent(e folderEvent) string {
@@ -235,12 +247,12 @@ func (r *Recorder) watchFolders(dir Directory, listed map[string]FolderID) {
 
 func (r *Recorder) logEntries(dir Directory) {
 	present := map[string]bool{}
-	entries := dir.ListedEntries()
+	entries := dir.ListedEntries(r.wasClosed)
 	for _, e := range entries {
 		if !e.Mode.IsDir() {
 			r.markHadFiles(path.Dir(e.Path))
 		}
-		if !e.IsRestored && !r.isLogged(e.Path, e) {
+		if !e.IsRestored && !r.isUnchanged(e) {
 			r.logBeforeRenamings(dir, e)
 		}
 	}
@@ -257,6 +269,11 @@ func (r *Recorder) logEntries(dir Directory) {
 		}
 	}
 	r.state.Present = present
+}
+
+func (r *Recorder) wasClosed(name string) bool {
+	folder := r.state.Folders[path.Dir(name)]
+	return folder != nil && r.closedBefore[watchedName{folder.watch, path.Base(name)}]
 }
 
 func (r *Recorder) markHadFiles(folder string) {
@@ -286,6 +303,8 @@ func (r *Recorder) isLogged(name string, e Entry) bool {
 	return last.GetSize() == e.Size && last.GetModifiedNs() == e.Modified
 }
 
+func (r *Recorder) isUnchanged(e Entry) bool { return !e.IsNew && r.isLogged(e.Path, e) }
+
 // logBeforeRenamings logs a file under the path at which it was written, if its folder was renamed before any listing saw it.
 func (r *Recorder) logBeforeRenamings(dir Directory, e Entry) {
 	name := e.Path
@@ -310,16 +329,19 @@ func (r *Recorder) logBeforeRenamings(dir Directory, e Entry) {
 
 func (r *Recorder) logEntry(dir Directory, e Entry) {
 	wasOpen, wasPresent := r.state.Present[e.Path]
-	if r.isLogged(e.Path, e) && wasOpen == e.IsOpen {
+	if r.isUnchanged(e) && wasOpen == e.IsOpen {
 		return
 	}
-	isContinued := wasOpen || (wasPresent && e.IsAppended)
+	isInFolder := !e.Mode.IsDir() && path.Dir(e.Path) != "."
+	// Another node may have renamed the folder, so a checkpoint may have the shorter version under another path.
+	mayBeCommitted := isInFolder && r.lastVersion(e.Path).GetWritten().GetLatestNs() <= r.exportedAt
+	extendsLast := wasPresent && e.IsAppended && !mayBeCommitted
+	isContinued := wasOpen || extendsLast
 	if versions := r.state.Versions[e.Path]; isContinued && !r.hasFolderChanged(e.Path) {
 		r.state.Versions[e.Path] = versions[:len(versions)-1]
 	}
 	v := r.addVersion(e, r.sinceListing())
 	isGrowing := e.IsOpen || e.IsAppended
-	isInFolder := !e.Mode.IsDir() && path.Dir(e.Path) != "."
 	if isInFolder && !isGrowing && e.Size <= maxKeptFile {
 		r.keepContent(v, dir.ReadEntry(e.Path))
 	}
@@ -372,6 +394,7 @@ func (r *Recorder) WithdrawCommit(round uint64) {
 
 // Export returns a copy of the log, without its clock.
 func (r *Recorder) Export(dir Directory) *checkpointv1.FolderLog {
+	r.exportedAt = r.now().UnixNano()
 	log := &checkpointv1.FolderLog{
 		Changes: slices.Clone(r.state.Changes), Commits: slices.Clone(r.state.Commits), Watched: !r.hasMissed,
 	}
@@ -385,12 +408,23 @@ func (r *Recorder) Export(dir Directory) *checkpointv1.FolderLog {
 		}
 	}
 	for _, name := range readNames(dir, parentFolder, -1) {
-		beside := path.Join(parentFolder, name)
-		if name != r.name && slices.ContainsFunc(readNames(dir, beside, maxNamesBeside), dir.MayBeOfSave) {
-			log.FoldersBeside = append(log.FoldersBeside, []byte(beside))
+		if name != r.name {
+			log.NamesBeside = append(log.NamesBeside, sampleNames(dir, path.Join(parentFolder, name))...)
 		}
 	}
 	return log
+}
+
+// sampleNames returns a path for each pattern of names in a folder that may be of a save.
+func sampleNames(dir Directory, folder string) (paths [][]byte) {
+	isSampled := map[string]bool{}
+	for _, name := range readNames(dir, folder, maxNamesBeside) {
+		if pattern := patternOf(name); dir.MayBeOfSave(name) && !isSampled[pattern] {
+			isSampled[pattern] = true
+			paths = append(paths, []byte(path.Join(folder, name)))
+		}
+	}
+	return paths
 }
 
 // readNames is os.File.Readdirnames. It returns nothing for what is no readable folder.

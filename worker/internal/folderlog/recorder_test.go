@@ -30,7 +30,7 @@ func (d *unwatchedDir) ListFolders() (map[string]FolderID, error) {
 	return folders, nil
 }
 
-func (d *unwatchedDir) ListedEntries() []Entry { return d.entries }
+func (d *unwatchedDir) ListedEntries(func(string) bool) []Entry { return d.entries }
 
 func (*unwatchedDir) OpenFolder(string) (*os.File, error) { return nil, fs.ErrPermission }
 

@@ -4,6 +4,7 @@ package folderlog
 
 import (
 	"cmp"
+	"path"
 	"slices"
 	"sort"
 
@@ -194,8 +195,8 @@ func followChanges(route Route, first race) Route {
 type Arrival struct {
 	Node     int
 	From, To string
-	// IsLeftBehind: another node is known to have files at From.
-	IsLeftBehind bool
+	// LeftBehind has examples of what other nodes have at From, by the paths that they would have at To.
+	LeftBehind []string
 }
 
 // FindArrivals looks only at the last renaming of each node, which is that of its last save.
@@ -206,10 +207,13 @@ func (r *Replay) FindArrivals() (arrivals []Arrival) {
 		if !isOutside(a.From) {
 			continue
 		}
-		a.IsLeftBehind = slices.ContainsFunc(r.nodes, func(writer *nodeLog) bool {
-			hasFolder := slices.ContainsFunc(writer.GetFoldersBeside(), func(name []byte) bool { return string(name) == a.From })
-			return hasFolder && !writer.hasMirrored(tidier, c)
-		})
+		for _, writer := range r.nodes {
+			for _, name := range writer.GetNamesBeside() {
+				if path.Dir(string(name)) == a.From && !writer.hasMirrored(tidier, c) {
+					a.LeftBehind = append(a.LeftBehind, rebase(string(name), a.From, a.To))
+				}
+			}
+		}
 		arrivals = append(arrivals, a)
 	}
 	return arrivals

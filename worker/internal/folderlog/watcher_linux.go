@@ -28,7 +28,7 @@ func newWatcher() *watcher {
 
 // watchFolder takes an open folder, since the task could put a link at any path.
 func (w *watcher) watchFolder(folder *os.File) (int32, error) {
-	const mask = unix.IN_CREATE | unix.IN_DELETE | unix.IN_MOVE | unix.IN_ONLYDIR
+	const mask = unix.IN_CREATE | unix.IN_DELETE | unix.IN_MOVE | unix.IN_CLOSE_WRITE | unix.IN_ONLYDIR
 	watch, err := unix.InotifyAddWatch(w.fd, fmt.Sprintf("/proc/self/fd/%d", folder.Fd()), mask)
 	return int32(watch), err
 }
@@ -47,12 +47,13 @@ func (w *watcher) readEvents() (events []folderEvent, isComplete bool) {
 			if mask&unix.IN_Q_OVERFLOW != 0 {
 				isComplete = false
 			}
-			if mask&unix.IN_ISDIR != 0 {
+			if mask&(unix.IN_ISDIR|unix.IN_CLOSE_WRITE) != 0 {
 				events = append(events, folderEvent{
-					watch:      int32(binary.NativeEndian.Uint32(rest)),
-					cookie:     binary.NativeEndian.Uint32(rest[8:]),
-					name:       strings.TrimRight(string(rest[unix.SizeofInotifyEvent:end]), "\x00"),
-					hasArrived: mask&(unix.IN_MOVED_TO|unix.IN_CREATE) != 0,
+					watch:        int32(binary.NativeEndian.Uint32(rest)),
+					cookie:       binary.NativeEndian.Uint32(rest[8:]),
+					name:         strings.TrimRight(string(rest[unix.SizeofInotifyEvent:end]), "\x00"),
+					hasArrived:   mask&(unix.IN_MOVED_TO|unix.IN_CREATE) != 0,
+					isClosedFile: mask&unix.IN_CLOSE_WRITE != 0,
 				})
 			}
 			rest = rest[end:]
@@ -60,7 +61,7 @@ func (w *watcher) readEvents() (events []folderEvent, isComplete bool) {
 	}
 }
 
-// awaitEvent blocks until a name has come or gone, at most for limit.
+// awaitEvent blocks until readEvents has something to read, at most for limit.
 func (w *watcher) awaitEvent(limit time.Duration) {
 	_, _ = unix.Poll([]unix.PollFd{{Fd: int32(w.fd), Events: unix.POLLIN}}, int(limit.Milliseconds())) // waking early is harmless
 }

@@ -580,8 +580,8 @@ type FolderLog struct {
 	// The kernel has reported all changes, also those of short-lived folders.
 	Watched bool       `protobuf:"varint,4,opt,name=watched,proto3" json:"watched,omitempty"`
 	Clock   *NodeClock `protobuf:"bytes,5,opt,name=clock,proto3" json:"clock,omitempty"`
-	// The folders with content beside the directory, such as "../out.tmp".
-	FoldersBeside [][]byte `protobuf:"bytes,6,rep,name=folders_beside,json=foldersBeside,proto3" json:"folders_beside,omitempty"`
+	// Examples of what is in the folders beside the directory, such as "../out.tmp/rank1.pt".
+	NamesBeside   [][]byte `protobuf:"bytes,6,rep,name=names_beside,json=namesBeside,proto3" json:"names_beside,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -651,9 +651,9 @@ func (x *FolderLog) GetClock() *NodeClock {
 	return nil
 }
 
-func (x *FolderLog) GetFoldersBeside() [][]byte {
+func (x *FolderLog) GetNamesBeside() [][]byte {
 	if x != nil {
-		return x.FoldersBeside
+		return x.NamesBeside
 	}
 	return nil
 }
@@ -1387,14 +1387,14 @@ const file_volley_checkpoint_v1_checkpoint_proto_rawDesc = "" +
 	"\x11untouched_outputs\x18\x04 \x03(\fR\x10untouchedOutputs\x12:\n" +
 	"\asettled\x18\x05 \x03(\v2 .volley.checkpoint.v1.FileWritesR\asettled\x121\n" +
 	"\x03log\x18\x06 \x01(\v2\x1f.volley.checkpoint.v1.FolderLogR\x03log\x12\x18\n" +
-	"\astopped\x18\a \x01(\bR\astopped\"\x9a\x02\n" +
+	"\astopped\x18\a \x01(\bR\astopped\"\x96\x02\n" +
 	"\tFolderLog\x12<\n" +
 	"\achanges\x18\x01 \x03(\v2\".volley.checkpoint.v1.FolderChangeR\achanges\x12=\n" +
 	"\bversions\x18\x02 \x03(\v2!.volley.checkpoint.v1.FileVersionR\bversions\x12\x18\n" +
 	"\acommits\x18\x03 \x03(\x04R\acommits\x12\x18\n" +
 	"\awatched\x18\x04 \x01(\bR\awatched\x125\n" +
-	"\x05clock\x18\x05 \x01(\v2\x1f.volley.checkpoint.v1.NodeClockR\x05clock\x12%\n" +
-	"\x0efolders_beside\x18\x06 \x03(\fR\rfoldersBeside\"\x8c\x01\n" +
+	"\x05clock\x18\x05 \x01(\v2\x1f.volley.checkpoint.v1.NodeClockR\x05clock\x12!\n" +
+	"\fnames_beside\x18\x06 \x03(\fR\vnamesBeside\"\x8c\x01\n" +
 	"\fFolderChange\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\fR\x04path\x12\x1d\n" +
 	"\n" +
