@@ -8,10 +8,13 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/volley-batch/volley/internal/data/export"
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
+	"github.com/volley-batch/volley/internal/testing/foreigntest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -171,6 +174,26 @@ func TestOnlyVolleysMarkersAreRemoved(t *testing.T) {
 	}
 	if left, _ := filepath.Glob(filepath.Join(m.to, receiptFolder, "*.marker")); len(left) != keptMarkers+1 || left[0] != own {
 		t.Error(left)
+	}
+}
+
+func TestOnlyAbandonedWritesAreRemoved(t *testing.T) {
+	t.Parallel()
+	m := newFakeMap(t, t.TempDir())
+	staging := filepath.Join(m.to, stagingFolder)
+	foreigntest.Plant(t, staging, ".part-00000.parquet.crc", ".part-NOTES", "mine.staged")
+	beginWrite := func(modified time.Time) string {
+		f, err := atomicfile.Create(StagedPath(m.to, m.job, 1), 0o600)
+		m.must(err)
+		t.Cleanup(func() { f.Discard() })
+		m.must(os.Chtimes(f.Name(), modified, modified))
+		return f.Name()
+	}
+	abandoned := beginWrite(time.Now().Add(-2 * time.Hour))
+	running := beginWrite(time.Now())
+	m.must(m.finish())
+	if left, _ := filepath.Glob(filepath.Join(staging, "*")); slices.Contains(left, abandoned) || !slices.Contains(left, running) {
+		t.Errorf("%v are left, want %s and not %s", left, running, abandoned)
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"strings"
 	"syscall"
 	"time"
 
@@ -53,7 +52,7 @@ func abandonedWrites(to string) (paths []string) {
 	dir := destination.Join(to, stagingFolder)
 	entries, _ := os.ReadDir(dir) // the table is right with them
 	for _, e := range entries {
-		if info, err := e.Info(); err == nil && strings.HasPrefix(e.Name(), atomicfile.Prefix) && time.Since(info.ModTime()) > longestSilence {
+		if info, err := e.Info(); err == nil && atomicfile.IsTemporary(e.Name()) && time.Since(info.ModTime()) > longestSilence {
 			paths = append(paths, destination.Join(dir, e.Name()))
 		}
 	}
