@@ -260,6 +260,7 @@ func (l *forgetfulLab) runRandomHistory(seed uint64, jobs int) {
 		adds := rng.IntN(3) > 0
 		before := table
 		rowsBefore := l.user.readTable()
+		changedBefore := l.user.readChangedParts()
 		left := l.user.withoutWholeFiles(table, source)
 		j := l.submit(source, adds)
 		for _, key := range j.computed {
@@ -290,9 +291,10 @@ func (l *forgetfulLab) runRandomHistory(seed uint64, jobs int) {
 		if before == nil {
 			continue
 		}
-		if lost := l.user.listLost(rowsBefore); uint64(len(lost)) > j.dropped { // a kill may have left a copy that is taken back
-			l.Fatalf("job %d has announced %d dropped rows, and has dropped %v", l.job, j.dropped, lost)
+		if dropped := l.user.listDropped(rowsBefore, changedBefore); uint64(len(dropped)) != j.dropped {
+			l.Fatalf("job %d has announced %d dropped rows, and has dropped %v", l.job, j.dropped, dropped)
 		}
+		l.wantRowsAside(j)
 		if rng.IntN(3) == 0 {
 			table = l.restoreDrop(j, before, table)
 			l.wantRows(rowsBefore)
@@ -301,6 +303,22 @@ func (l *forgetfulLab) runRandomHistory(seed uint64, jobs int) {
 	l.user.waitAWeek()
 	l.run(records{1: 1}, false)
 	l.user.wantOwnFiles()
+}
+
+// wantRowsAside fails unless a job has set aside as many rows as it has announced.
+func (l *forgetfulLab) wantRowsAside(j *plannedJob) {
+	l.Helper()
+	aside, err := listAside(l.Context(), l.to)
+	l.must(err)
+	found := uint64(0)
+	for _, f := range aside {
+		if f.aside.drop == j.options.SubmittedAt {
+			found += f.aside.rows
+		}
+	}
+	if found != j.dropped {
+		l.Fatalf("job %d has announced %d dropped rows, and has set %d aside", l.job, j.dropped, found)
+	}
 }
 
 func (l *forgetfulLab) wantRows(rows []keyedRow) {
@@ -522,6 +540,20 @@ func TestRowsThatAreTakenBackAreNoLongerAside(t *testing.T) {
 	if _, err := Restore(t.Context(), l.to, 0); !errors.Is(err, ErrNoDrop) {
 		t.Error(err)
 	}
+}
+
+func TestKilledJobSetsEachRowAsideOnce(t *testing.T) {
+	t.Parallel()
+	l := newForgetfulLab(t, t.TempDir())
+	l.run(records{1: 1, 2: 2}, false)
+	part := l.user.listParts()[0]
+	content := l.readFile(part)
+	j := l.run(records{1: 1}, false)
+	l.must(os.Remove(l.user.listParts()[0]))
+	l.writeFile(part, content) // as after a kill just before it is deleted
+	l.publish(j, 1<<30)
+	l.wantRecords(records{1: 1})
+	l.wantRowsAside(j)
 }
 
 func TestRestoreReplacesRowsOfAnotherType(t *testing.T) {

@@ -56,6 +56,8 @@ type Publisher struct {
 	unwritten *volleyv1.TableRun
 	// aside has the files with rows that were set aside, by id, until a part takes them.
 	aside map[uint64]*partFile
+	// alreadyAside are the rows that this job has set aside, by their origin. After a kill, the table may still have them.
+	alreadyAside rowSets
 	// For a job that adds: the parts with rows of other records, and the paths of the columns that the table had.
 	stayingParts []*tablePart
 	oldColumns   map[string]bool
@@ -224,9 +226,14 @@ func (p *Publisher) scanFolder(ctx context.Context) (*listing, error) {
 		}
 	}
 	p.aside = map[uint64]*partFile{}
+	p.alreadyAside = rowSets{}
 	for _, f := range l.aside {
-		if f.whole == nil {
-			p.aside[f.id] = f
+		if f.whole != nil {
+			continue
+		}
+		p.aside[f.id] = f
+		if f.aside.drop == p.note.SubmittedAt {
+			p.alreadyAside.ofPart(f.aside.origin).Union(f.rows)
 		}
 	}
 	if isFirst && p.options.Adds {
@@ -476,6 +483,9 @@ func (p *Publisher) withdrawOtherFiles(ctx context.Context, t *tablePart) error 
 func (p *Publisher) withdrawFile(ctx context.Context, f *partFile, wanted *sharding.Set) error {
 	dropped := f.rows.Clone()
 	dropped.Subtract(wanted)
+	if copied := p.alreadyAside[f.id]; copied != nil {
+		dropped.Subtract(copied)
+	}
 	if dropped.Equal(f.rows) {
 		return p.remover().setPartAside(ctx, f)
 	}

@@ -66,6 +66,24 @@ func (u *tableUser) listLost(rows []keyedRow) []keyedRow {
 	return slices.DeleteFunc(slices.Clone(rows), func(r keyedRow) bool { return slices.Contains(now, r) })
 }
 
+// readChangedParts returns the rows in the parts that the user has written.
+func (u *tableUser) readChangedParts() []keyedRow {
+	return u.readRows(slices.DeleteFunc(u.listParts(), func(path string) bool { return !u.written[string(u.lab.readFile(path))] })...)
+}
+
+// listDropped returns the rows that have left the table since a readTable and a readChangedParts. The row of a changed
+// part counts even if an equal one has come back: a killed job and its successor may each have set a copy aside.
+func (u *tableUser) listDropped(before, changedBefore []keyedRow) []keyedRow {
+	now := u.readTable()
+	changedNow := u.readChangedParts()
+	return slices.DeleteFunc(slices.Clone(before), func(r keyedRow) bool {
+		if slices.Contains(changedBefore, r) {
+			return slices.Contains(changedNow, r)
+		}
+		return slices.Contains(now, r)
+	})
+}
+
 func (u *tableUser) write(path string, rows []keyedRow) {
 	u.edits++
 	var content bytes.Buffer
