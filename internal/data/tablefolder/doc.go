@@ -25,6 +25,7 @@
 //	_volley/aside/….aside            rows that a run has dropped, as Parquet
 //	_volley/aside/….NAME.whole       a part of a Writer that a run has dropped, beside its receipt
 //	_volley/aside/….NAME.kept        a dropped file that Volley may not delete
+//	_volley/digests/ID-TAIL.xxh64    the digest of a part above 16 KiB, from the worker or publisher that has made it
 //	_volley/manifest.json            the rows that each file had at the last look
 //
 // The coordinator's receipts say which rows belong to the table, and each file says which it has: a part that was
@@ -55,9 +56,10 @@
 // # Files that a user has changed
 //
 // Volley deletes a file that has been in the table only if its record says that it made that content (mayDelete in
-// remover.go). The record is the digest in a Writer's receipt, or the checksum of a task's part. A run reads a whole
-// file for that only when it takes a Writer's part out or deletes it. The checksum misses a change that keeps both the
-// size and the last 16 KiB. Such a part counts as Volley's, with the rows that it has now.
+// remover.go). The record is the digest in a Writer's receipt, or that of a task's part. A run reads a whole file for
+// that only when it deletes it, or takes a Writer's part out. Until then a task's part is known by its checksum, which
+// covers the size and the last 16 KiB. So the rows of a part with another change, or without a digest, are reused and
+// copied as they are now, and only the file is kept.
 //
 // The rows of a changed part may be in any order, so they are never reused, split or rewritten. The file stands for the
 // rows that the manifest lists for it, and if it has grown, also for those of the parts that vanished at the same time.

@@ -16,6 +16,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -50,6 +51,8 @@ type forgetfulLab struct {
 	clock int64
 	blobs map[string][]byte
 	user  *tableUser
+	// padding is the number of bytes that tasks add to their footers. With checksumBytes, no checksum covers a row.
+	padding int
 }
 
 func newForgetfulLab(t *testing.T, to string) *forgetfulLab {
@@ -169,10 +172,14 @@ func (l *forgetfulLab) runTasks(j *plannedJob, keys []uint64, source records, do
 				table = append(table, keyedRow{key, source[key], n, l.job})
 			}
 		}
-		var content bytes.Buffer
-		l.must(parquet.Write(&content, table, parquet.PageBufferSize(1024)))
-		l.writeFile(StagedPath(l.to, l.job, l.lastPart), content.Bytes())
+		l.writeFile(StagedPath(l.to, l.job, l.lastPart), l.encodePart(table))
 	}
+}
+
+func (l *forgetfulLab) encodePart(table []keyedRow) []byte {
+	var content bytes.Buffer
+	l.must(parquet.Write(&content, table, parquet.PageBufferSize(1024), parquet.KeyValueMetadata("padding", strings.Repeat(" ", l.padding))))
+	return content.Bytes()
 }
 
 // publish lets a new publisher take so many steps, and reports whether it has finished.
@@ -250,6 +257,7 @@ func drawSource(rng *rand.Rand) records {
 
 func (l *forgetfulLab) runRandomHistory(seed uint64, jobs int) {
 	rng := rand.New(rand.NewPCG(seed, 1))
+	l.padding = int(seed%2) * checksumBytes
 	table := records{}
 	for range jobs {
 		if rng.IntN(6) == 0 {
@@ -303,6 +311,20 @@ func (l *forgetfulLab) runRandomHistory(seed uint64, jobs int) {
 	l.user.waitAWeek()
 	l.run(records{1: 1}, false)
 	l.user.wantOwnFiles()
+	for _, path := range l.listKeptFiles() {
+		if !l.user.written[string(l.readFile(path))] {
+			l.Fatalf("Volley keeps its own file %s for good", path)
+		}
+	}
+}
+
+func (l *forgetfulLab) listKeptFiles() (paths []string) {
+	summary, err := Summarize(l.Context(), l.to)
+	l.must(err)
+	for _, d := range summary.Drops {
+		paths = append(paths, d.KeptFiles...)
+	}
+	return paths
 }
 
 // wantRowsAside fails unless a job has set aside as many rows as it has announced.

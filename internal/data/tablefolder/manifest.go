@@ -85,6 +85,12 @@ func (m *manifest) markChangedAside(files []*partFile) {
 	}
 }
 
+// keepAside makes markChangedAside find a file that only its digest has shown to be changed, so that it is read once.
+func (m *manifest) keepAside(f *partFile) {
+	m.Aside[f.name()] = manifestEntry{Rows: rowSets{f.aside.origin: f.rows}}
+	m.markChangedAside([]*partFile{f})
+}
+
 // update lists the files of l, whose footers were read. It needs the runs only for parts that have changed since.
 func (m *manifest) update(l *listing, runs []*run) {
 	before := *m

@@ -89,7 +89,7 @@ func makeOwnFolders(o *Options) error {
 	if destination.IsURL(o.To) {
 		return nil
 	}
-	for _, name := range []string{stagingFolder, runFolder, identityFolder, asideFolder} {
+	for _, name := range []string{stagingFolder, runFolder, identityFolder, asideFolder, digestFolder} {
 		if err := destination.MakeSharedFolder(destination.Join(o.To, name), o.IsSlotUser); err != nil {
 			return err
 		}

@@ -30,6 +30,8 @@ var (
 // checksumBytes is how much of a file's end its checksum covers.
 const checksumBytes = 16 << 10
 
+func checksummedEnd(content []byte) []byte { return content[max(len(content)-checksumBytes, 0):] }
+
 // partFile is a file with rows of a task's part, or a whole file.
 type partFile struct {
 	path        string
@@ -50,6 +52,7 @@ type partFile struct {
 	rows     *sharding.Set
 	schema   *parquetpart.Schema
 	checksum string
+	tailHash uint64
 	// hasRareEncodings: some readers cannot read it.
 	hasRareEncodings bool
 	// These are the columns that markIfBlank has read.
@@ -105,7 +108,7 @@ func (f *partFile) nameInTable(firstRecord uint64) string {
 }
 
 func (f *partFile) checksumOf(content *destination.File) string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%d %d %s", f.id, content.Size, content.Tail[max(len(content.Tail)-checksumBytes, 0):]))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d %d %s", f.id, content.Size, checksummedEnd(content.Tail)))
 	return base32.StdEncoding.EncodeToString(sum[:5])
 }
 
@@ -144,6 +147,7 @@ func (f *partFile) readFooter(ctx context.Context, schemas *schemaSet) error {
 	defer content.Close()
 	f.size = content.Size
 	f.checksum = f.checksumOf(content)
+	f.tailHash = hashTail(content.Size, content.Tail)
 	f.rows = nil
 	f.blankColumns = nil
 	f.filledColumns = nil

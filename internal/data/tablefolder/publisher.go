@@ -12,6 +12,7 @@ import (
 	"maps"
 	"runtime"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/parquet-go/parquet-go"
@@ -50,6 +51,8 @@ type Publisher struct {
 	schemas        schemaSet
 	// writes is a semaphore.
 	writes chan struct{}
+	// hasPublished says that a part has entered the table.
+	hasPublished atomic.Bool
 
 	// run is that of the job, and unwritten what the folder lacks of it. An older coordinator describes none.
 	run       *run
@@ -438,17 +441,22 @@ func (p *Publisher) rewritePart(ctx context.Context, t *tablePart, schema *parqu
 
 // stageFile writes and chooses a new file for a part.
 func (p *Publisher) stageFile(ctx context.Context, t *tablePart, write func(io.Writer) error) error {
-	if err := p.writePart(ctx, StagedPath(p.options.To, p.options.Job, t.id), write); err != nil {
+	if err := p.writePart(ctx, StagedPath(p.options.To, p.options.Job, t.id), t.id, write); err != nil {
 		return err
 	}
 	return p.readStagedFile(ctx, t)
 }
 
-func (p *Publisher) writePart(ctx context.Context, path string, write func(io.Writer) error) error {
+// writePart stores the digest before the file appears. For rows that are set aside, id is their origin.
+func (p *Publisher) writePart(ctx context.Context, path string, id uint64, write func(io.Writer) error) error {
 	p.writes <- struct{}{}
 	defer func() { <-p.writes }()
 	return destination.Write(ctx, path, destination.Options{}, func(w io.Writer) error {
-		if err := write(w); err != nil {
+		hasher := newPartHasher()
+		if err := write(io.MultiWriter(w, hasher)); err != nil {
+			return err
+		}
+		if err := hasher.store(ctx, p.options.To, id); err != nil {
 			return err
 		}
 		return p.checkTurn(ctx)
@@ -491,7 +499,7 @@ func (p *Publisher) withdrawFile(ctx context.Context, f *partFile, wanted *shard
 	}
 	if !dropped.Empty() {
 		aside := p.remover().noteFor(f, dropped.Len()).pathFor(p.options.To, nil)
-		if err := p.writePart(ctx, aside, func(w io.Writer) error { return f.copyRows(ctx, w, dropped, nil) }); err != nil {
+		if err := p.writePart(ctx, aside, f.id, func(w io.Writer) error { return f.copyRows(ctx, w, dropped, nil) }); err != nil {
 			return fmt.Errorf("set rows of %s aside: %w", f.path, err)
 		}
 	}
@@ -506,9 +514,13 @@ func ignoreMissing(err error) error {
 }
 
 func (p *Publisher) moveIntoTable(ctx context.Context, t *tablePart) error {
+	if err := ensureDigest(ctx, p.options.To, t.chosen); err != nil {
+		return err
+	}
 	if err := p.checkTurn(ctx); err != nil {
 		return err
 	}
+	p.hasPublished.Store(true)
 	f := t.chosen
 	from := f.path
 	f.path = destination.Join(p.options.To, f.nameInTable(t.firstRecord))
@@ -586,11 +598,11 @@ func (p *Publisher) shrinkAside(ctx context.Context, t *tablePart) error {
 	note := *f.aside
 	note.rows = left.Len()
 	if !left.Empty() {
-		if err := p.writePart(ctx, note.pathFor(p.options.To, nil), func(w io.Writer) error { return f.copyRows(ctx, w, left, nil) }); err != nil {
+		if err := p.writePart(ctx, note.pathFor(p.options.To, nil), note.origin, func(w io.Writer) error { return f.copyRows(ctx, w, left, nil) }); err != nil {
 			return err
 		}
 	}
-	return p.remover().deleteAside(ctx, f)
+	return p.remover().discardPart(ctx, f)
 }
 
 // finishManifest stores what the folder has at the end, without listing the table again.
@@ -611,6 +623,21 @@ func (p *Publisher) finishManifest(ctx context.Context, parts []*tablePart, asid
 	return m.store(ctx, p.options.To, p.checkTurn)
 }
 
+// removeOldDigests comes after finishManifest.
+func (p *Publisher) removeOldDigests(ctx context.Context, parts []*tablePart, aside []*partFile) error {
+	files := slices.Clone(aside)
+	for _, t := range parts {
+		files = append(files, t.files...)
+	}
+	m := p.listing.manifest
+	mayReturn := slices.Concat(m.Absent.asFiles(), m.Outdated.asFiles(), m.listOriginals(p.whole.staying))
+	paths, err := listUnneededDigests(ctx, p.options.To, files, indexFiles(mayReturn))
+	if err != nil {
+		return err
+	}
+	return p.removeFiles(ctx, paths)
+}
+
 // removeOldRecords removes the rows that were set aside long enough, and what the folder no longer needs to know.
 func (p *Publisher) removeOldRecords(ctx context.Context, parts []*tablePart) error {
 	o := &p.options.Options
@@ -623,8 +650,13 @@ func (p *Publisher) removeOldRecords(ctx context.Context, parts []*tablePart) er
 		return err
 	}
 	expired, kept := splitExpired(groupByDrop(held.aside), time.Now())
-	if err := p.remover().deleteAside(ctx, expired...); err != nil {
+	if err := p.remover().deleteAside(ctx, held.manifest, expired); err != nil {
 		return err
+	}
+	for _, f := range expired {
+		if f.isKept() {
+			kept = append(kept, f)
+		}
 	}
 	held.aside = kept
 	if err := p.finishManifest(ctx, parts, kept); err != nil {
@@ -632,6 +664,11 @@ func (p *Publisher) removeOldRecords(ctx context.Context, parts []*tablePart) er
 	}
 	held.files = held.manifest.listOriginals(slices.Concat(kept, p.whole.staying, p.replaced.returning))
 	held.files = append(held.files, held.manifest.Absent.asFiles()...)
+	if p.hasPublished.Load() || len(expired) > 0 { // a run that changes nothing is spared the listing
+		if err := p.removeOldDigests(ctx, parts, kept); err != nil {
+			return err
+		}
+	}
 	var paths []string
 	newest := p.run
 	if newest.spec == nil {

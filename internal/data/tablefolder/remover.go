@@ -9,6 +9,7 @@ import (
 	"io"
 	"io/fs"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/volley-batch/volley/internal/data/destination"
@@ -28,7 +29,7 @@ type remover struct {
 func (r remover) mayDelete(ctx context.Context, f *partFile) (bool, error) {
 	switch {
 	case f.whole == nil:
-		return f.hasSameChecksum(ctx)
+		return matchesDigest(ctx, r.options.To, f)
 	case f.whole.isKept:
 		return false, nil
 	}
@@ -43,14 +44,11 @@ func (r remover) receiptPath(f *partFile) string {
 	return folder(r.options.To).receiptPath(f.whole.name)
 }
 
-// markIfKept applies mayDelete to a file that is about to leave the table.
+// markIfKept applies mayDelete to a whole file that is about to leave the table.
 func (r remover) markIfKept(ctx context.Context, f *partFile) error {
 	isOwn, err := r.mayDelete(ctx, f)
-	switch {
-	case err != nil || isOwn:
+	if err != nil || isOwn {
 		return ignoreMissing(err)
-	case f.whole == nil: // it was changed since its footer was read
-		return f.readFooter(ctx, new(schemaSet))
 	}
 	f.whole.isKept = true
 	return nil
@@ -65,24 +63,25 @@ func (r remover) noteFor(f *partFile, rows uint64) asideNote {
 	return asideNote{drop: r.drop, droppedAt: time.Now().UnixMilli(), origin: f.id, rows: rows, isByFreshRun: r.isByFreshRun}
 }
 
-// discardPart takes a task's part out of the table whose rows are all in other files.
+// discardPart deletes a task's part whose rows are all in other files, or else sets it aside for good.
 func (r remover) discardPart(ctx context.Context, f *partFile) error {
-	if err := r.markIfKept(ctx, f); err != nil {
-		return err
+	switch isOwn, err := r.mayDelete(ctx, f); {
+	case err != nil:
+		return ignoreMissing(err)
+	case isOwn:
+		return r.deleteFile(ctx, f)
 	}
-	if f.isKept() {
-		return r.moveAside(ctx, f)
-	}
-	return r.deleteFile(ctx, f)
+	f.markChanged(originalPartName(f), 0)
+	return r.moveAside(ctx, f)
 }
 
-// setPartAside takes a task's part out of the table with all its rows.
+// setPartAside takes a task's part out of the table with all its rows. Its digest is checked only when it expires.
 func (r remover) setPartAside(ctx context.Context, f *partFile) error {
-	if f.countRows() == 0 {
-		return r.discardPart(ctx, f)
+	if err := f.readFooter(ctx, new(schemaSet)); err != nil { // it may have been changed since
+		return ignoreMissing(err)
 	}
-	if err := r.markIfKept(ctx, f); err != nil {
-		return err
+	if f.countRows() == 0 && !f.isKept() {
+		return r.discardPart(ctx, f)
 	}
 	return r.moveAside(ctx, f)
 }
@@ -176,8 +175,9 @@ func (r remover) moveFile(ctx context.Context, f *partFile, to, receiptTo string
 	return destination.Remove(ctx, r.receiptPath(f))
 }
 
-// deleteAside deletes files that were set aside, except those that mayDelete keeps.
-func (r remover) deleteAside(ctx context.Context, files ...*partFile) error {
+// deleteAside deletes files that were set aside, except those that mayDelete keeps. It notes such parts of tasks in m.
+func (r remover) deleteAside(ctx context.Context, m *manifest, files []*partFile) error {
+	var manifestMu sync.Mutex
 	return inParallel(ctx, files, func(f *partFile) error {
 		isOwn, err := r.mayDelete(ctx, f)
 		switch {
@@ -188,6 +188,10 @@ func (r remover) deleteAside(ctx context.Context, files ...*partFile) error {
 		case f.isWriterPart(): // the new name spares later runs the reading
 			to := f.aside.pathFor(r.options.To, &wholeFile{name: f.whole.name, isKept: true})
 			return r.moveFile(ctx, f, to, to+receiptSuffix)
+		case f.whole == nil:
+			manifestMu.Lock()
+			defer manifestMu.Unlock()
+			m.keepAside(f)
 		}
 		return nil
 	})

@@ -15,7 +15,7 @@ import (
 type wholeFile struct {
 	// name is the one that it has or had in the table.
 	name string
-	// rows is 0 if it cannot be read.
+	// rows is 0 if it cannot be read, or if other files have its rows. No restore then brings it back.
 	rows uint64
 	// isKept: Volley's record does not show that it has made these bytes, so it never deletes them.
 	isKept bool
@@ -26,6 +26,11 @@ func (w *wholeFile) isWriterPart() bool { return !publishedName.MatchString(w.na
 // changedPartName is for a file that was changed while it was set aside. It has a word in place of the checksum.
 func changedPartName(id uint64) string {
 	return fmt.Sprintf("part-%010d-%020d-MODIFIED.parquet", 0, id)
+}
+
+// originalPartName is for a file that is kept although its rows were copied to others.
+func originalPartName(f *partFile) string {
+	return fmt.Sprintf("part-%010d-%020d-ORIGINAL.parquet", f.firstRecord, f.id)
 }
 
 func listWhole(files []*partFile) []*partFile {

@@ -357,5 +357,5 @@ func (w *Writer) removeLeftovers(ctx context.Context, found map[string]bool) err
 		}
 	}
 	expired, _ := splitExpired(groupByDrop(l.aside), time.Now())
-	return out.deleteAside(ctx, listWhole(expired)...)
+	return out.deleteAside(ctx, l.manifest, listWhole(expired))
 }

@@ -72,12 +72,14 @@ func (p *Part) Stage(ctx context.Context, s *Saver, table *volleyv1.ResultTable,
 		if err := s.CheckTo(); err != nil {
 			return receipt, err
 		}
+		p.storeDigest(ctx, table, receipt.Part)
 		return receipt, p.copyTo(remote.WithWaitForServer(ctx), to)
 	}
 	err := runAs(p.dir.User(), func() error {
 		if !tablefolder.HasMarker(ctx, table.GetTo(), table.GetFolderId()) {
 			return fs.ErrNotExist
 		}
+		p.storeDigest(ctx, table, receipt.Part)
 		return p.linkOrCopyTo(ctx, to)
 	})
 	if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) && !errors.Is(err, syscall.EROFS) {
@@ -87,6 +89,11 @@ func (p *Part) Stage(ctx context.Context, s *Saver, table *volleyv1.ResultTable,
 	err = s.storeGroup(ctx, []*source{src})
 	receipt.Digest = string(src.GetDigest())
 	return receipt, err
+}
+
+// storeDigest spares the publisher reading the part, which it does after an error here.
+func (p *Part) storeDigest(ctx context.Context, table *volleyv1.ResultTable, id uint64) {
+	_ = tablefolder.StoreDigest(ctx, table.GetTo(), id, io.NewSectionReader(p, 0, p.Size))
 }
 
 // linkOrCopyTo writes no byte again if the table is on the file system of the task.
