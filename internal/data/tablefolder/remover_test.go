@@ -104,6 +104,22 @@ func TestPartThatIsMovedAwayAndBack(t *testing.T) {
 	}
 }
 
+func TestPartWithAnotherPartNameDoublesNoRow(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{changedPartName(1), changedPartName(99)} {
+		l := newForgetfulLab(t, t.TempDir())
+		l.run(records{1: 1, 2: 2}, true)
+		l.must(os.Rename(l.user.listParts()[0], filepath.Join(l.to, name)))
+		l.run(records{4: 4}, true)
+		l.wantRecords(records{1: 1, 2: 2, 4: 4})
+		l.run(records{1: 1, 2: 2}, true)
+		l.wantRecords(records{1: 1, 2: 2, 4: 4})
+		if kept := l.listKeptFiles(); len(kept) != 1 {
+			t.Errorf("%s: %v are kept", name, kept)
+		}
+	}
+}
+
 func TestPartThatIsChangedDuringAJobIsKept(t *testing.T) {
 	t.Parallel()
 	l := newForgetfulLab(t, t.TempDir())
