@@ -28,7 +28,8 @@ func (p *Publisher) checkAddedParts(ctx context.Context, parts []*tablePart) err
 	}
 	for _, changed := range asParts(p.whole.staying) {
 		if err := parquetpart.CheckNotWidened(changed.chosen.schema, schema); err != nil {
-			return fmt.Errorf("the new rows do not fit %s, which Volley does not rewrite since it was changed: %w", changed.chosen.name(), err)
+			return fmt.Errorf("the new rows do not fit %s, which Volley does not rewrite since it was changed: %w; "+
+				"to do so, cast the column in that file, or move the file out of the table", changed.chosen.name(), err)
 		}
 	}
 	return checkLetterCase(schema.ColumnPaths(), p.oldColumns)
