@@ -479,6 +479,18 @@ func TestChmodIsNoWrite(t *testing.T) {
 	})
 }
 
+func TestCountsOfAnOlderWorkerShowNoNewWrite(t *testing.T) {
+	runOnTwoNodes(t, func(a *twinAttempt) {
+		counter := a.nodes[1].counter
+		part := counter.counts.Paths["latest/rank1.pt"]
+		part.Changed = 0
+		counter.countOnce()
+		if part.Count != 1 {
+			a.Errorf("one write counts as %d", part.Count)
+		}
+	})
+}
+
 func TestFileThatGrowsFromSaveToSaveStaysInEach(t *testing.T) {
 	runOnTwoNodes(t, func(a *twinAttempt) {
 		for step := range 3 {

@@ -82,7 +82,7 @@ type pathWrites struct {
 	Count          uint32
 	Restored       bool
 	Size, Modified int64
-	Changed        int64 // ctime
+	Changed        int64 // ctime; 0: an older worker has stored none
 	Inode          uint64
 	EdgeSum        uint32
 	Checksum       uint32 // see FileWrites
@@ -330,7 +330,7 @@ func (w *WriteCounter) isCopiedAgain(f *file, p *pathWrites, wasClosed func(name
 
 // isBornAfter tells a new file from the removed one whose inode it has got, and which had this ctime.
 func (w *WriteCounter) isBornAfter(f *file, changed int64) bool {
-	return birthTime(filepath.Join(w.dir, f.path)) > changed
+	return changed != 0 && birthTime(filepath.Join(w.dir, f.path)) > changed
 }
 
 func isBeingWritten(root *os.Root, f *file) bool {
