@@ -243,13 +243,22 @@ func (r *Repo) Drop(ctx context.Context, history string) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	if err := ctx.Err(); err != nil {
+		return 0, err
+	}
+	// A shutdown lets it finish, since no later Drop finds the manifests without their head.
+	const shutdownGrace = 5 * time.Second
+	deleting, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(shutdownGrace, cancel) })
+	defer stop()
 	// Delete the head first: the manifests are then garbage for Collect, even after a crash.
 	keys := []string{headKey(history)}
 	for _, c := range commits {
 		keys = append(keys, manifestKey(history, c.GetManifest()))
 	}
 	for _, key := range keys {
-		if err := r.store.Delete(ctx, key); err != nil {
+		if err := r.store.Delete(deleting, key); err != nil {
 			return 0, err
 		}
 	}
