@@ -24,7 +24,9 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/internal/cluster/credential"
 	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/text/finding/terminal"
 	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // app is what all commands share: the streams, the global flags, and the connection to a
@@ -48,6 +50,8 @@ type app struct {
 	script *scriptLink
 
 	signals signalHandler
+	// warnings knows which findings this command has shown.
+	warnings terminal.Printer
 	// unseenGPUs warns of them once, although a command may open several workers.
 	unseenGPUs sync.Once
 }
@@ -299,6 +303,9 @@ func (a *app) withSession(ctx context.Context, do func(*session) error) error {
 
 // note writes a line to stderr.
 func (a *app) note(line string) { fmt.Fprintln(a.err, line) }
+
+// showWarnings prints those of the findings that are new to stderr.
+func (a *app) showWarnings(list ...*volleyv1.Finding) { a.warnings.Print(a.err, a.errStyle(), list...) }
 
 func (a *app) warn(line string) { fmt.Fprintln(a.err, a.errStyle().Yellow("warning:"), line) }
 

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"unicode"
 
-	"golang.org/x/text/width"
+	"github.com/volley-batch/volley/internal/text/caret"
+	"github.com/volley-batch/volley/internal/text/render"
 )
 
 // Diagnostic is an error or a warning at one position in a file.
@@ -36,34 +36,16 @@ type Diagnostic struct {
 
 // String is the first line of the diagnostic, in the form that editors and
 // CI systems recognise: `file:line:column: message`.
-func (d Diagnostic) String() string {
-	if d.Line == 0 {
-		return fmt.Sprintf("%s: %s", d.File, d.Message)
-	}
-	if d.Column == 0 {
-		return fmt.Sprintf("%s:%d: %s", d.File, d.Line, d.Message)
-	}
-	return fmt.Sprintf("%s:%d:%d: %s", d.File, d.Line, d.Column, d.Message)
-}
+func (d Diagnostic) String() string { return d.marked().String() }
 
 // Format returns the whole diagnostic: message, source line, caret and hint.
 // colour adds ANSI sequences.
 func (d Diagnostic) Format(colour bool) string {
-	var b strings.Builder
-	b.WriteString(paint(colour, bold, d.String()))
-	if d.Column > 0 {
-		src, pad, mark := excerpt(d.Source, d.Column, d.Length)
-		num := fmt.Sprintf("%4d", d.Line)
-		fmt.Fprintf(&b, "\n%s | %s", num, src)
-		fmt.Fprintf(&b, "\n%s | %s%s", strings.Repeat(" ", len(num)), pad, paint(colour, red, mark))
-	}
-	if d.Hint != "" {
-		b.WriteString("\n  ")
-		b.WriteString(paint(colour, cyan, "hint:"))
-		b.WriteString(" ")
-		b.WriteString(d.Hint)
-	}
-	return b.String()
+	return d.marked().Format(render.Style{Color: colour})
+}
+
+func (d Diagnostic) marked() caret.Message {
+	return caret.Message{File: d.File, Line: d.Line, Column: d.Column, Length: d.Length, Source: d.Source, Text: d.Message, Hint: d.Hint}
 }
 
 // Error is why a job file was refused. It has at least one diagnostic.
@@ -114,81 +96,6 @@ func sortDiagnostics(ds []Diagnostic) []Diagnostic {
 	return slices.CompactFunc(ds, func(a, b Diagnostic) bool {
 		return a.File == b.File && a.Line == b.Line && a.Column == b.Column && a.Message == b.Message
 	})
-}
-
-const (
-	bold = "\x1b[1m"
-	red  = "\x1b[31m"
-	cyan = "\x1b[36m"
-)
-
-func paint(on bool, seq, s string) string {
-	if !on {
-		return s
-	}
-	return seq + s + "\x1b[0m"
-}
-
-// maxExcerpt is how many characters of a source line are shown.
-const maxExcerpt = 120
-
-// excerpt returns the part of line around column, the space that puts a caret
-// below that column, and the carets. Wide characters count twice; control
-// characters (escape sequences in a hostile file) becomes U+FFFD.
-func excerpt(line string, column, length int) (src, pad, mark string) {
-	rs := []rune(line)
-	col := min(max(column-1, 0), len(rs))
-	length = max(length, 1)
-	from, to := 0, len(rs)
-	if len(rs) > maxExcerpt {
-		from = max(0, col-maxExcerpt/2)
-		to = min(len(rs), from+maxExcerpt)
-		from = max(0, to-maxExcerpt)
-	}
-	var s, p strings.Builder
-	if from > 0 {
-		s.WriteString("…")
-		p.WriteString(" ")
-	}
-	for i := from; i < to; i++ {
-		r := rs[i]
-		switch {
-		case r == '\t':
-		case unicode.IsControl(r) || unicode.Is(unicode.Cf, r) || unicode.Is(unicode.Zl, r) || unicode.Is(unicode.Zp, r):
-			r = '\uFFFD'
-		}
-		s.WriteRune(r)
-		if i < col {
-			p.WriteString(padding(r))
-		}
-	}
-	if to < len(rs) {
-		s.WriteString("…")
-	}
-	n := 0
-	for i := col; i < min(col+length, to); i++ {
-		n += cellWidth(rs[i])
-	}
-	return s.String(), p.String(), strings.Repeat("^", max(n, 1))
-}
-
-func padding(r rune) string {
-	if r == '\t' {
-		return "\t" // keeps the alignment at any tab width
-	}
-	return strings.Repeat(" ", cellWidth(r))
-}
-
-// cellWidth returns the width of r in terminal cells.
-func cellWidth(r rune) int {
-	if unicode.Is(unicode.Mn, r) {
-		return 0
-	}
-	switch width.LookupRune(r).Kind() {
-	case width.EastAsianWide, width.EastAsianFullwidth:
-		return 2
-	}
-	return 1
 }
 
 // report collects the diagnostics of one job file.

@@ -309,7 +309,7 @@ func TestFormat(t *testing.T) {
 		t.Errorf("(-want +got)\n%s", diff)
 	}
 	coloured := d.Format(true)
-	if !strings.Contains(coloured, red+"^^\x1b[0m") || !strings.HasPrefix(coloured, bold) {
+	if !strings.Contains(coloured, "\x1b[31m^^\x1b[0m") || !strings.HasPrefix(coloured, "\x1b[1m") {
 		t.Errorf("no colours in %q", coloured)
 	}
 	if got := (&Error{[]Diagnostic{d}}).Error(); got != want {

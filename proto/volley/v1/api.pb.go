@@ -892,8 +892,10 @@ type PlanJobResponse struct {
 	// whose values differ from the live job's. That job keeps its own. Values of
 	// secrets are compared only for its owner. Older coordinators leave it empty.
 	DifferingSettings []string `protobuf:"bytes,1000,rep,name=differing_settings,json=differingSettings,proto3" json:"differing_settings,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// What `hints` says, as values.
+	Warnings      []*Finding `protobuf:"bytes,1100,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PlanJobResponse) Reset() {
@@ -1104,6 +1106,13 @@ func (x *PlanJobResponse) GetRepairs() bool {
 func (x *PlanJobResponse) GetDifferingSettings() []string {
 	if x != nil {
 		return x.DifferingSettings
+	}
+	return nil
+}
+
+func (x *PlanJobResponse) GetWarnings() []*Finding {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -2524,7 +2533,9 @@ type RerunJobResponse struct {
 	// older coordinators.
 	JobId string `protobuf:"bytes,810,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	// For users: which attempt goes on, with which code, and what it waits for.
-	Notes         []string `protobuf:"bytes,811,rep,name=notes,proto3" json:"notes,omitempty"`
+	Notes []string `protobuf:"bytes,811,rep,name=notes,proto3" json:"notes,omitempty"`
+	// The warnings among `notes`, as values. They are its last elements.
+	Warnings      []*Finding `protobuf:"bytes,1100,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2576,6 +2587,13 @@ func (x *RerunJobResponse) GetJobId() string {
 func (x *RerunJobResponse) GetNotes() []string {
 	if x != nil {
 		return x.Notes
+	}
+	return nil
+}
+
+func (x *RerunJobResponse) GetWarnings() []*Finding {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -3773,7 +3791,9 @@ type ExplainJobResponse struct {
 	// What its tasks, and those whose results it reuses, have used. Not with `brief`.
 	Reads *Reads `protobuf:"bytes,610,opt,name=reads,proto3" json:"reads,omitempty"`
 	// What the nodes of the job had, or the node of the task. Not with `brief`.
-	NodeFacts     []*NodeFact `protobuf:"bytes,740,rep,name=node_facts,json=nodeFacts,proto3" json:"node_facts,omitempty"`
+	NodeFacts []*NodeFact `protobuf:"bytes,740,rep,name=node_facts,json=nodeFacts,proto3" json:"node_facts,omitempty"`
+	// As in Job, for the job or the task. Not with `brief`.
+	Warnings      []*Finding `protobuf:"bytes,1100,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3916,6 +3936,13 @@ func (x *ExplainJobResponse) GetReads() *Reads {
 func (x *ExplainJobResponse) GetNodeFacts() []*NodeFact {
 	if x != nil {
 		return x.NodeFacts
+	}
+	return nil
+}
+
+func (x *ExplainJobResponse) GetWarnings() []*Finding {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -6920,7 +6947,7 @@ var File_volley_v1_api_proto protoreflect.FileDescriptor
 
 const file_volley_v1_api_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/api.proto\x12\tvolley.v1\x1a\x15volley/v1/cause.proto\x1a\x14volley/v1/flow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/login.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x15volley/v1/share.proto\x1a\x17volley/v1/silence.proto\x1a\x14volley/v1/wait.proto\"\xbb\x01\n" +
+	"\x13volley/v1/api.proto\x12\tvolley.v1\x1a\x15volley/v1/cause.proto\x1a\x17volley/v1/finding.proto\x1a\x14volley/v1/flow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/login.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x15volley/v1/share.proto\x1a\x17volley/v1/silence.proto\x1a\x14volley/v1/wait.proto\"\xbb\x01\n" +
 	"\x10SubmitJobRequest\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12'\n" +
 	"\x0fidempotency_key\x18\x02 \x01(\tR\x0eidempotencyKey\x12\x14\n" +
@@ -6938,7 +6965,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\n" +
 	"reads_only\x18\xe2\x04 \x01(\bR\treadsOnly\x12\x1e\n" +
 	"\n" +
-	"find_paths\x18\x8f\x06 \x03(\tR\tfindPaths\"\xbe\a\n" +
+	"find_paths\x18\x8f\x06 \x03(\tR\tfindPaths\"\xef\a\n" +
 	"\x0fPlanJobResponse\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
 	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x1d\n" +
@@ -6971,7 +6998,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x05probe\x18\xe5\x05 \x01(\v2\x14.volley.v1.NodeProbeR\x05probe\x12\"\n" +
 	"\fdropped_rows\x18\xb0\x04 \x01(\x04R\vdroppedRows\x12\x19\n" +
 	"\arepairs\x18\xaa\x06 \x01(\bR\arepairs\x12.\n" +
-	"\x12differing_settings\x18\xe8\a \x03(\tR\x11differingSettings\"}\n" +
+	"\x12differing_settings\x18\xe8\a \x03(\tR\x11differingSettings\x12/\n" +
+	"\bwarnings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingR\bwarnings\"}\n" +
 	"\fDeferredPlan\x124\n" +
 	"\n" +
 	"depends_on\x18\x01 \x03(\v2\x15.volley.v1.DependencyR\tdependsOn\x12&\n" +
@@ -7096,11 +7124,12 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x04only\x18\xdd\x01 \x03(\tR\x04only\x12\x13\n" +
 	"\x04skip\x18\xde\x01 \x03(\tR\x04skip\x12\x17\n" +
 	"\x06newest\x18\xaa\x06 \x01(\bR\x06newest\x12&\n" +
-	"\x0eignore_overlap\x18\xab\x06 \x01(\bR\rignoreOverlap\"]\n" +
+	"\x0eignore_overlap\x18\xab\x06 \x01(\bR\rignoreOverlap\"\x8e\x01\n" +
 	"\x10RerunJobResponse\x12\x1a\n" +
 	"\bchildren\x18\x01 \x01(\x04R\bchildren\x12\x16\n" +
 	"\x06job_id\x18\xaa\x06 \x01(\tR\x05jobId\x12\x15\n" +
-	"\x05notes\x18\xab\x06 \x03(\tR\x05notes\",\n" +
+	"\x05notes\x18\xab\x06 \x03(\tR\x05notes\x12/\n" +
+	"\bwarnings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingR\bwarnings\",\n" +
 	"\x11DeleteJobsRequest\x12\x17\n" +
 	"\ajob_ids\x18\x01 \x03(\tR\x06jobIds\"\x14\n" +
 	"\x12DeleteJobsResponse\"\xdf\x02\n" +
@@ -7189,7 +7218,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x11ExplainJobRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05brief\x18\x02 \x01(\bR\x05brief\x12\x17\n" +
-	"\x06stacks\x18\xdc\v \x01(\bR\x06stacks\"\xd6\x05\n" +
+	"\x06stacks\x18\xdc\v \x01(\bR\x06stacks\"\x87\x06\n" +
 	"\x12ExplainJobResponse\x12)\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\x12'\n" +
 	"\x04tier\x18\x02 \x01(\x0e2\x13.volley.v1.WaitTierR\x04tier\x12\x16\n" +
@@ -7208,7 +7237,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x06stacks\x18\xdd\v \x01(\v2\x11.volley.v1.StacksR\x06stacks\x12'\n" +
 	"\x05reads\x18\xe2\x04 \x01(\v2\x10.volley.v1.ReadsR\x05reads\x123\n" +
 	"\n" +
-	"node_facts\x18\xe4\x05 \x03(\v2\x13.volley.v1.NodeFactR\tnodeFacts\"d\n" +
+	"node_facts\x18\xe4\x05 \x03(\v2\x13.volley.v1.NodeFactR\tnodeFacts\x12/\n" +
+	"\bwarnings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingR\bwarnings\"d\n" +
 	"\vMachineWait\x12\x12\n" +
 	"\x04pool\x18\x01 \x01(\tR\x04pool\x12-\n" +
 	"\x05cause\x18\x02 \x01(\x0e2\x17.volley.v1.MachineCauseR\x05cause\x12\x12\n" +
@@ -7683,24 +7713,25 @@ var file_volley_v1_api_proto_goTypes = []any{
 	(*Job)(nil),                      // 89: volley.v1.Job
 	(*GetFlowResponse)(nil),          // 90: volley.v1.GetFlowResponse
 	(*NodeProbe)(nil),                // 91: volley.v1.NodeProbe
-	(*Dependency)(nil),               // 92: volley.v1.Dependency
-	(*Child)(nil),                    // 93: volley.v1.Child
-	(*TaskPlace)(nil),                // 94: volley.v1.TaskPlace
-	(JobState)(0),                    // 95: volley.v1.JobState
-	(*Label)(nil),                    // 96: volley.v1.Label
-	(*LeftFilesQuery)(nil),           // 97: volley.v1.LeftFilesQuery
-	(*Cause)(nil),                    // 98: volley.v1.Cause
-	(*Turn)(nil),                     // 99: volley.v1.Turn
-	(BlockCause)(0),                  // 100: volley.v1.BlockCause
-	(*Wait)(nil),                     // 101: volley.v1.Wait
-	(*Silence)(nil),                  // 102: volley.v1.Silence
-	(*Stacks)(nil),                   // 103: volley.v1.Stacks
-	(*Reads)(nil),                    // 104: volley.v1.Reads
-	(*NodeFact)(nil),                 // 105: volley.v1.NodeFact
-	(*Resources)(nil),                // 106: volley.v1.Resources
-	(*ImageSupport)(nil),             // 107: volley.v1.ImageSupport
-	(*Saving)(nil),                   // 108: volley.v1.Saving
-	(*MetricSeries)(nil),             // 109: volley.v1.MetricSeries
+	(*Finding)(nil),                  // 92: volley.v1.Finding
+	(*Dependency)(nil),               // 93: volley.v1.Dependency
+	(*Child)(nil),                    // 94: volley.v1.Child
+	(*TaskPlace)(nil),                // 95: volley.v1.TaskPlace
+	(JobState)(0),                    // 96: volley.v1.JobState
+	(*Label)(nil),                    // 97: volley.v1.Label
+	(*LeftFilesQuery)(nil),           // 98: volley.v1.LeftFilesQuery
+	(*Cause)(nil),                    // 99: volley.v1.Cause
+	(*Turn)(nil),                     // 100: volley.v1.Turn
+	(BlockCause)(0),                  // 101: volley.v1.BlockCause
+	(*Wait)(nil),                     // 102: volley.v1.Wait
+	(*Silence)(nil),                  // 103: volley.v1.Silence
+	(*Stacks)(nil),                   // 104: volley.v1.Stacks
+	(*Reads)(nil),                    // 105: volley.v1.Reads
+	(*NodeFact)(nil),                 // 106: volley.v1.NodeFact
+	(*Resources)(nil),                // 107: volley.v1.Resources
+	(*ImageSupport)(nil),             // 108: volley.v1.ImageSupport
+	(*Saving)(nil),                   // 109: volley.v1.Saving
+	(*MetricSeries)(nil),             // 110: volley.v1.MetricSeries
 }
 var file_volley_v1_api_proto_depIdxs = []int32{
 	88,  // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
@@ -7712,139 +7743,142 @@ var file_volley_v1_api_proto_depIdxs = []int32{
 	90,  // 6: volley.v1.PlanJobResponse.flow:type_name -> volley.v1.GetFlowResponse
 	70,  // 7: volley.v1.PlanJobResponse.shared_paths:type_name -> volley.v1.SharedPaths
 	91,  // 8: volley.v1.PlanJobResponse.probe:type_name -> volley.v1.NodeProbe
-	92,  // 9: volley.v1.DeferredPlan.depends_on:type_name -> volley.v1.Dependency
-	18,  // 10: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
-	86,  // 11: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
-	89,  // 12: volley.v1.JobDetail.job:type_name -> volley.v1.Job
-	93,  // 13: volley.v1.JobDetail.child:type_name -> volley.v1.Child
-	88,  // 14: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
-	92,  // 15: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
-	20,  // 16: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
-	19,  // 17: volley.v1.JobDetail.reused:type_name -> volley.v1.ReusedTasks
-	94,  // 18: volley.v1.JobDetail.place:type_name -> volley.v1.TaskPlace
-	95,  // 19: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
-	96,  // 20: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
-	0,   // 21: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
-	89,  // 22: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
-	95,  // 23: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
-	93,  // 24: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
-	89,  // 25: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
-	1,   // 26: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
-	40,  // 27: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
-	36,  // 28: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
-	97,  // 29: volley.v1.ReadLogsRequest.left_files:type_name -> volley.v1.LeftFilesQuery
-	1,   // 30: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
-	38,  // 31: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
-	39,  // 32: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
-	39,  // 33: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
-	39,  // 34: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
-	1,   // 35: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
-	1,   // 36: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
-	37,  // 37: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
-	95,  // 38: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
-	1,   // 39: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
-	44,  // 40: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
-	1,   // 41: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
-	95,  // 42: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
-	2,   // 43: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
-	93,  // 44: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
-	95,  // 45: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
-	3,   // 46: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
-	98,  // 47: volley.v1.ExplainJobResponse.failure:type_name -> volley.v1.Cause
-	51,  // 48: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
-	51,  // 49: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
-	99,  // 50: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
-	100, // 51: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
-	50,  // 52: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
-	49,  // 53: volley.v1.ExplainJobResponse.machine_waits:type_name -> volley.v1.MachineWait
-	101, // 54: volley.v1.ExplainJobResponse.waits:type_name -> volley.v1.Wait
-	102, // 55: volley.v1.ExplainJobResponse.silence:type_name -> volley.v1.Silence
-	103, // 56: volley.v1.ExplainJobResponse.stacks:type_name -> volley.v1.Stacks
-	104, // 57: volley.v1.ExplainJobResponse.reads:type_name -> volley.v1.Reads
-	105, // 58: volley.v1.ExplainJobResponse.node_facts:type_name -> volley.v1.NodeFact
-	4,   // 59: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
-	48,  // 60: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
-	54,  // 61: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
-	54,  // 62: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
-	5,   // 63: volley.v1.Node.state:type_name -> volley.v1.NodeState
-	106, // 64: volley.v1.Node.capacity:type_name -> volley.v1.Resources
-	106, // 65: volley.v1.Node.used:type_name -> volley.v1.Resources
-	96,  // 66: volley.v1.Node.labels:type_name -> volley.v1.Label
-	65,  // 67: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
-	56,  // 68: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
-	55,  // 69: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
-	107, // 70: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
-	59,  // 71: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
-	6,   // 72: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
-	60,  // 73: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
-	64,  // 74: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
-	63,  // 75: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
-	106, // 76: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
-	108, // 77: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
-	109, // 78: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
-	7,   // 79: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
-	68,  // 80: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
-	69,  // 81: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
-	87,  // 82: volley.v1.GetBlobsResponse.blobs:type_name -> volley.v1.GetBlobsResponse.Blob
-	82,  // 83: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
-	8,   // 84: volley.v1.TaskPick.category:type_name -> volley.v1.TaskCategory
-	84,  // 85: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
-	85,  // 86: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
-	93,  // 87: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
-	48,  // 88: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
-	9,   // 89: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
-	16,  // 90: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
-	21,  // 91: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
-	23,  // 92: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
-	81,  // 93: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
-	25,  // 94: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
-	27,  // 95: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
-	29,  // 96: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
-	31,  // 97: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
-	33,  // 98: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
-	35,  // 99: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
-	42,  // 100: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
-	45,  // 101: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
-	47,  // 102: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
-	11,  // 103: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
-	52,  // 104: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
-	57,  // 105: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
-	61,  // 106: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
-	66,  // 107: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
-	71,  // 108: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
-	73,  // 109: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
-	75,  // 110: volley.v1.BlobService.PutBlobs:input_type -> volley.v1.PutBlobsRequest
-	77,  // 111: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
-	79,  // 112: volley.v1.BlobService.GetBlobs:input_type -> volley.v1.GetBlobsRequest
-	10,  // 113: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
-	17,  // 114: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
-	22,  // 115: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
-	24,  // 116: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
-	83,  // 117: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
-	26,  // 118: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
-	28,  // 119: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
-	30,  // 120: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
-	32,  // 121: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
-	34,  // 122: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
-	41,  // 123: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
-	43,  // 124: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
-	46,  // 125: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
-	48,  // 126: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
-	12,  // 127: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
-	53,  // 128: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
-	58,  // 129: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
-	62,  // 130: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
-	67,  // 131: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
-	72,  // 132: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
-	74,  // 133: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
-	76,  // 134: volley.v1.BlobService.PutBlobs:output_type -> volley.v1.PutBlobsResponse
-	78,  // 135: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
-	80,  // 136: volley.v1.BlobService.GetBlobs:output_type -> volley.v1.GetBlobsResponse
-	113, // [113:137] is the sub-list for method output_type
-	89,  // [89:113] is the sub-list for method input_type
-	89,  // [89:89] is the sub-list for extension type_name
-	89,  // [89:89] is the sub-list for extension extendee
-	0,   // [0:89] is the sub-list for field type_name
+	92,  // 9: volley.v1.PlanJobResponse.warnings:type_name -> volley.v1.Finding
+	93,  // 10: volley.v1.DeferredPlan.depends_on:type_name -> volley.v1.Dependency
+	18,  // 11: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
+	86,  // 12: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
+	89,  // 13: volley.v1.JobDetail.job:type_name -> volley.v1.Job
+	94,  // 14: volley.v1.JobDetail.child:type_name -> volley.v1.Child
+	88,  // 15: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
+	93,  // 16: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
+	20,  // 17: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
+	19,  // 18: volley.v1.JobDetail.reused:type_name -> volley.v1.ReusedTasks
+	95,  // 19: volley.v1.JobDetail.place:type_name -> volley.v1.TaskPlace
+	96,  // 20: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
+	97,  // 21: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
+	0,   // 22: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
+	89,  // 23: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
+	96,  // 24: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
+	94,  // 25: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
+	89,  // 26: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
+	92,  // 27: volley.v1.RerunJobResponse.warnings:type_name -> volley.v1.Finding
+	1,   // 28: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
+	40,  // 29: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
+	36,  // 30: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
+	98,  // 31: volley.v1.ReadLogsRequest.left_files:type_name -> volley.v1.LeftFilesQuery
+	1,   // 32: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
+	38,  // 33: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
+	39,  // 34: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
+	39,  // 35: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
+	39,  // 36: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
+	1,   // 37: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
+	1,   // 38: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
+	37,  // 39: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
+	96,  // 40: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
+	1,   // 41: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
+	44,  // 42: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
+	1,   // 43: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
+	96,  // 44: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
+	2,   // 45: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
+	94,  // 46: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
+	96,  // 47: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
+	3,   // 48: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
+	99,  // 49: volley.v1.ExplainJobResponse.failure:type_name -> volley.v1.Cause
+	51,  // 50: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
+	51,  // 51: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
+	100, // 52: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
+	101, // 53: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
+	50,  // 54: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
+	49,  // 55: volley.v1.ExplainJobResponse.machine_waits:type_name -> volley.v1.MachineWait
+	102, // 56: volley.v1.ExplainJobResponse.waits:type_name -> volley.v1.Wait
+	103, // 57: volley.v1.ExplainJobResponse.silence:type_name -> volley.v1.Silence
+	104, // 58: volley.v1.ExplainJobResponse.stacks:type_name -> volley.v1.Stacks
+	105, // 59: volley.v1.ExplainJobResponse.reads:type_name -> volley.v1.Reads
+	106, // 60: volley.v1.ExplainJobResponse.node_facts:type_name -> volley.v1.NodeFact
+	92,  // 61: volley.v1.ExplainJobResponse.warnings:type_name -> volley.v1.Finding
+	4,   // 62: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
+	48,  // 63: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
+	54,  // 64: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
+	54,  // 65: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
+	5,   // 66: volley.v1.Node.state:type_name -> volley.v1.NodeState
+	107, // 67: volley.v1.Node.capacity:type_name -> volley.v1.Resources
+	107, // 68: volley.v1.Node.used:type_name -> volley.v1.Resources
+	97,  // 69: volley.v1.Node.labels:type_name -> volley.v1.Label
+	65,  // 70: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
+	56,  // 71: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
+	55,  // 72: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
+	108, // 73: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
+	59,  // 74: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
+	6,   // 75: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
+	60,  // 76: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
+	64,  // 77: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
+	63,  // 78: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
+	107, // 79: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
+	109, // 80: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
+	110, // 81: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
+	7,   // 82: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
+	68,  // 83: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
+	69,  // 84: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
+	87,  // 85: volley.v1.GetBlobsResponse.blobs:type_name -> volley.v1.GetBlobsResponse.Blob
+	82,  // 86: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
+	8,   // 87: volley.v1.TaskPick.category:type_name -> volley.v1.TaskCategory
+	84,  // 88: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
+	85,  // 89: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
+	94,  // 90: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
+	48,  // 91: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
+	9,   // 92: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
+	16,  // 93: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
+	21,  // 94: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
+	23,  // 95: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
+	81,  // 96: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
+	25,  // 97: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
+	27,  // 98: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
+	29,  // 99: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
+	31,  // 100: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
+	33,  // 101: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
+	35,  // 102: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
+	42,  // 103: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
+	45,  // 104: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
+	47,  // 105: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
+	11,  // 106: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
+	52,  // 107: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
+	57,  // 108: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
+	61,  // 109: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
+	66,  // 110: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
+	71,  // 111: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
+	73,  // 112: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
+	75,  // 113: volley.v1.BlobService.PutBlobs:input_type -> volley.v1.PutBlobsRequest
+	77,  // 114: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
+	79,  // 115: volley.v1.BlobService.GetBlobs:input_type -> volley.v1.GetBlobsRequest
+	10,  // 116: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
+	17,  // 117: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
+	22,  // 118: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
+	24,  // 119: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
+	83,  // 120: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
+	26,  // 121: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
+	28,  // 122: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
+	30,  // 123: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
+	32,  // 124: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
+	34,  // 125: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
+	41,  // 126: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
+	43,  // 127: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
+	46,  // 128: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
+	48,  // 129: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
+	12,  // 130: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
+	53,  // 131: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
+	58,  // 132: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
+	62,  // 133: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
+	67,  // 134: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
+	72,  // 135: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
+	74,  // 136: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
+	76,  // 137: volley.v1.BlobService.PutBlobs:output_type -> volley.v1.PutBlobsResponse
+	78,  // 138: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
+	80,  // 139: volley.v1.BlobService.GetBlobs:output_type -> volley.v1.GetBlobsResponse
+	116, // [116:140] is the sub-list for method output_type
+	92,  // [92:116] is the sub-list for method input_type
+	92,  // [92:92] is the sub-list for extension type_name
+	92,  // [92:92] is the sub-list for extension extendee
+	0,   // [0:92] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_api_proto_init() }
@@ -7853,6 +7887,7 @@ func file_volley_v1_api_proto_init() {
 		return
 	}
 	file_volley_v1_cause_proto_init()
+	file_volley_v1_finding_proto_init()
 	file_volley_v1_flow_proto_init()
 	file_volley_v1_image_proto_init()
 	file_volley_v1_job_proto_init()

@@ -596,7 +596,8 @@ type MarkStepResponse struct {
 	JobId string   `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Notes []string `protobuf:"bytes,2,rep,name=notes,proto3" json:"notes,omitempty"`
 	// How many steps wait again.
-	Steps         uint64 `protobuf:"varint,3,opt,name=steps,proto3" json:"steps,omitempty"`
+	Steps         uint64     `protobuf:"varint,3,opt,name=steps,proto3" json:"steps,omitempty"`
+	Warnings      []*Finding `protobuf:"bytes,1100,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -652,11 +653,18 @@ func (x *MarkStepResponse) GetSteps() uint64 {
 	return 0
 }
 
+func (x *MarkStepResponse) GetWarnings() []*Finding {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 var File_volley_v1_flow_proto protoreflect.FileDescriptor
 
 const file_volley_v1_flow_proto_rawDesc = "" +
 	"\n" +
-	"\x14volley/v1/flow.proto\x12\tvolley.v1\x1a\x15volley/v1/cause.proto\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\"'\n" +
+	"\x14volley/v1/flow.proto\x12\tvolley.v1\x1a\x15volley/v1/cause.proto\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\"'\n" +
 	"\x0eGetFlowRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"\x8a\x01\n" +
 	"\x0fGetFlowResponse\x12 \n" +
@@ -699,11 +707,12 @@ const file_volley_v1_flow_proto_rawDesc = "" +
 	"\x0fMarkStepRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\tR\x04step\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"U\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\x86\x01\n" +
 	"\x10MarkStepResponse\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05notes\x18\x02 \x03(\tR\x05notes\x12\x14\n" +
-	"\x05steps\x18\x03 \x01(\x04R\x05steps*\xa0\x01\n" +
+	"\x05steps\x18\x03 \x01(\x04R\x05steps\x12/\n" +
+	"\bwarnings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingR\bwarnings*\xa0\x01\n" +
 	"\tStepState\x12\x1a\n" +
 	"\x16STEP_STATE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12STEP_STATE_WAITING\x10\x01\x12\x16\n" +
@@ -742,6 +751,7 @@ var file_volley_v1_flow_proto_goTypes = []any{
 	(*MarkStepResponse)(nil),      // 8: volley.v1.MarkStepResponse
 	(*Job)(nil),                   // 9: volley.v1.Job
 	(*Cause)(nil),                 // 10: volley.v1.Cause
+	(*Finding)(nil),               // 11: volley.v1.Finding
 }
 var file_volley_v1_flow_proto_depIdxs = []int32{
 	9,  // 0: volley.v1.GetFlowResponse.job:type_name -> volley.v1.Job
@@ -750,17 +760,18 @@ var file_volley_v1_flow_proto_depIdxs = []int32{
 	9,  // 3: volley.v1.StepStatus.job:type_name -> volley.v1.Job
 	10, // 4: volley.v1.StepStatus.failure:type_name -> volley.v1.Cause
 	6,  // 5: volley.v1.StepStatus.mark:type_name -> volley.v1.StepMark
-	1,  // 6: volley.v1.FlowService.GetFlow:input_type -> volley.v1.GetFlowRequest
-	7,  // 7: volley.v1.FlowService.MarkStep:input_type -> volley.v1.MarkStepRequest
-	4,  // 8: volley.v1.FlowService.SendFlowEvent:input_type -> volley.v1.SendFlowEventRequest
-	2,  // 9: volley.v1.FlowService.GetFlow:output_type -> volley.v1.GetFlowResponse
-	8,  // 10: volley.v1.FlowService.MarkStep:output_type -> volley.v1.MarkStepResponse
-	5,  // 11: volley.v1.FlowService.SendFlowEvent:output_type -> volley.v1.SendFlowEventResponse
-	9,  // [9:12] is the sub-list for method output_type
-	6,  // [6:9] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	11, // 6: volley.v1.MarkStepResponse.warnings:type_name -> volley.v1.Finding
+	1,  // 7: volley.v1.FlowService.GetFlow:input_type -> volley.v1.GetFlowRequest
+	7,  // 8: volley.v1.FlowService.MarkStep:input_type -> volley.v1.MarkStepRequest
+	4,  // 9: volley.v1.FlowService.SendFlowEvent:input_type -> volley.v1.SendFlowEventRequest
+	2,  // 10: volley.v1.FlowService.GetFlow:output_type -> volley.v1.GetFlowResponse
+	8,  // 11: volley.v1.FlowService.MarkStep:output_type -> volley.v1.MarkStepResponse
+	5,  // 12: volley.v1.FlowService.SendFlowEvent:output_type -> volley.v1.SendFlowEventResponse
+	10, // [10:13] is the sub-list for method output_type
+	7,  // [7:10] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_flow_proto_init() }
@@ -769,6 +780,7 @@ func file_volley_v1_flow_proto_init() {
 		return
 	}
 	file_volley_v1_cause_proto_init()
+	file_volley_v1_finding_proto_init()
 	file_volley_v1_format_proto_init()
 	file_volley_v1_job_proto_init()
 	type x struct{}

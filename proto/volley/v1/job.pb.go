@@ -909,7 +909,12 @@ type JobSpec struct {
 	// the server or the user has chosen. Runs of schedules and steps need not set it.
 	WantsNewLook bool `protobuf:"varint,701,opt,name=wants_new_look,json=wantsNewLook,proto3" json:"wants_new_look,omitempty"`
 	// For Job.summary. Only shown.
-	Warnings      []string `protobuf:"bytes,900,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,900,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// What was found while the job was loaded and planned. Not part of the identity
+	// of a point.
+	Findings []*Finding `protobuf:"bytes,1100,rep,name=findings,proto3" json:"findings,omitempty"`
+	// Not part of the identity of a point. Unset: each kind has its usual severity.
+	WarningRules  *WarningRules `protobuf:"bytes,1101,opt,name=warning_rules,json=warningRules,proto3" json:"warning_rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1486,6 +1491,20 @@ func (x *JobSpec) GetWantsNewLook() bool {
 func (x *JobSpec) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *JobSpec) GetFindings() []*Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
+func (x *JobSpec) GetWarningRules() *WarningRules {
+	if x != nil {
+		return x.WarningRules
 	}
 	return nil
 }
@@ -6305,7 +6324,11 @@ type Job struct {
 	// Set while tasks have been silent for unusually long.
 	Silence *Silence `protobuf:"bytes,1500,opt,name=silence,proto3" json:"silence,omitempty"`
 	// The Unix account that its tasks run as. Empty: its user was bound to none.
-	UnixAccount   string `protobuf:"bytes,6910,opt,name=unix_account,json=unixAccount,proto3" json:"unix_account,omitempty"`
+	UnixAccount string `protobuf:"bytes,6910,opt,name=unix_account,json=unixAccount,proto3" json:"unix_account,omitempty"`
+	// All that is known to be wrong with it, the gravest first, without what its
+	// rules ignore. A flow has those of its steps too. Complete in GetFlow, and in
+	// DescribeJobs of one job without `brief`; elsewhere it may lack those of tasks.
+	Warnings      []*Finding `protobuf:"bytes,1100,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6739,6 +6762,13 @@ func (x *Job) GetUnixAccount() string {
 	return ""
 }
 
+func (x *Job) GetWarnings() []*Finding {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 // RecordCounts counts the records of a map.
 type RecordCounts struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -7089,7 +7119,9 @@ type Attempt struct {
 	NoWorkdir string `protobuf:"bytes,12,opt,name=no_workdir,json=noWorkdir,proto3" json:"no_workdir,omitempty"`
 	// Of a rank that runs: where the other ranks reach its node. Only in
 	// DescribeJobs with `brief`.
-	Address       string `protobuf:"bytes,380,opt,name=address,proto3" json:"address,omitempty"`
+	Address string `protobuf:"bytes,380,opt,name=address,proto3" json:"address,omitempty"`
+	// What `reason` warns of, and what else its worker has found.
+	Warnings      []*Finding `protobuf:"bytes,1100,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7213,6 +7245,13 @@ func (x *Attempt) GetAddress() string {
 		return x.Address
 	}
 	return ""
+}
+
+func (x *Attempt) GetWarnings() []*Finding {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 // GpuUsage is an attempt's use of its devices, sampled once a second.
@@ -8031,7 +8070,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x14volley/v1/bill.proto\x1a\x18volley/v1/calendar.proto\x1a\x15volley/v1/cause.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xd6\x1b\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x14volley/v1/bill.proto\x1a\x18volley/v1/calendar.proto\x1a\x15volley/v1/cause.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xd2\x1c\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\vdescription\x18\xa2\a \x01(\tB\x04\x80\xd3\x18\tR\vdescription\x123\n" +
@@ -8139,7 +8178,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\rfresh_answers\x18\xbc\x05 \x01(\bB\x04\x80\xd3\x18\n" +
 	"R\ffreshAnswers\x12+\n" +
 	"\x0ewants_new_look\x18\xbd\x05 \x01(\bB\x04\x80\xd3\x18\vR\fwantsNewLook\x12!\n" +
-	"\bwarnings\x18\x84\a \x03(\tB\x04\x80\xd3\x18\tR\bwarningsB\x0f\n" +
+	"\bwarnings\x18\x84\a \x03(\tB\x04\x80\xd3\x18\tR\bwarnings\x125\n" +
+	"\bfindings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingB\x04\x80\xd3\x18\vR\bfindings\x12C\n" +
+	"\rwarning_rules\x18\xcd\b \x01(\v2\x17.volley.v1.WarningRulesB\x04\x80\xd3\x18\vR\fwarningRulesB\x0f\n" +
 	"\r_visible_gpus\"\xd7\x02\n" +
 	"\x04Flow\x12/\n" +
 	"\x05steps\x18\x01 \x03(\v2\x13.volley.v1.FlowStepB\x04\x80\xd3\x18\bR\x05steps\x12=\n" +
@@ -8575,7 +8616,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\astopped\x18\x82\x01 \x01(\x04R\astopped\"M\n" +
 	"\tSuccessor\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12)\n" +
-	"\x05state\x18\x02 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\"\x8e\x10\n" +
+	"\x05state\x18\x02 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\"\xbf\x10\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -8645,7 +8686,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x10share_identifier\x18& \x01(\tR\x0fshareIdentifier\x12&\n" +
 	"\x05waits\x18\xfe\x03 \x03(\v2\x0f.volley.v1.WaitR\x05waits\x12-\n" +
 	"\asilence\x18\xdc\v \x01(\v2\x12.volley.v1.SilenceR\asilence\x12\"\n" +
-	"\funix_account\x18\xfe5 \x01(\tR\vunixAccount\"\xc0\x01\n" +
+	"\funix_account\x18\xfe5 \x01(\tR\vunixAccount\x12/\n" +
+	"\bwarnings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingR\bwarnings\"\xc0\x01\n" +
 	"\fRecordCounts\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
 	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x12\n" +
@@ -8671,7 +8713,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value\x12\x1b\n" +
 	"\x06params\x18\x03 \x01(\tH\x00R\x06params\x88\x01\x01B\t\n" +
-	"\a_params\"\xa2\x03\n" +
+	"\a_params\"\xd3\x03\n" +
 	"\aAttempt\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\rR\aattempt\x12\x1d\n" +
 	"\n" +
@@ -8689,7 +8731,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\aworkdir\x18\v \x01(\tR\aworkdir\x12\x1d\n" +
 	"\n" +
 	"no_workdir\x18\f \x01(\tR\tnoWorkdir\x12\x19\n" +
-	"\aaddress\x18\xfc\x02 \x01(\tR\aaddressB\f\n" +
+	"\aaddress\x18\xfc\x02 \x01(\tR\aaddress\x12/\n" +
+	"\bwarnings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingR\bwarningsB\f\n" +
 	"\n" +
 	"_exit_code\"\xc2\x03\n" +
 	"\bGpuUsage\x12\x18\n" +
@@ -8947,25 +8990,27 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*Firing)(nil),            // 89: volley.v1.Firing
 	(*Notify)(nil),            // 90: volley.v1.Notify
 	(*NamedJob)(nil),          // 91: volley.v1.NamedJob
-	(*BusinessCalendar)(nil),  // 92: volley.v1.BusinessCalendar
-	(*Submitter)(nil),         // 93: volley.v1.Submitter
-	(*Grow)(nil),              // 94: volley.v1.Grow
-	(*NodeProbe)(nil),         // 95: volley.v1.NodeProbe
-	(Score)(0),                // 96: volley.v1.Score
-	(InputRole)(0),            // 97: volley.v1.InputRole
-	(*Cause)(nil),             // 98: volley.v1.Cause
-	(*WorkSummary)(nil),       // 99: volley.v1.WorkSummary
-	(*StageTimes)(nil),        // 100: volley.v1.StageTimes
-	(*TaskWarning)(nil),       // 101: volley.v1.TaskWarning
-	(*JobBill)(nil),           // 102: volley.v1.JobBill
-	(*ImageWait)(nil),         // 103: volley.v1.ImageWait
-	(*Wait)(nil),              // 104: volley.v1.Wait
-	(*Silence)(nil),           // 105: volley.v1.Silence
-	(*OutputFile)(nil),        // 106: volley.v1.OutputFile
-	(*ScoreGroup)(nil),        // 107: volley.v1.ScoreGroup
-	(*ScoreStep)(nil),         // 108: volley.v1.ScoreStep
-	(*EarlyStop)(nil),         // 109: volley.v1.EarlyStop
-	(*PartRows)(nil),          // 110: volley.v1.PartRows
+	(*Finding)(nil),           // 92: volley.v1.Finding
+	(*WarningRules)(nil),      // 93: volley.v1.WarningRules
+	(*BusinessCalendar)(nil),  // 94: volley.v1.BusinessCalendar
+	(*Submitter)(nil),         // 95: volley.v1.Submitter
+	(*Grow)(nil),              // 96: volley.v1.Grow
+	(*NodeProbe)(nil),         // 97: volley.v1.NodeProbe
+	(Score)(0),                // 98: volley.v1.Score
+	(InputRole)(0),            // 99: volley.v1.InputRole
+	(*Cause)(nil),             // 100: volley.v1.Cause
+	(*WorkSummary)(nil),       // 101: volley.v1.WorkSummary
+	(*StageTimes)(nil),        // 102: volley.v1.StageTimes
+	(*TaskWarning)(nil),       // 103: volley.v1.TaskWarning
+	(*JobBill)(nil),           // 104: volley.v1.JobBill
+	(*ImageWait)(nil),         // 105: volley.v1.ImageWait
+	(*Wait)(nil),              // 106: volley.v1.Wait
+	(*Silence)(nil),           // 107: volley.v1.Silence
+	(*OutputFile)(nil),        // 108: volley.v1.OutputFile
+	(*ScoreGroup)(nil),        // 109: volley.v1.ScoreGroup
+	(*ScoreStep)(nil),         // 110: volley.v1.ScoreStep
+	(*EarlyStop)(nil),         // 111: volley.v1.EarlyStop
+	(*PartRows)(nil),          // 112: volley.v1.PartRows
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	27,  // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
@@ -9010,98 +9055,102 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	89,  // 39: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
 	90,  // 40: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
 	91,  // 41: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
-	13,  // 42: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
-	92,  // 43: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
-	93,  // 44: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
-	11,  // 45: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
-	28,  // 46: volley.v1.Origin.parameters:type_name -> volley.v1.Label
-	28,  // 47: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
-	17,  // 48: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
-	21,  // 49: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
-	28,  // 50: volley.v1.Placement.labels:type_name -> volley.v1.Label
-	1,   // 51: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
-	2,   // 52: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
-	25,  // 53: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
-	30,  // 54: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
-	27,  // 55: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	44,  // 56: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
-	30,  // 57: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
-	39,  // 58: volley.v1.Space.map:type_name -> volley.v1.Map
-	3,   // 59: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
-	35,  // 60: volley.v1.Sweep.params:type_name -> volley.v1.Param
-	33,  // 61: volley.v1.Sweep.table:type_name -> volley.v1.Table
-	32,  // 62: volley.v1.Sweep.wandb:type_name -> volley.v1.WandbAgent
-	33,  // 63: volley.v1.Sweep.start_points:type_name -> volley.v1.Table
-	31,  // 64: volley.v1.Sweep.config_files:type_name -> volley.v1.ConfigFile
-	34,  // 65: volley.v1.Table.cells:type_name -> volley.v1.Value
-	36,  // 66: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	37,  // 67: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	38,  // 68: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	34,  // 69: volley.v1.Choices.values:type_name -> volley.v1.Value
-	4,   // 70: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
-	4,   // 71: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
-	5,   // 72: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	43,  // 73: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	40,  // 74: volley.v1.Map.data:type_name -> volley.v1.DataSet
-	6,   // 75: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	94,  // 76: volley.v1.Map.grow:type_name -> volley.v1.Grow
-	41,  // 77: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	41,  // 78: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	42,  // 79: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	57,  // 80: volley.v1.DataSet.bundle:type_name -> volley.v1.Bundle
-	41,  // 81: volley.v1.DataSet.keys:type_name -> volley.v1.IdentityPiece
-	45,  // 82: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	49,  // 83: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,   // 84: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,   // 85: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	52,  // 86: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
-	95,  // 87: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
-	5,   // 88: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
-	53,  // 89: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
-	28,  // 90: volley.v1.LateValues.values:type_name -> volley.v1.Label
-	9,   // 91: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	96,  // 92: volley.v1.Metric.score:type_name -> volley.v1.Score
-	97,  // 93: volley.v1.Input.role:type_name -> volley.v1.InputRole
-	55,  // 94: volley.v1.InputNode.inputs:type_name -> volley.v1.Input
-	74,  // 95: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
-	75,  // 96: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
-	0,   // 97: volley.v1.Successor.state:type_name -> volley.v1.JobState
-	0,   // 98: volley.v1.Job.state:type_name -> volley.v1.JobState
-	98,  // 99: volley.v1.Job.failure:type_name -> volley.v1.Cause
-	60,  // 100: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	99,  // 101: volley.v1.Job.summary:type_name -> volley.v1.WorkSummary
-	28,  // 102: volley.v1.Job.labels:type_name -> volley.v1.Label
-	66,  // 103: volley.v1.Job.best:type_name -> volley.v1.Best
-	66,  // 104: volley.v1.Job.best_per_value:type_name -> volley.v1.Best
-	54,  // 105: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	100, // 106: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
-	101, // 107: volley.v1.Job.task_warnings:type_name -> volley.v1.TaskWarning
-	65,  // 108: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	64,  // 109: volley.v1.Job.cost:type_name -> volley.v1.Money
-	102, // 110: volley.v1.Job.bill:type_name -> volley.v1.JobBill
-	63,  // 111: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	103, // 112: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	86,  // 113: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	61,  // 114: volley.v1.Job.successor:type_name -> volley.v1.Successor
-	104, // 115: volley.v1.Job.waits:type_name -> volley.v1.Wait
-	105, // 116: volley.v1.Job.silence:type_name -> volley.v1.Silence
-	68,  // 117: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,   // 118: volley.v1.Child.state:type_name -> volley.v1.JobState
-	67,  // 119: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	106, // 120: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	107, // 121: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
-	108, // 122: volley.v1.Child.score_step:type_name -> volley.v1.ScoreStep
-	71,  // 123: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	70,  // 124: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	109, // 125: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	110, // 126: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
-	10,  // 127: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	89,  // 128: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
-	129, // [129:129] is the sub-list for method output_type
-	129, // [129:129] is the sub-list for method input_type
-	129, // [129:129] is the sub-list for extension type_name
-	129, // [129:129] is the sub-list for extension extendee
-	0,   // [0:129] is the sub-list for field type_name
+	92,  // 42: volley.v1.JobSpec.findings:type_name -> volley.v1.Finding
+	93,  // 43: volley.v1.JobSpec.warning_rules:type_name -> volley.v1.WarningRules
+	13,  // 44: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
+	94,  // 45: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
+	95,  // 46: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
+	11,  // 47: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
+	28,  // 48: volley.v1.Origin.parameters:type_name -> volley.v1.Label
+	28,  // 49: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
+	17,  // 50: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
+	21,  // 51: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
+	28,  // 52: volley.v1.Placement.labels:type_name -> volley.v1.Label
+	1,   // 53: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
+	2,   // 54: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
+	25,  // 55: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
+	30,  // 56: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
+	27,  // 57: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
+	44,  // 58: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	30,  // 59: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
+	39,  // 60: volley.v1.Space.map:type_name -> volley.v1.Map
+	3,   // 61: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
+	35,  // 62: volley.v1.Sweep.params:type_name -> volley.v1.Param
+	33,  // 63: volley.v1.Sweep.table:type_name -> volley.v1.Table
+	32,  // 64: volley.v1.Sweep.wandb:type_name -> volley.v1.WandbAgent
+	33,  // 65: volley.v1.Sweep.start_points:type_name -> volley.v1.Table
+	31,  // 66: volley.v1.Sweep.config_files:type_name -> volley.v1.ConfigFile
+	34,  // 67: volley.v1.Table.cells:type_name -> volley.v1.Value
+	36,  // 68: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	37,  // 69: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	38,  // 70: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	34,  // 71: volley.v1.Choices.values:type_name -> volley.v1.Value
+	4,   // 72: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
+	4,   // 73: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
+	5,   // 74: volley.v1.Map.format:type_name -> volley.v1.MapFormat
+	43,  // 75: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	40,  // 76: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,   // 77: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	96,  // 78: volley.v1.Map.grow:type_name -> volley.v1.Grow
+	41,  // 79: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	41,  // 80: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	42,  // 81: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	57,  // 82: volley.v1.DataSet.bundle:type_name -> volley.v1.Bundle
+	41,  // 83: volley.v1.DataSet.keys:type_name -> volley.v1.IdentityPiece
+	45,  // 84: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	49,  // 85: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,   // 86: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,   // 87: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	52,  // 88: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
+	97,  // 89: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
+	5,   // 90: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
+	53,  // 91: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
+	28,  // 92: volley.v1.LateValues.values:type_name -> volley.v1.Label
+	9,   // 93: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	98,  // 94: volley.v1.Metric.score:type_name -> volley.v1.Score
+	99,  // 95: volley.v1.Input.role:type_name -> volley.v1.InputRole
+	55,  // 96: volley.v1.InputNode.inputs:type_name -> volley.v1.Input
+	74,  // 97: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
+	75,  // 98: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
+	0,   // 99: volley.v1.Successor.state:type_name -> volley.v1.JobState
+	0,   // 100: volley.v1.Job.state:type_name -> volley.v1.JobState
+	100, // 101: volley.v1.Job.failure:type_name -> volley.v1.Cause
+	60,  // 102: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	101, // 103: volley.v1.Job.summary:type_name -> volley.v1.WorkSummary
+	28,  // 104: volley.v1.Job.labels:type_name -> volley.v1.Label
+	66,  // 105: volley.v1.Job.best:type_name -> volley.v1.Best
+	66,  // 106: volley.v1.Job.best_per_value:type_name -> volley.v1.Best
+	54,  // 107: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	102, // 108: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
+	103, // 109: volley.v1.Job.task_warnings:type_name -> volley.v1.TaskWarning
+	65,  // 110: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	64,  // 111: volley.v1.Job.cost:type_name -> volley.v1.Money
+	104, // 112: volley.v1.Job.bill:type_name -> volley.v1.JobBill
+	63,  // 113: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	105, // 114: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	86,  // 115: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	61,  // 116: volley.v1.Job.successor:type_name -> volley.v1.Successor
+	106, // 117: volley.v1.Job.waits:type_name -> volley.v1.Wait
+	107, // 118: volley.v1.Job.silence:type_name -> volley.v1.Silence
+	92,  // 119: volley.v1.Job.warnings:type_name -> volley.v1.Finding
+	68,  // 120: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	92,  // 121: volley.v1.Attempt.warnings:type_name -> volley.v1.Finding
+	0,   // 122: volley.v1.Child.state:type_name -> volley.v1.JobState
+	67,  // 123: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	108, // 124: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	109, // 125: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
+	110, // 126: volley.v1.Child.score_step:type_name -> volley.v1.ScoreStep
+	71,  // 127: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	70,  // 128: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	111, // 129: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	112, // 130: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
+	10,  // 131: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	89,  // 132: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
+	133, // [133:133] is the sub-list for method output_type
+	133, // [133:133] is the sub-list for method input_type
+	133, // [133:133] is the sub-list for extension type_name
+	133, // [133:133] is the sub-list for extension extendee
+	0,   // [0:133] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -9114,6 +9163,7 @@ func file_volley_v1_job_proto_init() {
 	file_volley_v1_cause_proto_init()
 	file_volley_v1_companion_proto_init()
 	file_volley_v1_environment_proto_init()
+	file_volley_v1_finding_proto_init()
 	file_volley_v1_format_proto_init()
 	file_volley_v1_grow_proto_init()
 	file_volley_v1_image_proto_init()

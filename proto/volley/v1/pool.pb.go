@@ -184,7 +184,9 @@ type PoolInfo struct {
 	// "HOST: ERROR".
 	HostErrors []string `protobuf:"bytes,785,rep,name=host_errors,json=hostErrors,proto3" json:"host_errors,omitempty"`
 	// What its provider has had to do without, such as EFA, in sentences for users.
-	Warnings      []string `protobuf:"bytes,7040,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,7040,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// What `warnings` says, as values.
+	Findings      []*Finding `protobuf:"bytes,1100,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -327,6 +329,13 @@ func (x *PoolInfo) GetHostErrors() []string {
 func (x *PoolInfo) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *PoolInfo) GetFindings() []*Finding {
+	if x != nil {
+		return x.Findings
 	}
 	return nil
 }
@@ -725,8 +734,10 @@ type TryPoolResponse struct {
 	// refused. Launches that are alike are one, with the sum of their machines.
 	Plan []*Launch `protobuf:"bytes,3,rep,name=plan,proto3" json:"plan,omitempty"`
 	// The launch that proves the settings before the plan starts, if one has to.
-	First         *Launch  `protobuf:"bytes,4,opt,name=first,proto3" json:"first,omitempty"`
-	Warnings      []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	First    *Launch  `protobuf:"bytes,4,opt,name=first,proto3" json:"first,omitempty"`
+	Warnings []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// What `warnings` says, as values.
+	Findings      []*Finding `protobuf:"bytes,1100,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -792,6 +803,13 @@ func (x *TryPoolResponse) GetFirst() *Launch {
 func (x *TryPoolResponse) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *TryPoolResponse) GetFindings() []*Finding {
+	if x != nil {
+		return x.Findings
 	}
 	return nil
 }
@@ -1057,7 +1075,7 @@ var File_volley_v1_pool_proto protoreflect.FileDescriptor
 
 const file_volley_v1_pool_proto_rawDesc = "" +
 	"\n" +
-	"\x14volley/v1/pool.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/launch.proto\x1a\x18volley/v1/provider.proto\x1a\x13volley/v1/tag.proto\"\xf9\x03\n" +
+	"\x14volley/v1/pool.proto\x12\tvolley.v1\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/launch.proto\x1a\x18volley/v1/provider.proto\x1a\x13volley/v1/tag.proto\"\xf9\x03\n" +
 	"\x04Pool\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\x04name\x12 \n" +
 	"\bdisabled\x18\x02 \x01(\bB\x04\x80\xd3\x18\aR\bdisabled\x12-\n" +
@@ -1074,7 +1092,7 @@ const file_volley_v1_pool_proto_rawDesc = "" +
 	"\fshares_hosts\x18\xd86 \x01(\bB\x04\x80\xd3\x18\n" +
 	"R\vsharesHostsB\x10\n" +
 	"\x0e_max_cpu_milliB\x10\n" +
-	"\x0e_max_gpu_milli\"\x83\x04\n" +
+	"\x0e_max_gpu_milli\"\xb4\x04\n" +
 	"\bPoolInfo\x12#\n" +
 	"\x04pool\x18\x01 \x01(\v2\x0f.volley.v1.PoolR\x04pool\x12\x1e\n" +
 	"\n" +
@@ -1096,7 +1114,8 @@ const file_volley_v1_pool_proto_rawDesc = "" +
 	"\rpaused_reason\x18\x0e \x01(\tR\fpausedReason\x12 \n" +
 	"\vhost_errors\x18\x91\x06 \x03(\tR\n" +
 	"hostErrors\x12\x1b\n" +
-	"\bwarnings\x18\x807 \x03(\tR\bwarnings\"\x82\x01\n" +
+	"\bwarnings\x18\x807 \x03(\tR\bwarnings\x12/\n" +
+	"\bfindings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingR\bfindings\"\x82\x01\n" +
 	"\x0ePutPoolRequest\x12#\n" +
 	"\x04pool\x18\x01 \x01(\v2\x0f.volley.v1.PoolR\x04pool\x12#\n" +
 	"\rupdate_fields\x18\x02 \x03(\tR\fupdateFields\x12&\n" +
@@ -1115,13 +1134,14 @@ const file_volley_v1_pool_proto_rawDesc = "" +
 	"\x04work\x18\x03 \x03(\v2\x13.volley.v1.PoolWorkR\x04work\"H\n" +
 	"\bPoolWork\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x14\n" +
-	"\x05tasks\x18\x02 \x01(\x04R\x05tasks\"\xc9\x01\n" +
+	"\x05tasks\x18\x02 \x01(\x04R\x05tasks\"\xfa\x01\n" +
 	"\x0fTryPoolResponse\x12(\n" +
 	"\x06offers\x18\x01 \x03(\v2\x10.volley.v1.OfferR\x06offers\x12 \n" +
 	"\vdescription\x18\x02 \x01(\tR\vdescription\x12%\n" +
 	"\x04plan\x18\x03 \x03(\v2\x11.volley.v1.LaunchR\x04plan\x12'\n" +
 	"\x05first\x18\x04 \x01(\v2\x11.volley.v1.LaunchR\x05first\x12\x1a\n" +
-	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"'\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x12/\n" +
+	"\bfindings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingR\bfindings\"'\n" +
 	"\x11ResumePoolRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x14\n" +
 	"\x12ResumePoolResponse\"?\n" +
@@ -1179,10 +1199,11 @@ var file_volley_v1_pool_proto_goTypes = []any{
 	(*Tag)(nil),                  // 18: volley.v1.Tag
 	(*Provider)(nil),             // 19: volley.v1.Provider
 	(*Scaling)(nil),              // 20: volley.v1.Scaling
-	(PutMode)(0),                 // 21: volley.v1.PutMode
-	(*JobSpec)(nil),              // 22: volley.v1.JobSpec
-	(*Offer)(nil),                // 23: volley.v1.Offer
-	(*Launch)(nil),               // 24: volley.v1.Launch
+	(*Finding)(nil),              // 21: volley.v1.Finding
+	(PutMode)(0),                 // 22: volley.v1.PutMode
+	(*JobSpec)(nil),              // 23: volley.v1.JobSpec
+	(*Offer)(nil),                // 24: volley.v1.Offer
+	(*Launch)(nil),               // 25: volley.v1.Launch
 }
 var file_volley_v1_pool_proto_depIdxs = []int32{
 	17, // 0: volley.v1.Pool.node_labels:type_name -> volley.v1.Label
@@ -1190,36 +1211,38 @@ var file_volley_v1_pool_proto_depIdxs = []int32{
 	19, // 2: volley.v1.Pool.provider:type_name -> volley.v1.Provider
 	20, // 3: volley.v1.Pool.scaling:type_name -> volley.v1.Scaling
 	0,  // 4: volley.v1.PoolInfo.pool:type_name -> volley.v1.Pool
-	0,  // 5: volley.v1.PutPoolRequest.pool:type_name -> volley.v1.Pool
-	21, // 6: volley.v1.PutPoolRequest.mode:type_name -> volley.v1.PutMode
-	0,  // 7: volley.v1.PutPoolResponse.pool:type_name -> volley.v1.Pool
-	1,  // 8: volley.v1.ListPoolsResponse.pools:type_name -> volley.v1.PoolInfo
-	0,  // 9: volley.v1.TryPoolRequest.pool:type_name -> volley.v1.Pool
-	9,  // 10: volley.v1.TryPoolRequest.work:type_name -> volley.v1.PoolWork
-	22, // 11: volley.v1.PoolWork.spec:type_name -> volley.v1.JobSpec
-	23, // 12: volley.v1.TryPoolResponse.offers:type_name -> volley.v1.Offer
-	24, // 13: volley.v1.TryPoolResponse.plan:type_name -> volley.v1.Launch
-	24, // 14: volley.v1.TryPoolResponse.first:type_name -> volley.v1.Launch
-	24, // 15: volley.v1.ListLaunchesResponse.launches:type_name -> volley.v1.Launch
-	2,  // 16: volley.v1.PoolService.PutPool:input_type -> volley.v1.PutPoolRequest
-	4,  // 17: volley.v1.PoolService.ListPools:input_type -> volley.v1.ListPoolsRequest
-	6,  // 18: volley.v1.PoolService.DeletePool:input_type -> volley.v1.DeletePoolRequest
-	8,  // 19: volley.v1.PoolService.TryPool:input_type -> volley.v1.TryPoolRequest
-	11, // 20: volley.v1.PoolService.ResumePool:input_type -> volley.v1.ResumePoolRequest
-	13, // 21: volley.v1.PoolService.AddJobHosts:input_type -> volley.v1.AddJobHostsRequest
-	15, // 22: volley.v1.PoolService.ListLaunches:input_type -> volley.v1.ListLaunchesRequest
-	3,  // 23: volley.v1.PoolService.PutPool:output_type -> volley.v1.PutPoolResponse
-	5,  // 24: volley.v1.PoolService.ListPools:output_type -> volley.v1.ListPoolsResponse
-	7,  // 25: volley.v1.PoolService.DeletePool:output_type -> volley.v1.DeletePoolResponse
-	10, // 26: volley.v1.PoolService.TryPool:output_type -> volley.v1.TryPoolResponse
-	12, // 27: volley.v1.PoolService.ResumePool:output_type -> volley.v1.ResumePoolResponse
-	14, // 28: volley.v1.PoolService.AddJobHosts:output_type -> volley.v1.AddJobHostsResponse
-	16, // 29: volley.v1.PoolService.ListLaunches:output_type -> volley.v1.ListLaunchesResponse
-	23, // [23:30] is the sub-list for method output_type
-	16, // [16:23] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	21, // 5: volley.v1.PoolInfo.findings:type_name -> volley.v1.Finding
+	0,  // 6: volley.v1.PutPoolRequest.pool:type_name -> volley.v1.Pool
+	22, // 7: volley.v1.PutPoolRequest.mode:type_name -> volley.v1.PutMode
+	0,  // 8: volley.v1.PutPoolResponse.pool:type_name -> volley.v1.Pool
+	1,  // 9: volley.v1.ListPoolsResponse.pools:type_name -> volley.v1.PoolInfo
+	0,  // 10: volley.v1.TryPoolRequest.pool:type_name -> volley.v1.Pool
+	9,  // 11: volley.v1.TryPoolRequest.work:type_name -> volley.v1.PoolWork
+	23, // 12: volley.v1.PoolWork.spec:type_name -> volley.v1.JobSpec
+	24, // 13: volley.v1.TryPoolResponse.offers:type_name -> volley.v1.Offer
+	25, // 14: volley.v1.TryPoolResponse.plan:type_name -> volley.v1.Launch
+	25, // 15: volley.v1.TryPoolResponse.first:type_name -> volley.v1.Launch
+	21, // 16: volley.v1.TryPoolResponse.findings:type_name -> volley.v1.Finding
+	25, // 17: volley.v1.ListLaunchesResponse.launches:type_name -> volley.v1.Launch
+	2,  // 18: volley.v1.PoolService.PutPool:input_type -> volley.v1.PutPoolRequest
+	4,  // 19: volley.v1.PoolService.ListPools:input_type -> volley.v1.ListPoolsRequest
+	6,  // 20: volley.v1.PoolService.DeletePool:input_type -> volley.v1.DeletePoolRequest
+	8,  // 21: volley.v1.PoolService.TryPool:input_type -> volley.v1.TryPoolRequest
+	11, // 22: volley.v1.PoolService.ResumePool:input_type -> volley.v1.ResumePoolRequest
+	13, // 23: volley.v1.PoolService.AddJobHosts:input_type -> volley.v1.AddJobHostsRequest
+	15, // 24: volley.v1.PoolService.ListLaunches:input_type -> volley.v1.ListLaunchesRequest
+	3,  // 25: volley.v1.PoolService.PutPool:output_type -> volley.v1.PutPoolResponse
+	5,  // 26: volley.v1.PoolService.ListPools:output_type -> volley.v1.ListPoolsResponse
+	7,  // 27: volley.v1.PoolService.DeletePool:output_type -> volley.v1.DeletePoolResponse
+	10, // 28: volley.v1.PoolService.TryPool:output_type -> volley.v1.TryPoolResponse
+	12, // 29: volley.v1.PoolService.ResumePool:output_type -> volley.v1.ResumePoolResponse
+	14, // 30: volley.v1.PoolService.AddJobHosts:output_type -> volley.v1.AddJobHostsResponse
+	16, // 31: volley.v1.PoolService.ListLaunches:output_type -> volley.v1.ListLaunchesResponse
+	25, // [25:32] is the sub-list for method output_type
+	18, // [18:25] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_pool_proto_init() }
@@ -1227,6 +1250,7 @@ func file_volley_v1_pool_proto_init() {
 	if File_volley_v1_pool_proto != nil {
 		return
 	}
+	file_volley_v1_finding_proto_init()
 	file_volley_v1_format_proto_init()
 	file_volley_v1_job_proto_init()
 	file_volley_v1_launch_proto_init()

@@ -185,7 +185,9 @@ type RereadResponse struct {
 	// A warning about the metric, for users.
 	Remark string `protobuf:"bytes,3,opt,name=remark,proto3" json:"remark,omitempty"`
 	// Why the request has failed, for users. Nothing else is set then.
-	Failure       string `protobuf:"bytes,4,opt,name=failure,proto3" json:"failure,omitempty"`
+	Failure string `protobuf:"bytes,4,opt,name=failure,proto3" json:"failure,omitempty"`
+	// What `remark` says, as values. Older workers leave it empty.
+	Findings      []*Finding `protobuf:"bytes,1100,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -248,11 +250,18 @@ func (x *RereadResponse) GetFailure() string {
 	return ""
 }
 
+func (x *RereadResponse) GetFindings() []*Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
 var File_volley_v1_reread_proto protoreflect.FileDescriptor
 
 const file_volley_v1_reread_proto_rawDesc = "" +
 	"\n" +
-	"\x16volley/v1/reread.proto\x12\tvolley.v1\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/output.proto\"\xe4\x01\n" +
+	"\x16volley/v1/reread.proto\x12\tvolley.v1\x1a\x17volley/v1/finding.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/output.proto\"\xe4\x01\n" +
 	"\rRereadRequest\x12)\n" +
 	"\x06metric\x18\x01 \x01(\v2\x11.volley.v1.MetricR\x06metric\x121\n" +
 	"\aoutputs\x18\x02 \x03(\v2\x17.volley.v1.RereadOutputR\aoutputs\x12\x1d\n" +
@@ -264,12 +273,13 @@ const file_volley_v1_reread_proto_rawDesc = "" +
 	"\fRereadOutput\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
 	"\x04glob\x18\x02 \x01(\tR\x04glob\x12$\n" +
-	"\x0emay_be_missing\x18\x03 \x01(\bR\fmayBeMissing\"\x89\x01\n" +
+	"\x0emay_be_missing\x18\x03 \x01(\bR\fmayBeMissing\"\xba\x01\n" +
 	"\x0eRereadResponse\x12+\n" +
 	"\x05files\x18\x01 \x03(\v2\x15.volley.v1.OutputFileR\x05files\x12\x18\n" +
 	"\ahistory\x18\x02 \x01(\fR\ahistory\x12\x16\n" +
 	"\x06remark\x18\x03 \x01(\tR\x06remark\x12\x18\n" +
-	"\afailure\x18\x04 \x01(\tR\afailureB9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
+	"\afailure\x18\x04 \x01(\tR\afailure\x12/\n" +
+	"\bfindings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingR\bfindingsB9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
 
 var (
 	file_volley_v1_reread_proto_rawDescOnce sync.Once
@@ -290,16 +300,18 @@ var file_volley_v1_reread_proto_goTypes = []any{
 	(*RereadResponse)(nil), // 2: volley.v1.RereadResponse
 	(*Metric)(nil),         // 3: volley.v1.Metric
 	(*OutputFile)(nil),     // 4: volley.v1.OutputFile
+	(*Finding)(nil),        // 5: volley.v1.Finding
 }
 var file_volley_v1_reread_proto_depIdxs = []int32{
 	3, // 0: volley.v1.RereadRequest.metric:type_name -> volley.v1.Metric
 	1, // 1: volley.v1.RereadRequest.outputs:type_name -> volley.v1.RereadOutput
 	4, // 2: volley.v1.RereadResponse.files:type_name -> volley.v1.OutputFile
-	3, // [3:3] is the sub-list for method output_type
-	3, // [3:3] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	5, // 3: volley.v1.RereadResponse.findings:type_name -> volley.v1.Finding
+	4, // [4:4] is the sub-list for method output_type
+	4, // [4:4] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_reread_proto_init() }
@@ -307,6 +319,7 @@ func file_volley_v1_reread_proto_init() {
 	if File_volley_v1_reread_proto != nil {
 		return
 	}
+	file_volley_v1_finding_proto_init()
 	file_volley_v1_job_proto_init()
 	file_volley_v1_output_proto_init()
 	type x struct{}

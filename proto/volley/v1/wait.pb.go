@@ -296,8 +296,10 @@ type TaskWarning struct {
 	// For users. It is the same for all tasks with the same trouble.
 	Text string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
 	// Set by the coordinator: that task as "17", "17:3" or "17#1", and its node.
-	Task          string `protobuf:"bytes,4,opt,name=task,proto3" json:"task,omitempty"`
-	Node          string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
+	Task string `protobuf:"bytes,4,opt,name=task,proto3" json:"task,omitempty"`
+	Node string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
+	// What `text` says, as a value. Older workers leave it unset.
+	Finding       *Finding `protobuf:"bytes,1100,opt,name=finding,proto3" json:"finding,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -365,6 +367,13 @@ func (x *TaskWarning) GetNode() string {
 		return x.Node
 	}
 	return ""
+}
+
+func (x *TaskWarning) GetFinding() *Finding {
+	if x != nil {
+		return x.Finding
+	}
+	return nil
 }
 
 type TaskWait struct {
@@ -752,7 +761,7 @@ var File_volley_v1_wait_proto protoreflect.FileDescriptor
 
 const file_volley_v1_wait_proto_rawDesc = "" +
 	"\n" +
-	"\x14volley/v1/wait.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\xb1\x02\n" +
+	"\x14volley/v1/wait.proto\x12\tvolley.v1\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\"\xb1\x02\n" +
 	"\x04Wait\x12'\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x13.volley.v1.WaitKindR\x04kind\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x12\x14\n" +
@@ -771,13 +780,14 @@ const file_volley_v1_wait_proto_rawDesc = "" +
 	"\x05spent\x18\xdb\x05 \x01(\bR\x05spent\"k\n" +
 	"\tTaskWaits\x12)\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x13.volley.v1.TaskWaitR\x05tasks\x123\n" +
-	"\bwarnings\x18\x84\f \x03(\v2\x16.volley.v1.TaskWarningR\bwarnings\"q\n" +
+	"\bwarnings\x18\x84\f \x03(\v2\x16.volley.v1.TaskWarningR\bwarnings\"\xa0\x01\n" +
 	"\vTaskWarning\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12\x12\n" +
 	"\x04task\x18\x04 \x01(\tR\x04task\x12\x12\n" +
-	"\x04node\x18\x05 \x01(\tR\x04node\"\x88\x01\n" +
+	"\x04node\x18\x05 \x01(\tR\x04node\x12-\n" +
+	"\afinding\x18\xcc\b \x01(\v2\x12.volley.v1.FindingR\afinding\"\x88\x01\n" +
 	"\bTaskWait\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\x04R\x03job\x12\x14\n" +
@@ -848,20 +858,22 @@ var file_volley_v1_wait_proto_goTypes = []any{
 	(*PauseScope)(nil),     // 6: volley.v1.PauseScope
 	(*Pauses)(nil),         // 7: volley.v1.Pauses
 	(*PostponedTasks)(nil), // 8: volley.v1.PostponedTasks
+	(*Finding)(nil),        // 9: volley.v1.Finding
 }
 var file_volley_v1_wait_proto_depIdxs = []int32{
 	0, // 0: volley.v1.Wait.kind:type_name -> volley.v1.WaitKind
 	4, // 1: volley.v1.TaskWaits.tasks:type_name -> volley.v1.TaskWait
 	3, // 2: volley.v1.TaskWaits.warnings:type_name -> volley.v1.TaskWarning
-	1, // 3: volley.v1.TaskWait.wait:type_name -> volley.v1.Wait
-	6, // 4: volley.v1.Pause.scope:type_name -> volley.v1.PauseScope
-	5, // 5: volley.v1.Pauses.pauses:type_name -> volley.v1.Pause
-	5, // 6: volley.v1.PostponedTasks.pause:type_name -> volley.v1.Pause
-	7, // [7:7] is the sub-list for method output_type
-	7, // [7:7] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	9, // 3: volley.v1.TaskWarning.finding:type_name -> volley.v1.Finding
+	1, // 4: volley.v1.TaskWait.wait:type_name -> volley.v1.Wait
+	6, // 5: volley.v1.Pause.scope:type_name -> volley.v1.PauseScope
+	5, // 6: volley.v1.Pauses.pauses:type_name -> volley.v1.Pause
+	5, // 7: volley.v1.PostponedTasks.pause:type_name -> volley.v1.Pause
+	8, // [8:8] is the sub-list for method output_type
+	8, // [8:8] is the sub-list for method input_type
+	8, // [8:8] is the sub-list for extension type_name
+	8, // [8:8] is the sub-list for extension extendee
+	0, // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_wait_proto_init() }
@@ -869,6 +881,7 @@ func file_volley_v1_wait_proto_init() {
 	if File_volley_v1_wait_proto != nil {
 		return
 	}
+	file_volley_v1_finding_proto_init()
 	file_volley_v1_format_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

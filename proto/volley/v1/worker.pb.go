@@ -1979,6 +1979,51 @@ func (x *Report) GetBills() *BillReport {
 	return nil
 }
 
+// ReasonFindings has what a worker has found in the attempts that have one reason.
+type ReasonFindings struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Findings      []*Finding             `protobuf:"bytes,1,rep,name=findings,proto3" json:"findings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReasonFindings) Reset() {
+	*x = ReasonFindings{}
+	mi := &file_volley_v1_worker_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReasonFindings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReasonFindings) ProtoMessage() {}
+
+func (x *ReasonFindings) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_worker_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReasonFindings.ProtoReflect.Descriptor instead.
+func (*ReasonFindings) Descriptor() ([]byte, []int) {
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *ReasonFindings) GetFindings() []*Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
 // LeaseReport reports on the tasks of one lease. The result columns have one
 // element per finished index, in the order of `finished`, or are empty, which
 // means all zero.
@@ -2062,14 +2107,17 @@ type LeaseReport struct {
 	// lease has reported before. Unset beside results or checkpoints: not known.
 	Reads *Reads `protobuf:"bytes,610,opt,name=reads,proto3" json:"reads,omitempty"`
 	// The sum over the tasks in `finished`. Unset: none has reported any.
-	StageTimes    *StageTimes `protobuf:"bytes,540,opt,name=stage_times,json=stageTimes,proto3" json:"stage_times,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	StageTimes *StageTimes `protobuf:"bytes,540,opt,name=stage_times,json=stageTimes,proto3" json:"stage_times,omitempty"`
+	// One element for each of `reasons`, which may then repeat or be empty texts.
+	// Empty: the worker is older, and its texts are all that is known.
+	ReasonFindings []*ReasonFindings `protobuf:"bytes,1100,rep,name=reason_findings,json=reasonFindings,proto3" json:"reason_findings,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *LeaseReport) Reset() {
 	*x = LeaseReport{}
-	mi := &file_volley_v1_worker_proto_msgTypes[16]
+	mi := &file_volley_v1_worker_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2081,7 +2129,7 @@ func (x *LeaseReport) String() string {
 func (*LeaseReport) ProtoMessage() {}
 
 func (x *LeaseReport) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[16]
+	mi := &file_volley_v1_worker_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2094,7 +2142,7 @@ func (x *LeaseReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseReport.ProtoReflect.Descriptor instead.
 func (*LeaseReport) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{16}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *LeaseReport) GetLeaseId() uint64 {
@@ -2349,6 +2397,13 @@ func (x *LeaseReport) GetStageTimes() *StageTimes {
 	return nil
 }
 
+func (x *LeaseReport) GetReasonFindings() []*ReasonFindings {
+	if x != nil {
+		return x.ReasonFindings
+	}
+	return nil
+}
+
 // RecordReport says which records of a task are done or have failed, since the
 // last report. A record is named by its offset among the records of the task.
 // Where each task has one record, offset k is that of task index + k.
@@ -2369,7 +2424,7 @@ type RecordReport struct {
 
 func (x *RecordReport) Reset() {
 	*x = RecordReport{}
-	mi := &file_volley_v1_worker_proto_msgTypes[17]
+	mi := &file_volley_v1_worker_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2381,7 +2436,7 @@ func (x *RecordReport) String() string {
 func (*RecordReport) ProtoMessage() {}
 
 func (x *RecordReport) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[17]
+	mi := &file_volley_v1_worker_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2394,7 +2449,7 @@ func (x *RecordReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordReport.ProtoReflect.Descriptor instead.
 func (*RecordReport) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{17}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RecordReport) GetIndex() uint64 {
@@ -2495,7 +2550,7 @@ type ConnectResponse struct {
 
 func (x *ConnectResponse) Reset() {
 	*x = ConnectResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[18]
+	mi := &file_volley_v1_worker_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2507,7 +2562,7 @@ func (x *ConnectResponse) String() string {
 func (*ConnectResponse) ProtoMessage() {}
 
 func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[18]
+	mi := &file_volley_v1_worker_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2520,7 +2575,7 @@ func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectResponse.ProtoReflect.Descriptor instead.
 func (*ConnectResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{18}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ConnectResponse) GetWelcome() *Welcome {
@@ -2701,7 +2756,7 @@ type LimitList struct {
 
 func (x *LimitList) Reset() {
 	*x = LimitList{}
-	mi := &file_volley_v1_worker_proto_msgTypes[19]
+	mi := &file_volley_v1_worker_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2713,7 +2768,7 @@ func (x *LimitList) String() string {
 func (*LimitList) ProtoMessage() {}
 
 func (x *LimitList) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[19]
+	mi := &file_volley_v1_worker_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2726,7 +2781,7 @@ func (x *LimitList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitList.ProtoReflect.Descriptor instead.
 func (*LimitList) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *LimitList) GetLimits() []*Limit {
@@ -2748,7 +2803,7 @@ type Preemption struct {
 
 func (x *Preemption) Reset() {
 	*x = Preemption{}
-	mi := &file_volley_v1_worker_proto_msgTypes[20]
+	mi := &file_volley_v1_worker_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2760,7 +2815,7 @@ func (x *Preemption) String() string {
 func (*Preemption) ProtoMessage() {}
 
 func (x *Preemption) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[20]
+	mi := &file_volley_v1_worker_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2773,7 +2828,7 @@ func (x *Preemption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preemption.ProtoReflect.Descriptor instead.
 func (*Preemption) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Preemption) GetInMs() int64 {
@@ -2796,7 +2851,7 @@ type Revocations struct {
 
 func (x *Revocations) Reset() {
 	*x = Revocations{}
-	mi := &file_volley_v1_worker_proto_msgTypes[21]
+	mi := &file_volley_v1_worker_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2808,7 +2863,7 @@ func (x *Revocations) String() string {
 func (*Revocations) ProtoMessage() {}
 
 func (x *Revocations) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[21]
+	mi := &file_volley_v1_worker_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2821,7 +2876,7 @@ func (x *Revocations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocations.ProtoReflect.Descriptor instead.
 func (*Revocations) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Revocations) GetSerials() []string {
@@ -2849,7 +2904,7 @@ type RevokedName struct {
 
 func (x *RevokedName) Reset() {
 	*x = RevokedName{}
-	mi := &file_volley_v1_worker_proto_msgTypes[22]
+	mi := &file_volley_v1_worker_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2861,7 +2916,7 @@ func (x *RevokedName) String() string {
 func (*RevokedName) ProtoMessage() {}
 
 func (x *RevokedName) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[22]
+	mi := &file_volley_v1_worker_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2874,7 +2929,7 @@ func (x *RevokedName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedName.ProtoReflect.Descriptor instead.
 func (*RevokedName) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RevokedName) GetName() string {
@@ -2910,7 +2965,7 @@ type GangStart struct {
 
 func (x *GangStart) Reset() {
 	*x = GangStart{}
-	mi := &file_volley_v1_worker_proto_msgTypes[23]
+	mi := &file_volley_v1_worker_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2922,7 +2977,7 @@ func (x *GangStart) String() string {
 func (*GangStart) ProtoMessage() {}
 
 func (x *GangStart) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[23]
+	mi := &file_volley_v1_worker_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2935,7 +2990,7 @@ func (x *GangStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangStart.ProtoReflect.Descriptor instead.
 func (*GangStart) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GangStart) GetLeaseId() uint64 {
@@ -2987,7 +3042,7 @@ type GangNode struct {
 
 func (x *GangNode) Reset() {
 	*x = GangNode{}
-	mi := &file_volley_v1_worker_proto_msgTypes[24]
+	mi := &file_volley_v1_worker_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2999,7 +3054,7 @@ func (x *GangNode) String() string {
 func (*GangNode) ProtoMessage() {}
 
 func (x *GangNode) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[24]
+	mi := &file_volley_v1_worker_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3012,7 +3067,7 @@ func (x *GangNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangNode.ProtoReflect.Descriptor instead.
 func (*GangNode) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GangNode) GetWorker() string {
@@ -3053,7 +3108,7 @@ type GetBlockRequest struct {
 
 func (x *GetBlockRequest) Reset() {
 	*x = GetBlockRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[25]
+	mi := &file_volley_v1_worker_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3065,7 +3120,7 @@ func (x *GetBlockRequest) String() string {
 func (*GetBlockRequest) ProtoMessage() {}
 
 func (x *GetBlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[25]
+	mi := &file_volley_v1_worker_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3078,7 +3133,7 @@ func (x *GetBlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlockRequest.ProtoReflect.Descriptor instead.
 func (*GetBlockRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetBlockRequest) GetSha256() []byte {
@@ -3098,7 +3153,7 @@ type GetBlockResponse struct {
 
 func (x *GetBlockResponse) Reset() {
 	*x = GetBlockResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[26]
+	mi := &file_volley_v1_worker_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3110,7 +3165,7 @@ func (x *GetBlockResponse) String() string {
 func (*GetBlockResponse) ProtoMessage() {}
 
 func (x *GetBlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[26]
+	mi := &file_volley_v1_worker_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3123,7 +3178,7 @@ func (x *GetBlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlockResponse.ProtoReflect.Descriptor instead.
 func (*GetBlockResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetBlockResponse) GetData() []byte {
@@ -3147,7 +3202,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[27]
+	mi := &file_volley_v1_worker_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3159,7 +3214,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[27]
+	mi := &file_volley_v1_worker_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3172,7 +3227,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ExecRequest) GetStart() *ExecStart {
@@ -3221,7 +3276,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_volley_v1_worker_proto_msgTypes[28]
+	mi := &file_volley_v1_worker_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3233,7 +3288,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[28]
+	mi := &file_volley_v1_worker_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3246,7 +3301,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ExecStart) GetJob() uint64 {
@@ -3315,7 +3370,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[29]
+	mi := &file_volley_v1_worker_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3327,7 +3382,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[29]
+	mi := &file_volley_v1_worker_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3340,7 +3395,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ExecResponse) GetStdout() []byte {
@@ -3390,7 +3445,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_volley_v1_worker_proto_msgTypes[30]
+	mi := &file_volley_v1_worker_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3402,7 +3457,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[30]
+	mi := &file_volley_v1_worker_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3415,7 +3470,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ExecEnd) GetExitCode() uint32 {
@@ -3448,7 +3503,7 @@ type GossipSettings struct {
 
 func (x *GossipSettings) Reset() {
 	*x = GossipSettings{}
-	mi := &file_volley_v1_worker_proto_msgTypes[31]
+	mi := &file_volley_v1_worker_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3460,7 +3515,7 @@ func (x *GossipSettings) String() string {
 func (*GossipSettings) ProtoMessage() {}
 
 func (x *GossipSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[31]
+	mi := &file_volley_v1_worker_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3473,7 +3528,7 @@ func (x *GossipSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipSettings.ProtoReflect.Descriptor instead.
 func (*GossipSettings) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GossipSettings) GetRevision() uint64 {
@@ -3521,7 +3576,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_volley_v1_worker_proto_msgTypes[32]
+	mi := &file_volley_v1_worker_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3533,7 +3588,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[32]
+	mi := &file_volley_v1_worker_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3546,7 +3601,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Welcome) GetClusterId() string {
@@ -3608,7 +3663,7 @@ type WorkerJob struct {
 
 func (x *WorkerJob) Reset() {
 	*x = WorkerJob{}
-	mi := &file_volley_v1_worker_proto_msgTypes[33]
+	mi := &file_volley_v1_worker_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3620,7 +3675,7 @@ func (x *WorkerJob) String() string {
 func (*WorkerJob) ProtoMessage() {}
 
 func (x *WorkerJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[33]
+	mi := &file_volley_v1_worker_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3633,7 +3688,7 @@ func (x *WorkerJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerJob.ProtoReflect.Descriptor instead.
 func (*WorkerJob) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *WorkerJob) GetJob() uint64 {
@@ -3734,7 +3789,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_volley_v1_worker_proto_msgTypes[34]
+	mi := &file_volley_v1_worker_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3746,7 +3801,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[34]
+	mi := &file_volley_v1_worker_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3759,7 +3814,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Grant) GetLeaseId() uint64 {
@@ -3881,7 +3936,7 @@ type Gang struct {
 
 func (x *Gang) Reset() {
 	*x = Gang{}
-	mi := &file_volley_v1_worker_proto_msgTypes[35]
+	mi := &file_volley_v1_worker_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3893,7 +3948,7 @@ func (x *Gang) String() string {
 func (*Gang) ProtoMessage() {}
 
 func (x *Gang) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[35]
+	mi := &file_volley_v1_worker_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3906,7 +3961,7 @@ func (x *Gang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gang.ProtoReflect.Descriptor instead.
 func (*Gang) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Gang) GetNodes() uint32 {
@@ -3942,7 +3997,7 @@ type Revoke struct {
 
 func (x *Revoke) Reset() {
 	*x = Revoke{}
-	mi := &file_volley_v1_worker_proto_msgTypes[36]
+	mi := &file_volley_v1_worker_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3954,7 +4009,7 @@ func (x *Revoke) String() string {
 func (*Revoke) ProtoMessage() {}
 
 func (x *Revoke) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[36]
+	mi := &file_volley_v1_worker_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3967,7 +4022,7 @@ func (x *Revoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
 func (*Revoke) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Revoke) GetLeaseId() uint64 {
@@ -4069,7 +4124,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[37]
+	mi := &file_volley_v1_worker_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4081,7 +4136,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[37]
+	mi := &file_volley_v1_worker_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4094,7 +4149,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *LogRequest) GetRequestId() uint64 {
@@ -4261,7 +4316,7 @@ type TaskOutput struct {
 
 func (x *TaskOutput) Reset() {
 	*x = TaskOutput{}
-	mi := &file_volley_v1_worker_proto_msgTypes[38]
+	mi := &file_volley_v1_worker_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4273,7 +4328,7 @@ func (x *TaskOutput) String() string {
 func (*TaskOutput) ProtoMessage() {}
 
 func (x *TaskOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[38]
+	mi := &file_volley_v1_worker_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4286,7 +4341,7 @@ func (x *TaskOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskOutput.ProtoReflect.Descriptor instead.
 func (*TaskOutput) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *TaskOutput) GetStream() LogStream {
@@ -4339,7 +4394,7 @@ type LogChunk struct {
 
 func (x *LogChunk) Reset() {
 	*x = LogChunk{}
-	mi := &file_volley_v1_worker_proto_msgTypes[39]
+	mi := &file_volley_v1_worker_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4351,7 +4406,7 @@ func (x *LogChunk) String() string {
 func (*LogChunk) ProtoMessage() {}
 
 func (x *LogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[39]
+	mi := &file_volley_v1_worker_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4364,7 +4419,7 @@ func (x *LogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogChunk.ProtoReflect.Descriptor instead.
 func (*LogChunk) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *LogChunk) GetRequestId() uint64 {
@@ -4406,7 +4461,7 @@ var File_volley_v1_worker_proto protoreflect.FileDescriptor
 
 const file_volley_v1_worker_proto_rawDesc = "" +
 	"\n" +
-	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x14volley/v1/bill.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x15volley/v1/login.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/reads.proto\x1a\x17volley/v1/refusal.proto\x1a\x16volley/v1/reread.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x1cvolley/v1/unix_account.proto\x1a\x15volley/v1/usage.proto\x1a\x14volley/v1/wait.proto\"\xbc\t\n" +
+	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x14volley/v1/bill.proto\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x15volley/v1/login.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/reads.proto\x1a\x17volley/v1/refusal.proto\x1a\x16volley/v1/reread.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x1cvolley/v1/unix_account.proto\x1a\x15volley/v1/usage.proto\x1a\x14volley/v1/wait.proto\"\xbc\t\n" +
 	"\x0eConnectRequest\x12&\n" +
 	"\x05hello\x18\x01 \x01(\v2\x10.volley.v1.HelloR\x05hello\x12)\n" +
 	"\x06report\x18\x02 \x01(\v2\x11.volley.v1.ReportR\x06report\x12'\n" +
@@ -4583,7 +4638,10 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12.\n" +
 	"\x06leases\x18\x02 \x03(\v2\x16.volley.v1.LeaseReportR\x06leases\x122\n" +
 	"\x05bills\x18\xd0\x05 \x01(\v2\x15.volley.v1.BillReportB\x04\x80\xd3\x18\n" +
-	"R\x05bills\"\xf7\t\n" +
+	"R\x05bills\"F\n" +
+	"\x0eReasonFindings\x124\n" +
+	"\bfindings\x18\x01 \x03(\v2\x12.volley.v1.FindingB\x04\x80\xd3\x18\vR\bfindings\"\xc2\n" +
+	"\n" +
 	"\vLeaseReport\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x1a\n" +
 	"\bfinished\x18\x02 \x03(\x04R\bfinished\x12\x19\n" +
@@ -4626,7 +4684,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\tpostponed\x18\xfe\x03 \x03(\v2\x19.volley.v1.PostponedTasksB\x04\x80\xd3\x18\tR\tpostponed\x12-\n" +
 	"\x05reads\x18\xe2\x04 \x01(\v2\x10.volley.v1.ReadsB\x04\x80\xd3\x18\tR\x05reads\x12=\n" +
 	"\vstage_times\x18\x9c\x04 \x01(\v2\x15.volley.v1.StageTimesB\x04\x80\xd3\x18\tR\n" +
-	"stageTimes\"\x98\x01\n" +
+	"stageTimes\x12I\n" +
+	"\x0freason_findings\x18\xcc\b \x03(\v2\x19.volley.v1.ReasonFindingsB\x04\x80\xd3\x18\vR\x0ereasonFindings\"\x98\x01\n" +
 	"\fRecordReport\x12\x1a\n" +
 	"\x05index\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\x05index\x12\x18\n" +
 	"\x04done\x18\x02 \x03(\x04B\x04\x80\xd3\x18\aR\x04done\x12\x1c\n" +
@@ -4845,7 +4904,7 @@ func file_volley_v1_worker_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_worker_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_volley_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_volley_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_volley_v1_worker_proto_goTypes = []any{
 	(DeviceHealth)(0),          // 0: volley.v1.DeviceHealth
 	(Outcome)(0),               // 1: volley.v1.Outcome
@@ -4865,150 +4924,154 @@ var file_volley_v1_worker_proto_goTypes = []any{
 	(*Hello)(nil),              // 15: volley.v1.Hello
 	(*HeldLease)(nil),          // 16: volley.v1.HeldLease
 	(*Report)(nil),             // 17: volley.v1.Report
-	(*LeaseReport)(nil),        // 18: volley.v1.LeaseReport
-	(*RecordReport)(nil),       // 19: volley.v1.RecordReport
-	(*ConnectResponse)(nil),    // 20: volley.v1.ConnectResponse
-	(*LimitList)(nil),          // 21: volley.v1.LimitList
-	(*Preemption)(nil),         // 22: volley.v1.Preemption
-	(*Revocations)(nil),        // 23: volley.v1.Revocations
-	(*RevokedName)(nil),        // 24: volley.v1.RevokedName
-	(*GangStart)(nil),          // 25: volley.v1.GangStart
-	(*GangNode)(nil),           // 26: volley.v1.GangNode
-	(*GetBlockRequest)(nil),    // 27: volley.v1.GetBlockRequest
-	(*GetBlockResponse)(nil),   // 28: volley.v1.GetBlockResponse
-	(*ExecRequest)(nil),        // 29: volley.v1.ExecRequest
-	(*ExecStart)(nil),          // 30: volley.v1.ExecStart
-	(*ExecResponse)(nil),       // 31: volley.v1.ExecResponse
-	(*ExecEnd)(nil),            // 32: volley.v1.ExecEnd
-	(*GossipSettings)(nil),     // 33: volley.v1.GossipSettings
-	(*Welcome)(nil),            // 34: volley.v1.Welcome
-	(*WorkerJob)(nil),          // 35: volley.v1.WorkerJob
-	(*Grant)(nil),              // 36: volley.v1.Grant
-	(*Gang)(nil),               // 37: volley.v1.Gang
-	(*Revoke)(nil),             // 38: volley.v1.Revoke
-	(*LogRequest)(nil),         // 39: volley.v1.LogRequest
-	(*TaskOutput)(nil),         // 40: volley.v1.TaskOutput
-	(*LogChunk)(nil),           // 41: volley.v1.LogChunk
-	(*PermitRequest)(nil),      // 42: volley.v1.PermitRequest
-	(*DiskShortage)(nil),       // 43: volley.v1.DiskShortage
-	(*NodeImages)(nil),         // 44: volley.v1.NodeImages
-	(*HistoryUpdate)(nil),      // 45: volley.v1.HistoryUpdate
-	(*TaskWaits)(nil),          // 46: volley.v1.TaskWaits
-	(*NodeAccounts)(nil),       // 47: volley.v1.NodeAccounts
-	(*TaskSilences)(nil),       // 48: volley.v1.TaskSilences
-	(*Resources)(nil),          // 49: volley.v1.Resources
-	(*Label)(nil),              // 50: volley.v1.Label
-	(*InterruptedAttempt)(nil), // 51: volley.v1.InterruptedAttempt
-	(*ImageSupport)(nil),       // 52: volley.v1.ImageSupport
-	(*NodeLogin)(nil),          // 53: volley.v1.NodeLogin
-	(*BillReport)(nil),         // 54: volley.v1.BillReport
-	(*PostponedTasks)(nil),     // 55: volley.v1.PostponedTasks
-	(*Reads)(nil),              // 56: volley.v1.Reads
-	(*StageTimes)(nil),         // 57: volley.v1.StageTimes
-	(*PermitResponse)(nil),     // 58: volley.v1.PermitResponse
-	(*ImageSource)(nil),        // 59: volley.v1.ImageSource
-	(*ImagePull)(nil),          // 60: volley.v1.ImagePull
-	(*WantedAccounts)(nil),     // 61: volley.v1.WantedAccounts
-	(*Pauses)(nil),             // 62: volley.v1.Pauses
-	(*Limit)(nil),              // 63: volley.v1.Limit
-	(*EnvVar)(nil),             // 64: volley.v1.EnvVar
-	(*JobSpec)(nil),            // 65: volley.v1.JobSpec
-	(*AddedRecord)(nil),        // 66: volley.v1.AddedRecord
-	(LogStream)(0),             // 67: volley.v1.LogStream
-	(*LogQuery)(nil),           // 68: volley.v1.LogQuery
-	(*RereadRequest)(nil),      // 69: volley.v1.RereadRequest
-	(*LeftFilesQuery)(nil),     // 70: volley.v1.LeftFilesQuery
-	(*StacksQuery)(nil),        // 71: volley.v1.StacksQuery
-	(RefusalReason)(0),         // 72: volley.v1.RefusalReason
+	(*ReasonFindings)(nil),     // 18: volley.v1.ReasonFindings
+	(*LeaseReport)(nil),        // 19: volley.v1.LeaseReport
+	(*RecordReport)(nil),       // 20: volley.v1.RecordReport
+	(*ConnectResponse)(nil),    // 21: volley.v1.ConnectResponse
+	(*LimitList)(nil),          // 22: volley.v1.LimitList
+	(*Preemption)(nil),         // 23: volley.v1.Preemption
+	(*Revocations)(nil),        // 24: volley.v1.Revocations
+	(*RevokedName)(nil),        // 25: volley.v1.RevokedName
+	(*GangStart)(nil),          // 26: volley.v1.GangStart
+	(*GangNode)(nil),           // 27: volley.v1.GangNode
+	(*GetBlockRequest)(nil),    // 28: volley.v1.GetBlockRequest
+	(*GetBlockResponse)(nil),   // 29: volley.v1.GetBlockResponse
+	(*ExecRequest)(nil),        // 30: volley.v1.ExecRequest
+	(*ExecStart)(nil),          // 31: volley.v1.ExecStart
+	(*ExecResponse)(nil),       // 32: volley.v1.ExecResponse
+	(*ExecEnd)(nil),            // 33: volley.v1.ExecEnd
+	(*GossipSettings)(nil),     // 34: volley.v1.GossipSettings
+	(*Welcome)(nil),            // 35: volley.v1.Welcome
+	(*WorkerJob)(nil),          // 36: volley.v1.WorkerJob
+	(*Grant)(nil),              // 37: volley.v1.Grant
+	(*Gang)(nil),               // 38: volley.v1.Gang
+	(*Revoke)(nil),             // 39: volley.v1.Revoke
+	(*LogRequest)(nil),         // 40: volley.v1.LogRequest
+	(*TaskOutput)(nil),         // 41: volley.v1.TaskOutput
+	(*LogChunk)(nil),           // 42: volley.v1.LogChunk
+	(*PermitRequest)(nil),      // 43: volley.v1.PermitRequest
+	(*DiskShortage)(nil),       // 44: volley.v1.DiskShortage
+	(*NodeImages)(nil),         // 45: volley.v1.NodeImages
+	(*HistoryUpdate)(nil),      // 46: volley.v1.HistoryUpdate
+	(*TaskWaits)(nil),          // 47: volley.v1.TaskWaits
+	(*NodeAccounts)(nil),       // 48: volley.v1.NodeAccounts
+	(*TaskSilences)(nil),       // 49: volley.v1.TaskSilences
+	(*Resources)(nil),          // 50: volley.v1.Resources
+	(*Label)(nil),              // 51: volley.v1.Label
+	(*InterruptedAttempt)(nil), // 52: volley.v1.InterruptedAttempt
+	(*ImageSupport)(nil),       // 53: volley.v1.ImageSupport
+	(*NodeLogin)(nil),          // 54: volley.v1.NodeLogin
+	(*BillReport)(nil),         // 55: volley.v1.BillReport
+	(*Finding)(nil),            // 56: volley.v1.Finding
+	(*PostponedTasks)(nil),     // 57: volley.v1.PostponedTasks
+	(*Reads)(nil),              // 58: volley.v1.Reads
+	(*StageTimes)(nil),         // 59: volley.v1.StageTimes
+	(*PermitResponse)(nil),     // 60: volley.v1.PermitResponse
+	(*ImageSource)(nil),        // 61: volley.v1.ImageSource
+	(*ImagePull)(nil),          // 62: volley.v1.ImagePull
+	(*WantedAccounts)(nil),     // 63: volley.v1.WantedAccounts
+	(*Pauses)(nil),             // 64: volley.v1.Pauses
+	(*Limit)(nil),              // 65: volley.v1.Limit
+	(*EnvVar)(nil),             // 66: volley.v1.EnvVar
+	(*JobSpec)(nil),            // 67: volley.v1.JobSpec
+	(*AddedRecord)(nil),        // 68: volley.v1.AddedRecord
+	(LogStream)(0),             // 69: volley.v1.LogStream
+	(*LogQuery)(nil),           // 70: volley.v1.LogQuery
+	(*RereadRequest)(nil),      // 71: volley.v1.RereadRequest
+	(*LeftFilesQuery)(nil),     // 72: volley.v1.LeftFilesQuery
+	(*StacksQuery)(nil),        // 73: volley.v1.StacksQuery
+	(RefusalReason)(0),         // 74: volley.v1.RefusalReason
 }
 var file_volley_v1_worker_proto_depIdxs = []int32{
 	15, // 0: volley.v1.ConnectRequest.hello:type_name -> volley.v1.Hello
 	17, // 1: volley.v1.ConnectRequest.report:type_name -> volley.v1.Report
-	41, // 2: volley.v1.ConnectRequest.logs:type_name -> volley.v1.LogChunk
+	42, // 2: volley.v1.ConnectRequest.logs:type_name -> volley.v1.LogChunk
 	10, // 3: volley.v1.ConnectRequest.samples:type_name -> volley.v1.DeviceSamples
 	9,  // 4: volley.v1.ConnectRequest.device_events:type_name -> volley.v1.DeviceEvent
 	14, // 5: volley.v1.ConnectRequest.gang_ready:type_name -> volley.v1.GangReady
 	12, // 6: volley.v1.ConnectRequest.task_samples:type_name -> volley.v1.TaskSamples
-	42, // 7: volley.v1.ConnectRequest.permits:type_name -> volley.v1.PermitRequest
+	43, // 7: volley.v1.ConnectRequest.permits:type_name -> volley.v1.PermitRequest
 	5,  // 8: volley.v1.ConnectRequest.lease_uses:type_name -> volley.v1.LeaseUse
 	4,  // 9: volley.v1.ConnectRequest.machine:type_name -> volley.v1.Machine
-	43, // 10: volley.v1.ConnectRequest.disk:type_name -> volley.v1.DiskShortage
+	44, // 10: volley.v1.ConnectRequest.disk:type_name -> volley.v1.DiskShortage
 	3,  // 11: volley.v1.ConnectRequest.left_jobs:type_name -> volley.v1.JobList
-	44, // 12: volley.v1.ConnectRequest.images:type_name -> volley.v1.NodeImages
-	45, // 13: volley.v1.ConnectRequest.live_histories:type_name -> volley.v1.HistoryUpdate
-	46, // 14: volley.v1.ConnectRequest.waits:type_name -> volley.v1.TaskWaits
-	47, // 15: volley.v1.ConnectRequest.unix_accounts:type_name -> volley.v1.NodeAccounts
-	48, // 16: volley.v1.ConnectRequest.silences:type_name -> volley.v1.TaskSilences
+	45, // 12: volley.v1.ConnectRequest.images:type_name -> volley.v1.NodeImages
+	46, // 13: volley.v1.ConnectRequest.live_histories:type_name -> volley.v1.HistoryUpdate
+	47, // 14: volley.v1.ConnectRequest.waits:type_name -> volley.v1.TaskWaits
+	48, // 15: volley.v1.ConnectRequest.unix_accounts:type_name -> volley.v1.NodeAccounts
+	49, // 16: volley.v1.ConnectRequest.silences:type_name -> volley.v1.TaskSilences
 	6,  // 17: volley.v1.ConnectRequest.cpu_loans:type_name -> volley.v1.CpuLoan
 	8,  // 18: volley.v1.ConnectRequest.foreign_uses:type_name -> volley.v1.ForeignUse
 	0,  // 19: volley.v1.Device.health:type_name -> volley.v1.DeviceHealth
 	0,  // 20: volley.v1.DeviceEvent.health:type_name -> volley.v1.DeviceHealth
 	11, // 21: volley.v1.DeviceSamples.idle:type_name -> volley.v1.IdleTask
 	13, // 22: volley.v1.TaskSamples.interim_result:type_name -> volley.v1.InterimResult
-	25, // 23: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
-	49, // 24: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
-	50, // 25: volley.v1.Hello.labels:type_name -> volley.v1.Label
+	26, // 23: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
+	50, // 24: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
+	51, // 25: volley.v1.Hello.labels:type_name -> volley.v1.Label
 	16, // 26: volley.v1.Hello.held:type_name -> volley.v1.HeldLease
-	51, // 27: volley.v1.Hello.interrupted:type_name -> volley.v1.InterruptedAttempt
+	52, // 27: volley.v1.Hello.interrupted:type_name -> volley.v1.InterruptedAttempt
 	7,  // 28: volley.v1.Hello.devices:type_name -> volley.v1.Device
 	8,  // 29: volley.v1.Hello.foreign_uses:type_name -> volley.v1.ForeignUse
 	4,  // 30: volley.v1.Hello.machine:type_name -> volley.v1.Machine
-	52, // 31: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
-	53, // 32: volley.v1.Hello.login:type_name -> volley.v1.NodeLogin
-	18, // 33: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
-	54, // 34: volley.v1.Report.bills:type_name -> volley.v1.BillReport
-	51, // 35: volley.v1.LeaseReport.interrupted:type_name -> volley.v1.InterruptedAttempt
-	19, // 36: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
-	45, // 37: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
-	55, // 38: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
-	56, // 39: volley.v1.LeaseReport.reads:type_name -> volley.v1.Reads
-	57, // 40: volley.v1.LeaseReport.stage_times:type_name -> volley.v1.StageTimes
-	34, // 41: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
-	35, // 42: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
-	36, // 43: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
-	38, // 44: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
-	39, // 45: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
-	33, // 46: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
-	25, // 47: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
-	23, // 48: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
-	58, // 49: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
-	22, // 50: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
-	3,  // 51: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
-	59, // 52: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
-	60, // 53: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
-	61, // 54: volley.v1.ConnectResponse.wanted_accounts:type_name -> volley.v1.WantedAccounts
-	62, // 55: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
-	21, // 56: volley.v1.ConnectResponse.limits:type_name -> volley.v1.LimitList
-	63, // 57: volley.v1.LimitList.limits:type_name -> volley.v1.Limit
-	24, // 58: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
-	26, // 59: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
-	30, // 60: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
-	64, // 61: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
-	32, // 62: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
-	65, // 63: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
-	64, // 64: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
-	37, // 65: volley.v1.Grant.gang:type_name -> volley.v1.Gang
-	19, // 66: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
-	66, // 67: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
-	67, // 68: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
-	67, // 69: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
-	68, // 70: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
-	69, // 71: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
-	70, // 72: volley.v1.LogRequest.left_files:type_name -> volley.v1.LeftFilesQuery
-	71, // 73: volley.v1.LogRequest.stacks:type_name -> volley.v1.StacksQuery
-	67, // 74: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
-	72, // 75: volley.v1.LogChunk.error_reason:type_name -> volley.v1.RefusalReason
-	2,  // 76: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
-	29, // 77: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
-	27, // 78: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
-	20, // 79: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
-	31, // 80: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
-	28, // 81: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
-	79, // [79:82] is the sub-list for method output_type
-	76, // [76:79] is the sub-list for method input_type
-	76, // [76:76] is the sub-list for extension type_name
-	76, // [76:76] is the sub-list for extension extendee
-	0,  // [0:76] is the sub-list for field type_name
+	53, // 31: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
+	54, // 32: volley.v1.Hello.login:type_name -> volley.v1.NodeLogin
+	19, // 33: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
+	55, // 34: volley.v1.Report.bills:type_name -> volley.v1.BillReport
+	56, // 35: volley.v1.ReasonFindings.findings:type_name -> volley.v1.Finding
+	52, // 36: volley.v1.LeaseReport.interrupted:type_name -> volley.v1.InterruptedAttempt
+	20, // 37: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
+	46, // 38: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
+	57, // 39: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
+	58, // 40: volley.v1.LeaseReport.reads:type_name -> volley.v1.Reads
+	59, // 41: volley.v1.LeaseReport.stage_times:type_name -> volley.v1.StageTimes
+	18, // 42: volley.v1.LeaseReport.reason_findings:type_name -> volley.v1.ReasonFindings
+	35, // 43: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
+	36, // 44: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
+	37, // 45: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
+	39, // 46: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
+	40, // 47: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
+	34, // 48: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
+	26, // 49: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
+	24, // 50: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
+	60, // 51: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
+	23, // 52: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
+	3,  // 53: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
+	61, // 54: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
+	62, // 55: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
+	63, // 56: volley.v1.ConnectResponse.wanted_accounts:type_name -> volley.v1.WantedAccounts
+	64, // 57: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
+	22, // 58: volley.v1.ConnectResponse.limits:type_name -> volley.v1.LimitList
+	65, // 59: volley.v1.LimitList.limits:type_name -> volley.v1.Limit
+	25, // 60: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
+	27, // 61: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
+	31, // 62: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
+	66, // 63: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
+	33, // 64: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
+	67, // 65: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
+	66, // 66: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
+	38, // 67: volley.v1.Grant.gang:type_name -> volley.v1.Gang
+	20, // 68: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
+	68, // 69: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
+	69, // 70: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
+	69, // 71: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
+	70, // 72: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
+	71, // 73: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
+	72, // 74: volley.v1.LogRequest.left_files:type_name -> volley.v1.LeftFilesQuery
+	73, // 75: volley.v1.LogRequest.stacks:type_name -> volley.v1.StacksQuery
+	69, // 76: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
+	74, // 77: volley.v1.LogChunk.error_reason:type_name -> volley.v1.RefusalReason
+	2,  // 78: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
+	30, // 79: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
+	28, // 80: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
+	21, // 81: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
+	32, // 82: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
+	29, // 83: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
+	81, // [81:84] is the sub-list for method output_type
+	78, // [78:81] is the sub-list for method input_type
+	78, // [78:78] is the sub-list for extension type_name
+	78, // [78:78] is the sub-list for extension extendee
+	0,  // [0:78] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_worker_proto_init() }
@@ -5018,6 +5081,7 @@ func file_volley_v1_worker_proto_init() {
 	}
 	file_volley_v1_api_proto_init()
 	file_volley_v1_bill_proto_init()
+	file_volley_v1_finding_proto_init()
 	file_volley_v1_format_proto_init()
 	file_volley_v1_grow_proto_init()
 	file_volley_v1_image_proto_init()
@@ -5037,15 +5101,15 @@ func file_volley_v1_worker_proto_init() {
 	file_volley_v1_worker_proto_msgTypes[5].OneofWrappers = []any{}
 	file_volley_v1_worker_proto_msgTypes[11].OneofWrappers = []any{}
 	file_volley_v1_worker_proto_msgTypes[13].OneofWrappers = []any{}
-	file_volley_v1_worker_proto_msgTypes[18].OneofWrappers = []any{}
-	file_volley_v1_worker_proto_msgTypes[33].OneofWrappers = []any{}
+	file_volley_v1_worker_proto_msgTypes[19].OneofWrappers = []any{}
+	file_volley_v1_worker_proto_msgTypes[34].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_worker_proto_rawDesc), len(file_volley_v1_worker_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   40,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package finding
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/volley-batch/volley/internal/text"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// The values of Finding.severity.
+const (
+	// Info is a hint: nothing is wrong, but something could be better.
+	Info    = "info"
+	Warning = "warning"
+	// Critical is a warning that a result may be wrong or lost, or that money may be.
+	Critical = "critical"
+	// Error is no kind's own severity. A job's rules give it.
+	Error = "error"
+)
+
+// Topic is a heading of the reference.
+type Topic string
+
+// Kind is a row of the table.
+type Kind struct {
+	// Name is what the key `warnings` and JSON call it.
+	Name     string
+	Severity string
+	// Meaning is for the reference: one or two whole sentences.
+	Meaning string
+	// Remedy is for a job file, and for callers that have none of their own. In all three, <subject> and <NAME> stand for
+	// the finding's subject and values.
+	Remedy, CommandRemedy, PythonRemedy string
+	// Separator stands between text and remedy. Empty: "; ".
+	Separator string
+	// Edition2027 is the rule that `edition: 2027` gives it. Empty: none.
+	Edition2027 Action
+	// IsOutsideJobs: it is about a cluster or a command, so no job's rules apply to it.
+	IsOutsideJobs bool
+	// Topic is set by define.
+	Topic Topic
+}
+
+// kindsByName does not change after the package is initialised.
+var kindsByName = map[string]*Kind{}
+
+// define adds a row to the table.
+func define(topic Topic, kind *Kind) *Kind {
+	if kindsByName[kind.Name] != nil {
+		panic("two kinds of findings are named " + kind.Name)
+	}
+	kind.Topic = topic
+	kindsByName[kind.Name] = kind
+	return kind
+}
+
+// KindNamed returns nil for a name that this version does not know.
+func KindNamed(name string) *Kind { return kindsByName[name] }
+
+// Kinds returns the table, sorted by name.
+func Kinds() (kinds []*Kind) {
+	for _, name := range slices.Sorted(maps.Keys(kindsByName)) {
+		kinds = append(kinds, kindsByName[name])
+	}
+	return kinds
+}
+
+// MaxTextBytes bounds each text of a finding.
+const MaxTextBytes = 4096
+
+// New returns a finding with the kind's remedy. values are pairs of a name and a value.
+func (k *Kind) New(subject, message string, values ...string) *volleyv1.Finding {
+	f := &volleyv1.Finding{Kind: k.Name, Severity: k.Severity, Subject: text.Clip(subject, MaxTextBytes), Text: text.Clip(message, MaxTextBytes)}
+	for pair := range slices.Chunk(values, 2) {
+		f.Values = append(f.Values, &volleyv1.FindingValue{Name: pair[0], Value: text.Clip(pair[1], MaxTextBytes)})
+	}
+	f.Remedy = fillRemedy(k.Remedy, f)
+	return f
+}
+
+// NewWithRemedy is New for a caller that knows a more exact remedy than the table, or that there is none.
+func (k *Kind) NewWithRemedy(subject, message, remedy string, values ...string) *volleyv1.Finding {
+	f := k.New(subject, message, values...)
+	f.Remedy = text.Clip(remedy, MaxTextBytes)
+	return f
+}
+
+// Is says whether f, which may be nil, is of this kind.
+func (k *Kind) Is(f *volleyv1.Finding) bool { return f.GetKind() == k.Name }
+
+// IsIn says whether the list has a finding of this kind.
+func (k *Kind) IsIn(list []*volleyv1.Finding) bool { return slices.ContainsFunc(list, k.Is) }
+
+// Value returns the finding's value of that name, or "".
+func Value(f *volleyv1.Finding, name string) string {
+	for _, v := range f.GetValues() {
+		if v.GetName() == name {
+			return v.GetValue()
+		}
+	}
+	return ""
+}

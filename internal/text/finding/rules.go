@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package finding
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// Action is what the key `warnings` says of a kind.
+type Action string
+
+// The actions, as job files spell them.
+const (
+	Ignore Action = "ignore"
+	Warn   Action = "warn"
+	Fail   Action = "error"
+)
+
+// AllKinds stands in a job's rules for the kinds that they do not name.
+const AllKinds = "all"
+
+// ActionFor says what the rules, which may be nil, make of f. It does not read the table, so a journal replays to the
+// same state in every version.
+func ActionFor(rules *volleyv1.WarningRules, f *volleyv1.Finding) Action {
+	if action, ok := findAction(rules, f.GetKind()); ok {
+		return action
+	}
+	action, _ := findAction(rules, AllKinds)
+	if action == Fail && f.GetSeverity() == Info {
+		return Warn
+	}
+	return action
+}
+
+func findAction(rules *volleyv1.WarningRules, name string) (_ Action, isNamed bool) {
+	switch {
+	case slices.Contains(rules.GetError(), name):
+		return Fail, true
+	case slices.Contains(rules.GetIgnore(), name):
+		return Ignore, true
+	}
+	return Warn, slices.Contains(rules.GetWarn(), name)
+}
+
+// ApplyRules returns the list without what the rules ignore, and with the severity Error where they say so.
+func ApplyRules(rules *volleyv1.WarningRules, list []*volleyv1.Finding) (kept []*volleyv1.Finding) {
+	for _, f := range list {
+		action := ActionFor(rules, f)
+		if kind := KindNamed(f.GetKind()); kind != nil && kind.IsOutsideJobs {
+			action = Warn
+		}
+		if f == nil || action == Ignore {
+			continue
+		}
+		if action == Fail {
+			f = proto.CloneOf(f)
+			f.Severity = Error
+		}
+		kept = append(kept, f)
+	}
+	return kept
+}
+
+// IsError says whether a job's rules have made f an error.
+func IsError(f *volleyv1.Finding) bool { return f.GetSeverity() == Error }
