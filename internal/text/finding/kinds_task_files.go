@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package finding
+
+const topicTaskFiles Topic = "Files that tasks write"
+
+// The kinds about files of a task that are not kept.
+var (
+	OutputsMatchNothing = define(topicTaskFiles, &Kind{
+		Name:     "outputs-match-nothing",
+		Severity: Warning,
+		Meaning:  "A task has written no file that `outputs` matches.",
+	})
+	OutputLeftOut = define(topicTaskFiles, &Kind{
+		Name:     "output-left-out",
+		Severity: Critical,
+		Meaning:  "Something that `outputs` names is no regular file, or could not be stored after the task was stopped.",
+	})
+	OutputsNotCopied = define(topicTaskFiles, &Kind{
+		Name:     "outputs-not-copied",
+		Severity: Warning,
+		Meaning:  "Outputs are kept, but a node has not copied them to `outputs.to`. `volley run` or `volley get --restore` does that.",
+	})
+	RankOutputsMissing = define(topicTaskFiles, &Kind{
+		Name:      "rank-outputs-missing",
+		Severity:  Critical,
+		Meaning:   "The outputs of a multi-node job lack files that other ranks than the main one have written.",
+		Remedy:    "set `multiNode.shareFiles: true` to keep all",
+		Separator: ": ",
+	})
+	NodeOutputsMissing = define(topicTaskFiles, &Kind{
+		Name:     "node-outputs-missing",
+		Severity: Critical,
+		Meaning:  "The outputs of a job with `multiNode.shareFiles` lack files of one of its nodes.",
+	})
+	NodeOutputsDiffer = define(topicTaskFiles, &Kind{
+		Name:     "node-outputs-differ",
+		Severity: Critical,
+		Meaning:  "Nodes have written different bytes to one output, and only one version is kept.",
+	})
+	WrittenFilesDiscarded = define(topicTaskFiles, &Kind{
+		Name:      "written-files-discarded",
+		Severity:  Critical,
+		Meaning:   "A task has written files into its image, or beside the copy of a remote input, where they are deleted.",
+		Remedy:    "write them to the task's directory and name them in `outputs`, or to a `workdir`",
+		Separator: ": ",
+	})
+)

@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package finding
+
+const topicTaskRows Topic = "Records and rows"
+
+// The kinds about what the tasks of a map make of their records.
+var (
+	// RecordsSkipped has the values count and error. Its subject and error are those of the first record.
+	RecordsSkipped = define(topicTaskRows, &Kind{
+		Name:     "records-skipped",
+		Severity: Critical,
+		Meaning:  "Records have failed, and `onError: skip` has left them out.",
+	})
+	// RecordsFailed has the values of RecordsSkipped.
+	RecordsFailed = define(topicTaskRows, &Kind{
+		Name:     "records-failed",
+		Severity: Warning,
+		Meaning:  "A task has failed because some of its records have.",
+	})
+	RecordsWithoutRow = define(topicTaskRows, &Kind{
+		Name:          "records-without-row",
+		Severity:      Warning,
+		Meaning:       "A program has succeeded without a row for some of its records, which count as done.",
+		Remedy:        "with `onError` in the job file they would fail",
+		CommandRemedy: "with `--set onError=skip` they would count as failed",
+	})
+	RowsNotMatched = define(topicTaskRows, &Kind{
+		Name:        "rows-not-matched",
+		Severity:    Critical,
+		Meaning:     "Rows are left out, because neither their fields nor their order say which records they belong to.",
+		Remedy:      "give each a key of its record, or \"record\": N",
+		Separator:   ": ",
+		Edition2027: Fail,
+	})
+	RowLeftOut = define(topicTaskRows, &Kind{
+		Name:     "row-left-out",
+		Severity: Critical,
+		Meaning:  "A line is no valid row, a later row replaces it, or a record that it adds is too large.",
+	})
+	RowsMatchedByGuess = define(topicTaskRows, &Kind{
+		Name:      "rows-matched-by-guess",
+		Severity:  Warning,
+		Meaning:   "Rows were matched with records by their order, or by a field that may mean something else.",
+		Remedy:    "repeat a field of the record, such as its id, in each row, and more fields if records share it",
+		Separator: ": ",
+	})
+	RowsMaybeShifted = define(topicTaskRows, &Kind{
+		Name:      "rows-maybe-shifted",
+		Severity:  Critical,
+		Meaning:   "A program was interrupted before the order of its rows could be checked, so rows may be on the wrong records.",
+		Remedy:    "run the job with --fresh",
+		Separator: ": ",
+	})
+	RowsNotFlushed = define(topicTaskRows, &Kind{
+		Name:     "rows-not-flushed",
+		Severity: Warning,
+		Meaning:  "A warm program has printed a row only after its input was closed.",
+		Remedy:   "if it buffers its output, flush after each row: print(…, flush=True) or python -u, fflush() in awk, mawk -W interactive, jq --unbuffered, sed -u",
+	})
+	// ProgramRestarted has the values ending, such as "exit code 1", and repeats_records, which is "true" or "false".
+	ProgramRestarted = define(topicTaskRows, &Kind{
+		Name:     "program-restarted",
+		Severity: Warning,
+		Meaning:  "A warm program has ended unasked, or has failed many records in a row, and was started again.",
+	})
+	ProgramWarning = define(topicTaskRows, &Kind{
+		Name:     "program-warning",
+		Severity: Warning,
+		Meaning:  "A warm program has sent a warning, as `map_batches` does when its rows cannot be joined to their records.",
+	})
+	BatchCutShort = define(topicTaskRows, &Kind{
+		Name:        "batch-cut-short",
+		Severity:    Warning,
+		Meaning:     "A warm program gets fewer records at a time than it asks for, because they are large.",
+		Remedy:      "leave out large columns, or keep large values in files",
+		Separator:   ": ",
+		Edition2027: Ignore,
+	})
+	PathNotUTF8 = define(topicTaskRows, &Kind{
+		Name:      "path-not-utf8",
+		Severity:  Warning,
+		Meaning:   "A warm program has got the name of a file that is not UTF-8.",
+		Remedy:    "Python opens that, for other languages rename the file",
+		Separator: ": ",
+	})
+)
