@@ -304,8 +304,18 @@ func (a *app) withSession(ctx context.Context, do func(*session) error) error {
 // note writes a line to stderr.
 func (a *app) note(line string) { fmt.Fprintln(a.err, line) }
 
+// takeWarnings is the way out of all findings. It returns those that the caller has to print, which are new to this
+// command. job is empty unless the command tells of several jobs, which may have equal findings.
+func (a *app) takeWarnings(job string, list []*volleyv1.Finding) []*volleyv1.Finding {
+	return a.warnings.TakeNew(job, list)
+}
+
 // showWarnings prints those of the findings that are new to stderr.
-func (a *app) showWarnings(list ...*volleyv1.Finding) { a.warnings.Print(a.err, a.errStyle(), list...) }
+func (a *app) showWarnings(list ...*volleyv1.Finding) {
+	if unseen := a.takeWarnings("", list); len(unseen) > 0 {
+		fmt.Fprint(a.err, terminal.Layout{Style: a.errStyle()}.Lines(unseen))
+	}
+}
 
 func (a *app) warn(line string) { fmt.Fprintln(a.err, a.errStyle().Yellow("warning:"), line) }
 

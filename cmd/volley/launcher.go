@@ -22,7 +22,8 @@ const yesHelp = "with --on ec2: create what the account lacks and rent instances
 // newLauncher returns a launcher whose notes and questions go to stderr.
 func newLauncher(a *app) launch.Launcher {
 	return launch.Launcher{Opener: opener(a), Input: a.in, Observer: launch.Observer{
-		OnNote: func(line string) { a.note(a.script.translate(line)) },
+		OnWarnings: a.showWarnings,
+		OnNote:     func(line string) { a.note(a.script.translate(line)) },
 		OnDiagnostic: func(d jobfile.Diagnostic) {
 			d.Message = "warning: " + d.Message
 			a.note(a.script.formatDiagnostic(d, a.errStyle().Color))

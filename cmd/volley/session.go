@@ -36,7 +36,7 @@ func opener(a *app) *folder.Opener {
 			OpenStore: func(ctx context.Context) (objstore.Store, error) { return openWorkerStore(ctx, a, "") },
 		},
 		Notices: folder.Notices{
-			Note: a.note, Warn: a.warn, OnMove: newMoveBar(a), OnWorker: a.signals.working.Store,
+			Note: a.note, OnWarnings: a.showWarnings, OnMove: newMoveBar(a), OnWorker: a.signals.working.Store,
 			OnOtherUsersFolder: func() {
 				surviveClosedPipes()
 				a.signals.hasLastCall.Store(true)

@@ -54,8 +54,10 @@ type Program struct {
 
 // Notices tell the command what its user should know. They may be called from any goroutine.
 type Notices struct {
-	// Note and Warn get one line, without its end.
-	Note, Warn func(line string)
+	// Note gets one line, without its end.
+	Note func(line string)
+	// OnWarnings may get a finding again, and nil ones.
+	OnWarnings func(...*volleyv1.Finding)
 	// OnMove gets the bytes of a move of the state to or from a host.
 	OnMove func(done, total int64)
 	// OnWorker is called whenever this process has started a worker.

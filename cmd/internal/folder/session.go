@@ -10,7 +10,6 @@ import (
 	"io"
 	"iter"
 	"os"
-	"sync"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -22,6 +21,7 @@ import (
 	"github.com/volley-batch/volley/embedded"
 	"github.com/volley-batch/volley/internal/sys/awake"
 	"github.com/volley-batch/volley/internal/sys/inherited"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -39,8 +39,6 @@ type Session struct {
 	isTemporary bool
 	// background, unless nil, is started once the folder is unlocked.
 	background *backgroundOrder
-	// warned has the warnings of inherited settings that were given.
-	warned sync.Map
 }
 
 func newSession(ctx context.Context, o *Opener, state *stateDir, first *attachment, needs Needs) *Session {
@@ -325,10 +323,7 @@ func (s *Session) WarnOfInheritedSettings() {
 		if s.IsOwner() && s.RunsTasks() {
 			return
 		}
-		warning := inheritedSettingsText(embedded.TaskParents(s.Dir()), inherited.Current())
-		if _, wasGiven := s.warned.LoadOrStore(warning, true); warning != "" && !wasGiven {
-			s.opener.Notices.Warn(warning)
-		}
+		s.opener.Notices.OnWarnings(checkInheritedSettings(embedded.TaskParents(s.Dir()), inherited.Current()))
 	}
 	s.conn.setOnChange(warn)
 	warn()
@@ -398,7 +393,7 @@ func (s *Session) Close() error {
 	switch {
 	case !s.ContinuesOnClose():
 	case lostErr != nil:
-		s.opener.Notices.Warn(lostErr.Error())
+		s.opener.Notices.OnWarnings(finding.StateDirectoryLost.New(s.Dir(), lostErr.Error()))
 	default:
 		s.background.start(dir, s.opener.Notices.Note)
 	}

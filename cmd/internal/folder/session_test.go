@@ -38,7 +38,7 @@ func newOpener(t *testing.T) *Opener {
 			StoredLogs: func() *logs.StoreReader { return &logs.StoreReader{} },
 			OpenStore:  func(context.Context) (objstore.Store, error) { return nil, nil },
 		},
-		Notices: Notices{Note: func(line string) { t.Log(line) }, Warn: func(line string) { t.Log(line) }, OnWorker: func(*Worker) {}},
+		Notices: Notices{Note: func(line string) { t.Log(line) }, OnWarnings: func(...*volleyv1.Finding) {}, OnWorker: func(*Worker) {}},
 	}
 }
 

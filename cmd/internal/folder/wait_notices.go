@@ -9,6 +9,7 @@ import (
 
 	"github.com/volley-batch/volley/embedded"
 	"github.com/volley-batch/volley/internal/sys/dirlock"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -23,16 +24,17 @@ func addWaitNotices(config *embedded.Config, notices Notices) {
 		notices.Note(fmt.Sprintf("%s was in use by %s, which shows no sign of life; taking it over in %s (Ctrl-C to stop)", dir, owner, render.Duration(left.Round(time.Second))))
 	}
 	config.OnImagesBusy = func() { notices.Note("`volley image` is at work in " + dir + "; waiting (Ctrl-C to stop)") }
-	config.OnUndelivered = func(r *volleyv1.ReceiverStatus) { notices.Warn(undeliveredText(r)) }
+	config.OnUndelivered = func(r *volleyv1.ReceiverStatus) { notices.OnWarnings(undeliveredWarning(r)) }
 	config.OnMigration = noteMigration(notices.Note)
 }
 
-func undeliveredText(r *volleyv1.ReceiverStatus) string {
-	text := fmt.Sprintf("a message to %s was not delivered: %s", r.GetReceiver().GetName(), cmp.Or(r.GetLastError(), "no answer yet"))
-	if r.GetWaiting() > 0 {
-		text += "; the next `volley run` or `volley dev` here tries again"
+func undeliveredWarning(r *volleyv1.ReceiverStatus) *volleyv1.Finding {
+	name := r.GetReceiver().GetName()
+	text := fmt.Sprintf("a message to %s was not delivered: %s", name, cmp.Or(r.GetLastError(), "no answer yet"))
+	if r.GetWaiting() == 0 {
+		return finding.MessageNotDelivered.NewWithRemedy(name, text, "")
 	}
-	return text
+	return finding.MessageNotDelivered.New(name, text)
 }
 
 // noteMigration reports the one-time migration of an older directory.

@@ -10,6 +10,8 @@ import (
 
 	"github.com/volley-batch/volley/embedded"
 	"github.com/volley-batch/volley/internal/sys/inherited"
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
 )
 
@@ -41,15 +43,15 @@ func (w *Worker) Kill() int {
 	return killed
 }
 
-// inheritedSettingsText is the warning for a command with own settings whose tasks one of parents starts, or empty.
-func inheritedSettingsText(parents []inherited.Settings, own inherited.Settings) string {
+// checkInheritedSettings returns the warning for a command with own settings whose tasks one of parents starts, or nil.
+func checkInheritedSettings(parents []inherited.Settings, own inherited.Settings) *volleyv1.Finding {
 	for _, parent := range parents {
 		if differences := parent.Differences(own); len(differences) > 0 {
-			return fmt.Sprintf("process %d of another command starts the tasks of this folder, so they get %s; to avoid that, wait for its end or name another --dir",
-				parent.PID, strings.Join(differences, ", "))
+			text := fmt.Sprintf("process %d of another command starts the tasks of this folder, so they get %s", parent.PID, strings.Join(differences, ", "))
+			return finding.InheritedProcessSettings.New("", text, "pid", fmt.Sprint(parent.PID))
 		}
 	}
-	return ""
+	return nil
 }
 
 // isInTaskOf reports whether a running task of a state directory has started this command. Such a command must not

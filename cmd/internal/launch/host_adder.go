@@ -17,6 +17,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/pools"
 	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/internal/job/hostlist"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -47,7 +48,7 @@ func (h hostAdder) addToLiveJob(ctx context.Context, j *submit.Job) {
 	if len(added) > 0 {
 		pool = pools.WithHosts(j.Target(), kept)
 		if err := h.moveJob(ctx, id, pool); err != nil {
-			h.launcher.Opener.Notices.Warn(describeRefusedHosts(id, err))
+			h.launcher.Observer.OnWarnings(refusedHostsWarning(id, err))
 			pool = oldPool
 		} else {
 			h.launcher.Observer.OnNote(fmt.Sprintf("job %s now also runs on %s", id, render.Clean(strings.Join(added, ", "))))
@@ -105,10 +106,10 @@ func putPoolAndMoveJob(ctx context.Context, c *client.Client, id string, pool *v
 	return c.AddJobHosts(ctx, id, pool.GetName())
 }
 
-func describeRefusedHosts(id string, err error) string {
+func refusedHostsWarning(id string, err error) *volleyv1.Finding {
 	if status.Code(err) == codes.Unimplemented {
-		return fmt.Sprintf("job %s stays on its hosts, because an older volley runs this folder's jobs until all have ended: "+
-			"to add hosts sooner, `volley cancel %[1]s`, wait for its running tasks, `volley recall`, and repeat this command", id)
+		return finding.JoinedJobDiffers.NewWithRemedy(id, "job "+id+" stays on its hosts, because an older volley runs this folder's jobs until all have ended",
+			"to add hosts sooner, `volley cancel "+id+"`, wait for its running tasks, `volley recall`, and repeat this command")
 	}
-	return fmt.Sprintf("job %s stays on its hosts: %v", id, err)
+	return finding.JoinedJobDiffers.NewWithRemedy(id, fmt.Sprintf("job %s stays on its hosts: %v", id, err), "")
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/pools"
 	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/embedded"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -309,7 +310,7 @@ func (l *Launch) warnOfOlderCoordinator(ctx context.Context, plan *Plan) {
 	if l.Session.Dir() != "" {
 		who = "an older volley still has this folder open"
 	}
-	l.launcher.Opener.Notices.Warn(who + ", " + warning)
+	l.launcher.Observer.OnWarnings(finding.OlderCluster.New("", who+", "+warning))
 }
 
 func (l *Launch) releaseSubmitLock() {
@@ -347,8 +348,8 @@ func (l *Launch) Start(ctx context.Context, plan *Plan) (Started, error) {
 }
 
 // joinRunningWork gives each job that joins a live one its Response. It returns the others, with their warnings.
-func (l *Launch) joinRunningWork(ctx context.Context) (toSubmit []*submit.Job, warnings map[*submit.Job]string) {
-	warnings = map[*submit.Job]string{}
+func (l *Launch) joinRunningWork(ctx context.Context) (toSubmit []*submit.Job, warnings map[*submit.Job]*volleyv1.Finding) {
+	warnings = map[*submit.Job]*volleyv1.Finding{}
 	hasUsersKey := l.request.Source.Key != "" && l.request.Script == nil // the Python package makes one up for each call
 	for i, newest := range findLiveJobsOfNames(ctx, l.Session.Client, l.Jobs) {
 		j := l.Jobs[i]
@@ -364,7 +365,7 @@ func (l *Launch) joinRunningWork(ctx context.Context) (toSubmit []*submit.Job, w
 }
 
 // joinLiveJob sets the job's Response if runningWork decides that it joins.
-func (l *Launch) joinLiveJob(ctx context.Context, j *submit.Job, newest *volleyv1.Job, needsOwnJob bool) (warning string) {
+func (l *Launch) joinLiveJob(ctx context.Context, j *submit.Job, newest *volleyv1.Job, needsOwnJob bool) (warning *volleyv1.Finding) {
 	if !needsOwnJob {
 		l.addHostsToLiveJob(ctx, j)
 		defer l.restorePool(j)
@@ -376,14 +377,14 @@ func (l *Launch) joinLiveJob(ctx context.Context, j *submit.Job, newest *volleyv
 	}
 	live, err := l.Session.Job(ctx, client.Ref{ID: plan.LiveJob})
 	if err != nil {
-		return "" // the submit reports a lasting error
+		return nil // the submit reports a lasting error
 	}
 	j.Response = &volleyv1.SubmitJobResponse{JobId: plan.LiveJob, Existed: true, Job: live.GetJob()}
 	l.launcher.Observer.OnNote("job " + plan.LiveJob + " is already doing this work, so no other is submitted")
 	if live.GetJob().GetCounts().GetFailed() > 0 {
-		l.launcher.Opener.Notices.Warn("the failed tasks of job " + plan.LiveJob + " do not run again: repeat this command when it has ended")
+		l.launcher.Observer.OnWarnings(finding.JoinedJobDiffers.NewWithRemedy(plan.LiveJob, "the failed tasks of job "+plan.LiveJob+" do not run again", "repeat this command when it has ended"))
 	}
-	return ""
+	return nil
 }
 
 // SubmitAll submits or joins the jobs until one is refused, and returns those that have a job. Flows start at once, since
@@ -404,8 +405,8 @@ func (l *Launch) SubmitAll(ctx context.Context) (submitted []*submit.Job, refusa
 			continue
 		}
 		submitted = append(submitted, j)
-		if isNew := !j.Response.GetExisted() && !j.Response.GetRepaired(); isNew && warnings[j] != "" {
-			l.launcher.Opener.Notices.Warn(warnings[j])
+		if isNew := !j.Response.GetExisted() && !j.Response.GetRepaired(); isNew && warnings[j] != nil {
+			l.launcher.Observer.OnWarnings(warnings[j])
 		}
 		if job := j.Response.GetJob(); job.GetFlow() && !client.Terminal(job.GetState()) {
 			flows = append(flows, job.GetId())
@@ -539,7 +540,7 @@ func (l *Launch) endMachines(ctx context.Context, closing Closing) {
 	closing.OnEndingMachines()
 	l.Session.NeedNoWorker()
 	if err := l.Session.AwaitEndOfMachines(ctx); err != nil {
-		l.launcher.Opener.Notices.Warn(err.Error())
+		l.launcher.Observer.OnWarnings(finding.MachinesNotEnded.New("", err.Error()))
 	}
 	if line := l.bill.ReadTotal(ctx, l.Session.Client); line != "" {
 		l.launcher.Observer.OnNote(strings.TrimSuffix(line, "\n"))

@@ -39,14 +39,15 @@ func (p project) write(name, text string) {
 
 func (p project) launcher() Launcher {
 	note := func(line string) { p.t.Log(line) }
+	warn := func(list ...*volleyv1.Finding) { p.t.Log(list) }
 	return Launcher{
 		Input:    strings.NewReader(""),
-		Observer: Observer{OnNote: note, OnDiagnostic: func(jobfile.Diagnostic) {}, OnSupersede: func(Superseded) {}},
+		Observer: Observer{OnNote: note, OnWarnings: warn, OnDiagnostic: func(jobfile.Diagnostic) {}, OnSupersede: func(Superseded) {}},
 		Opener: &folder.Opener{
 			Dir:            filepath.Join(p.dir, ".volley"),
 			FindCluster:    func() (client.Options, error) { return client.Options{}, nil },
 			ConfigureRetry: func(*client.Options) error { return nil },
-			Notices:        folder.Notices{Note: note, Warn: note, OnWorker: func(*folder.Worker) {}},
+			Notices:        folder.Notices{Note: note, OnWarnings: warn, OnWorker: func(*folder.Worker) {}},
 			Program: folder.Program{
 				Logger:     slog.New(slog.DiscardHandler),
 				Supervisor: func() ([]string, error) { return nil, nil },

@@ -18,7 +18,9 @@ import (
 type Observer struct {
 	// OnDiagnostic gets a warning about a job file.
 	OnDiagnostic func(jobfile.Diagnostic)
-	// OnNote gets a warning or a note, as one line without its end.
+	// OnWarnings may get a finding again, and nil ones.
+	OnWarnings func(...*volleyv1.Finding)
+	// OnNote gets one line without its end.
 	OnNote func(line string)
 	// OnSupersede is called before the job of a killed run is terminated.
 	OnSupersede func(Superseded)

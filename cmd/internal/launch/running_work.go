@@ -14,7 +14,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/internal/job/provenance"
-	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -29,23 +29,23 @@ type runningWork struct {
 }
 
 // decideOnJoining says whether the submit joins the live job. If not, the warning names the work that will run twice, if any.
-func (w runningWork) decideOnJoining() (joins bool, warning string) {
-	const remedy = "`volley cancel JOB --terminate` ends either job"
+func (w runningWork) decideOnJoining() (joins bool, warning *volleyv1.Finding) {
 	p := w.plan
+	twice := finding.WorkRunsTwice
 	same := "job " + p.LiveJob + " is already doing this work, which now runs twice"
 	switch {
 	case p.Action == Repair, p.Action == Submit && p.InProgress == 0:
-		return false, ""
+		return false, nil
 	case p.Action == Submit:
-		return false, fmt.Sprintf("job %s of the same name has not ended, and part of this work (%d of %d) now runs twice; %s", p.LiveJob, p.InProgress, p.Total, remedy)
+		return false, twice.New(p.LiveJob, fmt.Sprintf("job %s of the same name has not ended, and part of this work (%d of %d) now runs twice", p.LiveJob, p.InProgress, p.Total))
 	case !w.reuses:
-		return false, same + "; " + remedy + ", and with --reuse a job file joins the running job and adds its hosts to it"
+		return false, twice.NewWithRemedy(p.LiveJob, same, twice.Remedy+", and with --reuse a job file joins the running job and adds its hosts to it")
 	case len(p.IgnoredSettings) > 0:
-		return false, same + ", since these settings differ: " + render.Clean(strings.Join(p.IgnoredSettings, ", ")) + "; " + remedy
+		return false, twice.New(p.LiveJob, same+", since these settings differ: "+strings.Join(p.IgnoredSettings, ", "))
 	case w.needsOwnJob:
-		return false, same + ", since --key or `dependsOn` asks for a job of its own; " + remedy
+		return false, twice.New(p.LiveJob, same+", since --key or `dependsOn` asks for a job of its own")
 	}
-	return true, ""
+	return true, nil
 }
 
 // findLiveJobOfName returns the user's newest unfinished job of a name, or nil. The submit reports a lasting error.

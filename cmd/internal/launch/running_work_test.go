@@ -5,6 +5,8 @@ package launch
 import (
 	"strings"
 	"testing"
+
+	"github.com/volley-batch/volley/internal/text/finding"
 )
 
 func TestSubmitJoinsOrNamesRunningWork(t *testing.T) {
@@ -24,7 +26,7 @@ func TestSubmitJoinsOrNamesRunningWork(t *testing.T) {
 		"other settings": {work: runningWork{plan: &Plan{Action: Join, IgnoredSettings: []string{"grace"}}, reuses: true}, warning: "differ: grace"},
 	} {
 		joins, warning := tt.work.decideOnJoining()
-		if joins != tt.joins || !strings.Contains(warning, tt.warning) || (warning == "") != (tt.warning == "") {
+		if joins != tt.joins || !strings.Contains(warning.GetText(), tt.warning) || finding.WorkRunsTwice.Is(warning) != (tt.warning != "") {
 			t.Errorf("%s: got %v and %q, want %v and %q", name, joins, warning, tt.joins, tt.warning)
 		}
 	}

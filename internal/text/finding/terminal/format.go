@@ -5,6 +5,7 @@ package terminal
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	"github.com/volley-batch/volley/internal/text/caret"
 	"github.com/volley-batch/volley/internal/text/finding"
@@ -13,15 +14,45 @@ import (
 )
 
 // Format returns a finding without a final newline. One that has its line of the job file takes several lines.
-func Format(f *volleyv1.Finding, style render.Style) string {
+func Format(f *volleyv1.Finding, style render.Style) string { return Layout{Style: style}.Format(f) }
+
+// Layout says how findings are written. All fields are optional.
+type Layout struct {
+	Style render.Style
+	// Indent begins each finding of Lines.
+	Indent string
+	// Job is named in each finding, for a command that tells of several.
+	Job string
+	// NameTask returns the argument of `volley show` for an index. With it, a finding points to its first example.
+	NameTask func(index uint64) string
+}
+
+// Lines returns the findings in their order, each with a final newline.
+func (l Layout) Lines(list []*volleyv1.Finding) string {
+	var lines strings.Builder
+	for _, f := range list {
+		lines.WriteString(l.Indent + l.Format(f) + "\n")
+	}
+	return lines.String()
+}
+
+// Format returns one finding without a final newline.
+func (l Layout) Format(f *volleyv1.Finding) string {
 	at := f.GetPosition()
 	message := caret.Message{File: render.Clean(at.GetFile()), Line: int(at.GetLine()), Column: int(at.GetColumn()), Length: int(at.GetLength()), Source: at.GetSource()}
 	if at.GetSource() != "" {
 		message.Text = finding.Label(f) + ": " + render.Clean(f.GetText()) + formatKind(f)
 		message.Hint = render.Clean(f.GetRemedy())
-		return message.Format(style)
+		return message.Format(l.Style)
 	}
-	message.Text = formatLabel(f, style) + " " + render.Clean(formatScope(f)+finding.Sentence(f)) + style.Dim(formatKind(f))
+	text := formatScope(f) + finding.Sentence(f)
+	if l.Job != "" {
+		text = "job " + l.Job + ": " + text
+	}
+	if l.NameTask != nil && len(f.GetExamples()) > 0 {
+		text += " (volley show " + l.NameTask(f.GetExamples()[0]) + ")"
+	}
+	message.Text = formatLabel(f, l.Style) + " " + render.Clean(text) + l.Style.Dim(formatKind(f))
 	if at == nil {
 		return message.Text
 	}
@@ -42,7 +73,7 @@ func formatLabel(f *volleyv1.Finding, style render.Style) string {
 // formatScope says which step and how many tasks f is about.
 func formatScope(f *volleyv1.Finding) (scope string) {
 	if f.GetStep() != "" {
-		scope = f.GetStep() + ": "
+		scope = "step " + f.GetStep() + ": "
 	}
 	if f.GetTasks() > 0 {
 		scope += render.Plural(f.GetTasks(), "task") + ": "
