@@ -83,6 +83,7 @@ var table = []message{
 		{"gpu_library", 10, nobody, incidental, ""},
 		{"declines_gpus", 10, nobody, incidental, ""},
 		{"login_env", 10, coordinator, identity | planned, "loginEnv"}, // the workers of a cluster ignore it anyway
+		{"auto_login_env", 11, coordinator, planned, "loginEnv"},
 		{"declines_login_env", 10, nobody, incidental, ""},
 		{"fresh_answers", 10, nobody, incidental, ""},
 		{"wants_new_look", 11, nobody, incidental, ""},

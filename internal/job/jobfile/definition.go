@@ -66,7 +66,7 @@ func newDefinition(l *Loaded, written *volleyv1.JobSpec) *volleyv1.Definition {
 // it needs, and those were chosen when it was registered.
 var overridableKeys = []string{
 	"name", "queue", "array", "resources", "placement", "concurrency", "limits", "proxy", "retry", "maxFailures", "budget", "timeout", "silenceTimeout", "estimate", "deadline", "grace", "maxOutput",
-	"dependsOn", "metric", "priority", "labels", "group", "share", "notify",
+	"dependsOn", "metric", "priority", "labels", "group", "share", "notify", "warnings",
 }
 
 // LoadDefinition makes a job of a definition. command replaces its command unless it is empty. The coordinator
@@ -133,6 +133,9 @@ func overrideSettings(spec *volleyv1.JobSpec, set []string) error {
 		before := &volleyv1.JobSpec{Resources: spec.GetResources(), Placement: spec.GetPlacement(), Retry: spec.GetRetry(), Labels: spec.GetLabels()}
 		if key == "dependsOn" { // reading appends
 			spec.DependsOn = nil
+		}
+		if key == "warnings" && !isNested { // reading merges
+			spec.WarningRules = nil
 		}
 		if readFields(d, root, "", jobFields, spec); d.failed() {
 			return d.error()

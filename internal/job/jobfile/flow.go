@@ -28,12 +28,15 @@ func decodeFlow(name string, root *node, o Options) (*File, error) {
 	d, spec, defaults := &decoder{}, &volleyv1.JobSpec{Flow: &volleyv1.Flow{}}, root.clone()
 	checkFlowKeys(d, root)
 	steps := defaults.takeKeys("steps").get("steps")
-	readFields(d, defaults.takeKeys(flowKeys...), "", jobFields, spec)
-	readFields(d, defaults.clone().takeKeys(sharedKeys...), "", jobFields, spec)
+	ownKeys := slices.Concat(flowKeys, sharedKeys)
+	own := defaults.clone().takeKeys(ownKeys...)
+	defaults.takeKeys(flowKeys...)
+	ofEdition := expandEdition(own, ownKeys)
+	readFields(d, own, "", jobFields, spec)
 	if d.failed() {
 		return nil, d.error()
 	}
-	f := &File{Name: name, Spec: spec, doc: &document{root: root, report: &d.report}}
+	f := &File{Name: name, Spec: spec, doc: &document{root: root, report: &d.report, ofEdition: ofEdition, submit: decodeSubmit(d, own.get("submit"))}}
 	late := &lateNames{isScheduled: root.get("schedule") != nil}
 	for _, key := range steps.keys() {
 		late.steps = append(late.steps, key.text)
@@ -131,6 +134,8 @@ func loadFlow(ctx context.Context, f *File, abs string, o Options) (*Loaded, err
 	spec, root, r := f.Spec, f.doc.root, f.doc.report
 	spec.Name, spec.SubmitDir = cmp.Or(spec.Name, defaultName(abs)), filepath.Dir(abs)
 	out := &Loaded{Spec: spec, Size: uint64(len(f.steps)), NoReuse: forbidsReuse(root), Schedule: loadSchedule(r, root, spec.Name, spec.SubmitDir), doc: f.doc}
+	out.EditionSettings = f.doc.ofEdition
+	out.Submit = f.doc.submit
 	if o.Register {
 		r.errorf(root.entry("steps").key, "steps", "submit the file itself, or store it with `volley schedule create`", "a flow cannot be a definition")
 	}

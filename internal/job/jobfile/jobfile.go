@@ -142,6 +142,12 @@ type Loaded struct {
 	Watched []WatchedPath
 	// NoReuse is set by `reuse: false`.
 	NoReuse bool
+	// EditionSettings are the keys that `edition` has added. Each step of a flow has its own.
+	EditionSettings []EditionSetting
+	// Submit is what the key `submit` says.
+	Submit SubmitSettings
+	// GetsShell says that the caller is to give the job the variables of this process: see package shellenv.
+	GetsShell bool
 	// SendPolicy is what `sendData` says.
 	SendPolicy SendPolicy
 	// LeftOut are files and directories in the directories of `inputs` that .gitignore
@@ -258,6 +264,8 @@ func (f *File) load(ctx context.Context, abs string, o Options) (*Loaded, error)
 		l.dir = wandbStartDir(f.Spec.GetCommand(), l.dir)
 	}
 	out, err := l.load(ctx)
+	applyErrexit(f.Spec, f.doc.root)
+	applyErrexit(written, f.doc.root)
 	if o.Register && err == nil {
 		out.Definition = newDefinition(out, written)
 	}

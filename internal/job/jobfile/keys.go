@@ -21,6 +21,10 @@ const maxOutput = 2 << 30
 // reference.
 var jobFields = []field[jobSpec]{
 	{
+		key: "edition", typ: "year", example: "edition: 2027", read: readEdition,
+		doc: "With 2027, tasks run as your command does by hand. It changes the defaults of several keys: see docs/edition.md.",
+	},
+	{
 		key: "name", typ: "word", def: "name of the file",
 		doc:     "1 to 128 letters, digits, '-', '_' and '.', beginning with a letter or digit. Letters may be of any script, up to 200 bytes: `name: 月次締め`. If the name of the file has letters beyond ASCII, a digest takes their place: обучение.yaml is job-xe25a4d9f.",
 		example: "name: digits-sweep",
@@ -38,6 +42,10 @@ var jobFields = []field[jobSpec]{
 	{
 		key: "run", typ: "text", doc: "A script for /bin/sh, or for the program named in its first line: `#!/bin/bash -e`, `#!/usr/bin/env python3`. In shell scripts `{name}` is replaced by the parameter of that name, quoted so that its value cannot run as code. In scripts for other programs braces are left alone: read VOLLEY_PARAM_NAME there.",
 		example: "run: sort big.txt | head", read: readRun,
+	},
+	{
+		key: "errexit", typ: "true | false", def: "false", doc: "A shell script in `run` stops at a command that fails, as after `set -e`.", example: "errexit: true",
+		read: func(d *decoder, n *node, path string, _ jobSpec) { d.boolean(n, path) }, // for applyErrexit
 	},
 	{
 		key: "image", typ: "name | mapping", doc: "Container image that the tasks run in: see docs/containers.md. Without command and run, its ENTRYPOINT and CMD run in its WORKDIR.",
@@ -67,9 +75,17 @@ var jobFields = []field[jobSpec]{
 		},
 	},
 	{
-		key: "loginEnv", typ: "true | false", def: "false, with a warning that names the variables that matter", example: "loginEnv: true",
-		doc: "On your own SSH hosts, Slurm or PBS, tasks get the variables of your login there, as `ssh HOST COMMAND` does. It has no effect on this machine, on a cluster's workers or in an image. See docs/environments.md.",
+		key: "shellEnv", typ: "true | false | list of names", def: "false", example: "shellEnv: true", read: readShellEnv,
+		doc: "On this machine, tasks without an image get the variables of your shell. Those that the command or its programs name count for reuse, and so do those in the list. See docs/edition.md.",
+	},
+	{
+		key: "loginEnv", typ: "true | false | auto", def: "false, with a warning that names the variables that matter", example: "loginEnv: true",
+		doc: "On your own SSH hosts, Slurm or PBS, tasks get the variables of your login there, as `ssh HOST COMMAND` does. It has no effect on this machine, on a cluster's workers or in an image. Adding `true` runs finished tasks again; `auto` does so only if the programs name one of the variables. See docs/environments.md.",
 		read: func(d *decoder, n *node, path string, s jobSpec) {
+			if n.text == "auto" {
+				s.AutoLoginEnv = true
+				return
+			}
 			s.LoginEnv = d.boolean(n, path)
 			s.DeclinesLoginEnv = !s.GetLoginEnv()
 		},
@@ -206,6 +222,14 @@ var jobFields = []field[jobSpec]{
 	{
 		key: "reuse", typ: "false | mapping", def: "true", doc: "What counts when results of earlier jobs are reused: see docs/reuse.md. With `false`, every run runs all tasks.",
 		example: "reuse: {ignore: [/scratch/cache]}", read: readReuse,
+	},
+	{
+		key: "submit", typ: "mapping", doc: "What `volley submit` does with the job in a .volley. It has no effect on a cluster.", example: "submit: {reuse: true, start: true}",
+		read: func(d *decoder, n *node, _ string, _ jobSpec) { decodeSubmit(d, n) },
+	},
+	{
+		key: "warnings", typ: "ignore | warn | error | mapping", def: "warn", example: "warnings: {all: error, older-cluster: warn}", read: readWarningRules,
+		doc: "Hides kinds of warnings, or makes them errors. `all` stands for the kinds that are not named. `{ignore: [KIND, KIND]}` works too. See docs/warnings.md.",
 	},
 	{
 		key: "sbatch", typ: "true | false", def: "true for a script with #SBATCH lines", example: "sbatch: false",

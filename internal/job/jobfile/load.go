@@ -202,6 +202,8 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	out.EnvironmentFiles = environmentFiles
 	out.environmentUse = findEnvironmentUse(l.programs, inputs, texts)
 	out.recorder = &sourceRecorder{programInputs: l.programs, root: root, texts: texts}
+	out.EditionSettings = l.doc.ofEdition
+	out.Submit = l.doc.submit
 	out.SbatchOptions = sbatchOptions
 	spec.FindsOpened = true
 	for _, it := range withLitter {

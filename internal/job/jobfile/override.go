@@ -56,6 +56,9 @@ func applySettings(root *node, set []string) []Diagnostic {
 				e = at.entry(k)
 			}
 			at = e.val
+			if isOfJob := i == 0 || (i == 2 && keys[0] == "steps"); isOfJob && k == "warnings" {
+				spellWarningsByKind(at)
+			}
 			from = to + 1
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -17,6 +18,9 @@ type document struct {
 	report *report
 	// size is the number of tasks; 0 if it depends on a table or data set.
 	size uint64
+	// ofEdition are the keys of root that the edition has added.
+	ofEdition []EditionSetting
+	submit    SubmitSettings
 }
 
 // parse checks the text of a job file without reading other files. name is used
@@ -80,6 +84,11 @@ func decodeFile(name string, root *node) (*File, error) {
 func decodeStored(name string, root *node, late *lateNames) (*File, error) {
 	d, spec := &decoder{report: report{late: late}}, &volleyv1.JobSpec{}
 	allowReservedNames(root)
+	keys := fieldKeys(jobFields)
+	if isStep := late != nil && late.steps != nil; isStep {
+		keys = slices.DeleteFunc(keys, func(key string) bool { return slices.Contains(keysNotInSteps, key) })
+	}
+	ofEdition := expandEdition(root, keys)
 	if root.kind == kindMap && len(root.entries) == 0 {
 		d.errorf(root, "", "the smallest job file is `command: [/bin/true]`", "the job file is empty")
 	} else if readFields(d, root, "", jobFields, spec) {
@@ -92,7 +101,7 @@ func decodeStored(name string, root *node, late *lateNames) (*File, error) {
 	if d.failed() {
 		return nil, d.error()
 	}
-	doc := &document{root: root, report: &d.report, size: checkSpace(&d.report, spec, root)}
+	doc := &document{root: root, report: &d.report, size: checkSpace(&d.report, spec, root), ofEdition: ofEdition, submit: decodeSubmit(d, root.get("submit"))}
 	if d.failed() {
 		return nil, d.error()
 	}

@@ -103,15 +103,15 @@ func readClock(d *decoder, n *node, path string) string {
 }
 
 // keysNotInSteps are the keys of a job that a step must not have.
-var keysNotInSteps = []string{"name", "schedule", "steps"}
+var keysNotInSteps = []string{"name", "schedule", "steps", "submit"}
 
 // How the keys at the top of a flow reach its steps. A key in none of these lists is a default that a step replaces.
 var (
 	// flowKeys are no defaults. sharedKeys are, and apply to the flow too.
-	flowKeys   = []string{"name", "description", "schedule", "notify", "flowTimeout", "dependsOn", "budget"}
-	sharedKeys = []string{"queue", "priority", "labels", "tags", "group", "share"}
+	flowKeys   = []string{"name", "description", "schedule", "notify", "flowTimeout", "dependsOn", "budget", "submit"}
+	sharedKeys = []string{"queue", "priority", "labels", "tags", "group", "share", "edition", "warnings"}
 	// A step adds to the mappings and lists of mergedKeys.
-	mergedKeys = []string{"env", "passEnv", "secrets", "inputs", "parameters", "labels", "tags", "resources", "placement", "retry", "late"}
+	mergedKeys = []string{"env", "passEnv", "secrets", "inputs", "parameters", "labels", "tags", "resources", "placement", "retry", "late", "warnings"}
 	// A step with one key of such a group takes none of the others.
 	alternativeKeys = [][]string{{"command", "run"}, {"sweep", "map", "array"}}
 )
@@ -119,6 +119,8 @@ var (
 // withDefaults returns a copy of a step that has the defaults too, but for those that it sets to null.
 func withDefaults(step, defaults *node) *node {
 	step, defaults = step.clone(), defaults.clone()
+	spellWarningsByKind(step.get("warnings"))
+	spellWarningsByKind(defaults.get("warnings"))
 	for _, group := range alternativeKeys {
 		if step.firstOf(group...) != nil {
 			defaults.takeKeys(slices.DeleteFunc(slices.Clone(group), func(key string) bool { return step.get(key) != nil })...)

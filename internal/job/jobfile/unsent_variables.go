@@ -72,13 +72,19 @@ func warnOfUnsentVariables(r *report, o Options, spec *volleyv1.JobSpec, root *n
 
 // inheritsThisShell reports whether the login of `loginEnv` is the submitter's shell, which sbatch passes to the workers.
 func inheritsThisShell(o Options, spec *volleyv1.JobSpec) bool {
-	return spec.GetLoginEnv() && spec.GetContainer() == nil && cmp.Or(strings.Fields(o.On)...) == "slurm"
+	getsLogin := spec.GetLoginEnv() || spec.GetAutoLoginEnv()
+	return getsLogin && spec.GetContainer() == nil && cmp.Or(strings.Fields(o.On)...) == "slurm"
+}
+
+// isMadeByPython reports whether the Python package has written a command, for a function or for Hydra.
+func isMadeByPython(command string) bool {
+	return strings.Contains(command, ".volley-function/") || strings.Contains(command, "/.launcher-")
 }
 
 // findUnsentVariables returns the variables of the shell that the job reads and does not name, and who reads each.
 func findUnsentVariables(o Options, spec *volleyv1.JobSpec, texts []programText) (names, described []string) {
 	// The Python package has its own warning for what the code of a function reads, and so has its launcher for Hydra.
-	isFromPython := strings.Contains(texts[0].text, ".volley-function/") || strings.Contains(texts[0].text, "/.launcher-")
+	isFromPython := isMadeByPython(texts[0].text)
 	unsent := slices.DeleteFunc(shellVariables(o), func(name string) bool {
 		isOfGroup := func(g *volleyv1.NodeGroup) bool { return hasVariable(&volleyv1.JobSpec{Env: g.GetEnv()}, name) }
 		return hasVariable(spec, name) || launchVariableRE.MatchString(name) || slices.ContainsFunc(spec.GetMultiNode().GetGroups(), isOfGroup)

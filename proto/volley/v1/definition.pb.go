@@ -47,9 +47,12 @@ type Definition struct {
 	// unchanged. Empty: it was registered from a job file.
 	AwsJson string `protobuf:"bytes,11,opt,name=aws_json,json=awsJson,proto3" json:"aws_json,omitempty"`
 	// Names of environment variables whose values each submitter gives.
-	PassEnv       []string `protobuf:"bytes,12,rep,name=pass_env,json=passEnv,proto3" json:"pass_env,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	PassEnv []string `protobuf:"bytes,12,rep,name=pass_env,json=passEnv,proto3" json:"pass_env,omitempty"`
+	// The keys `shellEnv` and `submit.start`, for clients that submit it to a .volley.
+	ShellEnv       bool `protobuf:"varint,1100,opt,name=shell_env,json=shellEnv,proto3" json:"shell_env,omitempty"`
+	StartsAtSubmit bool `protobuf:"varint,1101,opt,name=starts_at_submit,json=startsAtSubmit,proto3" json:"starts_at_submit,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Definition) Reset() {
@@ -164,6 +167,20 @@ func (x *Definition) GetPassEnv() []string {
 		return x.PassEnv
 	}
 	return nil
+}
+
+func (x *Definition) GetShellEnv() bool {
+	if x != nil {
+		return x.ShellEnv
+	}
+	return false
+}
+
+func (x *Definition) GetStartsAtSubmit() bool {
+	if x != nil {
+		return x.StartsAtSubmit
+	}
+	return false
 }
 
 type RegisterDefinitionRequest struct {
@@ -560,7 +577,7 @@ var File_volley_v1_definition_proto protoreflect.FileDescriptor
 
 const file_volley_v1_definition_proto_rawDesc = "" +
 	"\n" +
-	"\x1avolley/v1/definition.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\x1a\x13volley/v1/tag.proto\"\xd1\x03\n" +
+	"\x1avolley/v1/definition.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\x1a\x13volley/v1/tag.proto\"\xa6\x04\n" +
 	"\n" +
 	"Definition\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\x04name\x12 \n" +
@@ -578,7 +595,9 @@ const file_volley_v1_definition_proto_rawDesc = "" +
 	"\x0fderegistered_at\x18\n" +
 	" \x01(\x03B\x04\x80\xd3\x18\aR\x0ederegisteredAt\x12\x1f\n" +
 	"\baws_json\x18\v \x01(\tB\x04\x80\xd3\x18\aR\aawsJson\x12\x1f\n" +
-	"\bpass_env\x18\f \x03(\tB\x04\x80\xd3\x18\aR\apassEnv\"R\n" +
+	"\bpass_env\x18\f \x03(\tB\x04\x80\xd3\x18\aR\apassEnv\x12\"\n" +
+	"\tshell_env\x18\xcc\b \x01(\bB\x04\x80\xd3\x18\vR\bshellEnv\x12/\n" +
+	"\x10starts_at_submit\x18\xcd\b \x01(\bB\x04\x80\xd3\x18\vR\x0estartsAtSubmit\"R\n" +
 	"\x19RegisterDefinitionRequest\x125\n" +
 	"\n" +
 	"definition\x18\x01 \x01(\v2\x15.volley.v1.DefinitionR\n" +

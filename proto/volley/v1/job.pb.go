@@ -886,6 +886,9 @@ type JobSpec struct {
 	LoginEnv bool `protobuf:"varint,7020,opt,name=login_env,json=loginEnv,proto3" json:"login_env,omitempty"`
 	// The job says `loginEnv: false`, so nobody names the variables that it lacks.
 	DeclinesLoginEnv bool `protobuf:"varint,7021,opt,name=declines_login_env,json=declinesLoginEnv,proto3" json:"declines_login_env,omitempty"`
+	// As `login_env`, but not part of the identity of a point: the results of a job
+	// without it count, unless the programs name a variable of the login.
+	AutoLoginEnv bool `protobuf:"varint,7022,opt,name=auto_login_env,json=autoLoginEnv,proto3" json:"auto_login_env,omitempty"`
 	// The job is a flow: it has no command, and its tasks are its steps.
 	Flow *Flow `protobuf:"bytes,180,opt,name=flow,proto3" json:"flow,omitempty"`
 	// Set by the coordinator, in the job of a step.
@@ -1421,6 +1424,13 @@ func (x *JobSpec) GetLoginEnv() bool {
 func (x *JobSpec) GetDeclinesLoginEnv() bool {
 	if x != nil {
 		return x.DeclinesLoginEnv
+	}
+	return false
+}
+
+func (x *JobSpec) GetAutoLoginEnv() bool {
+	if x != nil {
+		return x.AutoLoginEnv
 	}
 	return false
 }
@@ -8070,7 +8080,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x14volley/v1/bill.proto\x1a\x18volley/v1/calendar.proto\x1a\x15volley/v1/cause.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xd2\x1c\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x14volley/v1/bill.proto\x1a\x18volley/v1/calendar.proto\x1a\x15volley/v1/cause.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xff\x1c\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\vdescription\x18\xa2\a \x01(\tB\x04\x80\xd3\x18\tR\vdescription\x123\n" +
@@ -8166,7 +8176,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\tlogin_env\x18\xec6 \x01(\bB\x04\x80\xd3\x18\n" +
 	"R\bloginEnv\x123\n" +
 	"\x12declines_login_env\x18\xed6 \x01(\bB\x04\x80\xd3\x18\n" +
-	"R\x10declinesLoginEnv\x12*\n" +
+	"R\x10declinesLoginEnv\x12+\n" +
+	"\x0eauto_login_env\x18\xee6 \x01(\bB\x04\x80\xd3\x18\vR\fautoLoginEnv\x12*\n" +
 	"\x04flow\x18\xb4\x01 \x01(\v2\x0f.volley.v1.FlowB\x04\x80\xd3\x18\bR\x04flow\x121\n" +
 	"\astep_of\x18\xb5\x01 \x01(\v2\x11.volley.v1.StepOfB\x04\x80\xd3\x18\bR\x06stepOf\x129\n" +
 	"\toverrides\x18\xaa\x06 \x01(\v2\x14.volley.v1.OverridesB\x04\x80\xd3\x18\tR\toverrides\x124\n" +

@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/text/finding"
+)
+
+// Edition is the one value of the key `edition`.
+const Edition = "2027"
+
+// editionRow is a default that the edition changes.
+type editionRow struct {
+	// key is spelled as for --set, and value is a scalar. A job that has the key keeps its own value.
+	key, value string
+	// appliesTo gets the job as it is written, before any check. It is false where the key would be an error.
+	appliesTo func(job *node) bool
+	reason    string
+}
+
+// editionRows is all that the edition means: no other code asks for it. The rows of a released edition never change.
+var editionRows = append([]editionRow{
+	{"shellEnv", "true", runsWithoutImage, "on this machine, tasks get the variables of your shell"},
+	{"loginEnv", "auto", runsWithoutImage, "on your hosts, tasks get the variables of your login"},
+	{"multiNode.shareFiles", "true", canShareFiles, "the ranks share their files"},
+	{"errexit", "true", hasOwnScript, "the script stops at a command that fails"},
+	{"submit.reuse", "true", anyJob, "volley submit reuses results"},
+	{"submit.start", "true", anyJob, "volley submit starts the job at once"},
+}, listWarningRows()...)
+
+func listWarningRows() (rows []editionRow) {
+	reasons := map[finding.Action]string{finding.Ignore: "there is nothing to do about it", finding.Fail: "a result would be wrong or lost"}
+	for _, kind := range finding.Kinds() {
+		if kind.Edition2027 != "" && !kind.IsOutsideJobs {
+			rows = append(rows, editionRow{"warnings." + kind.Name, string(kind.Edition2027), lacksRuleForAllKinds, reasons[kind.Edition2027]})
+		}
+	}
+	return rows
+}
+
+func anyJob(*node) bool { return true }
+
+// runsWithoutImage: an image has variables of its own, as it does when it is run by hand.
+func runsWithoutImage(job *node) bool { return job.get("image") == nil }
+
+// canShareFiles is false for ranks that share a workdir already, and for those that each commit their part of a checkpoint.
+func canShareFiles(job *node) bool {
+	if job.get("multiNode") == nil || job.get("workdir") != nil {
+		return false
+	}
+	checkpoint := job.get("checkpoint")
+	isSavedByVolley := checkpoint.get("ranks") == nil && checkpoint.firstOf("dir", "resumeArgs", "every") != nil
+	return checkpoint == nil || isSavedByVolley
+}
+
+// hasOwnScript is false for the script with which the Python package starts a function.
+func hasOwnScript(job *node) bool {
+	return slices.ContainsFunc(append([]*node{job}, listItems(job.get("multiNode").get("groups"))...), func(part *node) bool {
+		return part.get("run") != nil && !isMadeByPython(part.get("run").text)
+	})
+}
+
+func lacksRuleForAllKinds(job *node) bool { return job.get("warnings").get(finding.AllKinds) == nil }
+
+// EditionSetting is a key that the edition has added to a job.
+type EditionSetting struct {
+	// Key and Value are spelled as for --set.
+	Key, Value, Reason string
+}
+
+func readEdition(d *decoder, n *node, path string, _ jobSpec) {
+	if n.text != Edition {
+		d.errorf(n, path, "write `edition: "+Edition+"`; a later edition needs a newer volley", "%s must be %s, the only one that this version knows, not %s", path, Edition, n.describe())
+	}
+}
+
+// expandEdition adds the rows of a job's edition that are below one of the keys, and returns them. They get the
+// position of the key `edition`.
+func expandEdition(job *node, keys []string) (added []EditionSetting) {
+	edition := job.get("edition")
+	if edition == nil || edition.text != Edition {
+		return nil
+	}
+	spellWarningsByKind(job.get("warnings"))
+	rows := slices.DeleteFunc(slices.Clone(editionRows), func(row editionRow) bool {
+		top, _, _ := strings.Cut(row.key, ".")
+		return !slices.Contains(keys, top) || !row.appliesTo(job)
+	})
+	for _, row := range rows {
+		value := &node{src: edition.src, line: edition.line, col: edition.col}
+		value.resolve(row.value)
+		if isAdded := addDefault(job, row.key, value); isAdded {
+			added = append(added, EditionSetting{row.key, row.value, row.reason})
+		}
+	}
+	return added
+}
+
+// addDefault sets a path such as submit.reuse, unless it has a value, or leads through something that is no mapping.
+func addDefault(n *node, path string, value *node) (isAdded bool) {
+	key, rest, isNested := strings.Cut(path, ".")
+	switch {
+	case n.kind != kindMap:
+		return false
+	case isNested:
+		n.set(key, cmp.Or(n.get(key), &node{kind: kindMap, src: value.src, line: value.line, col: value.col}))
+		return addDefault(n.get(key), rest, value)
+	case n.get(key) != nil:
+		return false
+	}
+	n.set(key, value)
+	return true
+}
