@@ -893,7 +893,9 @@ type PlanJobResponse struct {
 	// secrets are compared only for its owner. Older coordinators leave it empty.
 	DifferingSettings []string `protobuf:"bytes,1000,rep,name=differing_settings,json=differingSettings,proto3" json:"differing_settings,omitempty"`
 	// What `hints` says, as values.
-	Warnings      []*Finding `protobuf:"bytes,1100,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []*Finding `protobuf:"bytes,1100,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// As in Job.
+	FoundKinds    []string `protobuf:"bytes,1101,rep,name=found_kinds,json=foundKinds,proto3" json:"found_kinds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1113,6 +1115,13 @@ func (x *PlanJobResponse) GetDifferingSettings() []string {
 func (x *PlanJobResponse) GetWarnings() []*Finding {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *PlanJobResponse) GetFoundKinds() []string {
+	if x != nil {
+		return x.FoundKinds
 	}
 	return nil
 }
@@ -3793,7 +3802,9 @@ type ExplainJobResponse struct {
 	// What the nodes of the job had, or the node of the task. Not with `brief`.
 	NodeFacts []*NodeFact `protobuf:"bytes,740,rep,name=node_facts,json=nodeFacts,proto3" json:"node_facts,omitempty"`
 	// As in Job, for the job or the task. Not with `brief`.
-	Warnings      []*Finding `protobuf:"bytes,1100,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []*Finding `protobuf:"bytes,1100,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// As in Job.
+	FoundKinds    []string `protobuf:"bytes,1101,rep,name=found_kinds,json=foundKinds,proto3" json:"found_kinds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3943,6 +3954,13 @@ func (x *ExplainJobResponse) GetNodeFacts() []*NodeFact {
 func (x *ExplainJobResponse) GetWarnings() []*Finding {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *ExplainJobResponse) GetFoundKinds() []string {
+	if x != nil {
+		return x.FoundKinds
 	}
 	return nil
 }
@@ -6965,7 +6983,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\n" +
 	"reads_only\x18\xe2\x04 \x01(\bR\treadsOnly\x12\x1e\n" +
 	"\n" +
-	"find_paths\x18\x8f\x06 \x03(\tR\tfindPaths\"\xef\a\n" +
+	"find_paths\x18\x8f\x06 \x03(\tR\tfindPaths\"\x91\b\n" +
 	"\x0fPlanJobResponse\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
 	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x1d\n" +
@@ -6999,7 +7017,9 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\fdropped_rows\x18\xb0\x04 \x01(\x04R\vdroppedRows\x12\x19\n" +
 	"\arepairs\x18\xaa\x06 \x01(\bR\arepairs\x12.\n" +
 	"\x12differing_settings\x18\xe8\a \x03(\tR\x11differingSettings\x12/\n" +
-	"\bwarnings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingR\bwarnings\"}\n" +
+	"\bwarnings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingR\bwarnings\x12 \n" +
+	"\vfound_kinds\x18\xcd\b \x03(\tR\n" +
+	"foundKinds\"}\n" +
 	"\fDeferredPlan\x124\n" +
 	"\n" +
 	"depends_on\x18\x01 \x03(\v2\x15.volley.v1.DependencyR\tdependsOn\x12&\n" +
@@ -7218,7 +7238,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x11ExplainJobRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05brief\x18\x02 \x01(\bR\x05brief\x12\x17\n" +
-	"\x06stacks\x18\xdc\v \x01(\bR\x06stacks\"\x87\x06\n" +
+	"\x06stacks\x18\xdc\v \x01(\bR\x06stacks\"\xa9\x06\n" +
 	"\x12ExplainJobResponse\x12)\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\x12'\n" +
 	"\x04tier\x18\x02 \x01(\x0e2\x13.volley.v1.WaitTierR\x04tier\x12\x16\n" +
@@ -7238,7 +7258,9 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x05reads\x18\xe2\x04 \x01(\v2\x10.volley.v1.ReadsR\x05reads\x123\n" +
 	"\n" +
 	"node_facts\x18\xe4\x05 \x03(\v2\x13.volley.v1.NodeFactR\tnodeFacts\x12/\n" +
-	"\bwarnings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingR\bwarnings\"d\n" +
+	"\bwarnings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingR\bwarnings\x12 \n" +
+	"\vfound_kinds\x18\xcd\b \x03(\tR\n" +
+	"foundKinds\"d\n" +
 	"\vMachineWait\x12\x12\n" +
 	"\x04pool\x18\x01 \x01(\tR\x04pool\x12-\n" +
 	"\x05cause\x18\x02 \x01(\x0e2\x17.volley.v1.MachineCauseR\x05cause\x12\x12\n" +

@@ -6338,7 +6338,10 @@ type Job struct {
 	// All that is known to be wrong with it, the gravest first, without what its
 	// rules ignore. A flow has those of its steps too. Complete in GetFlow, and in
 	// DescribeJobs of one job without `brief`; elsewhere it may lack those of tasks.
-	Warnings      []*Finding `protobuf:"bytes,1100,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []*Finding `protobuf:"bytes,1100,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// For decisions: the kinds of `warnings`, and of the findings that it leaves out,
+	// sorted. If there are none and a text field has a warning, the coordinator is older.
+	FoundKinds    []string `protobuf:"bytes,1101,rep,name=found_kinds,json=foundKinds,proto3" json:"found_kinds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6779,6 +6782,13 @@ func (x *Job) GetWarnings() []*Finding {
 	return nil
 }
 
+func (x *Job) GetFoundKinds() []string {
+	if x != nil {
+		return x.FoundKinds
+	}
+	return nil
+}
+
 // RecordCounts counts the records of a map.
 type RecordCounts struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -7131,7 +7141,9 @@ type Attempt struct {
 	// DescribeJobs with `brief`.
 	Address string `protobuf:"bytes,380,opt,name=address,proto3" json:"address,omitempty"`
 	// What `reason` warns of, and what else its worker has found.
-	Warnings      []*Finding `protobuf:"bytes,1100,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []*Finding `protobuf:"bytes,1100,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// As in Job.
+	FoundKinds    []string `protobuf:"bytes,1101,rep,name=found_kinds,json=foundKinds,proto3" json:"found_kinds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7260,6 +7272,13 @@ func (x *Attempt) GetAddress() string {
 func (x *Attempt) GetWarnings() []*Finding {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *Attempt) GetFoundKinds() []string {
+	if x != nil {
+		return x.FoundKinds
 	}
 	return nil
 }
@@ -8627,7 +8646,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\astopped\x18\x82\x01 \x01(\x04R\astopped\"M\n" +
 	"\tSuccessor\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12)\n" +
-	"\x05state\x18\x02 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\"\xbf\x10\n" +
+	"\x05state\x18\x02 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\"\xe1\x10\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -8698,7 +8717,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x05waits\x18\xfe\x03 \x03(\v2\x0f.volley.v1.WaitR\x05waits\x12-\n" +
 	"\asilence\x18\xdc\v \x01(\v2\x12.volley.v1.SilenceR\asilence\x12\"\n" +
 	"\funix_account\x18\xfe5 \x01(\tR\vunixAccount\x12/\n" +
-	"\bwarnings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingR\bwarnings\"\xc0\x01\n" +
+	"\bwarnings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingR\bwarnings\x12 \n" +
+	"\vfound_kinds\x18\xcd\b \x03(\tR\n" +
+	"foundKinds\"\xc0\x01\n" +
 	"\fRecordCounts\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
 	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x12\n" +
@@ -8724,7 +8745,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value\x12\x1b\n" +
 	"\x06params\x18\x03 \x01(\tH\x00R\x06params\x88\x01\x01B\t\n" +
-	"\a_params\"\xd3\x03\n" +
+	"\a_params\"\xf5\x03\n" +
 	"\aAttempt\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\rR\aattempt\x12\x1d\n" +
 	"\n" +
@@ -8743,7 +8764,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"no_workdir\x18\f \x01(\tR\tnoWorkdir\x12\x19\n" +
 	"\aaddress\x18\xfc\x02 \x01(\tR\aaddress\x12/\n" +
-	"\bwarnings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingR\bwarningsB\f\n" +
+	"\bwarnings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingR\bwarnings\x12 \n" +
+	"\vfound_kinds\x18\xcd\b \x03(\tR\n" +
+	"foundKindsB\f\n" +
 	"\n" +
 	"_exit_code\"\xc2\x03\n" +
 	"\bGpuUsage\x12\x18\n" +

@@ -5852,6 +5852,13 @@ type SnapshotJob struct {
 	Bill       *SnapshotBill  `protobuf:"bytes,720,opt,name=bill,proto3" json:"bill,omitempty"`
 	// It waits for another run of its schedule to end.
 	HeldByOverlap bool `protobuf:"varint,810,opt,name=held_by_overlap,json=heldByOverlap,proto3" json:"held_by_overlap,omitempty"`
+	// The distinct findings of its attempts.
+	Findings []*v1.Finding `protobuf:"bytes,1100,rep,name=findings,proto3" json:"findings,omitempty"`
+	// For each pair of `reasons`, positions in `findings`, of two bytes each, the low
+	// one first. Empty if there are no findings.
+	ReasonFindings [][]byte `protobuf:"bytes,1101,rep,name=reason_findings,json=reasonFindings,proto3" json:"reason_findings,omitempty"`
+	// The finding for which its rules have failed it.
+	FatalWarning  *v1.Finding `protobuf:"bytes,1102,opt,name=fatal_warning,json=fatalWarning,proto3" json:"fatal_warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6367,6 +6374,27 @@ func (x *SnapshotJob) GetHeldByOverlap() bool {
 		return x.HeldByOverlap
 	}
 	return false
+}
+
+func (x *SnapshotJob) GetFindings() []*v1.Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
+func (x *SnapshotJob) GetReasonFindings() [][]byte {
+	if x != nil {
+		return x.ReasonFindings
+	}
+	return nil
+}
+
+func (x *SnapshotJob) GetFatalWarning() *v1.Finding {
+	if x != nil {
+		return x.FatalWarning
+	}
+	return nil
 }
 
 // SnapshotCancelReasons has the reasons of tasks that are not the job's
@@ -7531,7 +7559,7 @@ var File_volley_journal_v1_journal_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
-	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/flow.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/launch.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a volley/journal/v1/schedule.proto\x1a\x1dvolley/journal/v1/usage.proto\x1a\x13volley/v1/aws.proto\x1a\x14volley/v1/bill.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/launch.proto\x1a\x15volley/v1/limit.proto\x1a\x19volley/v1/node_fact.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x18volley/v1/schedule.proto\x1a\x15volley/v1/share.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x13volley/v1/tag.proto\x1a\x1cvolley/v1/unix_account.proto\x1a\x14volley/v1/wait.proto\x1a\x16volley/v1/worker.proto\"U\n" +
+	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/flow.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/launch.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a volley/journal/v1/schedule.proto\x1a\x1dvolley/journal/v1/usage.proto\x1a\x13volley/v1/aws.proto\x1a\x14volley/v1/bill.proto\x1a\x1avolley/v1/definition.proto\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/launch.proto\x1a\x15volley/v1/limit.proto\x1a\x19volley/v1/node_fact.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x18volley/v1/schedule.proto\x1a\x15volley/v1/share.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x13volley/v1/tag.proto\x1a\x1cvolley/v1/unix_account.proto\x1a\x14volley/v1/wait.proto\x1a\x16volley/v1/worker.proto\"U\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
 	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\x92#\n" +
@@ -8005,7 +8033,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1a\n" +
 	"\bstopping\x18\x04 \x01(\bR\bstopping\x12\x1b\n" +
 	"\tpassed_ms\x18\x05 \x01(\x03R\bpassedMsB\x0e\n" +
-	"\f_deadline_ms\"\x80\x14\n" +
+	"\f_deadline_ms\"\xa7\x15\n" +
 	"\vSnapshotJob\x12$\n" +
 	"\n" +
 	"companions\x18x \x03(\x04B\x04\x80\xd3\x18\bR\n" +
@@ -8096,7 +8124,10 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"stageTimes\x12:\n" +
 	"\x04bill\x18\xd0\x05 \x01(\v2\x1f.volley.journal.v1.SnapshotBillB\x04\x80\xd3\x18\n" +
 	"R\x04bill\x12-\n" +
-	"\x0fheld_by_overlap\x18\xaa\x06 \x01(\bB\x04\x80\xd3\x18\tR\rheldByOverlap\"\x95\x01\n" +
+	"\x0fheld_by_overlap\x18\xaa\x06 \x01(\bB\x04\x80\xd3\x18\tR\rheldByOverlap\x125\n" +
+	"\bfindings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingB\x04\x80\xd3\x18\vR\bfindings\x12.\n" +
+	"\x0freason_findings\x18\xcd\b \x03(\fB\x04\x80\xd3\x18\vR\x0ereasonFindings\x12>\n" +
+	"\rfatal_warning\x18\xce\b \x01(\v2\x12.volley.v1.FindingB\x04\x80\xd3\x18\vR\ffatalWarning\"\x95\x01\n" +
 	"\x15SnapshotCancelReasons\x12\x1a\n" +
 	"\x05tasks\x18\x01 \x03(\x04B\x04\x80\xd3\x18\aR\x05tasks\x12\x1e\n" +
 	"\areasons\x18\x02 \x03(\tB\x04\x80\xd3\x18\aR\areasons\x12\x1a\n" +
@@ -8361,10 +8392,11 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*v1.Reads)(nil),              // 124: volley.v1.Reads
 	(*v1.NodeFact)(nil),           // 125: volley.v1.NodeFact
 	(*v1.StageTimes)(nil),         // 126: volley.v1.StageTimes
-	(*SnapshotGrowth)(nil),        // 127: volley.journal.v1.SnapshotGrowth
-	(*SnapshotTaskMetrics)(nil),   // 128: volley.journal.v1.SnapshotTaskMetrics
-	(*v1.LimitBill)(nil),          // 129: volley.v1.LimitBill
-	(*v1.Bill)(nil),               // 130: volley.v1.Bill
+	(*v1.Finding)(nil),            // 127: volley.v1.Finding
+	(*SnapshotGrowth)(nil),        // 128: volley.journal.v1.SnapshotGrowth
+	(*SnapshotTaskMetrics)(nil),   // 129: volley.journal.v1.SnapshotTaskMetrics
+	(*v1.LimitBill)(nil),          // 130: volley.v1.LimitBill
+	(*v1.Bill)(nil),               // 131: volley.v1.Bill
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	2,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
@@ -8516,18 +8548,20 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	125, // 146: volley.journal.v1.SnapshotJob.node_facts:type_name -> volley.v1.NodeFact
 	126, // 147: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
 	67,  // 148: volley.journal.v1.SnapshotJob.bill:type_name -> volley.journal.v1.SnapshotBill
-	127, // 149: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
-	62,  // 150: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	128, // 151: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
-	64,  // 152: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	64,  // 153: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	129, // 154: volley.journal.v1.SnapshotBill.limits:type_name -> volley.v1.LimitBill
-	130, // 155: volley.journal.v1.SnapshotBill.before_run:type_name -> volley.v1.Bill
-	156, // [156:156] is the sub-list for method output_type
-	156, // [156:156] is the sub-list for method input_type
-	156, // [156:156] is the sub-list for extension type_name
-	156, // [156:156] is the sub-list for extension extendee
-	0,   // [0:156] is the sub-list for field type_name
+	127, // 149: volley.journal.v1.SnapshotJob.findings:type_name -> volley.v1.Finding
+	127, // 150: volley.journal.v1.SnapshotJob.fatal_warning:type_name -> volley.v1.Finding
+	128, // 151: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	62,  // 152: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	129, // 153: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
+	64,  // 154: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	64,  // 155: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	130, // 156: volley.journal.v1.SnapshotBill.limits:type_name -> volley.v1.LimitBill
+	131, // 157: volley.journal.v1.SnapshotBill.before_run:type_name -> volley.v1.Bill
+	158, // [158:158] is the sub-list for method output_type
+	158, // [158:158] is the sub-list for method input_type
+	158, // [158:158] is the sub-list for extension type_name
+	158, // [158:158] is the sub-list for extension extendee
+	0,   // [0:158] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }

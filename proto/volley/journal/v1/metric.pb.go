@@ -231,7 +231,9 @@ type RereadResult struct {
 	// An encoded MetricHistory, of all attempts. Unset: it stays as it is.
 	History []byte `protobuf:"bytes,2,opt,name=history,proto3,oneof" json:"history,omitempty"`
 	// All warnings about the result.
-	Remark        string `protobuf:"bytes,3,opt,name=remark,proto3" json:"remark,omitempty"`
+	Remark string `protobuf:"bytes,3,opt,name=remark,proto3" json:"remark,omitempty"`
+	// What `remark` says, as values, and what else was found.
+	Findings      []*v1.Finding `protobuf:"bytes,4,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -287,11 +289,18 @@ func (x *RereadResult) GetRemark() string {
 	return ""
 }
 
+func (x *RereadResult) GetFindings() []*v1.Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
 var File_volley_journal_v1_metric_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_metric_proto_rawDesc = "" +
 	"\n" +
-	"\x1evolley/journal/v1/metric.proto\x12\x11volley.journal.v1\x1a\x16volley/v1/format.proto\x1a\x16volley/v1/metric.proto\"\x84\x01\n" +
+	"\x1evolley/journal/v1/metric.proto\x12\x11volley.journal.v1\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x16volley/v1/metric.proto\"\x84\x01\n" +
 	"\tStopEarly\x12\x1f\n" +
 	"\blease_id\x18\x01 \x01(\x04B\x04\x80\xd3\x18\bR\aleaseId\x12\x1a\n" +
 	"\x05index\x18\x02 \x01(\x04B\x04\x80\xd3\x18\bR\x05index\x12:\n" +
@@ -307,11 +316,12 @@ const file_volley_journal_v1_metric_proto_rawDesc = "" +
 	"\x04held\x18\x02 \x01(\fB\x04\x80\xd3\x18\bR\x04held\x12\x1c\n" +
 	"\x06digest\x18\x03 \x01(\fB\x04\x80\xd3\x18\bR\x06digest\x12\x1c\n" +
 	"\x06offset\x18\x04 \x01(\x04B\x04\x80\xd3\x18\bR\x06offset\x12\x1c\n" +
-	"\x06length\x18\x05 \x01(\x04B\x04\x80\xd3\x18\bR\x06length\"{\n" +
+	"\x06length\x18\x05 \x01(\x04B\x04\x80\xd3\x18\bR\x06length\"\xb1\x01\n" +
 	"\fRereadResult\x12\x1c\n" +
 	"\x06output\x18\x01 \x01(\fB\x04\x80\xd3\x18\tR\x06output\x12#\n" +
 	"\ahistory\x18\x02 \x01(\fB\x04\x80\xd3\x18\tH\x00R\ahistory\x88\x01\x01\x12\x1c\n" +
-	"\x06remark\x18\x03 \x01(\tB\x04\x80\xd3\x18\tR\x06remarkB\n" +
+	"\x06remark\x18\x03 \x01(\tB\x04\x80\xd3\x18\tR\x06remark\x124\n" +
+	"\bfindings\x18\x04 \x03(\v2\x12.volley.v1.FindingB\x04\x80\xd3\x18\vR\bfindingsB\n" +
 	"\n" +
 	"\b_historyBBZ@github.com/volley-batch/volley/proto/volley/journal/v1;journalv1b\x06proto3"
 
@@ -334,16 +344,18 @@ var file_volley_journal_v1_metric_proto_goTypes = []any{
 	(*SnapshotHistoryPart)(nil), // 2: volley.journal.v1.SnapshotHistoryPart
 	(*RereadResult)(nil),        // 3: volley.journal.v1.RereadResult
 	(*v1.EarlyStop)(nil),        // 4: volley.v1.EarlyStop
+	(*v1.Finding)(nil),          // 5: volley.v1.Finding
 }
 var file_volley_journal_v1_metric_proto_depIdxs = []int32{
 	4, // 0: volley.journal.v1.StopEarly.comparison:type_name -> volley.v1.EarlyStop
 	2, // 1: volley.journal.v1.SnapshotTaskMetrics.parts:type_name -> volley.journal.v1.SnapshotHistoryPart
 	4, // 2: volley.journal.v1.SnapshotTaskMetrics.stop:type_name -> volley.v1.EarlyStop
-	3, // [3:3] is the sub-list for method output_type
-	3, // [3:3] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	5, // 3: volley.journal.v1.RereadResult.findings:type_name -> volley.v1.Finding
+	4, // [4:4] is the sub-list for method output_type
+	4, // [4:4] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_metric_proto_init() }

@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package finding
+
+const topicBills Topic = "Requests and bills"
+
+// The kinds that come from a job's bill. Their subject is the name of a limit.
+var (
+	BudgetUnused = define(topicBills, &Kind{
+		Name:          "budget-unused",
+		Severity:      Critical,
+		Meaning:       "The job has a budget, but its tasks have used no limit, so nothing was counted.",
+		Remedy:        "name the API's host in `proxy`",
+		CommandRemedy: "name the API's host with `--set 'proxy={HOST: LIMIT}'`",
+		PythonRemedy:  "name the API's host in proxy=",
+		Separator:     ": ",
+	})
+	HTTPSEscapedLimit = define(topicBills, &Kind{
+		Name:          "https-escaped-limit",
+		Severity:      Critical,
+		Meaning:       "The proxy could count only HTTPS connections, and not the requests in them.",
+		Remedy:        "name the host in the job, as in `proxy: {HOST: <subject>}`",
+		CommandRemedy: "name the host, as in `--set 'proxy={HOST: <subject>}'`",
+		PythonRemedy:  "name the host, as in proxy={HOST: \"<subject>\"}",
+		Separator:     ": ",
+	})
+	ProxyUnused = define(topicBills, &Kind{
+		Name:      "proxy-unused",
+		Severity:  Critical,
+		Meaning:   "No request went through the proxy that the job asks for.",
+		Remedy:    "check the hosts in `proxy`, and that the client obeys $HTTPS_PROXY",
+		Separator: ": ",
+	})
+	ProxyNotTrusted = define(topicBills, &Kind{
+		Name:      "proxy-not-trusted",
+		Severity:  Warning,
+		Meaning:   "A client broke off connections to the proxy, probably over the job's certificate.",
+		Remedy:    "have it trust the file $SSL_CERT_FILE",
+		Separator: ": ",
+	})
+	RequestGaveUp = define(topicBills, &Kind{
+		Name:      "request-gave-up",
+		Severity:  Warning,
+		Meaning:   "A client gave up while its request waited for a limit.",
+		Remedy:    "give the client a longer timeout, or send fewer requests at once",
+		Separator: ": ",
+	})
+	RequestRefused = define(topicBills, &Kind{
+		Name:     "request-refused",
+		Severity: Warning,
+		Meaning:  "A server has refused a request of a job in which tasks or records have failed.",
+	})
+	UsageEstimated = define(topicBills, &Kind{
+		Name:      "usage-estimated",
+		Severity:  Warning,
+		Meaning:   "Answers reported no usage, so the bill has an estimate.",
+		Remedy:    "ask for usage if the API can, as with stream_options.include_usage",
+		Separator: ": ",
+	})
+	ModelWithoutPrice = define(topicBills, &Kind{
+		Name:      "model-without-price",
+		Severity:  Critical,
+		Meaning:   "The cost and any budget of money leave out a model that has no price.",
+		Remedy:    "add it with `volley limit set <subject> --price`",
+		Separator: ": ",
+	})
+	AnswersNotKept = define(topicBills, &Kind{
+		Name:      "answers-not-kept",
+		Severity:  Critical,
+		Meaning:   "Answers could not be kept, and would be paid for again.",
+		Remedy:    "see `volley du`",
+		Separator: ": ",
+	})
+	AnswersWorthKeeping = define(topicBills, &Kind{
+		Name:      "answers-worth-keeping",
+		Severity:  Info,
+		Meaning:   "The limit could keep answers, so that they are not paid for again.",
+		Remedy:    "`volley limit set <subject> --keep-answers` keeps future ones",
+		Separator: ": ",
+	})
+	CallsPaidTwice = define(topicBills, &Kind{
+		Name:      "calls-paid-twice",
+		Severity:  Critical,
+		Meaning:   "The search for a bad record has repeated calls that cost money.",
+		Remedy:    "catch the error and report it for its record, or name a POST that only reads in the limit's --answer-path",
+		Separator: ": ",
+	})
+	RecordsNotRetried = define(topicBills, &Kind{
+		Name:      "records-not-retried",
+		Severity:  Warning,
+		Meaning:   "Records that failed together were not tried apart, since that would pay for their calls twice.",
+		Remedy:    "catch the error and report it for its record, or name a POST that only reads in the limit's --answer-path",
+		Separator: ": ",
+	})
+)

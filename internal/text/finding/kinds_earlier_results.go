@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package finding
+
+const topicEarlierResults Topic = "Earlier results"
+
+// The kinds that come from comparing a job with earlier ones.
+var (
+	InputInDoubt = define(topicEarlierResults, &Kind{
+		Name:          "input-in-doubt",
+		Severity:      Critical,
+		Meaning:       "A file has changed that was opened while the earlier job ran, perhaps by its tasks. The results are reused.",
+		Remedy:        "if tasks read it, add `reuse: {watch: [<quoted_path>]}`",
+		CommandRemedy: "if tasks read it, add `--set 'reuse.watch=[<quoted_path>]'`",
+		PythonRemedy:  "if tasks read it, pass reuse={\"watch\": [<quoted_path>]}",
+	})
+	CountsAsOutput = define(topicEarlierResults, &Kind{
+		Name:          "counts-as-output",
+		Severity:      Info,
+		Meaning:       "A path is taken for an output of the job, so a change to it repeats nothing.",
+		Remedy:        "if tasks read it, add `reuse: {watch: [<quoted_path>]}`",
+		CommandRemedy: "if tasks read it, add `--set 'reuse.watch=[<quoted_path>]'`",
+		PythonRemedy:  "if tasks read it, pass reuse={\"watch\": [<quoted_path>]}",
+	})
+	ChangedWhileRunning = define(topicEarlierResults, &Kind{
+		Name:          "changed-while-running",
+		Severity:      Info,
+		Meaning:       "A path changed while the earlier job ran. If the job writes it, every run repeats all tasks.",
+		Remedy:        "if the job itself writes it, add `reuse: {ignore: [<quoted_path>]}`",
+		CommandRemedy: "if the job itself writes it, add `--set 'reuse.ignore=[<quoted_path>]'`",
+		PythonRemedy:  "if the job itself writes it, pass reuse={\"ignore\": [<quoted_path>]}",
+	})
+	WrittenFileGone = define(topicEarlierResults, &Kind{
+		Name:         "written-file-gone",
+		Severity:     Info,
+		Meaning:      "A file that the job wrote is gone, and its tasks do not run again for that.",
+		Remedy:       "--fresh runs the job again",
+		PythonRemedy: "fresh=True runs the job again",
+		Separator:    ": ",
+	})
+	OutputsMaybeOverwritten = define(topicEarlierResults, &Kind{
+		Name:         "outputs-maybe-overwritten",
+		Severity:     Info,
+		Meaning:      "A later job with other values has used the same folder as the results that are reused.",
+		Remedy:       "if their files have the same names, use --fresh",
+		PythonRemedy: "if their files have the same names, use fresh=True",
+	})
+	OutputsNotChecked = define(topicEarlierResults, &Kind{
+		Name:        "outputs-not-checked",
+		Severity:    Info,
+		Meaning:     "Results are reused although it could not be checked that their outputs still exist.",
+		Edition2027: Ignore,
+	})
+	ListedFileRemoved = define(topicEarlierResults, &Kind{
+		Name:         "listed-file-removed",
+		Severity:     Info,
+		Meaning:      "A file such as an editor's backup was removed from a folder that tasks list, which repeats nothing.",
+		Remedy:       "if tasks took it for data, use --fresh",
+		PythonRemedy: "if tasks took it for data, use fresh=True",
+	})
+	ChangeMayCount = define(topicEarlierResults, &Kind{
+		Name:     "change-may-count",
+		Severity: Info,
+		Meaning:  "A file has changed that the unfinished tasks of an earlier job may yet read.",
+	})
+	PackagesNotCompared = define(topicEarlierResults, &Kind{
+		Name:         "packages-not-compared",
+		Severity:     Warning,
+		Meaning:      "Results are reused although the Python packages that made them could not be compared with today's.",
+		Remedy:       "if you also removed a package, use --fresh",
+		PythonRemedy: "if you also removed a package, use fresh=True",
+	})
+	NodeCheckPending = define(topicEarlierResults, &Kind{
+		Name:        "node-check-pending",
+		Severity:    Info,
+		Meaning:     "A node will check its data and packages before earlier results are reused.",
+		Edition2027: Ignore,
+	})
+	NodesNotChecked = define(topicEarlierResults, &Kind{
+		Name:         "nodes-not-checked",
+		Severity:     Info,
+		Meaning:      "Results are reused without a check of the data and packages on the nodes.",
+		Remedy:       "after a change there, use --fresh",
+		PythonRemedy: "after a change there, use fresh=True",
+		Separator:    ": ",
+	})
+	NameOfOtherProject = define(topicEarlierResults, &Kind{
+		Name:         "name-of-other-project",
+		Severity:     Info,
+		Meaning:      "The earlier job of this name belongs to another project, so its results are not reused.",
+		Remedy:       "if this one is a copy of it, --accept takes its results",
+		PythonRemedy: "if this one is a copy of it, accept=True takes its results",
+	})
+	AcceptIgnored = define(topicEarlierResults, &Kind{
+		Name:     "accept-ignored",
+		Severity: Info,
+		Meaning:  "Changes cannot be accepted while a job that this one depends on has not succeeded.",
+	})
+	NoPointsLeft = define(topicEarlierResults, &Kind{
+		Name:         "no-points-left",
+		Severity:     Info,
+		Meaning:      "An adaptive sweep has changed, but earlier jobs have drawn all its points.",
+		Remedy:       "raise sweep.points to search on, or use --fresh",
+		PythonRemedy: "raise sweep.points to search on, or use fresh=True",
+		Separator:    ": ",
+	})
+	CurvesOfOldMetric = define(topicEarlierResults, &Kind{
+		Name:      "curves-of-old-metric",
+		Severity:  Info,
+		Meaning:   "Tasks that resume from an earlier job keep the curves of its metric up to their checkpoints.",
+		Remedy:    "when they have ended, run the job once more, which only applies the new metric to their earlier logs and files",
+		Separator: ": ",
+	})
+	RowsOfUnknownRecords = define(topicEarlierResults, &Kind{
+		Name:     "rows-of-unknown-records",
+		Severity: Critical,
+		Meaning:  "A table does not say which records some of its rows came from, so they are set aside.",
+	})
+	TableStillWritten = define(topicEarlierResults, &Kind{
+		Name:      "table-still-written",
+		Severity:  Info,
+		Meaning:   "Another job still writes the table that this job will replace or add to.",
+		Remedy:    "`volley cancel <job>` ends it",
+		Separator: ": ",
+	})
+	LiveJobKeepsSetting = define(topicEarlierResults, &Kind{
+		Name:     "live-job-keeps-setting",
+		Severity: Warning,
+		Meaning:  "The run joins a job that has not ended, which keeps the credentials or variables of its own submit.",
+		Remedy:   "to replace that, `volley cancel <job>` and run again",
+	})
+)
