@@ -3518,6 +3518,9 @@ type ListResultsRequest struct {
 	// With RESULT_ORDER_METRIC and Metric.per: `limit` holds for each combination
 	// of values.
 	LimitPerValue bool `protobuf:"varint,1021,opt,name=limit_per_value,json=limitPerValue,proto3" json:"limit_per_value,omitempty"`
+	// For tasks in the order of their indexes: those without outputs are left out.
+	// Coordinators before format 11 list them too.
+	OnlyWithFiles bool `protobuf:"varint,1150,opt,name=only_with_files,json=onlyWithFiles,proto3" json:"only_with_files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3632,6 +3635,13 @@ func (x *ListResultsRequest) GetWithScoreStep() bool {
 func (x *ListResultsRequest) GetLimitPerValue() bool {
 	if x != nil {
 		return x.LimitPerValue
+	}
+	return false
+}
+
+func (x *ListResultsRequest) GetOnlyWithFiles() bool {
+	if x != nil {
+		return x.OnlyWithFiles
 	}
 	return false
 }
@@ -7216,7 +7226,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x04data\x18\x04 \x01(\fR\x04data\x12\x1d\n" +
 	"\n" +
 	"error_code\x18\x05 \x01(\x05R\terrorCode\x12\x14\n" +
-	"\x05error\x18\x06 \x01(\tR\x05error\"\xc4\x03\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\"\xed\x03\n" +
 	"\x12ListResultsRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12+\n" +
 	"\x06states\x18\x02 \x03(\x0e2\x13.volley.v1.JobStateR\x06states\x12,\n" +
@@ -7230,7 +7240,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"firstIndex\x12.\n" +
 	"\x13one_per_score_group\x18\x88\x04 \x01(\bR\x10onePerScoreGroup\x12'\n" +
 	"\x0fwith_score_step\x18\xfc\a \x01(\bR\rwithScoreStep\x12'\n" +
-	"\x0flimit_per_value\x18\xfd\a \x01(\bR\rlimitPerValue\"p\n" +
+	"\x0flimit_per_value\x18\xfd\a \x01(\bR\rlimitPerValue\x12'\n" +
+	"\x0fonly_with_files\x18\xfe\b \x01(\bR\ronlyWithFiles\"p\n" +
 	"\x13ListResultsResponse\x12$\n" +
 	"\x04rows\x18\x01 \x03(\v2\x10.volley.v1.ChildR\x04rows\x12\x16\n" +
 	"\x06ranked\x18\x02 \x01(\x04R\x06ranked\x12\x1b\n" +

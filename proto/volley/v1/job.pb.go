@@ -917,7 +917,10 @@ type JobSpec struct {
 	// of a point.
 	Findings []*Finding `protobuf:"bytes,1100,rep,name=findings,proto3" json:"findings,omitempty"`
 	// Not part of the identity of a point. Unset: each kind has its usual severity.
-	WarningRules  *WarningRules `protobuf:"bytes,1101,opt,name=warning_rules,json=warningRules,proto3" json:"warning_rules,omitempty"`
+	WarningRules *WarningRules `protobuf:"bytes,1101,opt,name=warning_rules,json=warningRules,proto3" json:"warning_rules,omitempty"`
+	// The new and changed files in a task's copy of the project are outputs of that
+	// task, beside those that `outputs` names. Not part of the identity of a point.
+	KeepsWritten  bool `protobuf:"varint,1150,opt,name=keeps_written,json=keepsWritten,proto3" json:"keeps_written,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1517,6 +1520,13 @@ func (x *JobSpec) GetWarningRules() *WarningRules {
 		return x.WarningRules
 	}
 	return nil
+}
+
+func (x *JobSpec) GetKeepsWritten() bool {
+	if x != nil {
+		return x.KeepsWritten
+	}
+	return false
 }
 
 // Flow is several jobs with conditions between them.
@@ -8099,7 +8109,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x14volley/v1/bill.proto\x1a\x18volley/v1/calendar.proto\x1a\x15volley/v1/cause.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xff\x1c\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x14volley/v1/bill.proto\x1a\x18volley/v1/calendar.proto\x1a\x15volley/v1/cause.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xab\x1d\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\vdescription\x18\xa2\a \x01(\tB\x04\x80\xd3\x18\tR\vdescription\x123\n" +
@@ -8210,7 +8220,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x0ewants_new_look\x18\xbd\x05 \x01(\bB\x04\x80\xd3\x18\vR\fwantsNewLook\x12!\n" +
 	"\bwarnings\x18\x84\a \x03(\tB\x04\x80\xd3\x18\tR\bwarnings\x125\n" +
 	"\bfindings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingB\x04\x80\xd3\x18\vR\bfindings\x12C\n" +
-	"\rwarning_rules\x18\xcd\b \x01(\v2\x17.volley.v1.WarningRulesB\x04\x80\xd3\x18\vR\fwarningRulesB\x0f\n" +
+	"\rwarning_rules\x18\xcd\b \x01(\v2\x17.volley.v1.WarningRulesB\x04\x80\xd3\x18\vR\fwarningRules\x12*\n" +
+	"\rkeeps_written\x18\xfe\b \x01(\bB\x04\x80\xd3\x18\vR\fkeepsWrittenB\x0f\n" +
 	"\r_visible_gpus\"\xd7\x02\n" +
 	"\x04Flow\x12/\n" +
 	"\x05steps\x18\x01 \x03(\v2\x13.volley.v1.FlowStepB\x04\x80\xd3\x18\bR\x05steps\x12=\n" +

@@ -26,7 +26,7 @@ const (
 type Outputs struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1 to 64 files, folders or globs below the directory in which a task starts.
-	// Part of the identity of a point.
+	// Part of the identity of a point. With JobSpec.keeps_written there may be none.
 	Files []string `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty"`
 	// Where they are also copied: a path, which may be relative to
 	// JobSpec.submit_dir, or an s3:// URL. Empty: nowhere.
@@ -83,6 +83,7 @@ func (x *Outputs) GetTo() string {
 type OutputFile struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Relative to the directory in which the task started, with forward slashes.
+	// With JobSpec.keeps_written it may begin with "../".
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// In bytes.
 	Size int64 `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`

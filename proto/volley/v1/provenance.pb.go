@@ -76,7 +76,10 @@ type Provenance struct {
 	// Unset: what nodes have is neither recorded nor compared.
 	NodeCheck *NodeCheck `protobuf:"bytes,740,opt,name=node_check,json=nodeCheck,proto3" json:"node_check,omitempty"`
 	// What `version` was computed from. Only shown, so an older program may skip it.
-	VersionParts  []*VersionPart `protobuf:"bytes,1100,rep,name=version_parts,json=versionParts,proto3" json:"version_parts,omitempty"`
+	VersionParts []*VersionPart `protobuf:"bytes,1100,rep,name=version_parts,json=versionParts,proto3" json:"version_parts,omitempty"`
+	// Paths that earlier jobs of this name have recorded, and in which they have
+	// then delivered files. The client leaves those files out, which is no change.
+	Delivered     []string `protobuf:"bytes,1150,rep,name=delivered,proto3" json:"delivered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -247,6 +250,13 @@ func (x *Provenance) GetNodeCheck() *NodeCheck {
 func (x *Provenance) GetVersionParts() []*VersionPart {
 	if x != nil {
 		return x.VersionParts
+	}
+	return nil
+}
+
+func (x *Provenance) GetDelivered() []string {
+	if x != nil {
+		return x.Delivered
 	}
 	return nil
 }
@@ -584,7 +594,7 @@ var File_volley_v1_provenance_proto protoreflect.FileDescriptor
 
 const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\n" +
-	"\x1avolley/v1/provenance.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x19volley/v1/node_fact.proto\x1a\x15volley/v1/reads.proto\"\xe3\x06\n" +
+	"\x1avolley/v1/provenance.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x19volley/v1/node_fact.proto\x1a\x15volley/v1/reads.proto\"\x88\a\n" +
 	"\n" +
 	"Provenance\x12\x1e\n" +
 	"\aproject\x18\x01 \x03(\tB\x04\x80\xd3\x18\bR\aproject\x12\x1c\n" +
@@ -612,7 +622,8 @@ const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\btracking\x18\xe2\x04 \x01(\v2\x17.volley.v1.ReadTrackingB\x04\x80\xd3\x18\tR\btracking\x12:\n" +
 	"\n" +
 	"node_check\x18\xe4\x05 \x01(\v2\x14.volley.v1.NodeCheckB\x04\x80\xd3\x18\tR\tnodeCheck\x12<\n" +
-	"\rversion_parts\x18\xcc\b \x03(\v2\x16.volley.v1.VersionPartR\fversionParts\"9\n" +
+	"\rversion_parts\x18\xcc\b \x03(\v2\x16.volley.v1.VersionPartR\fversionParts\x12#\n" +
+	"\tdelivered\x18\xfe\b \x03(\tB\x04\x80\xd3\x18\vR\tdelivered\"9\n" +
 	"\vVersionPart\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\"\xa4\x03\n" +

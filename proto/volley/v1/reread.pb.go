@@ -37,7 +37,9 @@ type RereadRequest struct {
 	Workdir string `protobuf:"bytes,5,opt,name=workdir,proto3" json:"workdir,omitempty"`
 	// When the attempt has ended, in Unix milliseconds. A newer file in `workdir`
 	// is not the attempt's, and fails the request.
-	EndedMs       int64 `protobuf:"varint,6,opt,name=ended_ms,json=endedMs,proto3" json:"ended_ms,omitempty"`
+	EndedMs int64 `protobuf:"varint,6,opt,name=ended_ms,json=endedMs,proto3" json:"ended_ms,omitempty"`
+	// Also store what JobSpec.keeps_written would have kept.
+	Written       bool `protobuf:"varint,1150,opt,name=written,proto3" json:"written,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -114,6 +116,13 @@ func (x *RereadRequest) GetEndedMs() int64 {
 	return 0
 }
 
+func (x *RereadRequest) GetWritten() bool {
+	if x != nil {
+		return x.Written
+	}
+	return false
+}
+
 // RereadOutput is an entry of Outputs.files with its placeholders filled in.
 type RereadOutput struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -187,7 +196,9 @@ type RereadResponse struct {
 	// Why the request has failed, for users. Nothing else is set then.
 	Failure string `protobuf:"bytes,4,opt,name=failure,proto3" json:"failure,omitempty"`
 	// What `remark` says, as values. Older workers leave it empty.
-	Findings      []*Finding `protobuf:"bytes,1100,rep,name=findings,proto3" json:"findings,omitempty"`
+	Findings []*Finding `protobuf:"bytes,1100,rep,name=findings,proto3" json:"findings,omitempty"`
+	// The worker has heeded RereadRequest.written.
+	KnowsWritten  bool `protobuf:"varint,1150,opt,name=knows_written,json=knowsWritten,proto3" json:"knows_written,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -257,11 +268,18 @@ func (x *RereadResponse) GetFindings() []*Finding {
 	return nil
 }
 
+func (x *RereadResponse) GetKnowsWritten() bool {
+	if x != nil {
+		return x.KnowsWritten
+	}
+	return false
+}
+
 var File_volley_v1_reread_proto protoreflect.FileDescriptor
 
 const file_volley_v1_reread_proto_rawDesc = "" +
 	"\n" +
-	"\x16volley/v1/reread.proto\x12\tvolley.v1\x1a\x17volley/v1/finding.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/output.proto\"\xe4\x01\n" +
+	"\x16volley/v1/reread.proto\x12\tvolley.v1\x1a\x17volley/v1/finding.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/output.proto\"\xff\x01\n" +
 	"\rRereadRequest\x12)\n" +
 	"\x06metric\x18\x01 \x01(\v2\x11.volley.v1.MetricR\x06metric\x121\n" +
 	"\aoutputs\x18\x02 \x03(\v2\x17.volley.v1.RereadOutputR\aoutputs\x12\x1d\n" +
@@ -269,17 +287,19 @@ const file_volley_v1_reread_proto_rawDesc = "" +
 	"check_only\x18\x03 \x01(\bR\tcheckOnly\x12!\n" +
 	"\fstart_subdir\x18\x04 \x01(\tR\vstartSubdir\x12\x18\n" +
 	"\aworkdir\x18\x05 \x01(\tR\aworkdir\x12\x19\n" +
-	"\bended_ms\x18\x06 \x01(\x03R\aendedMs\"\\\n" +
+	"\bended_ms\x18\x06 \x01(\x03R\aendedMs\x12\x19\n" +
+	"\awritten\x18\xfe\b \x01(\bR\awritten\"\\\n" +
 	"\fRereadOutput\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
 	"\x04glob\x18\x02 \x01(\tR\x04glob\x12$\n" +
-	"\x0emay_be_missing\x18\x03 \x01(\bR\fmayBeMissing\"\xba\x01\n" +
+	"\x0emay_be_missing\x18\x03 \x01(\bR\fmayBeMissing\"\xe0\x01\n" +
 	"\x0eRereadResponse\x12+\n" +
 	"\x05files\x18\x01 \x03(\v2\x15.volley.v1.OutputFileR\x05files\x12\x18\n" +
 	"\ahistory\x18\x02 \x01(\fR\ahistory\x12\x16\n" +
 	"\x06remark\x18\x03 \x01(\tR\x06remark\x12\x18\n" +
 	"\afailure\x18\x04 \x01(\tR\afailure\x12/\n" +
-	"\bfindings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingR\bfindingsB9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
+	"\bfindings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingR\bfindings\x12$\n" +
+	"\rknows_written\x18\xfe\b \x01(\bR\fknowsWrittenB9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
 
 var (
 	file_volley_v1_reread_proto_rawDescOnce sync.Once
