@@ -48,6 +48,6 @@ func (c *problemCollector) Collect(to chan<- prometheus.Metric) {
 		}
 	}
 	for _, rule := range health.Rules() {
-		to <- prometheus.MustNewConstMetric(problemsDesc, prometheus.GaugeValue, float64(counts[rule.Kind]), rule.Kind, rule.Severity)
+		to <- prometheus.MustNewConstMetric(problemsDesc, prometheus.GaugeValue, float64(counts[rule.Kind.Name]), rule.Kind.Name, rule.Kind.Severity)
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/cluster/health"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -43,14 +44,14 @@ func Cluster(ctx context.Context, c Client, addr, version string) (r Report) {
 	}
 	up := time.Since(time.UnixMilli(info.GetStartedAt())).Truncate(time.Second)
 	if rtt > slowAnswer {
-		r.warn("reach", addr, "check its load, and how long its disk takes to sync (`volley doctor --data` on its machine)", "it takes %s to answer", render.Duration(rtt))
+		r.warn("reach", finding.CoordinatorSlow.New(addr, fmt.Sprintf("it takes %s to answer", render.Duration(rtt))))
 	} else {
 		r.ok("reach", addr, "it answers in %s, and has been up for %s", rtt.Round(10*time.Microsecond), render.Duration(up))
 	}
 	if info.GetVersion() == version {
 		r.ok("version", addr, "%s, the same as this program", info.GetVersion())
 	} else {
-		r.warn("version", addr, "upgrade to the same version", "it is %s, this program is %s", info.GetVersion(), version)
+		r.warn("version", finding.CoordinatorVersionDiffers.New(addr, fmt.Sprintf("it is %s, this program is %s", info.GetVersion(), version)))
 	}
 	checkClockSkew(&r, addr, info.GetTimeMs(), skew, rtt)
 	nodes, err := c.Nodes(ctx)
@@ -74,7 +75,7 @@ func noteMissingList(r *Report, addr string, err error) {
 	if status.Code(err) == codes.Unimplemented {
 		r.ok("problems", addr, "%s: a coordinator of this version does not list its problems", unchecked)
 	} else {
-		r.warn("problems", addr, "run doctor again", "%s: %v", unchecked, err)
+		r.warn("problems", finding.CheckIncomplete.NewWithRemedy(addr, fmt.Sprintf("%s: %v", unchecked, err), "run doctor again"))
 	}
 }
 
@@ -127,10 +128,10 @@ func checkClockSkew(r *Report, addr string, told int64, skew, rtt time.Duration)
 	}
 	// The error is up to half the round trip, plus the timestamp's millisecond.
 	switch kind, text := health.CompareClocks("this one", skew, rtt/2+time.Millisecond); kind {
-	case health.ClockWrong:
-		r.fail("clocks", addr, health.ClockRemedy, "%s", text)
-	case health.ClockSkewed:
-		r.warn("clocks", addr, health.ClockRemedy, "%s", text)
+	case finding.ClockWrong:
+		r.fail("clocks", addr, kind.Remedy, "%s", text)
+	case finding.ClockSkewed:
+		r.warn("clocks", finding.ClockSkewed.New(addr, text))
 	default:
 		r.ok("clocks", addr, "%s", text)
 	}

@@ -3,10 +3,12 @@
 package doctor
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/volley-batch/volley/internal/cluster/health"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -46,7 +48,8 @@ func compareVersions(list []*volleyv1.Coordinator, version string) (r Report) {
 		}
 	}
 	if len(others) > 0 {
-		r.warn("version", "", "upgrade to the same version, the leader last", "this program is %s, others are: %s", version, abbreviateNames(others))
+		r.warn("version", finding.CoordinatorVersionDiffers.NewWithRemedy("", fmt.Sprintf("this program is %s, others are: %s", version, abbreviateNames(others)),
+			"upgrade to the same version, the leader last"))
 	}
 	return r
 }

@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/text/finding"
 )
 
 // Directory checks the data directory of a coordinator or a worker, or the state directory of
@@ -49,8 +51,7 @@ func Directory(ctx context.Context, dir string) (r Report) {
 		checkCommon(ctx, &r, dir)
 		checkWorkerDir(ctx, &r, dir)
 	default:
-		r.warn("directory", dir, "give the server's --data directory; a server creates its files at its first start",
-			"it is neither a coordinator's nor a worker's: it has no journal, node-id or spool")
+		r.warn("directory", finding.DataDirectoryEmpty.New(dir, "it is neither a coordinator's nor a worker's: it has no journal, node-id or spool"))
 	}
 	return r
 }

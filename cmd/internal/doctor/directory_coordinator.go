@@ -17,6 +17,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 )
 
@@ -67,10 +68,10 @@ func checkJournal(r *Report, dir string) {
 	case err != nil:
 		r.fail("journal", dir, "check dmesg for disk errors; then run doctor again", "%v", err)
 	case v.Node == "":
-		r.warn("journal", dir, "start the coordinator: it starts empty", "it has no acknowledged record")
+		r.warn("journal", finding.DataDirectoryEmpty.NewWithRemedy(dir, "it has no acknowledged record", "start the coordinator: it starts empty"))
 	case v.Damaged != nil:
-		r.warn("journal", dir, "start the coordinator, which truncates it; and check dmesg for disk errors",
-			"%v; the snapshot at record %d covers it", v.Damaged, v.Snapshots[0].Index)
+		r.warn("journal", finding.DataDirectoryDamaged.NewWithRemedy(dir, fmt.Sprintf("%v; the snapshot at record %d covers it", v.Damaged, v.Snapshots[0].Index),
+			"start the coordinator, which truncates it; and check dmesg for disk errors"))
 	case v.First == 0:
 		r.ok("journal", dir, "the log of node %q is empty", v.Node)
 	default:
@@ -92,7 +93,8 @@ func checkSnapshots(r *Report, dir string, list []journal.VerifiedSnapshot) {
 		case s.Err != nil && n == 0:
 			r.fail("snapshot", dir, restoreRemedy, "%s: %v", s.ID, s.Err)
 		case s.Err != nil:
-			r.warn("snapshot", dir, "no action needed: the next snapshot replaces it", "the older one %s: %v", s.ID, s.Err)
+			r.warn("snapshot", finding.DataDirectoryDamaged.NewWithRemedy(dir, fmt.Sprintf("the older one %s: %v", s.ID, s.Err),
+				"no action needed: the next snapshot replaces it"))
 		case n == 0:
 			readSnapshot(r, dir, s)
 		}
@@ -137,7 +139,7 @@ func checkBlobs(ctx context.Context, r *Report, dir, remedy string) {
 	good, bad, denied, size := 0, 0, 0, int64(0)
 	for _, e := range entries {
 		if ctx.Err() != nil {
-			r.warn("blobs", dir, "run doctor again", "interrupted after %d of them", good+bad+denied)
+			r.warn("blobs", finding.CheckIncomplete.NewWithRemedy(dir, fmt.Sprintf("interrupted after %d of them", good+bad+denied), "run doctor again"))
 			return
 		}
 		path := filepath.Join(dir, e.Name())

@@ -5,12 +5,14 @@ package doctor
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
 
 	"github.com/volley-batch/volley/internal/sys/dirlock"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/worker/output"
 	"github.com/volley-batch/volley/worker/spool"
@@ -42,8 +44,8 @@ func checkNodeIdentity(r *Report, dir string) {
 	}
 	id, epoch := readTrimmed(filepath.Join(dir, "node-id")), readTrimmed(filepath.Join(dir, "epoch"))
 	if id == "" {
-		r.warn("identity", filepath.Join(dir, "node-id"), "no action needed if the node may join as a new one; otherwise write the id that `volley nodes -o wide` shows into the file",
-			"the file is missing or empty: the next start makes a new node")
+		r.warn("identity", finding.DataDirectoryDamaged.NewWithRemedy(filepath.Join(dir, "node-id"), "the file is missing or empty: the next start makes a new node",
+			"no action needed if the node may join as a new one; otherwise write the id that `volley nodes -o wide` shows into the file"))
 		return
 	}
 	if _, err := strconv.ParseUint(epoch, 10, 64); err != nil {
@@ -61,7 +63,8 @@ func checkSpool(r *Report, dir string, used bool) {
 	case err != nil:
 		r.fail("spool", dir, "run this as the user of the worker; check dmesg for disk errors", "%v", err)
 	case v.Torn > 0 && !used:
-		r.warn("spool", dir, "no action needed: the next start truncates them, and the tasks that they reported run again", "the last %s are torn, as by a power cut", render.Plural(v.Torn, "byte"))
+		r.warn("spool", finding.DataDirectoryDamaged.NewWithRemedy(dir, fmt.Sprintf("the last %s are torn, as by a power cut", render.Plural(v.Torn, "byte")),
+			"no action needed: the next start truncates them, and the tasks that they reported run again"))
 	case v.Pending > 0:
 		r.ok("spool", dir, "%s waiting for the coordinator, %s, all checksums match", render.Plural(v.Pending, "report"), render.Bytes(v.Bytes))
 	default:
@@ -77,7 +80,8 @@ func checkOutput(r *Report, dir string, used bool) {
 	case err != nil:
 		r.fail("output", dir, "run this as the user of the worker", "%v", err)
 	case v.Torn > 0 && !used:
-		r.warn("output", dir, "no action needed: the next start truncates them, and the output that they point to is lost", "the last %s of the index are torn, as by a power cut", render.Plural(v.Torn, "byte"))
+		r.warn("output", finding.DataDirectoryDamaged.NewWithRemedy(dir, fmt.Sprintf("the last %s of the index are torn, as by a power cut", render.Plural(v.Torn, "byte")),
+			"no action needed: the next start truncates them, and the output that they point to is lost"))
 	default:
 		r.ok("output", dir, "output of %s, %s, the index is intact", render.Plural(v.Attempts, "attempt"), render.Bytes(v.Bytes))
 	}

@@ -3,11 +3,13 @@
 package doctor
 
 import (
+	"fmt"
 	"slices"
 	"syscall"
 	"time"
 
 	"github.com/volley-batch/volley/internal/sys/usage"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 )
 
@@ -23,12 +25,16 @@ func checkFreeSpace(r *Report, dir string) {
 		r.fail("space", dir, "check dmesg for disk errors", "%v", err)
 		return
 	}
+	judgeFreeSpace(r, dir, &s)
+}
+
+func judgeFreeSpace(r *Report, dir string, s *syscall.Statfs_t) {
 	free := int64(s.Bavail) * int64(s.Bsize) //nolint:unconvert // the types differ between systems
 	switch {
 	case free < minFreeBytes:
 		r.fail("space", dir, "free some space: the coordinator refuses jobs, and the worker takes no work", "%s free, %s needed", render.Bytes(free), render.Bytes(minFreeBytes))
 	case free < lowFreeBytes:
-		r.warn("space", dir, "free some space before it runs out", "%s are free", render.Bytes(free))
+		r.warn("space", finding.DiskSpaceLow.New(dir, fmt.Sprintf("%s are free", render.Bytes(free))))
 	default:
 		r.ok("space", dir, "%s are free", render.Bytes(free))
 	}
@@ -38,7 +44,8 @@ func checkFreeSpace(r *Report, dir string) {
 	case inodes < minFreeInodes:
 		r.fail("inodes", dir, "remove files that are not needed: the disk has space, but too few free inodes", "%s, %d needed", render.Plural(inodes, "free inode"), minFreeInodes)
 	case inodes < lowFreeInodes:
-		r.warn("inodes", dir, "remove files that are not needed", "%s can be created", render.Plural(inodes, "file"))
+		r.warn("inodes", finding.DiskSpaceLow.NewWithRemedy(dir, fmt.Sprintf("%s can be created", render.Plural(inodes, "file")),
+			"remove files that are not needed"))
 	default:
 		r.ok("inodes", dir, "%s can be created", render.Plural(inodes, "file"))
 	}
@@ -53,14 +60,18 @@ const (
 
 // checkSyncLatency measures fsync, which every change on a coordinator waits for.
 func checkSyncLatency(r *Report, dir string) {
-	switch fs := usage.FileSystem(dir); fs {
+	judgeDisk(r, dir, usage.FileSystem(dir), measureSyncs)
+}
+
+func judgeDisk(r *Report, dir, fs string, measure func(dir string) ([]time.Duration, error)) {
+	switch fs {
 	case "tmpfs", "ramfs":
 		r.fail("disk", dir, "keep the state on a disk", "%s is in memory: a reboot loses everything", fs)
 		return
 	case "nfs", "cifs", "9p", "fuse":
-		r.warn("disk", dir, "keep the state on a local disk: locks and syncs on a network file system are not reliable", "it is on %s", fs)
+		r.warn("disk", finding.StateOnNetworkDisk.New(dir, fmt.Sprintf("it is on %s", fs)))
 	}
-	times, err := measureSyncs(dir)
+	times, err := measure(dir)
 	switch {
 	case err != nil:
 		r.ok("sync", dir, "not measured: %v", err)
@@ -76,7 +87,7 @@ func checkSyncLatency(r *Report, dir string) {
 	case median >= unusableSync:
 		r.fail("sync", dir, remedy, "a sync takes %s, %s at worst", render.Duration(median), render.Duration(worst))
 	case median >= slowSync:
-		r.warn("sync", dir, remedy, "a sync takes %s, %s at worst", render.Duration(median), render.Duration(worst))
+		r.warn("sync", finding.CoordinatorSlow.NewWithRemedy(dir, fmt.Sprintf("a sync takes %s, %s at worst", render.Duration(median), render.Duration(worst)), remedy))
 	default:
 		r.ok("sync", dir, "a sync takes %s, %s at worst", median.Round(10*time.Microsecond), worst.Round(10*time.Microsecond))
 	}

@@ -12,6 +12,7 @@
 // Every check produces a [Finding], even if it passes, so that a passed check can be told from a
 // skipped one. Warnings and failures have a remedy. Fail means that a server would refuse to start,
 // or that data or security are at risk now. Warn means that something works but needs attention.
+// Each warning has a kind of package finding.
 //
 // What is wrong with a cluster is decided by package health. Most of its problems are warnings here, however severe
 // (levelOfKind in problems.go).

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/worker/gpu"
 )
@@ -63,13 +64,15 @@ func (h gpuHost) check(r *Report) {
 	driver := strings.TrimSpace(strings.SplitN(string(b), "\n", 2)[0])
 	switch installed := gpu.CountInstalled(h.root); {
 	case len(devices) == 0 && err != nil && installed > 0:
-		r.warn("gpu", "", "install the NVIDIA driver, or load it (sudo modprobe nvidia)", "%s on the PCI bus and no driver", render.Plural(installed, "NVIDIA GPU"))
+		r.warn("gpu", finding.GPUSetupIncomplete.New("", fmt.Sprintf("%s on the PCI bus and no driver", render.Plural(installed, "NVIDIA GPU"))))
 	case len(devices) == 0 && err != nil:
 		r.ok("gpu", "", "no NVIDIA device")
 	case err != nil:
-		r.warn("gpu", "", "load the driver (sudo modprobe nvidia), or mount its files into the container", "%s and no driver in /proc/driver/nvidia", render.Plural(len(devices), "NVIDIA device"))
+		r.warn("gpu", finding.GPUSetupIncomplete.NewWithRemedy("", fmt.Sprintf("%s and no driver in /proc/driver/nvidia", render.Plural(len(devices), "NVIDIA device")),
+			"load the driver (sudo modprobe nvidia), or mount its files into the container"))
 	case len(devices) == 0:
-		r.warn("gpu", "", "make the device files (sudo nvidia-smi), or pass them into the container", "the driver is loaded, but there is no device: %s", driver)
+		r.warn("gpu", finding.GPUSetupIncomplete.NewWithRemedy("", fmt.Sprintf("the driver is loaded, but there is no device: %s", driver),
+			"make the device files (sudo nvidia-smi), or pass them into the container"))
 	default:
 		r.ok("gpu", "", "%s; %s", render.Plural(len(devices), "NVIDIA device"), driver)
 		h.checkUVM(r) // before nvidia-smi runs, which may load it
@@ -80,7 +83,8 @@ func (h gpuHost) check(r *Report) {
 
 func (h gpuHost) checkUVM(r *Report) {
 	if missing := gpu.MissingUVM(h.root); missing != "" {
-		r.warn("gpu", "nvidia-uvm", gpu.UVMRemedy+", after each boot; in a container, pass /dev/nvidia-uvm in", "%s: CUDA fails in tasks, which cannot load it", missing)
+		r.warn("gpu", finding.GPUSetupIncomplete.NewWithRemedy("nvidia-uvm", fmt.Sprintf("%s: CUDA fails in tasks, which cannot load it", missing),
+			gpu.UVMRemedy+", after each boot; in a container, pass /dev/nvidia-uvm in"))
 		return
 	}
 	r.ok("gpu", "nvidia-uvm", "available")
@@ -93,10 +97,11 @@ func (h gpuHost) checkPersistence(r *Report) {
 	switch off := strings.Count(modes, "Disabled"); {
 	case err != nil:
 		said, _, _ := strings.Cut(strings.TrimSpace(modes), "\n") // it prints its errors to standard output
-		r.warn("gpu", "persistence", "install the driver's nvidia-smi, or mend what it reports", "not known: nvidia-smi: %s", strings.TrimSpace(fmt.Sprint(err, " ", said)))
+		r.warn("gpu", finding.GPUSetupIncomplete.NewWithRemedy("persistence", fmt.Sprintf("not known: nvidia-smi: %s", strings.TrimSpace(fmt.Sprint(err, " ", said))),
+			"install the driver's nvidia-smi, or mend what it reports"))
 	case off > 0:
-		r.warn("gpu", "persistence", "sudo systemctl enable --now nvidia-persistenced && sudo nvidia-smi -pm 1",
-			"off for %s: the driver starts an unused GPU anew for each program, which takes seconds", render.Plural(off, "GPU"))
+		r.warn("gpu", finding.GPUSetupIncomplete.NewWithRemedy("persistence", fmt.Sprintf("off for %s: the driver starts an unused GPU anew for each program, which takes seconds", render.Plural(off, "GPU")),
+			"sudo systemctl enable --now nvidia-persistenced && sudo nvidia-smi -pm 1"))
 	case strings.Contains(modes, "Enabled"):
 		r.ok("gpu", "persistence", "on")
 	default:
@@ -120,11 +125,14 @@ func (h gpuHost) checkContainerToolkit(r *Report) {
 	case !docker && !podman:
 		r.ok("gpu", subject, "not needed without Docker or Podman")
 	case !toolkit && docker:
-		r.warn("gpu", subject, install+forDocker, "not installed: containers that tasks start with Docker have no GPUs")
+		r.warn("gpu", finding.GPUSetupIncomplete.NewWithRemedy(subject, "not installed: containers that tasks start with Docker have no GPUs",
+			install+forDocker))
 	case !toolkit:
-		r.warn("gpu", subject, install+forPodman, "not installed: containers that tasks start with Podman have no GPUs")
+		r.warn("gpu", finding.GPUSetupIncomplete.NewWithRemedy(subject, "not installed: containers that tasks start with Podman have no GPUs",
+			install+forPodman))
 	case podman && len(h.glob("etc/cdi/*nvidia*"))+len(h.glob("var/run/cdi/*nvidia*")) == 0:
-		r.warn("gpu", subject, forPodman, "there is no CDI specification: containers that tasks start with Podman have no GPUs")
+		r.warn("gpu", finding.GPUSetupIncomplete.NewWithRemedy(subject, "there is no CDI specification: containers that tasks start with Podman have no GPUs",
+			forPodman))
 	default:
 		r.ok("gpu", subject, "installed")
 	}

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/volley-batch/volley/internal/text/finding"
 )
 
 func TestGPUs(t *testing.T) {
@@ -57,6 +59,9 @@ func TestGPUs(t *testing.T) {
 			}
 			var r Report
 			h.check(&r)
+			if tt.remedy != "" {
+				wantKind(t, r, finding.GPUSetupIncomplete)
+			}
 			found := slices.ContainsFunc(r, func(f Finding) bool {
 				return strings.Contains(f.Detail, tt.detail) && strings.Contains(f.Remedy, tt.remedy)
 			})

@@ -3,8 +3,10 @@
 package doctor
 
 import (
+	"fmt"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -16,7 +18,7 @@ func UnusableHosts(pools []*volleyv1.PoolInfo, jobOfPool map[string]string) (r R
 		for _, text := range info.GetHostErrors() {
 			if host, why, _ := strings.Cut(text, ": "); job != "" && !isReported[host] {
 				isReported[host] = true
-				r.warn("host", host, "try `ssh "+host+"`, then `volley why "+job+"`", "job %s cannot use it: %s", job, why)
+				r.warn("host", finding.HostUnusable.NewWithRemedy(host, fmt.Sprintf("job %s cannot use it: %s", job, why), "try `ssh "+host+"`, then `volley why "+job+"`"))
 			}
 		}
 	}

@@ -5,6 +5,7 @@ package doctor
 import (
 	"testing"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -22,6 +23,7 @@ func TestOnlyHostsOfUnfinishedJobsAreReported(t *testing.T) {
 
 func TestOtherVersionOnHostIsReported(t *testing.T) {
 	t.Parallel()
+	wantKind(t, MovedVersion("gpu1", "v1", "v2"), finding.CoordinatorVersionDiffers)
 	for theirs, want := range map[string]int{"v0.4.0": 1, "v0.5.0": 0, "": 0} {
 		if r := MovedVersion("gpu1", theirs, "v0.5.0"); len(r) != want {
 			t.Errorf("%q: got %+v", theirs, r)

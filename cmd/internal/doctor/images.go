@@ -3,7 +3,9 @@
 package doctor
 
 import (
-	"github.com/volley-batch/volley/internal/cluster/health"
+	"fmt"
+
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -11,7 +13,7 @@ import (
 // Images reports what a probe of this machine has found about container images.
 func Images(support *volleyv1.ImageSupport) (r Report) {
 	if text := render.ImageRefusal(support); text != "" {
-		r.warn("images", "", health.NoImagesRemedy, "this user %s", text)
+		r.warn("images", finding.NodeWithoutImages.New("", fmt.Sprintf("this user %s", text)))
 	} else {
 		r.ok("images", "", "this user can run tasks in container images")
 	}

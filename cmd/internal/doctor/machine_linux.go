@@ -5,6 +5,7 @@ package doctor
 import (
 	"bufio"
 	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 )
 
@@ -36,8 +38,8 @@ func checkLockedMemory(r *Report, limit uint64) {
 		r.ok("locked memory", "", "unlimited")
 		return
 	}
-	r.warn("locked memory", "", "raise it for the worker: LimitMEMLOCK=infinity of the systemd unit, or memlock in /etc/security/limits.conf",
-		"tasks of a worker that is started from here may lock %d KiB at most; NCCL, UCX and MPI over InfiniBand need it unlimited", limit>>10)
+	r.warn("locked memory", finding.SystemLimitLow.NewWithRemedy("", fmt.Sprintf("tasks of a worker that is started from here may lock %d KiB at most; NCCL, UCX and MPI over InfiniBand need it unlimited", limit>>10),
+		"raise it for the worker: LimitMEMLOCK=infinity of the systemd unit, or memlock in /etc/security/limits.conf"))
 }
 
 // checkClockSync asks the kernel whether its clock is synchronised.
@@ -46,9 +48,10 @@ func checkClockSync(r *Report) {
 	status, err := unix.Adjtimex(&t) // modes 0: reads only
 	switch {
 	case err != nil:
-		r.warn("clock", "", "no action needed", "the kernel does not say whether it is synchronised: %v", err)
+		r.warn("clock", finding.CheckIncomplete.NewWithRemedy("", fmt.Sprintf("the kernel does not say whether it is synchronised: %v", err), "no action needed"))
 	case status == unix.TIME_ERROR || t.Status&unix.STA_UNSYNC != 0:
-		r.warn("clock", "", "run chrony or systemd-timesyncd, here or on the host of the container: certificates and deadlines depend on the clock", "it is not synchronised")
+		r.warn("clock", finding.ClockSkewed.NewWithRemedy("", "it is not synchronised",
+			"run chrony or systemd-timesyncd, here or on the host of the container: certificates and deadlines depend on the clock"))
 	default:
 		r.ok("clock", "", "synchronised, maximum error %s", render.Duration(time.Duration(t.Maxerror)*time.Microsecond))
 	}
@@ -63,7 +66,8 @@ func checkProcessLimit(r *Report) {
 		return
 	}
 	if os.Geteuid() != 0 && l.Max < wantProcesses {
-		r.warn("processes", "", "raise it: LimitNPROC= of the systemd unit, or ulimit -Hu", "the user may have %d at most", l.Max)
+		r.warn("processes", finding.SystemLimitLow.NewWithRemedy("", fmt.Sprintf("the user may have %d at most", l.Max),
+			"raise it: LimitNPROC= of the systemd unit, or ulimit -Hu"))
 		return
 	}
 	r.ok("processes", "", "the limit is high enough")
@@ -78,12 +82,12 @@ func checkCgroups(r *Report, mountinfo, self []byte) {
 			r.ok("cgroup", old, "version 1, writable, with memory")
 			return
 		}
-		r.warn("cgroup", "", remedy, "version 2 is not mounted, and no writable version 1")
+		r.warn("cgroup", finding.TaskIsolationLimited.NewWithRemedy("", "version 2 is not mounted, and no writable version 1", remedy))
 		return
 	}
 	b, err := os.ReadFile(filepath.Join(base, "cgroup.controllers"))
 	if err != nil {
-		r.warn("cgroup", base, remedy, "version 2, %v", err)
+		r.warn("cgroup", finding.TaskIsolationLimited.NewWithRemedy(base, fmt.Sprintf("version 2, %v", err), remedy))
 		return
 	}
 	have := strings.Fields(string(b))
@@ -98,9 +102,9 @@ func checkCgroups(r *Report, mountinfo, self []byte) {
 	case len(missing) > 0 && old != "" && unix.Access(old, unix.W_OK) == nil:
 		r.ok("cgroup", old, "version 1, writable, with memory")
 	case len(missing) > 0:
-		r.warn("cgroup", base, remedy, "version 2 without %s", strings.Join(missing, ", "))
+		r.warn("cgroup", finding.TaskIsolationLimited.NewWithRemedy(base, fmt.Sprintf("version 2 without %s", strings.Join(missing, ", ")), remedy))
 	case unix.Access(base, unix.W_OK) != nil:
-		r.warn("cgroup", base, remedy, "version 2, not writable from here")
+		r.warn("cgroup", finding.TaskIsolationLimited.NewWithRemedy(base, "version 2, not writable from here", remedy))
 	default:
 		r.ok("cgroup", base, "version 2, writable, with %s", strings.Join(have, " "))
 	}
@@ -152,12 +156,14 @@ func cgroup1(mountinfo, self []byte) string {
 // checkKernel checks the kernel features that isolate tasks from the worker and from each other.
 func checkKernel(r *Report) {
 	if _, _, e := unix.RawSyscall(unix.SYS_CLONE3, 0, 0, 0); e != unix.EINVAL {
-		r.warn("kernel", "clone3", "use Linux 5.7 or later, without a seccomp filter that forbids it", "not available (%v): tasks are not put into their cgroup at start", e)
+		r.warn("kernel", finding.TaskIsolationLimited.NewWithRemedy("clone3", fmt.Sprintf("not available (%v): tasks are not put into their cgroup at start", e),
+			"use Linux 5.7 or later, without a seccomp filter that forbids it"))
 	} else {
 		r.ok("kernel", "clone3", "available")
 	}
 	if fd, err := unix.PidfdOpen(os.Getpid(), 0); err != nil {
-		r.warn("kernel", "pidfd", "use Linux 5.3 or later", "not available (%v): processes are identified by pid", err)
+		r.warn("kernel", finding.TaskIsolationLimited.NewWithRemedy("pidfd", fmt.Sprintf("not available (%v): processes are identified by pid", err),
+			"use Linux 5.3 or later"))
 	} else {
 		_ = unix.Close(fd)
 		r.ok("kernel", "pidfd", "available")
@@ -167,9 +173,11 @@ func checkKernel(r *Report) {
 	abi, _, e := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, 0, 0, landlockVersion)
 	switch {
 	case e != 0:
-		r.warn("kernel", "landlock", "use a kernel with Landlock (lsm=landlock,…)", "not available (%v): tasks of one user can signal each other", e)
+		r.warn("kernel", finding.TaskIsolationLimited.NewWithRemedy("landlock", fmt.Sprintf("not available (%v): tasks of one user can signal each other", e),
+			"use a kernel with Landlock (lsm=landlock,…)"))
 	case abi < 6:
-		r.warn("kernel", "landlock", "use Linux 6.12 or later", "version %d: it does not keep tasks of one user from signalling each other", abi)
+		r.warn("kernel", finding.TaskIsolationLimited.NewWithRemedy("landlock", fmt.Sprintf("version %d: it does not keep tasks of one user from signalling each other", abi),
+			"use Linux 6.12 or later"))
 	default:
 		r.ok("kernel", "landlock", "version %d", abi)
 	}
@@ -179,7 +187,8 @@ func checkKernel(r *Report) {
 	}
 	status, _ := os.ReadFile("/proc/self/status")
 	if !hasCapability(status, unix.CAP_SYS_ADMIN) {
-		r.warn("kernel", "namespaces", "give the container CAP_SYS_ADMIN, or run the worker on the machine itself", "root cannot create mount namespaces here: tasks see the worker's files as their user does")
+		r.warn("kernel", finding.TaskIsolationLimited.NewWithRemedy("namespaces", "root cannot create mount namespaces here: tasks see the worker's files as their user does",
+			"give the container CAP_SYS_ADMIN, or run the worker on the machine itself"))
 		return
 	}
 	r.ok("kernel", "namespaces", "root can create them")

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/volley-batch/volley/internal/text/finding"
 )
 
 func TestCgroupDirectory(t *testing.T) {
@@ -53,6 +55,14 @@ func TestLockedMemory(t *testing.T) {
 	var low, unlimited Report
 	checkLockedMemory(&low, 8<<20)
 	expect(t, low, Warn, "locked memory", "8192 KiB")
+	wantKind(t, low, finding.SystemLimitLow)
 	checkLockedMemory(&unlimited, 1<<64-1)
 	expect(t, unlimited, OK, "locked memory", "unlimited")
+}
+
+func TestNoCgroups(t *testing.T) {
+	t.Parallel()
+	var r Report
+	checkCgroups(&r, nil, nil)
+	wantKind(t, r, finding.TaskIsolationLimited)
 }

@@ -14,6 +14,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/volley-batch/volley/internal/text/finding"
 )
 
 func TestMachineIsLookedAtWhole(t *testing.T) {
@@ -64,6 +66,9 @@ func TestCertificates(t *testing.T) {
 			var r Report
 			checkCertificates(&r, path)
 			expect(t, r, tt.level, "certificate", tt.detail)
+			if tt.level == Warn {
+				wantKind(t, r, finding.CertificateExpiring)
+			}
 		})
 	}
 	path := filepath.Join(t.TempDir(), "identity.pem")

@@ -2,6 +2,12 @@
 
 package doctor
 
+import (
+	"fmt"
+
+	"github.com/volley-batch/volley/internal/text/finding"
+)
+
 // pointerFile is embedded.PointerFile. With it, the coordinator's files in a .volley are an outdated copy.
 const pointerFile = "remote.json"
 
@@ -18,8 +24,8 @@ func MovedState(host, detail string, err error, remedy string) (r Report) {
 // MovedVersion warns if the coordinator on a host is of another version than this program. theirs is empty if unknown.
 func MovedVersion(host, theirs, ours string) (r Report) {
 	if theirs != "" && theirs != ours {
-		r.warn("version", host, "its jobs go on, but an older coordinator lacks newer features; once they have ended, `volley recall` stops it, and the next submit starts this version",
-			"its coordinator is %s, this program is %s", theirs, ours)
+		r.warn("version", finding.CoordinatorVersionDiffers.NewWithRemedy(host, fmt.Sprintf("its coordinator is %s, this program is %s", theirs, ours),
+			"its jobs go on, but an older coordinator lacks newer features; once they have ended, `volley recall` stops it, and the next submit starts this version"))
 	}
 	return r
 }

@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -28,7 +29,8 @@ func checkPermissions(ctx context.Context, r *Report, dir string) {
 	}
 	uid, known := owner(root)
 	if me := os.Geteuid(); known && me != 0 && me != uid {
-		r.warn("files", dir, deniedRemedy, "it belongs to user %d, this is user %d: unreadable files are not checked", uid, me)
+		r.warn("files", finding.CheckIncomplete.NewWithRemedy(dir, fmt.Sprintf("it belongs to user %d, this is user %d: unreadable files are not checked", uid, me),
+			deniedRemedy))
 	}
 	found := len(*r)
 	foreign, open, all := 0, 0, 0
@@ -74,7 +76,7 @@ func checkPermissions(ctx context.Context, r *Report, dir string) {
 	})
 	switch {
 	case err != nil:
-		r.warn("files", dir, "run doctor again", "%v", err)
+		r.warn("files", finding.CheckIncomplete.NewWithRemedy(dir, err.Error(), "run doctor again"))
 	case foreign > maxNamed || open > maxNamed:
 		r.fail("files", dir, ownershipRemedy(dir, uid), "%d files belong to other users, %d are writable by others", foreign, open)
 	case !r.failedSince(found):
@@ -156,7 +158,7 @@ func checkCertificates(r *Report, path string) {
 		case now.Before(c.NotBefore):
 			r.fail("certificate", path, "set the clock of this machine", "%s is not valid until %s", name, c.NotBefore.Format(time.RFC3339))
 		case left < life/4:
-			r.warn("certificate", path, "check the server's log: it should have been renewed at two thirds of its lifetime", "%s expires in %s", name, render.Duration(left.Truncate(time.Second)))
+			r.warn("certificate", finding.CertificateExpiring.New(path, fmt.Sprintf("%s expires in %s", name, render.Duration(left.Truncate(time.Second)))))
 		default:
 			r.ok("certificate", path, "%s is valid for %s more", name, render.Duration(left.Truncate(time.Second)))
 		}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/volley-batch/volley/internal/cluster/health"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -40,13 +40,13 @@ func Problems(list []*volleyv1.Problem) (r Report) {
 // foldNodes makes a finding stand for all the nodes that have its text, if it is of a kind that hundreds may share.
 func foldNodes(f *Finding, names []string) (isFolded bool) {
 	var count string
-	switch f.Kind {
-	case health.NodeWithoutImages:
+	switch finding.KindNamed(f.Kind) {
+	case finding.NodeWithoutImages:
 		f.Subject = abbreviateNames(names)
 		return true
-	case health.NodeLost, health.SpotNodeLost, health.NodeDisconnected:
+	case finding.NodeLost, finding.SpotNodeLost, finding.NodeDisconnected:
 		count = plural(len(names), "node", "nodes")
-	case health.NodeVersionDiffers:
+	case finding.NodeVersionDiffers:
 		count = plural(len(names), "node is", "nodes are")
 	default:
 		return false
@@ -58,8 +58,8 @@ func foldNodes(f *Finding, names []string) (isFolded bool) {
 
 // levelOfKind is not the severity: scripts depend on the exit status, so no further kind may fail without --strict.
 func levelOfKind(kind string) Level {
-	switch kind {
-	case health.NoLeader, health.NoMajority, health.AuditLogFailing, health.CoordinatorCertificateExpired, health.ClockWrong:
+	switch finding.KindNamed(kind) {
+	case finding.NoLeader, finding.NoMajority, finding.AuditLogFailing, finding.CoordinatorCertificateExpired, finding.ClockWrong:
 		return Fail
 	}
 	return Warn
@@ -67,33 +67,33 @@ func levelOfKind(kind string) Level {
 
 // checkOfKind returns Finding.Check. By default, it is the first word of the kind.
 func checkOfKind(kind string) string {
-	switch kind {
-	case health.NoLeader, health.SeveralLeaders:
+	switch finding.KindNamed(kind) {
+	case finding.NoLeader, finding.SeveralLeaders:
 		return "leader"
-	case health.NoMajority, health.BareMajority, health.TwoCoordinators:
+	case finding.NoMajority, finding.BareMajority, finding.TwoCoordinators:
 		return "majority"
-	case health.AuditLogFailing:
+	case finding.AuditLogFailing:
 		return "coordinator"
-	case health.ClockWrong, health.ClockSkewed:
+	case finding.ClockWrong, finding.ClockSkewed:
 		return "clocks"
-	case health.CoordinatorCertificateExpired, health.CoordinatorRenewalOverdue, health.NodeRenewalOverdue, health.AdminLoginExpiring, health.AuthorityExpiring:
+	case finding.CoordinatorCertificateExpired, finding.CoordinatorRenewalOverdue, finding.NodeRenewalOverdue, finding.AdminLoginExpiring, finding.AuthorityExpiring:
 		return "certificate"
-	case health.NodeStoreFailing, health.CoordinatorStoreFailing:
+	case finding.NodeStoreFailing, finding.CoordinatorStoreFailing:
 		return "store"
-	case health.NodeDiskFull:
+	case finding.NodeDiskFull:
 		return "disk"
-	case health.NodeLost, health.SpotNodeLost, health.NodeDisconnected, health.NoReadyNode, health.NodeNameShared:
+	case finding.NodeLost, finding.SpotNodeLost, finding.NodeDisconnected, finding.NoReadyNode, finding.NodeNameShared:
 		return "nodes"
-	case health.NodeVersionDiffers:
+	case finding.NodeVersionDiffers:
 		return "version"
-	case health.NodeWithoutImages:
+	case finding.NodeWithoutImages:
 		return "images"
 	}
 	word, _, _ := strings.Cut(kind, "-")
 	return render.Clean(word)
 }
 
-func needsAttention(f Finding) bool { return f.Kind != "" && f.Severity != health.Info }
+func needsAttention(f Finding) bool { return f.Severity != "" && f.Severity != finding.Info }
 
 // FailProblems turns the cluster's problems into failures, except those that only inform.
 func FailProblems(r Report) {

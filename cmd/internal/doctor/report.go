@@ -2,7 +2,11 @@
 
 package doctor
 
-import "fmt"
+import (
+	"fmt"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
 
 // Level is how bad a finding is.
 type Level int
@@ -28,8 +32,10 @@ type Finding struct {
 	Detail string
 	// Remedy is what to do. Empty for OK.
 	Remedy string
-	// Kind and Severity are set for a problem from the list of the cluster, as in volleyv1.Problem.
-	Kind, Severity string
+	// Kind names a row of package finding. Every warning has one, and every problem from the list of the cluster.
+	Kind string
+	// Severity is set only for such a problem, as in volleyv1.Problem.
+	Severity string
 }
 
 // Report holds findings in the order of the checks.
@@ -54,8 +60,8 @@ func (r *Report) ok(check, subject, detail string, args ...any) {
 	r.add(OK, check, subject, "", detail, args...)
 }
 
-func (r *Report) warn(check, subject, remedy, detail string, args ...any) {
-	r.add(Warn, check, subject, remedy, detail, args...)
+func (r *Report) warn(check string, f *volleyv1.Finding) {
+	*r = append(*r, Finding{Level: Warn, Check: check, Subject: f.GetSubject(), Detail: f.GetText(), Remedy: f.GetRemedy(), Kind: f.GetKind()})
 }
 
 func (r *Report) fail(check, subject, remedy, detail string, args ...any) {

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -40,14 +41,16 @@ func Waits(now time.Time, lists ...iter.Seq2[*volleyv1.Job, error]) (r Report) {
 		}
 	}
 	for _, w := range firsts {
-		level, ids, text := Fail, jobsByKind[w.GetKind()], render.Waits([]*volleyv1.Wait{w}, now)
-		if w.GetKind() == volleyv1.WaitKind_WAIT_KIND_PAUSE {
-			level = Warn
-		}
+		ids := jobsByKind[w.GetKind()]
+		text := render.Waits([]*volleyv1.Wait{w}, now)
 		if len(ids) > 1 {
 			text += "; other jobs with such a wait: " + abbreviateNames(ids[1:])
 		}
-		r.add(level, "waits", "job "+ids[0], render.WaitRemedy(w), "%s", text)
+		if w.GetKind() == volleyv1.WaitKind_WAIT_KIND_PAUSE {
+			r.warn("waits", finding.TasksPaused.NewWithRemedy("job "+ids[0], text, render.WaitRemedy(w)))
+		} else {
+			r.fail("waits", "job "+ids[0], render.WaitRemedy(w), "%s", text)
+		}
 	}
 	return r
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/health"
+	"github.com/volley-batch/volley/internal/text/finding"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -53,12 +54,12 @@ func (t *problemTracker) listDue(b *state.Outbox) (list []*journalv1.Occurrence)
 	for _, p := range t.due {
 		name := p.GetSubject()
 		switch kind := p.GetKind(); {
-		case kind == health.NodeLost && b.Wants("node.lost"): // the state has raised it
-		case kind == health.QueueBlocked && b.Wants(queueBlocked):
+		case kind == finding.NodeLost.Name && b.Wants("node.lost"): // the state has raised it
+		case kind == finding.QueueBlocked.Name && b.Wants(queueBlocked):
 			list = append(list, &journalv1.Occurrence{Type: queueBlocked, Name: name, Condition: queueBlocked + " " + name, Job: t.facts.BlockedQueues[name]})
-		case kind == health.LimitExhausted && b.Wants(limitExhausted):
+		case kind == finding.LimitExhausted.Name && b.Wants(limitExhausted):
 			list = append(list, &journalv1.Occurrence{Type: limitExhausted, Name: name, Condition: limitExhausted + " " + name, Text: p.GetText()})
-		case kind == health.ReceiverFailing && name == b.Name(): // it would arrive when it is no longer true
+		case kind == finding.ReceiverFailing.Name && name == b.Name(): // it would arrive when it is no longer true
 		case b.Wants(problemFound):
 			list = append(list, &journalv1.Occurrence{Type: problemFound, Name: name, Condition: problemFound + " " + kind + " " + name, Problem: p})
 		}
@@ -70,9 +71,9 @@ func (t *problemTracker) listDue(b *state.Outbox) (list []*journalv1.Occurrence)
 func parseCondition(condition string) (id problemID, keep time.Duration, ok bool) {
 	switch occurrenceType, rest, _ := strings.Cut(condition, " "); occurrenceType {
 	case queueBlocked:
-		return problemID{health.QueueBlocked, rest}, 0, true
+		return problemID{finding.QueueBlocked.Name, rest}, 0, true
 	case limitExhausted:
-		return problemID{health.LimitExhausted, rest}, 0, true
+		return problemID{finding.LimitExhausted.Name, rest}, 0, true
 	case problemFound:
 		kind, subject, _ := strings.Cut(rest, " ")
 		return problemID{kind, subject}, forgetProblemAfter, true

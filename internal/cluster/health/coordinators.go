@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -127,7 +128,7 @@ func describeCoordinatorStore(c *volleyv1.Coordinator) string {
 	return describeStoreError(c.GetStoreError())
 }
 
-func describeClockOf(kind string) func(*volleyv1.Coordinator) string {
+func describeClockOf(kind *finding.Kind) func(*volleyv1.Coordinator) string {
 	return func(c *volleyv1.Coordinator) string {
 		if found, text := CompareWithLeaderClock(c); found == kind {
 			return text
@@ -138,13 +139,13 @@ func describeClockOf(kind string) func(*volleyv1.Coordinator) string {
 
 // CompareWithLeaderClock is CompareClocks for a coordinator. A new leader whose clock is behind issues certificates
 // that are not valid yet, and applies schedules and deadlines late.
-func CompareWithLeaderClock(c *volleyv1.Coordinator) (kind, text string) {
+func CompareWithLeaderClock(c *volleyv1.Coordinator) (kind *finding.Kind, text string) {
 	return CompareClocks("the leader's", time.Duration(c.GetClockAheadMs())*time.Millisecond, time.Duration(c.GetClockErrorMs())*time.Millisecond)
 }
 
 // CompareClocks judges a clock that is ahead of another (negative: behind). within is the measurement's error.
-// kind is ClockWrong, ClockSkewed, or empty if they agree.
-func CompareClocks(other string, ahead, within time.Duration) (kind, text string) {
+// kind is ClockWrong, ClockSkewed, or nil if they agree.
+func CompareClocks(other string, ahead, within time.Duration) (kind *finding.Kind, text string) {
 	sure := max(ahead.Abs()-within, 0)
 	side := "ahead of"
 	if ahead < 0 {
@@ -153,9 +154,9 @@ func CompareClocks(other string, ahead, within time.Duration) (kind, text string
 	text = fmt.Sprintf("its clock is %s %s %s", render.Duration(sure.Truncate(time.Millisecond)), side, other)
 	switch {
 	case sure >= wrongBy:
-		return ClockWrong, text + ": certificates may not be valid yet"
+		return finding.ClockWrong, text + ": certificates may not be valid yet"
 	case sure >= skewedBy:
-		return ClockSkewed, text
+		return finding.ClockSkewed, text
 	}
-	return "", fmt.Sprintf("its clock and %s agree within %s", other, (sure + within).Round(100*time.Microsecond))
+	return nil, fmt.Sprintf("its clock and %s agree within %s", other, (sure + within).Round(100*time.Microsecond))
 }

@@ -6,5 +6,6 @@
 // notifications and the metrics read. For a coordinator that is too old for that, the doctor gathers what it can itself.
 //
 // The rules are pure and remember nothing, so a new leader finds the same problems. Every user may read the list, so
-// no text quotes a job's errors or names a user. A new rule needs a row in docs/monitoring.md, and one in TestRules.
+// no text quotes a job's errors or names a user. A new rule needs a row in TestRules, and a kind in package
+// finding, which gives its problems their name, severity and remedy.
 package health

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -50,14 +51,14 @@ func (n Node) IsGone() bool {
 
 // MayPersist reports whether a problem that is no longer found may be there all the same.
 func (f *Facts) MayPersist(kind, subject string) bool {
-	switch kind {
-	case NodeDiskFull, NodeStoreFailing, TransfersStalled: // only a session tells
+	switch finding.KindNamed(kind) {
+	case finding.NodeDiskFull, finding.NodeStoreFailing, finding.TransfersStalled: // only a session tells
 		return slices.ContainsFunc(f.Nodes, func(n Node) bool {
 			return n.GetName() == subject && n.GetState() == volleyv1.NodeState_NODE_STATE_DISCONNECTED
 		})
-	case CoordinatorDiskFull, CoordinatorDiskLow, CoordinatorStoreFailing, AuditLogFailing:
+	case finding.CoordinatorDiskFull, finding.CoordinatorDiskLow, finding.CoordinatorStoreFailing, finding.AuditLogFailing:
 		return slices.ContainsFunc(f.Coordinators, func(c *volleyv1.Coordinator) bool { return c.GetId() == subject && c.GetUnreachable() != "" })
-	case LimitExhausted: // a budget that is used as fast as it refills has not recovered
+	case finding.LimitExhausted: // a budget that is used as fast as it refills has not recovered
 		return slices.ContainsFunc(f.Limits, func(l *volleyv1.LimitInfo) bool { return l.GetLimit().GetName() == subject && l.GetWaiting() > 0 })
 	}
 	return false

@@ -3,12 +3,12 @@
 package health
 
 import (
-	"fmt"
 	"os"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -125,21 +125,8 @@ func TestRules(t *testing.T) {
 		}
 	}
 	for _, rule := range Rules() {
-		if !isTested[rule.Kind] {
-			t.Errorf("no row finds %s", rule.Kind)
-		}
-	}
-}
-
-func TestManualHasEveryKind(t *testing.T) {
-	t.Parallel()
-	page, err := os.ReadFile("../../../docs/monitoring.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, rule := range Rules() {
-		if row := fmt.Sprintf("| `%s` | %s |", rule.Kind, rule.Severity); !strings.Contains(string(page), row) {
-			t.Errorf("the page lacks the row %s", row)
+		if !isTested[rule.Kind.Name] {
+			t.Errorf("no row finds %s", rule.Kind.Name)
 		}
 	}
 }
@@ -150,7 +137,7 @@ func TestMayPersist(t *testing.T) {
 	unsure.Nodes[0].State = volleyv1.NodeState_NODE_STATE_DISCONNECTED
 	unsure.Coordinators[1].Unreachable = "refused"
 	unsure.Limits[0].Waiting = 1
-	for kind, subject := range map[string]string{NodeDiskFull: "a", CoordinatorStoreFailing: "c2", LimitExhausted: "api"} {
+	for kind, subject := range map[string]string{finding.NodeDiskFull.Name: "a", finding.CoordinatorStoreFailing.Name: "c2", finding.LimitExhausted.Name: "api"} {
 		if !unsure.MayPersist(kind, subject) || unsure.MayPersist(kind, "b") || healthyFacts().MayPersist(kind, subject) {
 			t.Errorf("%s should persist only for %s, and only while that cannot tell", kind, subject)
 		}

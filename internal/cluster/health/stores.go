@@ -2,15 +2,16 @@
 
 package health
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/volley-batch/volley/internal/text/finding"
+)
 
 // OpenStoreRule reads only Facts.OpenStores, so the doctor also applies it to its own machine. It only informs, since
 // a machine may have no other users.
 func OpenStoreRule() Rule {
-	return Rule{
-		Kind: StoreOpen, Severity: Info, find: findOpenStores,
-		remedy: "run `chmod o-rwx` on that directory, which must belong to the coordinator's account or to a group of all servers",
-	}
+	return Rule{Kind: finding.StoreOpen, find: findOpenStores}
 }
 
 func findOpenStores(f *Facts) map[string]string {

@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package finding
+
+const topicPools Topic = "Pools and hosts"
+
+// The kinds about where machines come from.
+var (
+	HostUnusable = define(topicPools, &Kind{
+		Name:          "host-unusable",
+		Severity:      Warning,
+		Meaning:       "An SSH host cannot be reached or is not known to this folder, so it runs no tasks.",
+		Separator:     ": ",
+		IsOutsideJobs: true,
+	})
+	HostNotCleaned = define(topicPools, &Kind{
+		Name:          "host-not-cleaned",
+		Severity:      Warning,
+		Meaning:       "A host was forgotten although Volley's files could not be removed from it.",
+		IsOutsideJobs: true,
+	})
+	ProjectAlreadyOnHost = define(topicPools, &Kind{
+		Name:          "project-already-on-host",
+		Severity:      Warning,
+		Meaning:       "Another copy of the project has jobs on the host, so the same work may run twice.",
+		Remedy:        "to share them, cancel the new job and run `<command>`",
+		Separator:     ": ",
+		IsOutsideJobs: true,
+	})
+	SubmitFolderMoved = define(topicPools, &Kind{
+		Name:          "submit-folder-moved",
+		Severity:      Warning,
+		Meaning:       "The folder of a job was moved while the job ran elsewhere, and its files are delivered to the old path.",
+		IsOutsideJobs: true,
+	})
+	PoolLacksMachine = define(topicPools, &Kind{
+		Name:          "pool-lacks-machine",
+		Severity:      Warning,
+		Meaning:       "No machine that the pool can start fits the job, so the job will wait.",
+		IsOutsideJobs: true,
+	})
+	GPURequestUnmatched = define(topicPools, &Kind{
+		Name:          "gpu-request-unmatched",
+		Severity:      Warning,
+		Meaning:       "The pool is not known to have the model or the MIG profile that the job asks for.",
+		Separator:     ": ",
+		IsOutsideJobs: true,
+	})
+)
