@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/volley-batch/volley/cmd/internal/keptspace"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -50,10 +49,7 @@ func warnOfKeptSpace(ctx context.Context, a *app, s *session) {
 	if where := s.Location(); !where.IsLocal || where.Host != "" {
 		return
 	}
-	kept, err := keptspace.Check(ctx, s.Client, s.Dir())
-	if err != nil || !kept.IsMuch() { // the run does not depend on it
-		return
+	if kept, err := keptspace.Check(ctx, s.Client, s.Dir()); err == nil { // the run does not depend on it
+		a.showWarnings(kept.Warning(s.Dir()))
 	}
-	a.warn(fmt.Sprintf("jobs that do not age take %s in %s, and its disk has %s free: `volley du` lists them, and `volley rm %s` deletes the largest",
-		render.Bytes(kept.Bytes), render.Clean(s.Dir()), render.Bytes(kept.FreeBytes), strings.Join(kept.LargestJobs, " ")))
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/detached"
 	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/cmd/internal/pools"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -60,7 +61,8 @@ func runAttach(ctx context.Context, a *app, on, state string) error {
 	}
 	host := via.Hosts[0]
 	if len(done.Hosts) > 0 && !slices.Contains(done.Hosts, host) {
-		a.warn("the jobs know their hosts as " + render.FirstNames(done.Hosts) + ": give the hosts those names in ~/.ssh/config, and use them with attach and --on")
+		a.showWarnings(finding.HostUnusable.NewWithRemedy(host, "the jobs know their hosts as "+render.FirstNames(done.Hosts),
+			"give the hosts those names in ~/.ssh/config, and use them with attach and --on"))
 	}
 	a.printf("this folder now has the jobs of %s on %s; `volley ls` lists them\n", render.Clean(done.State), host)
 	return nil

@@ -274,7 +274,7 @@ func changeText(c awsstack.Change, planned bool) string {
 
 func printStackReport(a *app, r *awsstack.Report) error {
 	for _, warning := range r.Warnings {
-		fmt.Fprintln(a.err, "warning:", render.Clean(warning))
+		a.showWarnings(warning) // singly, so that none is left out: no other command lists them
 	}
 	var b strings.Builder
 	if len(r.Changes) > 0 {

@@ -98,7 +98,7 @@ are. The value default resets a time or a percentage.
 				if err != nil {
 					return err
 				}
-				warnOfUnknownPools(cmd.Context(), a.err, s, policy.GetReclaimPools())
+				warnOfUnknownPools(cmd.Context(), a, s, policy.GetReclaimPools())
 				return printSharePolicy(a, p)
 			})
 		},

@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -22,6 +21,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/pki"
+	"github.com/volley-batch/volley/internal/text/finding"
 )
 
 func newCoordinatorSnapshotCommand(a *app) *cobra.Command {
@@ -68,14 +68,14 @@ coordinator. Others join it with new directories; never start the old ones again
 New jobs get much larger numbers, so that none is taken for a job that ran after the
 backup. The numbers come from this machine's clock, which must be right.`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(_ *cobra.Command, args []string) error { return runRestore(a.out, a.err, args[0], data, advertise) },
+		RunE: func(_ *cobra.Command, args []string) error { return runRestore(a, args[0], data, advertise) },
 	}
 	c.Flags().StringVar(&data, "data", "", "state `directory` (required)")
 	c.Flags().StringVar(&advertise, "advertise", defaultListen, "`address` by which others will reach this coordinator")
 	return c
 }
 
-func runRestore(stdout, stderr io.Writer, path, data, advertise string) error {
+func runRestore(a *app, path, data, advertise string) error {
 	if data == "" {
 		return usagef("--data is missing: name the directory of the coordinator's state")
 	}
@@ -109,10 +109,10 @@ func runRestore(stdout, stderr io.Writer, path, data, advertise string) error {
 	if err := writeMember(data, member{}); err != nil {
 		return err
 	}
-	fmt.Fprintf(stdout, "restored up to record %d; start it with `volley coordinator --data %s --listen HOST:PORT`\n", info.LastIndex, data)
+	fmt.Fprintf(a.out, "restored up to record %d; start it with `volley coordinator --data %s --listen HOST:PORT`\n", info.LastIndex, data)
 	if time.Until(info.Created) > maxClockSkew {
-		fmt.Fprintf(stderr, "warning: this machine's clock is before the time of the backup, %s; set it and restore again, or new jobs may get the numbers of lost ones\n",
-			info.Created.UTC().Format(time.RFC3339))
+		a.showWarnings(finding.ClockWrong.NewWithRemedy("", "this machine's clock is before the time of the backup, "+info.Created.UTC().Format(time.RFC3339),
+			"set it and restore again, or new jobs may get the numbers of lost ones"))
 	}
 	return nil
 }

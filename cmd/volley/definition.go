@@ -189,9 +189,6 @@ func assignments[T interface {
 // addDefinitionFacts adds the definition, the parameters and the tags of a job.
 func addDefinitionFacts(f *facts, d *volleyv1.JobDetail) {
 	f.add("definition", "%s", render.Clean(d.GetJob().GetDefinition()))
-	for _, warning := range awsbatch.JobWarnings(d.GetSpec()) {
-		f.add("warning", "%s", render.Clean(warning))
-	}
 	for _, text := range assignments(d.GetSpec().GetOrigin().GetParameters()) {
 		f.add("parameter", "%s", text)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/detached"
 	"github.com/volley-batch/volley/internal/job/builtin"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -53,7 +54,8 @@ func deliverResults(ctx context.Context, a *app, s *session, jobs []*volleyv1.Jo
 func warnOfMovedFolder(a *app, d *volleyv1.JobDetail) {
 	dir, id := d.GetSpec().GetSubmitDir(), d.GetJob().GetId()
 	if _, err := os.Stat(dir); dir != "" && errors.Is(err, os.ErrNotExist) {
-		fmt.Fprintf(a.err, "warning: job %s was submitted in %q, which has been moved or removed; outputs.to and results.to still lead there\n", id, dir)
+		a.showWarnings(finding.SubmitFolderMoved.New(dir,
+			fmt.Sprintf("job %s was submitted in %q, which has been moved or removed; outputs.to and results.to still lead there", id, dir), "job", id))
 	}
 }
 

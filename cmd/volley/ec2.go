@@ -44,7 +44,7 @@ func newEC2ShowCommand(a *app) *cobra.Command {
 }
 
 func showEC2Inventories(ctx context.Context, a *app, region string) ([]*ec2account.Inventory, error) {
-	inventories, err := ec2account.ReadInventories(ctx, region, func(text string) { fmt.Fprintln(a.err, "warning:", text) })
+	inventories, err := ec2account.ReadInventories(ctx, region, a.showWarnings)
 	if err == nil && len(inventories) == 0 {
 		fmt.Fprintln(a.err, "found nothing that Volley has created for you")
 	}

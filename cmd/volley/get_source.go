@@ -90,9 +90,7 @@ func chooseSourceTasks(ctx context.Context, s *session, d *volleyv1.JobDetail, r
 
 func printExport(a *app, task *source.Task, e *source.Exported, dir string) {
 	const maxListed = 10
-	for _, warning := range e.Warnings {
-		fmt.Fprintf(a.err, "warning: %s\n", render.Clean(warning))
-	}
+	a.showWarnings(e.Warnings...)
 	a.printf("%s: %s, %s and a job file written to %s\n", task.Name, render.Plural(e.Files, "file"), render.Plural(e.Packages, "package"), render.Clean(dir))
 	for i, data := range e.Data {
 		if i == maxListed {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/sys/unixaccount"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -94,6 +95,7 @@ func remarkOnMissingLogin(ctx context.Context, a *app, s *session, user string) 
 		return i.GetName() == user && pki.Role(i.GetRole()).IsUser() && !i.GetRevoked()
 	})
 	if err == nil && !hasLogin {
-		fmt.Fprintf(a.err, "%s has no login: check the name with `volley identity ls`, or give it out with `volley token create --role submitter --name %[1]s`\n", user)
+		a.showWarnings(finding.NameNotKnown.NewWithRemedy(user, user+" has no login",
+			"check the name with `volley identity ls`, or give it out with `volley token create --role submitter --name "+user+"`"))
 	}
 }

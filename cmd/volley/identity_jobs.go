@@ -9,6 +9,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/cluster/pki"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -37,7 +38,7 @@ func printJobsOfRevoked(ctx context.Context, a *app, s *session, id *volleyv1.Id
 	}
 	jobs, err := listUnfinishedJobs(ctx, s, id.GetName())
 	if err != nil {
-		fmt.Fprintf(a.err, "warning: %v\n", err)
+		a.showWarnings(finding.CheckIncomplete.New(id.GetName(), err.Error()))
 	}
 	for _, j := range jobs {
 		fmt.Fprintf(a.err, "  job %s (%s) is still %s\n", j.GetId(), render.Clean(j.GetName()), strings.TrimPrefix(j.GetState().String(), "JOB_STATE_"))

@@ -11,6 +11,8 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/terminal"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -60,7 +62,8 @@ func warnOfOtherProject(ctx context.Context, s *session, stderr io.Writer, name,
 		}
 		other, err := s.Job(ctx, client.Ref{ID: j.GetId()})
 		if err == nil && j.GetUser() == meant.GetJob().GetUser() && isFromFolder(other, here) {
-			fmt.Fprintln(stderr, render.Clean(fmt.Sprintf("warning: %s is job %s, from the folder %s; that of this folder is job %s", name, id, meant.GetSpec().GetSubmitDir(), j.GetId())))
+			text := fmt.Sprintf("%s is job %s, from the folder %s; that of this folder is job %s", name, id, meant.GetSpec().GetSubmitDir(), j.GetId())
+			new(terminal.Printer).Print(stderr, render.Style{}, finding.JobOfOtherProject.New(name, text))
 			return
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/cmd/internal/launch"
-	"github.com/volley-batch/volley/cmd/internal/pools"
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -40,7 +39,7 @@ func newLauncher(a *app) launch.Launcher {
 			note := noteSlowTrial(a, pool)
 			return func(tried *volleyv1.TryPoolResponse) {
 				note.Stop()
-				pools.PrintPlan(a.err, tried)
+				printPoolPlan(a, a.err, tried)
 			}
 		},
 		ConfirmEC2: func(ctx context.Context, setup fmt.Stringer, needsAnswer bool) error {

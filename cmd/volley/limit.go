@@ -17,6 +17,7 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/cmd/internal/ratespec"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -293,7 +294,7 @@ func putLimit(ctx context.Context, a *app, name string, put func(*client.Client,
 			return err
 		}
 		if slices.ContainsFunc(moneyWindows(l), func(w volleyv1.Calendar) bool { return !slices.Contains(budgetsBefore, w) }) {
-			fmt.Fprintln(a.err, "note: the new budget counts from now on, without what was spent before")
+			a.showWarnings(finding.BudgetStartsNow.New(name, "the new budget counts from now on, without what was spent before"))
 		}
 		return printLimitSettings(a.out, l)
 	})

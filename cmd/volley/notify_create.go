@@ -5,7 +5,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/volley-batch/volley/internal/job/notifykind"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -60,9 +60,7 @@ func putReceiver(ctx context.Context, a *app, s *session, r *volleyv1.Receiver) 
 		verb = "replaced"
 	}
 	a.printf("receiver %s is %s; try it with `volley notify test %[1]s`\n", r.GetName(), verb)
-	if teamsURLPattern.MatchString(r.GetChannel().GetWebhook().GetUrl()) {
-		fmt.Fprintln(a.err, "warning: a workflow of Teams accepts these messages, but shows only cards: for Teams, use --teams-url-file")
-	}
+	a.showWarnings(checkTeamsWebhook(r))
 	if len(r.GetOn()) == 0 && r.GetChannel().GetFormat() != "aws" {
 		a.printf("it gets messages about jobs with `notify: %s`; with --on, about all jobs\n", r.GetName())
 	}
@@ -168,4 +166,11 @@ func resolveSecretPath(f *pflag.FlagSet, flag string) error {
 		return err
 	}
 	return f.Set(flag, absolute)
+}
+
+func checkTeamsWebhook(r *volleyv1.Receiver) *volleyv1.Finding {
+	if !teamsURLPattern.MatchString(r.GetChannel().GetWebhook().GetUrl()) {
+		return nil
+	}
+	return finding.TeamsNeedsCards.New(r.GetName(), "a workflow of Teams accepts these messages, but shows only cards")
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/volley-batch/volley/cmd/internal/pools"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -287,7 +288,7 @@ func warnOfEmptyPools(ctx context.Context, a *app, s *session, names ...string) 
 	}
 	for _, p := range list {
 		if name := p.GetPool().GetName(); p.GetNodes() == 0 && p.GetPool().GetProvider() == nil && slices.Contains(names, name) {
-			fmt.Fprintf(a.err, "volley: pool %s has no connected node; `volley nodes` lists the nodes\n", name)
+			a.showWarnings(finding.NameNotKnown.NewWithRemedy(name, "pool "+name+" has no connected node", "`volley nodes` lists the nodes"))
 		}
 	}
 }

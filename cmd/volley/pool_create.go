@@ -72,7 +72,7 @@ func createPool(ctx context.Context, a *app, pool *volleyv1.Pool, dryRun, replac
 	if err != nil {
 		return err
 	}
-	pools.PrintPlan(a.err, tried)
+	printPoolPlan(a, a.err, tried)
 	switch {
 	case dryRun:
 		printLaunchDescription(a.out, tried.GetDescription())

@@ -6,11 +6,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"strings"
 	"time"
 
 	"github.com/volley-batch/volley/cmd/internal/pools"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
+	"github.com/volley-batch/volley/internal/text/finding/terminal"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -75,11 +78,8 @@ func printProvider(a *app, info *volleyv1.PoolInfo, launches []*volleyv1.Launch)
 	if err := render.One(a.out, render.FormatYAML, render.Object{{Name: "provider", Value: render.SetFields(info.GetPool().GetProvider())}}); err != nil {
 		return err
 	}
-	for _, text := range info.GetHostErrors() {
-		a.printf("\ncannot use %s\n", render.Clean(text))
-	}
-	for _, text := range info.GetWarnings() {
-		a.printf("\nwarning: %s\n", render.Clean(text))
+	for _, warning := range legacy.WarningsOfPool(info) {
+		a.printf("\n%s\n", terminal.Format(warning, a.outStyle()))
 	}
 	if reason := info.GetPausedReason(); reason != "" {
 		a.printf("\npaused: %s\nremove the cause, then `volley pool resume %s`\n", render.Clean(reason), info.GetPool().GetName())
@@ -120,17 +120,17 @@ func offerSizeText(o *volleyv1.Offer) string {
 	return cmp.Or(size, "unknown until it answers")
 }
 
-// poolRemarks has the warnings of a pool, and its hosts that are down. A short job may never ask for them.
-func poolRemarks(ctx context.Context, s *session, pool string) (remarks []*volleyv1.FailureGroup) {
+// poolFindings has the warnings of a pool, and its hosts that are down. A short job may never ask for them.
+func poolFindings(ctx context.Context, s *session, pool string) []*volleyv1.Finding {
 	if pool == "" {
 		return nil
 	}
 	info, _ := pools.Find(ctx, s.Client, pool) // the summary is of use without it
-	for _, text := range info.GetHostErrors() {
-		remarks = append(remarks, &volleyv1.FailureGroup{Reason: "cannot use " + text})
-	}
-	for _, text := range info.GetWarnings() {
-		remarks = append(remarks, &volleyv1.FailureGroup{Reason: text})
-	}
-	return remarks
+	return legacy.WarningsOfPool(info)
+}
+
+// printPoolPlan prints the machines of a trial, which may be nil, and shows its warnings.
+func printPoolPlan(a *app, w io.Writer, tried *volleyv1.TryPoolResponse) {
+	pools.PrintPlan(w, tried)
+	a.showWarnings(legacy.WarningsOfTrial(tried)...)
 }

@@ -268,7 +268,7 @@ func runQueueSet(ctx context.Context, a *app, name string, o *queueSetOptions, f
 			return err
 		}
 		if len(o.users) > 0 {
-			warnOfUnknownSubjects(ctx, a.err, s, quotaSubjects(o.users, nil)...)
+			warnOfUnknownSubjects(ctx, a, s, quotaSubjects(o.users, nil)...)
 		}
 		if len(o.pools) > 0 {
 			warnOfEmptyPools(ctx, a, s, o.pools...)

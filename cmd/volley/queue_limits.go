@@ -10,6 +10,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/job/queuelimits"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -84,6 +85,6 @@ func printQueueLimits(a *app, q *volleyv1.Queue) {
 		a.printf("queue %s: %s: %s\n", q.GetName(), l.Name, queueLimitText(l))
 	}
 	if q.GetMaxMemoryBytes() != 0 && q.GetDefaultMemoryBytes() == 0 {
-		_, _ = fmt.Fprintf(a.err, "warning: each task that names no memory now reserves %s: set --default-memory too\n", render.Bytes(q.GetMaxMemoryBytes()))
+		a.showWarnings(finding.DefaultMemoryUnset.New(q.GetName(), "each task that names no memory now reserves "+render.Bytes(q.GetMaxMemoryBytes())))
 	}
 }

@@ -160,7 +160,7 @@ nothing that runs; with 0, nothing more starts.`,
 				if err := setQuota(cmd.Context(), s, subjects[0], flags); err != nil {
 					return err
 				}
-				warnOfUnknownSubjects(cmd.Context(), a.err, s, subjects[0])
+				warnOfUnknownSubjects(cmd.Context(), a, s, subjects[0])
 				q, err := findQuota(cmd.Context(), s, subjects[0])
 				if err == nil {
 					printQuota(a, subjects[0], q)

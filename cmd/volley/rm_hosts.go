@@ -11,6 +11,7 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/cmd/internal/hostspace"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -114,7 +115,7 @@ func settleCleanedHost(a *app, used hostspace.UsedHosts, o hostspace.Outcome, is
 	host := render.Clean(o.Host.Name)
 	switch {
 	case o.Err != nil && givesUp && !isDryRun:
-		a.warn(fmt.Sprintf("%s is not cleaned, and this folder forgets it: %v", host, o.Err))
+		a.showWarnings(finding.HostNotCleaned.New(host, fmt.Sprintf("%s is not cleaned, and this folder forgets it: %v", host, o.Err)))
 	case o.Err != nil:
 		return &client.Error{Kind: client.Unreachable, Msg: fmt.Sprintf(
 			"%s is not cleaned: %v; repeat the command later, or forget the host with `volley rm --hosts %[1]s --forget`", host, o.Err)}

@@ -17,7 +17,6 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/cmd/internal/launch"
-	"github.com/volley-batch/volley/cmd/internal/pools"
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/cmd/internal/tasklog"
@@ -285,10 +284,10 @@ func (r *runner) showPoolTrial(pool *volleyv1.Pool) (end func(*volleyv1.TryPoolR
 	return func(tried *volleyv1.TryPoolResponse) {
 		note.Stop()
 		if !r.listsDetails() || r.messages == io.Discard {
-			pools.PrintPlan(r.err, tried)
+			printPoolPlan(r.app, r.err, tried)
 			return
 		}
-		pools.PrintPlan(r.messages, tried)
+		printPoolPlan(r.app, r.messages, tried)
 		printLaunchDescription(r.messages, tried.GetDescription())
 	}
 }
@@ -683,7 +682,7 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 	}
 	report := buildReport(ctx, r.app, r.session, job, r.job.Spec)
 	report.Remarks = slices.DeleteFunc(report.Remarks, isCopyLeftToClient) // restoreOutputs has made it, or says why not
-	report.Remarks = append(report.Remarks, poolRemarks(ctx, r.session, r.job.Spec.GetPlacement().GetPool())...)
+	r.showWarnings(poolFindings(ctx, r.session, r.job.Spec.GetPlacement().GetPool())...)
 	report.Remarks = append(remarkOnDroppedRows(ctx, job, r.job.Spec), report.Remarks...)
 	if r.script != nil {
 		r.script.translateRemarks(report.Remarks)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/cmd/internal/submit"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -95,7 +96,7 @@ func warnIfSchedulesHeld(ctx context.Context, a *app, s *session) error {
 	}
 	isHeld, err := s.HoldsSchedules(ctx)
 	if isHeld {
-		fmt.Fprintln(a.err, "nothing fires until `volley dev` runs in this directory")
+		a.showWarnings(finding.SchedulesNotServed.New(s.Dir(), "nothing fires until `volley dev` runs in this directory"))
 	}
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -31,7 +32,7 @@ func warnOfMissingReceivers(ctx context.Context, a *app, s *session, schedule *v
 	}
 	for _, name := range receiversOfSchedule(schedule) {
 		if !slices.ContainsFunc(receivers, func(r *volleyv1.ReceiverStatus) bool { return r.GetReceiver().GetName() == name }) {
-			fmt.Fprintf(a.err, "warning: there is no receiver %s: its messages are lost until `volley notify create %[1]s`\n", render.Clean(name))
+			a.showWarnings(finding.ReceiverMissing.New(name, fmt.Sprintf("there is no receiver %s: its messages are lost until `volley notify create %[1]s`", name)))
 		}
 	}
 }
@@ -43,7 +44,7 @@ func warnOfSchedulesNaming(ctx context.Context, a *app, s *session, receiver str
 		name := render.FullScheduleName(listed)
 		whole, _ := s.Schedule(ctx, name) // the list has no jobs
 		if slices.Contains(receiversOfSchedule(whole), receiver) {
-			fmt.Fprintf(a.err, "warning: schedule %s still names %s: those messages will be lost\n", render.Clean(strings.TrimPrefix(name, "/")), receiver)
+			a.showWarnings(finding.ReceiverMissing.New(receiver, fmt.Sprintf("schedule %s still names %s: those messages will be lost", strings.TrimPrefix(name, "/"), receiver)))
 		}
 	}
 }

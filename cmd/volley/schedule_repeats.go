@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/job/calendar"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -40,11 +41,12 @@ func warnOfRepeatedRuns(a *app, schedule *volleyv1.ScheduleStatus, earlier, runs
 			days = append(days, run.GetDay())
 		}
 		if due == schedule.GetNextTime() {
-			fmt.Fprintf(a.err, "the schedule runs for %s again at %s, unless you pause it\n", run.GetDay(), scheduleTime(schedule, due))
+			a.showWarnings(finding.DayRunsTwice.New(run.GetDay(), fmt.Sprintf("the schedule runs for %s again at %s, unless you pause it", run.GetDay(), scheduleTime(schedule, due))))
 		}
 	}
 	if len(days) > 0 {
-		fmt.Fprintf(a.err, "warning: the schedule has run for %s before, and starts anew; --failed continues only what has failed\n", render.FirstNames(slices.Compact(days)))
+		names := render.FirstNames(slices.Compact(days))
+		a.showWarnings(finding.DayRunsTwice.NewWithRemedy(names, "the schedule has run for "+names+" before, and starts anew", "--failed continues only what has failed"))
 	}
 }
 
@@ -57,6 +59,7 @@ func warnOfSecondRunOfDay(a *app, old, now *volleyv1.ScheduleStatus) {
 	next, err := timetable.Next(time.UnixMilli(now.GetNextTime() - 1))
 	hasRun := slices.ContainsFunc(now.GetHistory(), func(run *volleyv1.ScheduleRun) bool { return run.GetJob() != 0 && run.GetDay() == next.Day.String() })
 	if err == nil && hasRun && !timetable.HasSeveralRunsOn(next.Day) {
-		fmt.Fprintf(a.err, "warning: %s has had its run, and runs again at %s; to prevent that, pause the schedule until that time has passed\n", next.Day, scheduleTime(now, now.GetNextTime()))
+		a.showWarnings(finding.DayRunsTwice.NewWithRemedy(next.Day.String(), fmt.Sprintf("%s has had its run, and runs again at %s", next.Day, scheduleTime(now, now.GetNextTime())),
+			"to prevent that, pause the schedule until that time has passed"))
 	}
 }

@@ -130,7 +130,7 @@ begins with lab; quote them in a shell.`,
 				if err := putShare(cmd.Context(), a, s, &volleyv1.Share{Subject: of.Proto(), WeightMicro: micro}); err != nil {
 					return err
 				}
-				warnOfUnknownSubjects(cmd.Context(), a.err, s, of)
+				warnOfUnknownSubjects(cmd.Context(), a, s, of)
 				return nil
 			})
 		},

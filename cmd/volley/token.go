@@ -5,7 +5,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/volley-batch/volley/internal/cluster/pki"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -90,7 +90,7 @@ func createToken(ctx context.Context, a *app, o tokenOptions) error {
 		if err != nil {
 			return err
 		}
-		warnOfGroupsLeftOut(ctx, a.err, s, o)
+		warnOfGroupsLeftOut(ctx, a, s, o)
 		if format == render.FormatJSON {
 			b, err := protojson.Marshal(r)
 			if err == nil {
@@ -110,7 +110,7 @@ func createToken(ctx context.Context, a *app, o tokenOptions) error {
 }
 
 // warnOfGroupsLeftOut says so if a token lacks groups that its user has. It neither adds to them nor ends them.
-func warnOfGroupsLeftOut(ctx context.Context, stderr io.Writer, s *session, o tokenOptions) {
+func warnOfGroupsLeftOut(ctx context.Context, a *app, s *session, o tokenOptions) {
 	if o.name == "" || !pki.Role(o.role).IsUser() {
 		return
 	}
@@ -124,8 +124,8 @@ func warnOfGroupsLeftOut(ctx context.Context, stderr io.Writer, s *session, o to
 			return slices.Contains(o.leads, group) || slices.Contains(o.groups, group) && !slices.Contains(leads, group)
 		})
 		if slices.Sort(lacks); len(lacks) > 0 {
-			fmt.Fprintf(stderr, "warning: this token lacks %s, which the present logins of %s keep; to take that away, run `volley identity revoke %s/%s` before the token is used\n",
-				groupsText(slices.Compact(lacks), leads), o.name, i.GetRole(), o.name)
+			text := fmt.Sprintf("this token lacks %s, which the present logins of %s keep", groupsText(slices.Compact(lacks), leads), o.name)
+			a.showWarnings(finding.TokenLacksGroups.New(o.name, text, "role", i.GetRole()))
 		}
 	}
 }

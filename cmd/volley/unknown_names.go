@@ -5,14 +5,13 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
 	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/pki"
-	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -21,7 +20,7 @@ import (
 // that are likely mistakes. They say nothing if a call fails, since the command does not depend on them.
 
 // warnOfUnknownSubjects warns of users and groups that have neither a certificate nor recent jobs, and of queues.
-func warnOfUnknownSubjects(ctx context.Context, stderr io.Writer, s *session, subjects ...state.Subject) {
+func warnOfUnknownSubjects(ctx context.Context, a *app, s *session, subjects ...state.Subject) {
 	known, complete, err := knownSubjects(ctx, s)
 	if err != nil {
 		return
@@ -33,7 +32,7 @@ func warnOfUnknownSubjects(ctx context.Context, stderr io.Writer, s *session, su
 			continue
 		case of.Kind == volleyv1.SubjectKind_SUBJECT_KIND_QUEUE:
 			if w := submit.UnknownQueueWarning(ctx, s.Client, of.Name); w != "" {
-				fmt.Fprintln(stderr, w)
+				fmt.Fprintln(a.err, w)
 			}
 			continue
 		}
@@ -44,7 +43,7 @@ func warnOfUnknownSubjects(ctx context.Context, stderr io.Writer, s *session, su
 			}
 		}
 		if meant != "" || complete {
-			fmt.Fprintf(stderr, "warning: no %s is known yet%s\n", render.Clean(of.String()), didYouMean(meant))
+			a.showWarnings(finding.NameNotKnown.NewWithRemedy(word, "no "+of.String()+" is known yet", didYouMean(meant)))
 		}
 	}
 }
@@ -84,7 +83,7 @@ func knownSubjects(ctx context.Context, s *session) (known []string, complete bo
 }
 
 // warnOfUnknownPools warns of pools without a node.
-func warnOfUnknownPools(ctx context.Context, stderr io.Writer, s *session, pools []string) {
+func warnOfUnknownPools(ctx context.Context, a *app, s *session, pools []string) {
 	if len(pools) == 0 {
 		return
 	}
@@ -99,18 +98,18 @@ func warnOfUnknownPools(ctx context.Context, stderr io.Writer, s *session, pools
 		if pool == "*" || slices.Contains(known, pool) || len(known) == 0 && pool != "default" {
 			continue
 		}
-		hint := "; '*' means all nodes, also those without a pool, and '' none"
+		hint := "'*' means all nodes, also those without a pool, and '' none"
 		if meant := sharding.NearestWord(pool, known); meant != "" {
 			hint = didYouMean(meant)
 		}
-		fmt.Fprintf(stderr, "warning: no node is in pool %s yet%s\n", render.Clean(pool), hint)
+		a.showWarnings(finding.NameNotKnown.NewWithRemedy(pool, "no node is in pool "+pool+" yet", hint))
 	}
 }
 
-// didYouMean ends a warning. It is empty if there is no name to suggest.
+// didYouMean returns a remedy. It is empty if there is no name to suggest.
 func didYouMean(name string) string {
 	if name == "" {
 		return ""
 	}
-	return "; did you mean " + render.Clean(name) + "?"
+	return "did you mean " + name + "?"
 }

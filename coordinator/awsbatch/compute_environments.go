@@ -19,6 +19,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/aws/awsid"
 	"github.com/volley-batch/volley/internal/job/builtin"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -110,13 +111,14 @@ func (o environmentOperations) createComputeEnvironment(ctx context.Context, cal
 }
 
 // checkComputeEnvironment is Volley's own operation for stacks, and has no route. It returns the warnings of one that exists.
-func (o environmentOperations) checkComputeEnvironment(ctx context.Context, _ *Call, r *environmentNames) ([]string, error) {
+func (o environmentOperations) checkComputeEnvironment(ctx context.Context, _ *Call, r *environmentNames) ([]*volleyv1.Finding, error) {
 	pools, err := listPools(ctx, o.api)
 	pool := findPool(pools, r.Name).GetPool()
 	warnings := environmentWarnings(pool)
 	if s := pool.GetScaling(); basePoolOf(pool) != "" && !pool.GetDisabled() && s.GetMaxCpus() > 0 {
-		warnings = append(warnings, fmt.Sprintf("it will launch EC2 instances, which cost money, with the settings of the pool %s: %d vCPUs at all times, and up to %d for jobs",
-			basePoolOf(pool), s.GetMinCpus(), s.GetMaxCpus()))
+		warnings = append(warnings, finding.AWSLaunchesInstances.New(r.Name, fmt.Sprintf(
+			"it will launch EC2 instances, which cost money, with the settings of the pool %s: %d vCPUs at all times, and up to %d for jobs",
+			basePoolOf(pool), s.GetMinCpus(), s.GetMaxCpus())))
 	}
 	return warnings, err
 }
@@ -302,7 +304,7 @@ func describeEnvironment(call *Call, info *volleyv1.PoolInfo) withOthers[environ
 		Status: "VALID", StatusReason: "ComputeEnvironment Healthy", Orchestration: "ECS", UUID: id,
 	}
 	for _, warning := range environmentWarnings(pool) {
-		d.StatusReason += "; warning: " + warning
+		d.StatusReason += "; " + finding.LabelledSentence(warning)
 	}
 	if d.EKSConfiguration != nil {
 		d.Orchestration = "EKS"

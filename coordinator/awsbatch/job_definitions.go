@@ -13,6 +13,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/aws/awsid"
 	"github.com/volley-batch/volley/internal/job/definition"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -67,12 +68,12 @@ func (o definitionOperations) registerJobDefinition(ctx context.Context, call *C
 		Name: r.Name, Spec: spec, Parameters: definition.List(r.Parameters), Tags: tagList(r.Tags), AwsJson: string(mustMarshal(&r.jobProperties)),
 	}})
 	names = namesOfDefinition(call, response.GetDefinition())
-	names.Warnings = r.warnings(call)
+	names.Warnings = finding.Sentences(r.warnings(call))
 	return names, err
 }
 
 // checkJobDefinition is Volley's own operation for stacks, and has no route. It returns warnings.
-func checkJobDefinition(_ context.Context, call *Call, p *jobProperties) ([]string, error) {
+func checkJobDefinition(_ context.Context, call *Call, p *jobProperties) ([]*volleyv1.Finding, error) {
 	return p.warnings(call), nil
 }
 

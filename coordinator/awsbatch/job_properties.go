@@ -123,7 +123,7 @@ func (p *jobProperties) fillDefaults() {
 	}
 }
 
-func (p *jobProperties) warnings(call *Call) []string {
+func (p *jobProperties) warnings(call *Call) []*volleyv1.Finding {
 	c := p.containerOf(0)
 	return findWarnings(string(mustMarshal(p)), situation{onHost: c != nil && c.Image == call.Settings.GetHostImage()})
 }

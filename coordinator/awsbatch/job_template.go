@@ -11,6 +11,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/aws/awsid"
 	"github.com/volley-batch/volley/internal/job/definition"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -69,7 +70,7 @@ func newJobTemplate(call *Call, job *volleyv1.Job, spec *volleyv1.JobSpec) *jobT
 	}
 	p, parameters := propertiesOfJob(call, spec), definition.Merge(spec.GetOrigin().GetParameters(), nil)
 	p.fillDefaults()
-	for n, warning := range JobWarnings(spec) {
+	for n, warning := range finding.Sentences(JobFindings(spec)) {
 		t.warningTags = appendString(appendInt(t.warningTags, `,"volley:warning-`, uint64(n+1)), `":`, warning)
 	}
 	t.warningTags = bytes.TrimPrefix(t.warningTags, []byte(","))

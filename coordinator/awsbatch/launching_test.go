@@ -11,6 +11,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/provider/ec2/ec2test"
 	"github.com/volley-batch/volley/internal/testing/waittest"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -112,14 +113,14 @@ func TestDryRunTellsOfInstancesAndGuesses(t *testing.T) {
 	template := strings.NewReplacer("MinvCpus: 2", "ImageId: ami-1, ScalingPolicy: {MinScaleDownDelayMinutes: 20}", "ml", `!Sub "${AWS::AccountId}-${AWS::Region}"`).Replace(launchingTemplate)
 	s := newStack(h, "env")
 	s.DryRun, s.RegionGuessed = true, true
-	wantParts(t, wantApply(h, "created env", s, template).Warnings, "launches no instances", "t.yaml:10: AWS::AccountId is the made-up", "pass --region")
+	wantParts(t, wantApply(h, "created env", s, template).Warnings, "launches no instances", "t.yaml:10: AWS::AccountId is the made-up", "pass --region", finding.AWSValueGuessed.Name)
 	setLaunchPool(h, "base")
 	s = newStack(h, "env")
 	for _, s.DryRun = range []bool{true, false} {
 		wantParts(t, wantApply(h, "created env", s, template).Warnings, "Env: ignoring imageId: the launch template", "will launch EC2 instances", "up to 8")
 	}
 	s.DryRun = true
-	wantParts(t, wantApply(h, "updated env", s, template, "Max", "64").Warnings, "up to 64")
+	wantParts(t, wantApply(h, "updated env", s, template, "Max", "64").Warnings, "up to 64", finding.AWSLaunchesInstances.Name)
 	wantParts(t, describeEnvironment(h, "env")["statusReason"], "ignoring imageId")
 	if idle := nativePool(h, "env").GetPool().GetScaling().GetIdleMs(); idle != 20*60_000 {
 		t.Errorf("instances may be idle for %d ms", idle)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/aws/awsid"
 	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -120,8 +121,8 @@ func (s situation) collectIgnored(found map[string][]string, parent, name string
 // maxWarnedNames keeps a warning within the 256 characters of a tag.
 const maxWarnedNames = 180
 
-// findWarnings returns one line for each reason why members of a JSON object have no effect.
-func findWarnings(request string, s situation) (warnings []string) {
+// findWarnings returns one for each reason why members of a JSON object have no effect.
+func findWarnings(request string, s situation) (warnings []*volleyv1.Finding) {
 	var members map[string]any
 	_ = json.Unmarshal([]byte(request), &members) // what was made natively has no JSON
 	found := map[string][]string{}
@@ -130,24 +131,37 @@ func findWarnings(request string, s situation) (warnings []string) {
 	}
 	for _, reason := range slices.Sorted(maps.Keys(found)) {
 		slices.Sort(found[reason])
-		warnings = append(warnings, fmt.Sprintf("ignoring %s: %s", text.Clip(strings.Join(slices.Compact(found[reason]), ", "), maxWarnedNames), reason))
+		names := strings.Join(slices.Compact(found[reason]), ", ")
+		warnings = append(warnings, finding.AWSSettingIgnored.New(names, fmt.Sprintf("ignoring %s: %s", text.Clip(names, maxWarnedNames), reason)))
 	}
 	return warnings
 }
 
-// JobWarnings names what a submitted job asks for and does not get. The texts may quote the client.
-func JobWarnings(spec *volleyv1.JobSpec) []string {
+// JobFindings names what a submitted job asks for and does not get. The texts may quote the client.
+func JobFindings(spec *volleyv1.JobSpec) []*volleyv1.Finding {
 	if !awsid.RunsAsOnAws(spec) {
 		return nil
 	}
 	return findWarnings(spec.GetAws().GetJson(), situation{onHost: spec.GetContainer() == nil && spec.GetAws().GetStartError() == ""})
 }
 
-// DefinitionWarnings is JobWarnings for all jobs of a definition, with the default settings of a cluster.
-func DefinitionWarnings(d *volleyv1.Definition) []string {
+// DefinitionFindings is JobFindings for all jobs of a definition, with the default settings of a cluster.
+func DefinitionFindings(d *volleyv1.Definition) []*volleyv1.Finding {
 	return findWarnings(d.GetAwsJson(), situation{onHost: d.GetSpec().GetContainer().GetImage().GetName() == awsid.DefaultHostImage})
 }
 
-func environmentWarnings(pool *volleyv1.Pool) []string {
+// JobWarnings returns the sentences of JobFindings.
+//
+// Deprecated: use JobFindings.
+func JobWarnings(spec *volleyv1.JobSpec) []string { return finding.Sentences(JobFindings(spec)) }
+
+// DefinitionWarnings returns the sentences of DefinitionFindings.
+//
+// Deprecated: use DefinitionFindings.
+func DefinitionWarnings(d *volleyv1.Definition) []string {
+	return finding.Sentences(DefinitionFindings(d))
+}
+
+func environmentWarnings(pool *volleyv1.Pool) []*volleyv1.Finding {
 	return findWarnings(pool.GetAwsJson(), situation{launchesNothing: basePoolOf(pool) == ""})
 }

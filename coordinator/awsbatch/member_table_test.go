@@ -8,6 +8,9 @@ import (
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/service/batch"
+
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 )
 
 // TestEveryMemberHasARule fails when a new version of the SDK brings a member.
@@ -50,7 +53,7 @@ func TestFindWarnings(t *testing.T) {
 	} {
 		var got strings.Builder
 		for _, warning := range findWarnings(c.request, c.situation) {
-			names, _, _ := strings.Cut(strings.TrimPrefix(warning, "ignoring "), ":")
+			names := findingtest.WantKind(t, finding.AWSSettingIgnored, warning).GetSubject()
 			got.WriteString(names + ";")
 		}
 		if got.String() != c.want {

@@ -20,6 +20,8 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/awsbatch"
 	"github.com/volley-batch/volley/internal/testing/waittest"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -179,13 +181,13 @@ func TestStackWarnsOfRules(t *testing.T) {
 		{"Mode: OFF", "Mode: FLEXIBLE", "at the start"},
 	} {
 		report, err := applyStack(h, s, strings.Replace(rulesTemplate, c.old, c.replacement, 1))
-		if err != nil || len(report.Warnings) != 1 || !strings.Contains(report.Warnings[0], c.want) {
+		if err != nil || len(report.Warnings) != 1 || !strings.Contains(finding.Sentence(report.Warnings[0]), c.want) {
 			t.Errorf("%s: got %q, %v; want %s", c.replacement, report.Warnings, err, c.want)
 		}
 	}
 	s.DryRun, s.Conn = false, noReceiversConn{s.Conn}
 	for _, want := range []string{strings.TrimSuffix(rulesCreated, ", created s-Failed"), ""} {
-		if got := fmt.Sprint(wantApply(h, want, s, rulesTemplate).Warnings); !strings.Contains(got, "Failed is left out: not for you") {
+		if got := findingtest.WantKind(t, finding.AWSResourceLeftOut, wantApply(h, want, s, rulesTemplate).Warnings...).GetText(); !strings.Contains(got, "Failed is left out: not for you") {
 			t.Errorf("the warnings are %s", got)
 		}
 	}

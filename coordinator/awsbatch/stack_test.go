@@ -18,6 +18,8 @@ import (
 	"github.com/volley-batch/volley/internal/aws/awsid"
 	"github.com/volley-batch/volley/internal/aws/awsstack"
 	"github.com/volley-batch/volley/internal/aws/cloudformation"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -417,7 +419,8 @@ func TestStackWithNewPropertiesAndWarnings(t *testing.T) {
 	dry.DryRun = true
 	for _, stack := range []awsstack.Stack{dry, s} {
 		got := wantApply(h, "created s-E, created s-Q, created s-D:1", stack, text).Warnings
-		if !slices.EqualFunc(got, []string{
+		findingtest.WantKind(t, finding.AWSJobCannotStart, got...)
+		if !slices.EqualFunc(finding.Sentences(got), []string{
 			`t.yaml:12: E.ComputeResources has the property "Tomorrow", which Volley does not know`,
 			`t.yaml:2: E: ignoring capacityTags, ecsSettings, managedInstancesProvider: `,
 			`t.yaml:15: Q has the property "Tomorrow"`,

@@ -80,6 +80,7 @@ func (t *LaunchTable) UsedByPool(pool string) []*volleyv1.Launch {
 func (t *LaunchTable) Describe(info *volleyv1.PoolInfo, now int64) {
 	describeLaunches(t.byPool[info.GetPool().GetName()], info, now)
 	info.Warnings = t.pools.warnings[info.GetPool().GetName()]
+	info.Findings = t.pools.findings[info.GetPool().GetName()]
 	info.HostErrors = t.pools.hostErrors[info.GetPool().GetName()]
 }
 

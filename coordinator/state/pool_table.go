@@ -34,8 +34,9 @@ type PoolTable struct {
 	choicesAsOf uint64
 	// machineWaits is no part of the state either: only the leader has it, and no entry depends on it.
 	machineWaits MachineWaits
-	// These are PoolInfo.host_errors and warnings by pool, and of the same kind.
+	// These are PoolInfo.host_errors, warnings and findings by pool, and of the same kind.
 	hostErrors, warnings map[string][]string
+	findings             map[string][]*volleyv1.Finding
 
 	queues  queueTable
 	workers *workerTable
@@ -65,6 +66,9 @@ func (t *PoolTable) SetHostErrors(byPool map[string][]string) { t.hostErrors = b
 
 // SetWarnings is like SetMachineWaits, for PoolInfo.warnings by pool.
 func (t *PoolTable) SetWarnings(byPool map[string][]string) { t.warnings = byPool }
+
+// SetFindings is like SetMachineWaits, for PoolInfo.findings by pool.
+func (t *PoolTable) SetFindings(byPool map[string][]*volleyv1.Finding) { t.findings = byPool }
 
 // MachineWaits returns what was last set. It must not be written to.
 func (t *PoolTable) MachineWaits() MachineWaits { return t.machineWaits }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/testing/hoststest"
 	"github.com/volley-batch/volley/internal/testing/waittest"
+	"github.com/volley-batch/volley/internal/text/finding"
 )
 
 // detachedJob has tasks that wait for ~/go, and note their end in ~/done.
@@ -103,7 +104,7 @@ func TestSubmitAndLeave(t *testing.T) {
 	if err := os.Rename(old, u.dir); err != nil {
 		t.Fatal(err)
 	}
-	if _, errs, code := u.run(nil, "wait", "2"); code != 0 || !strings.Contains(errs, "has been moved or removed") {
+	if _, errs, code := u.run(nil, "wait", "2"); code != 0 || !strings.Contains(errs, finding.SubmitFolderMoved.Name) {
 		t.Errorf("wait in a renamed folder: exit %d\n%s", code, errs)
 	}
 }

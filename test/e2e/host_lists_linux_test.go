@@ -9,6 +9,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/testing/hoststest"
 	"github.com/volley-batch/volley/internal/testing/waittest"
+	"github.com/volley-batch/volley/internal/text/finding"
 )
 
 // heldTasks are the keys of a job whose tasks note their start in ~/NAME, and wait for ~/go-NAME.
@@ -98,5 +99,5 @@ func TestSubmitWarnsIfNoHostFits(t *testing.T) {
 	lab := hoststest.New(t)
 	lab.AddHost("gpu1")
 	u := newLaptopUser(t, lab)
-	wantRefusal(u, 0, "warning: the pool has no machine for", "submit", "local.yaml", "--set", "resources.gpu=1", "--on", "ssh:gpu1"+detachedFlags)
+	wantRefusal(u, 0, finding.PoolLacksMachine.Name, "submit", "local.yaml", "--set", "resources.gpu=1", "--on", "ssh:gpu1"+detachedFlags)
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/volley-batch/volley/internal/testing/porttest"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -153,7 +154,8 @@ run: |
 
 	// A new token alone takes no group away, and says so.
 	login("root", "--role admin", "root")
-	says("root", "token create --role submitter --name max --group speech", 0, "this token lacks vision, which the present logins of max keep")
+	says("root", "token create --role submitter --name max --group speech", 0, "this token lacks vision, which the present logins of max keep; "+
+		"to take that away, run `volley identity revoke submitter/max` before the token is used ["+finding.TokenLacksGroups.Name+"]")
 	says("sam", "context ls", 0, "speech (leader)")
 	login("max", "--group speech", "groups: speech\n")
 	if got := c.must("identity", "ls"); !regexp.MustCompile(`submitter/max .*speech +vision +VALID`).MatchString(got) {

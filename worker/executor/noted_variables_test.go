@@ -32,14 +32,13 @@ func TestNotesHaveNoValuesOfALogin(t *testing.T) {
 		t.Errorf("the note is %+v", note)
 	}
 
-	var warnings strings.Builder
-	note.AddLoginValues([]string{"PLAIN=today", "OTHER=1"}, &warnings)
+	warnings := note.AddLoginValues([]string{"PLAIN=today", "OTHER=1"})
 	for want := range strings.FieldsSeq("PLAIN=today HOME=/home/ann CONDA_PREFIX=/conda PATH=/venv/bin SORT_KEY=age SLURM_JOB_ID=7") {
 		if !slices.Contains(note.Env, want) {
 			t.Errorf("a shell lacks %s", want)
 		}
 	}
-	if slices.Contains(note.Env, "OTHER=1") || !strings.HasSuffix(warnings.String(), ": TWICE\n") {
-		t.Errorf("a shell has %v, and the warnings %q", note.Env, warnings.String())
+	if slices.Contains(note.Env, "OTHER=1") || !strings.HasSuffix(warnings.GetText(), ": TWICE\n") {
+		t.Errorf("a shell has %v, and the warnings %q", note.Env, warnings.GetText())
 	}
 }

@@ -6,13 +6,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/volley-batch/volley/internal/job/visit"
+	"github.com/volley-batch/volley/internal/text/finding/terminal"
+	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/internal/taskdir"
 	"github.com/volley-batch/volley/worker/peer"
@@ -83,7 +84,7 @@ func (s *Shells) serveShell(shell *peer.Shell, attempt visit.Attempt) error {
 		defer s.releaseStandIn(held)
 		proc = held.process
 		note = held.note
-		_, _ = io.WriteString(shell, held.warnings) // RunBeside notices a user who has gone
+		new(terminal.Printer).Print(shell, render.Style{}, held.warnings...)
 	}
 	if len(start.GetArgv()) == 0 {
 		taskdir.DescribeProcess(shell, note)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/job/visit"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/devices"
 	"github.com/volley-batch/volley/worker/internal/taskdir"
@@ -63,7 +64,7 @@ type standIn struct {
 	shells int // how many use it
 
 	process  process
-	warnings string   // lines for the user
+	warnings []*volleyv1.Finding
 	cleanups []func() // in the order of their causes
 }
 
@@ -82,20 +83,19 @@ func (s *standIn) start(attempt visit.Attempt) error {
 			return err
 		}
 	}
-	var warnings strings.Builder
 	if s.note.Top != "" {
 		s.note.Originals = os.DevNull // the worker must not read the submitter's paths with its own rights
-		undo, err := taskdir.RestoreDir(s.p.work, attempt, s.note, &warnings)
+		undo, warnings, err := taskdir.RestoreDir(s.p.work, attempt, s.note)
 		if err != nil {
 			return err
 		}
 		s.cleanups = append(s.cleanups, func() { undo(s.dir) })
+		s.warnings = warnings
 	}
 	for _, name := range s.note.Secrets {
-		fmt.Fprintf(&warnings, "warning: the secret %s is not set in this shell\n", name)
+		s.warnings = append(s.warnings, taskdir.WarnOfUnsetSecret(name))
 	}
-	s.note.AddLoginValues(readOwnLogin(s.p.cfg, os.Environ()), &warnings)
-	s.warnings = warnings.String()
+	s.warnings = finding.Append(s.warnings, s.note.AddLoginValues(readOwnLogin(s.p.cfg, os.Environ())))
 	return s.startProcess(s.buildSpec(&noted, owner))
 }
 

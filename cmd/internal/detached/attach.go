@@ -10,12 +10,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/hostspace"
 	"github.com/volley-batch/volley/cmd/internal/pools"
 	"github.com/volley-batch/volley/internal/job/builtin"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -184,13 +184,12 @@ func replacePointer(ctx context.Context, f Folder, old, next pointer) (aside str
 
 // describeTwinStates warns a folder that is moving to a host of the states that copies of its project have there. Those
 // that are idle are named only at its first move.
-func describeTwinStates(states []storedState, host string, here origin, isFirstMove bool) string {
-	var lines []string
+func describeTwinStates(states []storedState, host string, here origin, isFirstMove bool) (warnings []*volleyv1.Finding) {
 	for _, s := range findClosestStates(states, here, sameNameOrJobFile) {
 		if s.IsServed || isFirstMove {
-			lines = append(lines, fmt.Sprintf("warning: %s already has jobs of this project (%s); this folder does not see them, and may run the same work again: "+
-				"to share them, cancel the new job and run `%s`", host, s.describeForChoice(), s.attachCommand(host)))
+			text := fmt.Sprintf("%s already has jobs of this project (%s); this folder does not see them, and may run the same work again", host, s.describeForChoice())
+			warnings = append(warnings, finding.ProjectAlreadyOnHost.New(host, text, "command", s.attachCommand(host)))
 		}
 	}
-	return strings.Join(lines, "\n")
+	return warnings
 }

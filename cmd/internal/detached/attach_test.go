@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -141,7 +143,11 @@ func TestMoveWarnsOfTheStateOfAClone(t *testing.T) {
 		"an idle clone later":    {storedState{Origin: here}, false, false},
 		"another project":        {storedState{IsServed: true}, true, false},
 	} {
-		if text := describeTwinStates([]storedState{c.state}, "gpu1", here, c.isFirstMove); strings.Contains(text, "volley attach gpu1") != c.warns {
+		warnings := describeTwinStates([]storedState{c.state}, "gpu1", here, c.isFirstMove)
+		if c.warns {
+			findingtest.WantKind(t, finding.ProjectAlreadyOnHost, warnings...)
+		}
+		if text := strings.Join(finding.Sentences(warnings), ""); strings.Contains(text, "volley attach gpu1") != c.warns {
 			t.Errorf("%s: got %q", name, text)
 		}
 	}

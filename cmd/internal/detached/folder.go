@@ -27,6 +27,7 @@ import (
 	"github.com/volley-batch/volley/internal/cluster/credential"
 	"github.com/volley-batch/volley/internal/sys/atomicfile"
 	"github.com/volley-batch/volley/internal/sys/mirror"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -70,8 +71,9 @@ type pointer struct {
 // Folder is a .volley on the user's machine.
 type Folder struct {
 	Dir string
-	// Note tells the user a line, and OnProgress the bytes of a move. Only calls that take a context need them.
+	// Note tells the user a line, Warn warnings, and OnProgress the bytes of a move. Only calls that take a context need them.
 	Note       func(string)
+	Warn       func(...*volleyv1.Finding)
 	OnProgress func(done, total int64)
 }
 
@@ -328,8 +330,8 @@ func (f Folder) MoveTo(ctx context.Context, pool Pool) (err error) {
 	}
 	to.Dir = answer.Dir
 	f.rememberHosts(pool)
-	if warning := describeTwinStates(answer.States, to.Host, here, lineage == ""); warning != "" && pool.EC2Region == "" {
-		f.Note(warning)
+	if warnings := describeTwinStates(answer.States, to.Host, here, lineage == ""); len(warnings) > 0 && pool.EC2Region == "" {
+		f.Warn(warnings...)
 	}
 	return f.copyState(ctx, p, func(tree mirror.Tree) error {
 		if err := unmarkJournal(f.Dir); err != nil { // the user may have deleted the pointer
@@ -439,7 +441,9 @@ func (f Folder) Connect(ctx context.Context, next *Pool, pin bool) (*Link, error
 		return nil, errors.Join(err, p.Close())
 	}
 	if len(answer.SkippedHosts) > 0 {
-		f.Note(fmt.Sprintf("warning: no tasks run on %s, which the last try did not connect: run any command in %v to try again", render.FirstNames(answer.SkippedHosts), invitationPause))
+		hosts := render.FirstNames(answer.SkippedHosts)
+		f.Warn(finding.HostUnusable.NewWithRemedy(hosts, "no tasks run on "+hosts+", which the last try did not connect",
+			fmt.Sprintf("run any command in %v to try again", invitationPause)))
 	}
 	l.unused.Store(p)
 	return l, nil

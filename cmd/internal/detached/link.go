@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -125,7 +126,7 @@ func (l *Link) startLaunchers(ctx context.Context, invitations []invitation, nex
 				return nil
 			})
 		} else {
-			l.folder.Note(fmt.Sprintf("warning: %s runs no tasks, and this folder does not know that host: `volley attach %s` connects it", render.Clean(v.Host), l.Host()))
+			l.folder.Warn(finding.HostUnusable.NewWithRemedy(v.Host, v.Host+" runs no tasks, and this folder does not know that host", "`volley attach "+l.Host()+"` connects it"))
 		}
 	}
 	_ = logins.Wait() // the errors are in problems
@@ -135,7 +136,8 @@ func (l *Link) startLaunchers(ctx context.Context, invitations []invitation, nex
 				"%s cannot reach %s, which runs the coordinator: %s\nname first a host that the others reach, or give its address with `--join HOST:PORT` within --on, "+
 					"and open that port and the next; `volley run --on` needs no connection between hosts", invitations[i].Host, l.Host(), render.Clean(err.Error()))}
 		} else if err != nil && ctx.Err() == nil {
-			l.folder.Note(fmt.Sprintf("warning: %s runs no tasks until a later command in this folder reaches it: %s", invitations[i].Host, render.Clean(err.Error())))
+			host := invitations[i].Host
+			l.folder.Warn(finding.HostUnusable.New(host, host+" runs no tasks until a later command in this folder reaches it: "+err.Error(), "error", err.Error()))
 		}
 	}
 	return nil

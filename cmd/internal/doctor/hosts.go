@@ -4,9 +4,9 @@ package doctor
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -15,10 +15,10 @@ func UnusableHosts(pools []*volleyv1.PoolInfo, jobOfPool map[string]string) (r R
 	isReported := map[string]bool{}
 	for _, info := range pools {
 		job := jobOfPool[info.GetPool().GetName()]
-		for _, text := range info.GetHostErrors() {
-			if host, why, _ := strings.Cut(text, ": "); job != "" && !isReported[host] {
+		for _, f := range legacy.WarningsOfPool(info) {
+			if host := f.GetSubject(); finding.HostUnusable.Is(f) && job != "" && !isReported[host] {
 				isReported[host] = true
-				r.warn("host", finding.HostUnusable.NewWithRemedy(host, fmt.Sprintf("job %s cannot use it: %s", job, why), "try `ssh "+host+"`, then `volley why "+job+"`"))
+				r.warn("host", finding.HostUnusable.NewWithRemedy(host, fmt.Sprintf("job %s cannot use it: %s", job, finding.Value(f, "error")), "try `ssh "+host+"`, then `volley why "+job+"`"))
 			}
 		}
 	}

@@ -16,6 +16,7 @@ func TestOnlyHostsOfUnfinishedJobsAreReported(t *testing.T) {
 		{Pool: &volleyv1.Pool{Name: "a"}, HostErrors: []string{"gpu3: ssh: no route"}},
 		{Pool: &volleyv1.Pool{Name: "b"}, HostErrors: []string{"gpu3: down"}},
 	}, map[string]string{"a": "1", "b": "2"})
+	wantKind(t, r, finding.HostUnusable)
 	if len(r) != 1 || r[0].Subject != "gpu3" || r[0].Detail != "job 1 cannot use it: ssh: no route" {
 		t.Errorf("got %+v", r)
 	}

@@ -80,7 +80,7 @@ func checkOfKind(kind string) string {
 		return "certificate"
 	case finding.NodeStoreFailing, finding.CoordinatorStoreFailing:
 		return "store"
-	case finding.NodeDiskFull:
+	case finding.NodeDiskFullProblem:
 		return "disk"
 	case finding.NodeLost, finding.SpotNodeLost, finding.NodeDisconnected, finding.NoReadyNode, finding.NodeNameShared:
 		return "nodes"

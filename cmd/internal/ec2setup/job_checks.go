@@ -12,6 +12,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/aws/ec2account"
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -27,53 +28,58 @@ type dataProber interface {
 	DescribeWorkerRole() string
 }
 
-// finding is something that a job may lack on the instances. The zero value is none.
-type finding struct {
-	text string
+// lack is something that a job may lack on the instances. The zero value is none.
+type lack struct {
+	warning *volleyv1.Finding
 	// isCertain holds for instances as Volley makes them.
 	isCertain bool
 }
 
-// checkJobs returns an error for what would fail on a paid instance, and warnings for what might.
-func checkJobs(ctx context.Context, account dataProber, settings *volleyv1.Provider, specs []*volleyv1.JobSpec) (warnings []string, _ error) {
-	var findings []finding
-	isProbed := map[bucketUse]bool{}
-	for _, spec := range specs {
-		findings = append(findings, checkInstaller(spec.GetEnvironment(), settings))
-		for _, use := range listBucketUses(spec) {
-			if !isProbed[use] && len(isProbed) < maxProbes {
-				isProbed[use] = true
-				findings = append(findings, use.judgeAccess(account.ProbeData(ctx, use.url), account.DescribeWorkerRole()))
-			}
-		}
-	}
+// checkJobs returns an error for what would fail on a paid instance, and each spec's warnings for what might.
+func checkJobs(ctx context.Context, account dataProber, settings *volleyv1.Provider, specs []*volleyv1.JobSpec) (map[*volleyv1.JobSpec][]*volleyv1.Finding, error) {
 	// A setup or an AMI can bring any program or key. Of several steps, the one in question may not run.
 	mayRefuse := cmp.Or(settings.GetSetup(), settings.GetEc2().GetAmi()) == "" && len(specs) == 1
-	for _, f := range findings {
-		if f.isCertain && mayRefuse {
-			return nil, errors.New(f.text)
+	warnings := map[*volleyv1.JobSpec][]*volleyv1.Finding{}
+	probed := map[bucketUse]lack{}
+	for _, spec := range specs {
+		lacks := []lack{checkInstaller(spec.GetEnvironment(), settings), checkGPUMemory(spec)}
+		for _, use := range listBucketUses(spec) {
+			if _, isProbed := probed[use]; !isProbed && len(probed) < maxProbes {
+				probed[use] = use.judgeAccess(account.ProbeData(ctx, use.url), account.DescribeWorkerRole())
+			}
+			lacks = append(lacks, probed[use])
 		}
-		if line := "warning: " + f.text; f.text != "" && !slices.Contains(warnings, line) {
-			warnings = append(warnings, line)
+		for _, l := range lacks {
+			if l.isCertain && mayRefuse {
+				return nil, errors.New(finding.Sentence(l.warning))
+			}
+			warnings[spec] = finding.Append(warnings[spec], l.warning)
 		}
 	}
 	return warnings, nil
 }
 
+func checkGPUMemory(spec *volleyv1.JobSpec) lack {
+	if spec.GetResources().GetGpuRequest().GetMemoryBytes() != 24<<30 {
+		return lack{}
+	}
+	return lack{warning: finding.CheaperGPUsExcluded.New("resources.gpu.memory", "the cheaper A10G and L4 have 24 GB, which is less than 24 GiB")}
+}
+
 // checkInstaller is about conda, the only installer that a node does not get by itself. An environment that is
 // installed on the submitter's machine has a platform, and pip can stand in for it.
-func checkInstaller(env *volleyv1.Environment, settings *volleyv1.Provider) finding {
+func checkInstaller(env *volleyv1.Environment, settings *volleyv1.Provider) lack {
 	needsConda := len(env.GetRecipe().GetPackages().GetConda()) > 0 && env.GetRecipe().GetPlatform() == ""
 	setup := strings.ToLower(settings.GetSetup())
 	mayInstall := slices.ContainsFunc([]string{"conda", "mamba", "miniforge"}, func(word string) bool { return strings.Contains(setup, word) })
 	switch {
 	case !needsConda, mayInstall:
-		return finding{}
+		return lack{}
 	case settings.GetEc2().GetAmi() != "":
-		return finding{text: env.GetSource() + " needs conda or micromamba: if your AMI has neither, install one with --setup"}
+		return lack{warning: finding.InstancesLackConda.NewWithRemedy(env.GetSource(), env.GetSource()+" needs conda or micromamba", "if your AMI has neither, install one with --setup")}
 	}
-	return finding{
-		text:      env.GetSource() + " needs conda, which the instances lack: install micromamba into ~/.local/bin with --setup, give an --ami that has conda, or use a requirements.txt",
+	return lack{
+		warning:   finding.InstancesLackConda.New(env.GetSource(), env.GetSource()+" needs conda, which the instances lack"),
 		isCertain: env.GetChosen(), // otherwise it is built only if the node lacks a module
 	}
 }
@@ -126,21 +132,22 @@ func listBucketUses(spec *volleyv1.JobSpec) (uses []bucketUse) {
 	return uses
 }
 
-func (u bucketUse) judgeAccess(access ec2account.DataAccess, role string) finding {
+func (u bucketUse) judgeAccess(access ec2account.DataAccess, role string) lack {
 	advice := "add `credentials: submitter` to `map`"
 	if u.user == programMayUse {
 		advice = "pass your keys with `secrets`"
 	}
 	switch {
 	case access == ec2account.DataWithoutBucket:
-		return finding{text: fmt.Sprintf("the bucket of %s does not exist", u.url)}
+		return lack{warning: finding.BucketNotAccessible.New(u.url, fmt.Sprintf("the bucket of %s does not exist", u.url))}
 	case access == ec2account.DataReadable, u.user == submitterWrites:
-		return finding{}
+		return lack{}
 	case access == ec2account.DataDenied:
-		return finding{
-			text:      fmt.Sprintf("the instances cannot read %s, because %s has only Volley's bucket: %s, or give an --instance-profile that may read it", u.url, role, advice),
+		return lack{
+			warning: finding.BucketNotAccessible.NewWithRemedy(u.url, fmt.Sprintf("the instances cannot read %s, because %s has only Volley's bucket", u.url, role),
+				advice+", or give an --instance-profile that may read it"),
 			isCertain: u.user == workerReadsRecords,
 		}
 	}
-	return finding{text: fmt.Sprintf("the instances can use %s only if %s is allowed to: otherwise %s", u.url, role, advice)}
+	return lack{warning: finding.BucketNotAccessible.NewWithRemedy(u.url, fmt.Sprintf("the instances can use %s only if %s is allowed to", u.url, role), "otherwise "+advice)}
 }

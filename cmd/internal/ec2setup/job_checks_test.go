@@ -11,6 +11,8 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 
 	"github.com/volley-batch/volley/internal/aws/ec2account"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -33,21 +35,22 @@ func TestOnlyCertainFailuresAreRefused(t *testing.T) {
 	)
 	for _, row := range []struct{ spec, settings, want string }{
 		{privateMap, "", "refused: the instances cannot read s3://private/*"},
-		{privateMap, `setup: "./keys.sh"`, "warning: the instances cannot read"},
+		{privateMap, `setup: "./keys.sh"`, finding.BucketNotAccessible.Name + ": the instances cannot read"},
 		{privateMap + `secrets {name: "VOLLEY_S3_CREDENTIALS"}`, "", "nothing"},
 		{`space {map {over: "s3://private/a.csv" data {copies: "1"}}}`, "", "nothing"},
 		{`space {map {over: "s3://public/*"}}`, "", "nothing"},
-		{`space {map {over: "s3://with-policy/*"}}`, "", "warning: the instances can use"},
-		{`space {map {over: "a.csv" file_folders: "s3://private/a"}}`, "", "warning: the instances cannot read"},
-		{`run: "train --data=s3://private/a"`, "", "warning: the instances cannot read s3://private/a,"},
+		{`space {map {over: "s3://with-policy/*"}}`, "", finding.BucketNotAccessible.Name + ": the instances can use"},
+		{`space {map {over: "a.csv" file_folders: "s3://private/a"}}`, "", finding.BucketNotAccessible.Name + ": the instances cannot read"},
+		{`run: "train --data=s3://private/a"`, "", finding.BucketNotAccessible.Name + ": the instances cannot read s3://private/a,"},
 		{`run: "train s3://private/a" secrets {name: "AWS_ACCESS_KEY_ID"}`, "", "nothing"},
 		{`outputs {to: "s3://private/a"}`, "", "nothing"},
-		{`outputs {to: "s3://missing/a"}`, "", "warning: the bucket of s3://missing/a does not exist"},
+		{`outputs {to: "s3://missing/a"}`, "", finding.BucketNotAccessible.Name + ": the bucket of s3://missing/a does not exist"},
+		{`resources {gpu_request {memory_bytes: 25769803776}}`, "", finding.CheaperGPUsExcluded.Name},
 		{conda, "", "refused: e.yml needs conda"},
-		{conda, `setup: "./prepare.sh"`, "warning: e.yml needs conda"},
+		{conda, `setup: "./prepare.sh"`, finding.InstancesLackConda.Name + ": e.yml needs conda"},
 		{conda, `setup: "bash Miniforge3.sh -b"`, "nothing"},
-		{conda, `ec2 {ami: "ami-1"}`, "warning: e.yml needs conda or micromamba: if your AMI"},
-		{strings.Replace(conda, "true", "false", 1), "", "warning: e.yml needs conda"},
+		{conda, `ec2 {ami: "ami-1"}`, finding.InstancesLackConda.Name + ": e.yml needs conda or micromamba: if your AMI"},
+		{strings.Replace(conda, "true", "false", 1), "", finding.InstancesLackConda.Name + ": e.yml needs conda"},
 		{`environment {chosen: true recipe {platform: "linux" packages {conda: "numpy"}}}`, "", "nothing"},
 	} {
 		var spec volleyv1.JobSpec
@@ -56,12 +59,27 @@ func TestOnlyCertainFailuresAreRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		warnings, err := checkJobs(t.Context(), namedBuckets{}, &settings, []*volleyv1.JobSpec{&spec})
-		got := cmp.Or(strings.Join(warnings, "\n"), "nothing")
+		got := "nothing"
+		for _, f := range warnings[&spec] {
+			got = f.GetKind() + ": " + finding.Sentence(f)
+		}
 		if err != nil {
 			got = "refused: " + err.Error()
 		}
 		if !strings.HasPrefix(got, row.want) {
 			t.Errorf("%+v: got %s", row, got)
 		}
+	}
+}
+
+func TestEachStepGetsTheWarningOfASharedBucket(t *testing.T) {
+	t.Parallel()
+	specs := []*volleyv1.JobSpec{{Run: "train s3://private/a"}, {Run: "score s3://private/a"}}
+	warnings, err := checkJobs(t.Context(), namedBuckets{}, nil, specs)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, spec := range specs {
+		findingtest.WantKind(t, finding.BucketNotAccessible, warnings[spec]...)
 	}
 }

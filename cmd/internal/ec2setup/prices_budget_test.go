@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -28,4 +30,11 @@ func TestBudgetMustPayForOneTask(t *testing.T) {
 			t.Errorf("%v: got %v, want %s", c.spec, err, c.want)
 		}
 	}
+}
+
+func TestWarningsOfOffers(t *testing.T) {
+	t.Parallel()
+	offers := []*volleyv1.Offer{{PricePerHour: 6, Spot: true}}
+	findingtest.WantKind(t, finding.DailyBudgetSpent, checkRestOfBudget(0.5, offers, []*volleyv1.JobSpec{{}}))
+	findingtest.WantKind(t, finding.OnlySpotInstances, checkMarkets(nil, offers))
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/builtin"
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/sys/crossprogram"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -32,8 +33,6 @@ const (
 	baseDiskGiB = 100
 	// dataStepGiB rounds the room for data, so that a growing data set seldom needs a new template.
 	dataStepGiB = 20
-
-	unknownSpendingWarning = "warning: a budget may miss what your other runs have spent: "
 )
 
 // IsNeededFor reports whether a pool is on EC2 and lacks a launch template. pool may be nil.
@@ -48,6 +47,9 @@ type Setup struct {
 	Plan *ec2account.Plan
 	// Program is the file on this machine that the instances get.
 	Program string
+	// Warnings are about the account and the pool, and JobWarnings about each job or step that has tasks.
+	Warnings    []*volleyv1.Finding
+	JobWarnings map[*volleyv1.JobSpec][]*volleyv1.Finding
 
 	offers []*volleyv1.Offer // the cheapest first
 	notes  []string
@@ -84,7 +86,7 @@ func Prepare(ctx context.Context, account *ec2account.Account, target *volleyv1.
 	if err := s.checkQuota(ctx, account); err != nil {
 		return nil, err
 	}
-	s.notes = append(s.notes, listHints(ec2, s.offers, specs)...)
+	s.Warnings = finding.Append(s.Warnings, checkMarkets(ec2, s.offers))
 	dataGiB := int(2*dataBytes>>30) / dataStepGiB * dataStepGiB // as chunks, and as files
 	givenGiB := int((settings.GetDiskBytes() + 1<<30 - 1) >> 30)
 	account.Tags = nil
@@ -99,11 +101,11 @@ func Prepare(ctx context.Context, account *ec2account.Account, target *volleyv1.
 	if err != nil {
 		return nil, err
 	}
-	warnings, err := checkJobs(ctx, s.Plan, settings, specs)
+	s.JobWarnings, err = checkJobs(ctx, s.Plan, settings, specs)
 	if err != nil {
 		return nil, err
 	}
-	s.notes = slices.Concat(s.notes, s.Plan.TakeWarnings(), warnings)
+	s.Warnings = append(s.Warnings, s.Plan.TakeWarnings()...)
 	s.copyPlanToPool()
 	prefix := builtin.RemotePoolPrefix
 	if !isDetached { // otherwise the coordinator is that program
@@ -115,8 +117,8 @@ func Prepare(ctx context.Context, account *ec2account.Account, target *volleyv1.
 }
 
 // Apply creates what the account lacks, and takes out of the pool's provider what the account refuses and jobs can do
-// without. It returns a line about each such thing.
-func (s *Setup) Apply(ctx context.Context) (warnings []string, _ error) {
+// without. It returns a warning of each such thing.
+func (s *Setup) Apply(ctx context.Context) (warnings []*volleyv1.Finding, _ error) {
 	if err := s.Plan.Apply(ctx); err != nil {
 		return nil, err
 	}
@@ -124,7 +126,7 @@ func (s *Setup) Apply(ctx context.Context) (warnings []string, _ error) {
 	warnings = s.Plan.TakeWarnings()
 	if s.Pool.GetProvider().GetEc2().GetManaged().GetCoordinatorInVpc() { // it sees only the bucket's copy
 		if _, err := s.ledger.Share(ctx, nil); err != nil {
-			warnings = append(warnings, unknownSpendingWarning+err.Error())
+			warnings = append(warnings, warnOfUnknownSpending(err))
 		}
 	}
 	return warnings, nil
@@ -164,15 +166,24 @@ func (s *Setup) noteSpending(ctx context.Context, specs []*volleyv1.JobSpec) {
 	}
 	records, err := s.ledger.Read(ctx)
 	if err != nil {
-		s.notes = append(s.notes, unknownSpendingWarning+err.Error())
+		s.Warnings = append(s.Warnings, warnOfUnknownSpending(err))
 	}
 	spent := records.CostLastDay(time.Now())
 	if spent > 0 {
 		s.notes = append(s.notes, fmt.Sprintf("your runs of the last 24 hours have spent $%s of that budget", render.Money(spent)))
 	}
-	if checkBudget(&volleyv1.Scaling{BudgetPerDay: new(scaling.GetBudgetPerDay() - spent)}, s.offers, specs) != nil {
-		s.notes = append(s.notes, "warning: the rest pays for no instance, so the job will wait: raise --budget to start now")
+	s.Warnings = finding.Append(s.Warnings, checkRestOfBudget(scaling.GetBudgetPerDay()-spent, s.offers, specs))
+}
+
+func checkRestOfBudget(dollars float64, offers []*volleyv1.Offer, specs []*volleyv1.JobSpec) *volleyv1.Finding {
+	if checkBudget(&volleyv1.Scaling{BudgetPerDay: &dollars}, offers, specs) != nil {
+		return finding.DailyBudgetSpent.New("", "the rest pays for no instance, so the job will wait")
 	}
+	return nil
+}
+
+func warnOfUnknownSpending(cause error) *volleyv1.Finding {
+	return finding.SpendingUnknown.New("", "a budget may miss what your other runs have spent: "+cause.Error())
 }
 
 // listWork returns the jobs and steps that have tasks, and the most data that one of them names.
@@ -229,16 +240,11 @@ func hasMarket(offers []*volleyv1.Offer, spot bool) bool {
 	return slices.ContainsFunc(offers, func(o *volleyv1.Offer) bool { return o.GetSpot() == spot })
 }
 
-func listHints(ec2 *volleyv1.Ec2Provider, offers []*volleyv1.Offer, specs []*volleyv1.JobSpec) (hints []string) {
-	if ec2.GetMarket() == volleyv1.Market_MARKET_UNSPECIFIED && !hasMarket(offers, false) {
-		hints = append(hints, "warning: only Spot instances will start, because on-demand prices could not be read: allow pricing:GetProducts, or give --on-demand-price")
+func checkMarkets(ec2 *volleyv1.Ec2Provider, offers []*volleyv1.Offer) *volleyv1.Finding {
+	if ec2.GetMarket() != volleyv1.Market_MARKET_UNSPECIFIED || hasMarket(offers, false) {
+		return nil
 	}
-	if slices.ContainsFunc(specs, func(spec *volleyv1.JobSpec) bool {
-		return spec.GetResources().GetGpuRequest().GetMemoryBytes() == 24<<30
-	}) {
-		hints = append(hints, "the cheaper A10G and L4 have 24 GB, which is less than 24 GiB: write `memory: 24GB` if they are enough")
-	}
-	return hints
+	return finding.OnlySpotInstances.New("", "only Spot instances will start, because on-demand prices could not be read")
 }
 
 // String has what would be created, the prices and the quotas, in whole lines.

@@ -163,7 +163,7 @@ func (o *Opener) FindDir(create bool) (string, error) {
 
 // Hosts returns what a state directory knows of the hosts to which its coordinator moves.
 func (o *Opener) Hosts(dir string) detached.Folder {
-	return detached.Folder{Dir: dir, Note: o.Notices.Note, OnProgress: o.Notices.OnMove}
+	return detached.Folder{Dir: dir, Note: o.Notices.Note, Warn: o.Notices.OnWarnings, OnProgress: o.Notices.OnMove}
 }
 
 func (o *Opener) openFolder(ctx context.Context, needs Needs) (*Session, error) {

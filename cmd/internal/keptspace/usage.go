@@ -5,13 +5,17 @@ package keptspace
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"iter"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/sys/dirsize"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/diskspace"
 )
@@ -43,6 +47,15 @@ type Usage struct {
 
 // IsMuch reports whether the user should hear of it.
 func (u Usage) IsMuch() bool { return u.Bytes > u.FreeBytes/freePerKept }
+
+// Warning returns nil unless the usage of the folder dir is much.
+func (u Usage) Warning(dir string) *volleyv1.Finding {
+	if !u.IsMuch() {
+		return nil
+	}
+	text := fmt.Sprintf("jobs that do not age take %s in %s, and its disk has %s free", render.Bytes(u.Bytes), dir, render.Bytes(u.FreeBytes))
+	return finding.KeptJobsFillDisk.New(dir, text, "jobs", strings.Join(u.LargestJobs, " "))
+}
 
 // Check returns the usage of the state directory dir, whose coordinator is c.
 func Check(ctx context.Context, c Coordinator, dir string) (Usage, error) {

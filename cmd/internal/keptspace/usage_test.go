@@ -13,6 +13,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -94,4 +96,12 @@ func TestCheck(t *testing.T) {
 	}
 	c.jobBytes = 1 << 30
 	check("with a damaged file and a store elsewhere", 30_000, Usage{folderBytes, 30_000, []string{"2"}}, true, 4)
+}
+
+func TestOnlyMuchIsAWarning(t *testing.T) {
+	t.Parallel()
+	findingtest.WantKind(t, finding.KeptJobsFillDisk, Usage{Bytes: 4, FreeBytes: 9}.Warning("dir"))
+	if f := (Usage{Bytes: 3, FreeBytes: 9}).Warning("dir"); f != nil {
+		t.Errorf("got %v", f)
+	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/internal/aws/ec2account"
 	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -62,7 +63,7 @@ func setUpEC2(ctx context.Context, observer Observer, r Request, hosts *detached
 	}
 	warnings, err := setup.Apply(ctx)
 	for _, warning := range warnings {
-		observer.OnNote(warning)
+		observer.OnNote(finding.LabelledSentence(warning))
 	}
 	if err != nil || hosts == nil {
 		return err

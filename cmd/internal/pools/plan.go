@@ -76,7 +76,7 @@ func planNamedPool(ctx context.Context, c *client.Client, pool *volleyv1.Pool, w
 	return tried
 }
 
-// PrintPlan prints the machines of a plan, which may be nil, with their price, and its warnings.
+// PrintPlan prints the machines of a plan, which may be nil, with their price.
 func PrintPlan(w io.Writer, tried *volleyv1.TryPoolResponse) {
 	const mostLines = 8
 	var machines uint64
@@ -98,9 +98,6 @@ func PrintPlan(w io.Writer, tried *volleyv1.TryPoolResponse) {
 	}
 	if first := tried.GetFirst(); first != nil {
 		fmt.Fprintf(w, "  first, to prove the settings: %s\n", describeLaunch(first))
-	}
-	for _, warning := range tried.GetWarnings() {
-		fmt.Fprintf(w, "warning: %s\n", render.Clean(warning))
 	}
 }
 

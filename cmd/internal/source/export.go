@@ -21,6 +21,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/job/pyenv"
 	"github.com/volley-batch/volley/internal/job/reads"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -47,7 +48,7 @@ type Exported struct {
 	StartDir string
 	Data     []Data
 	Secrets  []string
-	Warnings []string
+	Warnings []*volleyv1.Finding
 }
 
 // exporter plans the export of one task.
@@ -81,13 +82,13 @@ func Export(ctx context.Context, store Store, t *Task, dir string) (*Exported, e
 	}
 	found := findSecrets(dir, e.StartDir, e.secretValues)
 	for _, name := range slices.Sorted(maps.Keys(found)) {
-		e.addWarning("the value of %s is in %s: remove it before you share the folder", name, render.FirstNames(found[name]))
+		e.addWarning(finding.ExportHasSecret.New(name, fmt.Sprintf("the value of %s is in %s", name, render.FirstNames(found[name]))))
 	}
 	return &e.Exported, nil
 }
 
-func (e *exporter) addWarning(format string, args ...any) {
-	e.Warnings = append(e.Warnings, fmt.Sprintf(format, args...))
+func (e *exporter) addWarning(f *volleyv1.Finding) {
+	e.Warnings = append(e.Warnings, f)
 }
 
 func (e *exporter) planEntries(ctx context.Context) error {
@@ -166,22 +167,23 @@ func (e *exporter) addInputs(ctx context.Context) {
 		case credentialInput:
 			credentials = append(credentials, in.name)
 		case repositoryInput:
-			e.addWarning("the task had the project's .git, which is not written")
+			e.addWarning(finding.ExportIncomplete.New(".git", "the task had the project's .git, which is not written"))
 		case packageInput:
 			if path.Base(in.name) == "node_modules" {
-				e.addWarning("%s is not written: install it from the project's lock file", in.name)
+				e.addWarning(finding.ExportIncomplete.NewWithRemedy(in.name, fmt.Sprintf("%s is not written", in.name),
+					"install it from the project's lock file"))
 			}
 		case dataInput:
 		}
 	}
 	if len(credentials) > 0 {
-		e.addWarning("not written, since they are named like credentials: %s", render.FirstNames(credentials))
+		e.addWarning(finding.ExportIncomplete.New(credentials[0], fmt.Sprintf("not written, since they are named like credentials: %s", render.FirstNames(credentials))))
 	}
 	if len(lost) > 0 {
-		e.addWarning("not written, since the job has used them in place and they have changed or are gone: %s", render.FirstNames(lost))
+		e.addWarning(finding.ExportIncomplete.New(lost[0], fmt.Sprintf("not written, since the job has used them in place and they have changed or are gone: %s", render.FirstNames(lost))))
 	}
 	if e.task.Spec.GetWorkdir() != "" {
-		e.addWarning("the job ran in %s itself, so it may have read files that Volley has not seen, and that are not written", e.task.Spec.GetWorkdir())
+		e.addWarning(finding.ExportIncomplete.New(e.task.Spec.GetWorkdir(), fmt.Sprintf("the job ran in %s itself, so it may have read files that Volley has not seen, and that are not written", e.task.Spec.GetWorkdir())))
 	}
 }
 
@@ -351,7 +353,7 @@ func (e *exporter) addData(ctx context.Context, w *jobFileWriter, record *mapRec
 func (e *exporter) copyOrList(ctx context.Context, d Data, whyUnknown string) error {
 	if !d.isSmallFileOfProject() {
 		if whyUnknown != "" {
-			e.addWarning("%s %s, so it has no checksum, and the result may differ", d.Original, whyUnknown)
+			e.addWarning(finding.ExportMayDiffer.New(d.Original, fmt.Sprintf("%s %s, so it has no checksum, and the result may differ", d.Original, whyUnknown)))
 		}
 		e.Data = append(e.Data, d)
 		return nil
@@ -361,7 +363,7 @@ func (e *exporter) copyOrList(ctx context.Context, d Data, whyUnknown string) er
 		return err
 	}
 	if sum != d.Checksum {
-		e.addWarning("%s may have changed since the job, and is written as it is now", d.Name)
+		e.addWarning(finding.ExportMayDiffer.New(d.Name, fmt.Sprintf("%s may have changed since the job, and is written as it is now", d.Name)))
 	}
 	digest, _ := hex.DecodeString(sum) // Checksum has encoded it
 	e.addProjectEntry(entry{name: d.Name, content: content{digest: digest, original: d.Original}})
@@ -385,7 +387,8 @@ func (e *exporter) findNamedOriginals(ctx context.Context) (paths []string) {
 			named = append(named, findAbsolutePaths(dir, string(text))...)
 		}
 		if len(named) > 0 {
-			e.addWarning("%s names %s, so the task would use what is there now, and not this folder: make the path relative", in.name, named[0])
+			e.addWarning(finding.ExportMayDiffer.NewWithRemedy(in.name, fmt.Sprintf("%s names %s, so the task would use what is there now, and not this folder", in.name, named[0]),
+				"make the path relative"))
 		}
 		paths = append(paths, named...)
 	}
@@ -421,19 +424,19 @@ func (e *exporter) listNamedOriginals(named []string) {
 func (e *exporter) warnOfResult() {
 	spec := e.task.Spec
 	if stop := e.task.Child.GetStopped(); stop != nil {
-		e.addWarning("the task was stopped early, at step %d, and will now run to its end", stop.GetStep())
+		e.addWarning(finding.ExportMayDiffer.New("", fmt.Sprintf("the task was stopped early, at step %d, and will now run to its end", stop.GetStep())))
 	}
 	if e.task.wasRerun() && spec.GetEnvironment() == nil && spec.GetProvenance().GetTracking().GetPython() {
-		e.addWarning("the task was run again, with the packages of that day; these are the packages of the submit")
+		e.addWarning(finding.ExportMayDiffer.New("", "the task was run again, with the packages of that day; these are the packages of the submit"))
 	}
 	if len(spec.GetLimits()) > 0 {
-		e.addWarning("the job file has no `limits`, since they belong to a coordinator")
+		e.addWarning(finding.ExportIncomplete.New("limits", "the job file has no `limits`, since they belong to a coordinator"))
 	}
 	if len(spec.GetProxy()) > 0 {
-		e.addWarning("the job file has no `proxy`, since its limits belong to a coordinator")
+		e.addWarning(finding.ExportIncomplete.New("proxy", "the job file has no `proxy`, since its limits belong to a coordinator"))
 	}
 	if spec.GetSpace().GetMap() != nil && e.task.Job.GetKeptDone() {
-		e.addWarning("the job has kept records that an earlier program may have done")
+		e.addWarning(finding.ExportMayDiffer.New("", "the job has kept records that an earlier program may have done"))
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/job/wandb"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -44,7 +45,7 @@ type jobFileWriter struct {
 	secrets  []string
 	// secretValues are those of the variables that have become secrets.
 	secretValues map[string]string
-	warnings     []string
+	warnings     []*volleyv1.Finding
 }
 
 func newJobFileWriter(t *Task) (*jobFileWriter, error) {
@@ -81,8 +82,8 @@ func (w *jobFileWriter) hasShards() bool {
 	return m.GetShard() != nil || m.GetServe()
 }
 
-func (w *jobFileWriter) addWarning(format string, args ...any) {
-	w.warnings = append(w.warnings, fmt.Sprintf(format, args...))
+func (w *jobFileWriter) addWarning(f *volleyv1.Finding) {
+	w.warnings = append(w.warnings, f)
 }
 
 // placeVariables returns NAME=VALUE for those that say which task it is, if it may read them. A job file cannot set them.
@@ -195,7 +196,7 @@ func (w *jobFileWriter) variablesNode(variables []*volleyv1.EnvVar) mapping {
 		switch name := v.GetName(); {
 		case strings.HasPrefix(name, "VOLLEY_"), strings.HasPrefix(name, "AWS_BATCH_"):
 			if w.mayRead(name) {
-				w.addWarning("the task had %s=%s, which a job file cannot set", name, v.GetValue())
+				w.addWarning(finding.ExportIncomplete.New(name, fmt.Sprintf("the task had %s=%s, which a job file cannot set", name, v.GetValue())))
 			}
 		case movesToSecrets(name, v.GetValue()) && len(sharding.Placeholders(v.GetValue())) == 0:
 			w.secrets = append(w.secrets, name)
@@ -339,7 +340,8 @@ func (w *jobFileWriter) addCheckpoint() {
 	}
 	w.root.setEvenIfEmpty("checkpoint", node.Node)
 	if c.GetFrom() != "" {
-		w.addWarning("the task began with a checkpoint of job %s, which is not written: `volley checkpoint --help` says how to fetch it", c.GetFrom())
+		w.addWarning(finding.ExportIncomplete.NewWithRemedy("checkpoint", fmt.Sprintf("the task began with a checkpoint of job %s, which is not written", c.GetFrom()),
+			"`volley checkpoint --help` says how to fetch it"))
 	}
 }
 
@@ -371,7 +373,7 @@ func (w *jobFileWriter) addImage() {
 		node.setText("name", image.GetRepository()+"@"+image.GetDigest())
 	} else {
 		node.setText("name", image.GetName())
-		w.addWarning("the image %s comes from no registry, and is not written: its digest was %s", image.GetName(), image.GetDigest())
+		w.addWarning(finding.ExportIncomplete.New(image.GetName(), fmt.Sprintf("the image %s comes from no registry, and is not written: its digest was %s", image.GetName(), image.GetDigest())))
 	}
 	node.set("entrypoint", textsNode(c.GetEntrypoint(), keepText))
 	node.setText("user", c.GetUser())

@@ -14,6 +14,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/litter"
 	"github.com/volley-batch/volley/internal/job/nodefacts"
 	"github.com/volley-batch/volley/internal/job/ownfiles"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -54,7 +55,7 @@ func isExact(version string) bool {
 
 // chooseEnvironment returns what to build for a task, or nil if it needs no packages. ownPackages are those that the
 // project itself is.
-func chooseEnvironment(t *Task, ownPackages []string) (_ *volleyv1.Environment, warnings []string) {
+func chooseEnvironment(t *Task, ownPackages []string) (_ *volleyv1.Environment, warnings []*volleyv1.Finding) {
 	env := proto.CloneOf(environmentOf(t.Spec))
 	if env.GetRecipe().GetProvidesUv() || t.Spec.GetContainer() != nil {
 		return nil, nil // uv.lock or the image has them
@@ -70,10 +71,11 @@ func chooseEnvironment(t *Task, ownPackages []string) (_ *volleyv1.Environment, 
 	})
 	applyNodeFacts(recipe, t.NodeFacts)
 	if env.GetProblem() != "" {
-		warnings = append(warnings, "the packages that come from no index were not stored: "+env.GetProblem())
+		warnings = append(warnings, finding.ExportIncomplete.New(env.GetSource(), "the packages that come from no index were not stored: "+env.GetProblem()))
 	}
 	if names := listUnpinned(recipe); len(names) > 0 {
-		warnings = append(warnings, fmt.Sprintf("%s gives no exact version of %s, so other versions may be installed than the task had", env.GetSource(), render.FirstNames(names)))
+		warnings = append(warnings, finding.ExportMayDiffer.New(env.GetSource(),
+			fmt.Sprintf("%s gives no exact version of %s, so other versions may be installed than the task had", env.GetSource(), render.FirstNames(names))))
 	}
 	parts := len(recipe.Packages.Requirements) + len(recipe.Packages.Conda) + len(recipe.Files) + len(env.Sources) + len(env.EditableDirs)
 	if parts == 0 && env.GetInstalled() == nil && recipe.GetUvProject() == "" {
@@ -84,7 +86,7 @@ func chooseEnvironment(t *Task, ownPackages []string) (_ *volleyv1.Environment, 
 
 // listTrackedPackages describes the environment of a job without a record, as those of 0.4.0 are. Such a job only has
 // the names and versions of its packages.
-func listTrackedPackages(spec *volleyv1.JobSpec, ownPackages []string) (_ *volleyv1.Environment, warnings []string) {
+func listTrackedPackages(spec *volleyv1.JobSpec, ownPackages []string) (_ *volleyv1.Environment, warnings []*volleyv1.Finding) {
 	lists := &volleyv1.PackageLists{Complete: true}
 	env := &volleyv1.Environment{Recipe: &volleyv1.EnvironmentRecipe{Packages: lists, AnyPython: true}}
 	for _, p := range spec.GetProvenance().GetTracking().GetPackages() {
@@ -101,7 +103,7 @@ func listTrackedPackages(spec *volleyv1.JobSpec, ownPackages []string) (_ *volle
 	}
 	switch {
 	case env.Source == "" && spec.GetProvenance().GetTracking().GetPython() && spec.GetLayout().GetUvProject() == "":
-		return env, []string{"the job has not recorded which Python packages it had"}
+		return env, []*volleyv1.Finding{finding.ExportMayDiffer.New(env.GetSource(), "the job has not recorded which Python packages it had")}
 	case env.Source == "", filepath.Base(env.Source) == "node_modules", spec.GetLayout().GetUvProject() != "":
 		return &volleyv1.Environment{}, nil
 	case filepath.IsAbs(env.Source):
@@ -109,7 +111,7 @@ func listTrackedPackages(spec *volleyv1.JobSpec, ownPackages []string) (_ *volle
 	default:
 		env.Installed = &volleyv1.InstalledEnvironment{Dir: filepath.Join(sharding.StartDir(spec), env.Source), Input: env.Source, Named: true}
 	}
-	return env, []string{"the job has recorded the versions of its packages, but not that of Python, nor which packages came from conda, git or a folder"}
+	return env, []*volleyv1.Finding{finding.ExportMayDiffer.New(env.GetSource(), "the job has recorded the versions of its packages, but not that of Python, nor which packages came from conda, git or a folder")}
 }
 
 // applyNodeFacts makes a recipe ask for the versions that a node really had. If these are not the recipe's, the node has

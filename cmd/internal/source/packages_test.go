@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/volley-batch/volley/internal/job/nodefacts"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -47,7 +48,7 @@ func TestChooseEnvironment(t *testing.T) {
 			if diff := cmp.Diff(c.want, slices.Concat(lists.GetRequirements(), lists.GetConstraints())); diff != "" {
 				t.Error(diff)
 			}
-			if got := strings.Join(warnings, "\n"); !strings.Contains(got, c.warning) || (c.warning == "" && got != "") {
+			if got := strings.Join(finding.Sentences(warnings), "\n"); !strings.Contains(got, c.warning) || (c.warning == "" && got != "") {
 				t.Errorf("warnings: %q, want %q", got, c.warning)
 			}
 		})

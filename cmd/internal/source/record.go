@@ -13,6 +13,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -114,7 +115,7 @@ func addMap(w *jobFileWriter, r *mapRecord) {
 	addMapSettings(node, m)
 	w.root.set("map", node.Node)
 	if use := w.spec.GetPlaceUse(); w.hasShards() && (use.GetIndex() || use.GetSize()) {
-		w.addWarning("the program reads the index of its task, which is now 0")
+		w.addWarning(finding.ExportMayDiffer.New("", "the program reads the index of its task, which is now 0"))
 	}
 }
 

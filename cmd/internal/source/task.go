@@ -10,6 +10,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/job/inputtree"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -29,7 +30,7 @@ type Task struct {
 	NodeFacts []*volleyv1.NodeFact
 	// Reads are those of all tasks of Job.
 	Reads    *volleyv1.Reads
-	Warnings []string
+	Warnings []*volleyv1.Finding
 }
 
 // FindTask returns a task of a job that has its spec. For a map, index is the number of a record.
@@ -87,7 +88,8 @@ func (t *Task) wasRerun() bool {
 func (t *Task) takeJobThatRan(ctx context.Context, c *client.Client) error {
 	earlier, err := c.Job(ctx, client.Ref{ID: t.Child.GetReusedFrom()})
 	if client.Kind(err) == client.NotFound || earlier.GetJob().GetHidden() {
-		t.Warnings = append(t.Warnings, fmt.Sprintf("job %s ran this task, and can no longer be read: these are the files of job %s, which has reused the result", t.Child.GetReusedFrom(), t.Job.GetId()))
+		t.Warnings = append(t.Warnings, finding.ExportMayDiffer.New(t.Name,
+			fmt.Sprintf("job %s ran this task, and can no longer be read: these are the files of job %s, which has reused the result", t.Child.GetReusedFrom(), t.Job.GetId())))
 		return nil
 	}
 	if err != nil {

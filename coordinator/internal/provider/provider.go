@@ -39,20 +39,26 @@ type Provider interface {
 type HostProvider interface {
 	// AdoptLaunch makes List have a launch of an earlier leader even while its host does not answer.
 	AdoptLaunch(launch *volleyv1.Launch)
-	// HostErrors returns PoolInfo.host_errors.
-	HostErrors() []string
+	// HostErrors returns the last error of each host that cannot be used.
+	HostErrors() []HostError
+}
+
+// HostError is why a host cannot be used.
+type HostError struct {
+	Host string
+	Err  error
 }
 
 // Advisor is a Provider that can tell of settings that it accepts, but that are unlikely to work.
 type Advisor interface {
-	// WarnOf returns sentences for the user, or none if it cannot find out.
-	WarnOf(ctx context.Context, request Request) []string
+	// WarnOf returns none if it cannot find out.
+	WarnOf(ctx context.Context, request Request) []*volleyv1.Finding
 }
 
 // FallbackReporter is a Provider that may start machines with less than the pool's settings ask for.
 type FallbackReporter interface {
-	// ListFallbacks returns a sentence for each kind of thing that it has done without. It does not block.
-	ListFallbacks() []string
+	// ListFallbacks returns a warning for each kind of thing that it has done without. It does not block.
+	ListFallbacks() []*volleyv1.Finding
 }
 
 // SpendingSharer is a Provider with Traits.SharesBudget.

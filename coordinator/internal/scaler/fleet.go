@@ -96,33 +96,26 @@ func (f *fleet) closeProvider() {
 	}
 }
 
-// hostErrors returns PoolInfo.host_errors.
-func (f *fleet) hostErrors() (texts []string) {
+func (f *fleet) hostErrors() []provider.HostError {
 	if f.offers == nil { // the provider may be opening, which blocks
 		return nil
 	}
 	f.opening.Lock()
 	defer f.opening.Unlock()
 	if hosts, ok := f.provider.(provider.HostProvider); ok {
-		for _, text := range hosts.HostErrors() {
-			texts = append(texts, storedText(text))
-		}
+		return hosts.HostErrors()
 	}
-	return texts
+	return nil
 }
 
-// listWarnings returns PoolInfo.warnings.
-func (f *fleet) listWarnings(r *round) []string {
-	warnings := f.budget.listWarnings(r)
+func (f *fleet) listFallbacks() []*volleyv1.Finding {
 	if f.offers == nil { // the provider may not be open
-		return warnings
+		return nil
 	}
 	if reporter, ok := f.provider.(provider.FallbackReporter); ok {
-		for _, text := range reporter.ListFallbacks() {
-			warnings = append(warnings, storedText(text))
-		}
+		return reporter.ListFallbacks()
 	}
-	return warnings
+	return nil
 }
 
 func (f *fleet) hasCalls() bool {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/job/gpuname"
+	"github.com/volley-batch/volley/internal/text/finding"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -107,7 +108,7 @@ func submitsOf(work *volleyv1.PoolWork, pool string) (entries []*journalv1.Entry
 }
 
 // warnOfUnlistedModels explains a plan with other GPUs than the work asks for: a site names its types freely, so each is tried.
-func warnOfUnlistedModels(offers []*volleyv1.Offer, work []*volleyv1.PoolWork) (warnings []string) {
+func warnOfUnlistedModels(offers []*volleyv1.Offer, work []*volleyv1.PoolWork) (warnings []*volleyv1.Finding) {
 	var types []string
 	for _, o := range offers {
 		if name := o.GetGpuModel(); o.GetResizable() && name != "" && !slices.Contains(types, name) {
@@ -118,9 +119,9 @@ func warnOfUnlistedModels(offers []*volleyv1.Offer, work []*volleyv1.PoolWork) (
 		resources := w.GetSpec().GetResources()
 		model := state.ShapeOf(resources).Model
 		if len(types) > 0 && w.GetTasks() > 0 && !slices.ContainsFunc(types, func(name string) bool { return gpuname.IsOfModel(name, model) }) {
-			warnings = append(warnings, fmt.Sprintf("no GPU type of the pool is named after the model %s, so it waits for one machine of each type to find out: %s",
-				resources.GetGpuRequest().GetModel(), strings.Join(types, ", ")))
+			warnings = append(warnings, finding.GPURequestUnmatched.New(model, fmt.Sprintf("no GPU type of the pool is named after the model %s, so it waits for one machine of each type to find out: %s",
+				resources.GetGpuRequest().GetModel(), strings.Join(types, ", "))))
 		}
 	}
-	return slices.Compact(warnings)
+	return slices.CompactFunc(warnings, func(a, b *volleyv1.Finding) bool { return finding.KeyOf(a) == finding.KeyOf(b) })
 }

@@ -126,14 +126,7 @@ func (l *loop) decide(r *round) {
 			current[f.pool], in.Pools = f, append(in.Pools, f.preparePlan(r, p.GetPausedReason()))
 		}
 	}
-	hostErrors := map[string][]string{}
-	warnings := map[string][]string{}
-	for pool, f := range current {
-		warnings[pool] = f.listWarnings(r)
-		hostErrors[pool] = f.hostErrors()
-	}
-	r.st.Pools().SetHostErrors(hostErrors)
-	r.st.Pools().SetWarnings(warnings)
+	publishWarnings(r, current)
 	decisions := Plan(in)
 	l.memory = decisions.Memory
 	r.st.Pools().SetMachineWaits(decisions.Waits)

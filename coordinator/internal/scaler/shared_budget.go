@@ -13,6 +13,8 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/spending"
 	"github.com/volley-batch/volley/internal/job/builtin"
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const (
@@ -122,11 +124,11 @@ func (b *sharedBudget) delaysLaunches(r *round) bool {
 	return b.isInForce(r) && r.now.Sub(b.call.endedAt) > maxShareAge
 }
 
-func (b *sharedBudget) listWarnings(r *round) []string {
+func (b *sharedBudget) listWarnings(r *round) []*volleyv1.Finding {
 	if !b.isInForce(r) || b.call.err == nil {
 		return nil
 	}
-	return []string{storedText("the budget may miss what your other runs have spent: " + b.call.err.Error())}
+	return []*volleyv1.Finding{finding.SpendingUnknown.New("", "the budget may miss what your other runs have spent: "+b.call.err.Error())}
 }
 
 // addOthersTo subtracts the pool's own cost rather than its records: the state forgets old launches, and keeps their cost.

@@ -15,6 +15,8 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/provider"
 	"github.com/volley-batch/volley/internal/cluster/spending"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -82,6 +84,7 @@ func TestUnreachableLedgerOnlyWarns(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		_, describe := startSpender(t, &fakeLedger{records: spending.Records{}, err: errors.New("access denied")}, "on.ec2-1")
+		findingtest.WantKind(t, finding.SpendingUnknown, describe().GetFindings()...)
 		if info := describe(); info.Machines != 1 || !strings.Contains(fmt.Sprint(info.Warnings), "access denied") {
 			t.Errorf("got %v", info)
 		}

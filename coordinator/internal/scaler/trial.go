@@ -11,6 +11,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/provider"
 	"github.com/volley-batch/volley/internal/job/builtin"
+	"github.com/volley-batch/volley/internal/text/finding"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -44,7 +45,11 @@ func (d *Driver) Try(ctx context.Context, r TrialRequest) (_ *volleyv1.TryPoolRe
 		return nil, err
 	}
 	t.pool.otherGPUs = describeOtherGPUs(t.provider)
-	return t.findAcceptedPlan(ctx, r.Work)
+	answer, err := t.findAcceptedPlan(ctx, r.Work)
+	if answer != nil {
+		answer.Warnings = finding.Sentences(answer.GetFindings())
+	}
+	return answer, err
 }
 
 // trial is one call of Driver.Try.
@@ -68,12 +73,12 @@ func (t *trial) findAcceptedPlan(ctx context.Context, work []*volleyv1.PoolWork)
 			answer.First = f.first.Launch
 		}
 		if f.misfit != "" && (t.dryRun || builtin.IsRemotePool(t.pool.Settings.GetName())) { // a run says so itself, but a submit has left by then
-			answer.Warnings = []string{"the pool " + f.misfit}
+			answer.Findings = []*volleyv1.Finding{finding.PoolLacksMachine.New(t.pool.Settings.GetName(), "the pool "+f.misfit)}
 		}
 		if f.first.Launch == nil {
 			return answer, t.tryWithoutWork(ctx, answer)
 		}
-		answer.Warnings = append(answer.Warnings, warnOfUnlistedModels(t.pool.Offers, work)...)
+		answer.Findings = append(answer.Findings, warnOfUnlistedModels(t.pool.Offers, work)...)
 		err = t.tryLaunch(ctx, f.first.Launch, answer)
 		if !isRefusal(err) || f.first.GetOffer().GetMaxMachines() == 1 { // a provider of hosts tries them all
 			return answer, err
@@ -123,7 +128,7 @@ func (t *trial) tryLaunch(ctx context.Context, launch *volleyv1.Launch, answer *
 		err = t.provider.Try(ctx, request)
 	}
 	if advisor, ok := t.provider.(provider.Advisor); ok && err == nil {
-		answer.Warnings = append(answer.Warnings, advisor.WarnOf(ctx, request)...)
+		answer.Findings = append(answer.Findings, advisor.WarnOf(ctx, request)...)
 	}
 	return err
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/volley-batch/volley/coordinator/internal/provider"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -67,6 +69,9 @@ func TestTryWarnsOfModelThatNoTypeIsNamedAfter(t *testing.T) {
 		answer, err := driver.Try(t.Context(), TrialRequest{Pool: &volleyv1.Pool{Name: "p", Provider: slurmSettings("")}, Work: work})
 		if err != nil || len(answer.GetWarnings()) != want {
 			t.Errorf("%q: got %q, %v; want %d warnings", model, answer.GetWarnings(), err, want)
+		}
+		if want > 0 {
+			findingtest.WantKind(t, finding.GPURequestUnmatched, answer.GetFindings()...)
 		}
 	}
 }

@@ -4,12 +4,15 @@ package awsstack
 
 import (
 	"encoding/json"
+	"fmt"
 	"math"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/aws/cloudformation"
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -27,7 +30,7 @@ type converter struct {
 	dropped []string
 	// affectsJobs is set while the properties at hand can change what a job computes.
 	affectsJobs bool
-	warnings    []string
+	warnings    []*volleyv1.Finding
 }
 
 // missingValue is an input, and the path of a property that needs it.
@@ -96,7 +99,8 @@ func (c *converter) noteDropped(path string, p property, line int) {
 		c.dropped = append(c.dropped, p.name)
 	}
 	if p.kind == "unsupported" {
-		c.warnings = append(c.warnings, c.template.Errorf(line, "%s.%s has no effect here", path, p.name).Error())
+		c.warnings = append(c.warnings, placeAt(c.template.File, line,
+			finding.AWSSettingIgnored.New(path+"."+p.name, fmt.Sprintf("%s.%s has no effect here", path, p.name))))
 	}
 }
 
@@ -213,7 +217,8 @@ func (c *converter) skipUnknown(path string, properties []property, v *cloudform
 		slices.Sort(names)
 		return c.template.Errorf(m.Line, "%s has no property %.80q; it has: %s", path, m.Key, strings.Join(names, ", "))
 	}
-	c.warnings = append(c.warnings, c.template.Errorf(m.Line, "%s has the property %.80q, which Volley does not know: it is left out", path, m.Key).Error())
+	c.warnings = append(c.warnings, placeAt(c.template.File, m.Line,
+		finding.AWSSettingIgnored.New(path+"."+m.Key, fmt.Sprintf("%s has the property %.80q, which Volley does not know: it is left out", path, m.Key))))
 	return nil
 }
 

@@ -13,6 +13,8 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/aws/awsid"
+	"github.com/volley-batch/volley/internal/aws/cloudformation"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -31,7 +33,7 @@ type reconciler struct {
 	report     *Report
 	startError func(request []byte) string
 	// guesses has the warning for each pseudo parameter whose value nobody has given, until it is used.
-	guesses map[string]string
+	guesses map[string]*volleyv1.Finding
 }
 
 func (r *reconciler) encodeRecord() string {
@@ -95,25 +97,36 @@ func (r *reconciler) setExports(exports map[string]string) error {
 	return errors.Join(errs...)
 }
 
+// placeAt puts a place in a template before the text of a new finding, as errors have it.
+func placeAt(file string, line int, f *volleyv1.Finding) *volleyv1.Finding {
+	f.Text = (&cloudformation.Error{File: file, Line: line, Message: f.GetText()}).Error()
+	return f
+}
+
+// addWarning reports each once, since the targets of a rule share its properties.
+func (r *reconciler) addWarning(f *volleyv1.Finding) {
+	if !slices.ContainsFunc(r.report.Warnings, func(other *volleyv1.Finding) bool { return finding.KeyOf(other) == finding.KeyOf(f) }) {
+		r.report.Warnings = append(r.report.Warnings, f)
+	}
+}
+
 // noteWarnings adds those of w to the report.
 func (r *reconciler) noteWarnings(file string, w *wanted) {
 	for _, warning := range w.warnings {
-		if !slices.Contains(r.report.Warnings, warning) { // the targets of a rule share its properties
-			r.report.Warnings = append(r.report.Warnings, warning)
-		}
+		r.addWarning(warning)
 	}
 	if w.kind.kind != awsid.JobDefinition {
 		return
 	}
 	request, _ := json.Marshal(w.request) // It has been encoded for its hash.
 	if reason := r.startError(request); reason != "" {
-		r.report.Warnings = append(r.report.Warnings, fmt.Sprintf("%s:%d: every job of %s will fail to start: %s", file, w.Line, w.ID, reason))
+		r.addWarning(placeAt(file, w.Line, finding.AWSJobCannotStart.New(w.ID, fmt.Sprintf("every job of %s will fail to start: %s", w.ID, reason))))
 	}
 }
 
 func (r *reconciler) noteGuess(file string, line int, parameter string) {
-	if warning := r.guesses[parameter]; warning != "" {
-		r.report.Warnings = append(r.report.Warnings, fmt.Sprintf("%s:%d: %s %s", file, line, parameter, warning))
+	if warning := r.guesses[parameter]; warning != nil {
+		r.addWarning(placeAt(file, line, warning))
 		delete(r.guesses, parameter)
 	}
 }
@@ -123,10 +136,11 @@ func (r *reconciler) noteEffects(ctx context.Context, file string, w *wanted) er
 	if w.kind.kind != awsid.JobDefinition && w.kind.kind != awsid.ComputeEnvironment {
 		return nil
 	}
-	var warnings []string
+	var warnings []*volleyv1.Finding
 	err := r.api.callAndDecode(ctx, "Check"+w.kind.shape, w.request, &warnings)
 	for _, warning := range warnings {
-		r.report.Warnings = append(r.report.Warnings, fmt.Sprintf("%s:%d: %s: %s", file, w.Line, w.ID, warning))
+		warning.Text = w.ID + ": " + warning.GetText()
+		r.addWarning(placeAt(file, w.Line, warning))
 	}
 	return err
 }

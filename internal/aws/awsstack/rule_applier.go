@@ -17,6 +17,8 @@ import (
 	"github.com/volley-batch/volley/internal/aws/cloudformation"
 	"github.com/volley-batch/volley/internal/aws/eventbridge"
 	"github.com/volley-batch/volley/internal/job/calendar"
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // maxTargets is EventBridge's limit for one rule.
@@ -94,7 +96,7 @@ func (a *ruleApplier) warnLeftOut(line int, what string, cause error) error {
 	if e, ok := errors.AsType[*cloudformation.Error](cause); ok {
 		line, reason = e.Line, e.Message
 	}
-	a.stack.report.Warnings = append(a.stack.report.Warnings, a.template.Errorf(line, "%s is left out: %s", what, reason).Error())
+	a.stack.addWarning(placeAt(a.template.File, line, finding.AWSResourceLeftOut.New(what, what+" is left out: "+reason)))
 	if _, ok := errors.AsType[noUseError](cause); ok {
 		return nil
 	}
@@ -162,7 +164,7 @@ func (a *ruleApplier) evaluateTarget(ctx context.Context, r *cloudformation.Reso
 		return nil, missingError(a.template, w.missing)
 	}
 	if isScheduled && hasPattern {
-		a.addWarning(w, "%s has both ScheduleExpression and EventPattern: %v", r.ID, errOtherTarget)
+		a.addWarning(w, finding.AWSSettingIgnored.New(w.ID, fmt.Sprintf("%s has both ScheduleExpression and EventPattern: %v", r.ID, errOtherTarget)))
 	}
 	w.request = withDefaults(w.request, object{"name": generatedName(a.stack.name, r.ID)})
 	stored, rule, err := parseRule(a.stack.api.Scope, w.request)
@@ -188,8 +190,8 @@ func (a *ruleApplier) evaluateTarget(ctx context.Context, r *cloudformation.Reso
 	return w, err
 }
 
-func (a *ruleApplier) addWarning(w *wanted, format string, args ...any) {
-	w.warnings = append(w.warnings, a.template.Errorf(w.Line, format, args...).Error())
+func (a *ruleApplier) addWarning(w *wanted, f *volleyv1.Finding) {
+	w.warnings = append(w.warnings, placeAt(a.template.File, w.Line, f))
 }
 
 // nameOfTarget is [GROUP-]RULE[-TARGET].
@@ -219,10 +221,10 @@ func (a *ruleApplier) checkSchedule(ctx context.Context, w *wanted, rule *eventb
 		return err
 	}
 	if _, err := a.stack.api.invoke(ctx, "CheckJob", request); err != nil {
-		a.addWarning(w, "the job of %s: %v", w.ID, err)
+		a.addWarning(w, finding.AWSJobCannotStart.New(w.ID, fmt.Sprintf("the job of %s: %v", w.ID, err)))
 	}
 	if window, _ := w.request["flexibleTimeWindow"].(object); window["mode"] == "FLEXIBLE" {
-		a.addWarning(w, "%s always fires at the start of its FlexibleTimeWindow", w.ID)
+		a.addWarning(w, finding.AWSSettingIgnored.New(w.ID, fmt.Sprintf("%s always fires at the start of its FlexibleTimeWindow", w.ID)))
 	}
 	w.effect = fmt.Sprintf("submits a job by %s in %s: see `volley schedule next %s`", rule.ScheduleExpression, cmp.Or(rule.ScheduleExpressionTimezone, "UTC"), w.name)
 	return nil

@@ -17,6 +17,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/aws/awsid"
 	"github.com/volley-batch/volley/internal/aws/cloudformation"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -107,8 +108,8 @@ type Report struct {
 	Changes []Change
 	LeftOut []*cloudformation.Resource
 	Outputs []Output
-	// Warnings begin with file and line.
-	Warnings []string
+	// The texts of Warnings begin with file and line.
+	Warnings []*volleyv1.Finding
 }
 
 // Apply makes the stack's resources those of the template. Values that are not given stay those of the last apply.
@@ -239,12 +240,14 @@ func (s Stack) newReconciler(ctx context.Context, name string, conn grpc.ClientC
 		}
 		r.report.Values = []ValueNote{{Kind: "flag", Name: "--region", Was: &was, Is: &scope.Region}}
 	}
-	r.guesses = map[string]string{}
+	r.guesses = map[string]*volleyv1.Finding{}
 	if scope.Account == awsid.MadeUpAccount {
-		r.guesses["AWS::AccountId"] = "is the made-up " + scope.Account + ": name your account with `volley aws set --account`, and apply again"
+		r.guesses["AWS::AccountId"] = finding.AWSValueGuessed.NewWithRemedy("AWS::AccountId", "AWS::AccountId is the made-up "+scope.Account,
+			"name your account with `volley aws set --account`, and apply again")
 	}
 	if s.RegionGuessed && (r.record.Region == "" || s.ResetValues) {
-		r.guesses["AWS::Region"] = "is taken to be " + scope.Region + ": pass --region if yours is another"
+		r.guesses["AWS::Region"] = finding.AWSValueGuessed.NewWithRemedy("AWS::Region", "AWS::Region is taken to be "+scope.Region,
+			"pass --region if yours is another")
 	}
 	r.record.Region = scope.Region
 	r.jobs = &jobGuard{next: s.NewInvoker(conn, scope), queues: volleyv1.NewQueueServiceClient(conn), ended: map[string]uint64{}}
@@ -350,7 +353,8 @@ func noteOutputs(r *reconciler, t *cloudformation.Template, e *cloudformation.Ev
 			continue
 		}
 		if (o.Value.Secret || o.Export.Secret) && !r.revealSecrets {
-			r.report.Warnings = append(r.report.Warnings, t.Errorf(o.Export.Line, "the output %.200s is not exported, because it has a secret: %s", o.Name, revealAdvice).Error())
+			r.addWarning(placeAt(t.File, o.Export.Line,
+				finding.AWSResourceLeftOut.NewWithRemedy(o.Name, fmt.Sprintf("the output %.200s is not exported, because it has a secret", o.Name), revealAdvice)))
 			continue
 		}
 		for name, other := range r.others {

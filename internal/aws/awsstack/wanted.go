@@ -13,6 +13,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/aws/awsid"
 	"github.com/volley-batch/volley/internal/aws/cloudformation"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // wanted is a resource as the template wants it.
@@ -28,8 +29,9 @@ type wanted struct {
 	// retain and retainReplaced are DeletionPolicy and UpdateReplacePolicy.
 	retain, retainReplaced bool
 	// keepRevisions is SkipDeregisterOnUpdate.
-	keepRevisions     bool
-	dropped, warnings []string
+	keepRevisions bool
+	dropped       []string
+	warnings      []*volleyv1.Finding
 	// effect is Change.Effect.
 	effect string
 	// missing is what the request lacks. If it lacks anything, the other fields may be incomplete.

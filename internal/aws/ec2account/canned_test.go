@@ -12,6 +12,9 @@ import (
 	"testing"
 
 	"github.com/volley-batch/volley/internal/testing/mototest"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // answers has, by permission, what successive calls get. The last answer repeats, and the default is an empty one.
@@ -153,7 +156,7 @@ func setUpAccount(t *testing.T, region string, need Need) error {
 }
 
 func removeAll(t *testing.T, deleteData bool) error {
-	inventories, err := ReadInventories(t.Context(), "", func(text string) { t.Log(text) })
+	inventories, err := ReadInventories(t.Context(), "", func(list ...*volleyv1.Finding) { findingtest.WantKind(t, finding.CheckIncomplete, list...) })
 	for _, v := range inventories {
 		if err := v.Remove(t.Context(), deleteData); err != nil {
 			return err

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/aws/awsquery"
+	"github.com/volley-batch/volley/internal/text/finding"
 )
 
 // networkAbility is what the catalogue says of the network of an instance type.
@@ -75,7 +76,7 @@ type fastNetworkPlanner struct{ *Plan }
 func (p fastNetworkPlanner) planForTypes(ctx context.Context, types []string) {
 	abilities, err := awsquery.ListEC2[networkAbility](ctx, p.account.Query, "DescribeInstanceTypes", awsquery.WithFilter(url.Values{}, "instance-type", types...))
 	if err != nil {
-		p.warnf("multi-node jobs start without EFA and a placement group: %v", err)
+		p.addWarning(finding.SlowInstanceNetwork.New("", fmt.Sprintf("multi-node jobs start without EFA and a placement group: %v", err)))
 	}
 	if slices.ContainsFunc(abilities, func(n networkAbility) bool { return slices.Contains(n.Strategies, "cluster") }) {
 		p.planPlacementGroups(ctx)
@@ -88,7 +89,7 @@ func (p fastNetworkPlanner) planForTypes(ctx context.Context, types []string) {
 // dropOnError takes PlacementGroups or EFATemplates.
 func (p fastNetworkPlanner) dropOnError(err error, what string, planned map[string]string) {
 	if err != nil {
-		p.warnf("multi-node jobs start without %s, so their network is slower: %v", what, err)
+		p.addWarning(finding.SlowInstanceNetwork.New(what, fmt.Sprintf("multi-node jobs start without %s, so their network is slower: %v", what, err)))
 		clear(planned)
 	}
 }
@@ -131,7 +132,8 @@ func (p fastNetworkPlanner) planEFATemplates(abilities []networkAbility) {
 		machine.efa = ability.chooseLayout(machine.isPrivate)
 		adapters := machine.efa.countAdapters()
 		if adapters < ability.EFAs {
-			p.warnf("%s gets %d of its %d EFA interfaces, because EC2 gives no public address to an instance with several: for all, give private --subnets", ability.Type, adapters, ability.EFAs)
+			p.addWarning(finding.SlowInstanceNetwork.NewWithRemedy(ability.Type, fmt.Sprintf("%s gets %d of its %d EFA interfaces, because EC2 gives no public address to an instance with several", ability.Type, adapters, ability.EFAs),
+				"for all, give private --subnets"))
 		}
 		if adapters == 0 {
 			continue
@@ -146,7 +148,8 @@ func (p fastNetworkPlanner) planEFATemplates(abilities []networkAbility) {
 		}
 	}
 	if withEFA := slices.Sorted(maps.Keys(p.EFATemplates)); len(withEFA) > 0 && len(withEFA) < len(abilities) {
-		p.warnf("EFA is only on %s, and NCCL needs the same network on all nodes of a job: narrow --instance-types, or set NCCL_NET=Socket", strings.Join(withEFA, ", "))
+		p.addWarning(finding.SlowInstanceNetwork.NewWithRemedy("EFA", fmt.Sprintf("EFA is only on %s, and NCCL needs the same network on all nodes of a job", strings.Join(withEFA, ", ")),
+			"narrow --instance-types, or set NCCL_NET=Socket"))
 	}
 }
 

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/aws/awsquery"
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // Inventory is all that Volley has created for a user in one region.
@@ -29,7 +31,7 @@ type Inventory struct {
 
 // ReadInventories returns the inventories that are not empty: that of one region, or of all if region is empty.
 // warn hears of what could not be looked for.
-func ReadInventories(ctx context.Context, region string, warn func(string)) (inventories []*Inventory, err error) {
+func ReadInventories(ctx context.Context, region string, warn func(...*volleyv1.Finding)) (inventories []*Inventory, err error) {
 	home, err := Open(ctx, region)
 	if errors.Is(err, errNoRegion) {
 		home, err = Open(ctx, "us-east-1")
@@ -39,14 +41,14 @@ func ReadInventories(ctx context.Context, region string, warn func(string)) (inv
 	}
 	rolePaths, err := listRoles(ctx, home)
 	if awsquery.MissingPermission(err) != "" {
-		warn("roles are left out: " + err.Error())
+		warn(finding.CheckIncomplete.New("roles", "roles are left out: "+err.Error()))
 	} else if err != nil {
 		return nil, err
 	}
 	var regions []string
 	if region == "" {
 		if regions, err = listBucketRegions(ctx, home); err != nil {
-			warn("give --region for any other region in which you have used --instance-profile: " + err.Error())
+			warn(finding.CheckIncomplete.New("regions", "give --region for any other region in which you have used --instance-profile: "+err.Error()))
 		}
 	}
 	regions = append(regions, home.Region)
@@ -68,7 +70,7 @@ func ReadInventories(ctx context.Context, region string, warn func(string)) (inv
 	return inventories, nil
 }
 
-func readInventory(ctx context.Context, region string, rolePaths map[string]string, warn func(string)) (*Inventory, error) {
+func readInventory(ctx context.Context, region string, rolePaths map[string]string, warn func(...*volleyv1.Finding)) (*Inventory, error) {
 	a, err := Open(ctx, region)
 	if err != nil {
 		return nil, err
@@ -84,7 +86,7 @@ func readInventory(ctx context.Context, region string, rolePaths map[string]stri
 	}
 	placementGroups, listErr := listPlacementGroups(ctx, a)
 	if listErr != nil {
-		warn("placement groups, which cost nothing, are left out: " + listErr.Error())
+		warn(finding.CheckIncomplete.New("placement groups", "placement groups, which cost nothing, are left out: "+listErr.Error()))
 	}
 	v.placementGroups = placementGroups
 	if v.bucket.exists {

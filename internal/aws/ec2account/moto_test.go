@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/volley-batch/volley/internal/testing/mototest"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const otherRegion = "eu-west-1"
@@ -108,7 +109,7 @@ s3.put_bucket_versioning(Bucket=name, VersioningConfiguration={"Status": "Enable
 s3.put_object(Bucket=name, Key="b", Body=b"2")
 s3.delete_object(Bucket=name, Key="b")`, a.Bucket)
 	must(t, removeAll(t, false))
-	inventories, err := ReadInventories(t.Context(), "", func(text string) { t.Error(text) })
+	inventories, err := ReadInventories(t.Context(), "", func(list ...*volleyv1.Finding) { t.Error(list) })
 	must(t, err)
 	if got := inventories[0].String(); !strings.Contains(got, "t3.small, stopped") || !strings.Contains(got, "3 objects") {
 		t.Errorf("want a stopped coordinator and all objects:\n%s", got)

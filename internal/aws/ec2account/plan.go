@@ -15,6 +15,8 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/aws/awsquery"
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const (
@@ -55,7 +57,7 @@ type Plan struct {
 	account             *Account
 	group               securityGroup
 	templates           []string // those that exist or are planned
-	warnings            []string
+	warnings            []*volleyv1.Finding
 	worker, coordinator machineSpec
 	steps               []func(context.Context) error // they create what is missing, in this order
 }
@@ -104,12 +106,10 @@ func newPlan(ctx context.Context, a *Account, need Need) (*Plan, error) {
 	return p, nil
 }
 
-func (p *Plan) warnf(format string, args ...any) {
-	p.warnings = append(p.warnings, "warning: "+fmt.Sprintf(format, args...))
-}
+func (p *Plan) addWarning(f *volleyv1.Finding) { p.warnings = append(p.warnings, f) }
 
-// TakeWarnings returns the lines that planning or Apply has added since the last call.
-func (p *Plan) TakeWarnings() []string {
+// TakeWarnings returns those that planning or Apply has added since the last call.
+func (p *Plan) TakeWarnings() []*volleyv1.Finding {
 	taken := p.warnings
 	p.warnings = nil
 	return taken
@@ -126,12 +126,13 @@ func (p *Plan) chooseImage(ctx context.Context, given string, withDriver bool) (
 func (p *Plan) planAddresses(ctx context.Context, subnets []subnet) {
 	switch private, err := findPrivateSubnets(ctx, p.account, subnets); {
 	case err != nil:
-		p.warnf("the subnets are taken to be public: %v", err)
+		p.addWarning(finding.InstancesMaybeUnreachable.New("", fmt.Sprintf("the subnets are taken to be public: %v", err)))
 	case len(private) == len(subnets):
 		p.worker.isPrivate = true
-		p.warnf("the subnets are private, so this machine needs a VPN or a ProxyJump to reach the instances, and they need a route to S3")
+		p.addWarning(finding.InstancesMaybeUnreachable.New("", "the subnets are private, so this machine needs a VPN or a ProxyJump to reach the instances, and they need a route to S3"))
 	case len(private) > 0:
-		p.warnf("the public addresses of instances in %s will not answer: give only public or only private subnets", strings.Join(private, ", "))
+		p.addWarning(finding.InstancesMaybeUnreachable.NewWithRemedy(private[0], fmt.Sprintf("the public addresses of instances in %s will not answer", strings.Join(private, ", ")),
+			"give only public or only private subnets"))
 	}
 }
 
@@ -224,11 +225,11 @@ func (p *Plan) planExistingCoordinator(found Instance, vpc string) {
 	const advice = "for a new one, fetch your results and run `volley ec2 remove --delete-data`, or set " + userVariable + " to another name"
 	a := p.account
 	if found.VPC != "" && found.VPC != vpc {
-		p.warnf("the coordinator instance is in %s, and reaches workers in %s only if the two are connected; %s", found.VPC, vpc, advice)
+		p.addWarning(finding.CoordinatorInstanceOutdated.NewWithRemedy(found.ID, fmt.Sprintf("the coordinator instance is in %s, and reaches workers in %s only if the two are connected", found.VPC, vpc), advice))
 	}
 	wanted := cmp.Or(p.coordinator.givenProfile, p.coordinator.name)
 	if found.ProfileARN != "" && path.Base(found.ProfileARN) != path.Base(wanted) {
-		p.warnf("the coordinator instance keeps its profile %s, which needs iam:PassRole for the workers' role; %s", path.Base(found.ProfileARN), advice)
+		p.addWarning(finding.CoordinatorInstanceOutdated.NewWithRemedy(found.ID, fmt.Sprintf("the coordinator instance keeps its profile %s, which needs iam:PassRole for the workers' role", path.Base(found.ProfileARN)), advice))
 	}
 	if !slices.ContainsFunc(a.Tags, func(t Tag) bool { return !slices.Contains(found.Tags, t) }) {
 		return
@@ -236,7 +237,7 @@ func (p *Plan) planExistingCoordinator(found Instance, vpc string) {
 	p.steps = append(p.steps, func(ctx context.Context) error {
 		form := awsquery.WithList(setTags(url.Values{}, "Tag", a.Tags), "ResourceId", append([]string{found.ID}, found.Volumes...)...)
 		if err := a.changeResource(ctx, awsquery.EC2, "CreateTags", form); err != nil {
-			p.warnf("the coordinator instance %s keeps its earlier tags: %v", found.ID, err)
+			p.addWarning(finding.CoordinatorInstanceOutdated.New(found.ID, fmt.Sprintf("the coordinator instance %s keeps its earlier tags: %v", found.ID, err)))
 		}
 		return ctx.Err()
 	})

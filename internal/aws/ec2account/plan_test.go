@@ -7,6 +7,9 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 )
 
 var p5XML = nestXML("instanceTypeSet>item", nestXML("instanceType", "p5")+nestXML("placementGroupInfo>supportedStrategies>item", "cluster")+
@@ -38,9 +41,13 @@ func wantInLastCall(t *testing.T, c *cannedAWS, permission string, parts ...stri
 	}
 }
 
-func wantWarning(t *testing.T, plan *Plan, want string) {
+func wantWarning(t *testing.T, plan *Plan, kind *finding.Kind, want string) {
 	t.Helper()
-	if got := strings.Join(plan.TakeWarnings(), "\n"); !strings.Contains(got, want) || (got == "") != (want == "") {
+	warnings := plan.TakeWarnings()
+	if want != "" {
+		findingtest.WantKind(t, kind, warnings...)
+	}
+	if got := strings.Join(finding.Sentences(warnings), "\n"); !strings.Contains(got, want) || (got == "") != (want == "") {
 		t.Errorf("got the warnings %q, want %q", got, want)
 	}
 }
@@ -105,7 +112,7 @@ func TestTagsReachAllThatIsCreated(t *testing.T) {
 	applyNeed(t, Need{Coordinator: true}, Tag{"team", "speech"})
 	wantInLastCall(t, c, "ec2:CreateTags", "ResourceId.1=i-1", "Tag.1.Value=speech")
 	c.setAnswers(answers{"ec2:CreateTags": {"!UnauthorizedOperation"}})
-	wantWarning(t, applyNeed(t, Need{Coordinator: true}, Tag{"team", "speech"}), "keeps its earlier tags")
+	wantWarning(t, applyNeed(t, Need{Coordinator: true}, Tag{"team", "speech"}), finding.CoordinatorInstanceOutdated, "keeps its earlier tags")
 }
 
 func routesXML(ofMain, ofSubnetA string) []string {
@@ -126,7 +133,7 @@ func TestPrivateSubnetsGetNoPublicAddress(t *testing.T) {
 		"taken to be public":          {[]string{"!UnauthorizedOperation"}, "true"},
 	} {
 		c := startCannedAWS(t, answers{"ec2:DescribeRouteTables": row.routes})
-		wantWarning(t, applyNeed(t, Need{Subnets: []string{"subnet-a", "subnet-b"}}), warning)
+		wantWarning(t, applyNeed(t, Need{Subnets: []string{"subnet-a", "subnet-b"}}), finding.InstancesMaybeUnreachable, warning)
 		wantInLastCall(t, c, "ec2:CreateLaunchTemplate", "AssociatePublicIpAddress="+row.isPublic)
 	}
 }
@@ -157,7 +164,7 @@ func TestEFAInPrivateSubnets(t *testing.T) {
 
 func TestTypesWithAndWithoutEFAGetAWarning(t *testing.T) {
 	startCannedAWS(t, answers{"ec2:DescribeInstanceTypes": {strings.Replace(p5XML, "<item>", nestXML("item>instanceType", "g5")+"<item>", 1)}})
-	wantWarning(t, applyNeed(t, Need{MultiNodeTypes: []string{"p5", "g5"}}), "EFA is only on p5,")
+	wantWarning(t, applyNeed(t, Need{MultiNodeTypes: []string{"p5", "g5"}}), finding.SlowInstanceNetwork, "EFA is only on p5,")
 }
 
 func TestDeniedFastNetworkOnlyWarns(t *testing.T) {
@@ -172,7 +179,7 @@ func TestDeniedFastNetworkOnlyWarns(t *testing.T) {
 	} {
 		startCannedAWS(t, answers{"ec2:DescribeInstanceTypes": {p5XML}}).denied = denied
 		plan := applyNeed(t, Need{MultiNodeTypes: []string{"p5"}})
-		wantWarning(t, plan, want.warning)
+		wantWarning(t, plan, finding.SlowInstanceNetwork, want.warning)
 		if len(plan.PlacementGroups) != want.groups || len(plan.EFATemplates) != want.templates {
 			t.Errorf("without %s: %v and %v", denied, plan.PlacementGroups, plan.EFATemplates)
 		}

@@ -48,7 +48,7 @@ var (
 		Separator:     ": ",
 		IsOutsideJobs: true,
 	})
-	CheaperGpusExcluded = define(topicEC2, &Kind{
+	CheaperGPUsExcluded = define(topicEC2, &Kind{
 		Name:          "cheaper-gpus-excluded",
 		Severity:      Info,
 		Meaning:       "The job asks for 24 GiB of GPU memory, which is slightly more than GPUs with 24 GB have.",

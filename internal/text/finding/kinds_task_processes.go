@@ -40,7 +40,7 @@ var (
 	})
 	// NodeDiskFull has the value cause: "task", "others" or "unknown".
 	NodeDiskFull = define(topicTaskProcesses, &Kind{
-		Name:     "node-disk-full",
+		Name:     "disk-full-during-task",
 		Severity: Critical,
 		Meaning:  "A node's disk was full when a task ended, so its files may be incomplete or deleted.",
 	})

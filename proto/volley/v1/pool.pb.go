@@ -185,7 +185,7 @@ type PoolInfo struct {
 	HostErrors []string `protobuf:"bytes,785,rep,name=host_errors,json=hostErrors,proto3" json:"host_errors,omitempty"`
 	// What its provider has had to do without, such as EFA, in sentences for users.
 	Warnings []string `protobuf:"bytes,7040,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	// What `warnings` says, as values.
+	// What `warnings` and `host_errors` say, as values.
 	Findings      []*Finding `protobuf:"bytes,1100,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -131,7 +131,7 @@ func TestFileThatWasEditedInAShellStays(t *testing.T) {
 	t.Parallel()
 	work := filepath.Join(t.TempDir(), "work")
 	note := &Note{Top: "/before", Dir: "/before", Files: map[string][]byte{"script": []byte("true")}}
-	undo, err := RestoreDir(work, visit.Attempt{Job: 1, Number: 1}, note, io.Discard)
+	undo, _, err := RestoreDir(work, visit.Attempt{Job: 1, Number: 1}, note)
 	must(t, err)
 	foreigntest.Plant(t, note.Top, "script")
 	undo(note.Top)

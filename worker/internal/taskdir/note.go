@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,7 +14,8 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/visit"
 	"github.com/volley-batch/volley/internal/sys/atomicfile"
-	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/workdir"
 )
 
@@ -47,8 +47,8 @@ type Note struct {
 	Sandbox json.RawMessage `json:",omitempty"`
 }
 
-// AddLoginValues completes Env from the variables of a login of the same user, and names those that it lacks.
-func (n *Note) AddLoginValues(login []string, warnings io.Writer) {
+// AddLoginValues completes Env from the variables of a login of the same user, and warns if it lacks any.
+func (n *Note) AddLoginValues(login []string) *volleyv1.Finding {
 	var missing []string
 	for _, name := range n.OfLogin {
 		if i := slices.IndexFunc(login, func(v string) bool { return strings.HasPrefix(v, name+"=") }); i >= 0 {
@@ -57,9 +57,16 @@ func (n *Note) AddLoginValues(login []string, warnings io.Writer) {
 			missing = append(missing, name)
 		}
 	}
-	if len(missing) > 0 {
-		fmt.Fprintf(warnings, "warning: set in the task's login, but not in this shell: %s\n", render.Clean(strings.Join(missing, ", ")))
+	if len(missing) == 0 {
+		return nil
 	}
+	names := strings.Join(missing, ", ")
+	return finding.ShellEnvironmentDiffers.New(names, "set in the task's login, but not in this shell: "+names)
+}
+
+// WarnOfUnsetSecret is for a shell that lacks one of Note.Secrets.
+func WarnOfUnsetSecret(name string) *volleyv1.Finding {
+	return finding.ShellEnvironmentDiffers.New(name, "the secret "+name+" is not set in this shell")
 }
 
 // NotePath returns the file for a note. work is the root of the working directories.

@@ -7,14 +7,15 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 
 	"github.com/volley-batch/volley/internal/job/visit"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/stage"
 )
 
@@ -29,7 +30,7 @@ func KeptDir(work string, a visit.Attempt) string {
 // RestoreDir puts the files that the worker has taken out of an ended task's directory into KeptDir, and changes the paths
 // in the note to that place. The last shell that calls undo, with the directory's path by then, takes the files out again.
 // It follows no link out of the directory, so root may call it.
-func RestoreDir(work string, a visit.Attempt, note *Note, warnings io.Writer) (undo func(dir string), _ error) {
+func RestoreDir(work string, a visit.Attempt, note *Note) (undo func(dir string), warnings []*volleyv1.Finding, _ error) {
 	top := KeptDir(work, a)
 	for _, texts := range [][]string{note.Args, note.Env} {
 		for i := range texts {
@@ -40,24 +41,24 @@ func RestoreDir(work string, a visit.Attempt, note *Note, warnings io.Writer) (u
 	note.Dir = top + subdir
 	note.Top = top
 	if err := os.MkdirAll(top, 0o755); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	root, err := os.OpenRoot(top)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	lock, err := root.Open(".")
 	if err != nil {
-		return nil, errors.Join(err, root.Close())
+		return nil, nil, errors.Join(err, root.Close())
 	}
 	_ = syscall.Flock(int(lock.Fd()), syscall.LOCK_SH) // not every file system has locks
 	var layout []stage.LaidFile
 	if err := readJSON(filepath.Join(filepath.Dir(NotePath(work, a, Failed)), note.Layout), &layout); err != nil {
-		fmt.Fprintln(warnings, "warning: the files of the project cannot be put back, since the task's worker has not listed them")
+		warnings = append(warnings, finding.TaskDirectoryIncomplete.New(top, "the files of the project cannot be put back, since the task's worker has not listed them"))
 	}
 	project, differing := stage.PutBack(layout, top, note.Originals)
 	if len(differing) > 0 {
-		fmt.Fprintln(warnings, "warning: missing, or changed since the task ran:", render.FirstNames(differing))
+		warnings = append(warnings, finding.TaskDirectoryIncomplete.New(top, "missing, or changed since the task ran: "+render.FirstNames(differing)))
 	}
 	_ = root.MkdirAll("."+subdir, 0o755) // the start of the shell fails without it
 	for path, content := range note.Files {
@@ -76,7 +77,7 @@ func RestoreDir(work string, a visit.Attempt, note *Note, warnings io.Writer) (u
 			_ = os.Remove(top) // if it is empty
 		}
 		_ = errors.Join(lock.Close(), root.Close()) // only read
-	}, nil
+	}, warnings, nil
 }
 
 // removeIfUnchanged keeps a file that the user has edited in the shell.

@@ -3,12 +3,13 @@
 package taskdir
 
 import (
-	"io"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/volley-batch/volley/internal/job/visit"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 )
 
 func TestRestoreFollowsNoLinkOfTheTask(t *testing.T) {
@@ -20,8 +21,9 @@ func TestRestoreFollowsNoLinkOfTheTask(t *testing.T) {
 	must(t, os.Symlink(outside, top+"/src"))
 	must(t, os.Symlink(outside+"/file", top+"/script"))
 	note := &Note{Top: "/before", Dir: "/before/src/deep", Files: map[string][]byte{"script": nil, "src/records": nil, "records": []byte("one")}}
-	undo, err := RestoreDir(work, visit.Attempt{Job: 1, Number: 1}, note, io.Discard)
+	undo, warnings, err := RestoreDir(work, visit.Attempt{Job: 1, Number: 1}, note)
 	must(t, err)
+	findingtest.WantKind(t, finding.TaskDirectoryIncomplete, warnings...)
 	if entries, _ := os.ReadDir(outside); len(entries) > 0 {
 		t.Errorf("it has written outside: %v", entries)
 	}
@@ -49,5 +51,14 @@ func TestNoteOfAFailureWaitsForTheDisk(t *testing.T) {
 	must(t, notes.RetryJob(work, 1))
 	if note := FindFailure(work, attempt); note == nil || note.Dir != "/there" {
 		t.Errorf("got %+v", note)
+	}
+}
+
+func TestVariablesThatTheLoginLacksAreNamed(t *testing.T) {
+	t.Parallel()
+	note := &Note{OfLogin: []string{"A", "B"}}
+	f := findingtest.WantKind(t, finding.ShellEnvironmentDiffers, note.AddLoginValues([]string{"A=1"}))
+	if f.GetSubject() != "B" {
+		t.Errorf("got %v", f)
 	}
 }

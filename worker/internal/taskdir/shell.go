@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/job/visit"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -47,13 +48,14 @@ func runShell(r visit.Request) (int, error) {
 	case note == nil && top == "":
 		return 0, fmt.Errorf("%s %w", r.Name, ErrGone)
 	case note == nil:
-		tellUser("warning: the environment of %s is not recorded, so this is that of your login", r.Name)
+		warnUser(finding.ShellEnvironmentDiffers.New(r.Name, "the environment of "+r.Name+" is not recorded, so this is that of your login"))
 		note = &Note{Dir: top, Env: os.Environ()}
 	case note.Top != "":
-		undo, err := RestoreDir(work, a, note, os.Stderr)
+		undo, warnings, err := RestoreDir(work, a, note)
 		if err != nil {
 			return 0, err
 		}
+		warnUser(warnings...)
 		// The current directory follows the task's if the worker ends, and moves it.
 		if err := os.Chdir(note.Top); err != nil {
 			return 0, err
@@ -64,7 +66,7 @@ func runShell(r visit.Request) (int, error) {
 }
 
 func startShell(r visit.Request, note *Note) (int, error) {
-	note.AddLoginValues(os.Environ(), os.Stderr)
+	warnUser(note.AddLoginValues(os.Environ()))
 	args, env := r.Args, shellEnv(note)
 	if len(args) == 0 {
 		// Without rc files, which would put another Python first in PATH.
@@ -104,14 +106,14 @@ func shellEnv(note *Note) []string {
 		return false
 	})
 	if note.InImage {
-		tellUser("warning: this shell is on the node, outside the task's image")
+		warnUser(finding.ShellEnvironmentDiffers.New("image", "this shell is on the node, outside the task's image"))
 		env = append(env, os.Environ()...)
 	}
 	for _, name := range append([]string{"TERM", "COLORTERM", "DISPLAY"}, note.Secrets...) {
 		if value, ok := os.LookupEnv(name); ok {
 			env = append(env, name+"="+value)
 		} else if slices.Contains(note.Secrets, name) {
-			tellUser("warning: the secret %s is not set in this shell", name)
+			warnUser(WarnOfUnsetSecret(name))
 		}
 	}
 	return env

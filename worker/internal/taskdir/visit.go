@@ -13,6 +13,10 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/job/visit"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/terminal"
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // Visit answers an encoded request on the standard streams, and returns the exit status.
@@ -33,6 +37,10 @@ func Visit(request string) (status int, _ error) {
 }
 
 func tellUser(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }
+
+func warnUser(list ...*volleyv1.Finding) {
+	new(terminal.Printer).Print(os.Stderr, render.Style{}, list...)
+}
 
 // pollUntil reports whether isDone became true in time.
 func pollUntil(timeout time.Duration, isDone func() bool) bool {
@@ -60,7 +68,7 @@ func awaitKeeping(r visit.Request) {
 		_ = readJSON(filepath.Join(r.KeptDir, summaryName), &done) // none: nothing was left
 	}
 	if done.Loss != "" {
-		tellUser("warning: files of tasks may be missing: %s", done.Loss)
+		warnUser(finding.TaskDirectoryIncomplete.New(r.KeptDir, "files of tasks may be missing: "+done.Loss))
 	}
 }
 

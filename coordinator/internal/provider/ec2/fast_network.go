@@ -3,6 +3,7 @@
 package ec2
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,6 +12,7 @@ import (
 	"sync"
 
 	"github.com/volley-batch/volley/coordinator/internal/provider"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -93,20 +95,20 @@ func mayBeAboutNetwork(err error) bool {
 // fallbackLog is safe for concurrent use. The zero value is ready.
 type fallbackLog struct {
 	mu     sync.Mutex
-	byLack map[string]string
+	byLack map[string]*volleyv1.Finding
 }
 
 func (l *fallbackLog) noteLack(lack string, refusal error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.byLack == nil {
-		l.byLack = map[string]string{}
+		l.byLack = map[string]*volleyv1.Finding{}
 	}
-	l.byLack[lack] = fmt.Sprintf("instances were started without %s, so the network between them is slower: %v", lack, refusal)
+	l.byLack[lack] = finding.SlowInstanceNetwork.New(lack, fmt.Sprintf("instances were started without %s, so the network between them is slower: %v", lack, refusal))
 }
 
-func (l *fallbackLog) listSentences() []string {
+func (l *fallbackLog) listWarnings() []*volleyv1.Finding {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Sorted(maps.Values(l.byLack))
+	return slices.SortedFunc(maps.Values(l.byLack), func(a, b *volleyv1.Finding) int { return cmp.Compare(a.GetText(), b.GetText()) })
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/provider"
 	"github.com/volley-batch/volley/coordinator/internal/provider/providertest"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -49,7 +50,7 @@ func TestLaunchFallsBackToASlowerNetwork(t *testing.T) {
 			if len(f.Running("")) != row.instances || (err == nil) != (row.instances > 0) || strings.Join(asked, " ") != row.asked {
 				t.Errorf("%d instances after asking for %q: %v", len(f.Running("")), asked, err)
 			}
-			if got := strings.Join(p.(provider.FallbackReporter).ListFallbacks(), ""); !strings.Contains(got, row.warning) || (got == "") != (row.warning == "") {
+			if got := strings.Join(finding.Sentences(p.(provider.FallbackReporter).ListFallbacks()), ""); !strings.Contains(got, row.warning) || (got == "") != (row.warning == "") {
 				t.Errorf("got the warning %q, want %q", got, row.warning)
 			}
 		})

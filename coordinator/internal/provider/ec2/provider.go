@@ -189,7 +189,7 @@ func (p *fleetProvider) createFleet(ctx context.Context, r provider.Request, net
 	return fleet, err
 }
 
-func (p *fleetProvider) ListFallbacks() []string { return p.fallbacks.listSentences() }
+func (p *fleetProvider) ListFallbacks() []*volleyv1.Finding { return p.fallbacks.listWarnings() }
 
 func (p *fleetProvider) ShareSpending(ctx context.Context, own spending.Records) (spending.Records, error) {
 	ledger := p.ledger

@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/coordinator/internal/provider"
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // carrierNetwork has the addresses of carrier-grade NAT, which mesh VPNs use too.
@@ -17,7 +19,7 @@ const carrierNetwork = "100.64.0.0/10"
 
 // WarnOf says if instances are told to join only private addresses outside the region's subnets. That is no error,
 // since a VPN or a peering may lead there.
-func (p *fleetProvider) WarnOf(ctx context.Context, r provider.Request) []string {
+func (p *fleetProvider) WarnOf(ctx context.Context, r provider.Request) []*volleyv1.Finding {
 	if !TraitsOf(p.cfg.Settings).JoinsFromCloud || len(foreignAddrs(r.JoinAddrs, nil)) == 0 {
 		return nil
 	}
@@ -26,8 +28,9 @@ func (p *fleetProvider) WarnOf(ctx context.Context, r provider.Request) []string
 	if err != nil || len(foreign) == 0 {
 		return nil
 	}
-	return []string{"the instances are to join " + strings.Join(foreign, " or ") + ", a private address outside the region's subnets, which they cannot reach without a VPN: " +
-		"give --join an address that they reach, or leave out --launch-template so that Volley connects to them"}
+	return []*volleyv1.Finding{finding.InstancesMaybeUnreachable.NewWithRemedy(foreign[0],
+		"the instances are to join "+strings.Join(foreign, " or ")+", a private address outside the region's subnets, which they cannot reach without a VPN",
+		"give --join an address that they reach, or leave out --launch-template so that Volley connects to them")}
 }
 
 type subnetRange struct {

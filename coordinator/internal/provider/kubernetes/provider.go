@@ -18,6 +18,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/provider/shell"
 	"github.com/volley-batch/volley/internal/cluster/kubeapi"
 	"github.com/volley-batch/volley/internal/job/gpuname"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -132,17 +133,20 @@ func gpuRequestOf(r provider.Request) *volleyv1.GpuRequest {
 }
 
 // WarnOf tells of GPUs that no node is known to have.
-func (p *podProvider) WarnOf(ctx context.Context, r provider.Request) []string {
+func (p *podProvider) WarnOf(ctx context.Context, r provider.Request) []*volleyv1.Finding {
 	want := gpuRequestOf(r)
 	models, _ := p.nodes.readModels(ctx, p.api, want) // Try reports the error
 	switch names := models.allNames(); {
 	case want.GetMigProfile() != "":
-		return []string{"a pod cannot ask for gpu.mig: write `gpu: 1`, and choose nodes that hand out MIG instances in --pod-template"}
+		return []*volleyv1.Finding{finding.GPURequestUnmatched.NewWithRemedy(want.GetMigProfile(), "a pod cannot ask for gpu.mig",
+			"write `gpu: 1`, and choose nodes that hand out MIG instances in --pod-template")}
 	case models == nil:
 	case len(names) == 0:
-		return []string{"no labels of GPU nodes can be read, so a pod may get other GPUs than the job asks for: allow `list` on nodes, or give --pod-template a nodeSelector"}
+		return []*volleyv1.Finding{finding.GPURequestUnmatched.NewWithRemedy(want.GetModel(), "no labels of GPU nodes can be read, so a pod may get other GPUs than the job asks for",
+			"allow `list` on nodes, or give --pod-template a nodeSelector")}
 	case !slices.ContainsFunc(names, func(name string) bool { return gpuname.IsOfModel(name, want.GetModel()) }):
-		return []string{fmt.Sprintf("pods wait for a node with the GPU model %q; the nodes have %s", want.GetModel(), strings.Join(names, ", "))}
+		return []*volleyv1.Finding{finding.GPURequestUnmatched.New(want.GetModel(),
+			fmt.Sprintf("pods wait for a node with the GPU model %q; the nodes have %s", want.GetModel(), strings.Join(names, ", ")))}
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/provider"
 	"github.com/volley-batch/volley/coordinator/internal/provider/providertest"
 	"github.com/volley-batch/volley/internal/cluster/kubeapi"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -105,7 +106,8 @@ func TestPodGoesToItsGPUs(t *testing.T) {
 		p := strictSite{demand: c.demand, nodeLabels: c.nodes}.openProvider(t, c.template)
 		r := requestFor(&volleyv1.Resources{Gpu: 1, GpuRequest: &volleyv1.GpuRequest{Model: c.model, MemoryBytes: c.memory}})
 		_, err := p.Start(t.Context(), r)
-		if warning := strings.Join(p.WarnOf(t.Context(), r), ""); err != nil || !strings.Contains(warning, c.warning) || c.warning == "" && warning != "" {
+		warning := strings.Join(finding.Sentences(p.WarnOf(t.Context(), r)), "")
+		if err != nil || !strings.Contains(warning, c.warning) || (c.warning == "") != (warning == "") {
 			t.Errorf("%+v: %v, warning %q", c, err, warning)
 		}
 	}

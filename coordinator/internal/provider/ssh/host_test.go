@@ -49,7 +49,7 @@ func TestSilentHostIsGivenUpOnlyIfAnotherAnswers(t *testing.T) {
 			}
 			isOnline.Store(true)
 		}
-		if got := p.HostErrors(); len(got) != 1 || got[0] != "dead: no route" {
+		if got := p.HostErrors(); len(got) != 1 || got[0].Host != "dead" || got[0].Err.Error() != "no route" {
 			t.Errorf("errors of hosts: %q", got)
 		}
 	})

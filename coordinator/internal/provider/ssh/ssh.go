@@ -176,11 +176,11 @@ func (p *sshProvider) AdoptLaunch(launch *volleyv1.Launch) {
 	}
 }
 
-func (p *sshProvider) HostErrors() (all []string) {
+func (p *sshProvider) HostErrors() (all []provider.HostError) {
 	for _, h := range p.hosts {
 		h.mu.Lock()
 		if h.lastError != nil {
-			all = append(all, fmt.Sprintf("%s: %v", h.name, h.lastError))
+			all = append(all, provider.HostError{Host: h.name, Err: h.lastError})
 		}
 		h.mu.Unlock()
 	}
