@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/job/calendar"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -81,7 +82,8 @@ func (p *schedulePage) addTimetable(timetable *calendar.Timetable, now time.Time
 	if year < calendar.LastYear {
 		p.NextYear = year + 1
 	}
-	p.Warning, _ = timetable.Check(now) // the status says if it cannot fire
+	warning, _ := timetable.Check(now) // the status says if it cannot fire
+	p.Warning = finding.Sentence(warning)
 	for month := time.January; month <= time.December; month++ {
 		p.Months = append(p.Months, newCalendarMonth(timetable, year, month, timetable.Calendar().DayOf(now)))
 	}

@@ -187,9 +187,7 @@ PATH:TAG chooses one of several images in a file.`,
 				return usagef("%w", err)
 			}
 			defer local.Close() //nolint:errcheck // only read
-			for _, warning := range local.Warnings {
-				fmt.Fprintln(a.err, "warning:", render.Clean(warning))
-			}
+			a.showWarnings(local.Warnings...)
 			names := local.Tags
 			if name != "" {
 				names = []string{name}

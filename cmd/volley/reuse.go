@@ -9,7 +9,9 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/job/missedreads"
 	"github.com/volley-batch/volley/internal/job/nodefacts"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -157,7 +159,7 @@ func commitText(p *volleyv1.Provenance) string {
 
 // readsRemarks returns the warnings about what the tasks of a job have missed, or read unwatched.
 func readsRemarks(spec *volleyv1.JobSpec, e *volleyv1.ExplainJobResponse) (remarks []*volleyv1.FailureGroup) {
-	for _, warning := range append(nodefacts.Warnings(spec, e.GetNodeFacts()), jobfile.ReadsWarnings(spec, e.GetReads())...) {
+	for _, warning := range append(nodefacts.Warnings(spec, e.GetNodeFacts()), finding.Sentences(missedreads.Warnings(spec, e.GetReads()))...) {
 		remarks = append(remarks, &volleyv1.FailureGroup{Reason: warning})
 	}
 	return remarks

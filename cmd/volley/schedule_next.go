@@ -16,6 +16,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/calendar"
 	"github.com/volley-batch/volley/internal/job/flow"
 	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -103,10 +104,7 @@ func (p *schedulePreview) run(ctx context.Context, source string) error {
 func (p *schedulePreview) loadTimetable(ctx context.Context, source string) (timetable *volleyv1.Timetable, err error) {
 	if hasJobFileName(strings.ToLower(source)) || strings.HasPrefix(source, ".") || filepath.IsAbs(source) {
 		timetable, warnings, err := jobfile.LoadTimetable(source)
-		for _, w := range warnings {
-			w.Message = "warning: " + w.Message
-			fmt.Fprintln(p.err, w.Format(p.errStyle().Color))
-		}
+		p.showWarnings(warnings...)
 		if err == nil {
 			p.loadSteps(source, timetable.GetCalendar())
 		}
@@ -151,8 +149,8 @@ func (p *schedulePreview) listRuns(timetable *calendar.Timetable, after time.Tim
 	if err != nil {
 		return nil, "", err
 	}
-	if warning != "" {
-		remark = "warning: " + warning
+	if warning != nil {
+		remark = finding.LabelledSentence(warning)
 	}
 	for range p.count {
 		run, err := timetable.Next(after)

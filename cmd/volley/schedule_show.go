@@ -19,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/calendar"
 	"github.com/volley-batch/volley/internal/job/overrides"
 	"github.com/volley-batch/volley/internal/text/failure"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -235,7 +236,7 @@ func addNextRunFacts(f *facts, s *volleyv1.ScheduleStatus) {
 	}
 	f.add("when", "%s", render.Clean(timetable.String()))
 	warning, _ := timetable.Check(time.Now()) // the state says if it cannot fire
-	f.add("warning", "%s", render.Clean(warning))
+	f.add("warning", "%s", render.Clean(finding.Sentence(warning)))
 	if s.GetSchedule().GetPaused() {
 		f.add("next", "none until `volley schedule resume %s`", s.GetSchedule().GetName())
 	}

@@ -22,7 +22,6 @@ type description struct {
 	Tags    []string
 	// Layers has, by digest, the file of each layer of a local image. wholePath: the path itself.
 	Layers   map[string]string
-	Warnings []string
 	EnvFiles []envFile
 }
 

@@ -277,11 +277,11 @@ func describeRoot(ctx context.Context, f *files, whole func() io.ReadCloser) (*d
 	if err != nil {
 		return nil, err
 	}
-	env, warnings := evaluateEnvFiles(envFiles, nil)
+	env, _ := evaluateEnvFiles(envFiles, nil) // warnings are not cached: see open
 	v := &volleyv1.ImageVariant{Platform: "linux/" + cmp.Or(arch, runtime.GOARCH), Layers: []*volleyv1.ImageLayer{layer}, Env: env}
 	return &description{
 		Image:  &volleyv1.Image{Digest: layer.GetDigest(), Variants: []*volleyv1.ImageVariant{v}},
-		Layers: map[string]string{layer.GetDigest(): wholePath}, Warnings: warnings, EnvFiles: envFiles,
+		Layers: map[string]string{layer.GetDigest(): wholePath}, EnvFiles: envFiles,
 	}, nil
 }
 

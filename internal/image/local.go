@@ -36,7 +36,7 @@ type Local struct {
 	// Tags are the names that the file has for the image.
 	Tags []string
 	// Warnings are for the user.
-	Warnings []string
+	Warnings []*volleyv1.Finding
 
 	path     string
 	isDir    bool
@@ -78,7 +78,10 @@ func open(ctx context.Context, path string, c cache, settled time.Time) (*Local,
 	l.ctx, l.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	d, err := l.describe(ctx, file, choice, settled)
 	if err == nil {
-		l.Image, l.Tags, l.Warnings, l.layers = d.Image, d.Tags, d.Warnings, d.Layers
+		l.Image = d.Image
+		l.Tags = d.Tags
+		l.layers = d.Layers
+		_, l.Warnings = evaluateEnvFiles(d.EnvFiles, nil)
 		l.Image.Name, l.envFiles = path, d.EnvFiles
 		err = imagespec.Validate(l.Image)
 	}
@@ -94,7 +97,7 @@ func open(ctx context.Context, path string, c cache, settled time.Time) (*Local,
 
 // ForJob returns Image and Warnings for a job with these variables, which the scripts of a root directory may use.
 // A value is nil if it is secret, or not the same for all tasks.
-func (l *Local) ForJob(variables map[string]*string) (img *volleyv1.Image, warnings []string) {
+func (l *Local) ForJob(variables map[string]*string) (img *volleyv1.Image, warnings []*volleyv1.Finding) {
 	if len(l.envFiles) == 0 {
 		return l.Image, l.Warnings
 	}

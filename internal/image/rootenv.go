@@ -14,6 +14,9 @@ import (
 
 	"mvdan.cc/sh/v3/expand"
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // apptainerOwnScripts are in every image of Apptainer, and serve its runtime
@@ -24,7 +27,7 @@ var apptainerOwnScripts = []string{"01-base.sh", "94-appsbase.sh", "95-apps.sh",
 type rootEnv struct {
 	values   map[string]string
 	ofJob    map[string]*string // see Local.ForJob
-	warnings []string
+	warnings []*volleyv1.Finding
 }
 
 // envFile is a file of a root directory that sets variables.
@@ -58,7 +61,7 @@ func readEnvFiles(f *files) (found []envFile, _ error) {
 }
 
 // evaluateEnvFiles returns NAME=VALUE, sorted, and warnings of what Volley cannot read or has to guess.
-func evaluateEnvFiles(files []envFile, ofJob map[string]*string) (env, warnings []string) {
+func evaluateEnvFiles(files []envFile, ofJob map[string]*string) (env []string, warnings []*volleyv1.Finding) {
 	e := &rootEnv{ofJob: ofJob, values: map[string]string{"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}}
 	for _, f := range files {
 		if path.Ext(f.Name) == ".sh" {
@@ -83,8 +86,8 @@ func (e *rootEnv) lookUp(name string) string {
 
 func (e *rootEnv) warn(file string, skipped []string) {
 	if len(skipped) > 0 {
-		e.warnings = append(e.warnings, fmt.Sprintf(
-			"only plain assignments in the image's /%s are read, not %.100q: put what tasks need of it into `env` or `run`", file, strings.Join(skipped, "; ")))
+		message := fmt.Sprintf("only plain assignments in the image's /%s are read, not %.100q", file, strings.Join(skipped, "; "))
+		e.warnings = append(e.warnings, finding.ImageVariablesGuessed.NewWithRemedy("/"+file, message, "put what tasks need of it into `env` or `run`"))
 	}
 }
 
@@ -142,7 +145,8 @@ func (e *rootEnv) assign(assignments []*syntax.Assign) bool {
 				return false
 			}
 			if _, isOfJob := e.ofJob[a.Name.Value]; guessed != "" && !isOfJob {
-				e.warnings = append(e.warnings, fmt.Sprintf("%s is %.100q for all tasks: the image makes it of $%s, which is not known before they start; set %[1]s in `env`", a.Name.Value, value, guessed))
+				message := fmt.Sprintf("%s is %.100q for all tasks: the image makes it of $%s, which is not known before they start", a.Name.Value, value, guessed)
+				e.warnings = append(e.warnings, finding.ImageVariablesGuessed.NewWithRemedy(a.Name.Value, message, "set "+a.Name.Value+" in `env`"))
 			}
 		}
 		e.values[a.Name.Value] = value

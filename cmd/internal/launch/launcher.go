@@ -85,9 +85,7 @@ func (l Launcher) LoadJob(ctx context.Context, from *Source) (_ *submit.Job, err
 	if err != nil {
 		return nil, err
 	}
-	for _, warning := range j.Warnings {
-		l.Observer.OnDiagnostic(warning)
-	}
+	l.Observer.OnWarnings(j.Warnings...)
 	return j, nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/job/project"
 	"github.com/volley-batch/volley/internal/job/pyenv"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -135,7 +136,7 @@ func (f *jobFiles) isSoftware(path string) bool {
 		return false
 	}
 	searchPath := filepath.SplitList(pyenv.Variables(f.spec.GetBaseEnv())["PATH"])
-	return jobfile.IsMachinePath(path) || softwareRE.MatchString(path) || slices.Contains(searchPath, filepath.Dir(path))
+	return project.IsMachinePath(path) || softwareRE.MatchString(path) || slices.Contains(searchPath, filepath.Dir(path))
 }
 
 // isSharedFolder is false for a link through which tasks only write, which has no size and is not watched.

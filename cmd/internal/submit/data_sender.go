@@ -14,6 +14,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/builtin"
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/sys/usage"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 )
 
@@ -39,8 +40,8 @@ func (s dataSender) sendLargeData(ctx context.Context) (warnings []string, _ err
 			return warnings, err
 		case obstacle != "":
 			warnings = append(warnings, render.Clean(fmt.Sprintf("%s is not sent, so nodes need %s at the same path: %s", data.Name, data.Path, obstacle)))
-		case data.Warning != "" && s.job.SendPolicy != jobfile.SendAlways:
-			warnings = append(warnings, warningPrefix+render.Clean(data.Warning))
+		case data.Warning != nil && s.job.SendPolicy != jobfile.SendAlways:
+			warnings = append(warnings, warningPrefix+render.Clean(finding.Sentence(data.Warning)))
 		}
 	}
 	return warnings, nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -56,7 +57,7 @@ func readRecords(ctx context.Context, c *client.Client, j *Job, dependencies []*
 	}
 	diagnostics, err := jobfile.ReadRecords(ctx, j.Loaded, rowsFile)
 	for _, d := range diagnostics {
-		warnings = append(warnings, warningPrefix+withoutPosition(d))
+		warnings = append(warnings, warningPrefix+render.Clean(finding.Sentence(d)))
 	}
 	j.listBlobs()
 	return warnings, err

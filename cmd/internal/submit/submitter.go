@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/job/builtin"
 	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -212,8 +213,8 @@ func noteCuts(j *Job, stepsShareLimit bool) (warnings []string) {
 	const most = 5
 	var cuts []string
 	for _, part := range j.withSteps() {
-		part.Spec.Warnings = append(part.Spec.Warnings, part.Cuts...)
-		for _, cut := range part.Cuts {
+		part.Spec.Warnings = append(part.Spec.Warnings, finding.Sentences(part.Cuts)...)
+		for _, cut := range finding.Sentences(part.Cuts) {
 			if len(cuts) < most && !slices.Contains(cuts, cut) {
 				cuts = append(cuts, cut)
 			}

@@ -15,6 +15,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/volley-batch/volley/internal/data/table"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -186,7 +187,7 @@ type builder struct {
 	recordKeys *keyWriter
 	ambiguity  *Ambiguity
 
-	warnings []table.Warning
+	warnings []*volleyv1.Finding
 	// Of Map.file_columns. firstCellPath is that of a local file; empty: they name none.
 	missingFiles  []MissingFiles
 	firstCellPath string
@@ -280,14 +281,10 @@ func (b *builder) list() (pattern bool, err error) {
 		}
 	}
 	for _, link := range found.deadLinks[:min(len(found.deadLinks), maxWarnings)] {
-		b.warnings = append(b.warnings, table.Warning{Error: table.Error{
-			Name: sharding.FoundFile{Path: link}.Name(b.at.dir), Msg: "this link leads nowhere, and is left out", Hint: "remove it, or restore its target",
-		}})
+		b.warnings = append(b.warnings, finding.FileLeftOut.NewWithRemedy(sharding.FoundFile{Path: link}.Name(b.at.dir), "this link leads nowhere, and is left out", "remove it, or restore its target"))
 	}
 	if found.litter != "" && (found.format == formatFiles || found.format == formatAuto) {
-		b.warnings = append(b.warnings, table.Warning{Error: table.Error{
-			Name: found.litter, Msg: "such files of file managers and editors are no records, and are left out", Hint: "to map over them, name them in the pattern",
-		}})
+		b.warnings = append(b.warnings, finding.LitterLeftOut.New(found.litter, "such files of file managers and editors are no records, and are left out"))
 	}
 	return found.isPattern, err
 }
@@ -433,7 +430,7 @@ func (b *builder) copyRecordFiles() error {
 		if err != nil {
 			b.blobs.endBlob()
 			b.data.Copies = nil
-			b.warnings = append(b.warnings, table.Warning{Error: table.Error{Name: f.name, Msg: "cannot be read, so no file of the map is sent"}})
+			b.warnings = append(b.warnings, finding.RecordFileUnreadable.New(f.name, "cannot be read, so no file of the map is sent"))
 			return nil //nolint:nilerr // it is a warning
 		}
 		_, err = io.CopyBuffer(b.blobs, io.NewSectionReader(content, 0, f.size), buf)

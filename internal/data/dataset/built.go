@@ -9,7 +9,6 @@ import (
 	"io"
 	"os"
 
-	"github.com/volley-batch/volley/internal/data/table"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -31,13 +30,13 @@ type Built struct {
 	firstPath string
 	data      *volleyv1.DataSet
 	blobs     *blobFile
-	warnings  []table.Warning
+	warnings  []*volleyv1.Finding
 	// hasKeys is BuildOptions.Keys.
 	hasKeys bool
 }
 
 // Warnings returns some of those about the files of a table, no two with the same message.
-func (b *Built) Warnings() []table.Warning { return b.warnings }
+func (b *Built) Warnings() []*volleyv1.Finding { return b.warnings }
 
 // Blob is a blob to upload.
 type Blob struct {

@@ -13,6 +13,7 @@ import (
 	"os"
 
 	"github.com/volley-batch/volley/internal/data/table"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // fileScan has the hashes of the records of one file of Parquet or WebDataset, in a temporary file or in the scanCache.
@@ -24,7 +25,9 @@ type fileScan struct {
 	CanSeek  bool
 	HasKeys  bool
 	Columns  []table.HashedColumn
-	Warnings []table.Warning
+	Warnings []*volleyv1.Finding `json:"Findings"`
+	// OlderWarnings are those of 0.5.0 and before. They have no kinds, so a file that has any is scanned again.
+	OlderWarnings []json.RawMessage `json:"Warnings,omitempty"`
 
 	f    *os.File
 	size int64
@@ -120,7 +123,7 @@ func (s *fileScan) write(ctx context.Context, r *table.Reader, keyOf keyFunc) (e
 	return err
 }
 
-// openFileScan returns a stored scan; nil if there is none, or it is damaged.
+// openFileScan returns a stored scan; nil if there is none, or it is damaged or outdated.
 func openFileScan(path string) *fileScan {
 	f, err := os.Open(path)
 	if err != nil {
@@ -133,7 +136,7 @@ func openFileScan(path string) *fileScan {
 	_, err = io.Copy(sum, io.NewSectionReader(f, 0, s.size-4))
 	length := int64(binary.LittleEndian.Uint32(tail[:]))
 	if err == nil && tailErr == nil && sum.Sum32() == binary.LittleEndian.Uint32(tail[4:]) {
-		if err := json.NewDecoder(io.NewSectionReader(f, s.size-8-length, length)).Decode(s); err == nil {
+		if err := json.NewDecoder(io.NewSectionReader(f, s.size-8-length, length)).Decode(s); err == nil && len(s.OlderWarnings) == 0 {
 			return s
 		}
 	}

@@ -62,7 +62,7 @@ func recordsFile(t *testing.T, content files, m *volleyv1.Map) string {
 	var out strings.Builder
 	must(t, r.WriteRecords(&out, []sharding.Run{{Count: set.Records()}}))
 	for _, w := range built.Warnings() {
-		out.WriteString(w.Msg)
+		out.WriteString(w.Text)
 	}
 	return strings.ReplaceAll(out.String(), dir+"/", "")
 }

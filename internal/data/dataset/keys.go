@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/volley-batch/volley/internal/data/table"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -94,9 +95,9 @@ func checkKeyColumns(m *volleyv1.Map, columns []string, whose string) error {
 }
 
 // warnOfKeys returns the warnings about the keys that w has written for Map.key_columns.
-func warnOfKeys(w *keyWriter, values *fieldReader) (warnings []table.Warning) {
+func warnOfKeys(w *keyWriter, values *fieldReader) (warnings []*volleyv1.Finding) {
 	add := func(msg, hint string) {
-		warnings = append(warnings, table.Warning{Error: table.Error{Name: "key", Msg: msg, Hint: hint}})
+		warnings = append(warnings, finding.KeyNotUnique.NewWithRemedy("key", msg, hint))
 	}
 	if w.repeats > 0 {
 		add(fmt.Sprintf("records %d and %d (counted from 0) both have %s; repeated keys in all: %d",

@@ -212,7 +212,7 @@ func TestBadKeys(t *testing.T) {
 			got = append(got, err.Error())
 		} else {
 			for _, w := range built.Warnings() {
-				got = append(got, w.Msg)
+				got = append(got, w.Text)
 			}
 		}
 		must(t, built.Close())

@@ -10,8 +10,9 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/volley-batch/volley/internal/data/table"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // minCodeDigits is the length from which numbers that all have as many digits are phone numbers or ids, not amounts.
@@ -115,7 +116,7 @@ func (s *numberSpelling) hasCodes(column string) bool {
 	return s.hasLeadingZero || haveOneLength || codeColumn.MatchString(strings.TrimSpace(column))
 }
 
-func (s *numberSpelling) listWarnings(file, column string) []table.Warning {
+func (s *numberSpelling) listWarnings(file, column string) []*volleyv1.Finding {
 	const isText = "the column %.200q is text, because of numbers such as %.40q"
 	var msg string
 	switch {
@@ -132,6 +133,5 @@ func (s *numberSpelling) listWarnings(file, column string) []table.Warning {
 	default:
 		return nil
 	}
-	const hint = "save the table as a workbook, or with numbers such as 1200.5; if it is read right, set `delimiter`"
-	return []table.Warning{{Error: table.Error{Name: file, Msg: msg, Hint: hint}, Key: "delimiter"}}
+	return []*volleyv1.Finding{finding.CellMisread.New(file, msg)}
 }

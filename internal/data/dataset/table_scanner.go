@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/data/table"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -345,9 +346,9 @@ func (s *tableScanner) copySheet(src table.Source) (int64, error) {
 	return int64(n), err
 }
 
-func (s *tableScanner) addWarnings(warnings []table.Warning) {
+func (s *tableScanner) addWarnings(warnings []*volleyv1.Finding) {
 	for _, w := range warnings {
-		if len(s.warnings) < maxWarnings && !slices.ContainsFunc(s.warnings, func(other table.Warning) bool { return other.Msg == w.Msg }) {
+		if len(s.warnings) < maxWarnings && !slices.ContainsFunc(s.warnings, func(other *volleyv1.Finding) bool { return other.GetText() == w.GetText() }) {
 			s.warnings = append(s.warnings, w)
 		}
 	}

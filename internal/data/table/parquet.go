@@ -16,6 +16,9 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/format"
+
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const (
@@ -61,7 +64,7 @@ type parquetReader struct {
 	arrowSchema string
 
 	index    *rangeIndex // the last column, which the file does not store; or nil
-	warnings []Warning
+	warnings []*volleyv1.Finding
 
 	row    int64 // the next one
 	group  int   // which the columns are in; -1: none
@@ -126,16 +129,15 @@ func (p *parquetReader) line() int64   { return p.row }
 func (p *parquetReader) mark() uint64  { return uint64(p.row) }
 func (p *parquetReader) canSeek() bool { return true }
 
-func (p *parquetReader) warned() []Warning {
+func (p *parquetReader) warned() []*volleyv1.Finding {
 	warnings := slices.Concat(p.warnings, warnOfDurations(p))
 	i := slices.IndexFunc(p.root.children, (*parquetNode).hasMixedDecimals)
 	if i < 0 {
 		return warnings
 	}
-	return append(warnings, Warning{Error: Error{
-		Name: p.src.Name, Msg: fmt.Sprintf("the decimals in %s are numbers in some records, and text in those where a float would lose digits", clip(p.root.children[i].name)),
-		Hint: "let the program convert both, as Decimal(str(x)) does, or store the column as DOUBLE or as text",
-	}})
+	return append(warnings, finding.ColumnTypeLost.NewWithRemedy(p.src.Name,
+		fmt.Sprintf("the decimals in %s are numbers in some records, and text in those where a float would lose digits", clip(p.root.children[i].name)),
+		"let the program convert both, as Decimal(str(x)) does, or store the column as DOUBLE or as text"))
 }
 
 func (p *parquetReader) rows() int64 {

@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // durationUnits are in the order of Arrow's enum TimeUnit.
@@ -13,7 +16,7 @@ var durationUnits = []string{"seconds", "milliseconds", "microseconds", "nanosec
 
 // warnOfDurations names the columns of the view that hold durations, with their units. Parquet has no such type, so
 // Arrow and Polars store integers. The values stay integers, because programs and reused results depend on them.
-func warnOfDurations(p *parquetReader) []Warning {
+func warnOfDurations(p *parquetReader) []*volleyv1.Finding {
 	defer func() { _ = recover() }() // the rows can be read although Arrow's schema is damaged
 	signatures := arrowSignatures(p.arrowSchema)
 	var found []string
@@ -27,10 +30,9 @@ func warnOfDurations(p *parquetReader) []Warning {
 	if found == nil {
 		return nil
 	}
-	return []Warning{{Error: Error{
-		Name: p.src.Name, Msg: "JSON records and placeholders have plain integers for the durations in " + strings.Join(found[:min(len(found), 5)], ", "),
-		Hint: "let the program read them in that unit, or store the column as a number of seconds or as text",
-	}}}
+	return []*volleyv1.Finding{finding.ColumnTypeLost.NewWithRemedy(p.src.Name,
+		"JSON records and placeholders have plain integers for the durations in "+strings.Join(found[:min(len(found), 5)], ", "),
+		"let the program read them in that unit, or store the column as a number of seconds or as text")}
 }
 
 func durationSignature(unit int32) string { return fmt.Sprint(" duration ", unit) }

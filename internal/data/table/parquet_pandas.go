@@ -7,6 +7,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // pandasMetadata is what pandas keeps under the key "pandas" of a Parquet file, as of version 3.1:
@@ -48,8 +51,8 @@ func (m *pandasMetadata) namedRange(columns []string, rows int64) *rangeIndex {
 
 // findUnitWarnings names the periods, which are stored as plain integers, and the durations that the writer may have stored
 // under a wrong unit. The unit of other durations is that of Arrow's schema, which can differ from that of pandas.
-func (m *pandasMetadata) findUnitWarnings(file string, columns []string, createdBy string) []Warning {
-	var warnings []Warning
+func (m *pandasMetadata) findUnitWarnings(file string, columns []string, createdBy string) []*volleyv1.Finding {
+	var warnings []*volleyv1.Finding
 	warn := func(format, hint, numpyType string) {
 		var found []string
 		for _, c := range m.Columns {
@@ -58,7 +61,8 @@ func (m *pandasMetadata) findUnitWarnings(file string, columns []string, created
 			}
 		}
 		if found != nil {
-			warnings = append(warnings, Warning{Error: Error{Name: file, Msg: fmt.Sprintf(format, strings.Join(found[:min(len(found), 5)], ", ")), Hint: hint}})
+			warnings = append(warnings, finding.ColumnTypeLost.NewWithRemedy(file, fmt.Sprintf(format, strings.Join(found[:min(len(found), 5)], ", ")),
+				hint))
 		}
 	}
 	warn("tasks get plain integers for %s: counts of the unit, for a period since 1970", "for text, convert with astype(str) before to_parquet", "period[")

@@ -13,6 +13,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/compress"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 func testdata(t testing.TB, name string) string {
@@ -96,7 +98,7 @@ func TestParquetDurations(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := r.Warnings(); !slices.EqualFunc(got, want, func(w Warning, part string) bool { return strings.Contains(w.Msg, part) }) {
+		if got := r.Warnings(); !slices.EqualFunc(got, want, func(w *volleyv1.Finding, part string) bool { return strings.Contains(w.Text, part) }) {
 			t.Errorf("%s: got %v, want %q", file, got, want)
 		}
 		_ = r.Close()
@@ -114,7 +116,7 @@ func TestParquetIntervalsAndLongDecimals(t *testing.T) {
 			t.Errorf("%s, %v; want %s", got, err, want)
 		}
 	}
-	if w := r.Warnings(); len(w) != 1 || !strings.Contains(w[0].Msg, `decimals in "share"`) {
+	if w := r.Warnings(); len(w) != 1 || !strings.Contains(w[0].Text, `decimals in "share"`) {
 		t.Errorf("warnings: %v", w)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/parquet-go/parquet-go/format"
 
 	"github.com/volley-batch/volley/internal/data/columntype"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // Limits of a file.
@@ -58,7 +59,7 @@ type records interface {
 	mark() uint64
 	seek(mark uint64) error
 	canSeek() bool
-	warned() []Warning
+	warned() []*volleyv1.Finding
 	close()
 }
 
@@ -170,7 +171,7 @@ func (r *Reader) ParquetTypes() (*columntype.Type, *format.FileMetaData) {
 func (r *Reader) Keys() (keys []string, all bool) { return r.keys.names, !r.keys.overflow }
 
 // Warnings returns those about what was read so far.
-func (r *Reader) Warnings() []Warning { return r.records.warned() }
+func (r *Reader) Warnings() []*volleyv1.Finding { return r.records.warned() }
 
 // Next returns the next record in UTF-8 and without line end, or io.EOF: a line,
 // a row as it is written, or a JSON object on one line, which may have NaN and

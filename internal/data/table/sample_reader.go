@@ -16,6 +16,9 @@ import (
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // The columns that every sample of WebDataset has: the name of its members without their endings, and that of its shard.
@@ -63,7 +66,7 @@ type sampleReader struct {
 	offset   int64       // of what in gives next
 	ahead    *tar.Header // of the next sample's first member; nil at the end
 	aheadAt  int64
-	warnings []Warning
+	warnings []*volleyv1.Finding
 
 	// The last sample.
 	key     string
@@ -89,10 +92,10 @@ func (s *sampleReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (s *sampleReader) line() int64       { return 0 }
-func (s *sampleReader) mark() uint64      { return uint64(s.aheadAt) }
-func (s *sampleReader) canSeek() bool     { return s.compression == uncompressed }
-func (s *sampleReader) warned() []Warning { return s.warnings }
+func (s *sampleReader) line() int64                 { return 0 }
+func (s *sampleReader) mark() uint64                { return uint64(s.aheadAt) }
+func (s *sampleReader) canSeek() bool               { return s.compression == uncompressed }
+func (s *sampleReader) warned() []*volleyv1.Finding { return s.warnings }
 
 func (s *sampleReader) close() {
 	if s.closer != nil {
@@ -131,8 +134,8 @@ func (s *sampleReader) fault(err error) error {
 }
 
 func (s *sampleReader) warnOnce(msg, hint string) {
-	if !slices.ContainsFunc(s.warnings, func(w Warning) bool { return w.Hint == hint }) {
-		s.warnings = append(s.warnings, Warning{Error: Error{Name: s.src.Name, Msg: msg, Hint: hint}})
+	if !slices.ContainsFunc(s.warnings, func(w *volleyv1.Finding) bool { return w.GetRemedy() == hint }) {
+		s.warnings = append(s.warnings, finding.SamplesMisread.NewWithRemedy(s.src.Name, msg, hint))
 	}
 }
 

@@ -9,7 +9,9 @@ import (
 	"io"
 	"unicode/utf8"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/jsonscan"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // textReader cuts the text of a file into records, and checks them.
@@ -23,7 +25,7 @@ type textReader struct {
 	passed  int64 // from origin to the next record
 	current int64 // from origin to the last record
 
-	warnings []Warning
+	warnings []*volleyv1.Finding
 	// header is set until a row repeats it; nil after Reopen, when nobody asks for warnings.
 	header []byte
 	// findsTotals is set by Open for a table with a header. totalsLine is then the line of the last row
@@ -88,11 +90,11 @@ func (t *textReader) errorAfter(after []byte, msg, hint string) error {
 }
 
 // warn adds a warning about the current record.
-func (t *textReader) warn(key, msg, hint string) {
-	t.warnings = append(t.warnings, Warning{Error{Name: t.in.src.Name, Line: t.line(), Msg: msg, Hint: hint}, key})
+func (t *textReader) warn(f *volleyv1.Finding) {
+	t.warnings = append(t.warnings, AtLine(t.line(), f))
 }
 
-func (t *textReader) warned() []Warning { return t.warnings }
+func (t *textReader) warned() []*volleyv1.Finding { return t.warnings }
 
 func (t *textReader) lineEnds(text []byte) int64 {
 	n := bytes.Count(text, []byte{'\n'})
@@ -232,13 +234,13 @@ func (t *textReader) nextRow() ([]byte, error) {
 		}
 		if more := len(row) - len(t.header); t.header != nil && (more == 0 || more == len(utf8BOM) && string(row[:more]) == utf8BOM) && bytes.Equal(row[more:], t.header) {
 			t.header = nil
-			t.warn("header", "this row repeats the header, and runs as a record",
-				"if files were joined, remove it, or name them by a glob with `format`; if it is a record, write `header: true`")
+			t.warn(finding.RowNotData.NewWithRemedy(t.in.src.Name, "this row repeats the header, and runs as a record",
+				"if files were joined, remove it, or name them by a glob with `format`; if it is a record, write `header: true`"))
 		}
 		if t.findsEscapes && hasEscapedFormula(d.syntax, row) {
 			t.findsEscapes = false
-			t.warn("header", "a cell has an apostrophe before a formula, as for a spreadsheet, and tasks get it with the apostrophe",
-				"write results for a program with --raw, or as JSON lines or Parquet; if the apostrophe belongs there, write `header: true`")
+			t.warn(finding.ResultsAsSource.NewWithRemedy(t.in.src.Name, "a cell has an apostrophe before a formula, as for a spreadsheet, and tasks get it with the apostrophe",
+				"write results for a program with --raw, or as JSON lines or Parquet; if the apostrophe belongs there, write `header: true`"))
 		}
 		if t.totalsLine = 0; t.findsTotals && isTotalsRow(d.syntax, row) {
 			t.totalsLine = t.line()
@@ -306,8 +308,8 @@ func (t *textReader) cutRow() (row []byte, cells int, err error) {
 	case d.syntax.strayQuotes:
 		if state == quotesClosed && d.allowsCells(cells) && !t.checked && !t.warnedOfQuotes {
 			t.warnedOfQuotes = true
-			t.warn("format", fmt.Sprintf("quotes could make %d lines from here on one row, but are read as text, and each line as a row", lines),
-				"if they enclose a cell, write `format: csv`; if not, `format: tsv`")
+			t.warn(finding.DoubtfulTableFormat.NewWithRemedy(t.in.src.Name, fmt.Sprintf("quotes could make %d lines from here on one row, but are read as text, and each line as a row", lines),
+				"if they enclose a cell, write `format: csv`; if not, `format: tsv`"))
 		}
 		cells, _ = d.syntax.countCells(rest[:firstEnd], false)
 		return t.consume(firstEnd, firstNext, 1), cells, nil

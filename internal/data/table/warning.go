@@ -6,19 +6,24 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Warning is a firm sign that a file is not read as its author meant it.
-type Warning struct {
-	Error
-	// Key is that of the job file with which a user has settled the matter; "": there is none.
-	Key string
-}
+// LineValue names the value of a finding that has its line in the table, from 1. Its subject is the table's file.
+const LineValue = "line"
 
-const headerHint = "if it is a record, write `header: false`; if not, `header: true`"
+// AtLine adds the line to a new finding. 0 stands for the whole file.
+func AtLine(line int64, f *volleyv1.Finding) *volleyv1.Finding {
+	if line > 0 {
+		f.Values = append(f.Values, &volleyv1.FindingValue{Name: LineValue, Value: strconv.FormatInt(line, 10)})
+	}
+	return f
+}
 
 var (
 	digitRun  = lazyregexp.New(`[0-9]+`)
@@ -44,19 +49,19 @@ func warnOfHeader(t *textReader, s sample, header []string) {
 	}
 	switch {
 	case every(header, isFinite):
-		t.warn("header", "the first row of the table is all numbers, but is read as its header and does not run", headerHint)
+		t.warn(finding.DoubtfulHeader.New(t.in.src.Name, "the first row of the table is all numbers, but is read as its header and does not run"))
 	case len(s.rows) > 1 && s.rows[0].filled > s.header.filled && s.isWords(s.rows[0]) && slices.ContainsFunc(columns, isNamedNumbers),
 		!s.hasTitleAboveGap() && s.hasTitleAboveWords(header):
-		t.warn("header", "this line looks like a title above the table, but is read as its header",
-			fmt.Sprintf("if it is a title, write `skip: %d`; if not, `header: true`", t.passed))
+		t.warn(finding.DoubtfulHeader.NewWithRemedy(t.in.src.Name, "this line looks like a title above the table, but is read as its header",
+			fmt.Sprintf("if it is a title, write `skip: %d`; if not, `header: true`", t.passed)))
 	case s.hasTitleAboveGap():
-		t.warn("header", "this line looks like a title above the table, but is read as its header",
-			fmt.Sprintf("if it is a title, write `skip: %d`; if not, `header: true`", t.passed+int64(s.gaps[0])))
+		t.warn(finding.DoubtfulHeader.NewWithRemedy(t.in.src.Name, "this line looks like a title above the table, but is read as its header",
+			fmt.Sprintf("if it is a title, write `skip: %d`; if not, `header: true`", t.passed+int64(s.gaps[0]))))
 	case isLikeRecords(header, columns):
-		t.warn("header", "the first row of the table looks like the others, but is read as its header and does not run", headerHint)
+		t.warn(finding.DoubtfulHeader.New(t.in.src.Name, "the first row of the table looks like the others, but is read as its header and does not run"))
 	case len(header) > 1 && hasUnitsRow(s, columns):
-		t.warn("header", "the row below this header looks like units, but runs as a record",
-			fmt.Sprintf("if it is no record, name the columns with `header: [a, b, …]` and write `skip: %d`; if it is one, `header: true`", t.passed+1))
+		t.warn(finding.RowNotData.NewWithRemedy(t.in.src.Name, "the row below this header looks like units, but runs as a record",
+			fmt.Sprintf("if it is no record, name the columns with `header: [a, b, …]` and write `skip: %d`; if it is one, `header: true`", t.passed+1)))
 	}
 }
 
@@ -84,8 +89,8 @@ func warnOfSpaces(t *textReader, s sample, header []string) {
 	// Programs read numbers right with a space before them.
 	spacedText := func(cell string) bool { return spaced(cell) && !isNumber(cell) }
 	if len(s.rows) > 0 && every(header[1:], spaced) && slices.ContainsFunc(s.syntax.split(s.rows[0].text), spacedText) {
-		t.warn("delimiter", "the space after each delimiter is part of the next cell's text",
-			fmt.Sprintf("remove these spaces from the file; to keep them, write `delimiter: %q`", string(s.syntax.delimiter)))
+		t.warn(finding.CellMisread.NewWithRemedy(t.in.src.Name, "the space after each delimiter is part of the next cell's text",
+			fmt.Sprintf("remove these spaces from the file; to keep them, write `delimiter: %q`", string(s.syntax.delimiter))))
 	}
 }
 
@@ -114,10 +119,7 @@ func isTotalsRow(syntax rowSyntax, row []byte) bool {
 // warnOfTotals is called at the end of a table, and warns if its last row looked like totals.
 func warnOfTotals(t *textReader) {
 	if t.totalsLine > 0 {
-		t.warnings = append(t.warnings, Warning{Error{
-			Name: t.in.src.Name, Line: t.totalsLine, Msg: "the last row looks like totals, but runs as a record",
-			Hint: "remove it from the file; if it is a record, write `header: true`",
-		}, "header"})
+		t.warnings = append(t.warnings, AtLine(t.totalsLine, finding.RowNotData.New(t.in.src.Name, "the last row looks like totals, but runs as a record")))
 		t.totalsLine = 0
 	}
 }
@@ -166,7 +168,7 @@ func isLikeRecords(header []string, columns [][]string) (like bool) {
 
 // WarnOfResultColumns warns if the columns are those of `volley results`. Some of them differ after each run of
 // the job that wrote them, and a record that differs in any field runs again.
-func WarnOfResultColumns(file string, columns []string) []Warning {
+func WarnOfResultColumns(file string, columns []string) []*volleyv1.Finding {
 	has := func(name string) bool { return slices.Contains(columns, name) }
 	if !has("index") || !has("state") || !has("error") && !has("exitCode") {
 		return nil
@@ -175,14 +177,14 @@ func WarnOfResultColumns(file string, columns []string) []Warning {
 	if has("reusedFrom") {
 		msg = `the columns "index", "durationMs" and "reusedFrom" of these results change when their job runs again, and their rows then run again here too`
 	}
-	return []Warning{{Error{Name: file, Msg: msg, Hint: "write the file with `volley results --data-only`; if tasks need such columns, write `header: true`"}, "header"}}
+	return []*volleyv1.Finding{finding.ResultsAsSource.New(file, msg)}
 }
 
 // warnOfUnicodeText warns if a file that is read as lines is what Excel saves as "Unicode Text".
 func warnOfUnicodeText(t *textReader) {
 	first, _, _ := bytes.Cut(t.in.unread(), []byte{'\n'})
 	if t.d.encoding == "utf-16le" && bytes.IndexByte(first, '\t') >= 0 {
-		t.warn("format", "this looks like a table with tabs, as Excel saves Unicode Text, but is read as lines",
-			"if it is a table, write `format: tsv`; if not, `format: lines`")
+		t.warn(finding.DoubtfulTableFormat.NewWithRemedy(t.in.src.Name, "this looks like a table with tabs, as Excel saves Unicode Text, but is read as lines",
+			"if it is a table, write `format: tsv`; if not, `format: lines`"))
 	}
 }

@@ -7,6 +7,9 @@ import (
 	"io"
 	"strings"
 	"testing"
+
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 func TestWarnings(t *testing.T) {
@@ -83,9 +86,13 @@ func TestWarnings(t *testing.T) {
 		if !errors.Is(err, io.EOF) {
 			t.Fatalf("%.80q: %v", tt.data, err)
 		}
-		if w := r.Warnings(); len(w) != min(1, len(tt.want)) || len(w) == 1 && !strings.Contains(w[0].Error.Error(), tt.want) {
+		if w := r.Warnings(); len(w) != min(1, len(tt.want)) || len(w) == 1 && !strings.Contains(describeWarning(w[0]), tt.want) {
 			t.Errorf("%.80q: got %v, want %q", tt.data, w, tt.want)
 		}
 		_ = r.Close()
 	}
+}
+
+func describeWarning(w *volleyv1.Finding) string {
+	return strings.TrimSuffix(w.GetSubject()+":"+finding.Value(w, LineValue), ":") + ": " + finding.Sentence(w)
 }

@@ -13,7 +13,9 @@ import (
 
 	"github.com/xuri/excelize/v2"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/jsonscan"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // maxUnpackedWorkbook is in bytes, and bounds both the XML and the records. Both are held in memory.
@@ -28,7 +30,7 @@ func (o Options) IsWorkbook(name string) bool {
 
 // ReadSheet returns the records of a sheet of an Excel workbook as JSON lines. Each stands in the line that
 // has the number of its row, so that messages about it name the row. The header is found, and checked, as in CSV.
-func ReadSheet(src Source, o Options) (jsonLines []byte, warnings []Warning, err error) {
+func ReadSheet(src Source, o Options) (jsonLines []byte, warnings []*volleyv1.Finding, err error) {
 	if o.Delimiter != "" || o.Encoding != "" {
 		return nil, nil, &Error{Name: src.Name, Msg: "a workbook has cells, and no text to divide or decode", Hint: "remove `delimiter` and `encoding`"}
 	}
@@ -100,7 +102,7 @@ func workbookTooLarge(name string) error {
 
 // sheetRecords turns the rows of a sheet, whose cells are JSON or empty, into JSON lines. A rendering of them
 // as CSV, one line for each, goes through the reader of CSV, which so finds the header and the records.
-func sheetRecords(name string, rows [][]string, head Head) (jsonLines []byte, warnings []Warning, err error) {
+func sheetRecords(name string, rows [][]string, head Head) (jsonLines []byte, warnings []*volleyv1.Finding, err error) {
 	// A table may begin in any column.
 	margin, width := MaxColumns, 0
 	for _, row := range rows {
@@ -154,7 +156,7 @@ func sheetRecords(name string, rows [][]string, head Head) (jsonLines []byte, wa
 }
 
 // warnOfNumbersAsText warns of the first text such as 1,200 in a column that has numbers, among the given rows.
-func warnOfNumbersAsText(name string, rows [][]string, lines []int64) []Warning {
+func warnOfNumbersAsText(name string, rows [][]string, lines []int64) []*volleyv1.Finding {
 	var hasNumbers [MaxColumns]bool
 	for _, line := range lines {
 		for i, cell := range rows[line-1] {
@@ -165,10 +167,8 @@ func warnOfNumbersAsText(name string, rows [][]string, lines []int64) []Warning 
 		for i, cell := range rows[line-1] {
 			if hasNumbers[i] && strings.HasPrefix(cell, `"`) && amount.MatchString(cell) {
 				column, _ := excelize.ColumnNumberToName(i + 1) // it is below MaxColumns
-				return []Warning{{Error{
-					Name: name, Line: line, Msg: fmt.Sprintf("the cell %s%d is the text %.60s, in a column of numbers", column, line, cell),
-					Hint: "convert it to a number; if it is meant so, name the sheet with `sheet`",
-				}, "sheet"}}
+				return []*volleyv1.Finding{AtLine(line, finding.SheetMisread.NewWithRemedy(name, fmt.Sprintf("the cell %s%d is the text %.60s, in a column of numbers", column, line, cell),
+					"convert it to a number; if it is meant so, name the sheet with `sheet`"))}
 			}
 		}
 	}

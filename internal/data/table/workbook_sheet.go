@@ -11,6 +11,9 @@ import (
 	"strings"
 
 	"github.com/xuri/excelize/v2"
+
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // sheetReader reads the cells of one sheet of a workbook, as JSON.
@@ -26,14 +29,13 @@ type sheetReader struct {
 	uncomputed bool
 	// formats has those of the styles seen so far, by their number.
 	formats  map[int]numberFormat
-	warnings []Warning
-	// warned has the hints of warnings, of which each is given once.
-	warned []string
+	warnings []*volleyv1.Finding
 }
 
-func (s *sheetReader) warn(row int, key, msg, hint string) {
-	if !slices.Contains(s.warned, hint) {
-		s.warned, s.warnings = append(s.warned, hint), append(s.warnings, Warning{Error{Name: s.file, Line: int64(row), Msg: msg, Hint: hint}, key})
+// warn keeps the first warning for each remedy.
+func (s *sheetReader) warn(row int, f *volleyv1.Finding) {
+	if !slices.ContainsFunc(s.warnings, func(w *volleyv1.Finding) bool { return w.GetRemedy() == f.GetRemedy() }) {
+		s.warnings = append(s.warnings, AtLine(int64(row), f))
 	}
 }
 
@@ -58,7 +60,7 @@ func (s *sheetReader) chooseSheet(name string) error {
 	case len(filled) == 0:
 		filled = sheets[:1]
 	case len(filled) > 1:
-		s.warn(0, "sheet", fmt.Sprintf("only the sheet %s is read, not %s", clip(filled[0]), listSheets(filled[1:])), "name the one that you mean with `sheet`")
+		s.warn(0, finding.SheetMisread.New(s.file, fmt.Sprintf("only the sheet %s is read, not %s", clip(filled[0]), listSheets(filled[1:]))))
 	}
 	s.sheet = filled[0]
 	return nil
@@ -136,7 +138,7 @@ func (s *sheetReader) readRows(skip int64) (all [][]string, err error) {
 			return nil, workbookTooLarge(s.file)
 		}
 		if all = append(all, cells); hidden && len(cells) > 0 {
-			s.warn(number, "sheet", "this row is hidden or filtered out, but is read like the others", "delete the rows that are not to run; if all are, name the sheet with `sheet`")
+			s.warn(number, finding.SheetMisread.NewWithRemedy(s.file, "this row is hidden or filtered out, but is read like the others", "delete the rows that are not to run; if all are, name the sheet with `sheet`"))
 		}
 	}
 	fillMergedCells(all, markup.merged)
@@ -199,7 +201,6 @@ func (s *sheetReader) typeRow(row int, stored []string, markup []cellMarkup) (ce
 
 // typeCell returns the JSON for the stored value of a cell, which for a formula is its last result.
 func (s *sheetReader) typeCell(m cellMarkup, stored string) (string, error) {
-	const saveHint = "open the workbook in Excel or LibreOffice, and save it"
 	name := func() string {
 		cell, _ := excelize.CoordinatesToCellName(int(m.column), int(m.row)) // they are within its limits
 		return cell
@@ -207,16 +208,16 @@ func (s *sheetReader) typeCell(m cellMarkup, stored string) (string, error) {
 	isNumber := m.kind == excelize.CellTypeNumber
 	switch {
 	case isNumber && m.hasFormula && stored == "": // as openpyxl writes it
-		return "", &Error{Name: s.file, Line: int64(m.row), Msg: fmt.Sprintf("the formula in %s was never computed", name()), Hint: saveHint}
+		return "", &Error{Name: s.file, Line: int64(m.row), Msg: fmt.Sprintf("the formula in %s was never computed", name()), Hint: finding.FormulaNotComputed.Remedy}
 	case isNumber && m.hasFormula && stored == "0" && s.uncomputed: // as XlsxWriter does
-		s.warn(int(m.row), "", fmt.Sprintf("the formula in %s may never have been computed: tasks get 0", name()), saveHint)
+		s.warn(int(m.row), finding.FormulaNotComputed.New(s.file, fmt.Sprintf("the formula in %s may never have been computed: tasks get 0", name())))
 	case stored == "":
 		return "", nil
 	case m.kind == excelize.CellTypeBool:
 		return strconv.FormatBool(stored == "1" || stored == "true"), nil
 	case m.kind == excelize.CellTypeError:
-		s.warn(int(m.row), "sheet", fmt.Sprintf("the cell %s has the error %s, which tasks get as text", name(), clip(stored)),
-			"mend its formula; if it is meant so, name the sheet with `sheet`")
+		s.warn(int(m.row), finding.SheetMisread.NewWithRemedy(s.file, fmt.Sprintf("the cell %s has the error %s, which tasks get as text", name(), clip(stored)),
+			"mend its formula; if it is meant so, name the sheet with `sheet`"))
 	}
 	if !isNumber {
 		return string(appendString(nil, stored)), nil

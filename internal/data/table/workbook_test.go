@@ -72,7 +72,7 @@ func TestSheet(t *testing.T) {
 			t.Parallel()
 			got, warnings, err := ReadSheet(workbook(t, tt.rows, tt.edit), tt.o)
 			for _, w := range warnings {
-				err = errors.Join(err, &w.Error)
+				err = errors.Join(err, errors.New(describeWarning(w)))
 			}
 			if diff := cmp.Diff(tt.want, string(got)); diff != "" || (err == nil) != (tt.message == "") || err != nil && !strings.Contains(err.Error(), tt.message) {
 				t.Errorf("got %v, want %q\n%s", err, tt.message, diff)
@@ -117,7 +117,7 @@ func TestSheetFormulas(t *testing.T) {
 		got, warnings, err := ReadSheet(withPart(t, "xl/worksheets/sheet1.xml", `<worksheet xmlns="http://schemas.openxmlformats.org/spreadsheetml/2006/main"><sheetData>`+
 			`<row r="1"><c r="A1" t="str"><v>v</v></c></row><row r="2">`+cell+`</row></sheetData></worksheet>`), Options{})
 		for _, w := range warnings {
-			err = errors.Join(err, &w.Error)
+			err = errors.Join(err, errors.New(describeWarning(w)))
 		}
 		if err != nil {
 			got = []byte(err.Error())

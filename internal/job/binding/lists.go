@@ -6,8 +6,10 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"strconv"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -38,7 +40,9 @@ func expandLists(spec, stored *volleyv1.JobSpec) error {
 		case c.GetEach():
 			c.Each, c.Values = false, distinctValues(items)
 		case len(items) > 0 && !written.GetJson():
-			spec.Warnings = append(spec.Warnings, fmt.Sprintf("%s: one task gets the whole list; for a task for each item, write {each: %q}", field, written.GetStringValue()))
+			warning := finding.ListNotExpanded.New(sharding.WrittenName(p), field+": one task gets the whole list", "quoted_list", strconv.Quote(written.GetStringValue()))
+			spec.Warnings = append(spec.Warnings, finding.Sentence(warning))
+			finding.AddToSpec(spec, warning)
 		}
 	}
 	return nil

@@ -11,6 +11,9 @@ import (
 	"sort"
 	"strings"
 	"time"
+
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const (
@@ -103,26 +106,28 @@ func (t *Timetable) HasSeveralRunsOn(day Day) bool {
 	return err == nil && run.Day == day
 }
 
-// Check fails if no run follows now. The warning, if not empty, is about holidays
+// Check fails if no run follows now. The warning, if not nil, is about holidays
 // that are missing for the days to come.
-func (t *Timetable) Check(now time.Time) (warning string, err error) {
+func (t *Timetable) Check(now time.Time) (warning *volleyv1.Finding, err error) {
 	run, err := t.Next(now)
 	if errors.Is(err, ErrEnded) {
-		return "", t.explainNoRun(now)
+		return nil, t.explainNoRun(now)
 	} else if err != nil {
-		return "", err
+		return nil, err
 	}
 	lists := t.calendar.lists
 	for _, list := range lists {
 		if list.knownUntil < min(run.Day+warningDays, t.bounds.lastDay) {
-			return fmt.Sprintf("calendar %q has no holidays after %s, and the schedule stops there; add later ones and create the schedule again", list.source, list.knownUntil), nil
+			message := fmt.Sprintf("calendar %q has no holidays after %s, and the schedule stops there", list.source, list.knownUntil)
+			return finding.CalendarIncomplete.New(list.source, message), nil
 		}
 		isSequel := slices.ContainsFunc(lists, func(other holidayList) bool { return other.knownUntil == afterAllDays && other.first < list.first })
 		if year := list.first.utc().Year(); year > run.Day.utc().Year() && !isSequel {
-			return fmt.Sprintf("calendar %q has no holidays before %d, but the first run is for %s", list.source, year, run.Day), nil
+			message := fmt.Sprintf("calendar %q has no holidays before %d, but the first run is for %s", list.source, year, run.Day)
+			return finding.CalendarIncomplete.NewWithRemedy(list.source, message, ""), nil
 		}
 	}
-	return "", nil
+	return nil, nil
 }
 
 func (t *Timetable) explainNoRun(now time.Time) error {

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 
 	"github.com/volley-batch/volley/internal/job/calendar"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -189,12 +190,12 @@ func TestErrorsAndWarnings(t *testing.T) {
 		{`from:"2026-12-31" until:"2026-12-31" closed:"before"` + withFiles("2026-05-01"), "warning: ,<nil>"},
 		{`from:"2026-12-30" days:"1" closed:"before"` + withFiles("2026-05-01"), "has run out"},
 	} {
-		warning := ""
+		var warning *volleyv1.Finding
 		timetable, err := compile(c.spec)
 		if err == nil {
 			warning, err = timetable.Check(newYear2026)
 		}
-		if got := fmt.Sprintf("warning: %s,%v", warning, err); !strings.Contains(got, c.want) {
+		if got := fmt.Sprintf("warning: %s,%v", finding.Sentence(warning), err); !strings.Contains(got, c.want) {
 			t.Errorf("%s\n got %s\nwant %s", c.spec, got, c.want)
 		}
 	}

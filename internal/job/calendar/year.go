@@ -6,6 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const daysPerYear = 366
@@ -62,21 +65,27 @@ func (y *Year) MissedDays(isWanted func(Day) bool) []Day {
 	})
 }
 
-// DescribeShortMonths warns of a day such as the 31st, which some months lack; "": none is wanted.
-func (y *Year) DescribeShortMonths(isWanted func(Day) bool) string {
+// WarnOfShortMonths warns of a day such as the 31st, which some months lack; nil: none is wanted. step is empty
+// for the schedule itself.
+func (y *Year) WarnOfShortMonths(step string, isWanted func(Day) bool) *volleyv1.Finding {
+	who := "the schedule"
+	if step != "" {
+		who = "step " + step
+	}
 	for date := 29; date <= 31; date++ {
 		isDate := func(day Day) bool { return day.utc().Day() == date }
 		all, wanted := y.DaysWhere(isDate), y.DaysWhere(func(day Day) bool { return isDate(day) && isWanted(day) })
 		ends := y.DaysWhere(func(day Day) bool { return (day+1).utc().Day() == 1 && day.utc().Day() < date && !isWanted(day) })
 		if len(all) > 3 && len(wanted) == len(all) && len(ends) > 0 && !isWanted(all[0]-7) {
-			return fmt.Sprintf("does not run in months without a day %d, such as %s; for the end of each month write `days: last`", date, ends[0].utc().Format("January 2006"))
+			message := fmt.Sprintf("%s does not run in months without a day %d, such as %s", who, date, ends[0].utc().Format("January 2006"))
+			return finding.DaysLeftOut.NewWithRemedy(step, message, "for the end of each month write `days: last`")
 		}
 	}
-	return ""
+	return nil
 }
 
 // Warnings tells of the dates that a monthly or yearly timetable drops without having been told to.
-func (y *Year) Warnings() (warnings []string) {
+func (y *Year) Warnings() (warnings []*volleyv1.Finding) {
 	const mostDates = 40 // a weekly job that rests on holidays surprises nobody
 	isNamed := func(day Day) bool {
 		named, _ := y.Timetable.namesDay(day) // false if unknown
@@ -86,12 +95,10 @@ func (y *Year) Warnings() (warnings []string) {
 		return nil
 	}
 	if missed := y.MissedDays(isNamed); len(missed) > 0 && y.Timetable.closed.isDefault && !y.Timetable.closed.runs {
-		warnings = append(warnings, fmt.Sprintf("the schedule leaves out its closed days: %s; write `closed: before`, `after` or `run`, or `closed: skip` if that is meant", DescribeDays(missed)))
+		warnings = append(warnings, finding.DaysLeftOut.NewWithRemedy("", "the schedule leaves out its closed days: "+DescribeDays(missed),
+			"write `closed: before`, `after` or `run`, or `closed: skip` if that is meant"))
 	}
-	if short := y.DescribeShortMonths(isNamed); short != "" {
-		warnings = append(warnings, "the schedule "+short)
-	}
-	return warnings
+	return finding.Append(warnings, y.WarnOfShortMonths("", isNamed))
 }
 
 // DescribeDays names the first two of at least one day, and counts the rest.

@@ -11,10 +11,12 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/calendar"
 	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // CheckYear plays a year of firings through a flow, and warns of days and times of steps that do not fit them.
-func CheckYear(g *Graph, year *calendar.Year) (warnings []string) {
+func CheckYear(g *Graph, year *calendar.Year) (warnings []*volleyv1.Finding) {
 	c := yearChecker{graph: g, year: year, forecasts: map[calendar.Day]*dayForecast{}, runDays: make([][]calendar.Day, len(g.steps))}
 	for day := range year.FirstRuns {
 		c.forecasts[day] = newDayForecast(g, day, succeeded|failed)
@@ -22,22 +24,18 @@ func CheckYear(g *Graph, year *calendar.Year) (warnings []string) {
 	for _, i := range g.order {
 		s := g.steps[i]
 		c.runDays[i] = year.DaysWhere(func(day calendar.Day) bool { return year.Fires(day) && c.forecasts[day].mayRun(i) })
-		for _, problem := range []string{
-			c.describeLostDays(i),
-			c.describeBlockedDays(i),
-			c.describePassedTime(i, "notBefore", s.NotBefore),
-			c.describePassedTime(i, "late.start", s.LateStart),
-			c.describePassedTime(i, "late.end", s.LateEnd),
-		} {
-			if problem != "" {
-				warnings = append(warnings, "step "+s.Name+" "+problem)
-			}
-		}
+		warnings = finding.Append(warnings,
+			c.warnOfLostDays(i),
+			c.warnOfBlockedDays(i),
+			c.warnOfPassedTime(i, "notBefore", s.NotBefore),
+			c.warnOfPassedTime(i, "late.start", s.LateStart),
+			c.warnOfPassedTime(i, "late.end", s.LateEnd),
+		)
 	}
 	return warnings
 }
 
-// yearChecker finds the problems of steps. Its methods return the rest of a sentence about step i, or "".
+// yearChecker finds the problems of steps. Its methods return a warning about step i, or nil.
 type yearChecker struct {
 	graph *Graph
 	year  *calendar.Year
@@ -52,11 +50,11 @@ func (c *yearChecker) isDayOfStep(i int, day calendar.Day) bool {
 	return isItsDay
 }
 
-// describeLostDays is about days of the step on which the schedule does not fire.
-func (c *yearChecker) describeLostDays(i int) string {
+// warnOfLostDays is about days of the step on which the schedule does not fire.
+func (c *yearChecker) warnOfLostDays(i int) *volleyv1.Finding {
 	s := c.graph.steps[i]
 	if len(s.Days) == 0 {
-		return ""
+		return nil
 	}
 	isItsDay := func(day calendar.Day) bool { return c.isDayOfStep(i, day) }
 	isOpen := func(day calendar.Day) bool {
@@ -66,23 +64,26 @@ func (c *yearChecker) describeLostDays(i int) string {
 	written, days, missed := text.Clip(strings.Join(s.Days, ", "), 100), c.year.DaysWhere(isItsDay), c.year.MissedDays(isItsDay)
 	switch {
 	case !slices.ContainsFunc(days, c.year.Fires):
-		return fmt.Sprintf("never runs from %s to %s: the schedule fires on none of its days (%s)", c.year.First, c.year.Last, written)
+		message := fmt.Sprintf("step %s never runs from %s to %s: the schedule fires on none of its days (%s)", s.Name, c.year.First, c.year.Last, written)
+		return finding.DaysLeftOut.NewWithRemedy(s.Name, message, "")
 	case slices.ContainsFunc(missed, isOpen):
-		return fmt.Sprintf("(days: %s) misses %s, when the schedule does not fire; add these days to the schedule", written, calendar.DescribeDays(missed))
+		message := fmt.Sprintf("step %s (days: %s) misses %s, when the schedule does not fire", s.Name, written, calendar.DescribeDays(missed))
+		return finding.DaysLeftOut.NewWithRemedy(s.Name, message, "add these days to the schedule")
 	case len(missed) > 0:
-		return fmt.Sprintf("(days: %s) misses %s, when the schedule does not fire; give the step `closed: before` or `after`, or `closed: skip` if that is meant", written, calendar.DescribeDays(missed))
+		message := fmt.Sprintf("step %s (days: %s) misses %s, when the schedule does not fire", s.Name, written, calendar.DescribeDays(missed))
+		return finding.DaysLeftOut.NewWithRemedy(s.Name, message, "give the step `closed: before` or `after`, or `closed: skip` if that is meant")
 	}
-	return c.year.DescribeShortMonths(func(day calendar.Day) bool {
+	return c.year.WarnOfShortMonths(s.Name, func(day calendar.Day) bool {
 		isNamed, _ := c.graph.Calendar.Matches(s.days, day) // as in isDayOfStep
 		return isNamed
 	})
 }
 
-// describeBlockedDays is about days on which the step is skipped because of the days of a step before it.
-func (c *yearChecker) describeBlockedDays(i int) string {
+// warnOfBlockedDays is about days on which the step is skipped because of the days of a step before it.
+func (c *yearChecker) warnOfBlockedDays(i int) *volleyv1.Finding {
 	s := c.graph.steps[i]
 	if slices.ContainsFunc(s.named, func(n int) bool { return len(c.runDays[n]) == 0 }) {
-		return "" // that step has the warning
+		return nil // that step has the warning
 	}
 	var blocker string
 	blocked := c.year.DaysWhere(func(day calendar.Day) bool {
@@ -101,25 +102,27 @@ func (c *yearChecker) describeBlockedDays(i int) string {
 	hasFiring := func(day calendar.Day) bool { return c.year.Fires(day) && c.isDayOfStep(i, day) }
 	switch {
 	case len(c.runDays[i]) == 0 && len(c.year.DaysWhere(hasFiring)) > 0:
-		return fmt.Sprintf("never runs from %s to %s: on none of its days can `after: %s` be true", c.year.First, c.year.Last, text.Clip(s.After, 100))
+		message := fmt.Sprintf("step %s never runs from %s to %s: on none of its days can `after: %s` be true", s.Name, c.year.First, c.year.Last, text.Clip(s.After, 100))
+		return finding.DaysLeftOut.NewWithRemedy(s.Name, message, "")
 	case len(blocked) > 0:
-		return fmt.Sprintf("is skipped whenever %s is: on %s; write `%[1]s or %[1]s.skipped` in its `after`, or give it the same `days`", blocker, calendar.DescribeDays(blocked))
+		message := fmt.Sprintf("step %s is skipped whenever %s is: on %s", s.Name, blocker, calendar.DescribeDays(blocked))
+		return finding.DaysLeftOut.NewWithRemedy(s.Name, message, fmt.Sprintf("write `%[1]s or %[1]s.skipped` in its `after`, or give it the same `days`", blocker))
 	}
-	return ""
+	return nil
 }
 
-// describePassedTime is about a time that is over when the flow starts. `notBefore` has a purpose as long as it holds
+// warnOfPassedTime is about a time that is over when the flow starts. `notBefore` has a purpose as long as it holds
 // back some run, while a deadline must be ahead of every run.
-func (c *yearChecker) describePassedTime(i int, key, written string) string {
+func (c *yearChecker) warnOfPassedTime(i int, key, written string) *volleyv1.Finding {
 	if written == "" || len(c.runDays[i]) == 0 {
-		return ""
+		return nil
 	}
 	clock, day := c.graph.steps[i].clocks[written], c.runDays[i][0]
 	start, effect := c.year.FirstRuns[day], "does not wait"
 	if key == "notBefore" {
 		isAhead := func(day calendar.Day) bool { return !c.graph.Calendar.At(day, clock).Before(c.year.FirstRuns[day]) }
 		if slices.ContainsFunc(c.runDays[i], isAhead) {
-			return ""
+			return nil
 		}
 	} else {
 		run, err := c.year.Timetable.Next(c.graph.Calendar.At(day, clock).Add(-time.Millisecond))
@@ -127,14 +130,16 @@ func (c *yearChecker) describePassedTime(i int, key, written string) string {
 			start = run.Time
 		}
 		if start.Before(c.graph.Calendar.At(day, clock)) {
-			return ""
+			return nil
 		}
 		effect = "is late at once"
 	}
-	problem := fmt.Sprintf("%s: its %s, %s, has passed when the flow starts at %s", effect, key, written, start.Format("15:04"))
+	name := c.graph.steps[i].Name
+	problem := fmt.Sprintf("step %s %s: its %s, %s, has passed when the flow starts at %s", name, effect, key, written, start.Format("15:04"))
+	remedy := ""
 	const oneDay = calendar.Clock(24 * time.Hour)
 	if clock < oneDay && c.graph.Calendar.At(day, clock+oneDay).After(start) {
-		problem += fmt.Sprintf("; for the next day's %s write %q", clock, clock+oneDay)
+		remedy = fmt.Sprintf("for the next day's %s write %q", clock, clock+oneDay)
 	}
-	return problem
+	return finding.StepTimePassed.NewWithRemedy(name, problem, remedy)
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 
 	"github.com/volley-batch/volley/internal/job/calendar"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -67,7 +68,7 @@ func TestCheckYear(t *testing.T) {
 		{`days: "mon,last workday" at: "02:00"`, ` | days: "15"`, "add these days to the schedule"},
 	} {
 		got := CheckYear(compileYear(t, tt.timetable, "x | "+tt.step))
-		if len(got) != min(len(tt.want), 1) || !strings.Contains(strings.Join(got, ""), tt.want) {
+		if len(got) != min(len(tt.want), 1) || !strings.Contains(findingtest.Lines(got...), tt.want) {
 			t.Errorf("%s under %s:\n got %q\nwant %q", tt.step, tt.timetable, got, tt.want)
 		}
 	}
@@ -83,7 +84,7 @@ func TestWarningsOfTimetable(t *testing.T) {
 		`cron: "0 2 30 * *"`:                                                "without a day 30",
 	} {
 		_, year := compileYear(t, timetable)
-		if got := year.Warnings(); len(got) != min(len(want), 1) || !strings.Contains(strings.Join(got, ""), want) {
+		if got := year.Warnings(); len(got) != min(len(want), 1) || !strings.Contains(findingtest.Lines(got...), want) {
 			t.Errorf("%s: got %q, want %q", timetable, got, want)
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -30,44 +29,43 @@ var chineseMarksRE = lazyregexp.New(`放假|上班|[补補]班|工作日|是否`
 
 var errTooLarge = fmt.Errorf("it is larger than %d MiB", maxFileBytes>>20)
 
-// Read returns the holidays and workdays of a file in order, and a warning about what it has not taken as a holiday.
+// Read returns the holidays and workdays of a file in order, and warnings about what it has not taken as a holiday.
 // Times in UTC are put into zone.
-func Read(path string, zone *time.Location) (list *volleyv1.HolidayList, warning string, err error) {
+func Read(path string, zone *time.Location) (list *volleyv1.HolidayList, warnings []*volleyv1.Finding, err error) {
 	switch info, err := os.Stat(path); {
 	case err != nil:
-		return nil, "", err
+		return nil, nil, err
 	case !info.Mode().IsRegular():
-		return nil, "", errors.New("it is not a regular file")
+		return nil, nil, errors.New("it is not a regular file")
 	case info.Size() > maxFileBytes:
-		return nil, "", errTooLarge
+		return nil, nil, errTooLarge
 	}
 	data, err := os.ReadFile(path)
 	if err != nil {
-		return nil, "", err
+		return nil, nil, err
 	}
 	return parse(filepath.Base(path), data, zone)
 }
 
-func parse(name string, data []byte, zone *time.Location) (*volleyv1.HolidayList, string, error) {
+func parse(name string, data []byte, zone *time.Location) (*volleyv1.HolidayList, []*volleyv1.Finding, error) {
 	found := &holidays{days: map[calendar.Day]markedDay{}}
-	warning, err := readAnyFormat(found, name, data, zone)
+	ofFormat, err := readAnyFormat(found, name, data, zone)
 	if err != nil {
-		return nil, "", err
+		return nil, nil, err
 	}
 	if len(found.days) == 0 {
-		return nil, "", errors.New("it has no holidays: expected rows with a date such as 2026-12-28, or all-day events")
+		return nil, nil, errors.New("it has no holidays: expected rows with a date such as 2026-12-28, or all-day events")
 	}
-	warnings := slices.DeleteFunc(append(found.listWarnings(), warning), func(w string) bool { return w == "" })
-	return found.toList(text.Valid(name)), strings.Join(warnings, "; "), nil
+	return found.toList(text.Valid(name)), append(found.listWarnings(name), ofFormat...), nil
 }
 
-func readAnyFormat(into *holidays, name string, data []byte, zone *time.Location) (warning string, err error) {
+func readAnyFormat(into *holidays, name string, data []byte, zone *time.Location) (warnings []*volleyv1.Finding, err error) {
 	if table.DetectFormat(name) == table.Workbook {
-		rows, warning, err := readWorkbook(newSource(name, data))
+		rows, warnings, err := readWorkbook(newSource(name, data))
 		if err != nil {
-			return "", err
+			return nil, err
 		}
-		return warning, readRows(into, rows)
+		return warnings, readRows(into, rows)
 	}
 	if bytes.Contains(data, []byte(icsMark)) {
 		data = []byte(unfold(string(data))) // a fold may lie within a character
@@ -78,11 +76,11 @@ func readAnyFormat(into *holidays, name string, data []byte, zone *time.Location
 	}
 	switch {
 	case err != nil:
-		return "", err
+		return nil, err
 	case strings.Contains(strings.ToUpper(content), icsMark):
-		return readICS(into, unfold(content), zone)
+		return readICS(into, name, unfold(content), zone)
 	}
-	return "", readRows(into, splitCSV(content))
+	return nil, readRows(into, splitCSV(content))
 }
 
 func newSource(name string, data []byte) table.Source {

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/job/calendar"
+	"github.com/volley-batch/volley/internal/text/finding"
 )
 
 func encode(e encoding.Encoding, text string) string {
@@ -72,7 +73,8 @@ var files = []struct{ name, content, want string }{
 }
 
 func describe(name string, data []byte) string {
-	list, warning, err := parse(name, data, time.FixedZone("JST", 9*3600))
+	list, warnings, err := parse(name, data, time.FixedZone("JST", 9*3600))
+	warning := strings.Join(finding.Sentences(warnings), "; ")
 	var words []string
 	for _, holiday := range list.GetHolidays() {
 		words = append(words, holiday.GetDay()+holiday.GetName())

@@ -10,6 +10,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/calendar"
 	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -61,22 +62,23 @@ func (h *holidays) toList(source string) *volleyv1.HolidayList {
 }
 
 // listWarnings names the days that are not plain holidays, so that a wrong guess is seen.
-func (h *holidays) listWarnings() (warnings []string) {
+func (h *holidays) listWarnings(file string) (warnings []*volleyv1.Finding) {
 	if days := h.daysMarked(markedOpen, markedOrdinary); len(days) > 0 {
-		warnings = append(warnings, "days that it marks as workdays or short days are not holidays: "+calendar.DescribeDays(days))
+		warnings = append(warnings, finding.DoubtfulHolidays.New(file, "days that it marks as workdays or short days are not holidays: "+calendar.DescribeDays(days)))
 	}
 	if days := h.daysMarked(markedUnclear); len(days) > 0 {
-		warnings = append(warnings, fmt.Sprintf("%q is taken for a holiday (%s); if it is none, call it \"workday\"", h.days[days[0]].name, calendar.DescribeDays(days)))
+		message := fmt.Sprintf("%q is taken for a holiday (%s)", h.days[days[0]].name, calendar.DescribeDays(days))
+		warnings = append(warnings, finding.DoubtfulHolidays.NewWithRemedy(file, message, `if it is none, call it "workday"`))
 	}
-	const advice = `; to mark workdays, give a column of yes and no the header "workday" or "closed"`
+	const advice = `to mark workdays, give a column of yes and no the header "workday" or "closed"`
 	closed := h.daysMarked(markedClosed, markedUnclear)
 	for i := suspectClosedDays - 1; i < len(closed); i++ {
 		if first := closed[i-suspectClosedDays+1]; closed[i]-first < suspectClosedDays {
-			return append(warnings, fmt.Sprintf("it closes every day for four weeks or more from %s on%s", first, advice))
+			return append(warnings, finding.DoubtfulHolidays.NewWithRemedy(file, fmt.Sprintf("it closes every day for four weeks or more from %s on", first), advice))
 		}
 	}
 	if h.unreadColumn > 0 {
-		warnings = append(warnings, fmt.Sprintf("column %d is ignored%s", h.unreadColumn, advice))
+		warnings = append(warnings, finding.DoubtfulHolidays.NewWithRemedy(file, fmt.Sprintf("column %d is ignored", h.unreadColumn), advice))
 	}
 	return warnings
 }

@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/job/calendar"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const (
@@ -77,10 +79,10 @@ type icsReader struct {
 	partial []string
 }
 
-func readICS(into *holidays, content string, zone *time.Location) (warning string, err error) {
+func readICS(into *holidays, name, content string, zone *time.Location) (warnings []*volleyv1.Finding, err error) {
 	events, err := parseEvents(content)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	r := icsReader{into: into, zone: zone, replaced: map[string]string{}}
 	for _, e := range events {
@@ -93,13 +95,14 @@ func readICS(into *holidays, content string, zone *time.Location) (warning strin
 			continue
 		}
 		if err := r.addEvent(e); err != nil {
-			return "", fmt.Errorf("event %.60q: %w", e.summary(), err)
+			return nil, fmt.Errorf("event %.60q: %w", e.summary(), err)
 		}
 	}
 	if len(r.partial) > 0 {
-		warning = fmt.Sprintf("events that cover no whole day are not holidays; it has %d, such as %.60q", len(r.partial), r.partial[0])
+		message := fmt.Sprintf("events that cover no whole day are not holidays; it has %d, such as %.60q", len(r.partial), r.partial[0])
+		warnings = append(warnings, finding.DoubtfulHolidays.New(name, message))
 	}
-	return warning, nil
+	return warnings, nil
 }
 
 func (r *icsReader) addEvent(e event) error {

@@ -11,6 +11,8 @@ import (
 	"github.com/xuri/excelize/v2"
 	"golang.org/x/text/encoding/simplifiedchinese"
 	"golang.org/x/text/encoding/traditionalchinese"
+
+	"github.com/volley-batch/volley/internal/text/finding"
 )
 
 func TestMarkOfWords(t *testing.T) {
@@ -57,7 +59,8 @@ func TestWorkdaysInFiles(t *testing.T) {
 		{"only workdays.csv", "2026-01-03,workday", "[] [03]", named},
 		{"china.ics", ics("DTSTART:20260101|SUMMARY:元旦", "DTSTART:20260103|SUMMARY:上班", "DTSTART:20260104T090000|DURATION:PT9H|SUMMARY:元旦 补班", "DTSTART:20260110T090000|DURATION:PT1H|SUMMARY:Work"), "[01] [03 04]", named},
 	} {
-		list, warning, err := parse(tt.name, []byte(tt.content), time.UTC)
+		list, warnings, err := parse(tt.name, []byte(tt.content), time.UTC)
+		warning := strings.Join(finding.Sentences(warnings), "; ")
 		var closed []string
 		for _, holiday := range list.GetHolidays() {
 			closed = append(closed, holiday.GetDay())

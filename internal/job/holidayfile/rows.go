@@ -12,7 +12,9 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/table"
 	"github.com/volley-batch/volley/internal/job/calendar"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // row is a line of a table: its cells that look like dates, and those with words.
@@ -92,14 +94,13 @@ func splitCSV(content string) []row {
 	return best
 }
 
-func readWorkbook(src table.Source) (rows []row, warning string, err error) {
-	lines, warnings, err := table.ReadSheet(src, table.Options{Head: table.Head{NoHeader: true}})
+func readWorkbook(src table.Source) (rows []row, warnings []*volleyv1.Finding, err error) {
+	lines, ofSheet, err := table.ReadSheet(src, table.Options{Head: table.Head{NoHeader: true}})
 	if err != nil {
-		return nil, "", replaceHint(err)
+		return nil, nil, replaceHint(err)
 	}
-	var messages []string
-	for _, w := range warnings { // without their hints, which are about keys of `map`
-		messages = append(messages, w.Msg)
+	for _, w := range ofSheet { // without their remedies, which are about keys of `map`
+		warnings = append(warnings, finding.DoubtfulHolidays.New(src.Name, w.GetText()))
 	}
 	for i, line := range strings.Split(string(lines), "\n") {
 		fields, _ := table.Dialect{Format: table.JSONLines}.Fields(nil, []byte(line)) // only an empty line fails
@@ -109,7 +110,7 @@ func readWorkbook(src table.Source) (rows []row, warning string, err error) {
 		}
 		rows = appendRow(rows, i+1, cells)
 	}
-	return rows, strings.Join(messages, "; "), nil
+	return rows, warnings, nil
 }
 
 // readRows takes a day from each row, from the first with a date on.

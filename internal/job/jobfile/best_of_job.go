@@ -12,6 +12,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/bestpoints"
 	"github.com/volley-batch/volley/internal/job/tpe"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -100,7 +101,7 @@ func loadExamples(ctx context.Context, l *loader, key string, sw *volleyv1.Sweep
 	}
 	if len(unknown) > 0 {
 		message := fmt.Sprintf("%s: the points of job %s are taken without %s, which sweep.params lacks", path, job.text, clip(strings.Join(unknown, ", "), 200))
-		l.report.warn(job.diag(path, message, ""))
+		l.report.warn(job.location(), finding.ParameterUnused.NewWithRemedy(unknown[0], message, ""))
 	}
 	examples, err := bestpoints.Examples(source.GetSpace().GetSweep(), names)
 	if err != nil {

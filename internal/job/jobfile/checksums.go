@@ -15,7 +15,9 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/data/litter"
+	"github.com/volley-batch/volley/internal/job/project"
 	"github.com/volley-batch/volley/internal/sys/statcache"
+	"github.com/volley-batch/volley/internal/text/finding"
 )
 
 // UnknownChecksum stands in `checksums` for a path that only has to exist.
@@ -62,7 +64,7 @@ func verifyChecksums(ctx context.Context, r *report, o Options, root *node, jobD
 		case err != nil:
 			r.errorf(e.key, at, "", "%s cannot be checked: %s", name, errorReason(err))
 		case sum == UnknownChecksum:
-			r.warn(e.val.diag(at, "the content of "+name+" is not checked, so the result may differ", ""))
+			r.warn(e.val.location(), finding.ChecksumUnknown.New(e.key.text, "the content of "+name+" is not checked, so the result may differ"))
 		case !strings.EqualFold(sum, e.val.text):
 			r.errorf(e.val, at, "to run with this data all the same, write "+sum, "%s has other content than its checksum says", name)
 		}
@@ -105,7 +107,7 @@ func checksumOf(ctx context.Context, cache *digestCache, top string) (string, er
 		}
 		entries, err := os.ReadDir(path)
 		for _, e := range entries {
-			if err == nil && !litter.Is(e.Name()) && !slices.Contains(skippedDirs, e.Name()) {
+			if err == nil && !litter.Is(e.Name()) && !slices.Contains(project.SkippedDirs, e.Name()) {
 				err = addEntry(filepath.Join(name, e.Name()), append(above, info))
 			}
 		}

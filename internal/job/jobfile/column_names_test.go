@@ -48,7 +48,7 @@ func TestColumnsInBraces(t *testing.T) {
 					if diff := cmp.Diff([]string{c.want, c.want}, []string{word, l.Spec.GetEnv()[0].GetValue()}); diff != "" {
 						t.Errorf("(-want +got)\n%s", diff)
 					}
-					if l.Spec.GetRun() == "" && (len(l.Warnings) > 0 != (c.warning != "") || c.warning != "" && !strings.Contains(l.Warnings[0].Hint, c.warning)) {
+					if l.Spec.GetRun() == "" && (len(l.Warnings) > 0 != (c.warning != "") || c.warning != "" && !strings.Contains(l.Warnings[0].Remedy, c.warning)) {
 						t.Errorf("warnings %v, want %q", l.Warnings, c.warning)
 					}
 				}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -51,11 +52,11 @@ func (c *commandInputs) addWords(words []*node, path string, hasProgram bool) {
 			continue
 		}
 		if err != nil || !info.Mode().IsRegular() {
-			c.warnIfOnlyInCwd(n, at, w)
+			c.warnIfOnlyInCwd(n, w)
 			continue
 		}
 		if isProgram && !strings.Contains(w, "/") {
-			c.report.warn(n.diag(at, fmt.Sprintf("the program %s is looked up in PATH, although a file of that name is in the job's directory", w), fmt.Sprintf("write ./%s for the file", w)))
+			c.report.warn(n.location(), finding.OtherFileUsed.NewWithRemedy(w, fmt.Sprintf("the program %s is looked up in PATH, although a file of that name is in the job's directory", w), fmt.Sprintf("write ./%s for the file", w)))
 		}
 		c.addNamed(abs, n, at)
 	}
@@ -78,7 +79,7 @@ func (c *commandInputs) warnOfProjectFiles(root *node) {
 	for _, word := range words {
 		w, abs, ok := c.pathOf(word)
 		if info, err := os.Stat(abs); ok && err == nil && info.Mode().IsRegular() && strings.ContainsAny(w, "/.") {
-			c.report.warn(root.get("image").get("directory").diag("image.directory", fmt.Sprintf("tasks start in %s, so %s is the image's file, not yours", dir, clip(w, 200)),
+			c.report.warn(root.get("image").get("directory").location(), finding.OtherFileUsed.NewWithRemedy(w, fmt.Sprintf("tasks start in %s, so %s is the image's file, not yours", dir, clip(w, 200)),
 				"to run yours, remove `directory`"))
 			return
 		}
@@ -101,7 +102,7 @@ func (c *commandInputs) addShellLine(n *node, path string) {
 		if info, err := os.Stat(abs); err == nil && info.Mode().IsRegular() {
 			c.addNamed(abs, n, path)
 		} else {
-			c.warnIfOnlyInCwd(n, path, w)
+			c.warnIfOnlyInCwd(n, w)
 		}
 	}
 }
@@ -109,7 +110,7 @@ func (c *commandInputs) addShellLine(n *node, path string) {
 // warnIfOnlyInCwd warns of a file that is in the current directory but not
 // where tasks start: `volley run jobs/a.yaml` with x.csv in the current
 // directory.
-func (c *commandInputs) warnIfOnlyInCwd(n *node, path, w string) {
+func (c *commandInputs) warnIfOnlyInCwd(n *node, w string) {
 	here, err := os.Getwd()
 	if c.warnedOfCwd || err != nil || here == c.base || !strings.Contains(filepath.Base(w), ".") {
 		return
@@ -125,7 +126,7 @@ func (c *commandInputs) warnIfOnlyInCwd(n *node, path, w string) {
 	if up, err := filepath.Rel(c.base, here); err == nil {
 		hint = fmt.Sprintf("write %s, or %s", clip(filepath.Join(up, w), 200), hint)
 	}
-	c.report.warn(n.diag(path, fmt.Sprintf("%s is in the current directory, but not in %s, where tasks look for it", clip(w, 200), c.base), hint))
+	c.report.warn(n.location(), finding.OtherFileUsed.NewWithRemedy(w, fmt.Sprintf("%s is in the current directory, but not in %s, where tasks look for it", clip(w, 200), c.base), hint))
 }
 
 // pathOf returns the path that a word of the command may be, as written and as

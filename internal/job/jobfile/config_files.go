@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/job/configfile"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -155,7 +156,7 @@ func (c *configLoader) completeSpec() {
 		isSame := func(other *volleyv1.ConfigFile) bool { return other.GetPath() == config.GetPath() }
 		switch {
 		case len(config.Params) == 0:
-			c.inputs.report.warn(source.at.diag(configKey, fmt.Sprintf("no parameter is set in %s", clip(source.at.text, 200)), "name a parameter after its key, as in optimizer.lr"))
+			c.inputs.report.warn(source.at.location(), finding.ParameterUnused.NewWithRemedy(source.at.text, fmt.Sprintf("no parameter is set in %s", clip(source.at.text, 200)), "name a parameter after its key, as in optimizer.lr"))
 		case !slices.ContainsFunc(sweep.ConfigFiles, isSame):
 			sweep.ConfigFiles = append(sweep.ConfigFiles, config)
 		}
@@ -198,7 +199,7 @@ func (c *configLoader) checkKey(source configSource, p sweepParam) bool {
 		c.inputs.report.errorf(c.nodeOf(p), configKey, "", "%s: %v", name, err)
 	}
 	if followers := source.file.Followers(p.written); len(followers) > 0 {
-		c.inputs.report.warn(c.nodeOf(p).diag(configKey,
+		c.inputs.report.warn(c.nodeOf(p).location(), finding.ParametersCoupled.NewWithRemedy(p.written,
 			fmt.Sprintf("%s: setting %s also sets %s, through a YAML alias", name, p.written, joinKeys(followers)), "to keep such a key as it is, write its value in place of the alias"))
 	}
 	return true

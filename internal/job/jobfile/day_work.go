@@ -12,13 +12,9 @@ import (
 	"github.com/volley-batch/volley/internal/job/definition"
 	"github.com/volley-batch/volley/internal/job/project"
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
-)
-
-const (
-	onceOnlyWarning = "a record that an earlier day has done does not run again"
-	onceOnlyHint    = "under `map`, write `eachDay: true` to run all records each day, or `eachDay: false` to run only the new ones"
 )
 
 // checkDayKeys reports map.eachDay and map.keepRemoved where they cannot work.
@@ -69,8 +65,10 @@ func judgeUndatedRecords(late *lateNames, l *Loaded, cache project.Cache) {
 			runEachDay(l.Spec)
 		}
 	case m.GetGrow() != nil || readsDay(l, cache):
-		l.Warnings = append(l.Warnings, l.doc.root.entry("map").key.diag("map", onceOnlyWarning, onceOnlyHint))
-		m.Warnings = append(m.Warnings, onceOnlyWarning+"; "+onceOnlyHint)
+		warning := withLocation(l.doc.root.entry("map").key.location(), finding.RecordsRunOnce.New("", "a record that an earlier day has done does not run again"))
+		l.Warnings = append(l.Warnings, warning)
+		m.Warnings = append(m.Warnings, finding.Sentence(warning))
+		finding.AddToSpec(l.Spec, warning)
 	}
 }
 
@@ -107,9 +105,7 @@ func inheritDayRules(whole *Loaded, cache project.Cache) {
 		case hasDatedRows(whole.Steps[source]):
 			runEachDay(l.Spec)
 		default:
-			known := len(l.Warnings)
 			judgeUndatedRecords(late, l, cache)
-			whole.Warnings = append(whole.Warnings, l.Warnings[known:]...)
 		}
 	}
 	if late.isScheduled {

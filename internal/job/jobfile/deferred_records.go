@@ -68,7 +68,7 @@ func buildOptions(spec *volleyv1.JobSpec, r *volleyv1.DeferredRecords) dataset.B
 // ReadRecords reads the records of a deferred map, in place of any that it has, and checks its placeholders
 // against them. rowsFile has the rows of `over: {job}` as JSON lines, and is empty for other maps. On a worker, l has
 // only its Spec, and diagnostics have no positions. A map that may be empty, and is, gets DeferredRecords.why_empty.
-func ReadRecords(ctx context.Context, l *Loaded, rowsFile string) (warnings []Diagnostic, err error) {
+func ReadRecords(ctx context.Context, l *Loaded, rowsFile string) (warnings []*volleyv1.Finding, err error) {
 	spec, m, records := l.Spec, l.Spec.GetSpace().GetMap(), l.Spec.GetDeferred().GetRecords()
 	root, r := documentOfSpec(spec), &report{}
 	if l.doc != nil {
@@ -146,7 +146,11 @@ func ReadRecords(ctx context.Context, l *Loaded, rowsFile string) (warnings []Di
 	if p := spec.GetProvenance(); p != nil {
 		p.RecordsAreFinal = !hasChangedPaths(ctx, spec, isOwn)
 	}
-	return sortDiagnostics(r.warnings), errors.Join(err, ctx.Err())
+	warnings = finishWarnings(spec, r.warnings)
+	if l.doc == nil {
+		warnings = withoutLocations(warnings)
+	}
+	return warnings, errors.Join(err, ctx.Err())
 }
 
 // isEmptyData reports whether an error of dataset.Build only says that there are no records. That says nothing on a

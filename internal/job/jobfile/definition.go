@@ -17,6 +17,7 @@ import (
 	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/job/definition"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -45,10 +46,10 @@ func newDefinition(l *Loaded, written *volleyv1.JobSpec) *volleyv1.Definition {
 		s.Value = ""
 	}
 	note := func(key, message, hint string) {
-		l.Warnings = append(l.Warnings, root.get(key).diag(key, message, hint))
+		l.Warnings = append(l.Warnings, withLocation(root.get(key).location(), finding.SnapshotMayAge.NewWithRemedy(key, message, hint)))
 	}
 	if spec.GetSpace().GetMap() != nil {
-		note("map", "the definition has the records as they are now", "register it again when they change")
+		note("map", "the definition has the records as they are now", finding.SnapshotMayAge.Remedy)
 	}
 	keys := root.get("image")
 	switch img := spec.GetContainer().GetImage(); {
@@ -288,15 +289,16 @@ func countTasks(spec *volleyv1.JobSpec) (uint64, error) {
 }
 
 // warnOfLocalFiles warns of values that name a file here, which a job file would bring along and a definition does not.
-func warnOfLocalFiles(spec *volleyv1.JobSpec, given map[string]string) (warnings []Diagnostic) {
+func warnOfLocalFiles(spec *volleyv1.JobSpec, given map[string]string) (warnings []*volleyv1.Finding) {
 	for _, p := range definition.List(given) {
 		name := filepath.Clean(p.GetValue())
 		if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() || filepath.IsAbs(name) || spec.GetWorkdir() != "" {
 			continue
 		}
 		if !slices.ContainsFunc(spec.GetInputs(), func(in *volleyv1.Input) bool { return in.GetPath() == name }) {
-			warnings = append(warnings, flagError("--param", p.GetKey()+"="+p.GetValue(), "tasks do not get this file: they have only those of the definition",
-				"give an absolute path that the nodes can read, or name it in `inputs` and register again").Diagnostics...)
+			warning := finding.FileLeftOut.NewWithRemedy(name, "tasks do not get this file: they have only those of the definition",
+				"give an absolute path that the nodes can read, or name it in `inputs` and register again")
+			warnings = append(warnings, withLocation(flagLocation("--param", p.GetKey()+"="+p.GetValue()), warning))
 		}
 	}
 	return warnings

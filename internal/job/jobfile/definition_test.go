@@ -20,7 +20,7 @@ func TestParametersOfFile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	l := loadIn(t, dir, "command: [perl, -MRef::Util]", Options{})
-	if l.Spec.GetCommand()[1] != "-MRef::Util" || len(l.Warnings) != 1 || !strings.Contains(l.Warnings[0].Message, "literally") {
+	if l.Spec.GetCommand()[1] != "-MRef::Util" || len(l.Warnings) != 1 || !strings.Contains(l.Warnings[0].Text, "literally") {
 		t.Errorf("without parameters: %q, %v", l.Spec.GetCommand(), l.Warnings)
 	}
 	const nodes = "multiNode: {nodes: 2, groups: [{nodes: '1', command: [echo, 'Ref::n']}]}\nrun: echo Ref::n\nparameters: {n: 010}"

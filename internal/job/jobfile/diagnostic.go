@@ -9,9 +9,10 @@ import (
 
 	"github.com/volley-batch/volley/internal/text/caret"
 	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Diagnostic is an error or a warning at one position in a file.
+// Diagnostic is an error at one position in a file.
 type Diagnostic struct {
 	// File is the name as the caller gave it, or the file that the job file
 	// names (a table of points, an input).
@@ -32,6 +33,17 @@ type Diagnostic struct {
 	Hint string
 	// Source is the text of the line without its newline, if Column is set.
 	Source string
+}
+
+func newDiagnostic(at *volleyv1.FilePosition, path, msg, hint string) Diagnostic {
+	return Diagnostic{
+		File: at.GetFile(), Line: int(at.GetLine()), Column: int(at.GetColumn()), Length: int(at.GetLength()),
+		Path: path, Message: msg, Hint: hint, Source: at.GetSource(),
+	}
+}
+
+func (d Diagnostic) location() *volleyv1.FilePosition {
+	return &volleyv1.FilePosition{File: d.File, Line: uint32(d.Line), Column: uint32(d.Column), Length: uint32(d.Length), Source: d.Source}
 }
 
 // String is the first line of the diagnostic, in the form that editors and
@@ -98,15 +110,19 @@ func sortDiagnostics(ds []Diagnostic) []Diagnostic {
 	})
 }
 
-// report collects the diagnostics of one job file.
+// report collects the errors and warnings of one job file.
 type report struct {
-	errors, warnings []Diagnostic
+	errors   []Diagnostic
+	warnings []*volleyv1.Finding
 	// late decides which braces are errors.
 	late *lateNames
 }
 
-func (r *report) add(d Diagnostic)  { r.errors = append(r.errors, d) }
-func (r *report) warn(d Diagnostic) { r.warnings = append(r.warnings, d) }
+func (r *report) add(d Diagnostic) { r.errors = append(r.errors, d) }
+
+func (r *report) warn(at *volleyv1.FilePosition, f *volleyv1.Finding) {
+	r.warnings = append(r.warnings, withLocation(at, f))
+}
 
 // errorf adds an error at n, the value of the key path.
 func (r *report) errorf(n *node, path, hint, format string, args ...any) {

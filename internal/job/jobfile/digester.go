@@ -159,7 +159,7 @@ func externalInput(ctx context.Context, it *inputItem) (*volleyv1.Input, error) 
 			return fs.SkipDir
 		case err != nil:
 			return err
-		case slices.Contains(skippedDirs, e.Name()) && e.IsDir():
+		case slices.Contains(project.SkippedDirs, e.Name()) && e.IsDir():
 			return fs.SkipDir
 		case e.IsDir():
 			return nil // its mtime changes whenever a file is created in it

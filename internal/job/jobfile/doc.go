@@ -15,6 +15,10 @@
 // would hide the cause. Lines and columns count from 1, columns in characters,
 // as editors do.
 //
+// Warnings. They are findings, in the order of the file. The loader does not
+// apply the job's rules to them. They are stored with the job, so the values of
+// its secrets are taken out (finishWarnings in warning_list.go).
+//
 // Order. Everything that becomes part of a point's identity has an order that
 // depends on the text and the files alone: parameters as declared, inputs
 // sorted by path, maps (`env`, `labels`) as written.

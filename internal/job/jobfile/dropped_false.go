@@ -4,9 +4,11 @@ package jobfile
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -37,8 +39,12 @@ func warnOfDroppedFalse(r *report, spec *volleyv1.JobSpec, root *node, texts []p
 	if !dropping[sharding.AllParams] {
 		placeholder = names[0]
 	}
-	r.warn(programDiagnostic(root, fmt.Sprintf("for false, nothing is passed for %s: an option that is on by default stays on", clip(strings.Join(names, ", "), 300)),
-		fmt.Sprintf("{%s:negatable} passes --no-%s, and {%[1]s:explicit} passes --%[2]s=False; write null in place of false to leave the option out", placeholder, strings.TrimLeft(names[0], "-"))))
+	kind := finding.FalseLeftToDefault
+	if slices.ContainsFunc(names, func(name string) bool { return !mayBeOffByDefault(name, texts) }) {
+		kind = finding.FalseNotPassed
+	}
+	message := fmt.Sprintf("for false, nothing is passed for %s: an option that is on by default stays on", clip(strings.Join(names, ", "), 300))
+	r.warn(programLocation(root), kind.New(names[0], message, "placeholder", placeholder, "option", strings.TrimLeft(names[0], "-")))
 }
 
 // paramsWithFalse returns, by alias, the written names of the parameters that are false in some point.
@@ -83,4 +89,29 @@ func isPlainSwitch(name string, texts []programText) (isPlain bool) {
 		}
 	}
 	return isPlain
+}
+
+// onByDefaultPatterns match the declaration of an option NAME whose default is true.
+var onByDefaultPatterns = []string{
+	`--NAME["'/][^)]*\bdefault\s*=\s*True`,                        // argparse and click
+	`set_defaults\([^)]*\bNAME\s*=\s*True`,                        // argparse
+	`\bNAME\s*:\s*bool\s*=\s*([\w.]+\(\s*(default\s*=\s*)?)?True`, // Typer and data classes
+	`DEFINE_bool(ean)?\(\s*["']NAME["'],\s*True`,                  // Abseil
+}
+
+// mayBeOffByDefault reports whether the job's code has the option, and is not seen to turn it on by default.
+func mayBeOffByDefault(name string, texts []programText) (isNamed bool) {
+	spellings := strings.NewReplacer("-", "[-_]", "_", "[-_]").Replace(regexp.QuoteMeta(strings.TrimLeft(name, "-")))
+	onByDefault, err := regexp.Compile(strings.ReplaceAll(strings.Join(onByDefaultPatterns, "|"), "NAME", spellings))
+	if err != nil {
+		return false // the name is too long for any option
+	}
+	mention := regexp.MustCompile(`(^|[^{\w])` + spellings + `\b`) // after a brace, it is the placeholder
+	for _, t := range texts {
+		if onByDefault.MatchString(t.text) {
+			return false
+		}
+		isNamed = isNamed || mention.MatchString(t.text)
+	}
+	return isNamed
 }

@@ -20,11 +20,9 @@ import (
 	"github.com/volley-batch/volley/internal/job/project"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/reads"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
-
-// maxFilesBeside is the most entries of a folder that come along with one of its files. A larger one is a data set.
-const maxFilesBeside = 200
 
 // extraFile is a file that tasks may get although nothing names it. The steps of a flow share it, so that it is looked at once.
 type extraFile struct {
@@ -54,7 +52,7 @@ type extraFinder struct {
 	found      []*volleyv1.Input
 	foundFiles []InputFile
 	// cuts say for users what was left out at a limit.
-	cuts []string
+	cuts []*volleyv1.Finding
 }
 
 // findExtraFiles finds the files that git tracks, and those beside the data files among the inputs. The job has one of so
@@ -145,7 +143,7 @@ func (f *extraFinder) addFilesBesideData(ctx context.Context) {
 				files = append(files, f.sharedFile(filepath.Join(dir, name)))
 			}
 		}
-		if len(files) <= maxFilesBeside {
+		if len(files) <= project.MaxFilesBeside {
 			f.addGroup(ctx, files, "beside a data file", "the other files in "+f.rel(dir))
 		}
 	}
@@ -186,13 +184,11 @@ func (f *extraFinder) addGroup(ctx context.Context, files []*extraFile, why, wha
 	}
 }
 
-const cutHint = "name what tasks need in `inputs`, or what they do not need in .volleyignore"
-
 func (f *extraFinder) noteCut(what, limit, largest string) {
 	if largest != "" {
 		largest = " (most are in " + largest + ")"
 	}
-	f.cuts = append(f.cuts, what+reads.CutAtLimit+limit+largest+": "+cutHint)
+	f.cuts = append(f.cuts, finding.FilesCutAtLimit.New("", what+" are left out, since the job would have more than "+limit+largest, "limit", limit))
 }
 
 func (f *extraFinder) noteTooLarge(names []string, why string) {
@@ -200,7 +196,7 @@ func (f *extraFinder) noteTooLarge(names []string, why string) {
 	if len(names) > 1 {
 		what = fmt.Sprintf("%s and %d more, %s, are", names[0], len(names)-1, why)
 	}
-	f.cuts = append(f.cuts, fmt.Sprintf("%s above %s and left out: %s", what, formatSize(f.o.FileBytes), cutHint))
+	f.cuts = append(f.cuts, finding.LargeFileLeftOut.New(names[0], fmt.Sprintf("%s above %s and left out", what, formatSize(f.o.FileBytes))))
 }
 
 // nameLargestFolder returns the folder in the project's top that has over half of the weight of the files, or "".
@@ -272,7 +268,7 @@ func (f *extraFinder) examine(file *extraFile) fs.FileInfo {
 	if !utf8.ValidString(file.name) || len(file.name) > reads.MaxPathBytes {
 		return nil
 	}
-	if hasSecretName(file.name) || slices.Contains(skippedDirs, filepath.Base(file.abs)) {
+	if project.HasSecretName(file.name) || slices.Contains(project.SkippedDirs, filepath.Base(file.abs)) {
 		return nil
 	}
 	info, err := os.Lstat(file.abs)
@@ -288,7 +284,7 @@ func (f *extraFinder) examine(file *extraFile) fs.FileInfo {
 // mayFollow reports whether a link stays in the project or in its own folder, and leads to no credentials.
 func (f *extraFinder) mayFollow(link string) bool {
 	real, err := f.files().evalSymlinks(link)
-	if err != nil || hasSecretName(filepath.Base(real)) {
+	if err != nil || project.HasSecretName(filepath.Base(real)) {
 		return false
 	}
 	realFolder, _ := f.files().evalSymlinks(filepath.Dir(link))
@@ -308,11 +304,11 @@ func (f *extraFinder) mayAddFrom(dir string) bool {
 func (f *extraFinder) isOpen(dir string) bool {
 	switch {
 	case dirContains(dir, f.dir):
-		return !hasParentIn(f.closed, dir) && f.environmentOf(dir) == ""
+		return !provenance.HasParentIn(f.closed, dir) && f.environmentOf(dir) == ""
 	case f.closed[dir], !f.mayAddFrom(folderOf(dir)):
 		return false
 	}
-	return !slices.Contains(skippedDirs, filepath.Base(dir)) && !f.isIgnored(dir, true, false) && f.environmentOf(dir) == ""
+	return !slices.Contains(project.SkippedDirs, filepath.Base(dir)) && !f.isIgnored(dir, true, false) && f.environmentOf(dir) == ""
 }
 
 // folderOf is filepath.Dir for an absolute path that is clean.

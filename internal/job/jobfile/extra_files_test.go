@@ -12,6 +12,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/sys/statcache"
 	"github.com/volley-batch/volley/internal/testing/waittest"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -72,7 +73,7 @@ func TestJobSaysWhereItsFilesAreCut(t *testing.T) {
 		if err := l.TrackReads(t.Context(), TrackingOptions{Jobs: tt.shares}); err != nil {
 			t.Fatal(err)
 		}
-		got, _, _ := strings.Cut(strings.Join(l.Cuts, "\n"), ": ")
+		got, _, _ := strings.Cut(findingtest.Lines(l.Cuts...), ": ")
 		if files := strings.Join(names(l)[1:], " "); files != tt.files || got != tt.want {
 			t.Errorf("got %q and %q, want %q and %q", files, got, tt.files, tt.want)
 		}
@@ -112,21 +113,6 @@ func TestRememberedFilesKeepTheirChecks(t *testing.T) {
 		got := slices.DeleteFunc(names(l), func(name string) bool { return strings.HasPrefix(name, "lib/") })
 		if !slices.Equal(got, []string{"main.sh", want}) || !l.Spec.GetPlaceUse().GetIndex() {
 			t.Errorf("with %s: got %v, and %v", secret, got, l.Spec.GetPlaceUse())
-		}
-	}
-}
-
-func TestSecretNames(t *testing.T) {
-	t.Parallel()
-	for _, pattern := range secretNames {
-		name := strings.NewReplacer("*", "x", "?", "_", "[^a-z]", "_").Replace(pattern)
-		if !hasSecretName("conf/" + strings.ToUpper(name)) {
-			t.Errorf("%s does not match %s", name, pattern)
-		}
-	}
-	for name, want := range map[string]bool{"tokenizer.py": false, "subtoken.py": false, "keys/a.txt": false, "a/.ssh/config": true, ".env.local": true} {
-		if hasSecretName(name) != want {
-			t.Errorf("%s: want %v", name, want)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/internal/text/secretvar"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -64,7 +65,7 @@ func bashismHint(spec *volleyv1.JobSpec, output string) string {
 	if script := m[1]; spec.GetRun() == "" || strings.HasSuffix(script, ".sh") && !strings.HasPrefix(script, "/") {
 		return what + ", but /bin/sh ran it: begin the script with `#!/bin/bash`, and start it with `bash` in place of `sh`"
 	}
-	return what + ", but /bin/sh ran it: " + bashHint
+	return what + ", but /bin/sh ran it: " + finding.ScriptNeedsBash.Remedy
 }
 
 // gpuNumberHint recognizes a Python program that reads CUDA_VISIBLE_DEVICES as numbers, by the

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/data/environment"
+	"github.com/volley-batch/volley/internal/job/missedreads"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -204,7 +205,7 @@ func mistypedFileHint(spec *volleyv1.JobSpec, line string) string {
 }
 
 func addInputHint(spec *volleyv1.JobSpec, name string) string {
-	where, written := "beside", relOrAbs(spec.GetSubmitDir(), filepath.Join(sharding.StartDir(spec), dataSetOf(spec, name)))
+	where, written := "beside", relOrAbs(spec.GetSubmitDir(), filepath.Join(sharding.StartDir(spec), missedreads.DataSetOf(spec, name)))
 	if escapes(written) {
 		where = "above"
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/table"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -82,14 +83,15 @@ func (o filesOption) spellText(text string) string {
 	return text
 }
 
-// warnOfMissingFiles warns of the cells whose records will fail. The remedy is in the message, since a script shows no hint.
+// warnOfMissingFiles warns of the cells whose records will fail.
 func warnOfMissingFiles(r *report, root *node, all []dataset.MissingFiles) {
 	for _, m := range all {
 		message := fmt.Sprintf("%d of the %d files that the column %q names cannot be found, so their records fail: %s: %s",
 			m.Count, m.Cells, clip(m.Column, 60), clip(m.Name, 200), m.Problem)
+		remedy := ""
 		if m.LacksFolder && m.Count == m.Cells {
-			message += "; if the paths start at another folder than the job's or the table's, write " + filesOptionOf(root).spellFolder(m.Column, "FOLDER")
+			remedy = "if the paths start at another folder than the job's or the table's, write " + filesOptionOf(root).spellFolder(m.Column, "FOLDER")
 		}
-		r.warn(root.find("map.files").node.diag("map.files", message, ""))
+		r.warn(root.find("map.files").node.location(), finding.ColumnFilesMissing.NewWithRemedy(m.Column, message, remedy))
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/definition"
 	"github.com/volley-batch/volley/internal/job/flow"
 	"github.com/volley-batch/volley/internal/job/project"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -154,7 +155,7 @@ func loadFlow(ctx context.Context, f *File, abs string, o Options) (*Loaded, err
 		out.Close()
 		return nil, err
 	}
-	out.Warnings = sortDiagnostics(append(out.Warnings, r.warnings...))
+	out.Warnings = sortWarnings(append(warningsOfSteps(out), r.warnings...))
 	return out, nil
 }
 
@@ -166,7 +167,7 @@ func setFlowCalendar(r *report, f *volleyv1.Flow, s schedule, root *node) {
 	}
 	zone, err := calendar.LocalZone()
 	if err != nil {
-		r.warn(root.entry("steps").key.diag("steps", fmt.Sprintf("days and times are in UTC: %v", err), ""))
+		r.warn(root.entry("steps").key.location(), finding.TimeZoneUnknown.New("", fmt.Sprintf("days and times are in UTC: %v", err)))
 	}
 	f.Calendar = &volleyv1.BusinessCalendar{Zone: zone}
 }
@@ -194,7 +195,7 @@ func loadSteps(ctx context.Context, f *File, abs string, o Options, out *Loaded)
 			return err
 		}
 		linkToSteps(step, f)
-		out.Steps, out.Warnings = append(out.Steps, loaded), append(out.Warnings, loaded.Warnings...)
+		out.Steps = append(out.Steps, loaded)
 	}
 	if err := flow.Check(f.Spec.Flow); err != nil {
 		return locateFlowError(f.doc.root, err)

@@ -41,7 +41,9 @@ func FuzzParse(f *testing.F) {
 			}
 			ds = e.Diagnostics
 		} else {
-			ds = file.Warnings
+			for _, w := range file.Warnings {
+				ds = append(ds, asDiagnostic(w))
+			}
 			if (len(file.Spec.Command) > 0) == (file.Spec.Run != "") && file.Spec.MultiNode == nil && !runsImageCommand(file.doc.root) {
 				t.Errorf("command %q and run %q", file.Spec.Command, file.Spec.Run)
 			}

@@ -76,6 +76,11 @@ func TestBad(t *testing.T) {
 	}
 }
 
+// asDiagnostic lets the checks of errors look at a warning.
+func asDiagnostic(w *volleyv1.Finding) Diagnostic {
+	return newDiagnostic(w.GetPosition(), "", w.GetText(), w.GetRemedy())
+}
+
 // checkPlace holds a diagnostic to the file that it names.
 func checkPlace(t *testing.T, d Diagnostic) {
 	t.Helper()
@@ -135,8 +140,8 @@ func TestGood(t *testing.T) {
 			}
 			head := fmt.Sprintf("# size %d, array %v\n", l.Size, l.Array)
 			for _, w := range l.Warnings {
-				checkPlace(t, w)
-				head += "# " + strings.ReplaceAll(w.Format(false), "\n", "\n# ") + "\n"
+				checkPlace(t, asDiagnostic(w))
+				head += "# " + strings.ReplaceAll(asDiagnostic(w).Format(false), "\n", "\n# ") + "\n"
 			}
 			goldenSpec(t, file, head, spec)
 		})

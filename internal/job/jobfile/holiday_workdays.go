@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/volley-batch/volley/internal/job/calendar"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -29,8 +30,7 @@ func trimWorkdays(r *report, n *node, spec *volleyv1.BusinessCalendar) {
 			return !isWeekend && len(list.GetHolidays()) > 0
 		})
 		if len(overruled) > 0 {
-			r.warn(n.diag("schedule.calendar", fmt.Sprintf("workdays of %s stay closed, since they are holidays elsewhere in the schedule: %s", list.GetSource(), calendar.DescribeDays(overruled)),
-				"to open them, list them in `workdays`"))
+			r.warn(n.location(), finding.WorkdayStaysClosed.New(list.GetSource(), fmt.Sprintf("workdays of %s stay closed, since they are holidays elsewhere in the schedule: %s", list.GetSource(), calendar.DescribeDays(overruled))))
 		}
 	}
 }

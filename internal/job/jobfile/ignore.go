@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/git-pkgs/gitignore"
+
+	"github.com/volley-batch/volley/internal/job/project"
 )
 
 // ignoreRules decides which files a walk skips: those matched by .volleyignore
@@ -125,7 +127,7 @@ func (i *ignoreRules) gitIgnoresAll(self string) bool {
 	}
 	return !slices.ContainsFunc(entries, func(e os.DirEntry) bool {
 		name := filepath.Join(i.dir, e.Name())
-		return name != self && !strings.HasPrefix(e.Name(), ".git") && !slices.Contains(skippedDirs, e.Name()) && !i.git.MatchPath(i.inRepository(name), e.IsDir())
+		return name != self && !strings.HasPrefix(e.Name(), ".git") && !slices.Contains(project.SkippedDirs, e.Name()) && !i.git.MatchPath(i.inRepository(name), e.IsDir())
 	})
 }
 

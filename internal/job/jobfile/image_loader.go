@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/job/project"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -50,11 +51,11 @@ func (il *imageLoader) load(ctx context.Context) error {
 	var img *volleyv1.Image
 	var err error
 	if image.IsPath(n.text) {
-		img, err = il.open(ctx, n, key)
+		img, err = il.open(ctx, n)
 	} else if img, err = il.findLoaded(ctx, n.text); err != nil {
 		return err
 	} else if img == nil {
-		img, err = project.Remember(il.o.Cache, "image", n.text, func() (*volleyv1.Image, error) { return il.resolve(ctx, n, key) })
+		img, err = project.Remember(il.o.Cache, "image", n.text, func() (*volleyv1.Image, error) { return il.resolve(ctx, n) })
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -127,7 +128,7 @@ func (il *imageLoader) loadMounts(c *volleyv1.Container) {
 }
 
 // open reads an image from a file or directory.
-func (il *imageLoader) open(ctx context.Context, n *node, key string) (_ *volleyv1.Image, err error) {
+func (il *imageLoader) open(ctx context.Context, n *node) (_ *volleyv1.Image, err error) {
 	name := il.absolute(n, n.text)
 	// NAME in PATH:NAME chooses one of several images in a file.
 	for il.path = name; strings.Contains(il.path, ":"); il.path = il.path[:strings.LastIndexByte(il.path, ':')] {
@@ -148,7 +149,7 @@ func (il *imageLoader) open(ctx context.Context, n *node, key string) (_ *volley
 	}
 	img, warnings := il.local.ForJob(il.variablesOfJob())
 	for _, warning := range warnings {
-		il.report.warn(n.diag(key, warning, ""))
+		il.report.warn(n.location(), warning)
 	}
 	return img, nil
 }
@@ -192,7 +193,7 @@ func canonicalName(name string) string {
 
 // resolve asks the registry. If it cannot be reached, the image that this directory got last will do: workers
 // probably have it.
-func (il *imageLoader) resolve(ctx context.Context, n *node, key string) (*volleyv1.Image, error) {
+func (il *imageLoader) resolve(ctx context.Context, n *node) (*volleyv1.Image, error) {
 	last := newLastImage(il.o.CacheDir, il.dir, canonicalName(n.text))
 	img, err := image.Resolve(ctx, n.text)
 	if err == nil && !il.o.DryRun {
@@ -205,7 +206,7 @@ func (il *imageLoader) resolve(ctx context.Context, n *node, key string) (*volle
 	if img == nil {
 		return nil, err
 	}
-	il.report.warn(n.diag(key, fmt.Sprintf("%v; going on with %s, the digest that this folder resolved last (%s)", err, imagespec.ShortDigest(img.GetDigest()), at.Format(time.DateTime)), ""))
+	il.report.warn(n.location(), finding.RegistryUnreachable.New(n.text, fmt.Sprintf("%v; going on with %s, the digest that this folder resolved last (%s)", err, imagespec.ShortDigest(img.GetDigest()), at.Format(time.DateTime)), "digest", img.GetDigest()))
 	return img, nil
 }
 
@@ -292,7 +293,7 @@ func (il *imageLoader) checkVariables(env *node, at string) {
 			hint = fmt.Sprintf("for the image's value, write %s: %q", e.key.text, whole)
 		}
 		key := keyPath(at, e.key.text)
-		il.report.warn(e.val.diag(key, fmt.Sprintf("%s: %s is passed on literally, because no shell reads it", key, literal), hint))
+		il.report.warn(e.val.location(), finding.VariableNotExpanded.NewWithRemedy(e.key.text, fmt.Sprintf("%s: %s is passed on literally, because no shell reads it", key, literal), hint))
 	}
 }
 

@@ -137,7 +137,7 @@ func TestInputsWithImage(t *testing.T) {
 		if diff := cmp.Diff(strings.Fields(strings.ReplaceAll(c.want, "TOP", top[1:])), names(l)); diff != "" {
 			t.Errorf("%s: (-want +got)\n%s", job, diff)
 		}
-		if got := l.Warnings; (len(got) == 0) != (c.warning == "") || len(got) > 0 && !strings.Contains(got[0].Message, c.warning) {
+		if got := l.Warnings; (len(got) == 0) != (c.warning == "") || len(got) > 0 && !strings.Contains(got[0].Text, c.warning) {
 			t.Errorf("%s: warnings %v, want %q", job, got, c.warning)
 		}
 	}
@@ -158,7 +158,7 @@ func TestVariablesOfImage(t *testing.T) {
 		`multiNode: {nodes: 2, groups: [{nodes: "0", env: {A: "${PATH}"}}]}`: `write A: "/bin"`,
 	} {
 		got := loadIn(t, tree(t, nil), "image: "+appImage+"\ncommand: [a]\n"+rest, withImages(Options{}, img)).Warnings
-		if (len(got) == 0) != (want == "") || len(got) > 0 && !strings.Contains(got[0].Hint, want) {
+		if (len(got) == 0) != (want == "") || len(got) > 0 && !strings.Contains(got[0].Remedy, want) {
 			t.Errorf("%s: warnings %v, want %q", rest, got, want)
 		}
 	}
@@ -272,7 +272,7 @@ func TestImageOfRegistry(t *testing.T) {
 
 	registry.SetFault(imagetest.Status(http.StatusServiceUnavailable))
 	again := loadIn(t, dir, "image: "+name+"\nrun: a", o)
-	if diff := cmp.Diff(first.Spec.Container, again.Spec.Container, protocmp.Transform()); diff != "" || len(again.Warnings) != 1 || !strings.Contains(again.Warnings[0].Message, "HTTP 503") {
+	if diff := cmp.Diff(first.Spec.Container, again.Spec.Container, protocmp.Transform()); diff != "" || len(again.Warnings) != 1 || !strings.Contains(again.Warnings[0].Text, "HTTP 503") {
 		t.Errorf("without the registry: warnings %v\n%s", again.Warnings, diff)
 	}
 	if img, _ := newLastImage(o.CacheDir, t.TempDir(), canonicalName(name)).read(); img != nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/environment"
 	"github.com/volley-batch/volley/internal/data/litter"
 	"github.com/volley-batch/volley/internal/job/project"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -246,14 +247,14 @@ func (s *inputSet) addTree(ctx context.Context, top string, n *node, path string
 		if e.Name() == ".volleyignore" || !e.IsDir() && s.outputs.looksLikeOutput(p) || whole && (rel == "results.json" || rel == "results.jsonl" && s.isMap) {
 			return nil // results are left from an earlier run
 		}
-		if !slices.Contains(skippedDirs, e.Name()) && s.isIgnored(p, e.IsDir(), whole) {
+		if !slices.Contains(project.SkippedDirs, e.Name()) && s.isIgnored(p, e.IsDir(), whole) {
 			if s.leftOut = append(s.leftOut, s.rel(p)); e.IsDir() {
 				return fs.SkipDir
 			}
 			return nil
 		}
 		if e.IsDir() {
-			if slices.Contains(skippedDirs, e.Name()) || keep != nil && !keep(filepath.ToSlash(rel), true) {
+			if slices.Contains(project.SkippedDirs, e.Name()) || keep != nil && !keep(filepath.ToSlash(rel), true) {
 				return fs.SkipDir
 			}
 			if !s.inPlace && environment.Is(p) {
@@ -336,7 +337,7 @@ func (s *inputSet) addItem(abs string, n *node, path string, named bool) {
 	if dir := s.environmentOf(filepath.Dir(abs)); dir != "" {
 		if named && s.leavesOut(dir) && !slices.Contains(s.unsent, dir) {
 			s.unsent = append(s.unsent, dir)
-			s.report.warn(n.diag(path, fmt.Sprintf("tasks in an image do not get the environment %s", s.rel(dir)),
+			s.report.warn(n.location(), finding.PathNotInImage.NewWithRemedy(s.rel(dir), fmt.Sprintf("tasks in an image do not get the environment %s", s.rel(dir)),
 				fmt.Sprintf("use the programs of the image, or write `inputs: [%s]` if it was made in that image", s.rel(dir))))
 		}
 		if s.addEnvironment(dir, n, path); !s.inPlace {
@@ -344,12 +345,11 @@ func (s *inputSet) addItem(abs string, n *node, path string, named bool) {
 		}
 	}
 	odd := func(hint, msg string) {
-		diag := n.diag(path, fmt.Sprintf("input %s %s", s.rel(abs), msg), hint)
+		message := fmt.Sprintf("input %s %s", s.rel(abs), msg)
 		if named {
-			s.report.add(diag)
+			s.report.add(n.diag(path, message, hint))
 		} else {
-			diag.Message += ": left out"
-			s.report.warn(diag)
+			s.report.warn(n.location(), finding.FileLeftOut.NewWithRemedy(s.rel(abs), message+": left out", hint))
 		}
 	}
 	real, err := s.files().evalSymlinks(abs)
@@ -554,7 +554,7 @@ func (s *inputSet) shareLargestFolder(weigh func(*inputItem) int64, limit int64)
 	}
 	if it := examples[best]; s.items[best] == nil {
 		s.items[best] = &inputItem{abs: best, name: s.rel(best), at: it.at, path: it.path, why: it.why, kind: externalDirectory}
-		s.warnOfSharedFolder(it.at, it.path, s.rel(best)+" has too much to copy")
+		s.warnOfSharedFolder(it.at, s.rel(best), s.rel(best)+" has too much to copy")
 	}
 	s.sharedFolders = append(s.sharedFolders, s.items[best])
 	s.dropBelowExternal()
@@ -572,12 +572,12 @@ func (s *inputSet) sharedFolderOf(abs string) *inputItem {
 }
 
 // warnOfSharedFolder says what becomes of a folder that is not copied for each task.
-func (s *inputSet) warnOfSharedFolder(n *node, path, why string) {
+func (s *inputSet) warnOfSharedFolder(n *node, folder, why string) {
 	if s.o.SendData {
-		s.report.warn(n.diag(path, why+" for each task: the tasks of a node share the whole folder, and should only read it", ""))
+		s.report.warn(n.location(), finding.FolderNotCopied.NewWithRemedy(folder, why+" for each task: the tasks of a node share the whole folder, and should only read it", ""))
 		return
 	}
-	s.report.warn(n.diag(path, why+": linked in place, so tasks that write there modify the original", "name what the tasks read in `inputs`"))
+	s.report.warn(n.location(), finding.FolderNotCopied.New(folder, why+": linked in place, so tasks that write there modify the original"))
 }
 
 // resolveLinksAndDirs decides which links stay links and which directories are
@@ -673,7 +673,7 @@ func (s *inputSet) warnLink(it *inputItem, holds map[string]bool, what, hint str
 		}
 		taken = "tasks get only those files in it that programs name"
 	}
-	s.report.warn(it.at.diag(it.path, fmt.Sprintf("input %s %s: %s", it.name, what, taken), hint))
+	s.report.warn(it.at.location(), finding.FileLeftOut.NewWithRemedy(it.name, fmt.Sprintf("input %s %s: %s", it.name, what, taken), hint))
 }
 
 // addPrivateDirectories adds the parent directories of inputs that are closed
@@ -752,8 +752,8 @@ func (s *inputSet) dropSecretFiles(ctx context.Context, spec *volleyv1.JobSpec) 
 		case it.kind == outsideFile, strings.Contains(text, abs) && !strings.Contains(strings.ReplaceAll(text, abs, ""), it.name):
 			delete(s.items, abs) // tasks open it by its absolute path
 		default:
-			diag := it.at.diag(it.path, "input "+it.label()+" contains the value of secret "+name+", and inputs are stored unencrypted", "have the program read $"+name)
-			s.report.warn(diag)
+			message := "input " + it.label() + " contains the value of secret " + name + ", and inputs are stored unencrypted"
+			s.report.warn(it.at.location(), finding.SecretInInput.New(it.label(), message, "secret", name))
 		}
 	}
 }

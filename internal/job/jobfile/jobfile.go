@@ -154,9 +154,10 @@ type Loaded struct {
 	// or .volleyignore name, relative to the job file.
 	LeftOut []string
 	// Cuts say which extra files were left out at a limit. TrackReads sets them.
-	Cuts []string
-	// Warnings do not keep the job from being submitted.
-	Warnings []Diagnostic
+	Cuts []*volleyv1.Finding
+	// Warnings are all that were found: the caller applies the job's rules. A flow has those of its steps too, with
+	// Finding.step.
+	Warnings []*volleyv1.Finding
 
 	doc *document
 	// programs is what TrackReads needs; nil: there is nothing to track, or it was called.
@@ -208,7 +209,7 @@ type File struct {
 	// no data set, directories as written.
 	Spec *volleyv1.JobSpec
 	// Warnings in the order of the file.
-	Warnings []Diagnostic
+	Warnings []*volleyv1.Finding
 
 	steps []*File // of a flow
 	doc   *document
@@ -223,10 +224,10 @@ func (f *File) load(ctx context.Context, abs string, o Options) (*Loaded, error)
 		o.FileBytes = defaultFileBytes
 	}
 	if o.SnapshotBytes <= 0 {
-		o.SnapshotBytes = defaultSnapshotBytes
+		o.SnapshotBytes = project.DefaultSnapshotBytes
 	}
 	if o.SnapshotFiles <= 0 {
-		o.SnapshotFiles = defaultSnapshotFiles
+		o.SnapshotFiles = project.DefaultSnapshotFiles
 	}
 	if o.ArchiveBytes <= 0 {
 		o.ArchiveBytes = defaultArchiveBytes

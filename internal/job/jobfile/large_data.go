@@ -12,6 +12,8 @@ import (
 	"github.com/volley-batch/volley/internal/data/bundle"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/environment"
+	"github.com/volley-batch/volley/internal/job/project"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -40,7 +42,7 @@ type LargeData struct {
 	// Name is for messages. A node that can read Path most likely has all of the data.
 	Name, Path string
 	// Warning may be set by Cut.
-	Warning string
+	Warning *volleyv1.Finding
 
 	spec *volleyv1.JobSpec
 	// Either records is set, or project and items.
@@ -121,7 +123,7 @@ func (d *LargeData) cutFolder(ctx context.Context, it *inputItem, o bundle.Optio
 	}
 	paths, err := bundle.ListFolder(ctx, root, func(name string, isDir bool) bool {
 		base, abs := filepath.Base(name), filepath.Join(it.abs, name)
-		return slices.Contains(skippedDirs, base) || base == ".env" || d.project.isImage(abs) || d.project.isIgnored(abs, isDir, false)
+		return slices.Contains(project.SkippedDirs, base) || base == ".env" || d.project.isImage(abs) || d.project.isIgnored(abs, isDir, false)
 	})
 	if err != nil {
 		return nil, err
@@ -132,7 +134,7 @@ func (d *LargeData) cutFolder(ctx context.Context, it *inputItem, o bundle.Optio
 	// A folder outside the project belongs to the machine: nodes may have all of a data set there, or keep what tasks write.
 	if real, err := filepath.EvalSymlinks(it.abs); err == nil && !d.project.containsReal(real) && !d.wantsAll {
 		d.prefersNodeFolder = true
-		d.Warning = fmt.Sprintf("nodes that lack %s get a copy for %s, and what tasks write to a copy is not kept: `sendData` chooses for all nodes", root, it.name)
+		d.Warning = finding.OutsideFolderCopied.New(it.name, fmt.Sprintf("nodes that lack %s get a copy for %s, and what tasks write to a copy is not kept", root, it.name))
 	}
 	o.WholeFolder = true
 	return bundle.Cut(ctx, root, paths, o)
@@ -151,7 +153,8 @@ func (d *LargeData) cutRecords(ctx context.Context, o bundle.Options) (*bundle.I
 	case len(sidecars) > 0 || d.wantsAll:
 		sidecars = append(namesakes, sidecars...)
 	case len(namesakes) > 0:
-		d.Warning = fmt.Sprintf("files beside the records, such as %q, are not sent: if tasks read them, write `sendData: true`", filepath.Base(slices.Min(namesakes)))
+		example := filepath.Base(slices.Min(namesakes))
+		d.Warning = finding.SidecarsNotSent.New(example, fmt.Sprintf("files beside the records, such as %q, are not sent", example))
 	}
 	return set.CutBundle(ctx, sidecars, o)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/binding"
 	"github.com/volley-batch/volley/internal/job/project"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -61,7 +62,7 @@ func bindSamples(r *report, spec *volleyv1.JobSpec, root *node) *volleyv1.JobSpe
 }
 
 // warnOfAlmostLate warns of braces that stay text, although they were probably meant as a late placeholder.
-func warnOfAlmostLate(r *report, sc scope, n *node, path string) {
+func warnOfAlmostLate(r *report, sc scope, n *node) {
 	if r.late == nil {
 		return
 	}
@@ -77,7 +78,7 @@ func warnOfAlmostLate(r *report, sc scope, n *node, path string) {
 			hint = datesHint
 		}
 		if hint != "" {
-			r.warn(n.diagIn(b.from, b.to, path, fmt.Sprintf("{%s} is plain text", clip(b.name, 60)), hint))
+			r.warn(n.locationOf(b.from, b.to), finding.PlaceholderNotReplaced.NewWithRemedy(b.name, fmt.Sprintf("{%s} is plain text", clip(b.name, 60)), hint))
 		}
 	}
 }
@@ -95,7 +96,7 @@ func addLateMatches(c *commandInputs, word string, n *node, path string) {
 	_, err := os.Stat(filepath.Dir(abs))
 	mayGetFiles := len(matches) > 0 || err == nil && filepath.Dir(abs) != c.base
 	if c.report.late.isScheduled && mayGetFiles || len(matches) > maxVariants {
-		c.report.warn(n.diag(path, fmt.Sprintf("tasks run in a copy of the project as it is now, which may lack %s", clip(word, 200)),
+		c.report.warn(n.location(), finding.SnapshotMayAge.NewWithRemedy(word, fmt.Sprintf("tasks run in a copy of the project as it is now, which may lack %s", clip(word, 200)),
 			"for files that come later or are to stay, write `workdir: .` or an absolute path"))
 	}
 	for _, file := range matches[max(0, len(matches)-maxVariants):] {

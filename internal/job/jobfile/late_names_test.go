@@ -25,7 +25,7 @@ func loadLastStep(t *testing.T, keys string, o Options) (step *Loaded, diagnosti
 	}
 	t.Cleanup(l.Close)
 	for _, w := range l.Warnings {
-		diagnostics += w.Message + "; " + w.Hint
+		diagnostics += w.Text + "; " + w.Remedy
 	}
 	return l.Steps[1], diagnostics
 }

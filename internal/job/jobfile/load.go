@@ -24,16 +24,15 @@ import (
 	"github.com/volley-batch/volley/internal/data/table"
 	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/job/bestpoints"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
 // Defaults of Options.
 const (
-	defaultFileBytes     = 64 << 20
-	defaultSnapshotBytes = 256 << 20
-	defaultSnapshotFiles = 10_000
-	defaultArchiveBytes  = 1 << 30
+	defaultFileBytes    = 64 << 20
+	defaultArchiveBytes = 1 << 30
 )
 
 // Load reads the job file at path and everything that it names, and blocks
@@ -192,7 +191,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	if l.report.failed() {
 		return nil, l.report.error()
 	}
-	out := &Loaded{Spec: spec, Size: l.size, Array: spec.Space != nil, Warnings: sortDiagnostics(l.report.warnings), LeftOut: l.leftOut, LocalImage: l.localImage, doc: l.doc}
+	out := &Loaded{Spec: spec, Size: l.size, Array: spec.Space != nil, Warnings: finishWarnings(spec, l.report.warnings), LeftOut: l.leftOut, LocalImage: l.localImage, doc: l.doc}
 	out.Watched, out.NoReuse, out.Schedule = l.watched, forbidsReuse(root), schedule
 	if hasReadsToTrack(spec, withLitter) {
 		out.programs = l.programs
@@ -356,8 +355,7 @@ func (l *loader) deferMap(ctx context.Context, root *node, m *volleyv1.Map) erro
 	}
 	if late != nil && (trial.data != nil || len(late.steps) == 0) { // else a mistake would only show at night
 		for _, d := range trial.report.errors {
-			d.Message = "as things are now: " + d.Message
-			l.report.warn(d)
+			l.report.warn(d.location(), finding.MapWouldFail.NewWithRemedy(d.Path, "as things are now: "+d.Message, d.Hint))
 		}
 	}
 	l.Spec.Reset() // its placeholders are translated only once
@@ -480,8 +478,7 @@ func (l *loader) loadCredentials(ctx context.Context, root *node) {
 		return
 	}
 	if !expires.IsZero() && path != "outputs.to" { // a copy that fails is made up for
-		l.report.warn(n.diag(path, "your credentials expire at "+expires.Local().Format(time.DateTime)+", and tasks after that fail",
-			"submit the job again then, or give the workers credentials of their own"))
+		l.report.warn(n.location(), finding.CredentialsExpire.New(path, "your credentials expire at "+expires.Local().Format(time.DateTime)+", and tasks after that fail", "expires", expires.Format(time.RFC3339)))
 	}
 	l.Spec.Secrets = append(l.Spec.Secrets, &volleyv1.Secret{Name: remote.CredentialsSecret, Value: value})
 }
@@ -536,7 +533,7 @@ func (l *loader) readTable(ctx context.Context, root *node, key string) (*volley
 	data, err := os.ReadFile(abs)
 	var points *volleyv1.Table
 	if err == nil {
-		var warnings []table.Warning
+		var warnings []*volleyv1.Finding
 		points, warnings, err = readPointsFile(ctx, table.Source{Name: name, Data: bytes.NewReader(data), Size: int64(len(data))}, options)
 		warnOfTable(l.report, root, path, warnings)
 	}

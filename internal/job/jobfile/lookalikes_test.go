@@ -44,7 +44,7 @@ func TestLookalikesAreNamed(t *testing.T) {
 		if err == nil {
 			got = ""
 			for _, warning := range file.Warnings {
-				got += fmt.Sprintf(":%d:%d: %s", warning.Line, warning.Column, warning.Message)
+				got += fmt.Sprintf(":%d:%d: %s", warning.Position.Line, warning.Position.Column, warning.Text)
 			}
 		}
 		if !strings.Contains(got, want) || want == "" && got != "" {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/table"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -76,16 +77,32 @@ func warnOfWholeShards(r *report, spec *volleyv1.JobSpec, root *node) {
 	} else if spec.GetCheckpoint() != nil {
 		why, hint = "a checkpoint belongs to a shard", "remove `checkpoint`, and report a row for each finished record"
 	}
-	r.warn(root.get("map").entry("onError").key.diag("map.onError", "a process that fails costs its whole shard, since "+why, hint))
+	r.warn(root.get("map").entry("onError").key.location(), finding.WholeShardFails.NewWithRemedy("", "a process that fails costs its whole shard, since "+why, hint))
+}
+
+// settlingKeys has the key of `map` or `sweep` with which a user has answered a doubt about a table.
+var settlingKeys = map[*finding.Kind]string{
+	finding.DoubtfulHeader:      "header",
+	finding.RowNotData:          "header",
+	finding.ResultsAsSource:     "header",
+	finding.CellMisread:         "delimiter",
+	finding.DoubtfulTableFormat: "format",
+	finding.SheetMisread:        "sheet",
 }
 
 // warnOfTable reports the warnings about the table that the key path names, but for those which its section settles.
-func warnOfTable(r *report, root *node, path string, warnings []table.Warning) {
+// They point at that key, so their place in the table moves into their text.
+func warnOfTable(r *report, root *node, path string, warnings []*volleyv1.Finding) {
 	section, _, _ := strings.Cut(path, ".")
 	for _, w := range warnings {
-		if w.Key == "" || root.get(section).get(w.Key) == nil {
-			r.warn(root.find(path).node.diag(path, (&table.Error{Name: w.Name, Line: w.Line, Msg: w.Msg}).Error(), w.Hint))
+		if key := settlingKeys[finding.KindNamed(w.GetKind())]; key != "" && root.get(section).get(key) != nil {
+			continue
 		}
+		place := w.GetSubject()
+		if line := finding.Value(w, table.LineValue); line != "" {
+			place += ":" + line
+		}
+		r.warn(root.find(path).node.location(), withPrefix(place, w))
 	}
 }
 
@@ -93,16 +110,15 @@ func warnOfTable(r *report, root *node, path string, warnings []table.Warning) {
 func warnOfPartitions(r *report, set *dataset.Set, m *volleyv1.Map, root *node) {
 	if n := root.get("map").get("partitions"); n != nil {
 		if n.b && m.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_LINES && m.GetShard() != nil && !m.GetServe() {
-			r.warn(n.diag("map.partitions", "{records} has only the lines, without the fields of their directories",
+			r.warn(n.location(), finding.PartitionNotPassed.NewWithRemedy("", "{records} has only the lines, without the fields of their directories",
 				"if the program needs them, write `serve: lines`, or remove `shard`"))
 		}
 		return
 	}
 	if dir := set.MissingPartition(); dir != "" {
 		key, _, _ := strings.Cut(dir, "=")
-		r.warn(root.find("map.over").node.diag("map.over",
-			fmt.Sprintf("%s is not a field of the records: it is only in the names of directories, such as %s", clip(key, 60), clip(dir, 100)),
-			"if tasks need it, write `partitions: true`; if not, `partitions: false`"))
+		r.warn(root.find("map.over").node.location(), finding.PartitionNotPassed.New(key,
+			fmt.Sprintf("%s is not a field of the records: it is only in the names of directories, such as %s", clip(key, 60), clip(dir, 100))))
 	}
 }
 

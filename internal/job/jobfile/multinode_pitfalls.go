@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/job/launcher"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -32,7 +33,7 @@ func warnOfRepeatedMPIRun(r *report, spec *volleyv1.JobSpec, root *node) {
 	command, run, _ := sharding.RankCommand(spec, m.GetMainNode())
 	text := run + strings.Join(command, " ")
 	if call := mpirunRE.FindStringIndex(text); call != nil && !ownRankRE.MatchString(text[:call[1]]) {
-		r.warn(at.diag("multiNode.ranksPerNode", fmt.Sprintf("each of a node's %d ranks runs mpirun, so the whole MPI job runs %[1]d times at once", m.GetRanksPerNode()),
+		r.warn(at.location(), finding.LauncherConflict.NewWithRemedy("mpirun", fmt.Sprintf("each of a node's %d ranks runs mpirun, so the whole MPI job runs %[1]d times at once", m.GetRanksPerNode()),
 			"remove ranksPerNode, and ask for a whole node's CPUs and GPUs in `resources`: `mpirun -n` sets the number of processes"))
 	}
 }
@@ -44,7 +45,7 @@ func warnOfLaunchers(r *report, spec *volleyv1.JobSpec, root *node) {
 		return
 	}
 	for _, conflict := range launcher.Review(spec, cmp.Or(spec.GetWorkdir(), sharding.StartDir(spec))).Conflicts {
-		r.warn(at.key.diag("multiNode", conflict.Problem, conflict.Remedy))
+		r.warn(at.key.location(), finding.LauncherConflict.NewWithRemedy("", conflict.Problem, conflict.Remedy))
 	}
 }
 
@@ -53,27 +54,26 @@ func warnOfRendezvousVariables(r *report, spec *volleyv1.JobSpec, root *node) {
 	if spec.GetMultiNode() == nil {
 		return
 	}
-	warn := func(name *node, path string) {
+	warn := func(name *node) {
 		if slices.Contains(rendezvousVariables, name.text) {
-			r.warn(name.diag(path, name.text+" has no effect: Volley sets it for each rank of a multi-node job",
-				"remove it; to force a value, write `export "+name.text+"=…` in `run`"))
+			r.warn(name.location(), finding.RankVariableIgnored.New(name.text, name.text+" has no effect: Volley sets it for each rank of a multi-node job"))
 		}
 	}
-	warnInEnv := func(env *node, path string) {
+	warnInEnv := func(env *node) {
 		if env == nil {
 			return
 		}
 		for _, e := range env.entries {
 			if !strings.Contains(e.val.text, "{") { // a value with placeholders is set after Volley's
-				warn(e.key, keyPath(path, e.key.text))
+				warn(e.key)
 			}
 		}
 	}
-	warnInEnv(root.get("env"), "env")
-	for i, g := range listItems(root.get("multiNode").get("groups")) {
-		warnInEnv(g.get("env"), indexPath("multiNode.groups", i)+".env")
+	warnInEnv(root.get("env"))
+	for _, g := range listItems(root.get("multiNode").get("groups")) {
+		warnInEnv(g.get("env"))
 	}
-	for i, name := range listItems(root.get("passEnv")) {
-		warn(name, indexPath("passEnv", i))
+	for _, name := range listItems(root.get("passEnv")) {
+		warn(name)
 	}
 }

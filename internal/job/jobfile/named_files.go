@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -35,7 +36,8 @@ func hasMediaEnding(name string) bool {
 
 // warnOfNamedFiles gives one warning for the columns of a map's table that seem to name files, unless the job has
 // map.files. A record is known by its cells, so it would count as done after its file has changed.
-func warnOfNamedFiles(ctx context.Context, inputs *inputSet, data *mapData, m *volleyv1.Map, root *node) {
+func warnOfNamedFiles(ctx context.Context, inputs *inputSet, data *mapData, spec *volleyv1.JobSpec, root *node) {
+	m := spec.GetSpace().GetMap()
 	isSettled := root.get("map").get("files") != nil || m.GetGrow() != nil
 	if isSettled || data == nil {
 		return
@@ -43,8 +45,8 @@ func warnOfNamedFiles(ctx context.Context, inputs *inputSet, data *mapData, m *v
 	if m.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_FILES || data.set.HasSamples() {
 		return
 	}
-	search := namedFileSearch{inputs: inputs, set: data.set, fetchesItself: isCrawler(root)}
-	columns, example := search.findColumns(ctx, len(m.GetData().GetCopies()) > 0)
+	search := namedFileSearch{spec: spec, inputs: inputs, set: data.set, fetchesItself: isCrawler(root)}
+	columns, example, isCertain := search.findColumns(ctx, len(m.GetData().GetCopies()) > 0)
 	if len(columns) == 0 {
 		return
 	}
@@ -53,29 +55,36 @@ func warnOfNamedFiles(ctx context.Context, inputs *inputSet, data *mapData, m *v
 	if len(columns) > 1 {
 		subject = fmt.Sprintf("the columns %.60q name", columns)
 	}
-	// The remedy is in the message, since a script shows no hint.
-	inputs.report.warn(root.find("map.over").node.diag("map.over", fmt.Sprintf(
-		"%s files, such as %s, that do not count as the data of their records: with %s, tasks get them and a changed file runs alone; %s ends this warning",
-		subject, clip(example, 200), option.spellColumns(columns...), option.spellColumns()), ""))
+	kind := finding.PossibleFileColumn
+	if isCertain {
+		kind = finding.FileColumnUndeclared
+	}
+	if dataset.KindOfCell(example) == dataset.WebFile {
+		example, _, _ = strings.Cut(example, "?") // the query of a signed URL is a credential
+	}
+	message := fmt.Sprintf("%s files, such as %s, that do not count as the data of their records", subject, clip(example, 200))
+	remedy := fmt.Sprintf("with %s, tasks get them and a changed file runs alone; %s ends this warning", option.spellColumns(columns...), option.spellColumns())
+	inputs.report.warn(root.find("map.over").node.location(), kind.NewWithRemedy(columns[0], message, remedy))
 }
 
 // namedFileSearch looks at the first records of a table.
 type namedFileSearch struct {
+	spec   *volleyv1.JobSpec
 	inputs *inputSet
 	set    *dataset.Set
 	// fetchesItself: the program is a crawler.
 	fetchesItself bool
 }
 
-// findColumns returns those that seem to name files, and a cell of the first.
-func (s namedFileSearch) findColumns(ctx context.Context, isCopied bool) (columns []string, example string) {
+// findColumns returns those that seem to name files, and a cell of the first. isCertain is isUnwatchedFile for any of them.
+func (s namedFileSearch) findColumns(ctx context.Context, isCopied bool) (columns []string, example string, isCertain bool) {
 	r := s.set.NewReader(ctx)
 	defer func() { _ = r.Close() }() // opened for reading
 	if r.HasPieces() {
 		r.SkipBulk() // a page of images may be large
 	}
 	if r.HasPieces() && s.set.IsInS3() && !isCopied {
-		return nil, "" // an unchanged table is not downloaded
+		return nil, "", false // an unchanged table is not downloaded
 	}
 	var cells, bytes int
 	for i := uint64(0); i < s.set.Records() && cells < maxCellsChecked && bytes < maxBytesChecked; i++ {
@@ -96,9 +105,10 @@ func (s namedFileSearch) findColumns(ctx context.Context, isCopied bool) (column
 				example = text
 			}
 			columns = append(columns, column)
+			isCertain = isCertain || s.isUnwatchedFile(i, column, text)
 		}
 	}
-	return columns, example
+	return columns, example, isCertain
 }
 
 func (s namedFileSearch) seemsToNameFile(record uint64, text string) bool {
@@ -113,10 +123,36 @@ func (s namedFileSearch) seemsToNameFile(record uint64, text string) bool {
 		return hasMediaEnding(text) && !s.fetchesItself
 	case record >= maxBareRecords && !strings.ContainsAny(text, "./"):
 		return false
-	case filepath.IsAbs(text):
-		return s.isRecordData(filepath.Clean(text))
 	}
-	return s.isRecordData(filepath.Join(s.inputs.base, text)) || (!s.set.IsInS3() && s.isRecordData(filepath.Join(s.set.FolderOf(record), text)))
+	return slices.ContainsFunc(s.pathsOfCell(record, text), s.isRecordData)
+}
+
+// pathsOfCell returns the files on this machine that a cell may mean.
+func (s namedFileSearch) pathsOfCell(record uint64, text string) []string {
+	switch {
+	case filepath.IsAbs(text):
+		return []string{filepath.Clean(text)}
+	case s.set.IsInS3():
+		return []string{filepath.Join(s.inputs.base, text)}
+	}
+	return []string{filepath.Join(s.inputs.base, text), filepath.Join(s.set.FolderOf(record), text)}
+}
+
+// isUnwatchedFile reports whether a cell names a file on this machine that is neither an input nor written by the job.
+func (s namedFileSearch) isUnwatchedFile(record uint64, column, text string) bool {
+	if !strings.ContainsAny(text, "./") {
+		return false // a bare word may be the name of a file by chance
+	}
+	if s.set.Records() <= maxVariants && IsPassedToProgram(s.spec, specScope(s.spec).aliasOf(column)) {
+		return false // the search for inputs has seen what the command does with each cell
+	}
+	return slices.ContainsFunc(s.pathsOfCell(record, text), func(file string) bool {
+		return s.isRecordData(file) && !s.isInput(file) && !s.inputs.outputs.looksLikeOutput(file)
+	})
+}
+
+func (s namedFileSearch) isInput(file string) bool {
+	return s.inputs.items[file] != nil || s.inputs.inWatchedDirectory(file)
 }
 
 // isRecordData is false for an input that may well count for the whole job, such as a script or its settings.
@@ -124,6 +160,5 @@ func (s namedFileSearch) isRecordData(file string) bool {
 	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
 		return false
 	}
-	isInput := s.inputs.items[file] != nil || s.inputs.inWatchedDirectory(file)
-	return !isInput || hasMediaEnding(file)
+	return !s.isInput(file) || hasMediaEnding(file)
 }

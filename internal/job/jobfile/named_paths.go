@@ -323,7 +323,7 @@ func (pn *pathNamer) addName(name project.Name, why string, mayBeRelative bool, 
 	abs := filepath.Clean(text)
 	switch {
 	case !isAbsolute && dirContains(abs, pn.base), abs == pn.dir, abs == pn.base, provenance.IsGlob(strings.SplitN(abs, "/", 3)[1]):
-	case !dirContains(pn.dir, abs) && (project.IsSystemPath(abs) || isAbsolute && pn.container != nil && !pn.isUsersOwn(fixedPartOf(abs))):
+	case !dirContains(pn.dir, abs) && (project.IsSystemPath(abs) || isAbsolute && pn.container != nil && !pn.isUsersOwn(provenance.FixedPartOf(abs))):
 	default:
 		named := namedPath{why: why, written: name.Written, expected: mayBeRelative && (isAbsolute || name.Written)}
 		if task != nil {
@@ -331,18 +331,6 @@ func (pn *pathNamer) addName(name project.Name, why string, mayBeRelative bool, 
 		}
 		pn.addPath(abs, named)
 	}
-}
-
-// fixedPartOf returns a path that exists as it is, and else its folder, above any wildcard: it may be a glob, the
-// prefix of an index's files, or a file that an earlier step will write.
-func fixedPartOf(abs string) string {
-	if _, err := os.Lstat(abs); err == nil {
-		return abs
-	}
-	if provenance.IsGlob(filepath.Dir(abs)) {
-		return fixedPartOf(filepath.Dir(abs))
-	}
-	return filepath.Dir(abs)
 }
 
 // expandVariables replaces ~ and variables in a path by their values, and what is unknown by `*`.

@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 type kind uint8
@@ -132,8 +134,16 @@ func clip(s string, n int) string {
 	return string([]rune(s)[:n]) + "…"
 }
 
-// diag points at the node itself.
 func (n *node) diag(path, msg, hint string) Diagnostic {
+	return newDiagnostic(n.location(), path, msg, hint)
+}
+
+func (n *node) diagIn(from, to int, path, msg, hint string) Diagnostic {
+	return newDiagnostic(n.locationOf(from, to), path, msg, hint)
+}
+
+// location points at the node itself.
+func (n *node) location() *volleyv1.FilePosition {
 	length := 1
 	switch {
 	case !n.isScalar() || n.style == styleBlock:
@@ -146,14 +156,14 @@ func (n *node) diag(path, msg, hint string) Diagnostic {
 			length = end - n.col + 1
 		}
 	}
-	return n.src.diag(n.line, n.col, length, path, msg, hint)
+	return n.src.location(n.line, n.col, length)
 }
 
-// diagIn points at the characters [from, to) (byte offsets) of the text of a
+// locationOf points at the characters [from, to) (byte offsets) of the text of a
 // scalar, wherever escapes and line folds have put them.
-func (n *node) diagIn(from, to int, path, msg, hint string) Diagnostic {
+func (n *node) locationOf(from, to int) *volleyv1.FilePosition {
 	if !n.isScalar() || from < 0 || from > len(n.text) {
-		return n.diag(path, msg, hint)
+		return n.location()
 	}
 	to = min(max(to, from), len(n.text))
 	line, col := n.position(utf8.RuneCountInString(n.text[:from]))
@@ -161,7 +171,7 @@ func (n *node) diagIn(from, to int, path, msg, hint string) Diagnostic {
 	if l, c := n.position(utf8.RuneCountInString(n.text[:to])); l == line {
 		length = c - col
 	}
-	return n.src.diag(line, col, length, path, msg, hint)
+	return n.src.location(line, col, length)
 }
 
 // position returns the line and column of character i of a scalar's text, by

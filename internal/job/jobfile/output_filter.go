@@ -5,7 +5,6 @@ package jobfile
 import (
 	"cmp"
 	"context"
-	"path/filepath"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/data/dataset"
@@ -48,26 +47,6 @@ func newOutputFilter(ctx context.Context, r *report, spec *volleyv1.JobSpec, roo
 	return f
 }
 
-// outputGlobs returns outputFilter.globs.
-func outputGlobs(spec *volleyv1.JobSpec, base string, late *lateNames) (globs []string) {
-	templates, _ := outputpaths.Parse(spec) // outputpaths.Claim reports the error
-	if templates == nil {
-		return nil
-	}
-	paths := templates.Globs()
-	for _, name := range paths.Names {
-		for _, glob := range []string{filepath.Join(base, name.Path), paths.Destination(name.Path)} {
-			glob = late.replaceAll(glob, "*")
-			// One that begins with a wildcard, such as *.json, may well match files that tasks read.
-			fixed := glob[:strings.IndexAny(glob+"*", "*?[")]
-			if filepath.IsAbs(glob) && !strings.HasPrefix(base+"/", fixed) && !strings.HasPrefix(spec.GetSubmitDir()+"/", fixed) {
-				globs = append(globs, glob)
-			}
-		}
-	}
-	return globs
-}
-
 // isOutput reports whether a task or record writes exactly this file, or gets it from another job.
 func (f outputFilter) isOutput(abs string) bool {
 	return provenance.Ignores(f.fromJobs, abs) || f.claims != nil && (f.claims.Has(abs) || f.claims.Has(strings.TrimPrefix(abs, f.base+"/")))
@@ -76,4 +55,9 @@ func (f outputFilter) isOutput(abs string) bool {
 // looksLikeOutput is for files that nothing names, and that are only found in a folder.
 func (f outputFilter) looksLikeOutput(abs string) bool {
 	return f.isOutput(abs) || provenance.Ignores(f.globs, abs)
+}
+
+// outputGlobs returns outputFilter.globs.
+func outputGlobs(spec *volleyv1.JobSpec, base string, late *lateNames) []string {
+	return outputpaths.ProjectGlobs(spec, base, func(glob string) string { return late.replaceAll(glob, "*") })
 }

@@ -186,7 +186,7 @@ func firstDiagnostic(l *Loaded, err error) string {
 	if len(l.Warnings) == 0 {
 		return ""
 	}
-	return l.Warnings[0].Format(false)
+	return asDiagnostic(l.Warnings[0]).Format(false)
 }
 
 func TestDependsOnTakesNames(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/definition"
 	"github.com/volley-batch/volley/internal/job/tags"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -50,7 +51,11 @@ func readTags(d *decoder, n *node, path string, s jobSpec) {
 
 // flagError is an error in the value of a flag.
 func flagError(flag, value, message, hint string) *Error {
-	return &Error{[]Diagnostic{newSource(flag, value).diag(1, 1, utf8.RuneCountInString(value), "", message, hint)}}
+	return &Error{[]Diagnostic{newDiagnostic(flagLocation(flag, value), "", message, hint)}}
+}
+
+func flagLocation(flag, value string) *volleyv1.FilePosition {
+	return newSource(flag, value).location(1, 1, utf8.RuneCountInString(value))
 }
 
 // parseAssignments reads the KEY=VALUE of a repeated flag. The last value of a key counts.
@@ -93,7 +98,8 @@ func bindParameters(f *File, o Options) error {
 	spec, root := f.Spec, f.doc.root
 	if root.entry("parameters") == nil && len(given) == 0 {
 		if used := definition.Used(spec, nil); len(used) > 0 && !o.singleCommand && !o.Register {
-			f.doc.report.warn(Diagnostic{File: f.Name, Message: fmt.Sprintf("Ref::%s is passed on literally", used[0]), Hint: "if it is a parameter, add --param " + used[0] + "=VALUE"})
+			f.doc.report.warn(&volleyv1.FilePosition{File: f.Name}, finding.PlaceholderNotReplaced.NewWithRemedy(used[0],
+				fmt.Sprintf("Ref::%s is passed on literally", used[0]), "if it is a parameter, add --param "+used[0]+"=VALUE"))
 		}
 		return nil
 	}

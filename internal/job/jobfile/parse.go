@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -66,8 +67,8 @@ func parse(name string, src []byte, o Options) (*File, error) {
 	if others, failed := errors.AsType[*Error](err); failed { // it comes first, as their likely cause
 		return nil, &Error{append([]Diagnostic{*lookalike}, others.Diagnostics...)}
 	}
-	file.doc.report.warn(*lookalike)
-	file.Warnings = sortDiagnostics(file.doc.report.warnings)
+	file.doc.report.warn(lookalike.location(), finding.LookalikeCharacter.NewWithRemedy("", lookalike.Message, lookalike.Hint))
+	file.Warnings = sortWarnings(file.doc.report.warnings)
 	return file, nil
 }
 
@@ -105,7 +106,7 @@ func decodeStored(name string, root *node, late *lateNames) (*File, error) {
 	if d.failed() {
 		return nil, d.error()
 	}
-	return &File{Name: name, Spec: spec, Warnings: sortDiagnostics(d.warnings), doc: doc}, nil
+	return &File{Name: name, Spec: spec, Warnings: sortWarnings(d.warnings), doc: doc}, nil
 }
 
 // checkSpace checks the job's index space and its placeholders. It returns the

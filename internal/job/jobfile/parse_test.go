@@ -208,7 +208,7 @@ func TestMistakenVariables(t *testing.T) {
 			continue
 		}
 		switch {
-		case c.want == "" && len(f.Warnings) > 0, c.want != "" && (len(f.Warnings) != 1 || !strings.Contains(f.Warnings[0].Hint, c.want)):
+		case c.want == "" && len(f.Warnings) > 0, c.want != "" && (len(f.Warnings) != 1 || !strings.Contains(f.Warnings[0].Remedy, c.want)):
 			t.Errorf("%s: warnings %+v, want %q", c.text, f.Warnings, c.want)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"mvdan.cc/sh/v3/syntax"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -37,8 +38,6 @@ func warnOfPitfalls(r *report, spec *volleyv1.JobSpec, size uint64, root *node, 
 	}
 }
 
-const bashHint = "write `#!/bin/bash` as the first line of `run`"
-
 // warnOfBashisms warns of `source` and `[[` in a script for /bin/sh, which
 // continues after either fails.
 func warnOfBashisms(r *report, run *node) {
@@ -61,7 +60,7 @@ func warnOfBashisms(r *report, run *node) {
 		}
 		if word != "" {
 			from := int(n.Pos().Offset())
-			r.warn(run.diagIn(from, from+len(word), "run", fmt.Sprintf("`%s` needs bash, but /bin/sh runs this", word), bashHint))
+			r.warn(run.locationOf(from, from+len(word)), finding.ScriptNeedsBash.New(word, fmt.Sprintf("`%s` needs bash, but /bin/sh runs this", word)))
 			return
 		}
 	}
@@ -83,8 +82,7 @@ func warnOfLineEnds(r *report, command string, inputs []*inputItem) {
 		}
 		line, _, _ := bytes.Cut(readPrefix(it.abs, 1<<10), []byte("\n"))
 		if bytes.HasSuffix(line, []byte("\r")) && (shell || shellShebangRE.Match(line)) {
-			r.warn(it.at.diag(it.path, it.name+" has Windows line ends (CRLF), which a shell reads as part of names",
-				`convert it with dos2unix, or sed -i 's/\r$//' `+sharding.ShellQuote(it.name)))
+			r.warn(it.at.location(), finding.WindowsLineEnds.New(it.name, it.name+" has Windows line ends (CRLF), which a shell reads as part of names", "quoted_path", sharding.ShellQuote(it.name)))
 		}
 	}
 }
@@ -114,8 +112,7 @@ func warnOfSharedResults(r *report, spec *volleyv1.JobSpec, workdir *node, comma
 		reports = reports || bytes.Contains(content, []byte("results.json")) && resultsFileRE.Match(content)
 	}
 	if reports {
-		r.warn(workdir.diag("workdir", "results.json is not read in a workdir that tasks share",
-			"each task has a file of its own for that: write to $"+ownFile))
+		r.warn(workdir.location(), finding.ResultsFileShared.New("", "results.json is not read in a workdir that tasks share"))
 	}
 }
 

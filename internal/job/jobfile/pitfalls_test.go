@@ -5,6 +5,8 @@ package jobfile
 import (
 	"strings"
 	"testing"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 func TestWarnOfBashisms(t *testing.T) {
@@ -52,9 +54,9 @@ func TestWarnOfPitfalls(t *testing.T) {
 }
 
 // wantWarning checks for one warning with the text, or for none if that is empty.
-func wantWarning(t *testing.T, job string, got []Diagnostic, want string) {
+func wantWarning(t *testing.T, job string, got []*volleyv1.Finding, want string) {
 	t.Helper()
-	if want == "" && len(got) > 0 || want != "" && (len(got) != 1 || !strings.Contains(got[0].Message, want)) {
+	if want == "" && len(got) > 0 || want != "" && (len(got) != 1 || !strings.Contains(got[0].Text, want)) {
 		t.Errorf("%q\ngot  %v\nwant %q", job, got, want)
 	}
 }

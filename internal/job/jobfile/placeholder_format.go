@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -68,7 +69,7 @@ func parseFormatted(sc scope, text string, b braced) formatted {
 func (f formatted) isPlaceholder() bool { return f.alias != "" && f.isValid && f.whyText == "" }
 
 // warnOfPlainBraces warns of braces that stay text although they look like a placeholder with a format.
-func warnOfPlainBraces(r *report, sc scope, n *node, path string) {
+func warnOfPlainBraces(r *report, sc scope, n *node) {
 	for _, b := range bracedTexts(n.text) {
 		if _, isColumn := sc.columns.aliasOf(b.name); isColumn || !b.isValue() || sc.isLate(b.name) {
 			continue
@@ -89,7 +90,7 @@ func warnOfPlainBraces(r *report, sc scope, n *node, path string) {
 			hint = fmt.Sprintf("tasks have no placeholder {%s}", clip(f.written, 60))
 		}
 		if hint != "" {
-			r.warn(n.diagIn(b.from, b.to, path, fmt.Sprintf("{%s} is plain text", clip(b.name, 60)), hint))
+			r.warn(n.locationOf(b.from, b.to), finding.PlaceholderNotReplaced.NewWithRemedy(b.name, fmt.Sprintf("{%s} is plain text", clip(b.name, 60)), hint))
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/job/project"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -60,7 +61,7 @@ func (pi *programInputs) addAll(ctx context.Context, root *node) error {
 			return err
 		}
 	}
-	warnOfNamedFiles(ctx, pi.inputs, pi.data, pi.spec.GetSpace().GetMap(), root)
+	warnOfNamedFiles(ctx, pi.inputs, pi.data, pi.spec, root)
 	return addRecordFiles(ctx, pi, root)
 }
 
@@ -431,8 +432,7 @@ func (pi *programInputs) addFound(ctx context.Context, log *project.AccessLog, a
 			pi.addOutsideFile(found, n, path)
 		case found.Outside && !pi.inPlace:
 			if !lacking { // one warning is enough
-				pi.report.warn(n.diag(path, fmt.Sprintf("%s, %s, is outside the job file's directory: tasks do not have it", pi.rel(found.Path), found.Why),
-					"name it in `inputs`"))
+				pi.report.warn(n.location(), finding.FileLeftOut.New(pi.rel(found.Path), fmt.Sprintf("%s, %s, is outside the job file's directory: tasks do not have it", pi.rel(found.Path), found.Why)))
 			}
 			lacking = true
 		case found.Empty:
@@ -472,7 +472,7 @@ func (pi *programInputs) addFound(ctx context.Context, log *project.AccessLog, a
 		}
 	}
 	pi.inputs.why, pi.inputs.opened = "", false
-	pi.watcher.watchDoubtful(ctx, append(log.Unwatched(), unwatched...), n, path)
+	pi.watcher.watchDoubtful(ctx, append(log.Unwatched(), unwatched...), n)
 	return ctx.Err()
 }
 
@@ -541,10 +541,10 @@ func (pi *programInputs) addFoundDirectory(ctx context.Context, dir string, n *n
 		ok = ok && (!dirContains(dir, abs) || !it.isDeclared())
 	}
 	if !ok {
-		pi.report.warn(n.diag(path, what+", too much to copy: only the files named in `inputs` are included", tooLargeHint))
+		pi.report.warn(n.location(), finding.FileLeftOut.NewWithRemedy(pi.rel(dir), what+", too much to copy: only the files named in `inputs` are included", tooLargeHint))
 		return nil
 	}
-	pi.inputs.warnOfSharedFolder(n, path, what+", too much to copy")
+	pi.inputs.warnOfSharedFolder(n, name, what+", too much to copy")
 	pi.inputs.items[dir] = &inputItem{abs: dir, name: name, at: n, path: path, why: pi.inputs.currentReason(), kind: externalDirectory}
 	return nil
 }
@@ -627,7 +627,7 @@ func (pi *programInputs) linkPrivate(abs string, n *node, path string) {
 	}
 	name, _ := pi.inputName(abs)
 	if pi.o.Remote && !pi.inPlace {
-		pi.report.warn(n.diag(path, fmt.Sprintf("%s, %s, is not sent to the nodes, since inputs are stored unencrypted", name, pi.inputs.currentReason()),
+		pi.report.warn(n.location(), finding.FileLeftOut.NewWithRemedy(name, fmt.Sprintf("%s, %s, is not sent to the nodes, since inputs are stored unencrypted", name, pi.inputs.currentReason()),
 			fmt.Sprintf("name its variables in `secrets`, or write `inputs: [%s]`", name)))
 		return
 	}

@@ -380,7 +380,7 @@ func TestLargeDirectory(t *testing.T) {
 		if diff := cmp.Diff(strings.Fields(want), names(l)); diff != "" {
 			t.Errorf("%s (-want +got)\n%s", job, diff)
 		}
-		if len(l.Warnings) != 1 || !strings.Contains(l.Warnings[0].Message, "too much to copy") {
+		if len(l.Warnings) != 1 || !strings.Contains(l.Warnings[0].Text, "too much to copy") {
 			t.Errorf("%s: warnings %v", job, l.Warnings)
 		}
 	}

@@ -296,10 +296,6 @@ func (pd *projectDir) copiedBytes(it *inputItem) int64 {
 	return it.size
 }
 
-// skippedDirs are never inputs: they change whenever the job runs, or hold
-// every version of it.
-var skippedDirs = []string{".git", ".volley", "__pycache__"}
-
 // maxMeasured bounds the files counted in a directory that is too large to
 // copy.
 const maxMeasured = 200_000
@@ -321,7 +317,7 @@ func (pd *projectDir) measureDir(ctx context.Context, top string) (dirSize, erro
 			return nil // reported by the walk that adds the directory
 		case filepath.Clean(p) == top:
 			return nil
-		case slices.Contains(skippedDirs, e.Name()), pd.isImage(p), pd.isIgnored(p, e.IsDir(), pd.isTop(top)):
+		case slices.Contains(project.SkippedDirs, e.Name()), pd.isImage(p), pd.isIgnored(p, e.IsDir(), pd.isTop(top)):
 			if e.IsDir() {
 				return fs.SkipDir
 			}

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/volley-batch/volley/internal/job/project"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -135,7 +136,7 @@ func (lf layoutFinder) addOutputLinks(log *project.AccessLog, all []project.Foun
 	for _, found := range all {
 		name, it := lf.rel(found.Path), lf.inputs.items[found.Path]
 		warn := func(message, hint string) {
-			lf.report.warn(n.diag(path, name+" is a link out of the project: "+message, hint))
+			lf.report.warn(n.location(), finding.LinkOutOfProject.NewWithRemedy(name, name+" is a link out of the project: "+message, hint))
 		}
 		declare := fmt.Sprintf("write `inputs: [%s]`", flowWord(relOrAbs(lf.jobDir(), found.Path)))
 		switch {

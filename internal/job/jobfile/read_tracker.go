@@ -126,7 +126,7 @@ func (t *readTracker) observeUsedPaths() (states []*volleyv1.PathState) {
 	var folders reads.EntryStamper
 	for _, name := range t.options.UsedInPlace {
 		abs := provenance.AbsolutePath(spec, name)
-		if hasParentIn(covered, name) || provenance.Ignores(globs, name) || t.recordFiles.covers(abs) || t.neverCounts(abs) {
+		if provenance.HasParentIn(covered, name) || provenance.Ignores(globs, name) || t.recordFiles.covers(abs) || t.neverCounts(abs) {
 			continue
 		}
 		state := &volleyv1.PathState{Path: name, Stamp: reads.NoFile}
@@ -156,27 +156,12 @@ func (t *readTracker) observeUsedPaths() (states []*volleyv1.PathState) {
 	return states
 }
 
-// hasParentIn reports whether a path, or a folder above it, is in the set.
-func hasParentIn(set map[string]bool, name string) bool {
-	for !set[name] && name != filepath.Dir(name) {
-		name = filepath.Dir(name)
-	}
-	return set[name]
-}
-
 // neverCounts reports whether a path that tasks have used is covered in another way, or changes for other reasons.
 func (t *readTracker) neverCounts(abs string) bool {
 	holdsProject := dirContains(abs, t.dir) || dirContains(abs, t.base)
 	if holdsProject || t.watcher.isCovered(abs, false) || t.isVolleyState(abs) {
 		return true
 	}
-	isOfMachine := !t.contains(abs) && IsMachinePath(abs)
+	isOfMachine := !t.contains(abs) && project.IsMachinePath(abs)
 	return t.inputs.inWatchedDirectory(abs) || isOfMachine || environment.Containing("/", abs) != ""
-}
-
-// IsMachinePath reports whether a path outside the project belongs to the system, to a cache or to credentials that are renewed.
-func IsMachinePath(abs string) bool {
-	return project.IsSystemPath(abs) || strings.Contains(abs, "/lib/python") || slices.ContainsFunc(strings.Split(abs, "/"), func(element string) bool {
-		return slices.Contains(credentialFolders, element) || slices.Contains([]string{".cache", "Caches", ".triton"}, element) || strings.HasPrefix(element, "torchinductor_")
-	})
 }

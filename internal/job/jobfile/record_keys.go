@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -62,7 +63,7 @@ func warnOfAmbiguity(r *report, root *node, a *dataset.Ambiguity, isPython bool)
 	if a.Values != "" {
 		msg += ", which have " + a.Values
 	}
-	hint := "add `indexColumn: row` to `map`, for the position of each record"
+	hint := finding.RowsNotJoinable.Remedy
 	switch {
 	case isPython && a.Remedy != nil:
 		names := slices.Concat(a.Kept, a.Remedy)
@@ -75,5 +76,5 @@ func warnOfAmbiguity(r *report, root *node, a *dataset.Ambiguity, isPython bool)
 	case a.Remedy != nil:
 		hint = fmt.Sprintf("add %s to `columns`, or %s", strings.Join(a.Remedy, " and "), hint)
 	}
-	r.warn(root.find("map.over").node.diag("map.over", msg, hint))
+	r.warn(root.find("map.over").node.location(), finding.RowsNotJoinable.NewWithRemedy("", msg, hint))
 }

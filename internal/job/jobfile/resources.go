@@ -7,6 +7,7 @@ import (
 	"math"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -191,8 +192,7 @@ func readGPUMapping(d *decoder, n *node, path string, r *volleyv1.Resources) {
 	exclude("mig", "memory", "the profile determines the memory")
 	// MIG User Guide, R590, "CUDA Device Enumeration".
 	if g.MigProfile != "" && r.Gpu > 1 {
-		d.warn(n.get("count").diag(path+".count", "with a driver before R570, a CUDA process uses only one MIG instance",
-			"ask for a larger profile, or start a process for each UUID in CUDA_VISIBLE_DEVICES"))
+		d.warn(n.get("count").location(), finding.SeveralMIGInstances.New(g.MigProfile, "with a driver before R570, a CUDA process uses only one MIG instance"))
 	}
 	if !g.Auto {
 		return

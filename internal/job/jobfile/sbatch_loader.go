@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/job/sbatch"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/internal/text/secretvar"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -25,8 +26,6 @@ type SlurmPool struct {
 	// IsElsewhere says that this machine is not its login node, so it has no use for this folder and shell.
 	IsElsewhere bool
 }
-
-const withoutSbatchHint = "with `sbatch: false`, or --set sbatch=false, the script runs as it does outside of Slurm"
 
 var shebangOptionRE = lazyregexp.New(`^#![ \t]*\S*/(\w*sh)[ \t]+(-\S+)[ \t]*\r?\n`)
 
@@ -66,16 +65,16 @@ func newSbatchLoader(ctx context.Context, l *loader) *sbatchLoader {
 		return nil
 	}
 	if s.script == "" && key == nil {
-		s.warn("srun will wait for an allocation of its own", "with `sbatch: true`, or --set sbatch=true, it runs in that of the task")
+		s.warn(finding.SrunWithoutAllocation.New("", "srun will wait for an allocation of its own"))
 		return nil
 	}
 	if key == nil && l.o.IsClusterOld != nil && l.o.IsClusterOld(ctx) {
-		s.warn("a coordinator or all workers run an older volley: until their upgrade, the script runs as it does outside of Slurm", "")
+		s.warn(finding.OlderCluster.New("sbatch", "a coordinator or all workers run an older volley: until their upgrade, the script runs as it does outside of Slurm"))
 		return nil
 	}
 	var err error
 	if s.directives, err = sbatch.ParseDirectives(s.script); err != nil {
-		s.warn("the #SBATCH lines are ignored: "+err.Error(), "")
+		s.warn(finding.SbatchOptionIgnored.NewWithRemedy("", "the #SBATCH lines are ignored: "+err.Error(), ""))
 	}
 	texts := []string{command, s.script}
 	for _, word := range slices.Compact(slices.Sorted(slices.Values(shellWords(command + "\n" + s.script)))) {
@@ -95,8 +94,8 @@ func pathFrom(dir, path string) string {
 	return filepath.Join(dir, path)
 }
 
-func (s *sbatchLoader) warn(message, hint string) {
-	s.report.warn(programDiagnostic(s.doc.root, message, hint))
+func (s *sbatchLoader) warn(f *volleyv1.Finding) {
+	s.report.warn(programLocation(s.doc.root), f)
 }
 
 // implyWorkdir starts tasks where sbatch would, unless the job makes use of a directory for each task.
@@ -157,7 +156,7 @@ func (s *sbatchLoader) addSubmitterEnv(ctx context.Context, inputs []*inputItem)
 	}
 	packed, err := sbatch.PackSubmitterEnv(ctx, environ, s.directives["--export"])
 	if err != nil {
-		s.report.errors = append(s.report.errors, programDiagnostic(s.doc.root, err.Error(), withoutSbatchHint))
+		s.report.errors = append(s.report.errors, newDiagnostic(programLocation(s.doc.root), "sbatch", err.Error(), finding.SbatchImplied.Remedy))
 		return
 	}
 	texts := append(readProgramTexts(cachedFiles{s.o.Cache}, spec, inputs), programText{"the script", withoutCommentLines(s.script), true})
@@ -185,15 +184,15 @@ func (s *sbatchLoader) tellPlan(plan sbatch.Plan) {
 		if len(plan.PoolOptions) > 0 {
 			message += ", with " + strings.Join(plan.PoolOptions, " ")
 		}
-		s.warn(message, withoutSbatchHint)
+		s.warn(finding.SbatchImplied.New("", message))
 	}
 	if dir := s.directives["--chdir"]; dir != "" && pathFrom(s.dir, dir) != s.Spec.GetWorkdir() {
 		plan.Ignored = append(plan.Ignored, "--chdir")
 	}
 	if len(plan.Ignored) > 0 {
-		s.warn("these #SBATCH options have no effect: "+strings.Join(plan.Ignored, ", "), "docs/slurm.md says what takes their place")
+		s.warn(finding.SbatchOptionIgnored.New(plan.Ignored[0], "these #SBATCH options have no effect: "+strings.Join(plan.Ignored, ", ")))
 	}
 	if plan.SharesJobID {
-		s.warn("tasks in one allocation have the same SLURM_JOB_ID", "name files after VOLLEY_JOB_ID and VOLLEY_INDEX instead")
+		s.warn(finding.SlurmJobIDShared.New("", "tasks in one allocation have the same SLURM_JOB_ID"))
 	}
 }

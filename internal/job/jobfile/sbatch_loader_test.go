@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 )
 
 func TestScriptOnSlurm(t *testing.T) {
@@ -48,7 +50,7 @@ func TestScriptOnSlurm(t *testing.T) {
 			names = append(names, strings.TrimPrefix(v.GetName(), "SUBMITTED_"))
 		}
 		got := fmt.Sprintf("%s %s %d %s", l.Spec.GetWorkdir(), l.Spec.GetSbatch().GetShellOption(), len(l.Spec.GetSecrets()), names)
-		if warnings := strings.ReplaceAll(fmt.Sprint(l.Warnings), dir, "DIR"); strings.ReplaceAll(got, dir, "DIR") != tt.want || !strings.Contains(warnings, tt.warning) {
+		if warnings := strings.ReplaceAll(findingtest.Lines(l.Warnings...), dir, "DIR"); strings.ReplaceAll(got, dir, "DIR") != tt.want || !strings.Contains(warnings, tt.warning) {
 			t.Errorf("%q, %q: %q with %s, want %q with %q", tt.job, tt.line, got, warnings, tt.want, tt.warning)
 		}
 	}
@@ -73,7 +75,7 @@ func TestWarningOfUnusedArray(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if strings.Count(fmt.Sprint(l.Warnings), "has --array") != want {
+		if strings.Count(findingtest.Lines(l.Warnings...), "has --array") != want {
 			t.Errorf("%q: warnings %v, want %d about the array", keys, l.Warnings, want)
 		}
 	}

@@ -214,14 +214,15 @@ func loadHolidayFiles(r *report, n *node, dir string, c *calendar.Calendar) (lis
 		if !filepath.IsAbs(file) {
 			file = filepath.Join(dir, file)
 		}
-		list, warning, err := holidayfile.Read(file, c.Location())
+		list, warnings, err := holidayfile.Read(file, c.Location())
 		switch {
 		case strings.Contains(item.text, "://"):
 			r.errorf(item, path, "download it, and name the file", "%s is a URL", label)
 		case err != nil:
 			r.errorf(item, path, "", "%s: %s", label, errorReason(err))
-		case warning != "":
-			r.warn(item.diag(path, label+": "+warning, ""))
+		}
+		for _, warning := range warnings {
+			r.warn(item.location(), withPrefix(label, warning))
 		}
 		lists = append(lists, list)
 	}
@@ -229,7 +230,7 @@ func loadHolidayFiles(r *report, n *node, dir string, c *calendar.Calendar) (lis
 }
 
 // LoadTimetable reads only the key `schedule` of a job file, and its holiday files. The error is an *Error.
-func LoadTimetable(path string) (timetable *volleyv1.Timetable, warnings []Diagnostic, err error) {
+func LoadTimetable(path string) (timetable *volleyv1.Timetable, warnings []*volleyv1.Finding, err error) {
 	src, err := readJobFile(path)
 	if err != nil {
 		return nil, nil, err

@@ -23,7 +23,7 @@ func TestFilesWithSecrets(t *testing.T) {
 		t.Errorf("by its whole path: inputs %v, warnings %v", l.Inputs, l.Warnings)
 	}
 	l = loadIn(t, dir, "run: cat token\nsecrets: [TOKEN]", o)
-	if len(l.Inputs) != 1 || len(l.Warnings) != 1 || !strings.Contains(l.Warnings[0].Message, "TOKEN") {
+	if len(l.Inputs) != 1 || len(l.Warnings) != 1 || !strings.Contains(l.Warnings[0].Text, "TOKEN") {
 		t.Errorf("by its name: inputs %v, warnings %v", l.Inputs, l.Warnings)
 	}
 }

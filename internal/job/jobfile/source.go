@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"unicode/utf8"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // source is a text that nodes point into: the job file, or one override of
@@ -47,15 +49,17 @@ func (s *source) runes(n int) []rune {
 
 // diag makes a diagnostic for length characters from line:col on.
 func (s *source) diag(line, col, length int, path, msg, hint string) Diagnostic {
+	return newDiagnostic(s.location(line, col, length), path, msg, hint)
+}
+
+// location marks length characters from line:col on, as far as the text has them.
+func (s *source) location(line, col, length int) *volleyv1.FilePosition {
 	line = min(max(line, 1), max(len(s.lines), 1))
 	text := s.line(line)
 	n := len(s.runes(line))
 	col = min(max(col, 1), n+1)
 	length = max(min(length, n-col+1), 1)
-	return Diagnostic{
-		File: s.name, Line: line, Column: col, Length: length,
-		Path: path, Message: msg, Hint: hint, Source: text,
-	}
+	return &volleyv1.FilePosition{File: s.name, Line: uint32(line), Column: uint32(col), Length: uint32(length), Source: text}
 }
 
 // normalise removes a byte order mark and converts line endings to \n. It

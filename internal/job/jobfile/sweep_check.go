@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/job/tpe"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -62,7 +63,7 @@ func checkSweep(r *report, spec *volleyv1.JobSpec, root *node, sw *volleyv1.Swee
 	}
 	size := uint64(len(rows.GetCells()) / len(rows.GetColumns()))
 	if n := root.get("sweep").get("points"); all && n != nil {
-		r.warn(n.diag("sweep.points", fmt.Sprintf("there are only %d distinct points, and each runs once", size), "ask for fewer, or write `sampler: grid` without `points`, to run them all"))
+		r.warn(n.location(), finding.FewerDistinctPoints.New("", fmt.Sprintf("there are only %d distinct points, and each runs once", size)))
 	}
 	proto.Reset(sw)
 	sw.Sampler, sw.Table = volleyv1.Sampler_SAMPLER_LIST, rows
@@ -71,7 +72,7 @@ func checkSweep(r *report, spec *volleyv1.JobSpec, root *node, sw *volleyv1.Swee
 
 func warnOfIdleCondition(r *report, root *node, w *sharding.Error) {
 	at := root.find(w.Path)
-	r.warn(at.diagIn(w.Offset, w.Offset+1, w.Path, w.Path+": "+w.Msg, ""))
+	r.warn(at.locationOf(w.Offset, w.Offset+1), finding.DoubtfulCondition.New(w.Path, w.Path+": "+w.Msg))
 }
 
 // addShardingError converts an error of package sharding, which names a key, to
@@ -134,7 +135,7 @@ func warnOfCaseClashes(r *report, root *node, params []string) {
 			if at.key != nil {
 				n = at.key
 			}
-			r.warn(n.diag(path, fmt.Sprintf("parameters %q and %q differ only in case: both are VOLLEY_PARAM_%s", first, p, up), "rename one of them, or read VOLLEY_PARAMS"))
+			r.warn(n.location(), finding.ParametersCoupled.NewWithRemedy(p, fmt.Sprintf("parameters %q and %q differ only in case: both are VOLLEY_PARAM_%s", first, p, up), "rename one of them, or read VOLLEY_PARAMS"))
 			continue
 		}
 		seen[up] = p

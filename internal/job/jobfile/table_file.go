@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/data/table"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -42,7 +43,7 @@ type tableFile struct {
 	// lastRow is the last row, from 1, that has the column.
 	lastRow [sharding.MaxParams]int
 	// warnings has at most one, for the first cell that a program may misread.
-	warnings []table.Warning
+	warnings []*volleyv1.Finding
 }
 
 type columnCell struct {
@@ -53,8 +54,8 @@ type columnCell struct {
 
 // readPointsFile returns the rows of a file, which may be none. An error is a
 // *table.Error or that of ctx.
-func readPointsFile(ctx context.Context, src table.Source, o table.Options) (*volleyv1.Table, []table.Warning, error) {
-	var warnings []table.Warning
+func readPointsFile(ctx context.Context, src table.Source, o table.Options) (*volleyv1.Table, []*volleyv1.Finding, error) {
+	var warnings []*volleyv1.Finding
 	if o.IsWorkbook(src.Name) {
 		records, ofSheet, err := table.ReadSheet(src, o)
 		if err != nil {
@@ -186,10 +187,8 @@ func (t *tableFile) warnOfDecimalComma(column, cell string) {
 	if delimiter != 0 { // 0: the file has one column
 		hint += fmt.Sprintf("; if not, write `delimiter: %q`", string(delimiter))
 	}
-	t.warnings = append(t.warnings, table.Warning{Key: "delimiter", Error: table.Error{
-		Name: t.name, Line: t.reader.Line(), Hint: hint,
-		Msg: fmt.Sprintf("%s: tasks get %q as text, with its comma", clip(column, 60), clip(cell, 60)),
-	}})
+	message := fmt.Sprintf("%s: tasks get %q as text, with its comma", clip(column, 60), clip(cell, 60))
+	t.warnings = append(t.warnings, table.AtLine(t.reader.Line(), finding.CellMisread.NewWithRemedy(t.name, message, hint)))
 }
 
 func (t *tableFile) finish() (*volleyv1.Table, error) {

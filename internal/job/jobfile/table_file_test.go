@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/volley-batch/volley/internal/data/table"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -185,7 +186,7 @@ func TestPointsWithDecimalCommas(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%q: %v", text, err)
 		}
-		if len(warnings) != min(1, len(want)) || want != "" && !strings.Contains(warnings[0].Error.Error(), want) {
+		if len(warnings) != min(1, len(want)) || want != "" && !strings.Contains("t.csv:"+finding.Value(warnings[0], table.LineValue)+": "+finding.Sentence(warnings[0]), want) {
 			t.Errorf("%q: got %v, want %q", text, warnings, want)
 		}
 	}

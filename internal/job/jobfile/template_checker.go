@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/job/binding"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -85,7 +86,6 @@ func (c *templateChecker) checkColumnBraces(n *node, path string) {
 	for _, b := range bracedTexts(n.text) {
 		alias, isColumn := columns.aliasOf(b.name)
 		name := clip(b.name, 60)
-		diag := func(msg, hint string) Diagnostic { return n.diagIn(b.from, b.to, path, msg, hint) }
 		switch {
 		case !b.isValue():
 		case isColumn:
@@ -94,23 +94,23 @@ func (c *templateChecker) checkColumnBraces(n *node, path string) {
 			}
 			hint := fmt.Sprintf("write {%s} for the column", alias)
 			if !sharding.BuiltinName(b.name) {
-				c.warn(diag(fmt.Sprintf("{%s} is plain text, as in a regular expression, not the column %s", name, name), hint))
+				c.warn(n.locationOf(b.from, b.to), finding.PlaceholderNotReplaced.NewWithRemedy(name, fmt.Sprintf("{%s} is plain text, as in a regular expression, not the column %s", name, name), hint))
 			} else if msg, _ := c.scope.checkName(b.name); msg == "" {
-				c.warn(diag(fmt.Sprintf("{%s} is Volley's own placeholder, not the column %s", name, name), hint))
+				c.warn(n.locationOf(b.from, b.to), finding.PlaceholderNotReplaced.NewWithRemedy(name, fmt.Sprintf("{%s} is Volley's own placeholder, not the column %s", name, name), hint))
 			}
 		case c.scope.isLate(b.name):
 		case c.scope.open:
 			if aliases, err := sharding.ColumnAliases([]string{b.name}); err == nil && aliases[0] != b.name &&
 				!columns.keepsMeaning(b.name) && looksLikeName(b.name) && !awkAction.MatchString(b.name) {
-				c.warn(diag(fmt.Sprintf("{%s} is not replaced by a field: the records have too many different keys to list", name), fmt.Sprintf("write {%s} for the field", aliases[0])))
+				c.warn(n.locationOf(b.from, b.to), finding.PlaceholderNotReplaced.NewWithRemedy(name, fmt.Sprintf("{%s} is not replaced by a field: the records have too many different keys to list", name), fmt.Sprintf("write {%s} for the field", aliases[0])))
 			}
 		case sharding.ValidName(b.name): // see checkName
 		case parseFormatted(c.scope, n.text, b).isPlaceholder():
 		default:
 			if near := columns.nearest(b.name); near != "" {
-				c.add(diag(fmt.Sprintf("{%s} is not defined", name), fmt.Sprintf("did you mean {%s}? For a literal {%s} write {{%s}}", near, name, name)))
+				c.add(n.diagIn(b.from, b.to, path, fmt.Sprintf("{%s} is not defined", name), fmt.Sprintf("did you mean {%s}? For a literal {%s} write {{%s}}", near, name, name)))
 			} else if looksLikeName(b.name) && !awkAction.MatchString(b.name) {
-				c.warn(diag(fmt.Sprintf("{%s} is plain text: no column has this name", name), c.scope.listParams()))
+				c.warn(n.locationOf(b.from, b.to), finding.PlaceholderNotReplaced.NewWithRemedy(name, fmt.Sprintf("{%s} is plain text: no column has this name", name), c.scope.listParams()))
 			}
 		}
 	}
@@ -147,8 +147,8 @@ func (c *templateChecker) checkTemplate(n *node, path string, place templatePlac
 	text, shifts := n.text, []shift(nil)
 	if !n.isLiteral {
 		c.checkColumnBraces(n, path)
-		warnOfPlainBraces(c.report, c.scope, n, path)
-		warnOfAlmostLate(c.report, c.scope, n, path)
+		warnOfPlainBraces(c.report, c.scope, n)
+		warnOfAlmostLate(c.report, c.scope, n)
 		text, shifts = c.scope.translate(n.text)
 	} else {
 		text = c.late.escape(text)
@@ -159,8 +159,11 @@ func (c *templateChecker) checkTemplate(n *node, path string, place templatePlac
 		}
 		c.translated[n] = text
 	}
+	locate := func(from, to int) *volleyv1.FilePosition {
+		return n.locationOf(originalOffset(from, shifts), originalOffset(to, shifts))
+	}
 	diagIn := func(from, to int, msg, hint string) Diagnostic {
-		return n.diagIn(originalOffset(from, shifts), originalOffset(to, shifts), path, msg, hint)
+		return newDiagnostic(locate(from, to), path, msg, hint)
 	}
 	list := sharding.Placeholders(text)
 	wrong := false
@@ -171,7 +174,7 @@ func (c *templateChecker) checkTemplate(n *node, path string, place templatePlac
 		case sharding.PlaceholderVariable:
 			if msg, hint := c.scope.checkShellVariable(n.text, p.Name, shell); msg != "" {
 				c.used[p.Name] = true // one warning is enough
-				c.warn(diagIn(p.From-1, p.To, msg, hint))
+				c.warn(locate(p.From-1, p.To), finding.VariableNotExpanded.NewWithRemedy(p.Name, msg, hint))
 			}
 			continue
 		case sharding.PlaceholderValue:
@@ -190,12 +193,11 @@ func (c *templateChecker) checkTemplate(n *node, path string, place templatePlac
 		if msg == "" {
 			continue
 		}
-		diag := diagIn(p.From, p.To, msg, hint)
 		if c.scope.open && !slices.Contains(mapPlaceholders, p.Name) {
-			c.warn(diag)
+			c.warn(locate(p.From, p.To), finding.PlaceholderNotReplaced.NewWithRemedy(p.Name, msg, hint))
 			continue
 		}
-		c.add(diag)
+		c.add(diagIn(p.From, p.To, msg, hint))
 		wrong = true
 		if len(c.errors) > maxExplained {
 			return
@@ -238,7 +240,7 @@ func (c *templateChecker) checkShebang(n *node, path string) bool {
 	}
 	for _, p := range c.late.placeholdersIn(n.text) {
 		if p.IsValue() && c.scope.isLate(p.Name) && (p.Name != binding.Day || !strings.Contains(n.text, sharding.DayVariable)) {
-			c.warn(n.diagIn(p.From, p.To, path, fmt.Sprintf("{%s} is plain text in a script for %s", p.Name, s.Program), "give it to a variable in `env`, and read that"))
+			c.warn(n.locationOf(p.From, p.To), finding.PlaceholderNotReplaced.NewWithRemedy(p.Name, fmt.Sprintf("{%s} is plain text in a script for %s", p.Name, s.Program), "give it to a variable in `env`, and read that"))
 		}
 	}
 	if strings.Contains(n.text, "VOLLEY_PARAM") {
@@ -246,19 +248,19 @@ func (c *templateChecker) checkShebang(n *node, path string) bool {
 	}
 	for _, b := range bracedTexts(n.text) {
 		if _, ok := c.scope.columns.aliasOf(b.name); ok && b.isValue() && !sharding.ValidName(b.name) && !c.scope.columns.keepsMeaning(b.name) {
-			c.warn(n.diagIn(b.from, b.to, path, fmt.Sprintf("{%s} is plain text in a script for %s", b.name, s.Program), "read the variable VOLLEY_PARAMS there, which has all parameters as JSON"))
+			c.warn(n.locationOf(b.from, b.to), finding.PlaceholderNotReplaced.NewWithRemedy(b.name, fmt.Sprintf("{%s} is plain text in a script for %s", b.name, s.Program), "read the variable VOLLEY_PARAMS there, which has all parameters as JSON"))
 		}
 	}
 	array := c.spec.GetSpace().GetArray() > 0 && !strings.Contains(n.text, "VOLLEY_") && !strings.Contains(n.text, "AWS_BATCH_")
 	for _, b := range bracedTexts(n.text) {
 		if f := parseFormatted(c.scope, n.text, b); b.isValue() && f.isPlaceholder() {
-			c.warn(n.diagIn(b.from, b.to, path, fmt.Sprintf("{%s} is plain text in a script for %s", b.name, s.Program), "read the variables VOLLEY_INDEX and VOLLEY_PARAMS there"))
+			c.warn(n.locationOf(b.from, b.to), finding.PlaceholderNotReplaced.NewWithRemedy(b.name, fmt.Sprintf("{%s} is plain text in a script for %s", b.name, s.Program), "read the variables VOLLEY_INDEX and VOLLEY_PARAMS there"))
 		}
 	}
 	for _, p := range sharding.Placeholders(n.text) {
 		if array && p.Kind == sharding.PlaceholderValue && p.Name == "index" {
 			array = false // one warning is enough
-			c.warn(n.diagIn(p.From, p.To, path, fmt.Sprintf("{index} is plain text in a script for %s", s.Program), "read the variable VOLLEY_INDEX there"))
+			c.warn(n.locationOf(p.From, p.To), finding.PlaceholderNotReplaced.NewWithRemedy(p.Name, fmt.Sprintf("{index} is plain text in a script for %s", s.Program), "read the variable VOLLEY_INDEX there"))
 		}
 		if p.Kind == sharding.PlaceholderValue && slices.Contains(c.scope.params, p.Name) && !c.used[p.Name] {
 			// The script does not read the variables, so the parameter was
@@ -291,8 +293,7 @@ func (c *templateChecker) warnOfUnused(root *node, sw *volleyv1.Sweep) {
 		if _, ok := p.GetAxis().(*volleyv1.Param_Repeat); ok {
 			continue
 		}
-		path := keyPath("sweep.params", written)
-		c.warn(e.key.diag(path,
+		c.warn(e.key.location(), finding.ParameterUnused.NewWithRemedy(written,
 			fmt.Sprintf("parameter %q is not used in command, run or env", written),
 			fmt.Sprintf("write {%s} where the value is needed; tasks also get it in VOLLEY_PARAM_%s", written, strings.ToUpper(p.GetName()))))
 	}

@@ -11,6 +11,7 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -36,13 +37,13 @@ func warnOfUnattendedScript(r *report, spec jobSpec, run *node) {
 	if err != nil {
 		return // the shell will say what is wrong
 	}
-	warnAt := func(n syntax.Node, format, hint string) {
+	warnAt := func(n syntax.Node, kind *finding.Kind, format string) {
 		line, _, _ := strings.Cut(shellSource(run.text, n), "\n")
 		from := int(n.Pos().Offset())
-		r.warn(run.diagIn(from, from+len(line), "run", fmt.Sprintf(format, clip(line, 60)), hint))
+		r.warn(run.locationOf(from, from+len(line)), kind.New(clip(line, 60), fmt.Sprintf(format, clip(line, 60))))
 	}
 	if line := findUncheckedLine(script); line != nil && !handlesFailureRE.MatchString(run.text) {
-		warnAt(line, "if `%s` fails, the script goes on and may succeed", "begin the script with `set -e`, or with `set +e` if that is meant")
+		warnAt(line, finding.UncheckedCommand, "if `%s` fails, the script goes on and may succeed")
 	}
 	if !r.late.isScheduled || spec.GetWorkdir() != "" || spec.GetCheckpoint() != nil || changesFolderRE.MatchString(run.text) {
 		return
@@ -50,7 +51,7 @@ func warnOfUnattendedScript(r *report, spec jobSpec, run *node) {
 	for n := range syntax.Preorder(script) {
 		redirect, ok := n.(*syntax.Redirect)
 		if ok && isLostRedirect(spec, run.text, redirect) {
-			warnAt(redirect.Word, "%s is written in the task's own folder, and never reaches the project", "write `workdir: .` or an absolute path, or list the file in `outputs`")
+			warnAt(redirect.Word, finding.RedirectNotKept, "%s is written in the task's own folder, and never reaches the project")
 			return
 		}
 	}

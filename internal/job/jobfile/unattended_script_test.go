@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 )
 
 func TestUnattendedScriptWarnings(t *testing.T) {
@@ -32,7 +34,7 @@ func TestUnattendedScriptWarnings(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := fmt.Sprint(l.Warnings)
+		got := findingtest.Lines(l.Warnings...)
 		if strings.Contains(got, goesOn) != (tt.want == goesOn) || strings.Contains(got, isLost) != (tt.want == isLost) {
 			t.Errorf("%q with %q: got %s, want %q", tt.run, tt.keys, got, tt.want)
 		}

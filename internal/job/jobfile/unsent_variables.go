@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/job/sbatch"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/internal/text/secretvar"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -65,9 +66,10 @@ func warnOfUnsentVariables(r *report, o Options, spec *volleyv1.JobSpec, root *n
 	}
 	hint := "write " + strings.Join(keys, " and ")
 	if o.singleCommand {
-		hint = "add --env NAME, or --secret NAME for a token or a key"
+		hint = finding.VariablesNotSent.CommandRemedy
 	}
-	r.warn(programDiagnostic(root, "set in your shell, but not sent to tasks: "+strings.Join(described, ", "), hint))
+	r.warn(programLocation(root), finding.VariablesNotSent.NewWithRemedy(names[0], "set in your shell, but not sent to tasks: "+strings.Join(described, ", "), hint,
+		"names", strings.Join(names, ", ")))
 }
 
 // inheritsThisShell reports whether the login of `loginEnv` is the submitter's shell, which sbatch passes to the workers.
@@ -103,13 +105,12 @@ func findUnsentVariables(o Options, spec *volleyv1.JobSpec, texts []programText)
 	return names, described
 }
 
-// programDiagnostic points at the key that says what a job runs.
-func programDiagnostic(root *node, message, hint string) Diagnostic {
-	e := root.firstOf("command", "run", "multiNode", "image")
-	if e == nil {
-		return root.diag("", message, hint)
+// programLocation is that of the key that says what a job runs.
+func programLocation(root *node) *volleyv1.FilePosition {
+	if e := root.firstOf("command", "run", "multiNode", "image"); e != nil {
+		return e.key.location()
 	}
-	return e.key.diag(e.key.text, message, hint)
+	return root.location()
 }
 
 // libraryReaders returns, by variable, the library of the job that reads it.

@@ -33,7 +33,7 @@ func checkProgramWarnings(t *testing.T, job, program, want string, o Options) {
 	}
 	var got strings.Builder
 	for _, w := range loadIn(t, dir, job, o).Warnings {
-		fmt.Fprintf(&got, "%s; %s\n", w.Message, w.Hint)
+		fmt.Fprintf(&got, "%s; %s\n", w.Text, w.Remedy)
 	}
 	if !strings.Contains(got.String(), want) || want == "" && got.Len() > 0 || strings.Contains(got.String(), "hidden") {
 		t.Errorf("%s with %q: got %q, want %q", job, program, got.String(), want)

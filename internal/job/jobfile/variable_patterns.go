@@ -3,12 +3,12 @@
 package jobfile
 
 import (
-	"fmt"
 	"os"
 	"path"
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/internal/text/secretvar"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -95,8 +95,7 @@ func expandPassEnv(r *report, o Options, spec *volleyv1.JobSpec, root *node) {
 		}
 		if len(secrets) > 0 {
 			list := strings.Join(secrets, ", ")
-			r.warn(pattern.diag("passEnv", "sent as secrets, so that a new value runs nothing again: "+list,
-				fmt.Sprintf("confirm that with `secrets: [%s]`, or write the whole name in passEnv if a variable is no secret", list)))
+			r.warn(pattern.location(), finding.VariablesSentAsSecrets.New(pattern.text, "sent as secrets, so that a new value runs nothing again: "+list, "names", list))
 		}
 	}
 }

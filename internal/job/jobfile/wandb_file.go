@@ -14,6 +14,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/stoprule"
 	"github.com/volley-batch/volley/internal/job/wandb"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -63,7 +64,7 @@ func decodeWandbFile(name string, root *node, o Options) (*File, error) {
 	w.capGrid(file)
 	file.Spec.GetSpace().GetSweep().Wandb = &volleyv1.WandbAgent{Groups: w.groups}
 	file.doc.report.warnings = append(file.doc.report.warnings, w.warnings...)
-	file.Warnings = sortDiagnostics(file.doc.report.warnings)
+	file.Warnings = sortWarnings(file.doc.report.warnings)
 	return file, nil
 }
 
@@ -85,7 +86,7 @@ func (w *wandbFile) translate() {
 		case "metrics":
 			w.errorf(e.key, key, "choose one as `metric`", "metrics: Volley cannot search for several goals at once")
 		case "controller", "scheduler":
-			w.warn(e.key.diag(key, key+" is ignored: Volley draws and starts the runs itself", "`concurrency: N` limits the runs at once"))
+			w.warn(e.key.location(), finding.WandbKeyDiffers.NewWithRemedy(key, key+" is ignored: Volley draws and starts the runs itself", "`concurrency: N` limits the runs at once"))
 		case "name":
 			w.job.set(key, textAt(e.val, defaultName(strings.ReplaceAll(e.val.text, "/", "-")+".yaml")))
 		case "project", "entity":
@@ -139,7 +140,7 @@ func (w *wandbFile) addDefaultPoints() {
 	sampler := sweep.get("sampler")
 	if sampler != nil && sampler.text != "grid" && sweep.get("points") == nil {
 		sweep.set("points", numberAt(sampler, defaultRunCap))
-		w.warn(w.from.get("method").diag("run_cap", fmt.Sprintf("the file has no run_cap, so the search ends after %d runs", defaultRunCap),
+		w.warn(w.from.get("method").location(), finding.WandbKeyDiffers.NewWithRemedy("run_cap", fmt.Sprintf("the file has no run_cap, so the search ends after %d runs", defaultRunCap),
 			fmt.Sprintf("--set run_cap=%d continues it", 2*defaultRunCap)))
 	}
 }
@@ -195,13 +196,13 @@ func (w *wandbFile) translateCommand() {
 			item = program
 			word, _ = w.text(program, "program")
 		case strings.HasPrefix(word, "${") && strings.HasSuffix(word, "}") && !wandb.IsArgsMacro(word):
-			w.warn(item.diag(path, fmt.Sprintf("%s is no macro, and is left out, as W&B does", item.describe()), ""))
+			w.warn(item.location(), finding.PlaceholderNotReplaced.NewWithRemedy(word, fmt.Sprintf("%s is no macro, and is left out, as W&B does", item.describe()), ""))
 			continue
 		}
 		words.items = append(words.items, literalAt(item, word))
 	}
 	if !slices.ContainsFunc(items, func(n *node) bool { return wandb.IsArgsMacro(n.text) }) {
-		w.warn(command.diag("command", "no word of the command is ${args}, so all runs are the same unless the program reads wandb.config", ""))
+		w.warn(command.location(), finding.ParameterUnused.NewWithRemedy("", "no word of the command is ${args}, so all runs are the same unless the program reads wandb.config", ""))
 	}
 	w.job.set("command", words)
 }
@@ -228,10 +229,10 @@ func (w *wandbFile) translateMetric(metric *node) {
 	word, _ := oneOf(&w.decoder, goal, "metric.goal", true, []string{"minimize", "maximize", "min", "max"}, []string{"min", "max", "min", "max"})
 	metric.set("goal", textAt(goal, word))
 	for _, key := range metric.takeKeys("target").keys() {
-		w.warn(key.diag("metric.target", "metric.target is ignored: the sweep goes on after a run has reached it", ""))
+		w.warn(key.location(), finding.WandbKeyDiffers.New("metric.target", "metric.target is ignored: the sweep goes on after a run has reached it"))
 	}
 	for _, key := range metric.takeKeys("impute", "impute_while_running").keys() {
-		w.warn(key.diag("metric."+key.text, "metric."+key.text+" is ignored: runs that have failed or not ended count as bad", ""))
+		w.warn(key.location(), finding.WandbKeyDiffers.New("metric."+key.text, "metric."+key.text+" is ignored: runs that have failed or not ended count as bad"))
 	}
 	w.job.set("metric", metric)
 }
@@ -252,12 +253,12 @@ func (w *wandbFile) translateHyperband(n *node) {
 		case "min_iter", "max_iter", "eta", "s":
 			numbers[key] = readPositive(&w.decoder, asPyYAML(e.val), keyPath(path, key))
 		default:
-			w.warn(e.key.diag(path, keyPath(path, key)+" is ignored", ""))
+			w.warn(e.key.location(), finding.WandbKeyDiffers.New(keyPath(path, key), keyPath(path, key)+" is ignored"))
 		}
 	}
 	factor, first, last := min(max(math.Round(numbers["eta"]), 2), stoprule.MaxFactor), numbers["min_iter"], numbers["max_iter"]
 	if factor != numbers["eta"] {
-		w.warn(n.get("eta").diag(path, fmt.Sprintf("%s.eta counts as %v: Volley takes whole numbers from 2 to %d", path, factor, stoprule.MaxFactor), ""))
+		w.warn(n.get("eta").location(), finding.WandbKeyDiffers.New(keyPath(path, "eta"), fmt.Sprintf("%s.eta counts as %v: Volley takes whole numbers from 2 to %d", path, factor, stoprule.MaxFactor)))
 	}
 	if last > 0 && (first == 0 || n.get("s") != nil) { // the bands are counted down from max_iter
 		span := 1.0

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -100,7 +101,7 @@ func TestWandbFile(t *testing.T) {
 				points = append(points, string(point.AppendWritten(nil)))
 			}
 			got = fmt.Sprintln(f.Spec.GetName(), f.Spec.GetCommand(), f.Spec.GetMetric().GetGoal(), sweep.GetWandb().GetGroups(), points,
-				"stop", stop.GetMinStep(), stop.GetFactor(), stop.GetMaxStep(), f.Warnings)
+				"stop", stop.GetMinStep(), stop.GetFactor(), stop.GetMaxStep(), finding.Sentences(f.Warnings))
 		}
 		if !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %s", settings, got, want)

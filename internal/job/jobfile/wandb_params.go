@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -47,7 +48,7 @@ func (w *wandbParams) addGroup(group *node, path, prefix string) {
 			w.params.entries = append(w.params.entries, entry{name, w.translateParam()})
 			w.unread.takeKeys("desc", "description")
 			for _, key := range w.unread.keys() {
-				w.warn(key.diag(w.path, keyPath(w.path, key.text)+" is ignored", ""))
+				w.warn(key.location(), finding.WandbKeyDiffers.New(keyPath(w.path, key.text), keyPath(w.path, key.text)+" is ignored"))
 			}
 		}
 	}
@@ -133,7 +134,7 @@ func (w *wandbParams) powerOfE(exponent *node, sign float64) *node {
 	case math.IsInf(math.Exp(math.Abs(f)), 0):
 		w.errorf(exponent, w.path, hint, "%s: %s is too large for an exponent of e", w.path, exponent.describe())
 	case 0 < f && f <= 0.01:
-		w.warn(exponent.diag(w.path, w.path+": the bound "+exponent.describe()+" is an exponent of e, and means about 1", hint))
+		w.warn(exponent.location(), finding.RangeMisread.NewWithRemedy(w.path, w.path+": the bound "+exponent.describe()+" is an exponent of e, and means about 1", hint))
 	}
 	return numberAt(exponent, math.Exp(sign*f))
 }

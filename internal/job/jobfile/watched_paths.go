@@ -19,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/environment"
 	"github.com/volley-batch/volley/internal/job/project"
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -69,7 +70,7 @@ func watchPaths(ctx context.Context, programs *programInputs, root *node, size u
 	w.ignoreOwnDatabase()
 	for _, abs := range slices.Sorted(maps.Keys(w.paths)) {
 		if len(w.out.Watched) == maxWatchedPaths {
-			w.warn(fmt.Sprintf("the job names more than %d paths: %s and those after it are not watched", maxWatchedPaths, w.nameOf(abs)), "name their folder in reuse.watch, or change reuse.version when they change")
+			w.warn(finding.PathNotWatched.NewWithRemedy(w.nameOf(abs), fmt.Sprintf("the job names more than %d paths: %s and those after it are not watched", maxWatchedPaths, w.nameOf(abs)), "name their folder in reuse.watch, or change reuse.version when they change"))
 			break
 		}
 		if items[abs] == nil {
@@ -156,21 +157,17 @@ func (w *pathWatcher) addUserLists() {
 		}
 		w.out.Ignore = append(w.out.Ignore, pattern)
 	}
-	for i, n := range listItems(w.root.get("reuse").get("watch")) {
+	for _, n := range listItems(w.root.get("reuse").get("watch")) {
 		abs := w.absolutePath(n.text)
 		if len(project.GlobAll(abs)) == 0 && !isOnlyOnNodes(w.o, w.spec, n.text) {
-			w.programs.report.warn(n.diag(indexPath("reuse.watch", i), clip(n.text, 200)+" does not exist on this machine", "for data that only the nodes have, change reuse.version when it changes"))
+			w.programs.report.warn(n.location(), finding.PathNotWatched.NewWithRemedy(n.text, clip(n.text, 200)+" does not exist on this machine", "for data that only the nodes have, change reuse.version when it changes"))
 		}
 		w.addPath(abs, namedPath{why: "in reuse.watch", pinned: true, expected: true})
 	}
 }
 
-func (w *pathWatcher) warn(message, hint string) {
-	key := "command"
-	if w.root.get(key) == nil {
-		key = "run"
-	}
-	w.programs.report.warn(cmp.Or(w.root.get(key), w.root).diag(key, message, hint))
+func (w *pathWatcher) warn(f *volleyv1.Finding) {
+	w.programs.report.warn(cmp.Or(w.root.get("command"), w.root.get("run"), w.root).location(), f)
 }
 
 // isLeftOut reports whether a file or folder needs no watching, because it is covered in another way or
@@ -207,8 +204,8 @@ func (w *pathWatcher) watchNamed(ctx context.Context, abs string, named *namedPa
 		return w.isLeftOut(path, info) || path != abs && (path == w.dir || path == w.base)
 	})
 	if state.Truncated {
-		w.warn(fmt.Sprintf("%s, %s, has more than %d files: a change to the others does not run tasks again", name, named.why, w.o.WatchedEntries),
-			"change reuse.version when it changes; `reuse: {ignore: ["+strconv.Quote(name)+"]}` ends this warning")
+		w.warn(finding.PathNotWatched.NewWithRemedy(name, fmt.Sprintf("%s, %s, has more than %d files: a change to the others does not run tasks again", name, named.why, w.o.WatchedEntries),
+			"change reuse.version when it changes; `reuse: {ignore: ["+strconv.Quote(name)+"]}` ends this warning"))
 	}
 	watched := w.newWatchedPath(abs, name, state)
 	watched.MayWrite, watched.AlwaysInput = !named.pinned && (named.written || watched.MayWrite), named.pinned

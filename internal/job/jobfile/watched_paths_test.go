@@ -68,7 +68,7 @@ func TestFolderPastTheBoundIsNamed(t *testing.T) {
 	t.Parallel()
 	data := tree(t, files{"a": "", "b": "", "c": ""})
 	l := loadIn(t, tree(t, nil), "command: [tool, "+data+"]", Options{WatchedEntries: 2})
-	if len(l.Warnings) != 1 || !strings.HasPrefix(l.Warnings[0].Message, data+", named by the command, has more than 2 files") {
+	if len(l.Warnings) != 1 || !strings.HasPrefix(l.Warnings[0].Text, data+", named by the command, has more than 2 files") {
 		t.Errorf("warnings %v", l.Warnings)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/environment"
 	"github.com/volley-batch/volley/internal/data/litter"
 	"github.com/volley-batch/volley/internal/job/project"
+	"github.com/volley-batch/volley/internal/text/finding"
 )
 
 // watcher handles files that tasks read in place. It makes them part of the
@@ -93,7 +94,7 @@ func (w *watcher) eachUnwatched(ctx context.Context, top string, visit func(file
 			complete = false
 			return fs.SkipAll
 		case e.IsDir():
-			if strings.HasPrefix(e.Name(), ".") || slices.Contains(skippedDirs, e.Name()) || w.isCovered(p, true) || environment.Is(p) {
+			if strings.HasPrefix(e.Name(), ".") || slices.Contains(project.SkippedDirs, e.Name()) || w.isCovered(p, true) || environment.Is(p) {
 				return fs.SkipDir
 			}
 		case !strings.HasPrefix(e.Name(), ".") && !w.isCovered(p, false):
@@ -115,7 +116,7 @@ func (w *watcher) isCovered(path string, dir bool) bool {
 
 // watchDoubtful leaves to pathWatcher the paths that tasks may read in place or write. The project as a
 // whole changes for too many other reasons, and gets a warning.
-func (w *watcher) watchDoubtful(ctx context.Context, list []project.Found, n *node, path string) {
+func (w *watcher) watchDoubtful(ctx context.Context, list []project.Found, n *node) {
 	declared := map[string]bool{} // directories for which `inputs` says what matters
 	for abs, it := range w.inputs.items {
 		for dir := filepath.Dir(abs); it.isDeclared() && !declared[dir]; dir = filepath.Dir(dir) {
@@ -136,8 +137,7 @@ func (w *watcher) watchDoubtful(ctx context.Context, list []project.Found, n *no
 			if what == "." {
 				what = "the job file's directory"
 			}
-			w.report.warn(n.diag(path, fmt.Sprintf("%s, %s, is not watched, since tasks may write there: changing it does not rerun tasks", what, found.Why),
-				"name what tasks read in `inputs` or reuse.watch"))
+			w.report.warn(n.location(), finding.PathNotWatched.New(w.rel(found.Path), fmt.Sprintf("%s, %s, is not watched, since tasks may write there: changing it does not rerun tasks", what, found.Why)))
 		}
 	}
 }

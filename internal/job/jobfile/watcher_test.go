@@ -16,6 +16,8 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/bundle"
 	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -86,7 +88,7 @@ func checkWatched(t *testing.T, more string, cases map[string]watchCase) {
 			if c.watched != "" && !slices.ContainsFunc(l.Watched, func(w WatchedPath) bool { return w.Name == c.watched }) {
 				t.Errorf("watched %v, want %s", l.Watched, c.watched)
 			}
-			if c.warning == "" && len(l.Warnings) > 0 || c.warning != "" && (len(l.Warnings) != 1 || !strings.Contains(l.Warnings[0].Message+"; "+l.Warnings[0].Hint, c.warning)) {
+			if c.warning == "" && len(l.Warnings) > 0 || c.warning != "" && (len(l.Warnings) != 1 || !strings.Contains(l.Warnings[0].Text+"; "+l.Warnings[0].Remedy, c.warning)) {
 				t.Errorf("warnings %v, want %q", l.Warnings, c.warning)
 			}
 		})
@@ -285,7 +287,7 @@ func TestSidecars(t *testing.T) {
 			t.Fatal(err)
 		}
 		records := sent.UnsentData()[0]
-		if x, err := records.Cut(t.Context(), bundle.Options{}); err != nil || x.IsWholeFolder() != counts || strings.Contains(records.Warning, "are not sent") == counts {
+		if x, err := records.Cut(t.Context(), bundle.Options{}); err != nil || x.IsWholeFolder() != counts || finding.SidecarsNotSent.Is(records.Warning) == counts {
 			t.Errorf("%s: %v, warning %q; want the labels to be sent: %v", program, err, records.Warning, counts)
 		}
 		sent.Close()
@@ -343,7 +345,7 @@ func TestWarningsOfTables(t *testing.T) {
 		_, load := watchCase{job: job, files: files{
 			"p/t.csv": "id,f\n1,a.dat\n", "p/abs.csv": "id,f\n1,TOP/b.dat\n", "p/a.dat": "a", "b.dat": "b", "p/d/year=2024/x.csv": "shop\nnorth\n",
 		}}.make(t)
-		if got := load().Warnings; (len(got) == 0) != (want == "") || !strings.Contains(fmt.Sprint(got), want) {
+		if got := load().Warnings; (len(got) == 0) != (want == "") || !strings.Contains(findingtest.Lines(got...), want) {
 			t.Errorf("%s: warnings %v, want %q", job, got, want)
 		}
 	}

@@ -4,7 +4,9 @@ package provenance
 
 import (
 	"cmp"
+	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -64,4 +66,24 @@ func matchesPrefix(pattern, elements []string) bool {
 		matched[0] = false
 	}
 	return slices.Contains(matched, true)
+}
+
+// FixedPartOf returns a path that exists as it is, and else its folder, above any wildcard: it may be a glob, the
+// prefix of an index's files, or a file that an earlier step will write.
+func FixedPartOf(abs string) string {
+	if _, err := os.Lstat(abs); err == nil {
+		return abs
+	}
+	if IsGlob(filepath.Dir(abs)) {
+		return FixedPartOf(filepath.Dir(abs))
+	}
+	return filepath.Dir(abs)
+}
+
+// HasParentIn reports whether a path, or a folder above it, is in the set.
+func HasParentIn(set map[string]bool, name string) bool {
+	for !set[name] && name != filepath.Dir(name) {
+		name = filepath.Dir(name)
+	}
+	return set[name]
 }

@@ -5,6 +5,7 @@ package findingtest
 import (
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/volley-batch/volley/internal/text/finding"
@@ -29,3 +30,6 @@ func WantKind(tb testing.TB, kind *finding.Kind, list ...*volleyv1.Finding) *vol
 	}
 	return list[i]
 }
+
+// Lines returns the sentence of each finding, one in a line.
+func Lines(list ...*volleyv1.Finding) string { return strings.Join(finding.Sentences(list), "\n") }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package jobfile
+package missedreads
 
 import (
 	"fmt"
@@ -13,15 +13,18 @@ import (
 	"sync"
 
 	"github.com/volley-batch/volley/internal/data/environment"
+	"github.com/volley-batch/volley/internal/job/outputpaths"
+	"github.com/volley-batch/volley/internal/job/project"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/reads"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
-// ReadsWarnings names the files that tasks looked for in vain although the project on this machine has them, and a folder
+// Warnings names the files that tasks looked for in vain although the project on this machine has them, and a folder
 // of which they read more than is recorded. Each warning has the line to add to the job file.
-func ReadsWarnings(spec *volleyv1.JobSpec, record *volleyv1.Reads) (warnings []string) {
+func Warnings(spec *volleyv1.JobSpec, record *volleyv1.Reads) (warnings []*volleyv1.Finding) {
 	const most = 5
 	missed := findMissedFiles(spec, record)
 	if len(missed) > 0 {
@@ -31,7 +34,7 @@ func ReadsWarnings(spec *volleyv1.JobSpec, record *volleyv1.Reads) (warnings []s
 		}
 		for i, name := range missed {
 			if i < most { // each call walks folders
-				name = dataSetOf(spec, name)
+				name = DataSetOf(spec, name)
 			}
 			if name == missed[i] && len(missed) > most && path.Dir(name) != "." {
 				name = path.Dir(name)
@@ -40,19 +43,21 @@ func ReadsWarnings(spec *volleyv1.JobSpec, record *volleyv1.Reads) (warnings []s
 		}
 		var list []string
 		for _, name := range slices.Sorted(maps.Keys(inputs)) {
-			if !hasParentIn(inputs, path.Dir(name)) {
-				list = append(list, flowWord(relOrAbs(spec.GetSubmitDir(), provenance.AbsolutePath(spec, name))))
+			if !provenance.HasParentIn(inputs, path.Dir(name)) {
+				list = append(list, inputName(spec, name))
 			}
 		}
-		warnings = append(warnings, fmt.Sprintf("tasks looked in vain for %s, which the project has: add `inputs: [%s]`", names, strings.Join(list[:min(len(list), 4*most)], ", ")))
+		message := fmt.Sprintf("tasks looked in vain for %s, which the project has", names)
+		warnings = append(warnings, finding.InputMissed.New(missed[0], message, listValues("inputs", list[:min(len(list), 4*most)]...)...))
 	} else {
 		warnings = untrackedDataWarnings(spec, record)
 	}
 	for _, use := range record.GetPaths() {
 		name := use.GetPath()
 		isUnwatched := use.GetUses()&reads.Crowded != 0 && use.GetStamp() != 0 && spec.GetSpace().GetMap() == nil && spec.GetProvenance().GetWatchedAt() != 0
-		if isUnwatched && !IsMachinePath(name) && !isWatchedOrIgnored(spec, name) {
-			return append(warnings, fmt.Sprintf("tasks read too many files in %s to watch each one: add `reuse: {watch: [%s]}`", name, flowWord(name)))
+		if isUnwatched && !project.IsMachinePath(name) && !isWatchedOrIgnored(spec, name) {
+			message := fmt.Sprintf("tasks read too many files in %s to watch each one", name)
+			return append(warnings, finding.TooManyReads.New(name, message, listValues("watch", name)...))
 		}
 	}
 	return warnings
@@ -60,7 +65,7 @@ func ReadsWarnings(spec *volleyv1.JobSpec, record *volleyv1.Reads) (warnings []s
 
 func isWatchedOrIgnored(spec *volleyv1.JobSpec, name string) bool {
 	return provenance.Ignores(spec.GetProvenance().GetIgnore(), name) || slices.ContainsFunc(spec.GetProvenance().GetWatched(), func(w *volleyv1.WatchedPath) bool {
-		return provenance.IsWithin(name, fixedPartOf(w.GetPath()))
+		return provenance.IsWithin(name, provenance.FixedPartOf(w.GetPath()))
 	})
 }
 
@@ -70,11 +75,11 @@ func findMissedFiles(spec *volleyv1.JobSpec, record *volleyv1.Reads) []string {
 		return nil
 	}
 	sent := sync.OnceValue(func() map[string]bool { return sentPaths(spec.GetInputs()) })
-	outputs, missed := outputGlobs(spec, sharding.StartDir(spec), nil), map[string]bool{}
+	outputs, missed := outputpaths.ProjectGlobs(spec, sharding.StartDir(spec), nil), map[string]bool{}
 	add := func(name string) {
 		abs := provenance.AbsolutePath(spec, name)
-		isSearchUpwards := escapes(name) && strings.HasPrefix(path.Base(name), ".")
-		if slices.Contains([]string{".", "results.json", "results.jsonl"}, name) || isSearchUpwards || dirContains(abs, spec.GetSubmitDir()) {
+		isSearchUpwards := provenance.IsWithin(path.Clean(name), "..") && strings.HasPrefix(path.Base(name), ".")
+		if slices.Contains([]string{".", "results.json", "results.jsonl"}, name) || isSearchUpwards || provenance.IsWithin(spec.GetSubmitDir(), abs) {
 			return
 		}
 		if provenance.Ignores(outputs, abs) || provenance.Ignores(spec.GetProvenance().GetIgnore(), name) {
@@ -108,7 +113,7 @@ func findMissedFiles(spec *volleyv1.JobSpec, record *volleyv1.Reads) []string {
 			}
 		}
 	}
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(missed)), func(name string) bool { return hasParentIn(missed, path.Dir(name)) })
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(missed)), func(name string) bool { return provenance.HasParentIn(missed, path.Dir(name)) })
 }
 
 // sentPaths returns the paths of inputs, and of the folders in which they lie, less the top.
@@ -151,7 +156,7 @@ func listSiblingsOfExtraFiles(spec *volleyv1.JobSpec, record *volleyv1.Reads) (n
 			names = append(names, path.Join(path.Dir(pattern), path.Base(abs)))
 		}
 	}
-	return slices.DeleteFunc(names, hasSecretName)
+	return slices.DeleteFunc(names, project.HasSecretName)
 }
 
 // hasModule reports whether tasks have a module of that name in any folder: the record does not say where it was looked for.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package jobfile
+package missedreads
 
 import (
 	"fmt"
@@ -13,8 +13,11 @@ import (
 	"sync"
 
 	"github.com/volley-batch/volley/internal/data/litter"
+	"github.com/volley-batch/volley/internal/job/outputpaths"
+	"github.com/volley-batch/volley/internal/job/project"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/reads"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -22,14 +25,14 @@ import (
 // isDataName is false for what a repository keeps in place of its data, such as .gitkeep, a README or download.sh.
 func isDataName(name string) bool {
 	base := path.Base(name)
-	isHidden := strings.HasPrefix(base, ".") || slices.Contains(skippedDirs, base) || litter.Is(base)
+	isHidden := strings.HasPrefix(base, ".") || slices.Contains(project.SkippedDirs, base) || litter.Is(base)
 	return !isHidden && !reads.IsSourceText(name)
 }
 
-// dataSetOf returns what `inputs` should name for a path that tasks have missed. A program fails at its first missing
+// DataSetOf returns what `inputs` should name for a path that tasks have missed. A program fails at its first missing
 // path, so with data/train alone the next run would fail at data/val. The result is the widest folder of which tasks
 // have nothing and which can be sent, or the path itself if the rest comes along with that.
-func dataSetOf(spec *volleyv1.JobSpec, name string) string {
+func DataSetOf(spec *volleyv1.JobSpec, name string) string {
 	info, err := os.Stat(provenance.AbsolutePath(spec, name))
 	if err != nil || !isDataName(name) || path.IsAbs(name) {
 		return name
@@ -44,7 +47,7 @@ func dataSetOf(spec *volleyv1.JobSpec, name string) string {
 			break
 		}
 		covered := provenance.AbsolutePath(spec, widest)
-		hasFilesBeside := widest == name && !info.IsDir() && len(files) <= maxFilesBeside
+		hasFilesBeside := widest == name && !info.IsDir() && len(files) <= project.MaxFilesBeside
 		if slices.ContainsFunc(files, func(abs string) bool {
 			return !provenance.IsWithin(abs, covered) && (!hasFilesBeside || filepath.Dir(abs) != filepath.Dir(covered))
 		}) {
@@ -61,7 +64,7 @@ func listSendableData(dir string) (files []string, ok bool) {
 	ok = true
 	_ = filepath.WalkDir(dir+"/", func(abs string, e fs.DirEntry, err error) error { // the slash follows a link; errors clear ok
 		entries++
-		if err != nil || hasSecretName(e.Name()) || e.Name() == "__init__.py" || entries > defaultSnapshotFiles/2 {
+		if err != nil || project.HasSecretName(e.Name()) || e.Name() == "__init__.py" || entries > project.DefaultSnapshotFiles/2 {
 			ok = false
 			return fs.SkipAll
 		}
@@ -70,12 +73,12 @@ func listSendableData(dir string) (files []string, ok bool) {
 		}
 		return nil
 	})
-	return files, ok && size <= defaultSnapshotBytes/2
+	return files, ok && size <= project.DefaultSnapshotBytes/2
 }
 
 // untrackedDataWarnings names the first folder that tasks have listed, and of which they have only what git tracks. With
 // data/.gitkeep, a program finds an empty data set and gets no error.
-func untrackedDataWarnings(spec *volleyv1.JobSpec, record *volleyv1.Reads) []string {
+func untrackedDataWarnings(spec *volleyv1.JobSpec, record *volleyv1.Reads) []*volleyv1.Finding {
 	// Without the hook, a listing may be the worker's own search for files.
 	isSearchedByWorker := spec.GetMetric() != nil || spec.GetCheckpoint() != nil || spec.GetOutputs() != nil
 	if spec.GetWorkdir() != "" || record.GetGaps()&reads.LookupsUnknown != 0 && isSearchedByWorker {
@@ -84,7 +87,7 @@ func untrackedDataWarnings(spec *volleyv1.JobSpec, record *volleyv1.Reads) []str
 	isExtra := func(in *volleyv1.Input) bool { return in.GetRole() == volleyv1.InputRole_INPUT_ROLE_EXTRA }
 	sent := sync.OnceValue(func() map[string]bool { return sentPaths(spec.GetInputs()) })
 	named := sync.OnceValue(func() map[string]bool { return sentPaths(slices.DeleteFunc(slices.Clone(spec.GetInputs()), isExtra)) })
-	outputs := outputGlobs(spec, sharding.StartDir(spec), nil)
+	outputs := outputpaths.ProjectGlobs(spec, sharding.StartDir(spec), nil)
 	if dir := spec.GetCheckpoint().GetDir(); dir != "" && !spec.GetCheckpoint().GetWholeDir() {
 		outputs = append(outputs, provenance.AbsolutePath(spec, dir))
 	}
@@ -100,9 +103,10 @@ func untrackedDataWarnings(spec *volleyv1.JobSpec, record *volleyv1.Reads) []str
 		entries, _ := os.ReadDir(abs) // the project may be on another machine
 		for _, e := range entries {
 			name := path.Join(dir, e.Name())
-			isUnwanted := hasSecretName(name) || provenance.Ignores(outputs, filepath.Join(abs, e.Name())) || provenance.Ignores(spec.GetProvenance().GetIgnore(), name)
+			isUnwanted := project.HasSecretName(name) || provenance.Ignores(outputs, filepath.Join(abs, e.Name())) || provenance.Ignores(spec.GetProvenance().GetIgnore(), name)
 			if !sent()[name] && isDataName(name) && !isUnwanted {
-				return []string{fmt.Sprintf("tasks listed %s, but their copy lacks %s: if the folder has their data, add `inputs: [%s]`", dir, name, flowWord(relOrAbs(spec.GetSubmitDir(), abs)))}
+				message := fmt.Sprintf("tasks listed %s, but their copy lacks %s", dir, name)
+				return []*volleyv1.Finding{finding.ListedFolderIncomplete.New(dir, message, listValues("inputs", inputName(spec, dir))...)}
 			}
 		}
 	}

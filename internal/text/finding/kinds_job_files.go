@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package finding
+
+const topicJobFiles Topic = "Job files"
+
+// The kinds about the text of a job file, and its script.
+var (
+	LookalikeCharacter = define(topicJobFiles, &Kind{
+		Name:     "lookalike-character",
+		Severity: Warning,
+		Meaning:  "The job file has an invisible character, or a typographic quote or dash, as text from a web page often does.",
+		Remedy:   "replace it, or put the text in quotes if it is meant",
+	})
+	PlaceholderNotReplaced = define(topicJobFiles, &Kind{
+		Name:     "placeholder-not-replaced",
+		Severity: Warning,
+		Meaning:  "Some text looks like a placeholder, but tasks do not get the value that it seems to name.",
+		Remedy:   "correct its name, or double its braces if it is meant as text",
+	})
+	VariableNotExpanded = define(topicJobFiles, &Kind{
+		Name:     "variable-not-expanded",
+		Severity: Warning,
+		Meaning:  "A `$NAME` stands where no shell reads it, or where a parameter was probably meant.",
+		Remedy:   "write the placeholder or the whole value",
+	})
+	ScriptNeedsBash = define(topicJobFiles, &Kind{
+		Name:     "script-needs-bash",
+		Severity: Warning,
+		Meaning:  "The script uses syntax of bash, but /bin/sh runs it.",
+		Remedy:   "write `#!/bin/bash` as the first line of `run`",
+	})
+	WindowsLineEnds = define(topicJobFiles, &Kind{
+		Name:     "windows-line-ends",
+		Severity: Warning,
+		Meaning:  "A shell script has CRLF line ends.",
+		Remedy:   "convert it with dos2unix, or sed -i 's/\\r$//' <quoted_path>",
+	})
+	UncheckedCommand = define(topicJobFiles, &Kind{
+		Name:     "unchecked-command",
+		Severity: Critical,
+		Meaning:  "The script of a step or a schedule goes on after a failed command, and may then succeed.",
+		Remedy:   "begin the script with `set -e`, or with `set +e` if that is meant",
+	})
+	RedirectNotKept = define(topicJobFiles, &Kind{
+		Name:     "redirect-not-kept",
+		Severity: Critical,
+		Meaning:  "A scheduled script redirects into a file that is deleted with the task's folder.",
+		Remedy:   "write `workdir: .` or an absolute path, or list the file in `outputs`",
+	})
+	ResultsFileShared = define(topicJobFiles, &Kind{
+		Name:     "results-file-shared",
+		Severity: Critical,
+		Meaning:  "Tasks share a workdir, so their results.json is not read.",
+		Remedy:   "each task has a file of its own for that: write to $VOLLEY_RESULTS_JSON",
+	})
+	OtherFileUsed = define(topicJobFiles, &Kind{
+		Name:     "other-file-used",
+		Severity: Warning,
+		Meaning:  "The command names one of your files, but tasks look for that name in another place.",
+		Remedy:   "write the path as tasks see it",
+	})
+	VariablesNotSent = define(topicJobFiles, &Kind{
+		Name:          "variables-not-sent",
+		Severity:      Warning,
+		Meaning:       "The program seems to read variables of your shell that tasks do not get.",
+		Remedy:        "name them in `passEnv`, or in `secrets`",
+		CommandRemedy: "add --env NAME, or --secret NAME for a token or a key",
+		PythonRemedy:  `add passEnv=["NAME"], or secrets=["NAME"] for a token or a key`,
+	})
+	VariablesSentAsSecrets = define(topicJobFiles, &Kind{
+		Name:          "variables-sent-as-secrets",
+		Severity:      Warning,
+		Meaning:       "A pattern in `passEnv` matches variables that look like secrets, so their values do not count for reuse.",
+		Remedy:        "confirm that with `secrets: [<names>]`, or write the whole name in passEnv if a variable is no secret",
+		CommandRemedy: "confirm that with --secret NAME, or write --env NAME if a variable is no secret",
+		PythonRemedy:  `confirm that with secrets=["NAME"], or write the whole name in passEnv if a variable is no secret`,
+	})
+	CredentialsExpire = define(topicJobFiles, &Kind{
+		Name:     "credentials-expire",
+		Severity: Warning,
+		Meaning:  "The job uses your AWS credentials, which are temporary.",
+		Remedy:   "submit the job again then, or give the workers credentials of their own",
+	})
+	GPUVariableReplaced = define(topicJobFiles, &Kind{
+		Name:     "gpu-variable-replaced",
+		Severity: Warning,
+		Meaning:  "The job sets a variable by which Volley gives each task its GPUs.",
+		Remedy:   "remove the variable",
+	})
+	SeveralMIGInstances = define(topicJobFiles, &Kind{
+		Name:     "several-mig-instances",
+		Severity: Warning,
+		Meaning:  "A task asks for several MIG instances, of which a process may use only one.",
+		Remedy:   "ask for a larger profile, or start a process for each UUID in CUDA_VISIBLE_DEVICES",
+	})
+	LauncherConflict = define(topicJobFiles, &Kind{
+		Name:     "launcher-conflict",
+		Severity: Critical,
+		Meaning:  "A call of torchrun, accelerate, DeepSpeed or mpirun contradicts `multiNode`, so the ranks may not make one training.",
+		Remedy:   "change the launcher's options, or `multiNode`",
+	})
+	RankVariableIgnored = define(topicJobFiles, &Kind{
+		Name:     "rank-variable-ignored",
+		Severity: Warning,
+		Meaning:  "The job sets a variable that Volley sets for each rank.",
+		Remedy:   "remove it; to force a value, write `export <subject>=…` in `run`",
+	})
+)

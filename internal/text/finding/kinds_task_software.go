@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package finding
+
+const topicTaskSoftware Topic = "Images and environments"
+
+// The kinds about the image or the Python environment of a job.
+var (
+	ImageVariablesGuessed = define(topicTaskSoftware, &Kind{
+		Name:     "image-variables-guessed",
+		Severity: Warning,
+		Meaning:  "An image sets variables in a script, which Volley reads but does not run.",
+		Remedy:   "set them in `env`",
+	})
+	RegistryUnreachable = define(topicTaskSoftware, &Kind{
+		Name:     "registry-unreachable",
+		Severity: Warning,
+		Meaning:  "The registry cannot be reached, so the job uses the digest that this folder resolved last.",
+	})
+	PathNotInImage = define(topicTaskSoftware, &Kind{
+		Name:     "path-not-in-image",
+		Severity: Warning,
+		Meaning:  "The job names a path of yours that tasks in its image do not see.",
+		Remedy:   "add it to `image.mounts`",
+	})
+	CondaMissing = define(topicTaskSoftware, &Kind{
+		Name:     "conda-missing",
+		Severity: Warning,
+		Meaning:  "The environment has conda packages, and this machine has no conda.",
+		Remedy:   "install micromamba",
+	})
+)
