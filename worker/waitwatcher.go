@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/executor"
 	"github.com/volley-batch/volley/worker/limit"
@@ -117,11 +118,11 @@ func (ww *waitWatcher) checkTasks(now time.Time) {
 		if s.lease == nil || s.lease.Dropped() || s.task.StopForPause(pauses) {
 			continue
 		}
-		if text := s.task.CheckpointWarning(); text != "" {
-			warnings = append(warnings, &volleyv1.TaskWarning{Job: s.task.Job, Index: s.task.Index, Text: text})
+		if f := s.task.CheckpointFinding(); f != nil {
+			warnings = append(warnings, &volleyv1.TaskWarning{Job: s.task.Job, Index: s.task.Index, Text: finding.Sentence(f), Finding: f})
 		}
-		if text := s.task.LoginWarning(); text != "" && !hasWarning(warnings, s.task.Job, text) {
-			warnings = append(warnings, &volleyv1.TaskWarning{Job: s.task.Job, Text: text})
+		if f := s.task.LoginFinding(); f != nil && !hasWarning(warnings, s.task.Job, f) {
+			warnings = append(warnings, &volleyv1.TaskWarning{Job: s.task.Job, Text: finding.Sentence(f), Finding: f})
 		}
 		s.setWait(s.task.CurrentWait(pauses), now)
 		if s.wait.Wait != nil && now.UnixMilli()-s.wait.GetSince() >= minWait.Milliseconds() {
@@ -149,8 +150,10 @@ func (ww *waitWatcher) checkTasks(now time.Time) {
 	}
 }
 
-func hasWarning(list []*volleyv1.TaskWarning, job uint64, text string) bool {
-	return slices.ContainsFunc(list, func(w *volleyv1.TaskWarning) bool { return w.GetJob() == job && w.GetText() == text })
+func hasWarning(list []*volleyv1.TaskWarning, job uint64, f *volleyv1.Finding) bool {
+	return slices.ContainsFunc(list, func(w *volleyv1.TaskWarning) bool {
+		return w.GetJob() == job && finding.KeyOf(w.GetFinding()) == finding.KeyOf(f)
+	})
 }
 
 // checkLeases finds the leases that start no task because of a budget, so that they keep no room. It returns the waits

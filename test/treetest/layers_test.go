@@ -360,9 +360,9 @@ var layers = []layer{
 		reason: "it measures the tasks that it is told of, and changes nothing",
 	},
 	{folder: "worker/records", allow: []string{"proto", "sharding", "internal", "worker/taskfile"}, reason: "it follows the records of a task, and starts no process"},
-	{folder: "worker/warm", allow: []string{"sharding", "internal"}, reason: "the protocol of warm programs; it knows no process and no job"},
-	{folder: "worker/diskspace", allow: []string{"proto"}, reason: "it measures disks; which task starts is the agent's business"},
-	{folder: "worker/internal/taskdisk", allow: []string{"internal", "worker/diskspace", "worker/proctree"}, reason: "it counts files; where those of a task are, it is told"},
+	{folder: "worker/warm", allow: []string{"proto", "sharding", "internal"}, reason: "the protocol of warm programs; it knows no process and no job"},
+	{folder: "worker/diskspace", allow: []string{"proto", "internal"}, reason: "it measures disks; which task starts is the agent's business"},
+	{folder: "worker/internal/taskdisk", allow: []string{"proto", "internal", "worker/diskspace", "worker/proctree"}, reason: "it counts files; where those of a task are, it is told"},
 	{folder: "worker/imagestore", allow: []string{"proto", "internal", "worker/diskspace"}, reason: "it unpacks images; which job needs one, and which peer has it, it is told"},
 	{
 		folder: "worker/tasksocket", allow: []string{"proto", "internal", "worker/limit", "worker/saver", "worker/selfreport", "worker/warm"},

@@ -18,7 +18,9 @@ import (
 	"github.com/volley-batch/volley/internal/data/objstore"
 	"github.com/volley-batch/volley/internal/sys/bootid"
 	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/text/finding"
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // ErrNoWholeSave means that the files of the nodes are not those of one complete save, at least for now.
@@ -70,7 +72,7 @@ type Node struct {
 	judge   saveJudge
 	// round is the last one that this node has started or answered.
 	round    uint64
-	conflict string
+	conflict *volleyv1.Finding
 	// warning is sharedFolder.warning of the last checkpoint that this node has made.
 	warning string
 	// shortfall is Head.shortfall when the attempt began.
@@ -85,15 +87,24 @@ func NewNode(h *History, place NodePlace, counter *WriteCounter) *Node {
 }
 
 // Conflict names a file that nodes have written differently in a checkpoint that this one has made; empty: none.
-func (n *Node) Conflict() string { return n.conflict }
+//
+// Deprecated: Use [Node.Findings].
+func (n *Node) Conflict() string { return finding.Sentence(n.conflict) }
 
-// Warning says how the last checkpoint that this node has made differs from a shared folder; empty: in nothing that is known.
+// Findings names a file that nodes have written differently in a checkpoint that this one has made, and adds Warning.
+func (n *Node) Findings() []*volleyv1.Finding { return finding.Append(nil, n.conflict, n.Warning()) }
+
+// Warning says how the last checkpoint that this node has made differs from a shared folder; nil: in nothing that is known.
 // Otherwise the main node says that of the one with which it began, since summaries show only a job's last attempt.
-func (n *Node) Warning() string {
-	if n.warning == "" && n.place.Number == n.place.Main {
-		return n.shortfall
+func (n *Node) Warning() *volleyv1.Finding {
+	message := strings.ToValidUTF8(n.warning, "?")
+	if message == "" && n.place.Number == n.place.Main {
+		message = n.shortfall
 	}
-	return strings.ToValidUTF8(n.warning, "?")
+	if message == "" {
+		return nil
+	}
+	return finding.CheckpointMaybeIncomplete.New("", message)
 }
 
 func (n *Node) keyPrefix() string {

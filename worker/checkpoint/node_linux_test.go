@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
 )
 
@@ -126,7 +128,7 @@ func TestNodesNeverMixTwoSaves(t *testing.T) {
 
 	a = startTwoNodes(t, repo, 2)
 	a.wantOnBothNodes("one", "rank0.pt", "rank1.pt")
-	if got := a.nodes[0].Warning(); !strings.Contains(got, "rank 1 has written") {
+	if got := findingtest.WantKind(t, finding.CheckpointMaybeIncomplete, a.nodes[0].Warning()).GetText(); !strings.Contains(got, "rank 1 has written") {
 		t.Errorf("the next attempt says %q", got)
 	}
 	a.wantCheckpoint(1)
@@ -183,7 +185,7 @@ func TestFirstNodeWinsConflict(t *testing.T) {
 		a.writeAndRest(node, "model.pt", content)
 	}
 	a.checkNoError(a.endAttempt(true))
-	if got := a.nodes[1].Conflict(); !strings.Contains(got, "nodes 0 and 1 wrote different bytes to model.pt") {
+	if got := findingtest.WantKind(t, finding.NodeCheckpointsDiffer, a.nodes[1].Findings()...).GetText(); !strings.Contains(got, "nodes 0 and 1 wrote different bytes to model.pt") {
 		t.Errorf("got %q", got)
 	}
 	startTwoNodes(t, repo, 2).wantOnBothNodes("one", "model.pt")

@@ -10,7 +10,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/internal/folderlog"
 )
 
@@ -77,7 +79,7 @@ type nodeFile struct {
 
 // uniteTrees returns the directory that the nodes would have on a shared file system, each folder before its content.
 // conflict names a file of which they have written different versions.
-func uniteTrees(trees []nodeTree) (union []*file, conflict string) {
+func uniteTrees(trees []nodeTree) (union []*file, conflict *volleyv1.Finding) {
 	versions := map[string][]nodeFile{}
 	for node, t := range trees {
 		for _, f := range t.files {
@@ -94,9 +96,9 @@ func uniteTrees(trees []nodeTree) (union []*file, conflict string) {
 		union = append(union, chosen.file)
 		isFolder[name] = chosen.mode.IsDir()
 		for _, other := range all {
-			if conflict == "" && areInConflict(trees, chosen, other) {
-				conflict = fmt.Sprintf("nodes %d and %d wrote different bytes to %s, and checkpoints have those of node %d",
-					chosen.node, other.node, strings.ToValidUTF8(name, "?"), chosen.node)
+			if conflict == nil && areInConflict(trees, chosen, other) {
+				conflict = finding.NodeCheckpointsDiffer.New(name, fmt.Sprintf("nodes %d and %d wrote different bytes to %s, and checkpoints have those of node %d",
+					chosen.node, other.node, strings.ToValidUTF8(name, "?"), chosen.node))
 			}
 		}
 	}

@@ -378,7 +378,7 @@ func TestOverwrittenPartComesFromTheLastCheckpoint(t *testing.T) {
 		a.checkNoError(os.RemoveAll(filepath.Join(a.shared, "step-1")))
 		a.checkNoError(fileOp{0, "write", incompleteFolder + "/step-1/rank0.pt", noise(1, smallFileBytes)}.applyTo(a.shared, time.Now()))
 		a.wantCheckpointOf(a.readTree(a.shared))
-		if got := a.nodes[0].Warning(); !strings.Contains(got, "step-1 only in part") {
+		if got := a.nodes[0].Warning().GetText(); !strings.Contains(got, "step-1 only in part") {
 			a.Errorf("the save that no checkpoint has had gets the warning %q", got)
 		}
 	})
@@ -435,7 +435,7 @@ func TestSaveThatRank0MovesIn(t *testing.T) {
 				a.applyOps(fileOp{0, "write", c.staging + "/" + c.ofRank0, "x"}, fileOp{1, "write", c.staging + "/" + c.ofRank1, "x"})
 				a.applyOps(fileOp{0, "move", c.staging, "step-1"})
 				a.checkNoError(a.runRound(&checkpointv1.Note{}))
-				if got := a.nodes[0].Warning(); strings.Contains(got, "from outside") != c.warns {
+				if got := a.nodes[0].Warning().GetText(); strings.Contains(got, "from outside") != c.warns {
 					a.Errorf("the warning is %q", got)
 				}
 			})
@@ -447,7 +447,7 @@ func TestSaveThatRank0Copies(t *testing.T) {
 	runOnTwoNodes(t, func(a *twinAttempt) {
 		a.applyOps(fileOp{0, "write", "best/rank0.pt", "first"})
 		a.checkNoError(a.runRound(&checkpointv1.Note{}))
-		if got := a.nodes[0].Warning(); !strings.Contains(got, "only node 0 has written best/rank*.pt") {
+		if got := a.nodes[0].Warning().GetText(); !strings.Contains(got, "only node 0 has written best/rank*.pt") {
 			a.Errorf("the warning is %q", got)
 		}
 	})
@@ -542,7 +542,7 @@ func TestNextJobSaysThatTheLastSaveIsMissing(t *testing.T) {
 		earlier := a.nodes[0].history
 		next, err := earlier.repo.Open(a.Context(), earlier.name+"0", Attempt{Lease: 2, From: []Source{{History: earlier.name}}})
 		a.checkNoError(err)
-		if got := NewNode(next, NodePlace{}, nil).Warning(); !strings.Contains(got, "was cleared") {
+		if got := NewNode(next, NodePlace{}, nil).Warning().GetText(); !strings.Contains(got, "was cleared") {
 			a.Errorf("the warning is %q", got)
 		}
 	})

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/volley-batch/volley/internal/text"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -22,7 +24,7 @@ type leaseNews struct {
 	hasEnding   bool  // a row has an outcome, an exit code or a reason
 	hasUsage    bool  // a row has used memory or CPU time
 	hasGPU      bool  // a row has used a GPU
-	reasons     map[string]uint32
+	reasons     map[reasonKey]uint32
 	checkpoints []Checkpoint
 }
 
@@ -47,10 +49,12 @@ func (n *leaseNews) addResult(first, count uint64, r *Result, withMetric bool) {
 		cpuMillis /= count
 	}
 	// Columns go in groups, so that one test skips those that stay empty.
-	if n.hasEnding = n.hasEnding || r.Outcome != 0 || r.ExitCode != 0 || r.Reason != ""; n.hasEnding {
+	hasEnding := r.Outcome != 0 || r.ExitCode != 0 || r.hasReason()
+	n.hasEnding = n.hasEnding || hasEnding
+	if n.hasEnding {
 		rep.Outcome = appendSparse(rep.Outcome, rows, uint32(r.Outcome), more)
 		rep.ExitCode = appendSparse(rep.ExitCode, rows, r.ExitCode, more)
-		rep.Reason = appendSparse(rep.Reason, rows, n.reasonNumber(r.Reason), more)
+		rep.Reason = appendSparse(rep.Reason, rows, n.reasonNumber(r), more)
 	}
 	if n.hasUsage = n.hasUsage || r.PeakKiB != 0 || cpuMillis != 0; n.hasUsage {
 		rep.PeakKib = appendSparse(rep.PeakKib, rows, r.PeakKiB, more)
@@ -177,21 +181,38 @@ func (n *leaseNews) addCheckpoint(c Checkpoint) {
 	n.checkpoints = append(n.checkpoints, c)
 }
 
-// reasonNumber returns the value that stands for a text in the reason column.
-func (n *leaseNews) reasonNumber(reason string) uint32 {
-	if reason == "" {
+// reasonKey is equal for results that share an element of LeaseReport.reasons.
+type reasonKey struct{ text, encodedFindings string }
+
+// noFindings tells a coordinator that it need not read a reason. It is never changed.
+var noFindings = &volleyv1.ReasonFindings{}
+
+// reasonNumber returns the value that stands for the reason and the findings of r in the reason column.
+func (n *leaseNews) reasonNumber(r *Result) uint32 {
+	if !r.hasReason() {
 		return 0
 	}
-	reason = text.Clip(reason, maxReason)
-	if i, ok := n.reasons[reason]; ok {
+	key := reasonKey{text: text.Clip(r.Reason, maxReason)}
+	findings := noFindings
+	if len(r.Findings) > 0 {
+		findings = &volleyv1.ReasonFindings{Findings: r.Findings}
+		encoded, err := proto.Marshal(findings)
+		if err != nil { // a text is not UTF-8, for which the whole report would be lost
+			findings = noFindings
+		}
+		key.encodedFindings = string(encoded)
+	}
+	if i, ok := n.reasons[key]; ok {
 		return i
 	}
 	if n.reasons == nil {
-		n.reasons = make(map[string]uint32)
+		n.reasons = make(map[reasonKey]uint32)
 	}
-	n.report.Reasons = append(n.report.Reasons, reason)
-	n.reasons[reason] = uint32(len(n.report.Reasons))
-	return n.reasons[reason]
+	n.bytes += len(key.encodedFindings)
+	n.report.Reasons = append(n.report.Reasons, key.text)
+	n.report.ReasonFindings = append(n.report.ReasonFindings, findings)
+	n.reasons[key] = uint32(len(n.report.Reasons))
+	return n.reasons[key]
 }
 
 // seal completes the report: nothing is added afterwards.
@@ -223,6 +244,7 @@ func (n *leaseNews) reusable() bool { return cap(n.report.StartMs) <= 1<<17 }
 func (n *leaseNews) reset() {
 	rep := n.report
 	clear(rep.Reasons)
+	clear(rep.ReasonFindings)
 	clear(rep.Output)
 	clear(n.reasons)
 	*rep = volleyv1.LeaseReport{
@@ -231,7 +253,7 @@ func (n *leaseNews) reset() {
 		Metric: rep.Metric[:0], Output: rep.Output[:0], Started: rep.Started[:0], Returned: rep.Returned[:0],
 		GpuPeakMib: rep.GpuPeakMib[:0], GpuUtilizationMilli: rep.GpuUtilizationMilli[:0], GpuSmMilli: rep.GpuSmMilli[:0],
 		GpuMs: rep.GpuMs[:0], GpuMj: rep.GpuMj[:0], GpuDramMilli: rep.GpuDramMilli[:0], GpuTensorMilli: rep.GpuTensorMilli[:0],
-		GpuFlags: rep.GpuFlags[:0],
+		GpuFlags: rep.GpuFlags[:0], ReasonFindings: rep.ReasonFindings[:0],
 	}
 	*n = leaseNews{report: rep, reasons: n.reasons, checkpoints: n.checkpoints[:0]}
 }

@@ -59,6 +59,8 @@ type Result struct {
 	CPUMillis uint64
 	PeakKiB   uint64
 	Reason    string
+	// Findings are the warnings in Reason, and any others. The report keeps them.
+	Findings []*volleyv1.Finding
 	// Output is a JSON object, which the report keeps. Output and Metric go with the first index.
 	Output    []byte
 	Metric    float64
@@ -84,6 +86,8 @@ type Result struct {
 	// files, and does not count as work.
 	EndedAgo time.Duration
 }
+
+func (r *Result) hasReason() bool { return r.Reason != "" || len(r.Findings) > 0 }
 
 // PartResult is the result of some consecutive indexes of a task.
 type PartResult struct {

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -164,11 +165,17 @@ func (w *Watcher) findShortage(percent int64) *volleyv1.DiskShortage {
 	return nil
 }
 
-// Remark returns a warning for the result of a task that has just ended, if a full disk may have affected it.
-func (w *Watcher) Remark(failed bool) string {
+// WarnIfFull returns a warning for the result of a task that has just ended, if a full disk may have affected it.
+func (w *Watcher) WarnIfFull(failed bool) *volleyv1.Finding {
 	left := w.freeBytes.Load()
 	if w.cfg.MinBytes < 0 || left >= fullBytes && (!failed || left >= w.cfg.MinBytes) {
-		return ""
+		return nil
 	}
-	return fmt.Sprintf("WorkerDiskFull: %d bytes were free on the worker's disk; output may be incomplete", left)
+	message := fmt.Sprintf("WorkerDiskFull: %d bytes were free on the worker's disk; output may be incomplete", left)
+	return finding.NodeDiskFull.New("", message, "cause", "unknown")
 }
+
+// Remark returns the sentence of WarnIfFull, or "".
+//
+// Deprecated: Use [Watcher.WarnIfFull].
+func (w *Watcher) Remark(failed bool) string { return finding.Sentence(w.WarnIfFull(failed)) }

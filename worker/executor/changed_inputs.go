@@ -77,6 +77,6 @@ func (checks inputChecks) findChange(start startCheck, observer *taskreads.Obser
 // noteChangedInput keeps later jobs from reusing a result, unless name is empty.
 func (r *Result) noteChangedInput(name string) {
 	if name != "" {
-		r.addReason(inputcheck.Remark(name))
+		r.addRemark(inputcheck.WarnOfChange(name))
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/resumeargs"
 	"github.com/volley-batch/volley/internal/sys/filerights"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/multinode"
@@ -155,15 +156,15 @@ func (b *commandBuilder) addOrLeaveOut(c *execution, variable []byte) error {
 		return nil
 	}
 	name, _, _ := bytes.Cut(variable, []byte("="))
-	message := fmt.Sprintf("%s is not set, because its value has %s", name, problem)
-	if b.prep.records != nil {
-		message += ": read it from the file {records}"
+	warning := finding.ParameterNotExported.New(string(name), fmt.Sprintf("%s is not set, because its value has %s", name, problem))
+	if b.prep.records == nil {
+		warning.Remedy = "" // there is no {records}
 	}
 	if commandNames(c.task.Spec, string(name)) {
-		return errors.New(message)
+		return errors.New(finding.Sentence(warning))
 	}
 	if !b.prep.readsRecordsFile {
-		c.unsetVariable = message // the last one: a single parameter says more than VOLLEY_PARAMS
+		c.unsetVariable = warning // the last one: a single parameter says more than VOLLEY_PARAMS
 	}
 	return nil
 }

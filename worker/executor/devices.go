@@ -5,6 +5,7 @@ package executor
 import (
 	"strconv"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/devices"
 	"github.com/volley-batch/volley/worker/gpu"
@@ -77,7 +78,7 @@ func endDevices(devs *devices.Manager, t *Task, index uint64, r *Result) {
 		r.Outcome = volleyv1.Outcome_OUTCOME_DEVICE_FAILED
 		r.addReason(devices.EventReason(e))
 	} else if e, ok := usage.ApplicationFault(); ok && (failed || t.Devices.ShareMilli == devices.Whole) {
-		r.addReason(devices.EventReason(e))
+		r.addRemark(finding.GPUFault.New(e.UUID, devices.EventReason(e)))
 	}
 }
 

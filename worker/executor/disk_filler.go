@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/volley-batch/volley/internal/job/outputpaths"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/internal/outputfiles"
@@ -18,32 +19,33 @@ import (
 
 // freeFilledDisk deletes the largest files of an attempt that has filled the disk and failed, and returns a remark if
 // it has. Otherwise the retries or tasks of one job would close node after node.
-func freeFilledDisk(p *Processes, c *execution, r *Result) (remark string) {
+func freeFilledDisk(p *Processes, c *execution, r *Result) *volleyv1.Finding {
 	hasFailed := r.Outcome == volleyv1.Outcome_OUTCOME_FAILED || r.Outcome == volleyv1.Outcome_OUTCOME_TIMED_OUT
 	isWorkersDir := c.ownDir && !p.cfg.UseBaseEnvOfJobs // in a user's own folder, the user decides
 	if !hasFailed || !isWorkersDir || c.disk == nil {
-		return ""
+		return nil
 	}
 	if c.task.Spec.GetResources().GetDiskBytes() == 0 {
-		return "" // only a disk limit, of the job or its queue, allows the loss
+		return nil // only a disk limit, of the job or its queue, allows the loss
 	}
 	debt := p.diskGuard.DebtOf(&c.disk.Process)
 	if debt == (taskdisk.Debt{}) {
-		return ""
+		return nil
 	}
 	top := &outputfiles.Dir{Top: c.attemptDir}
 	top.User = func() outputfiles.User { return userOfJob(p, c.task.job, top, c.socket) }
 	kept, isKnown := findKeptInodes(c, &outputfiles.Dir{Top: top.Top, Start: sharding.StartSubdir(c.task.Spec), User: top.User})
 	if !isKnown {
-		return ""
+		return nil
 	}
 	var largest string
 	top.Visit(func(dir *os.Root) { largest = debt.DeleteLargest(&c.disk.Process, dir, kept) })
 	if largest == "" {
-		return ""
+		return nil
 	}
 	p.log.Warn("deleted the largest files of a failed attempt that has filled the disk", "job", c.task.JobID, "dir", c.attemptDir, "largest", largest)
-	return fmt.Sprintf("it filled the node's disk, so its largest files were deleted, beginning with %q", largest)
+	message := fmt.Sprintf("it filled the node's disk, so its largest files were deleted, beginning with %q", largest)
+	return finding.NodeDiskFull.New(largest, message, "cause", "task")
 }
 
 // findKeptInodes returns the outputs and checkpoint files in dir. They go by inode, since links may lead to them.

@@ -5,10 +5,10 @@ package executor
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"sync/atomic"
 	"syscall"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -57,7 +57,10 @@ func (u *diskUse) findTmpDir(pid int) string {
 // end says who is to blame if the process has failed on a full disk. After waitErr, the process may still run.
 func (u *diskUse) end(exit *processExit, waitErr error) taskdisk.Blame {
 	blame := u.p.diskGuard.End(&u.Process, exit.Outcome == volleyv1.Outcome_OUTCOME_FAILED)
-	if waitErr == nil && (u.p.diskGuard.WasShort() || isOverDiskLimit(exit.Reason)) {
+	if u.Excess != nil && exit.Reason == u.Excess.GetText() { // else it had ended, or was stopped, before the kill
+		exit.Findings = &volleyv1.ReasonFindings{Findings: finding.AddToAttempt(exit.Findings.GetFindings(), u.Excess)}
+	}
+	if waitErr == nil && (u.p.diskGuard.WasShort() || finding.DiskLimitExceeded.IsIn(findingsOfExit(&exit.Result))) {
 		u.removeTmpFiles()
 	}
 	return blame
@@ -76,21 +79,19 @@ func (u *diskUse) removeTmpFiles() {
 	}
 }
 
-func isOverDiskLimit(reason string) bool { return strings.HasPrefix(reason, why.DiskLimit) }
-
 // excuseFullDisk turns a failure that is not the task's fault into a kill by its worker, which is not charged.
 func excuseFullDisk(t *Task, blame taskdisk.Blame, r *Result) {
 	if !blame.Excuses(t.Attempt, t.Spec.GetRetry().GetAttempts()) || t.IsStopped() {
 		return
 	}
 	r.Outcome = volleyv1.Outcome_OUTCOME_KILLED
-	r.Reason = strings.TrimSuffix(why.DiskFilledByOthers+"; "+r.Reason, "; ")
+	r.prependRemark(finding.NodeDiskFull.New("", why.DiskFilledByOthers, "cause", "others"))
 }
 
 // excuseStartOnFullDisk is for a task whose files could not be put in place. They are gone again, so if the disk is still
 // full, it was not their size.
 func excuseStartOnFullDisk(p *Processes, t *Task, r *Result) {
-	if r.Outcome == volleyv1.Outcome_OUTCOME_NOT_STARTED && strings.Contains(r.Reason, syscall.ENOSPC.Error()) && p.Disk.IsFull() {
+	if hasStartError(r, syscall.ENOSPC) && p.Disk.IsFull() {
 		p.Disk.Check()
 		excuseFullDisk(t, taskdisk.Unknown, r)
 	}

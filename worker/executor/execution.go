@@ -29,18 +29,18 @@ type execution struct {
 	records       sharding.Run   // of a map: the first, and how many
 	runs          []sharding.Run // the records of a map
 	parameters    sharding.Point
-	dir           string           // where the process starts
-	attemptDir    string           // with ownDir: dir, or the one above it that has the whole project
-	ownDir        bool             // dir was created for this task
-	recordsPath   string           // file with its records; empty: none
-	stragglers    bool             // processes that can use dir may have outlived the first
-	staleResults  selfreport.Stamp // of a results.json that existed before the start
-	foundOutputs  bool             // it began with outputs from its checkpoint; set when it has ended
-	socket        string           // path of the task's socket; empty: none
-	unsetVariable string           // warning about a parameter that no variable can hold; empty: none
-	hasShellFile  bool             // its shell may read the `run` text from sharedScript
-	hasPartsDir   bool             // see partsDir
-	needsPID      bool             // the agent needs the pid, which costs a message under a supervisor
+	dir           string            // where the process starts
+	attemptDir    string            // with ownDir: dir, or the one above it that has the whole project
+	ownDir        bool              // dir was created for this task
+	recordsPath   string            // file with its records; empty: none
+	stragglers    bool              // processes that can use dir may have outlived the first
+	staleResults  selfreport.Stamp  // of a results.json that existed before the start
+	foundOutputs  bool              // it began with outputs from its checkpoint; set when it has ended
+	socket        string            // path of the task's socket; empty: none
+	unsetVariable *volleyv1.Finding // warning about a parameter that no variable can hold; nil: none
+	hasShellFile  bool              // its shell may read the `run` text from sharedScript
+	hasPartsDir   bool              // see partsDir
+	needsPID      bool              // the agent needs the pid, which costs a message under a supervisor
 
 	rights *filerights.Rights // for the files in dir: see ownerFinder.rightsInDirOf
 	uvDir  string             // see uvproject.Copies.ProjectDir; empty: none

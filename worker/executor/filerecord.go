@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"unicode/utf8"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/sharding"
 )
 
 // nonUTF8Warning is the warning of a task whose warm program got a name from appendFileRecord.
-const nonUTF8Warning = `a file name is not UTF-8, so its "path" has \udc80 to \udcff for such bytes: ` +
-	"Python opens that, for other languages rename the file"
+var nonUTF8Warning = finding.PathNotUTF8.New("", `a file name is not UTF-8, so its "path" has \udc80 to \udcff for such bytes`)
 
 // hasNonUTF8Name reports whether the record of a file has bytes that JSON cannot hold.
 func hasNonUTF8Name(file sharding.Point) bool {

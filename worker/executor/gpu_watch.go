@@ -8,6 +8,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/aws/awsid"
 	"github.com/volley-batch/volley/internal/job/gpulib"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/devices"
 	"github.com/volley-batch/volley/worker/gpu"
 	"github.com/volley-batch/volley/worker/internal/gpuwatch"
@@ -53,11 +54,11 @@ func WatchedTask(devs *devices.Manager, t *Task, index uint64) gpuwatch.Task {
 	return watched
 }
 
-// remarkOnGPUs returns the remark on a process that has ended as r says; empty: none. It is called before endDevices.
-func remarkOnGPUs(devs *devices.Manager, t *Task, index uint64, r *Result) string {
+// remarkOnGPUs returns the remark on a process that has ended as r says; nil: none. It is called before endDevices.
+func remarkOnGPUs(devs *devices.Manager, t *Task, index uint64, r *Result) *volleyv1.Finding {
 	watched := WatchedTask(devs, t, index)
 	if watched.Job == nil || !r.succeeded() {
-		return ""
+		return nil
 	}
 	return watched.Job.EndTask(watched)
 }
@@ -65,7 +66,7 @@ func remarkOnGPUs(devs *devices.Manager, t *Task, index uint64, r *Result) strin
 // addGPURemark completes the result of a task. A failed one gets no remark, because retry rules match its reason, and
 // neither does one of AWS Batch, whose clients take a reason for an error.
 func addGPURemark(s *Slot, t *Task, r *Result) {
-	if s.gpuRemark != "" && r.succeeded() && !awsid.RunsAsOnAws(t.Spec) {
-		r.addReason(s.gpuRemark)
+	if s.gpuRemark != nil && r.succeeded() && !awsid.RunsAsOnAws(t.Spec) {
+		r.addRemark(s.gpuRemark)
 	}
 }

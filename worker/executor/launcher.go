@@ -272,7 +272,10 @@ func (l *supervisedLauncher) connect() error {
 // saveResult gives the supervisor what the last process reported about itself, before those files are
 // removed. The next agent needs it if this one is killed now.
 func (l *supervisedLauncher) saveResult(r *Result) error {
-	if r.Lost || r.Abandoned || (len(r.Output) == 0 && !r.HasMetric && r.Reason == "" && r.gpu == (core.GPUUse{}) && !r.requeueRequested) {
+	hasValues := len(r.Output) > 0 || r.HasMetric || r.gpu != (core.GPUUse{})
+	hasEnding := r.Reason != "" || len(r.findings) > 0 || r.requeueRequested
+	isWorthSaving := hasValues || hasEnding
+	if r.Lost || r.Abandoned || !isWorthSaving {
 		return nil
 	}
 	fillTaskResult(&l.result, r)

@@ -46,7 +46,7 @@ func loginVariablesFor(spec *volleyv1.JobSpec, worker *workerEnv) []string {
 
 // droppedVariables tells of the login's variables that a job lacks and may need. The zero value has none.
 type droppedVariables struct {
-	warning string               // while tasks run
+	warning *volleyv1.Finding    // while tasks run
 	facts   []*volleyv1.NodeFact // with their results
 }
 

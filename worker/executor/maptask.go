@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/rows"
 	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -48,15 +49,16 @@ const printedResult = "{}"
 // Warnings about rows that do not name their record.
 const (
 	byOrderWarning = "rows were matched with records by their order alone, which goes wrong unnoticed if the program reorders them, " +
-		"or leaves one out before an interruption: "
-	repeatFieldHint = "repeat a field of the record, such as its id, in each row, and more fields if records share it"
-	repeatPathHint  = "repeat the record's `path` in each row"
-	shiftedWarning  = "rows from before the task was interrupted may be on the wrong records: run the job with --fresh"
+		"or leaves one out before an interruption"
+	repeatPathRemedy = "repeat the record's `path` in each row"
+	shiftedWarning   = "rows from before the task was interrupted may be on the wrong records"
 )
 
+// writeRowsRemedy is for a results.jsonl that is not read.
+const writeRowsRemedy = "write rows to the file $VOLLEY_RESULTS"
+
 // lostOutputWarning takes the name of one such file.
-const lostOutputWarning = "files written beside the copy of an input, such as %q, are deleted with it: " +
-	"write them to the task's directory and name them in `outputs`, or to a `workdir`"
+const lostOutputWarning = "files written beside the copy of an input, such as %q, are deleted with it"
 
 // failedAfterRows is the reason of a task that no record has made fail. Its rows are reported while it runs, and
 // cannot be taken back.
@@ -265,11 +267,11 @@ func (m *mapTask) close(r *Result) {
 	}
 	if objects := m.task.Objects; objects != nil && r.succeeded() && !r.Abandoned {
 		if name := objects.TakeLostOutput(); name != "" {
-			r.addReason(fmt.Sprintf(lostOutputWarning, name))
+			r.addRemark(finding.WrittenFilesDiscarded.New(name, fmt.Sprintf(lostOutputWarning, name)))
 		}
 	}
 	if m.tracker.HasDroppedRecords() {
-		r.addReason(fmt.Sprintf("a link or other record under `add` is larger than %d KiB, and was left out", rows.MaxAddedRecord>>10))
+		r.addRemark(finding.RowLeftOut.New("add", fmt.Sprintf("a link or other record under `add` is larger than %d KiB, and was left out", rows.MaxAddedRecord>>10)))
 	}
 	if path := m.tracker.Close(); path != "" && !r.Abandoned {
 		m.task.AfterSpooled(func() { _ = os.Remove(path) }) // if it stays, its reports are repeated
@@ -293,7 +295,8 @@ func (m *mapTask) runProcesses(adopted []sharding.Run, r *Result) {
 	}
 	m.setResult(verdict, r)
 	if n := m.search.WithoutRow(); n > 0 && m.tracker.Len() > 1 {
-		r.addReason(fmt.Sprintf("records without a row count as done (in one task, %d of its %d); with `onError` in the job file they would fail", n, m.tracker.Len()))
+		message := fmt.Sprintf("records without a row count as done (in one task, %d of its %d)", n, m.tracker.Len())
+		r.addRemark(finding.RecordsWithoutRow.New("", message, "count", fmt.Sprint(n)))
 	}
 	m.warnOfOrder(r)
 	if err != nil && r.succeeded() {
@@ -309,13 +312,13 @@ func (m *mapTask) runProcesses(adopted []sharding.Run, r *Result) {
 func (m *mapTask) warnOfOrder(r *Result) {
 	switch {
 	case m.orderRefuted && len(m.tracker.Task().Done) > 0:
-		r.addReason(shiftedWarning)
+		r.addRemark(finding.RowsMaybeShifted.New("", shiftedWarning))
 	case m.byOrderAlone && !m.orderRefuted && r.succeeded() && !m.slot.prep.warnedOfOrder.Swap(true): // once for each worker
-		hint := repeatFieldHint
+		warning := finding.RowsMatchedByGuess.New("", byOrderWarning)
 		if m.slot.prep.data.files {
-			hint = repeatPathHint
+			warning.Remedy = repeatPathRemedy
 		}
-		r.addReason(byOrderWarning + hint)
+		r.addRemark(warning)
 	}
 }
 
@@ -438,11 +441,12 @@ func (m *mapTask) collectRows(r *Result, mayHaveFile bool, remarks *selfreport.R
 		return false
 	}
 	m.endRows(m.endingOf(r), mayHaveFile)
-	for _, remark := range m.rows.Remarks {
-		remarks.Remark(remark)
+	for _, list := range m.rows.Findings {
+		remarks.WarnTogether(list)
 	}
 	if m.sharedRows != "" && m.rows.Rows == 0 && m.stampOfSharedRows() != m.sharedBefore {
-		remarks.Remark("results.jsonl is not read in a workdir that tasks share, where they may overwrite it: write rows to the file $VOLLEY_RESULTS")
+		const message = "results.jsonl is not read in a workdir that tasks share, where they may overwrite it"
+		remarks.Warn(finding.ResultsNotRead.NewWithRemedy(records.FileName, message, writeRowsRemedy))
 	}
 	return m.rows.FileRecorded
 }
@@ -495,6 +499,7 @@ func (m *mapTask) noteEnded(offsets []sharding.Run, r *Result) {
 	if r.succeeded() {
 		total.Output, total.Metric, total.HasMetric = r.Output, r.Metric, r.HasMetric
 		total.Reason = cmp.Or(total.Reason, r.Reason)
+		total.addFinding(r.findings...)
 	}
 }
 
@@ -590,54 +595,57 @@ func (m *mapTask) setResult(verdict records.Verdict, r *Result) {
 func (m *mapTask) judgeRecords(r *Result) {
 	_, failed := m.tracker.Counts()
 	leaveOut := failed > 0 && m.mayLeaveOut()
-	if m.task.Count > 1 && (failed > 0 || len(m.ended) > 1 && r.Output != nil) {
-		r.parts = m.partsOfFused(leaveOut)
+	hasSeveralResults := len(m.ended) > 1 && r.Output != nil
+	var parts []partResult
+	if m.task.Count > 1 && (failed > 0 || hasSeveralResults) {
+		parts = m.partsOfFused(leaveOut, r)
 	}
-	if failed == 0 {
-		return
-	}
-	if leaveOut {
-		r.Reason = joinReasons(m.nameFailures("skipped"), r.Reason)
-		return
-	}
-	if m.failure != nil {
-		r.takeEnd(m.failure)
-	} else {
+	switch {
+	case failed == 0:
+	case leaveOut:
+		r.prependRemark(m.nameFailures(finding.RecordsSkipped, m.tracker.Failures(), failed, m.tracker.Len()))
+	case m.failure != nil && m.tracker.Len() == 1:
+		r.takeEnd(m.failure) // the reason of a task that is one process stays as it is, since retry rules match it
+	default:
 		r.Outcome = volleyv1.Outcome_OUTCOME_FAILED
+		if m.failure != nil {
+			r.takeEnd(m.failure)
+		}
+		r.addRemark(m.nameFailures(finding.RecordsFailed, m.tracker.Failures(), failed, m.tracker.Len()))
 	}
-	// The reason of a task that is one process stays as it is, since retry rules match it.
-	if m.tracker.Len() > 1 || m.failure == nil {
-		r.Reason = joinReasons(r.Reason, m.nameFailures("failed"))
-	}
+	r.parts = parts // last, since each names only its own record
 }
 
-// nameFailures says which records have failed, and why.
-func (m *mapTask) nameFailures(verb string) string {
-	_, failed := m.tracker.Counts()
-	var names []string
-	for _, f := range m.tracker.Failures() {
-		if len(names) < maxNamedRecords {
-			names = append(names, m.nameFailure(f))
+// nameFailures says which of a total of records have failed, and why. kind is RecordsFailed or RecordsSkipped.
+func (m *mapTask) nameFailures(kind *finding.Kind, failures []records.Failure, failed, total uint64) *volleyv1.Finding {
+	var items []string
+	var firstName, firstError string
+	for i, f := range failures[:min(len(failures), maxNamedRecords)] {
+		name := m.reader.Describe(m.tracker.Record(f.Offset))
+		cause := strings.Join(strings.Fields(text.Clip(why.RecordSummary(f.Message), maxNamedError)), " ")
+		items = append(items, name+" ("+cause+")")
+		if i == 0 {
+			firstName = name
+			firstError = cause
 		}
 	}
-	list := strings.Join(names, ", ")
-	if more := failed - uint64(len(names)); more > 0 {
-		list += fmt.Sprintf(" and %d more", more)
+	message := "failed: "
+	if kind == finding.RecordsSkipped {
+		message = "skipped: "
 	}
-	if m.tracker.Len() == 1 {
-		return verb + ": " + list
+	if total > 1 {
+		message = fmt.Sprintf("%d of %d records %s", failed, total, message)
 	}
-	return fmt.Sprintf("%d of %d records %s: %s", failed, m.tracker.Len(), verb, list)
-}
-
-func (m *mapTask) nameFailure(f records.Failure) string {
-	message := strings.Join(strings.Fields(text.Clip(why.RecordSummary(f.Message), maxNamedError)), " ")
-	return m.reader.Describe(m.tracker.Record(f.Offset)) + " (" + message + ")"
+	message += strings.Join(items, ", ")
+	if more := failed - uint64(len(items)); more > 0 {
+		message += fmt.Sprintf(" and %d more", more)
+	}
+	return kind.New(firstName, message, "count", strconv.FormatUint(failed, 10), "error", firstError)
 }
 
 // partsOfFused returns the results of the indexes of a fused task. The indexes that a result speaks for get
 // equal shares of one process, by which the coordinator finds them: see state.ProcessKey.
-func (m *mapTask) partsOfFused(leaveOut bool) (parts []partResult) {
+func (m *mapTask) partsOfFused(leaveOut bool, whole *Result) (parts []partResult) {
 	// Each index gets the result of the last process that had it.
 	processes := make([]*Result, m.tracker.Len())
 	for i := range m.ended {
@@ -654,16 +662,21 @@ func (m *mapTask) partsOfFused(leaveOut bool) (parts []partResult) {
 		indexes[p]++
 	}
 	for _, f := range m.tracker.Failures() {
-		r := Result{Outcome: volleyv1.Outcome_OUTCOME_FAILED, StartedAt: m.total.StartedAt, Reason: "failed: " + m.nameFailure(f)}
+		r := Result{Outcome: volleyv1.Outcome_OUTCOME_FAILED, StartedAt: m.total.StartedAt}
+		r.addRemark(m.nameFailures(finding.RecordsFailed, []records.Failure{f}, 1, 1))
 		if alone := results[f.Offset]; alone != nil && !alone.succeeded() {
 			r = *alone
 		}
 		if leaveOut {
-			r.takeEnd(&Result{Reason: "skipped: " + m.nameFailure(f)})
+			r.takeEnd(&Result{})
+			r.addRemark(m.nameFailures(finding.RecordsSkipped, []records.Failure{f}, 1, 1))
 		}
 		results[f.Offset] = &r
 	}
 	earlier := &Result{StartedAt: cmp.Or(m.total.StartedAt, time.Now())} // of records that were done before
+	if m.spec.GetServe() {
+		earlier.findings = whole.findings // a warm program has no result for each process
+	}
 	for offset, r := range results {
 		if offset > 0 && r == results[offset-1] {
 			parts[len(parts)-1].count++
@@ -758,13 +771,13 @@ func (m *mapTask) writeNote(note string) {
 // describeFailure is the error of a record whose process ended with r, and wrote line last to standard error.
 func describeFailure(r *Result, line string) string {
 	what := "exit code " + strconv.Itoa(r.ExitCode)
-	switch {
+	switch excess := slices.IndexFunc(r.findings, finding.DiskLimitExceeded.Is); {
 	case r.Outcome == volleyv1.Outcome_OUTCOME_TIMED_OUT:
 		what = "timed out"
 	case r.Outcome == volleyv1.Outcome_OUTCOME_OUT_OF_MEMORY:
 		what = "out of memory"
-	case isOverDiskLimit(r.Reason):
-		what, _, _ = strings.Cut(r.Reason, "; ")
+	case excess >= 0:
+		what = r.findings[excess].GetText()
 	case r.signalled:
 		what = "killed by " + unix.SignalName(syscall.Signal(r.ExitCode-exitSignalBase))
 	}

@@ -940,7 +940,7 @@ func (p *Processes) RecoverResult(t *Task, x, next *Adopted, r *Result) {
 	}
 	if _, err := p.Output.Recover(x.outputRef(), x.place, end); err != nil {
 		p.log.Error("cannot record output", "job", t.JobID, "index", x.index, "attempt", x.Attempt, "error", err)
-		r.Reason = "output lost: " + err.Error()
+		r.setLogLost(err)
 	}
 	r.setExit(&x.Exit.Result)
 	if x.Result == nil {

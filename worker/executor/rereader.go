@@ -16,6 +16,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/outputpaths"
 	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/internal/metricfiles"
 	"github.com/volley-batch/volley/worker/internal/outputfiles"
@@ -58,7 +59,9 @@ func (r *rereader) answer(ctx context.Context, of *volleyv1.LogRequest) ([]byte,
 		files := metricfiles.NewReader(req.GetMetric().GetName(), &metricfiles.Folder{Path: dir.Top, Visit: dir.Visit, Starts: []string{"."}})
 		files.Score = score.Of(req.GetMetric())
 		files.Finish(time.Time{}, true) // the inputs have left the directory
-		answer.History, answer.Remark = metrichistory.Encode(files.Series()), files.Remark()
+		answer.History = metrichistory.Encode(files.Series())
+		answer.Findings = finding.Append(nil, files.Remark())
+		answer.Remark = finding.JoinSentences(answer.GetFindings()...)
 	}
 	dir.Start = req.GetStartSubdir()
 	var err error

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/core"
@@ -37,7 +38,9 @@ type Result struct {
 	// Seq is the supervisor's number for the task's last process; 0: none.
 	Seq uint64
 
-	gpu core.GPUUse
+	// findings are the warnings in Reason, and any others. Copies of a Result share their memory.
+	findings []*volleyv1.Finding
+	gpu      core.GPUUse
 	// reads is as in core.Result.
 	reads *volleyv1.Reads
 	// stageTimes is as in core.Result.
@@ -81,6 +84,7 @@ func (r *Result) SetNotStarted(err error) {
 func (r *Result) setPostponed(pause *volleyv1.Pause) {
 	r.Outcome, r.ExitCode, r.Reason, r.pause = volleyv1.Outcome_OUTCOME_POSTPONED, 0, "", pause
 	r.Output, r.HasMetric, r.parts = nil, false, nil
+	r.findings = nil
 }
 
 // ToReport fills in the part of the result that goes to the coordinator. to must be zero.
@@ -92,6 +96,7 @@ func (r *Result) ToReport(to *core.Result) {
 	}
 	to.Output, to.Metric, to.HasMetric = r.Output, r.Metric, r.HasMetric
 	to.History, to.Pause, to.Unstarted = r.history, r.pause, r.unstarted
+	to.Findings = r.findings
 	to.Reads = r.reads
 	to.StageTimes = r.stageTimes
 	if len(r.parts) > 0 {
@@ -109,11 +114,13 @@ func (r *Result) setExit(res *runner.Result) {
 	r.Outcome, r.ExitCode, r.signalled = res.Outcome, res.ExitCode, res.Signal != 0
 	r.StartedAt, r.Duration = res.StartedAt, res.Duration
 	r.PeakKiB, r.CPUMillis = uint64(res.PeakMemoryBytes)>>10, uint64(res.CPUTime.Milliseconds())
-	if isOverDiskLimit(res.Reason) { // other kills by the worker are not charged
-		r.Outcome = volleyv1.Outcome_OUTCOME_FAILED
+	if res.Reason == "" {
+		return
 	}
-	if res.Reason != "" {
-		r.Reason = res.Reason
+	r.Reason = res.Reason
+	r.addFinding(findingsOfExit(res)...)
+	if finding.DiskLimitExceeded.IsIn(r.findings) { // other kills by the worker are not charged
+		r.Outcome = volleyv1.Outcome_OUTCOME_FAILED
 	}
 }
 
@@ -126,8 +133,39 @@ func (r *Result) setSelfReport(m *selfreport.Report, t *Task) {
 		r.Reason += "; "
 	}
 	r.Reason += sum.Remarks
+	r.addFinding(sum.Findings...)
 }
 
+// addFinding adds warnings, which may be nil, and leaves the reason alone. New kinds come this way, since retry rules match
+// reasons. Parts are reported in place of r, so they get them too.
+func (r *Result) addFinding(list ...*volleyv1.Finding) {
+	r.findings = finding.AddToAttempt(r.findings, list...)
+	for i := range r.parts {
+		r.parts[i].result.addFinding(list...)
+	}
+}
+
+// addRemark is addFinding for warnings that releases have put into the reason.
+func (r *Result) addRemark(list ...*volleyv1.Finding) {
+	for _, f := range list {
+		r.Reason = joinReasons(r.Reason, finding.Sentence(f))
+	}
+	r.addFinding(list...)
+}
+
+// prependRemark is addRemark for the beginning of the reason.
+func (r *Result) prependRemark(f *volleyv1.Finding) {
+	r.Reason = joinReasons(finding.Sentence(f), r.Reason)
+	r.addFinding(f)
+}
+
+// setLogLost replaces the reason with why the log could not be recorded.
+func (r *Result) setLogLost(err error) {
+	r.Reason = ""
+	r.addRemark(finding.LogIncomplete.New("", "output lost: "+err.Error()))
+}
+
+// addReason adds to why the attempt has failed.
 func (r *Result) addReason(text string) {
 	if r.Reason != "" {
 		r.Reason += "; "
@@ -143,10 +181,10 @@ func (r *Result) noteRestoredOutputs(checkpoint *volleyv1.Checkpoint) {
 	// Retry rules match a reason without its remarks, so the remark must not be all of it.
 	r.Reason = cmp.Or(r.Reason, why.Exit(int32(r.ExitCode))) //nolint:gosec // an exit code is small
 	if checkpoint.GetWholeDir() {
-		r.addReason(why.RestoredDirectory)
+		r.addRemark(finding.OutputsRestored.New("checkpoint.dir", why.RestoredDirectory))
 		return
 	}
-	r.addReason(why.RestoredOutputs)
+	r.addRemark(finding.OutputsRestored.New("checkpoint.outputs", why.RestoredOutputs))
 }
 
 // addCause continues the reason with what has led to it. cause may be empty.
@@ -165,6 +203,7 @@ func (r *Result) succeeded() bool {
 func (r *Result) takeEnd(p *Result) {
 	r.Outcome, r.ExitCode, r.signalled, r.Reason = p.Outcome, p.ExitCode, p.signalled, p.Reason
 	r.Output, r.Metric, r.HasMetric = p.Output, p.Metric, p.HasMetric
+	r.findings = p.findings
 }
 
 // hasOwnResult reports whether the process has reported something that speaks for all its records.

@@ -141,11 +141,12 @@ func handOverNodeDir(s *Slot, c *execution, owner saver.RankEnd) {
 	s.setSaver(nil)
 	s.workdir.Abandon()
 	c.task.MultiNode.dirOf(c.index).callAfterGuests(func(end guestsEnd) {
+		var warnings []*volleyv1.Finding
 		if sv != nil {
-			sv.FinishAsRank(end.lastRank, saver.End{MayStillRun: end.isAbandoned, WorstRank: end.worstWith(owner)})
+			warnings = sv.FinishAsRank(end.lastRank, saver.End{MayStillRun: end.isAbandoned, WorstRank: end.worstWith(owner)})
 		}
 		if end.lastResult != nil {
-			end.lastResult.Reason = joinReasons(end.lastResult.Reason, sv.Warning())
+			end.lastResult.addRemark(warnings...)
 		}
 		if end.isAbandoned {
 			return

@@ -22,6 +22,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/envbuild"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	"github.com/volley-batch/volley/internal/sys/filerights"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/devices"
@@ -52,7 +53,7 @@ const (
 )
 
 // sharedResults is the remark on a results.json in a directory that tasks share.
-const sharedResults = `results.json is not read in a workdir that tasks share: write to the file $VOLLEY_RESULTS_JSON`
+var sharedResults = finding.ResultsNotRead.New(selfreport.FileName, "results.json is not read in a workdir that tasks share")
 
 // Slot runs one task after the other as processes. It belongs to one goroutine, which it pins to its thread.
 type Slot struct {
@@ -66,8 +67,8 @@ type Slot struct {
 	workdir    *workdir.Slot
 	sock       *tasksocket.Socket // nil: none
 	limitURLs  limitURLs
-	waits      *limit.Waits // of its tasks, for permits
-	gpuRemark  string       // on its last process
+	waits      *limit.Waits      // of its tasks, for permits
+	gpuRemark  *volleyv1.Finding // on its last process
 	answers    answers.Keeper
 
 	// Of the last job, since tasks of one job tend to come in a row.
@@ -155,7 +156,7 @@ func (s *Slot) Run(t *Task, r *Result) {
 	defer s.answers.EndTasks(t.indexes())
 	s.reads.beginTask(s.p, t)
 	defer s.reads.endTask(t, r)
-	s.gpuRemark = ""
+	s.gpuRemark = nil
 	defer addGPURemark(s, t, r)
 	s.outputs = newTaskOutputs(s, t)
 	defer s.outputs.close(r)
@@ -927,7 +928,7 @@ func (s *Slot) setHost(t *Task, h peer.Rank) {
 func (s *Slot) closeOutput(c *execution, r *Result, stillWritten bool) {
 	if _, err := s.out.End(stillWritten); err != nil {
 		s.p.log.Error("cannot record output", "job", c.task.JobID, "index", c.index, "attempt", c.task.Attempt, "error", err)
-		r.Reason = "output lost: " + err.Error()
+		r.setLogLost(err)
 	}
 }
 
@@ -943,7 +944,7 @@ func (s *Slot) endKeptOutput(t *Task, r *Result) {
 }
 
 // collectResult reads what the task reported about itself: lines on its socket and results.json.
-func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
+func (s *Slot) collectResult(c *execution, r *Result, checkpointWarnings []*volleyv1.Finding) {
 	c.removeHostsFile()
 	removeGivenFile(c)
 	c.removeShellFile()
@@ -969,6 +970,7 @@ func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
 	if r.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED {
 		if awsid.RunsAsOnAws(c.task.Spec) {
 			r.Reason = "" // on AWS it is normal that the files and processes of a container go with it
+			r.findings = nil
 		}
 		r.noteChangedInput(s.prep.inputChecks.findChange(s.startCheck, s.reads.observer)) // first, so that it is never truncated
 	}
@@ -981,10 +983,10 @@ func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
 	if !recycled && c.ownDir && r.succeeded() {
 		s.readResultsInSubfolder(c, &merged)
 	}
-	merged.Remark(freeFilledDisk(s.p, c, r))
-	merged.Remark(c.unsetVariable)
-	merged.Remark(s.p.Disk.Remark(r.Outcome != volleyv1.Outcome_OUTCOME_UNSPECIFIED))
-	merged.Remark(checkpointRemark)
+	merged.Warn(freeFilledDisk(s.p, c, r))
+	merged.Warn(c.unsetVariable)
+	merged.Warn(s.p.Disk.WarnIfFull(r.Outcome != volleyv1.Outcome_OUTCOME_UNSPECIFIED))
+	merged.WarnTogether(checkpointWarnings)
 	r.setSelfReport(&merged, c.task)
 	if c.foundOutputs && !c.task.IsStopped() {
 		r.noteRestoredOutputs(c.task.Spec.GetCheckpoint())
@@ -1022,7 +1024,7 @@ func (s *Slot) readResultsFile(c *execution, r *Result, m *selfreport.Report) (r
 		now := c.stampOfResults()
 		isNew := now != none && now != c.staleResults
 		if isNew && r.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED && c.task.Spec.GetMetric() == nil {
-			m.Remark(sharedResults) // with a metric, the job's summary says this
+			m.Warn(sharedResults) // with a metric, the job's summary says this
 		}
 		return m.MergeNamedFile(c.dir, c.resultsJSONName())
 	}
@@ -1044,7 +1046,7 @@ func (s *Slot) readResultsInSubfolder(c *execution, m *selfreport.Report) {
 	for path := range s.workdir.FilesInSubfolders(c.attemptDir, s.projectOf(c)) {
 		switch name := filepath.Base(path); {
 		case name == records.FileName && c.mapTask != nil:
-			m.Remark(path + " is not read: write rows to the file $VOLLEY_RESULTS")
+			m.Warn(finding.ResultsNotRead.NewWithRemedy(path, path+" is not read", writeRowsRemedy))
 			return
 		case name == selfreport.FileName && !s.prep.readsRecordsFile: // that of a shard may be for one of its records
 			reports = append(reports, path)
@@ -1130,8 +1132,8 @@ func (s *Slot) unreadableFileRemark(c *execution) string {
 // unreachableProgramRemark names the directory that has kept the task's user from a program of its command, such as
 // /root for a virtual environment that links to a Python there; empty: there is none.
 func (s *Slot) unreachableProgramRemark(c *execution, r *Result) string {
-	denied := r.Outcome == volleyv1.Outcome_OUTCOME_FAILED && (r.ExitCode == exitNoProgram || r.ExitCode == exitNotFound) ||
-		r.Outcome == volleyv1.Outcome_OUTCOME_NOT_STARTED && (strings.Contains(r.Reason, "permission denied") || strings.Contains(r.Reason, "no such file"))
+	hasNoProgram := r.Outcome == volleyv1.Outcome_OUTCOME_FAILED && (r.ExitCode == exitNoProgram || r.ExitCode == exitNotFound)
+	denied := hasNoProgram || hasStartError(r, syscall.EACCES, syscall.ENOENT)
 	if !denied || s.p.sandbox == nil || !c.ownDir || s.spec.Container != nil {
 		return ""
 	}
@@ -1399,11 +1401,11 @@ func (s *Slot) runHook(ctx context.Context, t *Task, line string) error {
 }
 
 // endSaving makes the last checkpoint of a task that has ended and removes its checkpoint directory.
-// It returns a warning for the user; empty: none.
-func (s *Slot) endSaving(c *execution, r *Result) string {
+// It returns warnings for the user.
+func (s *Slot) endSaving(c *execution, r *Result) []*volleyv1.Finding {
 	sv := s.saver
 	if sv == nil {
-		return ""
+		return nil
 	}
 	c.task.savesLast.Store(true)
 	if r.Abandoned && s.sock != nil {
@@ -1414,7 +1416,7 @@ func (s *Slot) endSaving(c *execution, r *Result) string {
 	sv.Stop()
 	c.task.Metrics.FinishFiles(cmp.Or(r.StartedAt, time.Now()), r.succeeded())
 	s.saver = nil
-	warning := sv.Finish(saver.End{
+	warnings := sv.FinishWithFindings(saver.End{
 		ExitCode:    r.ExitCode,
 		Signalled:   r.signalled,
 		Completed:   r.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED && !c.task.IsStopped() && !c.hasFailedGuest,
@@ -1429,7 +1431,7 @@ func (s *Slot) endSaving(c *execution, r *Result) string {
 	c.foundOutputs = sv.HasRestoredOutputs()
 	s.outputs.removeRestoredLater(c, sv)
 	s.answerRequeue(c, sv, r)
-	return warning
+	return warnings
 }
 
 // answerRequeue decides, after its last checkpoint, the outcome of a task that asked to be queued again.

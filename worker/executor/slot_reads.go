@@ -93,7 +93,7 @@ func (r *slotReads) endTask(t *Task, result *Result) {
 	result.reads = r.observer.Record()
 	if !tracksReads(t.Spec) {
 		result.reads = untrackedReads(t.Spec)
-		if t.LoginWarning() != "" {
+		if t.LoginFinding() != nil {
 			result.reads = &volleyv1.Reads{NodeFacts: append(result.reads.GetNodeFacts(), t.Prepared.dropped.facts...)}
 		}
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/pausescope"
 	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -220,16 +221,26 @@ func (t *Task) AppendProcess(list []WatchedProcess) []WatchedProcess {
 	return append(list, WatchedProcess{processPlace: t.place, key: key, ref: t.outputRef(), timeout: timeout, task: t})
 }
 
-// CheckpointWarning is saver.Saver.Warning. It does not block.
-func (t *Task) CheckpointWarning() string { return t.saver.Load().Warning() }
+// CheckpointFinding is saver.Saver.CurrentFinding. It does not block.
+func (t *Task) CheckpointFinding() *volleyv1.Finding { return t.saver.Load().CurrentFinding() }
 
-// LoginWarning names the variables of the worker's login that the task lacks and may need, or is empty.
-func (t *Task) LoginWarning() string {
+// LoginFinding names the variables of the worker's login that the task lacks and may need, or is nil.
+func (t *Task) LoginFinding() *volleyv1.Finding {
 	if t.Prepared == nil {
-		return ""
+		return nil
 	}
 	return t.Prepared.dropped.warning
 }
+
+// CheckpointWarning returns the sentence of CheckpointFinding, or "".
+//
+// Deprecated: Use [Task.CheckpointFinding].
+func (t *Task) CheckpointWarning() string { return finding.Sentence(t.CheckpointFinding()) }
+
+// LoginWarning returns the sentence of LoginFinding, or "".
+//
+// Deprecated: Use [Task.LoginFinding].
+func (t *Task) LoginWarning() string { return finding.Sentence(t.LoginFinding()) }
 
 // CurrentWait returns for what the task waits now, or nil. The agent calls it under its lock.
 func (t *Task) CurrentWait(pauses *limit.Pauses) *volleyv1.Wait {

@@ -19,7 +19,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/filelist"
 	"github.com/volley-batch/volley/internal/job/outputpaths"
 	"github.com/volley-batch/volley/internal/sys/clock"
-	"github.com/volley-batch/volley/internal/text/why"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/internal/outputfiles"
@@ -179,11 +179,11 @@ func (o *taskOutputs) saveOfTask(c *execution, r *Result) {
 		err = o.saveFiles(c, paths)
 	}
 	if err == nil && hasLeftOutFiles(o, c, r.StartedAt) {
-		r.addReason(why.OutputsOfRank0)
+		r.addRemark(finding.RankOutputsMissing.New("", "the outputs lack files that other ranks than the main one wrote"))
 	}
 	switch {
 	case err != nil && (c.task.StoppedEarly.Load() || endsByStop(c.task)):
-		r.addReason(err.Error())
+		r.addRemark(finding.OutputLeftOut.New("", err.Error()))
 	case errors.Is(err, outputfiles.ErrInterrupted):
 		o.setInterrupted(r)
 	case err != nil:
@@ -373,9 +373,10 @@ func (o *taskOutputs) close(r *Result) {
 	}
 	o.cancel()
 	o.slot.outputs = nil
-	r.Reason = joinReasons(r.Reason, o.saver.Warning())
+	r.addRemark(o.saver.Warning())
 	if r.succeeded() && r.Reason == "" && len(o.dirs) > 0 && len(o.files) == 0 && !o.keptAny.Load() && o.task.MultiNode == nil {
-		r.Reason = "no output was kept: no file matches " + strings.Join(o.task.Spec.GetOutputs().GetFiles(), ", ")
+		patterns := strings.Join(o.task.Spec.GetOutputs().GetFiles(), ", ")
+		r.addRemark(finding.OutputsMatchNothing.New(patterns, "no output was kept: no file matches "+patterns))
 	}
 	if r.Abandoned || o.task.MultiNode != nil { // other ranks may still read them
 		return

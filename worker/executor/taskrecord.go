@@ -9,6 +9,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/sys/clock"
 	supervisorv1 "github.com/volley-batch/volley/proto/volley/supervisor/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/core"
 	"github.com/volley-batch/volley/worker/devices"
@@ -106,6 +107,9 @@ func fillTaskResult(m *supervisorv1.TaskResult, r *Result) {
 		GpuPeakMib: r.gpu.PeakMiB, GpuMs: r.gpu.Millis, GpuMj: r.gpu.Millijoules, GpuUtilizationMilli: r.gpu.UtilizationMilli, GpuSmMilli: r.gpu.SMMilli,
 		GpuDramMilli: r.gpu.DRAMMilli, GpuTensorMilli: r.gpu.TensorMilli, GpuFlags: r.gpu.Flags,
 	}
+	if r.Reason != "" || len(r.findings) > 0 {
+		m.Findings = &volleyv1.ReasonFindings{Findings: r.findings}
+	}
 	if r.gpu != (core.GPUUse{}) || r.requeueRequested || r.ExitCode == 0 && !r.succeeded() { // as for a missing output
 		m.Outcome = r.Outcome.Enum()
 	}
@@ -119,6 +123,10 @@ func applyTaskResult(m *supervisorv1.TaskResult, r *Result) {
 	}
 	if m.Outcome != nil {
 		r.Outcome = m.GetOutcome()
+	}
+	r.findings = m.GetFindings().GetFindings()
+	if m.GetFindings() == nil {
+		r.findings = readOlderReason(r.Reason, r.Outcome)
 	}
 	r.gpu = core.GPUUse{
 		PeakMiB: m.GetGpuPeakMib(), Millis: m.GetGpuMs(), Millijoules: m.GetGpuMj(), UtilizationMilli: m.GetGpuUtilizationMilli(), SMMilli: m.GetGpuSmMilli(),

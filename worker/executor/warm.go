@@ -8,11 +8,13 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/runner"
@@ -62,11 +64,7 @@ const (
 		`reads {"first": id, "records": [record, …]} and answers {"first": id, "rows": [row, …], "next": 16}`
 	linesHint = `with "serve: lines" the program reads a record as a line of JSON from its standard input, ` +
 		`prints its row as one line of JSON, and flushes its output`
-	flushHint   = "the program prints its rows only when its input ends; flush after each row: " + flushWays
-	lateRowHint = "a row came only after the program's input was closed, which costs seconds; " +
-		"if it buffers its output, flush after each row: " + flushWays
-	uncheckedWarning = "the program did not exit with 0, so a log line on its standard output may have been taken for a row: " +
-		"print logs to standard error"
+	flushHint    = "the program prints its rows only when its input ends; flush after each row: " + flushWays
 	skippedError = `the program printed no line for this record: print one for each, such as null or {"error": "why"}; ` +
 		`if it was still at work when its input was closed, give the job a timeout`
 	idleNote = `the program holds no records and has not asked for more: send "next" with each answer, or after it`
@@ -123,7 +121,7 @@ func (e *processEnd) describe() warmEnd {
 	case e.status.Wrong != nil:
 		return warmEnd{cause: "it wrote a wrong line", isCrash: true}
 	case e.replaced:
-		return warmEnd{cause: "it failed record after record, so those are tried in a new process", isCrash: true}
+		return warmEnd{cause: "it failed record after record, so those are tried in a new process", isCrash: true, repeatsRecords: true}
 	case e.Outcome == volleyv1.Outcome_OUTCOME_KILLED && !e.checked:
 		return warmEnd{cause: "its task was stopped"}
 	case e.checked:
@@ -322,7 +320,8 @@ func (x *warmRun) tellRestart() {
 	t.writeNote(restartNote + last.cause)
 	t.stderrFrom = t.stderrSize() // the note is not the program's last message
 	if last.isCrash {
-		x.tasks.notes.crash = cmp.Or(x.tasks.notes.crash, last.cause)
+		x.tasks.notes.crash = cmp.Or(x.tasks.notes.crash, finding.ProgramRestarted.New("", restartNote+last.cause,
+			"ending", last.cause, "repeats_records", strconv.FormatBool(last.repeatsRecords)))
 	}
 }
 

@@ -136,6 +136,8 @@ type warmEnd struct {
 	cause string
 	// isCrash: nobody wanted it, so it is worth a warning and not only a line in the log.
 	isCrash bool
+	// repeatsRecords: those that have failed in it run again.
+	repeatsRecords bool
 }
 
 // warmEndOf describes a process that has ended with r, although the worker had more records for it.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/warm"
 )
@@ -96,23 +97,22 @@ func (t *warmTask) judge(r *Result, notes *warmNotes) {
 		}
 	}
 	if notes.hadLateRow && r.succeeded() && !t.task.job.warmHistory.flushes.Load() {
-		r.addReason(lateRowHint)
+		r.addRemark(finding.RowsNotFlushed.New("", "a row came only after the program's input was closed, which costs seconds"))
 	}
 	if notes.hasUnchecked {
-		r.addReason(uncheckedWarning)
+		const message = "the program did not exit with 0, so a log line on its standard output may have been taken for a row"
+		r.addRemark(finding.RowsMaybeShifted.NewWithRemedy("", message, "print logs to standard error"))
 	}
-	notes.report.Remark(t.queue.Warning())
+	notes.report.Warn(t.queue.Finding())
 	if t.source.hadNonUTF8Name {
-		notes.report.Remark(nonUTF8Warning)
+		notes.report.Warn(nonUTF8Warning)
 	}
 	r.setSelfReport(&notes.report, t.task)
 	if !r.succeeded() {
 		return
 	}
 	t.judgeRecords(r)
-	if notes.crash != "" { // last, since retry rules match the beginning of a reason
-		r.addReason(restartNote + notes.crash)
-	}
+	r.addRemark(notes.crash) // last, since retry rules match the beginning of a reason
 }
 
 // close reports the last answers, and removes the outputs that are saved.

@@ -18,8 +18,8 @@ type warmNotes struct {
 	hadLateRow bool
 	// hasUnchecked is set if a line counts as a row, although the end of its process has not confirmed that.
 	hasUnchecked bool
-	// crash is the cause of the first crash after which the program was started again; empty: none.
-	crash string
+	// crash tells of the first crash after which the program was started again; nil: none.
+	crash *volleyv1.Finding
 }
 
 // warmTasks are the open tasks of a warmRun. The oldest has the program's log, and stands for it at the GPU monitor.

@@ -6,7 +6,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // How sysfs shows a GPU of NVIDIA, whether a driver is loaded or not.
@@ -37,19 +41,19 @@ func CountInstalled(root string) int {
 	return count
 }
 
-// UnseenWarning is for a process to which Open has given no devices. It says why the GPUs of the machine whose
-// files are below root are not among them, and what to do; empty: it has none, or the user has hidden them all.
-func UnseenWarning(root string, lookupEnv func(string) (string, bool)) string {
+// FindUnseen is for a process to which Open has given no devices. It says why the GPUs of the machine whose
+// files are below root are not among them, and what to do; nil: it has none, or the user has hidden them all.
+func FindUnseen(root string, lookupEnv func(string) (string, bool)) *volleyv1.Finding {
 	if value, ok := lookupEnv("CUDA_VISIBLE_DEVICES"); ok && (value == "" || value == "-1") {
-		return ""
+		return nil
 	}
 	return unseenWarning(root, hasNVML)
 }
 
-func unseenWarning(root string, hasNVML bool) string {
+func unseenWarning(root string, hasNVML bool) *volleyv1.Finding {
 	count := CountInstalled(root)
 	if count == 0 {
-		return ""
+		return nil
 	}
 	var causes []string
 	if !hasNVML {
@@ -65,6 +69,13 @@ func unseenWarning(root string, hasNVML bool) string {
 	if count > 1 {
 		gpus = fmt.Sprintf("%d NVIDIA GPUs", count)
 	}
-	return fmt.Sprintf("this machine has %s that Volley cannot see or assign to tasks: %s. CUDA_VISIBLE_DEVICES= turns this warning off",
-		gpus, strings.Join(causes, ", and "))
+	message := fmt.Sprintf("this machine has %s that Volley cannot see or assign to tasks: %s", gpus, strings.Join(causes, ", and "))
+	return finding.GPUNotDetected.New("", message, "count", strconv.Itoa(count))
+}
+
+// UnseenWarning returns the sentence of FindUnseen, or "".
+//
+// Deprecated: Use [FindUnseen].
+func UnseenWarning(root string, lookupEnv func(string) (string, bool)) string {
+	return finding.Sentence(FindUnseen(root, lookupEnv))
 }

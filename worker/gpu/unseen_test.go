@@ -8,6 +8,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 )
 
 func TestUnseenWarning(t *testing.T) {
@@ -45,7 +48,11 @@ func TestUnseenWarning(t *testing.T) {
 					}
 				}
 			}
-			got := unseenWarning(root, c.hasNVML)
+			warning := unseenWarning(root, c.hasNVML)
+			if c.want != "" {
+				findingtest.WantKind(t, finding.GPUNotDetected, warning)
+			}
+			got := finding.Sentence(warning)
 			if !strings.Contains(got, c.want) || (got == "") != (c.want == "") || c.deny != "" && strings.Contains(got, c.deny) {
 				t.Errorf("got %q, want %q without %q", got, c.want, c.deny)
 			}

@@ -19,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/internal/sys/filerights"
 	"github.com/volley-batch/volley/internal/sys/statcache"
 	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -201,7 +202,13 @@ func (f *file) matchesDigest(info fs.FileInfo) bool {
 	return err != nil || bytes.Equal(h.Sum(nil), f.in.GetDigest()) || bytes.Equal(sharding.LargeDigest(f.in.GetPath(), info), f.in.GetDigest())
 }
 
-// Remark returns the remark for a task at whose start or end the input at path had changed.
-func Remark(path string) string {
-	return "input " + text.Clip(path, 200) + " has changed since it was submitted: " + sharding.ChangedInput
+// WarnOfChange is for a task at whose start or end the input at path had changed.
+func WarnOfChange(path string) *volleyv1.Finding {
+	path = text.Clip(path, 200)
+	return finding.InputChanged.New(path, "input "+path+" has changed since it was submitted: "+sharding.ChangedInput)
 }
+
+// Remark returns the sentence of WarnOfChange.
+//
+// Deprecated: Use [WarnOfChange].
+func Remark(path string) string { return finding.Sentence(WarnOfChange(path)) }

@@ -13,6 +13,8 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/rows"
 	"github.com/volley-batch/volley/internal/sys/filerights"
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -76,6 +78,16 @@ type Summary struct {
 	Error string
 	// Remarks say what was left out, for the reason of the attempt.
 	Remarks []string
+	// Findings has the findings of each of Remarks.
+	Findings [][]*volleyv1.Finding
+}
+
+// addRemark makes one remark of the findings, if there are any.
+func (s *Summary) addRemark(list ...*volleyv1.Finding) {
+	if len(list) > 0 {
+		s.Remarks = append(s.Remarks, finding.JoinSentences(list...))
+		s.Findings = append(s.Findings, list)
+	}
 }
 
 // Collector gives the rows of one process to a Tracker. It is safe for concurrent use.
@@ -244,7 +256,7 @@ func (c *Collector) endFile(how Ending, sum *Summary) {
 		sum.FileRecorded = all && err == nil && c.proc.Before == Stamp{}
 	}
 	if err != nil {
-		sum.Remarks = append(sum.Remarks, FileName+" "+err.Error())
+		sum.addRemark(finding.ResultsNotRead.NewWithRemedy(FileName, FileName+" "+err.Error(), ""))
 	}
 }
 
@@ -260,13 +272,12 @@ func (c *Collector) takeRows(origin string, withErrors bool, how Ending, orderKn
 	if how != Succeeded && c.proc.AllOrNothing {
 		return false
 	}
-	refuted, remark := p.refutesOrder(how), p.remark(how)
+	refuted := p.refutesOrder(how)
+	warnings := p.listWarnings(origin, how)
 	sum.OrderRefuted = sum.OrderRefuted || refuted
-	if remark != "" {
-		sum.Remarks = append(sum.Remarks, origin+": "+remark)
-	}
+	sum.addRemark(warnings...)
 	if p.row.sawNonFinite {
-		sum.Remarks = append(sum.Remarks, origin+": NaN or an infinite number is left out")
+		sum.addRemark(finding.ValueNotFinite.New(origin, origin+": NaN or an infinite number is left out"))
 	}
 	// Without a count to check, a line that was left out may have shifted the rows after it.
 	useOrder := !refuted && orderKnown && (how == Succeeded || !c.proc.DistrustOrder && p.leftOut == 0 && p.doubts == 0)
@@ -287,7 +298,7 @@ func (c *Collector) takeRows(origin string, withErrors bool, how Ending, orderKn
 		read(again)
 		again.releaseIfFinished(how)
 	}
-	return how == Succeeded && remark == ""
+	return how == Succeeded && len(warnings) == 0
 }
 
 // chooseReading reads the rows in the way that fits them best, and returns that pass. confirmed says that their

@@ -302,7 +302,7 @@ func BenchmarkMatch(b *testing.B) {
 					_ = p.addLine([]byte(records[n-1-i]), nil)
 				}
 				if p.byOrder > 0 || !p.hasOneRowEach() {
-					b.Fatal(p.remark(Succeeded))
+					b.Fatal(p.listWarnings(FileName, Succeeded))
 				}
 			}
 		})

@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/volley-batch/volley/internal/data/rows"
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // pass is one reading of the rows in a file or on a socket. Its entries name records by their position.
@@ -134,8 +136,24 @@ func (p *pass) refutesOrder(how Ending) bool {
 	return p.tooMany || p.byOrder > 0 && (p.repeated > 0 || p.matcher.reordered || how == Succeeded && !p.hasOneRowEach())
 }
 
-// remark says what was not recorded; empty: every line was.
-func (p *pass) remark(how Ending) string {
+// listWarnings says what was not recorded of the rows from a file or the socket; empty: every line was.
+func (p *pass) listWarnings(origin string, how Ending) (list []*volleyv1.Finding) {
+	if p.leftOut > 0 {
+		message := p.firstLeftOut + "; it is left out"
+		if p.leftOut > 1 {
+			message += " with " + countOf(uint64(p.leftOut-1), "other line")
+		}
+		list = append(list, finding.RowLeftOut.New(origin, message))
+	}
+	list = finding.Append(list, p.warnOfMatching(origin, how))
+	if len(list) > 0 {
+		list[0].Text = origin + ": " + list[0].GetText()
+	}
+	return list
+}
+
+// warnOfMatching returns nil if each row is certain to be with its record.
+func (p *pass) warnOfMatching(origin string, how Ending) *volleyv1.Finding {
 	var why string
 	switch {
 	case p.tooMany:
@@ -145,30 +163,26 @@ func (p *pass) remark(how Ending) string {
 	case p.refutesOrder(how):
 		why = countOf(p.rows, "row") + " for " + countOf(p.matcher.count, "record")
 	}
-	if why != "" && p.matcher.sawNarrowed {
-		why += `, so those whose key fits several records are left out: repeat fields that tell the records apart, or add "record": N`
-	} else if why != "" {
-		why += `, so those that do not name their record are left out: give each a key of its record, or "record": N`
-	} else if p.repeated > 0 {
-		why = "several rows for one record; the last counts, so put several values into a list"
-	} else if key := p.matcher.weakKey; key != "" && how == Succeeded {
-		why = fmt.Sprintf("rows were matched with records by %q, not by their order: if the program computes that value, give it another name", key)
-	} else if r := p.matcher.reading.renamed; r != nil {
-		why = fmt.Sprintf("rows were matched with records by %q, which has the values of %q, not by their order: repeat %[2]q under its own name to be sure", r.key, r.column)
-	} else if r := p.ambiguous; r != nil {
-		why = fmt.Sprintf("rows were matched with records by their order, although %q has the values of %q in another: repeat %[2]q under its own name to be sure", r.key, r.column)
+	const repeatColumn = "repeat %q under its own name to be sure"
+	switch renamed := p.matcher.reading.renamed; {
+	case why != "" && p.matcher.sawNarrowed:
+		const remedy = `repeat fields that tell the records apart, or add "record": N`
+		return finding.RowsNotMatched.NewWithRemedy(origin, why+", so those whose key fits several records are left out", remedy)
+	case why != "":
+		return finding.RowsNotMatched.New(origin, why+", so those that do not name their record are left out")
+	case p.repeated > 0:
+		return finding.RowLeftOut.New(origin, "several rows for one record; the last counts, so put several values into a list")
+	case p.matcher.weakKey != "" && how == Succeeded:
+		message := fmt.Sprintf("rows were matched with records by %q, not by their order", p.matcher.weakKey)
+		return finding.RowsMatchedByGuess.NewWithRemedy(origin, message, "if the program computes that value, give it another name")
+	case renamed != nil:
+		message := fmt.Sprintf("rows were matched with records by %q, which has the values of %q, not by their order", renamed.key, renamed.column)
+		return finding.RowsMatchedByGuess.NewWithRemedy(origin, message, fmt.Sprintf(repeatColumn, renamed.column))
+	case p.ambiguous != nil:
+		message := fmt.Sprintf("rows were matched with records by their order, although %q has the values of %q in another", p.ambiguous.key, p.ambiguous.column)
+		return finding.RowsMatchedByGuess.NewWithRemedy(origin, message, fmt.Sprintf(repeatColumn, p.ambiguous.column))
 	}
-	if p.leftOut == 0 {
-		return why
-	}
-	left := p.firstLeftOut + "; it is left out"
-	if p.leftOut > 1 {
-		left += " with " + countOf(uint64(p.leftOut-1), "other line")
-	}
-	if why == "" {
-		return left
-	}
-	return left + "; " + why
+	return nil
 }
 
 func countOf(n uint64, noun string) string {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -156,9 +157,20 @@ type Result struct {
 	// the memory limit, what Stop was given, or what of the output was lost. Empty
 	// for a plain exit.
 	Reason string
+	// Findings are the warnings in Reason; nil: none.
+	Findings *volleyv1.ReasonFindings
 	// Stragglers: a process of the task may still be alive and hold its
 	// output.
 	Stragglers bool
+}
+
+// addRemark adds a warning to Reason and Findings.
+func (r *Result) addRemark(f *volleyv1.Finding) {
+	if r.Reason != "" {
+		r.Reason += "; "
+	}
+	r.Reason += finding.Sentence(f)
+	r.Findings = &volleyv1.ReasonFindings{Findings: append(r.Findings.GetFindings(), f)}
 }
 
 // StartError is why a task could not be started.

@@ -6,12 +6,12 @@ import (
 	"errors"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
 
 	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -239,8 +239,8 @@ func (t *Task) wait() Result {
 	res.Stragglers = !groupGone(t.pid)
 	res.Stragglers = !t.orphans.end(t) || res.Stragglers
 	if t.pipes != nil {
-		if res.Reason = t.pipes.finish(); res.Reason != "" {
-			res.Reason = "output lost: " + res.Reason
+		if loss := t.pipes.finish(); loss != "" {
+			res.addRemark(finding.LogIncomplete.New("", "output lost: "+loss))
 		}
 	}
 	var group cgroupEnd
@@ -282,10 +282,10 @@ func (t *Task) wait() Result {
 	case res.ExitCode != 0:
 		res.Outcome = volleyv1.Outcome_OUTCOME_FAILED
 	case leftRunning && res.Reason == "":
-		res.Reason = ReasonLeftRunning
+		res.addRemark(finding.ProcessesLeftRunning.New("", "processes that it left running were killed"))
 	}
 	if remark != "" && res.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED {
-		res.Reason = strings.TrimPrefix(res.Reason+"; "+remark, "; ")
+		res.addRemark(finding.WrittenFilesDiscarded.NewWithRemedy("image", remark, ""))
 	}
 	return res
 }

@@ -7,15 +7,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/volley-batch/volley/internal/data/objstore"
 	"github.com/volley-batch/volley/internal/job/resumeargs"
 	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/text/finding"
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/checkpoint"
 )
 
@@ -40,7 +40,7 @@ type nodeSaver struct {
 	place   checkpoint.NodePlace
 	counter *checkpoint.WriteCounter
 	// warning says why there is no new checkpoint, and lack is checkpoint.Node.Warning.
-	warning, lack atomic.Pointer[string]
+	warning, lack atomic.Pointer[volleyv1.Finding]
 
 	// These belong to whoever has Saver.history.
 	node    *checkpoint.Node
@@ -76,7 +76,7 @@ func (n *nodeSaver) openNode(ctx context.Context) error {
 	err := n.saver.openHistory(ctx)
 	if err == nil && n.node == nil {
 		n.node = checkpoint.NewNode(n.saver.history, n.place, n.counter)
-		n.lack.Store(new(n.node.Warning()))
+		n.lack.Store(n.node.Warning())
 	}
 	return err
 }
@@ -159,7 +159,7 @@ func (n *nodeSaver) noteRound(c *checkpointv1.Commit, err error) {
 		n.flaw = err
 		s.noteStoreResult(nil)
 		if time.Since(n.flawedSince) >= warnAfter {
-			n.warning.CompareAndSwap(nil, new(fmt.Sprintf("no new checkpoint, since %v; if that is as it should be, let rank 0 run `volley checkpoint commit`", err)))
+			n.warning.CompareAndSwap(nil, finding.CheckpointNotStored.New("", fmt.Sprintf("no new checkpoint, since %v", err)))
 		}
 		return
 	}
@@ -169,7 +169,7 @@ func (n *nodeSaver) noteRound(c *checkpointv1.Commit, err error) {
 	}
 	n.flaw = nil
 	n.warning.Store(nil)
-	n.lack.Store(new(n.node.Warning()))
+	n.lack.Store(n.node.Warning())
 	if s.isOwn(c) && c.GetNumber() > s.reportedNumber {
 		s.committedAt = time.Now()
 		s.failureLogged = false
@@ -187,15 +187,15 @@ func (n *nodeSaver) awaitEndOfSave(limit time.Duration) {
 }
 
 // saveLast is Saver.saveLast when all ranks of the node have ended.
-func (n *nodeSaver) saveLast(end End) (warning string) {
+func (n *nodeSaver) saveLast(end End) []*volleyv1.Finding {
 	s := n.saver
-	warning = *cmp.Or(n.warning.Load(), new(""))
+	warning := n.warning.Load()
 	ctx, cancel := context.WithTimeout(s.manager.finishCtx, FinalCommitTimeout)
 	defer cancel()
 	for {
 		err := n.commitAtEnd(ctx, end)
 		if errors.Is(err, checkpoint.ErrNoWholeSave) {
-			warning = cmp.Or(warning, fmt.Sprintf("no last checkpoint, since %v", err))
+			warning = cmp.Or(warning, warnOfUnstored("no last checkpoint, since %v", err))
 			break
 		}
 		if err == nil || errors.Is(err, checkpoint.ErrFenced) {
@@ -203,17 +203,17 @@ func (n *nodeSaver) saveLast(end End) (warning string) {
 		}
 		again := s.awaitRetry(ctx, err)
 		if !again {
-			return fmt.Sprintf("its last checkpoint is not stored: %v; it is left in %s", cmp.Or(objstore.Refusal(err), err), s.dir)
+			return finding.Append(nil, s.warnOfLeftDir(err))
 		}
 	}
 	s.removeRecord()
 	if !s.isWholeDir() || !end.Completed { // else the files are what the task leaves
 		s.removeDir()
 	}
-	if n.node == nil {
-		return warning
+	if n.node == nil || warning != nil {
+		return finding.Append(nil, warning)
 	}
-	return strings.Trim(cmp.Or(warning, n.node.Conflict()+"; "+n.node.Warning()), "; ")
+	return n.node.Findings()
 }
 
 func (n *nodeSaver) commitAtEnd(ctx context.Context, end End) error {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/objstore"
 	"github.com/volley-batch/volley/internal/job/outputpaths"
+	"github.com/volley-batch/volley/internal/text/finding"
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -155,7 +156,7 @@ func TestOutputsThatTheStoreRefuses(t *testing.T) {
 		s := startTraining(t, openManager(t, t.TempDir(), smallStore{dir}), Task{JobID: "1", Lease: 1})
 		runInTask(t, s, "echo 1 > checkpoint/step; head -c 2000 /dev/zero > best.pt")
 		s.Stop()
-		if warning := s.Finish(End{OutputsStored: stored}); (warning == "") != stored || s.HasCommitted() != stored {
+		if warning := s.FinishWithFindings(End{OutputsStored: stored}); finding.CheckpointNotStored.IsIn(warning) == stored || s.HasCommitted() != stored {
 			t.Errorf("outputs stored: %v: committed: %v, %q", stored, s.HasCommitted(), warning)
 		}
 	}

@@ -22,7 +22,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/objstore"
 	"github.com/volley-batch/volley/internal/job/resumeargs"
 	"github.com/volley-batch/volley/internal/sys/clock"
-	"github.com/volley-batch/volley/internal/text/why"
+	"github.com/volley-batch/volley/internal/text/finding"
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/checkpoint"
@@ -215,14 +215,19 @@ func (s *Saver) Status() *Status {
 	return s.status.Load()
 }
 
-// Warning says why a running task has got no checkpoint for a long time, or what its checkpoints lack; empty: nothing is
+// CurrentFinding says why a running task has got no checkpoint for a long time, or what its checkpoints lack; nil: nothing is
 // known. s may be nil. Any goroutine may call it.
-func (s *Saver) Warning() string {
+func (s *Saver) CurrentFinding() *volleyv1.Finding {
 	if s == nil || s.node == nil {
-		return ""
+		return nil
 	}
-	return *cmp.Or(s.node.warning.Load(), s.node.lack.Load(), new(""))
+	return cmp.Or(s.node.warning.Load(), s.node.lack.Load())
 }
+
+// Warning returns the sentence of CurrentFinding, or "".
+//
+// Deprecated: Use [Saver.CurrentFinding].
+func (s *Saver) Warning() string { return finding.Sentence(s.CurrentFinding()) }
 
 // Before the task starts.
 
@@ -959,14 +964,19 @@ func (s *Saver) Stop() {
 	<-s.done
 }
 
-// Finish makes the last checkpoint, after Stop, and removes the checkpoint directory. If that is not
-// stored within FinalCommitTimeout the directory stays, and Finish returns a warning for the user.
-func (s *Saver) Finish(end End) (warning string) {
+// Finish is FinishWithFindings, and returns their sentences.
+//
+// Deprecated: Use [Saver.FinishWithFindings].
+func (s *Saver) Finish(end End) string { return finding.JoinSentences(s.FinishWithFindings(end)...) }
+
+// FinishWithFindings makes the last checkpoint, after Stop, and removes the checkpoint directory. If that is not
+// stored within FinalCommitTimeout the directory stays, and a warning says so.
+func (s *Saver) FinishWithFindings(end End) (warnings []*volleyv1.Finding) {
 	defer s.manager.removeRunning(s)
 	if s.onlyRestores {
-		return s.finishWithoutSaving(end)
+		return finding.Append(nil, s.finishWithoutSaving(end))
 	}
-	advice := ""
+	var advice *volleyv1.Finding
 	if end.Completed && s.beganEmpty && s.project != nil && (s.task.MultiNode == nil || s.task.Index == 0) {
 		advice = s.whyNoResume()
 	}
@@ -974,43 +984,48 @@ func (s *Saver) Finish(end End) (warning string) {
 		s.dropBesideSaver()
 	}
 	if beside := s.beside.Swap(nil); beside != nil {
-		warning = beside.Finish(end)
+		warnings = beside.FinishWithFindings(end)
 		s.handedOver = beside.handedOver
-		return cmp.Or(warning, advice)
+	} else {
+		warnings = s.saveLast(end)
 	}
-	return cmp.Or(s.saveLast(end), advice)
+	if len(warnings) == 0 {
+		return finding.Append(nil, advice)
+	}
+	return warnings
 }
 
 // FinishAsRank is Stop and Finish for the last rank of a node, after the one that has started the Saver has failed.
-// Warning then returns that of Finish.
-func (s *Saver) FinishAsRank(rank uint64, end End) {
+func (s *Saver) FinishAsRank(rank uint64, end End) []*volleyv1.Finding {
 	s.Stop()
 	s.reportsAs = rank
-	warning := s.Finish(end)
-	if warning != "" {
-		s.log.Warn("trouble with the checkpoints of a node", "warning", warning)
+	warnings := s.FinishWithFindings(end)
+	if len(warnings) > 0 {
+		s.log.Warn("trouble with the checkpoints of a node", "warning", finding.JoinSentences(warnings...))
 	}
-	if s.node != nil {
-		s.node.warning.Store(&warning)
-	}
+	return warnings
 }
 
-// whyNoResume explains why a task that has succeeded could not have been resumed; empty: no reason is seen.
-func (s *Saver) whyNoResume() (advice string) {
+// whyNoResume explains why a task that has succeeded could not have been resumed; nil: no reason is seen.
+func (s *Saver) whyNoResume() (advice *volleyv1.Finding) {
 	savesOutputs := s.task.Outputs != nil && (s.rank != nil || hasEntries(s.dir)) // the model may be one of them
 	if len(s.resumeArgs.Words) > 0 || !s.history.HasExplicitCommit() && !savesOutputs {
 		_ = s.withWrittenFiles(func(files *resumeargs.Files) { advice = files.WhyNoResume(s.resumeArgs) }) // it is only advice
 	}
-	if advice == "" && !savesOutputs && s.rank != nil && !s.rank.ownOnly && s.rank.hasNeverCommitted() && !hasEntries(s.dir) && !s.writesOnlyBeside() {
-		return "no checkpoint of rank 0: it has written nothing to checkpoint.dir"
+	if advice != nil || savesOutputs {
+		return advice
 	}
-	return advice
+	isUncommittedRank := s.rank != nil && !s.rank.ownOnly && s.rank.hasNeverCommitted()
+	if isUncommittedRank && !hasEntries(s.dir) && !s.writesOnlyBeside() {
+		return finding.CheckpointWouldNotResume.NewWithRemedy("checkpoint.dir", "no checkpoint of rank 0: it has written nothing to checkpoint.dir", "")
+	}
+	return nil
 }
 
 // finishWithoutSaving is Finish for a rank for which rank 0 saves.
-func (s *Saver) finishWithoutSaving(end End) (warning string) {
+func (s *Saver) finishWithoutSaving(end End) (warning *volleyv1.Finding) {
 	if end.MayStillRun {
-		return ""
+		return nil
 	}
 	warning = s.warnOfUnsavedWeights(end)
 	s.removeDir()
@@ -1018,39 +1033,39 @@ func (s *Saver) finishWithoutSaving(end End) (warning string) {
 }
 
 // warnOfUnsavedWeights is for a rank other than 0 that has written its own part of a model, as with sharded training.
-func (s *Saver) warnOfUnsavedWeights(end End) (warning string) {
+func (s *Saver) warnOfUnsavedWeights(end End) (warning *volleyv1.Finding) {
 	if end.NotStarted || s.project == nil || s.task.Index == 0 {
-		return ""
+		return nil
 	}
 	_ = s.withWrittenFiles(func(files *resumeargs.Files) { // it is only advice
 		if files.HasStateSince(s.startedAt.Add(-fileClockLag)) {
-			warning = why.CheckpointsOfRank0
+			warning = finding.RankCheckpointsMissing.New("", "checkpoints have only the files of rank 0, and lack those of other ranks")
 		}
 	})
 	return warning
 }
 
 // saveLast is Finish for one directory.
-func (s *Saver) saveLast(end End) (warning string) {
+func (s *Saver) saveLast(end End) []*volleyv1.Finding {
 	if end.OutputsStored {
 		s.sendStoredOutputs()
 	}
 	switch {
 	case end.MayStillRun:
-		return ""
+		return nil
 	case end.NotStarted:
 		s.removeRecord() // the directory has only what came from the store
-		return ""
+		return nil
 	case s.node != nil:
 		return s.node.saveLast(end)
 	case s.rank != nil && end.Lost:
-		return ""
+		return nil
 	case s.rank != nil:
-		return s.finishRank(end)
+		return finding.Append(nil, s.finishRank(end))
 	case s.trigger.isHookUnfinished():
 		s.removeRecord()
 		s.removeDir()
-		return ""
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(s.manager.finishCtx, FinalCommitTimeout)
 	defer cancel()
@@ -1068,12 +1083,22 @@ func (s *Saver) saveLast(end End) (warning string) {
 			if saved && (!s.isWholeDir() || !end.Completed) { // else the files are what the task leaves
 				s.removeDir()
 			}
-			return warning
+			return finding.Append(nil, warning)
 		}
 		if !s.awaitRetry(ctx, err) {
-			return fmt.Sprintf("its last checkpoint is not stored: %v; it is left in %s", cmp.Or(objstore.Refusal(err), err), s.dir)
+			return finding.Append(nil, s.warnOfLeftDir(err))
 		}
 	}
+}
+
+// warnOfLeftDir says that err has kept the last checkpoint from the store.
+func (s *Saver) warnOfLeftDir(err error) *volleyv1.Finding {
+	return warnOfUnstored("its last checkpoint is not stored: %v; it is left in %s", cmp.Or(objstore.Refusal(err), err), s.dir)
+}
+
+// warnOfUnstored is for a task that has ended, for which no remedy is left.
+func warnOfUnstored(format string, args ...any) *volleyv1.Finding {
+	return finding.CheckpointNotStored.NewWithRemedy("", fmt.Sprintf(format, args...), "")
 }
 
 // sendStoredOutputs uploads outputs that are safe with the task's result. Only a rerun needs them in the checkpoint, so
@@ -1106,9 +1131,9 @@ func (s *Saver) awaitRetry(ctx context.Context, err error) bool {
 func (s *Saver) IsHandedOver() bool { return s.handedOver }
 
 // commitLast saves the directory and the outputs of a task that died at the given time (zero: unknown).
-func (s *Saver) commitLast(ctx context.Context, end End, died time.Time) (warning string, err error) {
+func (s *Saver) commitLast(ctx context.Context, end End, died time.Time) (warning *volleyv1.Finding, err error) {
 	if err := s.openHistory(ctx); err != nil {
-		return "", err
+		return nil, err
 	}
 	interrupted, failed := s.wasInterrupted(end), end.ExitCode != 0 && end.ExitCode != ExitRequeue
 	if interrupted || failed {
@@ -1120,7 +1145,7 @@ func (s *Saver) commitLast(ctx context.Context, end End, died time.Time) (warnin
 		err = s.commitFinal(ctx, interrupted, died)
 	}
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	return warning, s.updateOutputs(ctx)
 }
@@ -1181,7 +1206,7 @@ func (s *Saver) commitFinal(ctx context.Context, interrupted bool, died time.Tim
 }
 
 // commitFailed makes the last checkpoint of a task that has exited with an error, maybe in a save.
-func (s *Saver) commitFailed(ctx context.Context) (warning string, err error) {
+func (s *Saver) commitFailed(ctx context.Context) (warning *volleyv1.Finding, err error) {
 	s.taskEnded = true
 	complete := true
 	_, err = s.commitWith(ctx, nil, func(ctx context.Context, dir string, _ *checkpointv1.Note) (c *checkpointv1.Commit, err error) {
@@ -1189,14 +1214,14 @@ func (s *Saver) commitFailed(ctx context.Context) (warning string, err error) {
 		return c, err
 	})
 	if err == nil && !complete {
-		warning = "its last save was cut short, so the checkpoint is the save before"
+		warning = warnOfUnstored("its last save was cut short, so the checkpoint is the save before")
 	}
 	return warning, err
 }
 
 // finishRank stores the share of a rank that has completed: if all do, that is their last checkpoint.
 // Ranks that are stopped or fail end at different steps, so their files do not belong together.
-func (s *Saver) finishRank(end End) (warning string) {
+func (s *Saver) finishRank(end End) (warning *volleyv1.Finding) {
 	if !hasEntries(s.dir) {
 		warning = s.warnOfUnsavedWeights(end)
 	}
@@ -1213,11 +1238,11 @@ func (s *Saver) finishRank(end End) (warning string) {
 				break
 			}
 			if !s.awaitRetry(ctx, err) {
-				return fmt.Sprintf("its last files are not stored, and left in %s: %v", s.dir, err)
+				return warnOfUnstored("its last files are not stored, and left in %s: %v", s.dir, err)
 			}
 		}
 	} else if s.rank.hasNeverCommitted() && hasEntries(s.dir) {
-		warning = why.NeverCommitted
+		warning = finding.RanksNeverCommitted.New("", "the ranks wrote files but never committed")
 	}
 	s.removeDir()
 	return warning

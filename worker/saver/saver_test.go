@@ -15,6 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/why"
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -158,7 +159,7 @@ func TestRanksThatNeverCommit(t *testing.T) {
 			must(t, err)
 		}
 		s.Stop()
-		if got := s.Finish(End{ExitCode: 143}); got != tt.want {
+		if got := s.FinishWithFindings(End{ExitCode: 143}); finding.JoinSentences(got...) != tt.want || finding.RanksNeverCommitted.IsIn(got) != (tt.want != "") {
 			t.Errorf("attempt %d warns %q, want %q", i+1, got, tt.want)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/data/results"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const (
@@ -37,7 +38,7 @@ type openFunc func(path string, flag int, perm os.FileMode) (*os.File, error)
 
 // readObject reads the JSON object in a file. It returns nil without an error if the file has the stamp
 // before. A pipe or link that a task has put there must not block the worker or make it read another file.
-func readObject(open openFunc, path string, before Stamp) (*results.Object, []string, Stamp, error) {
+func readObject(open openFunc, path string, before Stamp) (*results.Object, *volleyv1.Finding, Stamp, error) {
 	f, err := open(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOFOLLOW, 0)
 	if err != nil {
 		if errors.Is(err, syscall.ELOOP) {
@@ -62,8 +63,8 @@ func readObject(open openFunc, path string, before Stamp) (*results.Object, []st
 		largeFiles <- struct{}{}
 		defer func() { <-largeFiles }()
 	}
-	o, remarks, err := results.Read(io.LimitReader(f, maxFileSize))
-	return o, remarks, stamp, err
+	o, warning, err := results.Read(io.LimitReader(f, maxFileSize))
+	return o, warning, stamp, err
 }
 
 // Stamp identifies a version of a file. It is compared only with another stamp, never with the clock,

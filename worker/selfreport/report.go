@@ -21,6 +21,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/results"
 	"github.com/volley-batch/volley/internal/sys/filerights"
 	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/taskfile"
 )
@@ -34,8 +35,10 @@ const (
 
 // Report is what one task has reported so far. The zero Report is empty.
 type Report struct {
-	object  *results.Object // nil: nothing
-	remarks []string
+	object *results.Object // nil: nothing
+	// remarks are for the reason of the attempt, which has room for fewer than findings.
+	remarks  []string
+	findings []*volleyv1.Finding
 	// dropped names the first values that were left out to make room.
 	dropped []string
 	// OfSeveralRecords is set for a process of a map that has several records. Several objects in its
@@ -56,6 +59,8 @@ type Summary struct {
 	Metric    float64
 	HasMetric bool
 	Remarks   string // for the reason of the attempt
+	// Findings are the warnings among Remarks, and those for which it has no room.
+	Findings []*volleyv1.Finding
 }
 
 // merge takes the members of an object, see results.Object.Merge.
@@ -75,39 +80,37 @@ func (m *Report) shrink(most int) {
 	}
 }
 
-func (m *Report) mergeLine(line []byte) error {
-	o, remarks, err := results.Parse(line)
+func (m *Report) mergeLine(line []byte) (warnings []*volleyv1.Finding, _ error) {
+	o, warning, err := results.Parse(line)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if o.Empty() {
-		return errors.New(`empty object; want {"metrics": {…}} or {"result": {…}}`)
+		return nil, errors.New(`empty object; want {"metrics": {…}} or {"result": {…}}`)
 	}
+	warnings = finding.Append(nil, warning)
 	keys := o.Keys()
 	hasStep := slices.Contains(keys, "step") && slices.Contains(keys, "metrics")
 	keys = slices.DeleteFunc(keys, func(key string) bool { return hasStep && key == "step" })
 	for _, key := range keys {
 		if key != "metrics" && key != "result" {
-			return fmt.Errorf(`unknown key %q; want "metrics" or "result"`, text.Clip(key, 60))
+			return nil, fmt.Errorf(`unknown key %q; want "metrics" or "result"`, text.Clip(key, 60))
 		}
 		if o.Member(key) == nil {
-			return fmt.Errorf("%s: not a JSON object", key)
+			return nil, fmt.Errorf("%s: not a JSON object", key)
 		}
 	}
 	for _, key := range keys {
 		part := o.Member(key)
 		if key == "metrics" {
 			if err := m.addToHistory(o, hasStep); err != nil {
-				remarks = append(remarks, err.Error())
+				warnings = append(warnings, finding.ValueNotKept.NewWithRemedy(key, err.Error(), ""))
 			}
 			part = results.Within(key, part)
 		}
 		m.merge(part)
 	}
-	if len(remarks) > 0 {
-		return errors.New(strings.Join(remarks, "; "))
-	}
-	return nil
+	return warnings, nil
 }
 
 func (m *Report) addToHistory(line *results.Object, hasStep bool) (err error) {
@@ -136,10 +139,10 @@ func (m *Report) MergePrinted(printed []*volleyv1.MetricSeries) {
 			continue
 		}
 		name, _ := json.Marshal(s.GetName()) // a string never fails
-		o, remarks, err := results.Parse(fmt.Appendf(nil, "{%s:%v}", name, s.GetValues()[len(s.GetValues())-1]))
+		o, warning, err := results.Parse(fmt.Appendf(nil, "{%s:%v}", name, s.GetValues()[len(s.GetValues())-1]))
 		if err == nil {
 			m.merge(o)
-			m.Remark(strings.Join(remarks, "; "))
+			m.Warn(warning)
 		}
 	}
 }
@@ -211,7 +214,8 @@ func (m *Report) openFile(path string, flags int, perm os.FileMode) (*os.File, e
 func (m *Report) MergeSubfolderFiles(dir string, paths []string, wanted bool) {
 	if len(paths) > 1 && wanted {
 		slices.Sort(paths)
-		m.Remark(fmt.Sprintf("neither %s nor %s is read: write one %s, best in $VOLLEY_WORKDIR", paths[0], paths[1], FileName))
+		message := fmt.Sprintf("neither %s nor %s is read", paths[0], paths[1])
+		m.Warn(finding.ResultsNotRead.NewWithRemedy(paths[0], message, "write one "+FileName+", best in $VOLLEY_WORKDIR"))
 	}
 	if len(paths) != 1 {
 		return
@@ -228,7 +232,9 @@ func (m *Report) MergeSubfolderFiles(dir string, paths []string, wanted bool) {
 	if info, err := root.Lstat(paths[0]); err != nil || info.Size() > MaxOutput {
 		return
 	}
-	if o, remarks, _, err := readObject(root.OpenFile, paths[0], Stamp{}); err == nil && o != nil && len(remarks) == 0 && !o.IsJoined() {
+	o, warning, _, err := readObject(root.OpenFile, paths[0], Stamp{})
+	isWhole := err == nil && warning == nil
+	if isWhole && o != nil && !o.IsJoined() {
 		m.merge(o)
 	}
 }
@@ -237,7 +243,7 @@ func (m *Report) MergeSubfolderFiles(dir string, paths []string, wanted bool) {
 func (m *Report) mergeFile(open openFunc, path, name string, before Stamp) (whole bool) {
 	var last Stamp
 	for began := time.Now(); ; {
-		o, remarks, stamp, err := readObject(open, path, before)
+		o, warning, stamp, err := readObject(open, path, before)
 		switch {
 		case errors.Is(err, fs.ErrNotExist), err == nil && o == nil:
 			return false
@@ -246,20 +252,19 @@ func (m *Report) mergeFile(open openFunc, path, name string, before Stamp) (whol
 			time.Sleep(writerPause)
 			continue
 		case err != nil:
-			m.Remark(name + ": " + err.Error())
+			m.WarnOfUnread(name, err)
 			if o != nil { // the part before the error
 				m.merge(o)
 			}
 			return false
 		}
+		warnings := finding.Append(nil, warning)
 		if m.OfSeveralRecords && o.IsJoined() {
-			remarks = append(remarks, severalObjects)
+			warnings = append(warnings, finding.ValueNotKept.NewWithRemedy(name, severalObjects, ""))
 		}
-		if len(remarks) > 0 {
-			m.Remark(name + ": " + strings.Join(remarks, "; "))
-		}
+		m.warnOfSource(name, warnings)
 		m.merge(o)
-		return len(remarks) == 0
+		return len(warnings) == 0
 	}
 }
 
@@ -269,9 +274,12 @@ const socketName = "VOLLEY_SOCKET"
 // MergeLine merges one line from the socket: {"metrics": {…}, "step": 5} or {"result": {…}}. The error, which is also
 // added as a remark, says which part was rejected; the rest is merged.
 func (m *Report) MergeLine(line []byte) error {
-	err := m.mergeLine(line)
+	warnings, err := m.mergeLine(line)
 	if err != nil {
-		m.Remark(socketName + ": " + err.Error())
+		m.WarnOfUnread(socketName, err)
+	} else if len(warnings) > 0 {
+		err = errors.New(finding.JoinSentences(warnings...))
+		m.warnOfSource(socketName, warnings)
 	}
 	return err
 }
@@ -302,10 +310,39 @@ func (m *Report) Interim(metric string) (r Summary) {
 const maxRemarks = 3
 
 // Remark adds a text to the reason of the attempt, unless it is empty or a duplicate, or there are
-// maxRemarks already.
+// maxRemarks already. It is for what explains a failure: a warning goes to Warn.
 func (m *Report) Remark(text string) {
 	if text != "" && len(m.remarks) < maxRemarks && !slices.Contains(m.remarks, text) {
 		m.remarks = append(m.remarks, text)
+	}
+}
+
+// Warn adds a finding, which may be nil, and remarks on it.
+func (m *Report) Warn(f *volleyv1.Finding) {
+	if f != nil {
+		m.Remark(finding.Sentence(f))
+		m.findings = finding.AddToAttempt(m.findings, f)
+	}
+}
+
+// WarnOfUnread says why a file, or a line on the socket, was rejected.
+func (m *Report) WarnOfUnread(source string, err error) {
+	m.Warn(finding.ResultsNotRead.NewWithRemedy(source, source+": "+err.Error(), ""))
+}
+
+// warnOfSource makes one remark of the warnings about a file or a line. It changes the first to name the source.
+func (m *Report) warnOfSource(source string, warnings []*volleyv1.Finding) {
+	if len(warnings) > 0 {
+		warnings[0].Text = text.Valid(source) + ": " + warnings[0].GetText()
+		m.WarnTogether(warnings)
+	}
+}
+
+// WarnTogether is Warn for findings that count as one remark.
+func (m *Report) WarnTogether(list []*volleyv1.Finding) {
+	if len(list) > 0 {
+		m.Remark(finding.JoinSentences(list...))
+		m.findings = finding.AddToAttempt(m.findings, list...)
 	}
 }
 
@@ -321,7 +358,7 @@ func (m *Report) Finish(metric string) (r Summary) {
 		if metric != "" {
 			var err error
 			if r.Metric, r.HasMetric, err = m.object.Metric(metric); err != nil {
-				m.Remark(err.Error())
+				m.Warn(finding.MetricNotNumber.New(metric, err.Error()))
 			}
 		}
 		m.shrink(MaxOutput)
@@ -330,10 +367,11 @@ func (m *Report) Finish(metric string) (r Summary) {
 			if len(m.dropped) > 1 {
 				what = strconv.Quote(text.Clip(m.dropped[0], 60)) + " and other values are"
 			}
-			m.Remark(fmt.Sprintf("%s left out: a task can report at most %d KiB; write large values to a separate file", what, MaxOutput>>10))
+			m.Warn(finding.ValueNotKept.New(text.Clip(m.dropped[0], 60), fmt.Sprintf("%s left out: a task can report at most %d KiB", what, MaxOutput>>10)))
 		}
 		r.Output = m.object.Append(nil)
 	}
+	r.Findings = m.findings
 	r.Remarks = strings.Join(m.remarks, "; ")
 	return r
 }

@@ -87,7 +87,7 @@ func FuzzMergeLine(f *testing.F) {
 		var m Report
 		for _, line := range [][]byte{a, b} {
 			// Refused or taken; what was taken is a JSON object either way.
-			_ = m.mergeLine(line)
+			_ = m.MergeLine(line)
 			if o, _, err := results.Parse(line); err == nil {
 				m.merge(o)
 			}

@@ -176,7 +176,7 @@ func (e *Exit) toProto(m *supervisorv1.Exit) *supervisorv1.Exit {
 		Seq: e.Seq, Outcome: e.Outcome, ExitCode: int64(e.ExitCode), Signal: uint32(e.Signal),
 		StartedUnixNs: e.StartedAt.UnixNano(), DurationNs: int64(e.Duration),
 		PeakMemoryBytes: e.PeakMemoryBytes, CpuTimeNs: int64(e.CPUTime),
-		Reason: e.Reason, Stragglers: e.Stragglers, Lost: e.Lost,
+		Reason: e.Reason, Findings: e.Findings, Stragglers: e.Stragglers, Lost: e.Lost,
 	}
 	return m
 }
@@ -186,7 +186,7 @@ func exitFromProto(m *supervisorv1.Exit) Exit {
 		Outcome: m.GetOutcome(), ExitCode: int(m.GetExitCode()), Signal: syscall.Signal(m.GetSignal()),
 		StartedAt: time.Unix(0, m.GetStartedUnixNs()), Duration: time.Duration(m.GetDurationNs()),
 		PeakMemoryBytes: m.GetPeakMemoryBytes(), CPUTime: time.Duration(m.GetCpuTimeNs()),
-		Reason: m.GetReason(), Stragglers: m.GetStragglers(),
+		Reason: m.GetReason(), Findings: m.GetFindings(), Stragglers: m.GetStragglers(),
 	}}
 }
 

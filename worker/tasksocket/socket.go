@@ -351,7 +351,7 @@ func (s *Socket) serve(conn net.Conn, openData func(context.Context) DataServer)
 		}
 		if errors.Is(err, errLongLine) {
 			s.mu.Lock()
-			s.report.Remark("VOLLEY_SOCKET: " + err.Error())
+			s.report.WarnOfUnread("VOLLEY_SOCKET", err)
 			s.mu.Unlock()
 			reject(err)
 			continue
@@ -413,7 +413,7 @@ func (s *Socket) addRow(conn net.Conn, row []byte) error {
 	_, ours := s.conns[conn]
 	rows := s.rows
 	if ours && rows == nil {
-		s.report.Remark("VOLLEY_SOCKET: " + errNoMap.Error())
+		s.report.WarnOfUnread("VOLLEY_SOCKET", errNoMap)
 	}
 	s.mu.Unlock()
 	switch {

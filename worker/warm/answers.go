@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -57,7 +58,7 @@ func (s *Session) acceptWarning(ids sharding.Run, warning string) {
 	}
 	for p := range s.ids.spans(s.ids.held, ids) {
 		if p.queue.session == s {
-			p.queue.warning = cmp.Or(p.queue.warning, text.Clip(warning, maxWarningBytes))
+			p.queue.warning = cmp.Or(p.queue.warning, finding.ProgramWarning.New("", text.Clip(warning, maxWarningBytes)))
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -199,9 +200,9 @@ func (s *Session) appendBatch(dst []byte, a ask) []byte {
 		if plan.count == 0 {
 			return dst
 		}
-		if q := plan.from[0].queue; plan.isCut && a.n <= maxMeantBatch && q.warning == "" {
-			q.warning = fmt.Sprintf("batches have fewer than the %d records that the program asks for, since a batch ends at %d MiB: "+
-				"leave out large columns, or keep large values in files", a.n, s.batchBytes()>>20)
+		if q := plan.from[0].queue; plan.isCut && a.n <= maxMeantBatch && q.warning == nil {
+			message := fmt.Sprintf("batches have fewer than the %d records that the program asks for, since a batch ends at %d MiB", a.n, s.batchBytes()>>20)
+			q.warning = finding.BatchCutShort.New("", message)
 		}
 		line := strconv.AppendUint(append(dst, `{"first":`...), s.ids.next, 10)
 		if plan.hasPieces {

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 
 	"github.com/volley-batch/volley/internal/data/rows"
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -121,13 +123,13 @@ type Queue struct {
 	lostParts int    // in a row, see maxLostParts
 	maxOpen   uint64 // how many of lost a part should have at most; 0: all
 
-	hasWorked bool    // the program has done a record, of this task or another
-	answers   uint64  // how often the program has dealt with some of its records
-	crashes   int     // records in a row that have crashed it
-	unproven  []Crash // not recorded yet, since the program may be at fault
-	dirty     bool    // there is something to flush
-	warning   string  // the first
-	err       error   // the task cannot go on
+	hasWorked bool              // the program has done a record, of this task or another
+	answers   uint64            // how often the program has dealt with some of its records
+	crashes   int               // records in a row that have crashed it
+	unproven  []Crash           // not recorded yet, since the program may be at fault
+	dirty     bool              // there is something to flush
+	warning   *volleyv1.Finding // the first
+	err       error             // the task cannot go on
 }
 
 // lastProcess is what a process had of a queue at Session.Finish.
@@ -161,8 +163,13 @@ func (q *Queue) IsComplete() bool { return q.left == 0 }
 // failed.
 func (q *Queue) CrashesInARow() (inARow int, unproven []Crash) { return q.crashes, q.unproven }
 
-// Warning says what was left out of the rows, that batches were cut, or what the program has warned of; empty: nothing.
-func (q *Queue) Warning() string { return q.warning }
+// Finding says what was left out of the rows, that batches were cut, or what the program has warned of; nil: nothing.
+func (q *Queue) Finding() *volleyv1.Finding { return q.warning }
+
+// Warning returns the sentence of Finding, or "".
+//
+// Deprecated: Use [Queue.Finding].
+func (q *Queue) Warning() string { return finding.Sentence(q.warning) }
 
 // Err returns why the task cannot go on, through no fault of a record.
 func (q *Queue) Err() error { return q.err }
@@ -293,7 +300,7 @@ func (q *Queue) recordRow(offset uint64, a *answer) {
 		return
 	}
 	q.records.Done(offset, a.row)
-	if a.nonFinite != nil && q.warning == "" {
-		q.warning = `"` + *a.nonFinite + `" is NaN or infinite in a row, and is left out`
+	if a.nonFinite != nil && q.warning == nil {
+		q.warning = finding.ValueNotFinite.New(*a.nonFinite, `"`+*a.nonFinite+`" is NaN or infinite in a row, and is left out`)
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/loginenv"
 	"github.com/volley-batch/volley/internal/job/rankerrors"
 	"github.com/volley-batch/volley/internal/text/failure"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -230,13 +231,13 @@ func (f *Follower) raiseAlarm(ctx context.Context, job *volleyv1.Job, now time.T
 // showTaskWarnings prints each warning of workers once, however many tasks it is about.
 func (f *Follower) showTaskWarnings(job *volleyv1.Job) {
 	for _, w := range job.GetTaskWarnings() {
-		if names := loginenv.NamesInWarning(w.GetText()); names != nil { // another host or step may add some
+		if names := loginenv.NamesInWarning(w.GetFinding()); names != nil { // another host or step may add some
 			names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(f.shownVariables, name) })
 			if len(names) == 0 {
 				continue
 			}
 			f.shownVariables = append(f.shownVariables, names...)
-			w = &volleyv1.TaskWarning{Text: loginenv.WarnOfDropped(names)}
+			w = &volleyv1.TaskWarning{Text: finding.Sentence(loginenv.WarnOfDropped(names))}
 		}
 		if !f.Stopping && !slices.Contains(f.shownWarnings, w.GetText()) {
 			f.shownWarnings = append(f.shownWarnings, w.GetText())

@@ -22,6 +22,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/filelist"
 	"github.com/volley-batch/volley/internal/data/metrichistory"
 	"github.com/volley-batch/volley/internal/data/results"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/why"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -223,7 +224,7 @@ func (t *taskRereader) applyPattern(ctx context.Context, isStale bool) error {
 	t.series, t.hasNewSeries = append(is.history.Series(), t.series...), true
 	printed, remarks := metrichistory.PrintedResults(&is.history, is.lastScanners)
 	t.addLastValues(printed)
-	for _, remark := range remarks {
+	for _, remark := range finding.Sentences(remarks) {
 		t.addRemark(remark)
 	}
 	return nil

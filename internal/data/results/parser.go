@@ -19,6 +19,8 @@ import (
 	"golang.org/x/text/transform"
 
 	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const (
@@ -35,10 +37,10 @@ const (
 )
 
 // Parse reads the objects of a text: one, several concatenated, or a list of
-// them. remarks say which values could not be kept, and why. If the text ends
+// them. warning says which values could not be kept, and why. If the text ends
 // inside an object (ErrTruncated), o holds the objects before it; after any
 // other error it is nil. b is not retained.
-func Parse(b []byte) (o *Object, remarks []string, err error) {
+func Parse(b []byte) (o *Object, warning *volleyv1.Finding, err error) {
 	if head := b[:min(len(b), 4)]; detectUTF16(head) != nil || bytes.HasPrefix(head, byteOrderMark) {
 		return Read(bytes.NewReader(b))
 	}
@@ -46,7 +48,7 @@ func Parse(b []byte) (o *Object, remarks []string, err error) {
 }
 
 // Read is Parse for a stream of any length.
-func Read(r io.Reader) (o *Object, remarks []string, err error) {
+func Read(r io.Reader) (o *Object, warning *volleyv1.Finding, err error) {
 	p := &parser{r: r, buf: make([]byte, readSize), line: 1}
 	p.fill()
 	if order := detectUTF16(p.b); order != nil {
@@ -168,7 +170,7 @@ func (p *parser) unexpected(want string) error {
 
 // readAll reads objects up to the end of the input. A list of objects counts as
 // their concatenation.
-func (p *parser) readAll() (*Object, []string, error) {
+func (p *parser) readAll() (*Object, *volleyv1.Finding, error) {
 	c := p.skipSpace()
 	list := c == '['
 	if list {
@@ -205,7 +207,7 @@ func (p *parser) readAll() (*Object, []string, error) {
 		p.remarks = nil
 		next, err := p.readObject("")
 		if errors.Is(err, ErrTruncated) {
-			return o, remarkTexts(earlier, p.dropped), err
+			return o, joinRemarks(earlier, p.dropped), err
 		}
 		if err != nil {
 			return nil, nil, err
@@ -220,7 +222,7 @@ func (p *parser) readAll() (*Object, []string, error) {
 		if p.peek() != ']' {
 			err := p.unexpected("another object, or ]")
 			if errors.Is(err, ErrTruncated) {
-				return o, remarkTexts(p.remarks, p.dropped), err
+				return o, joinRemarks(p.remarks, p.dropped), err
 			}
 			return nil, nil, err
 		}
@@ -233,7 +235,7 @@ func (p *parser) readAll() (*Object, []string, error) {
 	case p.err != nil:
 		return nil, nil, p.err
 	}
-	return o, remarkTexts(p.remarks, p.dropped), nil
+	return o, joinRemarks(p.remarks, p.dropped), nil
 }
 
 // readObject reads from { to }.
@@ -319,7 +321,7 @@ var null = []byte("null")
 // large.
 func (p *parser) valueOf(name string, w *boundedBuffer) value {
 	if w.full {
-		p.addRemark(name, tooLarge)
+		p.addRemark(finding.ValueNotKept, name, tooLarge)
 		return value{json: null, lost: true}
 	}
 	return value{json: slices.Clip(w.b)}
@@ -399,12 +401,15 @@ func (p *parser) readList(name string, w *boundedBuffer) error {
 }
 
 // remark says what is wrong with a value, or with a key if name is empty.
-type remark struct{ name, text string }
+type remark struct {
+	kind       *finding.Kind
+	name, text string
+}
 
 // addRemark records a remark, once. Only the first three are kept.
-func (p *parser) addRemark(name, what string) {
+func (p *parser) addRemark(kind *finding.Kind, name, what string) {
 	const most = 3
-	r := remark{name, "a name " + what}
+	r := remark{kind, name, "a name " + what}
 	if name != "" {
 		r.text = quote(name) + " " + what
 	}
@@ -417,15 +422,20 @@ func (p *parser) addRemark(name, what string) {
 	}
 }
 
-func remarkTexts(remarks []remark, more bool) []string {
-	var out []string
+// joinRemarks returns nil for none. A user who ignores NaN still hears of a value that is lost beside one.
+func joinRemarks(remarks []remark, more bool) *volleyv1.Finding {
+	if len(remarks) == 0 {
+		return nil
+	}
+	var texts []string
 	for _, r := range remarks {
-		out = append(out, r.text)
+		texts = append(texts, r.text)
 	}
-	if more && len(out) > 0 {
-		out = append(out, "and more values")
+	if more {
+		texts = append(texts, "and more values")
 	}
-	return out
+	gravest := remarks[max(0, slices.IndexFunc(remarks, func(r remark) bool { return r.kind == finding.ValueNotKept }))]
+	return gravest.kind.NewWithRemedy(text.Clip(gravest.name, 60), strings.Join(texts, "; "), "")
 }
 
 // maxKey is the length of the longest name, in bytes.
@@ -477,7 +487,7 @@ func (p *parser) readString(name string, w *boundedBuffer) error {
 		switch c {
 		case '"':
 			if !w.full && !utf8.Valid(w.b[from:]) {
-				p.addRemark(name, "is not valid UTF-8")
+				p.addRemark(finding.ValueNotKept, name, "is not valid UTF-8")
 				valid := text.Valid(string(w.b[from:]))
 				w.b = append(w.b[:from], valid...)
 			}
@@ -485,7 +495,7 @@ func (p *parser) readString(name string, w *boundedBuffer) error {
 			return nil
 		case '\\':
 			if !p.readEscape(w) {
-				p.addRemark(name, `has a \ that starts no JSON escape, and is kept as it is`)
+				p.addRemark(finding.ValueNotKept, name, `has a \ that starts no JSON escape, and is kept as it is`)
 			}
 		default:
 			if c == '\n' {
@@ -562,7 +572,7 @@ func (p *parser) readScalar(name string) (b []byte, lost bool) {
 		return w, false
 	}
 	if len(w) > MaxValue {
-		p.addRemark(name, tooLarge)
+		p.addRemark(finding.ValueNotKept, name, tooLarge)
 		return null, true
 	}
 	s := string(w)
@@ -580,15 +590,15 @@ func (p *parser) readScalar(name string) (b []byte, lost bool) {
 	case valid && (err == nil || whole):
 		return w, false // as it was written
 	case valid:
-		p.addRemark(name, "is too large for a 64-bit number")
+		p.addRemark(finding.ValueNotKept, name, "is too large for a 64-bit number")
 	case err == nil && !math.IsNaN(f) && !math.IsInf(f, 0):
 		return strconv.AppendFloat(nil, f, 'g', -1, 64), false
 	case err == nil && math.IsNaN(f):
-		p.addRemark(name, "is NaN")
+		p.addRemark(finding.ValueNotFinite, name, "is NaN")
 	case err == nil:
-		p.addRemark(name, "is infinite")
+		p.addRemark(finding.ValueNotFinite, name, "is infinite")
 	default:
-		p.addRemark(name, "is not a JSON value: "+text.Clip(s, 20))
+		p.addRemark(finding.ValueNotKept, name, "is not a JSON value: "+text.Clip(s, 20))
 	}
 	return null, true
 }

@@ -13,6 +13,8 @@ import (
 	"unicode/utf16"
 
 	"github.com/volley-batch/volley/internal/data/results"
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // wide is text as Windows PowerShell redirects it.
@@ -70,9 +72,9 @@ func TestParse(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
-			for kind, read := range map[string]func() (*results.Object, []string, error){
-				"at once": func() (*results.Object, []string, error) { return results.Parse([]byte(tc.in)) },
-				"by bytes": func() (*results.Object, []string, error) {
+			for kind, read := range map[string]func() (*results.Object, *volleyv1.Finding, error){
+				"at once": func() (*results.Object, *volleyv1.Finding, error) { return results.Parse([]byte(tc.in)) },
+				"by bytes": func() (*results.Object, *volleyv1.Finding, error) {
 					return results.Read(io.MultiReader(strings.NewReader(tc.in[:min(4, len(tc.in))]), iotest.OneByteReader(strings.NewReader(tc.in[min(4, len(tc.in)):]))))
 				},
 			} {
@@ -90,7 +92,7 @@ func TestParse(t *testing.T) {
 				if got := string(o.Append(nil)); got != tc.want {
 					t.Errorf("%s: %s, want %s", kind, got, tc.want)
 				}
-				if said := strings.Join(remarks, "; "); !strings.Contains(said, tc.remark) || tc.remark == "" && said != "" {
+				if said := finding.Sentence(remarks); !strings.Contains(said, tc.remark) || (tc.remark == "" && said != "") {
 					t.Errorf("%s: remarks %q, want %q", kind, said, tc.remark)
 				}
 			}
@@ -118,7 +120,7 @@ func TestRows(t *testing.T) {
 			if errors.Is(err, results.ErrTruncated) != tc.cut || err != nil && !tc.cut {
 				t.Fatal(err)
 			}
-			if got := string(o.Append(nil)); got != tc.want || strings.Join(remarks, "; ") != tc.remarks {
+			if got := string(o.Append(nil)); got != tc.want || finding.Sentence(remarks) != tc.remarks {
 				t.Errorf("%s, remarks %q; want %s, %q", got, remarks, tc.want, tc.remarks)
 			}
 		})
@@ -228,7 +230,8 @@ func FuzzParse(f *testing.F) {
 		if len(out) > o.Size() {
 			t.Fatalf("%d bytes, said to have at most %d", len(out), o.Size())
 		}
-		if json.Unmarshal(b, &want) == nil && len(remarks) == 0 && !bytes.Contains(b, []byte(`\`)) && len(b) < 1<<10 {
+		isPlain := remarks == nil && !bytes.Contains(b, []byte(`\`)) && len(b) < 1<<10
+		if json.Unmarshal(b, &want) == nil && isPlain {
 			x, _ := json.Marshal(want)
 			y, _ := json.Marshal(got)
 			if !bytes.Equal(x, y) {

@@ -7,6 +7,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 )
 
 func TestSelectPassed(t *testing.T) {
@@ -59,4 +62,5 @@ func TestNamesInWarning(t *testing.T) {
 		}
 		names = append(names, fmt.Sprintf("V%02d", i))
 	}
+	findingtest.WantKind(t, finding.LoginVariablesDropped, WarnOfDropped(names))
 }

@@ -12,7 +12,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // Args are checkpoint.resumeArgs and checkpoint.resumeIf, with the values of a task.
@@ -62,24 +64,27 @@ func (f *Files) Resolve(args Args) (words, damaged []string) {
 	return words[:len(args.Words)], damaged
 }
 
-// WhyNoResume explains why a task that has ended with these files could not have been resumed; empty: no reason is seen.
-func (f *Files) WhyNoResume(args Args) string {
+// WhyNoResume explains why a task that has ended with these files could not have been resumed; nil: no reason is seen.
+func (f *Files) WhyNoResume(args Args) *volleyv1.Finding {
 	state := f.stateIn(f.Dir)
 	for i, text := range f.expandDir(args) {
 		if w, ok := f.conditionOf(args, i, text); ok && len(state) > 0 && len(f.matchesOf(w)) == 0 {
-			return fmt.Sprintf("checkpoint.resumeArgs would not resume it: it has saved %s, but no %s", state[max(0, slices.IndexFunc(state, weightsRE.MatchString))], w.pattern)
+			message := fmt.Sprintf("checkpoint.resumeArgs would not resume it: it has saved %s, but no %s", state[max(0, slices.IndexFunc(state, weightsRE.MatchString))], w.pattern)
+			return finding.CheckpointWouldNotResume.NewWithRemedy("checkpoint.resumeArgs", message, "")
 		}
 	}
 	if i := slices.IndexFunc(f.Paths, weightsRE.MatchString); i >= 0 && len(state) == 0 && f.Dir != "." {
 		dir, _, _ := strings.Cut(path.Dir(f.Paths[i]), "/")
-		return fmt.Sprintf("its checkpoint lacks %s, which is outside checkpoint.dir: write `checkpoint: {dir: %s}`", f.Paths[i], dir)
+		message := fmt.Sprintf("its checkpoint lacks %s, which is outside checkpoint.dir", f.Paths[i])
+		return finding.CheckpointWouldNotResume.NewWithRemedy("checkpoint.dir", message, "write `checkpoint: {dir: "+dir+"}`", "dir", dir)
 	}
 	if len(state) == 0 && len(args.Words) > 0 && len(f.pathsIn(f.Dir)) > 0 {
 		if words, _ := f.Resolve(args); words == nil {
-			return "checkpoint.resumeArgs would not resume it: it has saved only logs and settings, and checkpoint.resumeIf names none of them"
+			const message = "checkpoint.resumeArgs would not resume it: it has saved only logs and settings, and checkpoint.resumeIf names none of them"
+			return finding.CheckpointWouldNotResume.NewWithRemedy("checkpoint.resumeIf", message, "")
 		}
 	}
-	return ""
+	return nil
 }
 
 // HasStateSince reports whether a file from which a program might resume was written to the checkpoint directory after a time.

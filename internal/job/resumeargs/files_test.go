@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/volley-batch/volley/internal/text/finding"
 )
 
 // writeFiles writes files, oldest first, beside a project with resume.yaml. Content may follow a name after a colon.
@@ -79,7 +81,8 @@ func TestWhyNoResume(t *testing.T) {
 		{"runs/1/a.pt", "runs/*/a.pt", "{dir: runs}"},
 		{"o/done.csv", "-r", "only logs and settings"},
 	} {
-		if got := writeFiles(t, "o", tt.files).WhyNoResume(Args{Words: strings.Fields(tt.args)}); !strings.Contains(got, tt.want) || tt.want == "" && got != "" {
+		got := writeFiles(t, "o", tt.files).WhyNoResume(Args{Words: strings.Fields(tt.args)})
+		if !strings.Contains(finding.Sentence(got), tt.want) || finding.CheckpointWouldNotResume.Is(got) != (tt.want != "") {
 			t.Errorf("%s: %q, want %q", tt.files, got, tt.want)
 		}
 	}

@@ -16,7 +16,7 @@ var (
 		Name:      "checkpoint-would-not-resume",
 		Severity:  Warning,
 		Meaning:   "A task has succeeded, but after an interruption it would have started over.",
-		Remedy:    "write `checkpoint: {dir: <dir>}`",
+		Remedy:    "name the folder of its saves in checkpoint.dir",
 		Separator: ": ",
 	})
 	RanksNeverCommitted = define(topicTaskCheckpoints, &Kind{

@@ -75,6 +75,11 @@ func Sentences(list []*volleyv1.Finding) (lines []string) {
 	return lines
 }
 
+// JoinSentences returns the findings that are not nil as an attempt's reason has them.
+func JoinSentences(list ...*volleyv1.Finding) string {
+	return strings.Join(Sentences(Append(nil, list...)), "; ")
+}
+
 // Label returns the word that users see before a finding: "hint", "warning" or "error".
 func Label(f *volleyv1.Finding) string {
 	switch f.GetSeverity() {

@@ -9,7 +9,7 @@
 //
 // A finding goes two ways. While a task runs, an [Inspector] makes it a warning, which is not journaled and ends when the
 // task uses its GPUs after all. When a task succeeds, [Job.EndTask] makes it a remark, which stays with the result.
-// How long each finding must last is decided by one table (isWarningDue in findings.go).
+// How long each finding must last is decided by one table (isWarningDue in underuse.go).
 //
 // A [Job] is safe for concurrent use, and an Inspector is for one goroutine. Both may block on the disk.
 package gpuwatch

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/gpu"
 )
@@ -81,7 +83,7 @@ func TestShortTasksCountTogether(t *testing.T) {
 	}{{unused, false}, {unused, true}, {used, false}, {unused, false}} {
 		remark := job.EndTask(Task{Activity: step.activity, Imports: imported{}})
 		warnings := NewInspector("").Inspect([]Task{{Job: job}, {Job: job}}, time.Time{})
-		if (remark != "") != step.isNamed || (len(warnings) == 1) != step.isNamed {
+		if finding.GPUUnused.Is(remark) != step.isNamed || (len(warnings) == 1) != step.isNamed {
 			t.Errorf("task %d: got the remark %q and the warnings %v", i, remark, warnings)
 		}
 	}
@@ -102,7 +104,7 @@ func TestWhoIsToldOfHiddenGPUs(t *testing.T) {
 	} {
 		got := ""
 		if job := NewJob(1, c.spec, Node{HidesGPUs: true}); job != nil {
-			got = job.EndTask(Task{Imports: imported{"/site/jax"}})
+			got = finding.Sentence(findingtest.WantKind(t, finding.GPUHidden, job.EndTask(Task{Imports: imported{"/site/jax"}})))
 		}
 		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%v: got %q, want %q", c.spec, got, c.want)
@@ -125,11 +127,11 @@ func TestUnmeasuredTasksAreJudgedByTheirLibraries(t *testing.T) {
 		if len(atStart) > 0 || (len(later) > 0) != isNamed {
 			t.Errorf("%s: got %v, and later %v", cuda, atStart, later)
 		}
-		if remark := task.Job.EndTask(task); (remark != "") != isNamed {
+		if remark := task.Job.EndTask(task); finding.GPUUnused.Is(remark) != isNamed {
 			t.Errorf("%s: got the remark %q", cuda, remark)
 		}
 		task.Job.EndTask(Task{Activity: gpu.Activity{Held: 1, Used: 1, HasComputed: true}})
-		if remark := task.Job.EndTask(task); remark != "" {
+		if remark := task.Job.EndTask(task); remark != nil {
 			t.Errorf("%s: got %q after another task has used its GPU", cuda, remark)
 		}
 	}

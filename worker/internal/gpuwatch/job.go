@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/job/gpulib"
-	"github.com/volley-batch/volley/internal/text/why"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/gpu"
 )
 
-const busyRemark = why.BusyGPU + "others compute on it too, which slows both: `nvidia-smi` shows who, and a lower `concurrency` or CUDA_VISIBLE_DEVICES keeps tasks off it"
+var busyRemark = finding.GPUBusy.New("", "busy GPU: others compute on it too, which slows both")
 
 // Node describes the GPUs of a worker.
 type Node struct {
@@ -36,9 +36,9 @@ type Job struct {
 	// libraries are those that tasks have loaded, by name. firstLibrary is the earliest.
 	libraries    map[string]gpulib.Obstacle
 	firstLibrary string
-	// The latest ended tasks have all had lastFinding, for findingTime in sum. So short tasks count too.
-	lastFinding finding
-	findingTime time.Duration
+	// The latest ended tasks have all had lastUnderuse, for underuseTime in sum. So short tasks count too.
+	lastUnderuse underuse
+	underuseTime time.Duration
 	// lastRemark is that on the latest of them, or nil.
 	lastRemark *volleyv1.TaskWarning
 	// hasUsedGPU says that an ended task was measured to use one, whatever its libraries suggest.
@@ -57,16 +57,16 @@ func NewJob(number uint64, spec *volleyv1.JobSpec, node Node) *Job {
 	}
 }
 
-// EndTask is called for a task that has succeeded, and returns the remark on it; empty: none.
-func (j *Job) EndTask(t Task) string {
+// EndTask is called for a task that has succeeded, and returns the remark on it; nil: none.
+func (j *Job) EndTask(t Task) *volleyv1.Finding {
 	remark := j.remarkOnOwnUse(t)
-	if remark == "" && t.OthersCompute {
+	if remark == nil && t.OthersCompute {
 		return busyRemark
 	}
 	return remark
 }
 
-func (j *Job) remarkOnOwnUse(t Task) string {
+func (j *Job) remarkOnOwnUse(t Task) *volleyv1.Finding {
 	if j.isSuspect(t) {
 		j.addImports(t)
 	}
@@ -76,27 +76,27 @@ func (j *Job) remarkOnOwnUse(t Task) string {
 		return j.describeHidden()
 	}
 	if j.isKnownFromLibraries(t) {
-		j.lastFinding = noneUsed
+		j.lastUnderuse = noneUsed
 		j.lastRemark = j.newWarning(t, j.describeUnused(t.Activity))
-		return j.lastRemark.GetText()
+		return j.lastRemark.GetFinding()
 	}
 	if t.Activity.Held == 0 {
-		return "" // it was not measured
+		return nil // it was not measured
 	}
 	j.hasUsedGPU = j.hasUsedGPU || t.Activity.Used > 0
-	found := findingOf(t.Activity)
-	if found != j.lastFinding {
-		j.lastFinding = found
-		j.findingTime = 0
+	found := underuseOf(t.Activity)
+	if found != j.lastUnderuse {
+		j.lastUnderuse = found
+		j.underuseTime = 0
 		j.lastRemark = nil
 	}
-	j.findingTime += t.Activity.Age
-	isSure := j.findingTime >= patience[found].ended || (found == noneUsed && j.hasOnlyObstacles())
+	j.underuseTime += t.Activity.Age
+	isSure := j.underuseTime >= patience[found].ended || (found == noneUsed && j.hasOnlyObstacles())
 	if found == nothingWrong || !isSure {
-		return ""
+		return nil
 	}
 	j.lastRemark = j.newWarning(t, j.describeUnused(t.Activity))
-	return j.lastRemark.GetText()
+	return j.lastRemark.GetFinding()
 }
 
 // warningOf returns what to say while a task runs, or nil.
@@ -114,8 +114,8 @@ func (j *Job) warningOf(t Task, sinceSeen, sinceLoading time.Duration) *volleyv1
 	return j.lastRemark
 }
 
-func (j *Job) newWarning(t Task, text string) *volleyv1.TaskWarning {
-	return &volleyv1.TaskWarning{Job: j.number, Index: t.Key.Index, Text: text}
+func (j *Job) newWarning(t Task, f *volleyv1.Finding) *volleyv1.TaskWarning {
+	return &volleyv1.TaskWarning{Job: j.number, Index: t.Key.Index, Text: finding.Sentence(f), Finding: f}
 }
 
 // isSuspect reports whether a closer look at a task could change what is said of it.
@@ -125,7 +125,7 @@ func (j *Job) isSuspect(t Task) bool {
 	if j.isDenied {
 		return j.firstLibrary == ""
 	}
-	return (t.IsUnmeasured && !j.hasUsedGPU) || findingOf(t.Activity) != nothingWrong
+	return (t.IsUnmeasured && !j.hasUsedGPU) || underuseOf(t.Activity) != nothingWrong
 }
 
 func (j *Job) addImports(t Task) {
@@ -164,40 +164,42 @@ func (j *Job) isKnownFromLibraries(t Task) bool {
 	return t.IsUnmeasured && !j.hasUsedGPU && j.hasOnlyObstacles()
 }
 
-func (j *Job) describeHidden() string {
+func (j *Job) describeHidden() *volleyv1.Finding {
 	if j.firstLibrary == "" {
-		return ""
+		return nil
 	}
-	return why.HiddenGPU + "the program loads " + j.firstLibrary + ", but sees no GPU because the job asks for none: " + howToAskForGPU(j.spec)
+	message := "hidden GPU: the program loads " + j.firstLibrary + ", but sees no GPU because the job asks for none"
+	return finding.GPUHidden.NewWithRemedy(j.firstLibrary, message, howToAskForGPU(j.spec))
 }
 
-func (j *Job) describeUnused(a gpu.Activity) string {
-	switch findingOf(a) {
+func (j *Job) describeUnused(a gpu.Activity) *volleyv1.Finding {
+	cause, remedy := j.likelyCause(a)
+	return finding.GPUUnused.NewWithRemedy("", "unused GPU: "+cause, remedy)
+}
+
+func (j *Job) likelyCause(a gpu.Activity) (cause, remedy string) {
+	switch underuseOf(a) {
 	case someUnused:
-		return why.UnusedGPU + fmt.Sprintf("the task has used only %d of its %d GPUs: start a process for each, as torchrun does, or ask for fewer", a.Used, a.Held)
+		return fmt.Sprintf("the task has used only %d of its %d GPUs", a.Used, a.Held), "start a process for each, as torchrun does, or ask for fewer"
 	case onlyMemoryUsed:
-		return why.UnusedGPU + "the task holds GPU memory, but was never seen to compute there: check that the model and the data are on the GPU"
-	default:
-		return why.UnusedGPU + j.likelyCause()
+		return "the task holds GPU memory, but was never seen to compute there", "check that the model and the data are on the GPU"
 	}
-}
-
-func (j *Job) likelyCause() string {
 	if setting := findCPUSetting(j.spec); setting != "" {
-		return "the job chooses the CPU with `" + setting + "`, so remove that or `gpu`"
+		return "the job chooses the CPU with `" + setting + "`, so remove that or `gpu`", ""
 	}
 	for _, name := range slices.Sorted(maps.Keys(j.libraries)) {
 		if text := j.libraries[name].Text; text != "" {
-			return text
+			return text, ""
 		}
 	}
+	const checkLocalRank = "check that it chooses the device by LOCAL_RANK"
 	switch {
 	case j.firstLibrary == "" && j.spec.GetMultiNode() != nil:
-		return "the rank has put nothing on its GPU: check that it chooses the device by LOCAL_RANK"
+		return "the rank has put nothing on its GPU", checkLocalRank
 	case j.firstLibrary == "":
-		return "the task has put nothing on it, and was not seen to load a GPU library: remove `gpu` if it needs none"
+		return "the task has put nothing on it, and was not seen to load a GPU library", "remove `gpu` if it needs none"
 	case j.spec.GetMultiNode() != nil:
-		return "the rank loads " + j.firstLibrary + ", but has put nothing on its GPU: check that it chooses the device by LOCAL_RANK"
+		return "the rank loads " + j.firstLibrary + ", but has put nothing on its GPU", checkLocalRank
 	}
-	return "the task loads " + j.firstLibrary + ", but has put nothing on the GPU: check which device the program chooses"
+	return "the task loads " + j.firstLibrary + ", but has put nothing on the GPU", finding.GPUUnused.Remedy
 }

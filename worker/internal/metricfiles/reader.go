@@ -231,12 +231,12 @@ func (r *Reader) Series() []*volleyv1.MetricSeries { return r.joined.series }
 // MainSeries returns the job's metric; nil: no file has it.
 func (r *Reader) MainSeries() *volleyv1.MetricSeries { return r.joined.main }
 
-// Remark says, after Finish, why the job's metric is missing or in doubt; empty: there is nothing to say.
-func (r *Reader) Remark() string {
+// Remark says, after Finish, why the job's metric is missing or in doubt; nil: there is nothing to say.
+func (r *Reader) Remark() *volleyv1.Finding {
 	if problem := r.describeProblem(); problem != "" {
-		return metrichistory.FilesRemark + strings.ToValidUTF8(problem, "?")
+		return metrichistory.FilesFinding(strings.ToValidUTF8(problem, "?"))
 	}
-	return ""
+	return nil
 }
 
 func (r *Reader) describeProblem() string {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/data/metrichistory"
+	"github.com/volley-batch/volley/internal/text/finding"
 )
 
 // testDir is a task's directory, in which each write is later than the one before.
@@ -91,7 +92,7 @@ func TestFilesOfRealLoggers(t *testing.T) {
 	} {
 		r := NewReader(c.metric, newTestDir(t, "testdata/"+c.dir).Folder)
 		r.Finish(time.Time{}, true)
-		if got := curveText(r); got != c.curve || strings.TrimPrefix(r.Remark(), metrichistory.FilesRemark) != c.remark {
+		if got := curveText(r); got != c.curve || strings.TrimPrefix(r.Remark().GetText(), metrichistory.FilesRemark) != c.remark {
 			t.Errorf("%v: got %q, %q", c, got, r.Remark())
 		}
 	}
@@ -163,7 +164,8 @@ func TestReader(t *testing.T) {
 				r.CatchUp()
 			}
 			r.Finish(time.Now(), !c.isKilled)
-			if got, remark := curveText(r), r.Remark(); got != c.curve || !strings.Contains(remark, c.remark) || c.remark == "" && remark != "" {
+			remark := r.Remark()
+			if got := curveText(r); got != c.curve || !strings.Contains(remark.GetText(), c.remark) || finding.MetricFilesUnclear.Is(remark) != (c.remark != "") {
 				t.Errorf("got %q, %q; want %q, %q", got, remark, c.curve, c.remark)
 			}
 		})

@@ -15,14 +15,16 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/filelist"
 	"github.com/volley-batch/volley/internal/job/outputpaths"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // finder collects the regular files that the outputs of one result name.
 type finder struct {
 	root        tree
 	files       map[string]fs.FileInfo
-	warn        func(string)
+	warn        func(*volleyv1.Finding)
 	skipMissing bool
 	// onFound gets each file and folder instead. Then no limit or unreadable folder ends the search. It may be nil.
 	onFound func(name string, size int64)
@@ -34,7 +36,7 @@ func ListSoFar(root *os.Root, names []outputpaths.Name) (paths []string) {
 	plain := tree{root: root, paths: (&Dir{Top: root.Name()}).startPaths()}
 	noting := plain
 	noting.onLink = func(name string) { paths = append(paths, name) }
-	f := finder{root: plain, warn: func(string) {}, onFound: func(name string, size int64) {
+	f := finder{root: plain, warn: func(*volleyv1.Finding) {}, onFound: func(name string, size int64) {
 		if size <= filelist.MaxFileSize {
 			resolved := noting.resolveLinks(name)
 			paths = append(paths, resolved)
@@ -48,7 +50,7 @@ func ListSoFar(root *os.Root, names []outputpaths.Name) (paths []string) {
 
 // List returns the files that one output names now. A directory that cannot be opened has none.
 func List(dir *Dir, name outputpaths.Name) (_ map[string]fs.FileInfo, err error) {
-	f, paths := finder{skipMissing: true, files: map[string]fs.FileInfo{}, warn: func(string) {}}, dir.startPaths()
+	f, paths := finder{skipMissing: true, files: map[string]fs.FileInfo{}, warn: func(*volleyv1.Finding) {}}, dir.startPaths()
 	dir.Visit(func(root *os.Root) {
 		f.root = tree{root: root, paths: paths}
 		err = f.addName(name)
@@ -125,7 +127,7 @@ func (f *finder) addFound(name string) error {
 	if target, err := f.root.Stat(name); err == nil && target.Mode().IsRegular() {
 		return f.addFile(name, target)
 	}
-	f.warn(fmt.Sprintf("%q is left out of the outputs: it is neither a file nor a link to one in the task's directory", name))
+	f.warn(finding.OutputLeftOut.New(name, fmt.Sprintf("%q is left out of the outputs: it is neither a file nor a link to one in the task's directory", name)))
 	return nil
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/filelist"
 	"github.com/volley-batch/volley/internal/job/outputpaths"
+	"github.com/volley-batch/volley/internal/text/finding"
 )
 
 // GivenFile, in the directory where ranks start, has the modification times of the outputs with which they began. It is
@@ -119,7 +120,8 @@ func warnOfTemporaryName(s *Saver, dir *Dir, name string) {
 	folder, base := filepath.Split(name)
 	for _, temporary := range []string{base + ".tmp", base + "_tmp", base + "-tmp", base + ".partial", "tmp-" + base, "tmp_" + base} {
 		if hasPath(dir, folder+temporary) {
-			s.warning.Store(new(fmt.Sprintf("the outputs lack %s: with multiNode.shareFiles, one rank on each node has to rename it", folder+temporary)))
+			message := fmt.Sprintf("the outputs lack %s: with multiNode.shareFiles, one rank on each node has to rename it", folder+temporary)
+			s.warning.Store(finding.NodeOutputsMissing.New(folder+temporary, message))
 		}
 	}
 }

@@ -27,6 +27,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/filelist"
 	"github.com/volley-batch/volley/internal/job/outputpaths"
 	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -60,18 +61,13 @@ type Saver struct {
 	// SkipMissing leaves out named files that do not exist, instead of failing.
 	SkipMissing bool
 
-	warning atomic.Pointer[string]
+	warning atomic.Pointer[volleyv1.Finding]
 	// copyFailed spares the other records of the task the wait for a server that is away.
 	copyFailed atomic.Bool
 }
 
-// Warning says what was left out or not copied; empty: nothing.
-func (s *Saver) Warning() string {
-	if text := s.warning.Load(); text != nil {
-		return *text
-	}
-	return ""
-}
+// Warning says what was left out or not copied; nil: nothing.
+func (s *Saver) Warning() *volleyv1.Finding { return s.warning.Load() }
 
 // Save stores and copies the outputs of one result, and returns them sorted by name. Nothing is copied unless all
 // are stored. S3 is written with the client of ctx.
@@ -131,7 +127,7 @@ func (s *Saver) saveSome(ctx context.Context, dir *Dir, paths outputpaths.Paths,
 }
 
 func (s *Saver) findFiles(root tree, user User, paths outputpaths.Paths) (map[string]fs.FileInfo, error) {
-	f := finder{root: root, skipMissing: s.SkipMissing, files: map[string]fs.FileInfo{}, warn: func(text string) { s.warning.CompareAndSwap(nil, &text) }}
+	f := finder{root: root, skipMissing: s.SkipMissing, files: map[string]fs.FileInfo{}, warn: func(w *volleyv1.Finding) { s.warning.CompareAndSwap(nil, w) }}
 	err := runAs(user, func() error {
 		for _, name := range paths.Names {
 			if err := f.addName(name); err != nil {
@@ -350,5 +346,5 @@ func (s *Saver) warnOfCopy(err error) {
 		err = e.Err // so that it is one warning for all tasks
 	}
 	s.copyFailed.Store(true)
-	s.warning.Store(new(outputpaths.NotCopied + err.Error()))
+	s.warning.Store(finding.OutputsNotCopied.New("outputs.to", outputpaths.NotCopied+err.Error()))
 }

@@ -25,6 +25,8 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/filelist"
 	"github.com/volley-batch/volley/internal/job/outputpaths"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -57,7 +59,10 @@ func TestWhatEntriesName(t *testing.T) {
 		for _, f := range files {
 			names = append(names, f.GetName())
 		}
-		got := strings.Join(names, " ") + ";" + s.Warning()
+		got := strings.Join(names, " ") + ";" + s.Warning().GetText()
+		if entry == "odd" {
+			findingtest.WantKind(t, finding.OutputLeftOut, s.Warning())
+		}
 		if err != nil {
 			got += err.Error()
 		}

@@ -75,11 +75,11 @@ func (l *logMetrics) read(ended bool) error {
 // finish reads the rest of the log, and adds its last values and its problems to the task's report.
 func (l *logMetrics) finish(report *selfreport.Report) {
 	if err := l.read(true); err != nil {
-		report.Remark("metric.pattern: the log cannot be read: " + err.Error())
+		report.Warn(metrichistory.PatternFinding("the log cannot be read: " + err.Error()))
 	}
 	results, remarks := metrichistory.PrintedResults(&l.history, l.scanners[:])
 	for _, remark := range remarks {
-		report.Remark(remark)
+		report.Warn(remark)
 	}
 	report.MergePrinted(results)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/metrichistory"
 	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/job/stoprule"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/internal/metricfiles"
 	"github.com/volley-batch/volley/worker/output"
@@ -106,7 +107,7 @@ func (t *Tracker) End(report *selfreport.Report, began time.Time, succeeded bool
 		t.noteSource(&a, report)
 	}
 	if succeeded && a.Spec.GetStop() != nil && a.log == nil && len(a.fileSeries) == 0 && !a.Resumed && report.History.MainSeries() == nil {
-		report.Remark("stop needs the metric while the task runs: write it to VOLLEY_SOCKET, or set metric.pattern")
+		report.Warn(finding.StopWithoutMetric.New("stop", "stop needs the metric while the task runs"))
 	}
 	all, _ := a.takeChanges(&report.History, metrichistory.Journal, true)
 	if len(all) == 0 && a.Resumed && a.Spec.GetMetric() != nil { // so that it keeps the score of its earlier attempts
@@ -239,7 +240,7 @@ func (a *trackedAttempt) reportFiles(report *selfreport.Report, began time.Time,
 		return
 	}
 	if succeeded && (hasCurve || !a.Resumed) { // a resumed attempt may have had nothing left to do
-		report.Remark(a.Files.Remark())
+		report.Warn(a.Files.Remark())
 	}
 	report.MergeLogged(a.fileSeries, metric.GetName())
 }

@@ -874,7 +874,9 @@ type Exit struct {
 	// A process of the task may still be alive.
 	Stragglers bool `protobuf:"varint,10,opt,name=stragglers" json:"stragglers,omitempty"`
 	// The supervisor stopped it: no agent came back, or its permits were not renewed.
-	Lost          bool `protobuf:"varint,11,opt,name=lost" json:"lost,omitempty"`
+	Lost bool `protobuf:"varint,11,opt,name=lost" json:"lost,omitempty"`
+	// The warnings in `reason`. Older supervisors leave it unset.
+	Findings      *v1.ReasonFindings `protobuf:"bytes,12,opt,name=findings" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -984,6 +986,13 @@ func (x *Exit) GetLost() bool {
 		return x.Lost
 	}
 	return false
+}
+
+func (x *Exit) GetFindings() *v1.ReasonFindings {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
 }
 
 // Stop stops a process, also one whose Spawn has not arrived yet.
@@ -1834,7 +1843,9 @@ type TaskResult struct {
 	GpuTensorMilli      uint32 `protobuf:"varint,12,opt,name=gpu_tensor_milli,json=gpuTensorMilli" json:"gpu_tensor_milli,omitempty"`
 	GpuFlags            uint32 `protobuf:"varint,13,opt,name=gpu_flags,json=gpuFlags" json:"gpu_flags,omitempty"`
 	// An encoded volley.v1.MetricHistory.
-	History       []byte `protobuf:"bytes,130,opt,name=history" json:"history,omitempty"`
+	History []byte `protobuf:"bytes,130,opt,name=history" json:"history,omitempty"`
+	// Set with any reason or finding, unless the agent is older.
+	Findings      *v1.ReasonFindings `protobuf:"bytes,131,opt,name=findings" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1967,6 +1978,13 @@ func (x *TaskResult) GetHistory() []byte {
 	return nil
 }
 
+func (x *TaskResult) GetFindings() *v1.ReasonFindings {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
 var File_volley_supervisor_v1_supervisor_proto protoreflect.FileDescriptor
 
 const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
@@ -2056,7 +2074,7 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\x0edocker_volumes\x18\t \x01(\bR\rdockerVolumes\"-\n" +
 	"\aStarted\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x10\n" +
-	"\x03pid\x18\x02 \x01(\rR\x03pid\"\xdc\x02\n" +
+	"\x03pid\x18\x02 \x01(\rR\x03pid\"\x93\x03\n" +
 	"\x04Exit\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12,\n" +
 	"\aoutcome\x18\x02 \x01(\x0e2\x12.volley.v1.OutcomeR\aoutcome\x12\x1b\n" +
@@ -2072,7 +2090,8 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"stragglers\x18\n" +
 	" \x01(\bR\n" +
 	"stragglers\x12\x12\n" +
-	"\x04lost\x18\v \x01(\bR\x04lost\"X\n" +
+	"\x04lost\x18\v \x01(\bR\x04lost\x125\n" +
+	"\bfindings\x18\f \x01(\v2\x19.volley.v1.ReasonFindingsR\bfindings\"X\n" +
 	"\x04Stop\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x12\n" +
@@ -2148,7 +2167,7 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\vdrawn_point\x18\x97\x01 \x01(\tR\n" +
 	"drawnPoint\x12 \n" +
 	"\vproxy_state\x18\xe4\x05 \x01(\fR\n" +
-	"proxyState\"\xd6\x03\n" +
+	"proxyState\"\x8e\x04\n" +
 	"\n" +
 	"TaskResult\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x16\n" +
@@ -2168,7 +2187,8 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\x0egpu_dram_milli\x18\v \x01(\rR\fgpuDramMilli\x12(\n" +
 	"\x10gpu_tensor_milli\x18\f \x01(\rR\x0egpuTensorMilli\x12\x1b\n" +
 	"\tgpu_flags\x18\r \x01(\rR\bgpuFlags\x12\x19\n" +
-	"\ahistory\x18\x82\x01 \x01(\fR\ahistoryBOZFgithub.com/volley-batch/volley/proto/volley/supervisor/v1;supervisorv1\x92\x03\x04\b\x02 \x03b\beditionsp\xe8\a"
+	"\ahistory\x18\x82\x01 \x01(\fR\ahistory\x126\n" +
+	"\bfindings\x18\x83\x01 \x01(\v2\x19.volley.v1.ReasonFindingsR\bfindingsBOZFgithub.com/volley-batch/volley/proto/volley/supervisor/v1;supervisorv1\x92\x03\x04\b\x02 \x03b\beditionsp\xe8\a"
 
 var (
 	file_volley_supervisor_v1_supervisor_proto_rawDescOnce sync.Once
@@ -2184,29 +2204,30 @@ func file_volley_supervisor_v1_supervisor_proto_rawDescGZIP() []byte {
 
 var file_volley_supervisor_v1_supervisor_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_volley_supervisor_v1_supervisor_proto_goTypes = []any{
-	(*Welcome)(nil),         // 0: volley.supervisor.v1.Welcome
-	(*Task)(nil),            // 1: volley.supervisor.v1.Task
-	(*Spawn)(nil),           // 2: volley.supervisor.v1.Spawn
-	(*Owner)(nil),           // 3: volley.supervisor.v1.Owner
-	(*Account)(nil),         // 4: volley.supervisor.v1.Account
-	(*Container)(nil),       // 5: volley.supervisor.v1.Container
-	(*Started)(nil),         // 6: volley.supervisor.v1.Started
-	(*Exit)(nil),            // 7: volley.supervisor.v1.Exit
-	(*Stop)(nil),            // 8: volley.supervisor.v1.Stop
-	(*PauseTimeout)(nil),    // 9: volley.supervisor.v1.PauseTimeout
-	(*ReadStacks)(nil),      // 10: volley.supervisor.v1.ReadStacks
-	(*SaveResult)(nil),      // 11: volley.supervisor.v1.SaveResult
-	(*Ack)(nil),             // 12: volley.supervisor.v1.Ack
-	(*RenewLease)(nil),      // 13: volley.supervisor.v1.RenewLease
-	(*RenewPermits)(nil),    // 14: volley.supervisor.v1.RenewPermits
-	(*Shutdown)(nil),        // 15: volley.supervisor.v1.Shutdown
-	(*RunBeside)(nil),       // 16: volley.supervisor.v1.RunBeside
-	(*Signal)(nil),          // 17: volley.supervisor.v1.Signal
-	(*TaskRecord)(nil),      // 18: volley.supervisor.v1.TaskRecord
-	(*TaskResult)(nil),      // 19: volley.supervisor.v1.TaskResult
-	(*v1.ImageSupport)(nil), // 20: volley.v1.ImageSupport
-	(*v1.Mount)(nil),        // 21: volley.v1.Mount
-	(v1.Outcome)(0),         // 22: volley.v1.Outcome
+	(*Welcome)(nil),           // 0: volley.supervisor.v1.Welcome
+	(*Task)(nil),              // 1: volley.supervisor.v1.Task
+	(*Spawn)(nil),             // 2: volley.supervisor.v1.Spawn
+	(*Owner)(nil),             // 3: volley.supervisor.v1.Owner
+	(*Account)(nil),           // 4: volley.supervisor.v1.Account
+	(*Container)(nil),         // 5: volley.supervisor.v1.Container
+	(*Started)(nil),           // 6: volley.supervisor.v1.Started
+	(*Exit)(nil),              // 7: volley.supervisor.v1.Exit
+	(*Stop)(nil),              // 8: volley.supervisor.v1.Stop
+	(*PauseTimeout)(nil),      // 9: volley.supervisor.v1.PauseTimeout
+	(*ReadStacks)(nil),        // 10: volley.supervisor.v1.ReadStacks
+	(*SaveResult)(nil),        // 11: volley.supervisor.v1.SaveResult
+	(*Ack)(nil),               // 12: volley.supervisor.v1.Ack
+	(*RenewLease)(nil),        // 13: volley.supervisor.v1.RenewLease
+	(*RenewPermits)(nil),      // 14: volley.supervisor.v1.RenewPermits
+	(*Shutdown)(nil),          // 15: volley.supervisor.v1.Shutdown
+	(*RunBeside)(nil),         // 16: volley.supervisor.v1.RunBeside
+	(*Signal)(nil),            // 17: volley.supervisor.v1.Signal
+	(*TaskRecord)(nil),        // 18: volley.supervisor.v1.TaskRecord
+	(*TaskResult)(nil),        // 19: volley.supervisor.v1.TaskResult
+	(*v1.ImageSupport)(nil),   // 20: volley.v1.ImageSupport
+	(*v1.Mount)(nil),          // 21: volley.v1.Mount
+	(v1.Outcome)(0),           // 22: volley.v1.Outcome
+	(*v1.ReasonFindings)(nil), // 23: volley.v1.ReasonFindings
 }
 var file_volley_supervisor_v1_supervisor_proto_depIdxs = []int32{
 	1,  // 0: volley.supervisor.v1.Welcome.tasks:type_name -> volley.supervisor.v1.Task
@@ -2220,13 +2241,15 @@ var file_volley_supervisor_v1_supervisor_proto_depIdxs = []int32{
 	4,  // 8: volley.supervisor.v1.Owner.account:type_name -> volley.supervisor.v1.Account
 	21, // 9: volley.supervisor.v1.Container.mounts:type_name -> volley.v1.Mount
 	22, // 10: volley.supervisor.v1.Exit.outcome:type_name -> volley.v1.Outcome
-	19, // 11: volley.supervisor.v1.SaveResult.result:type_name -> volley.supervisor.v1.TaskResult
-	22, // 12: volley.supervisor.v1.TaskResult.outcome:type_name -> volley.v1.Outcome
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	23, // 11: volley.supervisor.v1.Exit.findings:type_name -> volley.v1.ReasonFindings
+	19, // 12: volley.supervisor.v1.SaveResult.result:type_name -> volley.supervisor.v1.TaskResult
+	22, // 13: volley.supervisor.v1.TaskResult.outcome:type_name -> volley.v1.Outcome
+	23, // 14: volley.supervisor.v1.TaskResult.findings:type_name -> volley.v1.ReasonFindings
+	15, // [15:15] is the sub-list for method output_type
+	15, // [15:15] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_volley_supervisor_v1_supervisor_proto_init() }

@@ -8,18 +8,18 @@ import (
 	"github.com/volley-batch/volley/worker/gpu"
 )
 
-// finding is what is wrong with a task's use of its GPUs.
-type finding int
+// underuse is what is wrong with a task's use of its GPUs.
+type underuse int
 
 const (
-	nothingWrong finding = iota
+	nothingWrong underuse = iota
 	noneUsed
 	someUnused
 	onlyMemoryUsed
 )
 
-// patience says how long a finding must last. A running task must also have loaded nothing for as long.
-var patience = map[finding]struct{ running, ended time.Duration }{
+// patience says how long an underuse must last. A running task must also have loaded nothing for as long.
+var patience = map[underuse]struct{ running, ended time.Duration }{
 	noneUsed:       {20 * time.Second, 5 * time.Second},
 	someUnused:     {time.Minute, 10 * time.Second},
 	onlyMemoryUsed: {2 * time.Minute, 10 * time.Second}, // a program may compile its kernels
@@ -32,7 +32,7 @@ const (
 	importTime = 10 * time.Second
 )
 
-func findingOf(a gpu.Activity) finding {
+func underuseOf(a gpu.Activity) underuse {
 	switch {
 	case a.Held == 0:
 		return nothingWrong
@@ -48,7 +48,7 @@ func findingOf(a gpu.Activity) finding {
 
 // isWarningDue decides on a running task. isCertain says that none of its libraries can use a GPU.
 func isWarningDue(a gpu.Activity, sinceLoading time.Duration, isCertain bool) bool {
-	switch found := findingOf(a); {
+	switch found := underuseOf(a); {
 	case found == nothingWrong:
 		return false
 	case found == noneUsed && isCertain:
