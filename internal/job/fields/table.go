@@ -649,6 +649,7 @@ var table = []message{
 		{"tracking", 9, nobody, 0, ""},
 		{"node_check", 9, nobody, 0, ""},
 		{"version_parts", 6, nobody, 0, ""},
+		{"caller", 6, nobody, 0, ""},
 	}},
 	{"VersionPart", []row{
 		{"name", 6, nobody, 0, ""},

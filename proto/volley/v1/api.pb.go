@@ -892,6 +892,9 @@ type PlanJobResponse struct {
 	// whose values differ from the live job's. That job keeps its own. Values of
 	// secrets are compared only for its owner. Older coordinators leave it empty.
 	DifferingSettings []string `protobuf:"bytes,1000,rep,name=differing_settings,json=differingSettings,proto3" json:"differing_settings,omitempty"`
+	// One of `reasons` is a change of the job or its files, as opposed to a result
+	// that is lost. Older coordinators leave it false.
+	HasEdits bool `protobuf:"varint,1150,opt,name=has_edits,json=hasEdits,proto3" json:"has_edits,omitempty"`
 	// What `hints` says, as values.
 	Warnings []*Finding `protobuf:"bytes,1100,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// As in Job.
@@ -1110,6 +1113,13 @@ func (x *PlanJobResponse) GetDifferingSettings() []string {
 		return x.DifferingSettings
 	}
 	return nil
+}
+
+func (x *PlanJobResponse) GetHasEdits() bool {
+	if x != nil {
+		return x.HasEdits
+	}
+	return false
 }
 
 func (x *PlanJobResponse) GetWarnings() []*Finding {
@@ -6993,7 +7003,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\n" +
 	"reads_only\x18\xe2\x04 \x01(\bR\treadsOnly\x12\x1e\n" +
 	"\n" +
-	"find_paths\x18\x8f\x06 \x03(\tR\tfindPaths\"\x91\b\n" +
+	"find_paths\x18\x8f\x06 \x03(\tR\tfindPaths\"\xaf\b\n" +
 	"\x0fPlanJobResponse\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
 	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x1d\n" +
@@ -7026,7 +7036,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x05probe\x18\xe5\x05 \x01(\v2\x14.volley.v1.NodeProbeR\x05probe\x12\"\n" +
 	"\fdropped_rows\x18\xb0\x04 \x01(\x04R\vdroppedRows\x12\x19\n" +
 	"\arepairs\x18\xaa\x06 \x01(\bR\arepairs\x12.\n" +
-	"\x12differing_settings\x18\xe8\a \x03(\tR\x11differingSettings\x12/\n" +
+	"\x12differing_settings\x18\xe8\a \x03(\tR\x11differingSettings\x12\x1c\n" +
+	"\thas_edits\x18\xfe\b \x01(\bR\bhasEdits\x12/\n" +
 	"\bwarnings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingR\bwarnings\x12 \n" +
 	"\vfound_kinds\x18\xcd\b \x03(\tR\n" +
 	"foundKinds\"}\n" +

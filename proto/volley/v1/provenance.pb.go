@@ -21,6 +21,63 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// JobCaller says how a user has written a job.
+type JobCaller int32
+
+const (
+	// A job file, or a client that does not tell.
+	JobCaller_JOB_CALLER_UNSPECIFIED JobCaller = 0
+	// The flags and words of `volley run -- COMMAND`.
+	JobCaller_JOB_CALLER_COMMAND JobCaller = 1
+	// A job file or its keys, which a Python script runs.
+	JobCaller_JOB_CALLER_PYTHON JobCaller = 2
+	// A Python function, for which the package has written the job.
+	JobCaller_JOB_CALLER_PYTHON_FUNCTION JobCaller = 3
+)
+
+// Enum value maps for JobCaller.
+var (
+	JobCaller_name = map[int32]string{
+		0: "JOB_CALLER_UNSPECIFIED",
+		1: "JOB_CALLER_COMMAND",
+		2: "JOB_CALLER_PYTHON",
+		3: "JOB_CALLER_PYTHON_FUNCTION",
+	}
+	JobCaller_value = map[string]int32{
+		"JOB_CALLER_UNSPECIFIED":     0,
+		"JOB_CALLER_COMMAND":         1,
+		"JOB_CALLER_PYTHON":          2,
+		"JOB_CALLER_PYTHON_FUNCTION": 3,
+	}
+)
+
+func (x JobCaller) Enum() *JobCaller {
+	p := new(JobCaller)
+	*p = x
+	return p
+}
+
+func (x JobCaller) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (JobCaller) Descriptor() protoreflect.EnumDescriptor {
+	return file_volley_v1_provenance_proto_enumTypes[0].Descriptor()
+}
+
+func (JobCaller) Type() protoreflect.EnumType {
+	return &file_volley_v1_provenance_proto_enumTypes[0]
+}
+
+func (x JobCaller) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use JobCaller.Descriptor instead.
+func (JobCaller) EnumDescriptor() ([]byte, []int) {
+	return file_volley_v1_provenance_proto_rawDescGZIP(), []int{0}
+}
+
 // Provenance is what the results of a job are computed from, beside its command
 // and JobSpec.inputs. It decides which results later jobs reuse.
 //
@@ -79,7 +136,9 @@ type Provenance struct {
 	VersionParts []*VersionPart `protobuf:"bytes,1100,rep,name=version_parts,json=versionParts,proto3" json:"version_parts,omitempty"`
 	// Paths that earlier jobs of this name have recorded, and in which they have
 	// then delivered files. The client leaves those files out, which is no change.
-	Delivered     []string `protobuf:"bytes,1150,rep,name=delivered,proto3" json:"delivered,omitempty"`
+	Delivered []string `protobuf:"bytes,1150,rep,name=delivered,proto3" json:"delivered,omitempty"`
+	// Only for the wording of messages, so an older program may skip it.
+	Caller        JobCaller `protobuf:"varint,1101,opt,name=caller,proto3,enum=volley.v1.JobCaller" json:"caller,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -259,6 +318,13 @@ func (x *Provenance) GetDelivered() []string {
 		return x.Delivered
 	}
 	return nil
+}
+
+func (x *Provenance) GetCaller() JobCaller {
+	if x != nil {
+		return x.Caller
+	}
+	return JobCaller_JOB_CALLER_UNSPECIFIED
 }
 
 // VersionPart is something that a Python function uses.
@@ -594,7 +660,7 @@ var File_volley_v1_provenance_proto protoreflect.FileDescriptor
 
 const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\n" +
-	"\x1avolley/v1/provenance.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x19volley/v1/node_fact.proto\x1a\x15volley/v1/reads.proto\"\x88\a\n" +
+	"\x1avolley/v1/provenance.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x19volley/v1/node_fact.proto\x1a\x15volley/v1/reads.proto\"\xb7\a\n" +
 	"\n" +
 	"Provenance\x12\x1e\n" +
 	"\aproject\x18\x01 \x03(\tB\x04\x80\xd3\x18\bR\aproject\x12\x1c\n" +
@@ -623,7 +689,8 @@ const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\n" +
 	"node_check\x18\xe4\x05 \x01(\v2\x14.volley.v1.NodeCheckB\x04\x80\xd3\x18\tR\tnodeCheck\x12<\n" +
 	"\rversion_parts\x18\xcc\b \x03(\v2\x16.volley.v1.VersionPartR\fversionParts\x12#\n" +
-	"\tdelivered\x18\xfe\b \x03(\tB\x04\x80\xd3\x18\vR\tdelivered\"9\n" +
+	"\tdelivered\x18\xfe\b \x03(\tB\x04\x80\xd3\x18\vR\tdelivered\x12-\n" +
+	"\x06caller\x18\xcd\b \x01(\x0e2\x14.volley.v1.JobCallerR\x06caller\"9\n" +
 	"\vVersionPart\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\"\xa4\x03\n" +
@@ -653,7 +720,12 @@ const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\n" +
 	"submit_dir\x18\x03 \x01(\tB\x04\x80\xd3\x18\tR\tsubmitDir\x12\x1e\n" +
 	"\aproject\x18\x04 \x03(\tB\x04\x80\xd3\x18\tR\aproject\x12\x16\n" +
-	"\x03job\x18\x05 \x01(\x04B\x04\x80\xd3\x18\tR\x03jobB9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
+	"\x03job\x18\x05 \x01(\x04B\x04\x80\xd3\x18\tR\x03job*v\n" +
+	"\tJobCaller\x12\x1a\n" +
+	"\x16JOB_CALLER_UNSPECIFIED\x10\x00\x12\x16\n" +
+	"\x12JOB_CALLER_COMMAND\x10\x01\x12\x15\n" +
+	"\x11JOB_CALLER_PYTHON\x10\x02\x12\x1e\n" +
+	"\x1aJOB_CALLER_PYTHON_FUNCTION\x10\x03B9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
 
 var (
 	file_volley_v1_provenance_proto_rawDescOnce sync.Once
@@ -667,27 +739,30 @@ func file_volley_v1_provenance_proto_rawDescGZIP() []byte {
 	return file_volley_v1_provenance_proto_rawDescData
 }
 
+var file_volley_v1_provenance_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
 var file_volley_v1_provenance_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_volley_v1_provenance_proto_goTypes = []any{
-	(*Provenance)(nil),   // 0: volley.v1.Provenance
-	(*VersionPart)(nil),  // 1: volley.v1.VersionPart
-	(*WatchedPath)(nil),  // 2: volley.v1.WatchedPath
-	(*Upstream)(nil),     // 3: volley.v1.Upstream
-	(*NamedJob)(nil),     // 4: volley.v1.NamedJob
-	(*ReadTracking)(nil), // 5: volley.v1.ReadTracking
-	(*NodeCheck)(nil),    // 6: volley.v1.NodeCheck
+	(JobCaller)(0),       // 0: volley.v1.JobCaller
+	(*Provenance)(nil),   // 1: volley.v1.Provenance
+	(*VersionPart)(nil),  // 2: volley.v1.VersionPart
+	(*WatchedPath)(nil),  // 3: volley.v1.WatchedPath
+	(*Upstream)(nil),     // 4: volley.v1.Upstream
+	(*NamedJob)(nil),     // 5: volley.v1.NamedJob
+	(*ReadTracking)(nil), // 6: volley.v1.ReadTracking
+	(*NodeCheck)(nil),    // 7: volley.v1.NodeCheck
 }
 var file_volley_v1_provenance_proto_depIdxs = []int32{
-	2, // 0: volley.v1.Provenance.watched:type_name -> volley.v1.WatchedPath
-	3, // 1: volley.v1.Provenance.upstream:type_name -> volley.v1.Upstream
-	5, // 2: volley.v1.Provenance.tracking:type_name -> volley.v1.ReadTracking
-	6, // 3: volley.v1.Provenance.node_check:type_name -> volley.v1.NodeCheck
-	1, // 4: volley.v1.Provenance.version_parts:type_name -> volley.v1.VersionPart
-	5, // [5:5] is the sub-list for method output_type
-	5, // [5:5] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	3, // 0: volley.v1.Provenance.watched:type_name -> volley.v1.WatchedPath
+	4, // 1: volley.v1.Provenance.upstream:type_name -> volley.v1.Upstream
+	6, // 2: volley.v1.Provenance.tracking:type_name -> volley.v1.ReadTracking
+	7, // 3: volley.v1.Provenance.node_check:type_name -> volley.v1.NodeCheck
+	2, // 4: volley.v1.Provenance.version_parts:type_name -> volley.v1.VersionPart
+	0, // 5: volley.v1.Provenance.caller:type_name -> volley.v1.JobCaller
+	6, // [6:6] is the sub-list for method output_type
+	6, // [6:6] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_provenance_proto_init() }
@@ -704,13 +779,14 @@ func file_volley_v1_provenance_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_provenance_proto_rawDesc), len(file_volley_v1_provenance_proto_rawDesc)),
-			NumEnums:      0,
+			NumEnums:      1,
 			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_volley_v1_provenance_proto_goTypes,
 		DependencyIndexes: file_volley_v1_provenance_proto_depIdxs,
+		EnumInfos:         file_volley_v1_provenance_proto_enumTypes,
 		MessageInfos:      file_volley_v1_provenance_proto_msgTypes,
 	}.Build()
 	File_volley_v1_provenance_proto = out.File
