@@ -109,6 +109,7 @@ nav:
           - Unix accounts: accounts.md
   - Reference:
       - Job file: jobfile.md
+      - The edition: edition.md
       - Commands: commands.md
       - Python package: python.md
       - Metric files: metric-files.md

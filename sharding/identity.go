@@ -10,6 +10,8 @@ import (
 	"io/fs"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -184,6 +186,19 @@ func appendEnv(b []byte, list []*volleyv1.EnvVar) []byte {
 		b = appendField(b, v.GetValue())
 	}
 	return b
+}
+
+// RanksForReuse returns the multi_node of a job, without share_files where that changes no result: each rank is alone on
+// its node, and there are neither named outputs nor checkpoints to unite.
+func RanksForReuse(spec *volleyv1.JobSpec) *volleyv1.MultiNode {
+	m := spec.GetMultiNode()
+	hasFilesToShare := RanksPerNode(m) > 1 || len(spec.GetOutputs().GetFiles()) > 0 || spec.GetCheckpoint() != nil
+	if !m.GetShareFiles() || hasFilesToShare {
+		return m
+	}
+	m = proto.CloneOf(m)
+	m.ShareFiles = false
+	return m
 }
 
 // appendRanks encodes what the ranks of a multi-node job can observe: their

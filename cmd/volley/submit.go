@@ -36,7 +36,8 @@ func newSubmitCommand(a *app) *cobra.Command {
 
 The embedded coordinator keeps the job; it runs as soon as a worker does:
 with the next run, wait or dev in this directory. A flow starts at once, in a background
-process that lasts until it has ended.
+process that lasts until it has ended. So does a job with "edition: 2027", whose file
+also reuses results unless --reuse=false is given.
 
 With --on ssh:HOST,HOST or --on slurm:LOGIN the job starts at once and needs this machine
 no longer: the coordinator of .volley moves to the first host, or to the login node. Later
@@ -72,6 +73,7 @@ to each file; with --key, repeating the command submits those that are missing.
 
 // parseArgs accepts several job files, or what jobSource does.
 func (o *submitOptions) parseArgs(cmd *cobra.Command, args []string) error {
+	o.from.LeavesReuseToFile = !cmd.Flags().Changed("reuse")
 	if len(args) > 1 && cmd.ArgsLenAtDash() < 0 && !slices.ContainsFunc(args, func(arg string) bool { return !hasJobFileName(arg) }) {
 		o.files, args = args, args[:1]
 	}

@@ -30,7 +30,7 @@ func companionSpec(j *Job, kind volleyv1.CompanionKind) *volleyv1.JobSpec {
 		Companion: &volleyv1.Companion{Job: j.ID, Kind: kind, ForParts: of.GetResults().GetWrittenByTasks()},
 		Command:   []string{"volley", "companion", strconv.Itoa(int(kind)), j.IDString()},
 		Queue:     of.GetQueue(), Group: of.GetGroup(), Placement: of.GetPlacement(), SubmitDir: of.GetSubmitDir(),
-		Secrets: of.GetSecrets(), BaseEnv: of.GetBaseEnv(), LoginEnv: of.GetLoginEnv(),
+		Secrets: of.GetSecrets(), BaseEnv: of.GetBaseEnv(), LoginEnv: of.GetLoginEnv() || of.GetAutoLoginEnv(),
 		// Volley's own variables route requests through limits.
 		Env: slices.DeleteFunc(slices.Clone(of.GetEnv()), func(e *volleyv1.EnvVar) bool { return strings.HasPrefix(e.GetName(), "VOLLEY_") }),
 		Retry: &volleyv1.Retry{

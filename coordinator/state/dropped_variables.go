@@ -25,12 +25,26 @@ func splitDroppedVariables(facts []*volleyv1.NodeFact) (compared, dropped []*vol
 func DroppedVariablesOf(st *State, j *Job) (names []string) {
 	_, dropped := splitDroppedVariables(j.nodeFacts)
 	for _, f := range dropped {
-		names = append(names, f.GetName())
+		if f.GetValue() != nodefacts.VariableAsChosen {
+			names = append(names, f.GetName())
+		}
 	}
 	for _, step := range j.FlowRun().GetSteps() {
 		hasRun := !step.GetKept() && step.GetState() != stepSkipped
 		if job := st.Job(step.GetJob()); job != nil && hasRun {
 			names = append(names, DroppedVariablesOf(st, job)...)
+		}
+	}
+	return names
+}
+
+// NamedLoginVariablesOf returns the variables of logins that the programs of a job name. Older workers do not tell those
+// from the settings of libraries.
+func NamedLoginVariablesOf(j *Job) (names []string) {
+	_, variables := splitDroppedVariables(j.nodeFacts)
+	for _, f := range variables {
+		if f.GetValue() != nodefacts.VariableOfLibrary {
+			names = append(names, f.GetName())
 		}
 	}
 	return names

@@ -46,7 +46,7 @@ func provideEnvironment(ctx context.Context, p *preparer, j *Job, worker *worker
 	}
 	r := envbuild.Request{Spec: j.Spec, Cache: cfg.cache, TaskEnv: own.baseEnv, HasOtherUser: cfg.tasksHaveOtherUser(), LeavesUvToTasks: !cfg.Launched}
 	r.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool { return !installerVariableRE.MatchString(v) }), worker.base...)
-	r.Env = slices.Concat(loginVariablesFor(j.Spec, worker), r.Env)
+	r.Env = slices.Concat(loginVariablesFor(j.Spec, worker, nil), r.Env)
 	r.Driver = driverOf(cfg.Devices)
 	if cfg.slotsHaveOwnUsers() {
 		r.Owner = cfg.owners.ownerOf(j).name

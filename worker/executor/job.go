@@ -17,6 +17,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/job/sbatch"
+	"github.com/volley-batch/volley/internal/job/shellenv"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/internal/gpuwatch"
@@ -136,8 +137,8 @@ func (j *Job) addSecrets(env *runner.EnvBuilder, t *Task) error {
 		if v.GetName() == remote.CredentialsSecret && t.Spec.GetCompanion() == nil || v.GetName() == imagespec.LoginSecret || v.GetName() == sharding.PackageSettingsSecret {
 			continue
 		}
-		if v.GetName() == sbatch.EnvSecret {
-			continue // see prepareSbatch
+		if v.GetName() == sbatch.EnvSecret || v.GetName() == shellenv.Secret {
+			continue // see prepareSbatch and openShellEnv
 		}
 		value, ok := j.secrets[v.GetName()]
 		if !ok {

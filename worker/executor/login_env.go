@@ -29,12 +29,15 @@ func readOwnLogin(cfg *Config, environ []string) []string {
 	return loginenv.SelectPassed(environ)
 }
 
-// loginVariablesFor returns what the tasks of a job get of the worker's login.
-func loginVariablesFor(spec *volleyv1.JobSpec, worker *workerEnv) []string {
-	if !spec.GetLoginEnv() || spec.GetContainer() != nil {
+// loginVariablesFor returns what the tasks of a job get of the worker's login, or of the submitter's shell. No worker has both.
+func loginVariablesFor(spec *volleyv1.JobSpec, worker *workerEnv, shell []string) []string {
+	if spec.GetContainer() != nil {
 		return nil
 	}
-	login := worker.login
+	login := shell
+	if spec.GetLoginEnv() || spec.GetAutoLoginEnv() {
+		login = slices.Concat(worker.login, shell)
+	}
 	if worker.assignsGPUs {
 		login = withoutGPUChoice(login, spec.GetResources().GetGpuRequest().GetByNumber())
 	}
@@ -50,11 +53,12 @@ type droppedVariables struct {
 	facts   []*volleyv1.NodeFact // with their results
 }
 
-// findDroppedVariables needs the job's variables and files in prep.
+// findDroppedVariables needs the job's variables and files in prep. A job that says `loginEnv` gets no warning, and only
+// the facts by which a later job with another choice is compared with it.
 func findDroppedVariables(spec *volleyv1.JobSpec, prep *Prepared, worker *workerEnv) (dropped droppedVariables) {
-	hasChosen := spec.GetLoginEnv() || spec.GetDeclinesLoginEnv()
+	hasChosen := spec.GetLoginEnv() || spec.GetAutoLoginEnv() || spec.GetDeclinesLoginEnv()
 	hasOtherSource := spec.GetContainer() != nil || spec.GetCompanion() != nil || len(prep.sbatchEnv) > 0
-	if len(worker.login) == 0 || hasChosen || hasOtherSource {
+	if len(worker.login) == 0 || hasOtherSource {
 		return dropped
 	}
 	given := slices.Clone(prep.baseEnv)
@@ -67,10 +71,24 @@ func findDroppedVariables(spec *volleyv1.JobSpec, prep *Prepared, worker *worker
 	for _, group := range prep.groups {
 		given = append(given, group.baseEnv...)
 	}
-	names := loginenv.FindDropped(worker.login, given, readJobCode(spec, prep))
-	dropped.warning = loginenv.WarnOfDropped(names)
-	for _, name := range names[:min(len(names), loginenv.MaxNamed+1)] { // one more shows that the list is cut
-		dropped.facts = append(dropped.facts, &volleyv1.NodeFact{Kind: nodefacts.DroppedVariable, Name: name})
+	given = slices.DeleteFunc(given, func(variable string) bool { return slices.Contains(prep.loginValues, variable) })
+	code := readJobCode(spec, prep)
+	names := loginenv.FindDropped(worker.login, given, code)
+	if !hasChosen {
+		dropped.warning = loginenv.WarnOfDropped(names)
+	}
+	for i, name := range names {
+		fact := &volleyv1.NodeFact{Kind: nodefacts.DroppedVariable, Name: name}
+		switch isNamed := loginenv.IsReadBy(code, name); {
+		case isNamed && hasChosen:
+			fact.Value = nodefacts.VariableAsChosen
+		case isNamed:
+		case hasChosen, i > loginenv.MaxNamed: // one more shows that the list is cut
+			continue
+		default:
+			fact.Value = nodefacts.VariableOfLibrary
+		}
+		dropped.facts = append(dropped.facts, fact)
 	}
 	return dropped
 }
@@ -83,7 +101,7 @@ func readJobCode(spec *volleyv1.JobSpec, prep *Prepared) string {
 		isCode := in.GetRole() != volleyv1.InputRole_INPUT_ROLE_EXTRA && slices.Contains(codeExtensions, filepath.Ext(in.GetPath()))
 		fits := in.GetSize() <= room && len(texts) < maxSearchedFiles
 		if isCode && fits && in.GetExternal() == "" {
-			text, _ := os.ReadFile(prep.files[i]) // it is only for a warning
+			text, _ := os.ReadFile(prep.files[i]) // the task reports that
 			texts = append(texts, string(text))
 			room -= in.GetSize()
 		}

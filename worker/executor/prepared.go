@@ -24,6 +24,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/envbuild"
 	"github.com/volley-batch/volley/internal/job/outputpaths"
 	"github.com/volley-batch/volley/internal/job/sbatch"
+	"github.com/volley-batch/volley/internal/job/shellenv"
 	"github.com/volley-batch/volley/internal/sys/hostcache"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -152,6 +153,8 @@ type Prepared struct {
 
 	// loginValues are the entries of baseEnv that come from a login, the worker's or an sbatch submitter's. No file may have them.
 	loginValues []string
+	// shellEnv has the variables of the submitter's shell: see openShellEnv.
+	shellEnv []string
 
 	awsJobID string // AWS_BATCH_JOB_ID, without the index of a task
 	// wrapper is the command line that starts the task's program; nil: it is started directly.
@@ -366,7 +369,7 @@ func (p *Prepared) buildBaseEnv(j *Job, spec *volleyv1.JobSpec, worker *workerEn
 		base = slices.Concat([]string{"PATH=" + defaultPath}, imageEnv)
 		p.inImage, p.entrypoint = true, c.GetEntrypoint()
 	}
-	login := loginVariablesFor(spec, worker)
+	login := loginVariablesFor(spec, worker, p.shellEnv)
 	p.loginValues = selectLoginValues(slices.Concat(login, sbatch.SelectInherited(spec, p.sbatchEnv)), base)
 	// Later entries win.
 	p.baseEnv = appendEnvDefaults(make([]string, 0, len(base)+len(spec.GetEnv())+jobVariables), spec)
@@ -380,6 +383,9 @@ func (p *Prepared) buildBaseEnv(j *Job, spec *volleyv1.JobSpec, worker *workerEn
 		}
 	}
 	for i, e := range withSlurmVariables(spec, strings.TrimPrefix(worker.node, "VOLLEY_NODE="), p.sbatchEnv) {
+		if shellenv.IsDigest(e.GetName()) {
+			continue
+		}
 		if (strings.HasPrefix(e.GetName(), upstreamVariable) || e.GetName() == crawlVariable) && !slices.Contains(p.upstreams, e.GetName()) {
 			p.upstreams = append(p.upstreams, e.GetName())
 		}

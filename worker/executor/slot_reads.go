@@ -93,7 +93,7 @@ func (r *slotReads) endTask(t *Task, result *Result) {
 	result.reads = r.observer.Record()
 	if !tracksReads(t.Spec) {
 		result.reads = untrackedReads(t.Spec)
-		if t.LoginFinding() != nil {
+		if t.Prepared != nil && len(t.Prepared.dropped.facts) > 0 {
 			result.reads = &volleyv1.Reads{NodeFacts: append(result.reads.GetNodeFacts(), t.Prepared.dropped.facts...)}
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -121,10 +122,11 @@ func RunInBackground(ctx context.Context, o *Opener, options WorkerOptions) (err
 	}
 	log.Info("resuming the jobs of a command that has exited", "dir", o.Dir)
 	defer func() { log.Info("background process exiting", "error", err) }()
-	return runUntilIdle(ctx, s)
+	return runUntilIdle(ctx, s, options)
 }
 
-func runUntilIdle(ctx context.Context, s *Session) error {
+func runUntilIdle(ctx context.Context, s *Session, options WorkerOptions) error {
+	started := pruneStartedJobs(ctx, s)
 	tick := time.NewTicker(idleFor / 4)
 	defer tick.Stop()
 	lastRun := time.Now()
@@ -163,6 +165,9 @@ func runUntilIdle(ctx context.Context, s *Session) error {
 		over, cancel := context.WithCancelCause(ctx)
 		cancel(errors.New("tasks are still running"))
 		if _, err := s.instance().PrepareClose(over, !isStuck, func() {}); err == nil {
+			// A command may have counted on this process until just now.
+			isNew := func(id string) bool { return !slices.Contains(started, id) }
+			s.background = &backgroundOrder{isNeeded: slices.ContainsFunc(pruneStartedJobs(ctx, s), isNew), options: options}
 			return nil
 		}
 	}

@@ -32,6 +32,7 @@ func handOver(ctx context.Context, s *Session, a *attachment, own []string, onWa
 	ctx = context.WithoutCancel(ctx)
 	others := otherActiveJobs(ctx, s.Client, own)
 	timed := slices.DeleteFunc(jobsAwaitingTime(ctx, s.Client), func(id string) bool { return slices.Contains(own, id) })
+	timed = append(timed, pruneStartedJobs(ctx, s)...)
 	order := &backgroundOrder{isNeeded: (tasksGoOn || len(timed) > 0) && !isLastProcess}
 	if !order.isNeeded && err != nil && len(others) > 0 {
 		note(handedBackText(others))

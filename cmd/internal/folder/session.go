@@ -362,6 +362,15 @@ func (s *Session) ContinueOnClose(ids ...string) {
 	}
 }
 
+// StartJob notes that a job is to run to its end without any command, even if the process that runs the folder's tasks
+// now exits before the job's turn. ContinueOnClose must follow, for the case that there is no such process.
+func (s *Session) StartJob(id string) error {
+	if !s.IsLocal() {
+		return nil
+	}
+	return markStarted(s.Dir(), id)
+}
+
 // ContinueAllOnClose leaves all unfinished jobs to a background process, unless another command runs them, and says
 // nothing. A script expects what it has submitted to run while it does something else.
 func (s *Session) ContinueAllOnClose(ctx context.Context) {

@@ -43,10 +43,13 @@ type earlierRuns struct {
 }
 
 // endOrKeep ends the unfinished jobs with the name and project of j, except one that takeOverOrEnd decides about.
-func (e *earlierRuns) endOrKeep(ctx context.Context, c *client.Client, j *submit.Job) error {
+func (e *earlierRuns) endOrKeep(ctx context.Context, c *client.Client, j *submit.Job, stateDir string) error {
 	for job, err := range c.List(ctx, &volleyv1.ListJobsRequest{Name: j.Spec.GetName(), States: folder.UnfinishedStates}) {
 		if err != nil {
 			return err
+		}
+		if isOfOwnSubmit := folder.IsStarted(stateDir, cmp.Or(job.GetFlowId(), job.GetId())); isOfOwnSubmit {
+			continue
 		}
 		earlier, err := c.Job(ctx, client.Ref{ID: job.GetId()})
 		if err != nil {

@@ -3,6 +3,7 @@
 package launch
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -185,7 +186,7 @@ func (l *Launch) endAbandonedJobs(ctx context.Context, c *client.Client) error {
 	if mayBeUnrelated || folder.IsFollowedByOthers(from.StateDir, l.Jobs[0].Spec.GetName()) {
 		return nil
 	}
-	return l.earlier.endOrKeep(ctx, c, l.Jobs[0])
+	return l.earlier.endOrKeep(ctx, c, l.Jobs[0], from.StateDir)
 }
 
 // Prepare finishes the jobs for the session's coordinator.
@@ -388,7 +389,7 @@ func (l *Launch) joinLiveJob(ctx context.Context, j *submit.Job, newest *volleyv
 }
 
 // SubmitAll submits or joins the jobs until one is refused, and returns those that have a job. Flows start at once, since
-// their times would otherwise pass unnoticed, and so does all that a script submits.
+// their times would otherwise pass unnoticed, and so do jobs with `submit.start` and all that a script submits.
 func (l *Launch) SubmitAll(ctx context.Context) (submitted []*submit.Job, refusal error) {
 	if slices.ContainsFunc(l.Jobs, (*submit.Job).Reuses) {
 		unlock, err := l.Session.LockSubmit(ctx)
@@ -399,7 +400,7 @@ func (l *Launch) SubmitAll(ctx context.Context) (submitted []*submit.Job, refusa
 	}
 	toSubmit, warnings := l.joinRunningWork(ctx)
 	refusal = l.submitter.Submit(ctx, toSubmit...)
-	var flows []string
+	var started []string
 	for _, j := range l.Jobs {
 		if j.Response == nil {
 			continue
@@ -408,11 +409,16 @@ func (l *Launch) SubmitAll(ctx context.Context) (submitted []*submit.Job, refusa
 		if isNew := !j.Response.GetExisted() && !j.Response.GetRepaired(); isNew && warnings[j] != nil {
 			l.launcher.Observer.OnWarnings(warnings[j])
 		}
-		if job := j.Response.GetJob(); job.GetFlow() && !client.Terminal(job.GetState()) {
-			flows = append(flows, job.GetId())
+		switch job := j.Response.GetJob(); {
+		case client.Terminal(job.GetState()):
+		case j.Submit.Start && !namesPool(j.Spec):
+			refusal = cmp.Or(refusal, l.Session.StartJob(job.GetId()))
+			started = append(started, job.GetId())
+		case job.GetFlow():
+			started = append(started, job.GetId())
 		}
 	}
-	l.Session.ContinueOnClose(flows...)
+	l.Session.ContinueOnClose(started...)
 	if l.request.Script != nil {
 		l.Session.ContinueAllOnClose(ctx)
 	}
@@ -495,7 +501,7 @@ func (l *Launch) claimJob(ctx context.Context, c *client.Client, dir, id string)
 	if err != nil || client.Terminal(d.GetJob().GetState()) {
 		return err
 	}
-	if l.request.Script == nil { // a script that stops waiting leaves the tasks running
+	if l.request.Script == nil && !folder.IsStarted(dir, id) { // a script that stops waiting leaves the tasks running
 		l.ownJobs.Add(id)
 	}
 	folder.MarkFollowed(dir, d.GetJob().GetName())

@@ -15,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/job/shellenv"
 	"github.com/volley-batch/volley/internal/job/wandb"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -68,6 +69,7 @@ func newJobFileWriter(t *Task) (*jobFileWriter, error) {
 			w.fixed[p.alias] = v.String() // such as 1e-4 or True in a table
 		}
 	}
+	w.addWarningRules()
 	return w, err
 }
 
@@ -187,6 +189,23 @@ func (w *jobFileWriter) addVariables() {
 	w.secrets = slices.Compact(w.secrets)
 	w.root.set("secrets", textsNode(w.secrets, keepText))
 	w.root.setIfTrue("loginEnv", w.spec.GetLoginEnv())
+	if w.spec.GetAutoLoginEnv() {
+		w.root.setText("loginEnv", "auto")
+	}
+	if counted := shellenv.ListCounted(w.spec); len(counted) > 0 {
+		w.root.set("shellEnv", textsNode(counted, keepText))
+		w.addWarning(finding.ExportIncomplete.New("shellEnv", "the task had "+strings.Join(counted, ", ")+" from the shell, whose values are not written: export them again"))
+	} else {
+		w.root.setIfTrue("shellEnv", shellenv.IsGivenTo(w.spec))
+	}
+}
+
+func (w *jobFileWriter) addWarningRules() {
+	node := newMapping()
+	node.set(string(finding.Ignore), textsNode(w.spec.GetWarningRules().GetIgnore(), keepText))
+	node.set(string(finding.Warn), textsNode(w.spec.GetWarningRules().GetWarn(), keepText))
+	node.set(string(finding.Fail), textsNode(w.spec.GetWarningRules().GetError(), keepText))
+	w.root.set("warnings", node.Node)
 }
 
 // variablesNode leaves out the variables that look like secrets, and names them in w.secrets.
@@ -194,6 +213,7 @@ func (w *jobFileWriter) variablesNode(variables []*volleyv1.EnvVar) mapping {
 	env := newMapping()
 	for _, v := range variables {
 		switch name := v.GetName(); {
+		case shellenv.IsDigest(name):
 		case strings.HasPrefix(name, "VOLLEY_"), strings.HasPrefix(name, "AWS_BATCH_"):
 			if w.mayRead(name) {
 				w.addWarning(finding.ExportIncomplete.New(name, fmt.Sprintf("the task had %s=%s, which a job file cannot set", name, v.GetValue())))

@@ -16,6 +16,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/calendar"
 	"github.com/volley-batch/volley/internal/job/overrides"
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/job/shellenv"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -154,7 +155,8 @@ func findUnsetSecrets(specs ...*volleyv1.JobSpec) (names []string) {
 	for _, spec := range specs {
 		for _, part := range state.SpecAndSteps(spec) {
 			for _, secret := range part.GetSecrets() {
-				if os.Getenv(secret.GetName()) == "" && !slices.Contains(names, secret.GetName()) {
+				isUnset := os.Getenv(secret.GetName()) == "" && secret.GetName() != shellenv.Secret
+				if isUnset && !slices.Contains(names, secret.GetName()) {
 					names = append(names, secret.GetName())
 				}
 			}

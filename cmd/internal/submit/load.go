@@ -32,6 +32,8 @@ type Options struct {
 	// Reuse reuses earlier results, unless the job file forbids it. KeepDone does so in any case, and even if the
 	// program has changed. Accept declares for good that the changes do not matter.
 	Reuse, KeepDone, Accept bool
+	// LeavesReuseToFile lets `submit.reuse` of a job file set Reuse, in a .volley.
+	LeavesReuseToFile bool
 	// FreshAnswers has requests sent although a limit has kept their answers.
 	FreshAnswers bool
 	// Stored says that a schedule will submit the job. Otherwise a file with `schedule` runs once, for Day.
@@ -186,6 +188,11 @@ func (l *Loader) Load(ctx context.Context, o Options) (_ *Job, err error) {
 	}
 	if err != nil {
 		return nil, err
+	}
+	isFileForFolder := o.Command == nil && o.StateDir != "" // a command runs every time, as with `volley run`
+	if o.LeavesReuseToFile && isFileForFolder && j.Submit.Reuse {
+		o.Reuse = true
+		j.options.Reuse = true
 	}
 	if err := cmp.Or(chooseSteps(j.Spec, o.Steps), bindDay(j)); err != nil {
 		j.Close()

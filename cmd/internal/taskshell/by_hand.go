@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/job/shellenv"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -45,6 +46,9 @@ func LineByHand(d *volleyv1.JobDetail) string {
 		words = append(words, "VOLLEY_PARAM_"+strings.ToUpper(name)+"="+value.String())
 	}
 	for _, v := range spec.GetEnv() {
+		if shellenv.IsDigest(v.GetName()) {
+			continue
+		}
 		words = append(words, v.GetName()+"="+strings.Join(expand(sharding.ParseTemplate, v.GetValue()), " "))
 	}
 	for _, word := range spec.GetCommand() {

@@ -23,6 +23,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/inputtree"
 	"github.com/volley-batch/volley/internal/job/resumeargs"
 	"github.com/volley-batch/volley/internal/job/score"
+	"github.com/volley-batch/volley/internal/job/shellenv"
 	"github.com/volley-batch/volley/internal/job/stoprule"
 	"github.com/volley-batch/volley/internal/job/tpe"
 	"github.com/volley-batch/volley/internal/text"
@@ -186,6 +187,7 @@ func checkVariable(field string, n int, name string) error {
 	switch {
 	case name == "" || strings.ContainsAny(name, "=\x00"):
 		return request.Invalid("%s[%d] %q is not the name of an environment variable: it is empty, or has an '=' or a NUL byte", field, n, request.Clip(name))
+	case shellenv.IsDigest(name), field == "secrets" && name == shellenv.Secret:
 	case strings.HasPrefix(name, "VOLLEY_") && name != sharding.DayVariable && !limitVariableRE.MatchString(name):
 		return request.Invalid("%s[%d] %s: names that begin with VOLLEY_ are set by volley itself: choose another", field, n, request.Clip(name))
 	}
@@ -569,13 +571,17 @@ func CheckSecrets(spec *volleyv1.JobSpec) error {
 		if err := checkVariable("secrets", n, v.GetName()); err != nil && !forWorker {
 			return err
 		}
+		maxBytes := maxSecret
+		if v.GetName() == shellenv.Secret {
+			maxBytes = shellenv.MaxSecretBytes
+		}
 		switch other := names[v.GetName()]; {
 		case other != "":
 			return request.Invalid("secrets[%d] %s is in %s already", n, request.Clip(v.GetName()), other)
 		case strings.Contains(v.GetValue(), "\x00"):
 			return request.Invalid("secrets[%d] %s has a NUL byte, which an environment variable cannot hold", n, request.Clip(v.GetName()))
-		case len(v.GetValue()) > maxSecret:
-			return request.Invalid("secrets[%d] %s has %d bytes, at most %d are allowed", n, request.Clip(v.GetName()), len(v.GetValue()), maxSecret)
+		case len(v.GetValue()) > maxBytes:
+			return request.Invalid("secrets[%d] %s has %d bytes, at most %d are allowed", n, request.Clip(v.GetName()), len(v.GetValue()), maxBytes)
 		case len(v.GetSealed()) > 0:
 			// Otherwise anyone who has seen a journal could submit a job that prints
 			// its secrets.

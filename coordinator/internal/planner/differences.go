@@ -12,6 +12,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/job/queuelimits"
+	"github.com/volley-batch/volley/internal/job/shellenv"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -68,7 +69,7 @@ func differences(now *volleyv1.JobSpec, before *earlierJob, byRecord bool) (out 
 		out = append(out, "the relpath of records changed "+since)
 	}
 	out = append(out, containerDifferences(now.GetContainer(), before.Spec.GetContainer(), since)...)
-	if now.GetLoginEnv() != before.Spec.GetLoginEnv() {
+	if now.GetLoginEnv() != before.Spec.GetLoginEnv() && !reuse.ComparesLoginByUse(now, before.Spec) {
 		out = append(out, "loginEnv changed "+since)
 	}
 	env := map[string]string{}
@@ -78,15 +79,15 @@ func differences(now *volleyv1.JobSpec, before *earlierJob, byRecord bool) (out 
 	for _, e := range sharding.IdentityEnv(now) {
 		switch v, ok := env[e.GetName()]; {
 		case !ok:
-			out = append(out, fmt.Sprintf("env %s is new %s", e.GetName(), since))
+			out = append(out, fmt.Sprintf("env %s is new %s", shellenv.NameForUsers(e.GetName()), since))
 		case v != e.GetValue():
-			out = append(out, fmt.Sprintf("env %s changed %s", e.GetName(), since))
+			out = append(out, fmt.Sprintf("env %s changed %s", shellenv.NameForUsers(e.GetName()), since))
 		}
 		delete(env, e.GetName())
 	}
 	for _, e := range sharding.IdentityEnv(before.Spec) {
 		if _, ok := env[e.GetName()]; ok {
-			out = append(out, fmt.Sprintf("env %s was removed %s", e.GetName(), since))
+			out = append(out, fmt.Sprintf("env %s was removed %s", shellenv.NameForUsers(e.GetName()), since))
 		}
 	}
 	out = append(out, before.verdict.Changes...)
@@ -138,5 +139,5 @@ func noteChangedResources(p *volleyv1.PlanJobResponse, now *volleyv1.JobSpec, be
 // multiNodeIdentity is the part of a job's identity that comes from multiNode.
 // Settings that do not affect the work are not in it.
 func multiNodeIdentity(spec *volleyv1.JobSpec) sharding.ID {
-	return sharding.JobIdentity(&volleyv1.JobSpec{MultiNode: spec.GetMultiNode()})
+	return sharding.JobIdentity(&volleyv1.JobSpec{MultiNode: sharding.RanksForReuse(spec)})
 }

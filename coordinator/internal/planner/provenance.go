@@ -28,6 +28,7 @@ func factsOf(st *state.State, j *state.Job) *reuse.Job {
 	facts.Started, facts.Stopped = timesOf(j)
 	facts.Reads, facts.IsLive = state.ReadsOf(j), j.Live()
 	facts.NodeFacts = state.NodeFactsOf(j)
+	facts.LoginVariables = state.NamedLoginVariablesOf(j)
 	if j.Live() && j.Spec.GetProvenance().GetNodeCheck() != nil {
 		facts.Setups = state.SetupsFor(st, j.Spec)
 	}

@@ -24,6 +24,10 @@ func commandIdentity(spec, now *volleyv1.JobSpec) sharding.ID {
 	if spec.GetEnvironment().GetChosen() { // no other is part of the identity
 		rest.Environment = ownfiles.OtherEnvironment(spec.GetEnvironment())
 	}
+	if ComparesLoginByUse(spec, now) {
+		rest.LoginEnv = now.GetLoginEnv()
+	}
+	rest.MultiNode = sharding.RanksForReuse(spec)
 	adoptRereadSettings(rest, now)
 	return sharding.JobIdentity(rest)
 }

@@ -47,6 +47,8 @@ type Job struct {
 	Reads []*volleyv1.Reads
 	// NodeFacts are what the nodes of its own attempts had.
 	NodeFacts []*volleyv1.NodeFact
+	// LoginVariables are those of the logins on its nodes that its programs name, whether or not tasks got them.
+	LoginVariables []string
 	// Setups are the digests of those with which its tasks would run now. Only new and live jobs have them.
 	Setups []string
 	// Steps is the same for all jobs of one comparison.

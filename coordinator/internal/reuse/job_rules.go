@@ -28,6 +28,8 @@ var settingRules = Rules[*pair, func(*pair) string]{
 	{"other-job-inputs", hasOtherJobInputs, func(p *pair) string { return jobInputsChange(p.job.ID) }},
 	// Whoever has submitted the new job would miss that file in their own folder.
 	{"written-in-other-copy", func(p *pair) bool { return findWrittenInOtherCopy(p) != "" }, describeWritingInOtherCopy},
+	// The programs name a variable of a login that only one of the two jobs gets.
+	{"other-login-variables", hasOtherLogin, describeLoginChange},
 	// The command, variables, image, workdir and outputs say what a task does. The caller words which of them differs.
 	{"other-command", hasOtherCommand, nil},
 }

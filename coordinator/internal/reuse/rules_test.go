@@ -28,7 +28,7 @@ type row struct {
 func TestRules(t *testing.T) {
 	t.Parallel()
 	var names []string
-	for _, r := range slices.Concat(pathRows(), stateRows(), readRows(), inPlaceRows(), jobRows(), versionRows(), nodeRows(), otherCopyRows()) {
+	for _, r := range slices.Concat(pathRows(), stateRows(), readRows(), inPlaceRows(), jobRows(), versionRows(), nodeRows(), otherCopyRows(), loginRows()) {
 		names = append(names, r.rule)
 		t.Run(r.rule, func(t *testing.T) {
 			t.Parallel()

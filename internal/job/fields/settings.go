@@ -12,6 +12,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/builtin"
 	"github.com/volley-batch/volley/internal/job/queuelimits"
+	"github.com/volley-batch/volley/internal/job/shellenv"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -72,6 +73,7 @@ func (c *comparison) compareSecrets(stored, wanted []*volleyv1.Secret) {
 	is := valuesByName(wanted)
 	all := maps.Clone(was)
 	maps.Copy(all, is)
+	delete(all, shellenv.Secret) // it differs at each submit, and the plan compares the variables that count
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		old, wasThere := was[name]
 		now, isThere := is[name]

@@ -15,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/inputdiff"
 	"github.com/volley-batch/volley/internal/job/ownfiles"
 	"github.com/volley-batch/volley/internal/job/project"
+	"github.com/volley-batch/volley/internal/job/shellenv"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -37,7 +38,7 @@ func FindEdits(now, was *volleyv1.JobSpec) (edits []string) {
 	names := maps.Clone(is.env)
 	maps.Copy(names, before.env)
 	for _, name := range slices.Sorted(maps.Keys(names)) {
-		note("env "+name+" changed", name == sharding.DayVariable || is.env[name] == before.env[name])
+		note("env "+shellenv.NameForUsers(name)+" changed", name == sharding.DayVariable || is.env[name] == before.env[name])
 	}
 	note("workdir changed", now.GetWorkdir() == was.GetWorkdir() || workdirInProject(now) == workdirInProject(was))
 	note("the image changed", now.GetContainer().GetImage().GetName() == was.GetContainer().GetImage().GetName())
@@ -81,7 +82,7 @@ func isCode(in *volleyv1.Input) bool {
 }
 
 func identifyRanks(spec *volleyv1.JobSpec) sharding.ID {
-	return sharding.JobIdentity(&volleyv1.JobSpec{MultiNode: spec.GetMultiNode()})
+	return sharding.JobIdentity(&volleyv1.JobSpec{MultiNode: sharding.RanksForReuse(spec)})
 }
 
 func workdirInProject(spec *volleyv1.JobSpec) string {

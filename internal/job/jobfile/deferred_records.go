@@ -107,6 +107,7 @@ func ReadRecords(ctx context.Context, l *Loaded, rowsFile string) (warnings []*v
 		sc := specScope(spec)
 		sc.guessedTable = rowsFile == "" && records.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_UNSPECIFIED && m.GetFormat() != volleyv1.MapFormat_MAP_FORMAT_FILES
 		newTemplateChecker(r, spec, sc).checkAll(root)
+		applyErrexit(spec, root) // that has taken the script from the file again
 		if err := binding.BindRest(spec); err != nil {
 			r.errorf(root, "", "", "%v", err)
 		}

@@ -30,6 +30,11 @@ func newDefinition(l *Loaded, written *volleyv1.JobSpec) *volleyv1.Definition {
 	spec.Inputs, spec.Origin, spec.Tags = l.Spec.GetInputs(), nil, nil
 	spec.Run, spec.Env, spec.MultiNode = written.GetRun(), written.GetEnv(), written.GetMultiNode()
 	spec.Outputs = written.GetOutputs()
+	if spec.MultiNode != nil {
+		spec.MultiNode.ShareFiles = l.Spec.GetMultiNode().GetShareFiles()
+	}
+	d.ShellEnv = wantsShellEnv(root)
+	d.StartsAtSubmit = l.Submit.Start
 	spec.WantsNewLook = forbidsReuse(root)
 	if !runsImageCommand(root) {
 		spec.Command = written.GetCommand()
@@ -110,6 +115,11 @@ func LoadDefinition(ctx context.Context, d *volleyv1.Definition, command []strin
 	}
 	for _, in := range spec.GetInputs() {
 		l.Inputs = append(l.Inputs, InputFile{Name: in.GetPath(), External: in.GetExternal() != "", Why: "in the definition"})
+	}
+	l.Submit.Start = d.GetStartsAtSubmit()
+	l.GetsShell = d.GetShellEnv() && canGetShell(o, spec)
+	if l.GetsShell {
+		countWholeShell(o, spec)
 	}
 	l.Warnings = warnOfLocalFiles(spec, given)
 	return l, nil

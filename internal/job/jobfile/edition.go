@@ -57,6 +57,24 @@ func canShareFiles(job *node) bool {
 	return checkpoint == nil || isSavedByVolley
 }
 
+// keepCommitsOfRanks completes canShareFiles once the programs are read. With shared files only one rank may commit, so
+// the row is taken back if each rank seems to commit the folder that Volley names for it.
+func keepCommitsOfRanks(doc *document, spec jobSpec, texts []programText) {
+	row := slices.IndexFunc(doc.ofEdition, func(s EditionSetting) bool { return s.Key == "multiNode.shareFiles" })
+	checkpoint := doc.root.get("checkpoint")
+	isSavedByClock := checkpoint.firstOf("resumeArgs", "every") != nil || spec.GetCheckpoint().GetWholeDir()
+	if row < 0 || checkpoint == nil || isSavedByClock {
+		return
+	}
+	mention := func(word string) bool {
+		return slices.ContainsFunc(texts, func(t programText) bool { return strings.Contains(t.text, word) })
+	}
+	if mention("VOLLEY_CHECKPOINT_DIR") && mention("commit") {
+		spec.MultiNode.ShareFiles = false
+		doc.ofEdition = slices.Delete(doc.ofEdition, row, row+1)
+	}
+}
+
 // hasOwnScript is false for the script with which the Python package starts a function.
 func hasOwnScript(job *node) bool {
 	return slices.ContainsFunc(append([]*node{job}, listItems(job.get("multiNode").get("groups"))...), func(part *node) bool {

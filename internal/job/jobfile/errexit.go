@@ -42,6 +42,9 @@ func withErrexit(run string) string {
 		return run
 	}
 	at := len(leadingCommentsRE.FindString(run))
+	if choosesErrexitRE.MatchString(run[at:]) { // even if the parser has failed
+		return run
+	}
 	return run[:at] + "set -e; " + run[at:]
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/job/shellenv"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/internal/text/secretvar"
@@ -117,7 +118,7 @@ func missingVariableHint(spec *volleyv1.JobSpec, output string, unpassed func(st
 		}
 		for _, name := range names {
 			switch {
-			case !unpassed(name) || hasVariable(spec, name):
+			case !unpassed(name) || hasVariable(spec, name) || shellenv.IsGivenTo(spec):
 			case secretvar.IsSecretName(name):
 				return fmt.Sprintf("%s is set in your shell, but tasks do not have it: write `secrets: [%[1]s]`, or `--secret %[1]s`", name)
 			default:

@@ -31,6 +31,8 @@ type Options struct {
 	// Set holds overrides such as `sweep.points=64`, applied in order to the
 	// parsed file before it is checked. The value is YAML.
 	Set []string
+	// DefaultEdition is the `edition` of a job that has none. Empty: none.
+	DefaultEdition string
 	// Env adds variables to those of the file, or replaces them: NAME=VALUE, or
 	// NAME as in `passEnv`. VALUE may have placeholders if the job is an array,
 	// a sweep, a map or a multi-node job. Secrets are names as in `secrets`.
@@ -371,6 +373,9 @@ func (l *Loaded) Locate(message, hint string) (*Error, bool) {
 
 // applyOverrides applies Image, Set, Mounts, Env and Secrets to a parsed file.
 func (o *Options) applyOverrides(root *node) []Diagnostic {
+	if o.DefaultEdition != "" {
+		addDefault(root, "edition", &node{kind: kindString, src: newSource("edition", o.DefaultEdition), line: 1, col: 1, text: o.DefaultEdition})
+	}
 	if o.Image != "" {
 		overrideImage(root, o.Image)
 	}

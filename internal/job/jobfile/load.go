@@ -183,7 +183,9 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	texts := readProgramTexts(cachedFiles{l.o.Cache}, spec, inputs)
 	spec.NeedsMetricFiles = needsMetricFiles(spec, texts, inputs)
 	warnOfDroppedFalse(l.report, spec, root, texts)
-	if !l.o.Register { // each job of a definition has its own shell
+	keepCommitsOfRanks(l.doc, spec, texts)
+	getsShell := countShellVariables(l.o, spec, root, texts)
+	if !l.o.Register && !getsShell { // each job of a definition has its own shell
 		warnOfUnsentVariables(l.report, l.o, spec, root, texts)
 	}
 	addGPUHints(l.programs, root)
@@ -202,6 +204,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	out.environmentUse = findEnvironmentUse(l.programs, inputs, texts)
 	out.recorder = &sourceRecorder{programInputs: l.programs, root: root, texts: texts}
 	out.EditionSettings = l.doc.ofEdition
+	out.GetsShell = getsShell
 	out.Submit = l.doc.submit
 	out.SbatchOptions = sbatchOptions
 	spec.FindsOpened = true

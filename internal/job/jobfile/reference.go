@@ -45,6 +45,7 @@ func sections() []section {
 		{"outputs", "A list in place of the mapping is `files`. Both keys take placeholders.", rowsOf(outputFields)},
 		{"schedule", "A text in place of the mapping is `cron`.", rowsOf(scheduleFields)},
 		{"reuse", "Relative paths start at the job file.", rowsOf(reuseFields)},
+		{"submit", "", rowsOf(submitFields)},
 		{"results", "", rowsOf(resultTableFields)},
 		{"metric", "", rowsOf(metricFields)},
 		{"notify", "`notify: ops` is short for `notify: {to: ops}`. A list names several receivers.", rowsOf(notifyFields)},
@@ -129,7 +130,7 @@ var taskVariables = []section{
 	}},
 }
 
-const otherVariables = "A task gets PATH, HOME, LANG, LC_ALL, TZ, USER, LOGNAME, TMPDIR and VOLLEY_BINARY from the worker (with .volley, from the submitter), what the setup of its pool exports, and nothing else; in an image, its ENV. " +
+const otherVariables = "A task gets PATH, HOME, LANG, LC_ALL, TZ, USER, LOGNAME, TMPDIR and VOLLEY_BINARY from the worker (with .volley, from the submitter), what the setup of its pool exports, and nothing else without shellEnv or loginEnv; in an image, its ENV. " +
 	"Add variables with env, passEnv, secrets and loginEnv. The submit warns of variables of your shell that are not sent although the code reads them, or a library such as Hugging Face, wandb, MLflow or PyTorch. A parameter above 96 KiB or with a zero byte gets no variable: a task whose command names that fails, others get a warning."
 
 // Reference is the description of every key, for `volley help jobfile`. It is

@@ -2,10 +2,84 @@
 
 package jobfile
 
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/volley-batch/volley/internal/job/sbatch"
+	"github.com/volley-batch/volley/internal/job/shellenv"
+	"github.com/volley-batch/volley/internal/text/secretvar"
+)
+
 func readShellEnv(d *decoder, n *node, path string, _ jobSpec) {
-	if n.kind == kindList {
-		d.variableNames(n, path)
-	} else {
+	if n.kind != kindList {
 		d.boolean(n, path)
+		return
 	}
+	if slices.ContainsFunc(d.variableNames(n, path), isVariablePattern) {
+		d.errorf(n, path, "write each name, or put the pattern into passEnv", "%s takes no patterns", path)
+	}
+}
+
+func wantsShellEnv(root *node) bool {
+	n := root.get("shellEnv")
+	return n != nil && (n.b || n.kind == kindList)
+}
+
+// canGetShell reports whether a job is meant for this machine, and has no image with variables of its own.
+func canGetShell(o Options, spec jobSpec) bool {
+	return !o.Remote && spec.GetPlacement().GetPool() == "" && spec.GetContainer() == nil
+}
+
+// countShellVariables adds the digests of the variables that a job with `shellEnv` reads, and returns Loaded.GetsShell.
+func countShellVariables(o Options, spec jobSpec, root *node, texts []programText) (getsShell bool) {
+	if !wantsShellEnv(root) || o.Register || hasVariable(spec, sbatch.EnvSecret) {
+		return false
+	}
+	if !canGetShell(o, spec) && !inheritsThisShell(o, spec) {
+		return false
+	}
+	if isMadeByPython(texts[0].text) { // what that script reads to find a Python is no input of the function
+		texts = texts[1:]
+	}
+	names := listCountableVariables(o, spec)
+	libraries := libraryReaders(names, texts)
+	for _, name := range names {
+		value, _ := o.Getenv(name)
+		isListed := slices.ContainsFunc(root.get("shellEnv").items, func(n *node) bool { return n.text == name })
+		isSettingOfLibrary := libraries[name] != "" && !secretvar.IsSecret(name, value)
+		if isListed || isSettingOfLibrary || namesVariable(texts, name) {
+			spec.Env = append(spec.Env, shellenv.NewDigest(name, value))
+		}
+	}
+	return canGetShell(o, spec)
+}
+
+// countWholeShell is for the job of a definition, whose programs are not here to be read.
+func countWholeShell(o Options, spec jobSpec) {
+	var digests strings.Builder
+	for _, name := range listCountableVariables(o, spec) {
+		value, _ := o.Getenv(name)
+		digests.WriteString(shellenv.NewDigest(name, value).GetValue())
+	}
+	spec.Env = append(spec.Env, shellenv.NewDigest("ALL_VARIABLES", digests.String()))
+}
+
+func listCountableVariables(o Options, spec jobSpec) []string {
+	return slices.DeleteFunc(shellVariables(o), func(name string) bool {
+		return hasVariable(spec, name) || !shellenv.CanCount(name) || !utf8.ValidString(name)
+	})
+}
+
+// namesVariable finds more than a warning should, since a variable that is missed here leaves a stale result: also one
+// that the code sets elsewhere, `printenv NAME`, $((NAME + 1)), and $NAME in a configuration or in a program's shell line.
+func namesVariable(texts []programText, name string) bool {
+	if reader, _ := findVariableUse(name, texts); reader != "" {
+		return true
+	}
+	return slices.ContainsFunc(texts, func(t programText) bool {
+		return strings.Contains(t.text, name) && regexp.MustCompile(`(\$[{(]*|\$\(\(.*\b|\b(printenv|env *\|) .*\b)`+regexp.QuoteMeta(name)+`\b`).MatchString(t.text)
+	})
 }

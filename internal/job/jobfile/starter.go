@@ -18,11 +18,11 @@ const starterOptions = `
 # Remove the # before the keys that you need.
 # metric: {name: loss, goal: min}    # ranks tasks by a number in results.json or in metric files (TensorBoard,
 #                                    # CSV, JSON lines); for a printed number add pattern: 'loss=(\S+)'
-# outputs: [model.pt]                # files to keep, for "volley get"
+# outputs: [model.pt]                # keeps only these files, for "volley get"
 # resources: {cpu: 2, memory: 4GiB}  # what one task needs; add gpu: 1 for a GPU
 # retry: {attempts: 3}               # a task that fails runs again
 # timeout: 1h                        # the longest time of one attempt
-# multiNode: {nodes: 2, shareFiles: true}  # one training on several machines, with the files of all ranks
+# multiNode: {nodes: 2}              # one training on several machines
 `
 
 var (
@@ -49,6 +49,7 @@ func Starter(words []string) ([]byte, error) {
 		env, words = append(env, quoteStarterWord(name)+": "+quoteStarterWord(sharding.EscapeTemplate(value))), words[1:]
 	}
 	text := []byte("# \"volley run FILE\" runs this job, and \"volley help jobfile\" describes all keys.\n")
+	text = append(text, "edition: "+Edition+"  # as by hand: tasks get your variables, and the files that they write are kept\n"...)
 	command, params := extractNumberOptions(words)
 	if len(words) == 1 && isShellLine(words[0]) {
 		text = fmt.Appendf(text, "run: %s\n", command[0])
@@ -58,7 +59,6 @@ func Starter(words []string) ([]byte, error) {
 	if env != nil {
 		text = fmt.Appendf(text, "env: {%s}\n", strings.Join(env, ", "))
 	}
-	text = append(text, "loginEnv: true  # with --on, tasks get the variables of your login on the host, such as HF_HOME\n"...)
 	if params == nil {
 		text = append(text, "\n# To try several values, write \"{seed}\" into the command, and list them:\n# sweep: {params: {seed: [1, 2, 3]}}\n"...)
 	} else {

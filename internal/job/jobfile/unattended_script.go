@@ -26,7 +26,8 @@ var (
 )
 
 // warnOfUnattendedScript warns of what lets the `run` of a step or a schedule succeed although its work is lost.
-func warnOfUnattendedScript(r *report, spec jobSpec, run *node) {
+func warnOfUnattendedScript(r *report, spec jobSpec, root *node) {
+	run := root.get("run")
 	if r.late == nil || run == nil {
 		return
 	}
@@ -42,7 +43,7 @@ func warnOfUnattendedScript(r *report, spec jobSpec, run *node) {
 		from := int(n.Pos().Offset())
 		r.warn(run.locationOf(from, from+len(line)), kind.New(clip(line, 60), fmt.Sprintf(format, clip(line, 60))))
 	}
-	if line := findUncheckedLine(script); line != nil && !handlesFailureRE.MatchString(run.text) {
+	if line := findUncheckedLine(script); line != nil && root.get("errexit") == nil && !handlesFailureRE.MatchString(run.text) {
 		warnAt(line, finding.UncheckedCommand, "if `%s` fails, the script goes on and may succeed")
 	}
 	if !r.late.isScheduled || spec.GetWorkdir() != "" || spec.GetCheckpoint() != nil || changesFolderRE.MatchString(run.text) {

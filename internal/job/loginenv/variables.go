@@ -76,7 +76,7 @@ func FindDropped(login, given []string, code string) (names []string) {
 			continue
 		}
 		isGiven := slices.ContainsFunc(given, func(v string) bool { return nameOf(v) == name })
-		if !isGiven && (settingRE.MatchString(name) || isReadBy(code, name)) {
+		if !isGiven && (settingRE.MatchString(name) || IsReadBy(code, name)) {
 			names = append(names, name)
 		}
 	}
@@ -84,7 +84,7 @@ func FindDropped(login, given []string, code string) (names []string) {
 	return slices.Compact(names)
 }
 
-// isReadBy finds "NAME", $NAME, ${NAME}, ${oc.env:NAME} and `printenv NAME`.
-func isReadBy(code, name string) bool {
+// IsReadBy finds "NAME", $NAME, ${NAME}, ${oc.env:NAME} and `printenv NAME`.
+func IsReadBy(code, name string) bool {
 	return strings.Contains(code, name) && regexp.MustCompile(`["']`+name+`["']|(\$\{?|env[.:\s]\s*)`+name+`\b`).MatchString(code)
 }

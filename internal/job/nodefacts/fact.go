@@ -20,8 +20,16 @@ const (
 	Python = volleyv1.NodeFactKind_NODE_FACT_KIND_PYTHON
 	Module = volleyv1.NodeFactKind_NODE_FACT_KIND_MODULE
 	Path   = volleyv1.NodeFactKind_NODE_FACT_KIND_PATH
-	// DroppedVariable is only for a warning, and is compared with nothing.
+	// DroppedVariable is for a warning and for `loginEnv: auto`, and is compared with no other fact.
 	DroppedVariable = volleyv1.NodeFactKind_NODE_FACT_KIND_DROPPED_VARIABLE
+)
+
+// The values of a DroppedVariable. Without one, the job's programs name it, and tasks lack it unasked.
+const (
+	// VariableOfLibrary is one that only a common library may read.
+	VariableOfLibrary = "library"
+	// VariableAsChosen is one that the programs name, and that tasks get or lack as the job says.
+	VariableAsChosen = "chosen"
 )
 
 // SetupVariable tells a launched worker the SetupDigest of the setup that ran before it.

@@ -38,7 +38,8 @@ const (
 	// digest that is equal for copies.
 	NodeFactKind_NODE_FACT_KIND_PATH NodeFactKind = 4
 	// The name is that of a variable of the worker's login that may matter to the
-	// job, and that its tasks do not get. It has no value, and is only for warnings.
+	// job, and that tasks do not get by default. The value is never the variable's:
+	// it is "library" if no program names it, or "chosen" if the job says `loginEnv`.
 	NodeFactKind_NODE_FACT_KIND_DROPPED_VARIABLE NodeFactKind = 7020
 )
 

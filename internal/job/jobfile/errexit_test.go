@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestWithErrexit(t *testing.T) {
+	t.Parallel()
+	for _, marked := range []string{ // ^ is where `set -e` goes
+		"", "python train.py {args}\n", "cd src && make", "a | b > c", "a || true\nb", "a $(b)", "if a; then b; else c; fi",
+		"export A=1\nB=2\necho start\ntrain", "set -eu\na\nb", "set -x\nset +e\na\nb", "set -o errexit; a; b", "#!/bin/bash -e\na\nb",
+		"#!/usr/bin/env python3\na\nb",
+		"^a; b", "^a\nset -e\nb", "^A=$(a)\nb", "^echo > no/file\nb", "^(a; b)", "^a $(b; c)", "^for i in 1 2; do a; done", "^. ./all.sh",
+		"^if a; then b; else c; d; fi", "^set -o pipefail\na\nb", "#!/bin/bash\n\n#SBATCH -c 2\n^a\nb", "#!/bin/sh\n^a )",
+	} {
+		got := withErrexit(strings.Replace(marked, "^", "", 1))
+		if want := strings.Replace(marked, "^", "set -e; ", 1); got != want || withErrexit(got) != want {
+			t.Errorf("got %q and then %q, want %q", got, withErrexit(got), want)
+		}
+	}
+}

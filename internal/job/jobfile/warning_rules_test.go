@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/volley-batch/volley/internal/text/finding"
+)
+
+func formatRules(spec jobSpec) string {
+	rules := spec.GetWarningRules()
+	return fmt.Sprint(rules.GetIgnore(), rules.GetWarn(), rules.GetError())
+}
+
+func TestWarningRules(t *testing.T) {
+	t.Parallel()
+	kinds := finding.Kinds()
+	outside := kinds[slices.IndexFunc(kinds, func(k *finding.Kind) bool { return k.IsOutsideJobs })]
+	for _, tt := range []struct{ value, set, want string }{
+		{"error", "", "[] [] [all]"},
+		{"{unnamed: warn, all: ignore}", "", "[all] [unnamed] []"},
+		{"{ignore: [unnamed, older-cluster], error: all}", "", "[older-cluster unnamed] [] [all]"},
+		{"error", "warnings.unnamed=ignore", "[unnamed] [] [all]"},
+		{"{error: [unnamed]}", "warnings.unnamed=ignore", "[unnamed] [] []"},
+		{"{unnamed: error}", "warnings.ignore=[unnamed]", "[unnamed] [] []"},
+		{"warn\nedition: 2027", "", "[] [all] []"},
+		{"error\nsteps: {a: {warnings: {ignore: [unnamed]}}}", "", "[unnamed] [] [all]"},
+		{"{unnamed: error}\nsteps: {a: {warnings: ignore}}", "steps.a.warnings.unnamed=warn", "[all] [unnamed] []"},
+		{"{older_cluster: ignore}", "", `did you mean "older-cluster"?`},
+		{"{unnamed: ignor}", "", "did you mean ignore?"},
+		{"{unnamed: }", "", "must be one of ignore, warn, error"},
+		{"{ignore: [unnamed], error: [unnamed]}", "", "is both ignore and error"},
+		{"{ignore: [[unnamed]]}", "", "a list is no kind of warning"},
+		{"{" + outside.Name + ": ignore}", "", "a job cannot change it"},
+		{"false\nedition: 2027", "", "`warnings: ignore` for all"},
+		{"[unnamed]", "", "`warnings: {KIND: ignore}`"},
+	} {
+		file, err := parse("job.yaml", []byte("run: a\nwarnings: "+tt.value), Options{Set: strings.Fields(tt.set)})
+		got := fmt.Sprint(err)
+		if err == nil {
+			got = formatRules(append(file.steps, file)[0].Spec)
+		}
+		if !strings.Contains(got, tt.want) {
+			t.Errorf("%q with %q: got %s, want %s", tt.value, tt.set, got, tt.want)
+		}
+	}
+}
