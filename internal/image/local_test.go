@@ -19,6 +19,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/image/imagetest"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -238,6 +239,9 @@ func TestEnvOfRoot(t *testing.T) {
 		path, cacheDir := writeFile(t, imagetest.Tar(append(tt.files, armProgram)...)), t.TempDir()
 		for range 2 { // the second from the cache
 			l := openSettled(t, path, cacheDir)
+			if tt.skipped != "" {
+				findingtest.WantKind(t, finding.ImageVariablesGuessed, l.Warnings...)
+			}
 			got, warnings := strings.Join(l.Image.GetVariants()[0].GetEnv(), "|"), findingtest.Lines(l.Warnings...)
 			if got != tt.want || !strings.Contains(warnings, tt.skipped) || tt.skipped == "" && warnings != "" {
 				t.Errorf("%s: %s, with the warnings %q", what, got, warnings)

@@ -14,6 +14,8 @@ import (
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/compress"
 
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -116,6 +118,7 @@ func TestParquetIntervalsAndLongDecimals(t *testing.T) {
 			t.Errorf("%s, %v; want %s", got, err, want)
 		}
 	}
+	findingtest.WantKind(t, finding.ColumnTypeLost, r.Warnings()...)
 	if w := r.Warnings(); len(w) != 1 || !strings.Contains(w[0].Text, `decimals in "share"`) {
 		t.Errorf("warnings: %v", w)
 	}

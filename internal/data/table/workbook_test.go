@@ -12,6 +12,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/xuri/excelize/v2"
+
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 )
 
 const firstSheet = "Sheet1"
@@ -172,4 +175,24 @@ func TestWorkbookRefused(t *testing.T) {
 			t.Errorf("%.20q: %v, want %q", data, err, want)
 		}
 	}
+}
+
+func TestKindsOfSheetWarnings(t *testing.T) {
+	t.Parallel()
+	src := withPart(t, "xl/worksheets/sheet1.xml", `<worksheet xmlns="http://schemas.openxmlformats.org/spreadsheetml/2006/main"><sheetData>`+
+		`<row r="1" hidden="1"><c r="A1"><f>1+1</f><v>0</v></c></row></sheetData></worksheet>`)
+	book, _, err := openWorkbook(src)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var file bytes.Buffer
+	if err := errors.Join(book.SetCalcProps(&excelize.CalcPropsOptions{FullCalcOnLoad: new(true)}), book.Write(&file), book.Close()); err != nil {
+		t.Fatal(err)
+	}
+	_, warnings, err := ReadSheet(source("d.xlsx", file.String()), Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	findingtest.WantKind(t, finding.FormulaNotComputed, warnings...)
+	findingtest.WantKind(t, finding.SheetMisread, warnings...)
 }

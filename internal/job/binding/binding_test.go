@@ -12,6 +12,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/testing/protocmp"
 
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -125,5 +127,20 @@ func TestNames(t *testing.T) {
 	spec := parseSpec(t, `run: "{a.x:05d} {a.x} {{a.y}} {b.x}" space {map {over: "{day:%Y}"}}`)
 	if diff := cmp.Diff([]string{"a.x", "day"}, Names(spec, steps...)); diff != "" {
 		t.Error(diff)
+	}
+}
+
+func TestWarningOfWholeList(t *testing.T) {
+	t.Parallel()
+	values := valuesWith("[1,2]")
+	values["a.x"].Json = true
+	got, err := Bind(parseSpec(t, `space {sweep {params {name: "p" choices {values {string_value: "{a.x}"}}}}}`), values, steps...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	findingtest.WantKind(t, finding.ListNotExpanded, got.GetFindings()...)
+	want := []string{`sweep.params.p: one task gets the whole list; for a task for each item, write {each: "{a.x}"}`}
+	if diff := cmp.Diff(want, got.GetWarnings()); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
 	}
 }

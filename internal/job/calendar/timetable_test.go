@@ -15,6 +15,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/calendar"
 	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -194,6 +195,9 @@ func TestErrorsAndWarnings(t *testing.T) {
 		timetable, err := compile(c.spec)
 		if err == nil {
 			warning, err = timetable.Check(newYear2026)
+		}
+		if warning != nil {
+			findingtest.WantKind(t, finding.CalendarIncomplete, warning)
 		}
 		if got := fmt.Sprintf("warning: %s,%v", finding.Sentence(warning), err); !strings.Contains(got, c.want) {
 			t.Errorf("%s\n got %s\nwant %s", c.spec, got, c.want)

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 
 	"github.com/volley-batch/volley/internal/job/calendar"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -114,4 +115,11 @@ func BenchmarkCheckYear(b *testing.B) {
 	for b.Loop() {
 		CheckYear(g, year)
 	}
+}
+
+func TestKindsOfYearWarnings(t *testing.T) {
+	t.Parallel()
+	got := CheckYear(compileYear(t, workdayNights, `x |  | days: "25" not_before: "02:00"`))
+	findingtest.WantKind(t, finding.DaysLeftOut, got...)
+	findingtest.WantKind(t, finding.StepTimePassed, got...)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/sys/statcache"
 	"github.com/volley-batch/volley/internal/testing/waittest"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -72,6 +73,11 @@ func TestJobSaysWhereItsFilesAreCut(t *testing.T) {
 		l := loadIn(t, dir, "command: [sh, main.sh]\n", tt.options)
 		if err := l.TrackReads(t.Context(), TrackingOptions{Jobs: tt.shares}); err != nil {
 			t.Fatal(err)
+		}
+		if tt.files == "" {
+			findingtest.WantKind(t, finding.FilesCutAtLimit, l.Cuts...)
+		} else if tt.want != "" {
+			findingtest.WantKind(t, finding.LargeFileLeftOut, l.Cuts...)
 		}
 		got, _, _ := strings.Cut(findingtest.Lines(l.Cuts...), ": ")
 		if files := strings.Join(names(l)[1:], " "); files != tt.files || got != tt.want {

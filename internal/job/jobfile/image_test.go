@@ -17,6 +17,8 @@ import (
 
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/image/imagetest"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -275,6 +277,7 @@ func TestImageOfRegistry(t *testing.T) {
 	if diff := cmp.Diff(first.Spec.Container, again.Spec.Container, protocmp.Transform()); diff != "" || len(again.Warnings) != 1 || !strings.Contains(again.Warnings[0].Text, "HTTP 503") {
 		t.Errorf("without the registry: warnings %v\n%s", again.Warnings, diff)
 	}
+	findingtest.WantKind(t, finding.RegistryUnreachable, again.Warnings...)
 	if img, _ := newLastImage(o.CacheDir, t.TempDir(), canonicalName(name)).read(); img != nil {
 		t.Error("another directory has a last image")
 	}
