@@ -242,7 +242,8 @@ func TestEnvOfRoot(t *testing.T) {
 			if tt.skipped != "" {
 				findingtest.WantKind(t, finding.ImageVariablesGuessed, l.Warnings...)
 			}
-			got, warnings := strings.Join(l.Image.GetVariants()[0].GetEnv(), "|"), findingtest.Lines(l.Warnings...)
+			got := strings.Join(l.Image.GetVariants()[0].GetEnv(), "|")
+			warnings := findingtest.Lines(l.Warnings...)
 			if got != tt.want || !strings.Contains(warnings, tt.skipped) || tt.skipped == "" && warnings != "" {
 				t.Errorf("%s: %s, with the warnings %q", what, got, warnings)
 			}

@@ -30,7 +30,9 @@ func checkFirstObject(t *textReader, at int, named Format) error {
 	}
 	if line := (jsonscan.Scanner{Text: t.in.unread()[at:end]}); line.WholeObject(collect) {
 		if isOnlyLine && named == JSON && isWholeTable(fields) {
-			t.warn(finding.TableInOneObject.NewWithRemedy(t.in.src.Name, "this looks like a whole table in one object, but is read as one record", listHint(fields)+"; if it is one record, write `format: jsonl`"))
+			t.warn(finding.TableInOneObject.NewWithRemedy(t.in.src.Name,
+				"this looks like a whole table in one object, but is read as one record",
+				listHint(fields)+"; if it is one record, write `format: jsonl`"))
 		}
 		return nil
 	}

@@ -239,7 +239,8 @@ func (t *textReader) nextRow() ([]byte, error) {
 		}
 		if t.findsEscapes && hasEscapedFormula(d.syntax, row) {
 			t.findsEscapes = false
-			t.warn(finding.ResultsAsSource.NewWithRemedy(t.in.src.Name, "a cell has an apostrophe before a formula, as for a spreadsheet, and tasks get it with the apostrophe",
+			t.warn(finding.ResultsAsSource.NewWithRemedy(t.in.src.Name,
+				"a cell has an apostrophe before a formula, as for a spreadsheet, and tasks get it with the apostrophe",
 				"write results for a program with --raw, or as JSON lines or Parquet; if the apostrophe belongs there, write `header: true`"))
 		}
 		if t.totalsLine = 0; t.findsTotals && isTotalsRow(d.syntax, row) {
@@ -308,7 +309,8 @@ func (t *textReader) cutRow() (row []byte, cells int, err error) {
 	case d.syntax.strayQuotes:
 		if state == quotesClosed && d.allowsCells(cells) && !t.checked && !t.warnedOfQuotes {
 			t.warnedOfQuotes = true
-			t.warn(finding.DoubtfulTableFormat.NewWithRemedy(t.in.src.Name, fmt.Sprintf("quotes could make %d lines from here on one row, but are read as text, and each line as a row", lines),
+			t.warn(finding.DoubtfulTableFormat.NewWithRemedy(t.in.src.Name,
+				fmt.Sprintf("quotes could make %d lines from here on one row, but are read as text, and each line as a row", lines),
 				"if they enclose a cell, write `format: csv`; if not, `format: tsv`"))
 		}
 		cells, _ = d.syntax.countCells(rest[:firstEnd], false)

@@ -86,7 +86,7 @@ func TestWarnings(t *testing.T) {
 		if !errors.Is(err, io.EOF) {
 			t.Fatalf("%.80q: %v", tt.data, err)
 		}
-		if w := r.Warnings(); len(w) != min(1, len(tt.want)) || len(w) == 1 && !strings.Contains(describeWarning(w[0]), tt.want) {
+		if w := r.Warnings(); len(w) != min(1, len(tt.want)) || (len(w) == 1 && !strings.Contains(describeWarning(w[0]), tt.want)) {
 			t.Errorf("%.80q: got %v, want %q", tt.data, w, tt.want)
 		}
 		_ = r.Close()

@@ -167,7 +167,8 @@ func warnOfNumbersAsText(name string, rows [][]string, lines []int64) []*volleyv
 		for i, cell := range rows[line-1] {
 			if hasNumbers[i] && strings.HasPrefix(cell, `"`) && amount.MatchString(cell) {
 				column, _ := excelize.ColumnNumberToName(i + 1) // it is below MaxColumns
-				return []*volleyv1.Finding{AtLine(line, finding.SheetMisread.NewWithRemedy(name, fmt.Sprintf("the cell %s%d is the text %.60s, in a column of numbers", column, line, cell),
+				return []*volleyv1.Finding{AtLine(line, finding.SheetMisread.NewWithRemedy(name,
+					fmt.Sprintf("the cell %s%d is the text %.60s, in a column of numbers", column, line, cell),
 					"convert it to a number; if it is meant so, name the sheet with `sheet`"))}
 			}
 		}

@@ -138,7 +138,9 @@ func (s *sheetReader) readRows(skip int64) (all [][]string, err error) {
 			return nil, workbookTooLarge(s.file)
 		}
 		if all = append(all, cells); hidden && len(cells) > 0 {
-			s.warn(number, finding.SheetMisread.NewWithRemedy(s.file, "this row is hidden or filtered out, but is read like the others", "delete the rows that are not to run; if all are, name the sheet with `sheet`"))
+			s.warn(number, finding.SheetMisread.NewWithRemedy(s.file,
+				"this row is hidden or filtered out, but is read like the others",
+				"delete the rows that are not to run; if all are, name the sheet with `sheet`"))
 		}
 	}
 	fillMergedCells(all, markup.merged)

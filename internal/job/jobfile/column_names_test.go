@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -48,7 +49,7 @@ func TestColumnsInBraces(t *testing.T) {
 					if diff := cmp.Diff([]string{c.want, c.want}, []string{word, l.Spec.GetEnv()[0].GetValue()}); diff != "" {
 						t.Errorf("(-want +got)\n%s", diff)
 					}
-					if l.Spec.GetRun() == "" && (len(l.Warnings) > 0 != (c.warning != "") || c.warning != "" && !strings.Contains(l.Warnings[0].Remedy, c.warning)) {
+					if l.Spec.GetRun() == "" && (len(l.Warnings) > 0 != (c.warning != "") || !strings.Contains(findingtest.Lines(l.Warnings...), c.warning)) {
 						t.Errorf("warnings %v, want %q", l.Warnings, c.warning)
 					}
 				}

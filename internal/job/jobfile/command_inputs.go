@@ -56,7 +56,9 @@ func (c *commandInputs) addWords(words []*node, path string, hasProgram bool) {
 			continue
 		}
 		if isProgram && !strings.Contains(w, "/") {
-			c.report.warn(n.location(), finding.OtherFileUsed.NewWithRemedy(w, fmt.Sprintf("the program %s is looked up in PATH, although a file of that name is in the job's directory", w), fmt.Sprintf("write ./%s for the file", w)))
+			c.report.warn(n.location(), finding.OtherFileUsed.NewWithRemedy(w,
+				fmt.Sprintf("the program %s is looked up in PATH, although a file of that name is in the job's directory", w),
+				fmt.Sprintf("write ./%s for the file", w)))
 		}
 		c.addNamed(abs, n, at)
 	}
@@ -79,8 +81,8 @@ func (c *commandInputs) warnOfProjectFiles(root *node) {
 	for _, word := range words {
 		w, abs, ok := c.pathOf(word)
 		if info, err := os.Stat(abs); ok && err == nil && info.Mode().IsRegular() && strings.ContainsAny(w, "/.") {
-			c.report.warn(root.get("image").get("directory").location(), finding.OtherFileUsed.NewWithRemedy(w, fmt.Sprintf("tasks start in %s, so %s is the image's file, not yours", dir, clip(w, 200)),
-				"to run yours, remove `directory`"))
+			c.report.warn(root.get("image").get("directory").location(), finding.OtherFileUsed.NewWithRemedy(w,
+				fmt.Sprintf("tasks start in %s, so %s is the image's file, not yours", dir, clip(w, 200)), "to run yours, remove `directory`"))
 			return
 		}
 	}
@@ -126,7 +128,8 @@ func (c *commandInputs) warnIfOnlyInCwd(n *node, w string) {
 	if up, err := filepath.Rel(c.base, here); err == nil {
 		hint = fmt.Sprintf("write %s, or %s", clip(filepath.Join(up, w), 200), hint)
 	}
-	c.report.warn(n.location(), finding.OtherFileUsed.NewWithRemedy(w, fmt.Sprintf("%s is in the current directory, but not in %s, where tasks look for it", clip(w, 200), c.base), hint))
+	c.report.warn(n.location(), finding.OtherFileUsed.NewWithRemedy(w,
+		fmt.Sprintf("%s is in the current directory, but not in %s, where tasks look for it", clip(w, 200), c.base), hint))
 }
 
 // pathOf returns the path that a word of the command may be, as written and as

@@ -156,7 +156,8 @@ func (c *configLoader) completeSpec() {
 		isSame := func(other *volleyv1.ConfigFile) bool { return other.GetPath() == config.GetPath() }
 		switch {
 		case len(config.Params) == 0:
-			c.inputs.report.warn(source.at.location(), finding.ParameterUnused.NewWithRemedy(source.at.text, fmt.Sprintf("no parameter is set in %s", clip(source.at.text, 200)), "name a parameter after its key, as in optimizer.lr"))
+			c.inputs.report.warn(source.at.location(), finding.ParameterUnused.NewWithRemedy(source.at.text,
+				fmt.Sprintf("no parameter is set in %s", clip(source.at.text, 200)), "name a parameter after its key, as in optimizer.lr"))
 		case !slices.ContainsFunc(sweep.ConfigFiles, isSame):
 			sweep.ConfigFiles = append(sweep.ConfigFiles, config)
 		}
@@ -200,7 +201,8 @@ func (c *configLoader) checkKey(source configSource, p sweepParam) bool {
 	}
 	if followers := source.file.Followers(p.written); len(followers) > 0 {
 		c.inputs.report.warn(c.nodeOf(p).location(), finding.ParametersCoupled.NewWithRemedy(p.written,
-			fmt.Sprintf("%s: setting %s also sets %s, through a YAML alias", name, p.written, joinKeys(followers)), "to keep such a key as it is, write its value in place of the alias"))
+			fmt.Sprintf("%s: setting %s also sets %s, through a YAML alias", name, p.written, joinKeys(followers)),
+			"to keep such a key as it is, write its value in place of the alias"))
 	}
 	return true
 }

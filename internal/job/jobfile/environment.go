@@ -140,7 +140,8 @@ func addEnvironment(ctx context.Context, pi *programInputs, root *node, texts []
 	}
 	needsConda := pyenv.IsRecipeFile(chosen) && len(env.GetRecipe().GetPackages().GetConda()) > 0
 	if needsConda && !f.o.Remote && pyenv.FindConda(f.variables) == "" {
-		pi.report.warn(key.location(), finding.CondaMissing.New(key.text, "this machine has no conda, so only Python packages are installed, from pip's index, and the result may differ"))
+		pi.report.warn(key.location(), finding.CondaMissing.New(key.text,
+			"this machine has no conda, so only Python packages are installed, from pip's index, and the result may differ"))
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.describer.TaskVariables)) {
 		if env.Chosen && !slices.ContainsFunc(pi.spec.Env, func(v *volleyv1.EnvVar) bool { return v.GetName() == name }) {

@@ -205,7 +205,8 @@ func mistypedFileHint(spec *volleyv1.JobSpec, line string) string {
 }
 
 func addInputHint(spec *volleyv1.JobSpec, name string) string {
-	where, written := "beside", relOrAbs(spec.GetSubmitDir(), filepath.Join(sharding.StartDir(spec), missedreads.DataSetOf(spec, name)))
+	where := "beside"
+	written := relOrAbs(spec.GetSubmitDir(), filepath.Join(sharding.StartDir(spec), missedreads.DataSetOf(spec, name)))
 	if escapes(written) {
 		where = "above"
 	}

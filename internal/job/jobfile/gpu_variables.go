@@ -54,10 +54,12 @@ func checkGPUVariable(r *report, v *volleyv1.EnvVar, n *node, path string, byNum
 		r.errorf(n, path, "remove the variable", "%s cannot be set together with gpu.byNumber, which sets it", name)
 	case !isCUDA && name != "NVIDIA_VISIBLE_DEVICES":
 	case isPassed:
-		r.warn(n.location(), finding.GPUVariableReplaced.NewWithRemedy(name, fmt.Sprintf("%s=%s is about the GPUs of this machine, but replaces what each task is given", name, clip(value, 60)),
+		r.warn(n.location(), finding.GPUVariableReplaced.NewWithRemedy(name,
+			fmt.Sprintf("%s=%s is about the GPUs of this machine, but replaces what each task is given", name, clip(value, 60)),
 			"remove it, and ask for GPUs with `resources: {gpu: 1}`"))
 	case !slices.Contains(noGPU, value):
-		r.warn(n.location(), finding.GPUVariableReplaced.NewWithRemedy(name, name+" replaces the GPUs that each task is given: on a node that does not isolate GPUs, tasks may use those of others",
+		r.warn(n.location(), finding.GPUVariableReplaced.NewWithRemedy(name,
+			name+" replaces the GPUs that each task is given: on a node that does not isolate GPUs, tasks may use those of others",
 			"remove it; if the program needs numbers, write `resources: {gpu: {byNumber: true}}`"))
 	}
 }

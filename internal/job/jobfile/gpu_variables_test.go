@@ -42,7 +42,7 @@ func TestGPUVariables(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if len(l.Warnings) != min(1, len(want.warning)) || want.warning != "" && !strings.Contains(l.Warnings[0].Text, want.warning) {
+			if len(l.Warnings) != min(1, len(want.warning)) || (want.warning != "" && !strings.Contains(l.Warnings[0].Text, want.warning)) {
 				t.Errorf("warnings %v, want %q", l.Warnings, want.warning)
 			}
 			if got := l.Spec.GetResources().GetGpuRequest().GetByNumber(); got != strings.HasSuffix(job, numbers) {

@@ -30,7 +30,8 @@ func trimWorkdays(r *report, n *node, spec *volleyv1.BusinessCalendar) {
 			return !isWeekend && len(list.GetHolidays()) > 0
 		})
 		if len(overruled) > 0 {
-			r.warn(n.location(), finding.WorkdayStaysClosed.New(list.GetSource(), fmt.Sprintf("workdays of %s stay closed, since they are holidays elsewhere in the schedule: %s", list.GetSource(), calendar.DescribeDays(overruled))))
+			r.warn(n.location(), finding.WorkdayStaysClosed.New(list.GetSource(),
+				fmt.Sprintf("workdays of %s stay closed, since they are holidays elsewhere in the schedule: %s", list.GetSource(), calendar.DescribeDays(overruled))))
 		}
 	}
 }

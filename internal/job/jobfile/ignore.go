@@ -127,7 +127,8 @@ func (i *ignoreRules) gitIgnoresAll(self string) bool {
 	}
 	return !slices.ContainsFunc(entries, func(e os.DirEntry) bool {
 		name := filepath.Join(i.dir, e.Name())
-		return name != self && !strings.HasPrefix(e.Name(), ".git") && !slices.Contains(project.SkippedDirs, e.Name()) && !i.git.MatchPath(i.inRepository(name), e.IsDir())
+		isSkipped := strings.HasPrefix(e.Name(), ".git") || slices.Contains(project.SkippedDirs, e.Name())
+		return name != self && !isSkipped && !i.git.MatchPath(i.inRepository(name), e.IsDir())
 	})
 }
 

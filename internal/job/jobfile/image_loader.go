@@ -206,7 +206,9 @@ func (il *imageLoader) resolve(ctx context.Context, n *node) (*volleyv1.Image, e
 	if img == nil {
 		return nil, err
 	}
-	il.report.warn(n.location(), finding.RegistryUnreachable.New(n.text, fmt.Sprintf("%v; going on with %s, the digest that this folder resolved last (%s)", err, imagespec.ShortDigest(img.GetDigest()), at.Format(time.DateTime)), "digest", img.GetDigest()))
+	il.report.warn(n.location(), finding.RegistryUnreachable.New(n.text,
+		fmt.Sprintf("%v; going on with %s, the digest that this folder resolved last (%s)", err, imagespec.ShortDigest(img.GetDigest()), at.Format(time.DateTime)),
+		"digest", img.GetDigest()))
 	return img, nil
 }
 
@@ -293,7 +295,8 @@ func (il *imageLoader) checkVariables(env *node, at string) {
 			hint = fmt.Sprintf("for the image's value, write %s: %q", e.key.text, whole)
 		}
 		key := keyPath(at, e.key.text)
-		il.report.warn(e.val.location(), finding.VariableNotExpanded.NewWithRemedy(e.key.text, fmt.Sprintf("%s: %s is passed on literally, because no shell reads it", key, literal), hint))
+		il.report.warn(e.val.location(), finding.VariableNotExpanded.NewWithRemedy(e.key.text,
+			fmt.Sprintf("%s: %s is passed on literally, because no shell reads it", key, literal), hint))
 	}
 }
 

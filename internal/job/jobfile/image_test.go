@@ -139,7 +139,7 @@ func TestInputsWithImage(t *testing.T) {
 		if diff := cmp.Diff(strings.Fields(strings.ReplaceAll(c.want, "TOP", top[1:])), names(l)); diff != "" {
 			t.Errorf("%s: (-want +got)\n%s", job, diff)
 		}
-		if got := l.Warnings; (len(got) == 0) != (c.warning == "") || len(got) > 0 && !strings.Contains(got[0].Text, c.warning) {
+		if got := l.Warnings; (len(got) == 0) != (c.warning == "") || (len(got) > 0 && !strings.Contains(got[0].Text, c.warning)) {
 			t.Errorf("%s: warnings %v, want %q", job, got, c.warning)
 		}
 	}
@@ -160,7 +160,7 @@ func TestVariablesOfImage(t *testing.T) {
 		`multiNode: {nodes: 2, groups: [{nodes: "0", env: {A: "${PATH}"}}]}`: `write A: "/bin"`,
 	} {
 		got := loadIn(t, tree(t, nil), "image: "+appImage+"\ncommand: [a]\n"+rest, withImages(Options{}, img)).Warnings
-		if (len(got) == 0) != (want == "") || len(got) > 0 && !strings.Contains(got[0].Remedy, want) {
+		if (len(got) == 0) != (want == "") || (len(got) > 0 && !strings.Contains(got[0].Remedy, want)) {
 			t.Errorf("%s: warnings %v, want %q", rest, got, want)
 		}
 	}

@@ -254,7 +254,7 @@ func (s *inputSet) addTree(ctx context.Context, top string, n *node, path string
 			return nil
 		}
 		if e.IsDir() {
-			if slices.Contains(project.SkippedDirs, e.Name()) || keep != nil && !keep(filepath.ToSlash(rel), true) {
+			if slices.Contains(project.SkippedDirs, e.Name()) || (keep != nil && !keep(filepath.ToSlash(rel), true)) {
 				return fs.SkipDir
 			}
 			if !s.inPlace && environment.Is(p) {
@@ -574,7 +574,8 @@ func (s *inputSet) sharedFolderOf(abs string) *inputItem {
 // warnOfSharedFolder says what becomes of a folder that is not copied for each task.
 func (s *inputSet) warnOfSharedFolder(n *node, folder, why string) {
 	if s.o.SendData {
-		s.report.warn(n.location(), finding.FolderNotCopied.NewWithRemedy(folder, why+" for each task: the tasks of a node share the whole folder, and should only read it", ""))
+		s.report.warn(n.location(), finding.FolderNotCopied.NewWithRemedy(folder,
+			why+" for each task: the tasks of a node share the whole folder, and should only read it", ""))
 		return
 	}
 	s.report.warn(n.location(), finding.FolderNotCopied.New(folder, why+": linked in place, so tasks that write there modify the original"))

@@ -123,7 +123,8 @@ func (d *LargeData) cutFolder(ctx context.Context, it *inputItem, o bundle.Optio
 	}
 	paths, err := bundle.ListFolder(ctx, root, func(name string, isDir bool) bool {
 		base, abs := filepath.Base(name), filepath.Join(it.abs, name)
-		return slices.Contains(project.SkippedDirs, base) || base == ".env" || d.project.isImage(abs) || d.project.isIgnored(abs, isDir, false)
+		isNeverSent := slices.Contains(project.SkippedDirs, base) || base == ".env"
+		return isNeverSent || d.project.isImage(abs) || d.project.isIgnored(abs, isDir, false)
 	})
 	if err != nil {
 		return nil, err
@@ -134,7 +135,8 @@ func (d *LargeData) cutFolder(ctx context.Context, it *inputItem, o bundle.Optio
 	// A folder outside the project belongs to the machine: nodes may have all of a data set there, or keep what tasks write.
 	if real, err := filepath.EvalSymlinks(it.abs); err == nil && !d.project.containsReal(real) && !d.wantsAll {
 		d.prefersNodeFolder = true
-		d.Warning = finding.OutsideFolderCopied.New(it.name, fmt.Sprintf("nodes that lack %s get a copy for %s, and what tasks write to a copy is not kept", root, it.name))
+		d.Warning = finding.OutsideFolderCopied.New(it.name,
+			fmt.Sprintf("nodes that lack %s get a copy for %s, and what tasks write to a copy is not kept", root, it.name))
 	}
 	o.WholeFolder = true
 	return bundle.Cut(ctx, root, paths, o)

@@ -96,7 +96,8 @@ func addLateMatches(c *commandInputs, word string, n *node, path string) {
 	_, err := os.Stat(filepath.Dir(abs))
 	mayGetFiles := len(matches) > 0 || err == nil && filepath.Dir(abs) != c.base
 	if c.report.late.isScheduled && mayGetFiles || len(matches) > maxVariants {
-		c.report.warn(n.location(), finding.SnapshotMayAge.NewWithRemedy(word, fmt.Sprintf("tasks run in a copy of the project as it is now, which may lack %s", clip(word, 200)),
+		c.report.warn(n.location(), finding.SnapshotMayAge.NewWithRemedy(word,
+			fmt.Sprintf("tasks run in a copy of the project as it is now, which may lack %s", clip(word, 200)),
 			"for files that come later or are to stay, write `workdir: .` or an absolute path"))
 	}
 	for _, file := range matches[max(0, len(matches)-maxVariants):] {

@@ -481,7 +481,9 @@ func (l *loader) loadCredentials(ctx context.Context, root *node) {
 		return
 	}
 	if !expires.IsZero() && path != "outputs.to" { // a copy that fails is made up for
-		l.report.warn(n.location(), finding.CredentialsExpire.New(path, "your credentials expire at "+expires.Local().Format(time.DateTime)+", and tasks after that fail", "expires", expires.Format(time.RFC3339)))
+		l.report.warn(n.location(), finding.CredentialsExpire.New(path,
+			"your credentials expire at "+expires.Local().Format(time.DateTime)+", and tasks after that fail",
+			"expires", expires.Format(time.RFC3339)))
 	}
 	l.Spec.Secrets = append(l.Spec.Secrets, &volleyv1.Secret{Name: remote.CredentialsSecret, Value: value})
 }

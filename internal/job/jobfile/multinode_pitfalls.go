@@ -33,7 +33,8 @@ func warnOfRepeatedMPIRun(r *report, spec *volleyv1.JobSpec, root *node) {
 	command, run, _ := sharding.RankCommand(spec, m.GetMainNode())
 	text := run + strings.Join(command, " ")
 	if call := mpirunRE.FindStringIndex(text); call != nil && !ownRankRE.MatchString(text[:call[1]]) {
-		r.warn(at.location(), finding.LauncherConflict.NewWithRemedy("mpirun", fmt.Sprintf("each of a node's %d ranks runs mpirun, so the whole MPI job runs %[1]d times at once", m.GetRanksPerNode()),
+		r.warn(at.location(), finding.LauncherConflict.NewWithRemedy("mpirun",
+			fmt.Sprintf("each of a node's %d ranks runs mpirun, so the whole MPI job runs %[1]d times at once", m.GetRanksPerNode()),
 			"remove ranksPerNode, and ask for a whole node's CPUs and GPUs in `resources`: `mpirun -n` sets the number of processes"))
 	}
 }

@@ -24,7 +24,7 @@ func TestMultiNodePitfalls(t *testing.T) {
 		"run: env\nenv: {MASTER_PORT: 29517}":                                                                         "",
 	} {
 		l := loadIn(t, t.TempDir(), job, o)
-		if len(l.Warnings) != min(1, len(want)) || want != "" && !strings.Contains(l.Warnings[0].Text, want) {
+		if len(l.Warnings) != min(1, len(want)) || (want != "" && !strings.Contains(l.Warnings[0].Text, want)) {
 			t.Errorf("%s: warnings %v, want %q", job, l.Warnings, want)
 		}
 	}

@@ -321,9 +321,11 @@ func (pn *pathNamer) addName(name project.Name, why string, mayBeRelative bool, 
 		text = filepath.Join(pn.base, text)
 	}
 	abs := filepath.Clean(text)
+	mayBeInImage := isAbsolute && pn.container != nil
 	switch {
 	case !isAbsolute && dirContains(abs, pn.base), abs == pn.dir, abs == pn.base, provenance.IsGlob(strings.SplitN(abs, "/", 3)[1]):
-	case !dirContains(pn.dir, abs) && (project.IsSystemPath(abs) || isAbsolute && pn.container != nil && !pn.isUsersOwn(provenance.FixedPartOf(abs))):
+	case !dirContains(pn.dir, abs) && project.IsSystemPath(abs):
+	case mayBeInImage && !dirContains(pn.dir, abs) && !pn.isUsersOwn(provenance.FixedPartOf(abs)):
 	default:
 		named := namedPath{why: why, written: name.Written, expected: mayBeRelative && (isAbsolute || name.Written)}
 		if task != nil {

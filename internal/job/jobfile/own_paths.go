@@ -38,7 +38,8 @@ func showOwnPaths(ctx context.Context, programs *programInputs, root *node, size
 		switch folder := provenance.FixedPartOf(abs); {
 		case namer.paths[abs].written, namer.paths[abs].why == "": // the latter is an input, by its relative path
 		case abs == home && home != "/root" && namer.paths[abs].expected && !own.isMounted(abs): // images have their own /root
-			programs.report.warn(root.get("image").location(), finding.PathNotInImage.NewWithRemedy(abs, fmt.Sprintf("your home, %s, is not in the image", namer.paths[abs].why), "name a folder in it, or "+mountAdvice(abs, ":ro")))
+			programs.report.warn(root.get("image").location(), finding.PathNotInImage.NewWithRemedy(abs,
+				fmt.Sprintf("your home, %s, is not in the image", namer.paths[abs].why), "name a folder in it, or "+mountAdvice(abs, ":ro")))
 		case folder == abs || own.mayShow(folder):
 			own.addPath(folder)
 		default:
@@ -139,7 +140,8 @@ func (own *ownPaths) storePaths(r *report, root *node) {
 	paths := slices.Sorted(maps.Keys(own.shown))
 	if len(paths) > sharding.MaxMounts {
 		first := paths[sharding.MaxMounts]
-		r.warn(root.location(), finding.PathNotInImage.NewWithRemedy(first, fmt.Sprintf("the job names your files in more than %d places: tasks in the image may lack %s and those after it", sharding.MaxMounts, first),
+		r.warn(root.location(), finding.PathNotInImage.NewWithRemedy(first,
+			fmt.Sprintf("the job names your files in more than %d places: tasks in the image may lack %s and those after it", sharding.MaxMounts, first),
 			mountAdvice(filepath.Dir(first), ":ro")))
 	}
 	own.container.ShownPaths = paths[:min(len(paths), sharding.MaxMounts)]

@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -208,7 +209,7 @@ func TestMistakenVariables(t *testing.T) {
 			continue
 		}
 		switch {
-		case c.want == "" && len(f.Warnings) > 0, c.want != "" && (len(f.Warnings) != 1 || !strings.Contains(f.Warnings[0].Remedy, c.want)):
+		case len(f.Warnings) != min(1, len(c.want)) || !strings.Contains(findingtest.Lines(f.Warnings...), c.want):
 			t.Errorf("%s: warnings %+v, want %q", c.text, f.Warnings, c.want)
 		}
 	}

@@ -82,7 +82,8 @@ func warnOfLineEnds(r *report, command string, inputs []*inputItem) {
 		}
 		line, _, _ := bytes.Cut(readPrefix(it.abs, 1<<10), []byte("\n"))
 		if bytes.HasSuffix(line, []byte("\r")) && (shell || shellShebangRE.Match(line)) {
-			r.warn(it.at.location(), finding.WindowsLineEnds.New(it.name, it.name+" has Windows line ends (CRLF), which a shell reads as part of names", "quoted_path", sharding.ShellQuote(it.name)))
+			r.warn(it.at.location(), finding.WindowsLineEnds.New(it.name,
+				it.name+" has Windows line ends (CRLF), which a shell reads as part of names", "quoted_path", sharding.ShellQuote(it.name)))
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -56,7 +57,7 @@ func TestWarnOfPitfalls(t *testing.T) {
 // wantWarning checks for one warning with the text, or for none if that is empty.
 func wantWarning(t *testing.T, job string, got []*volleyv1.Finding, want string) {
 	t.Helper()
-	if want == "" && len(got) > 0 || want != "" && (len(got) != 1 || !strings.Contains(got[0].Text, want)) {
+	if len(got) != min(1, len(want)) || !strings.Contains(findingtest.Lines(got...), want) {
 		t.Errorf("%q\ngot  %v\nwant %q", job, got, want)
 	}
 }

@@ -432,7 +432,8 @@ func (pi *programInputs) addFound(ctx context.Context, log *project.AccessLog, a
 			pi.addOutsideFile(found, n, path)
 		case found.Outside && !pi.inPlace:
 			if !lacking { // one warning is enough
-				pi.report.warn(n.location(), finding.FileLeftOut.New(pi.rel(found.Path), fmt.Sprintf("%s, %s, is outside the job file's directory: tasks do not have it", pi.rel(found.Path), found.Why)))
+				pi.report.warn(n.location(), finding.FileLeftOut.New(pi.rel(found.Path),
+					fmt.Sprintf("%s, %s, is outside the job file's directory: tasks do not have it", pi.rel(found.Path), found.Why)))
 			}
 			lacking = true
 		case found.Empty:
@@ -541,7 +542,8 @@ func (pi *programInputs) addFoundDirectory(ctx context.Context, dir string, n *n
 		ok = ok && (!dirContains(dir, abs) || !it.isDeclared())
 	}
 	if !ok {
-		pi.report.warn(n.location(), finding.FileLeftOut.NewWithRemedy(pi.rel(dir), what+", too much to copy: only the files named in `inputs` are included", tooLargeHint))
+		pi.report.warn(n.location(), finding.FileLeftOut.NewWithRemedy(pi.rel(dir),
+			what+", too much to copy: only the files named in `inputs` are included", tooLargeHint))
 		return nil
 	}
 	pi.inputs.warnOfSharedFolder(n, name, what+", too much to copy")
@@ -627,7 +629,8 @@ func (pi *programInputs) linkPrivate(abs string, n *node, path string) {
 	}
 	name, _ := pi.inputName(abs)
 	if pi.o.Remote && !pi.inPlace {
-		pi.report.warn(n.location(), finding.FileLeftOut.NewWithRemedy(name, fmt.Sprintf("%s, %s, is not sent to the nodes, since inputs are stored unencrypted", name, pi.inputs.currentReason()),
+		pi.report.warn(n.location(), finding.FileLeftOut.NewWithRemedy(name,
+			fmt.Sprintf("%s, %s, is not sent to the nodes, since inputs are stored unencrypted", name, pi.inputs.currentReason()),
 			fmt.Sprintf("name its variables in `secrets`, or write `inputs: [%s]`", name)))
 		return
 	}

@@ -161,7 +161,7 @@ func TestLinkedOutputDirectory(t *testing.T) {
 			if linked := l.Spec.GetInputs()[0].GetExternal() == filepath.Join(top, "large"); linked == c.remote {
 				t.Errorf("models is a link: %v", linked)
 			}
-			if (len(l.Warnings) > 0) != (c.warning != "") || c.warning != "" && !strings.Contains(l.Warnings[0].Text, c.warning) {
+			if (len(l.Warnings) > 0) != (c.warning != "") || (c.warning != "" && !strings.Contains(l.Warnings[0].Text, c.warning)) {
 				t.Errorf("warnings %v, want %q", l.Warnings, c.warning)
 			}
 			writeOver(t, filepath.Join(top, "large/net-0.bin"), "weights")

@@ -31,7 +31,8 @@ func spellRange(d *decoder, ends *node, path string, p *volleyv1.Param) {
 	}
 	if steps > maxListedSteps {
 		if math.Floor(r.GetMax()) >= r.GetMin() {
-			d.warn(ends.location(), finding.RangeMisread.NewWithRemedy(path, fmt.Sprintf("with more than %d steps, whole numbers are passed without a fraction: 1 for 1.0", maxListedSteps),
+			d.warn(ends.location(), finding.RangeMisread.NewWithRemedy(path,
+				fmt.Sprintf("with more than %d steps, whole numbers are passed without a fraction: 1 for 1.0", maxListedSteps),
 				fmt.Sprintf("if that matters, give a format: {%s:.9f}", p.GetName())))
 		}
 		return

@@ -126,7 +126,8 @@ func (t *readTracker) observeUsedPaths() (states []*volleyv1.PathState) {
 	var folders reads.EntryStamper
 	for _, name := range t.options.UsedInPlace {
 		abs := provenance.AbsolutePath(spec, name)
-		if provenance.HasParentIn(covered, name) || provenance.Ignores(globs, name) || t.recordFiles.covers(abs) || t.neverCounts(abs) {
+		isCovered := provenance.HasParentIn(covered, name) || provenance.Ignores(globs, name) || t.recordFiles.covers(abs)
+		if isCovered || t.neverCounts(abs) {
 			continue
 		}
 		state := &volleyv1.PathState{Path: name, Stamp: reads.NoFile}

@@ -22,7 +22,8 @@ type recordFiles map[string]bool
 // covers reports whether a file counts only for the records that name it. Code and configurations count for all, since
 // they include each other.
 func (f recordFiles) covers(abs string) bool {
-	return len(f) > 0 && provenance.HasParentIn(f, abs) && (!reads.IsSourceText(abs) || reads.IsDocument(abs))
+	isNamed := len(f) > 0 && provenance.HasParentIn(f, abs)
+	return isNamed && (!reads.IsSourceText(abs) || reads.IsDocument(abs))
 }
 
 // addRecordFiles adds Options.RecordFiles to the inputs. It comes last: a file that the program names too counts for all records.

@@ -42,10 +42,13 @@ func addSlurmVariables(r *report, spec *volleyv1.JobSpec, root *node, base strin
 		}
 	}
 	if slurm.optionValue(script, "--array", "-a") != "" && spec.GetSpace() == nil && !hasVariable(spec, "SLURM_ARRAY_TASK_ID") {
-		r.warn(programLocation(root), finding.SbatchOptionIgnored.NewWithRemedy("--array", "the script has --array, but the job has one task", "`volley run SCRIPT` prints the command for all indexes"))
+		r.warn(programLocation(root), finding.SbatchOptionIgnored.NewWithRemedy("--array",
+			"the script has --array, but the job has one task", "`volley run SCRIPT` prints the command for all indexes"))
 	}
 	if at := cmp.Or(root.get("command"), root.get("run")); at != nil && spec.GetSbatch() == nil && sbatch.SrunCall.MatchString(script) {
-		r.warn(at.location(), finding.SrunWithoutAllocation.NewWithRemedy("", "the script calls srun, which does not work in a task", "run it with `--on slurm`, or start the program without srun; for several ranks, write `multiNode: {nodes: 2, slurm: true}`"))
+		r.warn(at.location(), finding.SrunWithoutAllocation.NewWithRemedy("",
+			"the script calls srun, which does not work in a task",
+			"run it with `--on slurm`, or start the program without srun; for several ranks, write `multiNode: {nodes: 2, slurm: true}`"))
 	}
 }
 

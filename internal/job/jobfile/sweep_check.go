@@ -135,7 +135,9 @@ func warnOfCaseClashes(r *report, root *node, params []string) {
 			if at.key != nil {
 				n = at.key
 			}
-			r.warn(n.location(), finding.ParametersCoupled.NewWithRemedy(p, fmt.Sprintf("parameters %q and %q differ only in case: both are VOLLEY_PARAM_%s", first, p, up), "rename one of them, or read VOLLEY_PARAMS"))
+			r.warn(n.location(), finding.ParametersCoupled.NewWithRemedy(p,
+				fmt.Sprintf("parameters %q and %q differ only in case: both are VOLLEY_PARAM_%s", first, p, up),
+				"rename one of them, or read VOLLEY_PARAMS"))
 			continue
 		}
 		seen[up] = p

@@ -186,7 +186,7 @@ func TestPointsWithDecimalCommas(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%q: %v", text, err)
 		}
-		if len(warnings) != min(1, len(want)) || want != "" && !strings.Contains("t.csv:"+finding.Value(warnings[0], table.LineValue)+": "+finding.Sentence(warnings[0]), want) {
+		if len(warnings) != min(1, len(want)) || (want != "" && !strings.Contains("t.csv:"+finding.Value(warnings[0], table.LineValue)+": "+finding.Sentence(warnings[0]), want)) {
 			t.Errorf("%q: got %v, want %q", text, warnings, want)
 		}
 	}

@@ -94,15 +94,19 @@ func (c *templateChecker) checkColumnBraces(n *node, path string) {
 			}
 			hint := fmt.Sprintf("write {%s} for the column", alias)
 			if !sharding.BuiltinName(b.name) {
-				c.warn(n.locationOf(b.from, b.to), finding.PlaceholderNotReplaced.NewWithRemedy(name, fmt.Sprintf("{%s} is plain text, as in a regular expression, not the column %s", name, name), hint))
+				c.warn(n.locationOf(b.from, b.to), finding.PlaceholderNotReplaced.NewWithRemedy(name,
+					fmt.Sprintf("{%s} is plain text, as in a regular expression, not the column %s", name, name), hint))
 			} else if msg, _ := c.scope.checkName(b.name); msg == "" {
-				c.warn(n.locationOf(b.from, b.to), finding.PlaceholderNotReplaced.NewWithRemedy(name, fmt.Sprintf("{%s} is Volley's own placeholder, not the column %s", name, name), hint))
+				c.warn(n.locationOf(b.from, b.to), finding.PlaceholderNotReplaced.NewWithRemedy(name,
+					fmt.Sprintf("{%s} is Volley's own placeholder, not the column %s", name, name), hint))
 			}
 		case c.scope.isLate(b.name):
 		case c.scope.open:
 			if aliases, err := sharding.ColumnAliases([]string{b.name}); err == nil && aliases[0] != b.name &&
 				!columns.keepsMeaning(b.name) && looksLikeName(b.name) && !awkAction.MatchString(b.name) {
-				c.warn(n.locationOf(b.from, b.to), finding.PlaceholderNotReplaced.NewWithRemedy(name, fmt.Sprintf("{%s} is not replaced by a field: the records have too many different keys to list", name), fmt.Sprintf("write {%s} for the field", aliases[0])))
+				c.warn(n.locationOf(b.from, b.to), finding.PlaceholderNotReplaced.NewWithRemedy(name,
+					fmt.Sprintf("{%s} is not replaced by a field: the records have too many different keys to list", name),
+					fmt.Sprintf("write {%s} for the field", aliases[0])))
 			}
 		case sharding.ValidName(b.name): // see checkName
 		case parseFormatted(c.scope, n.text, b).isPlaceholder():
@@ -110,7 +114,8 @@ func (c *templateChecker) checkColumnBraces(n *node, path string) {
 			if near := columns.nearest(b.name); near != "" {
 				c.add(n.diagIn(b.from, b.to, path, fmt.Sprintf("{%s} is not defined", name), fmt.Sprintf("did you mean {%s}? For a literal {%s} write {{%s}}", near, name, name)))
 			} else if looksLikeName(b.name) && !awkAction.MatchString(b.name) {
-				c.warn(n.locationOf(b.from, b.to), finding.PlaceholderNotReplaced.NewWithRemedy(name, fmt.Sprintf("{%s} is plain text: no column has this name", name), c.scope.listParams()))
+				c.warn(n.locationOf(b.from, b.to), finding.PlaceholderNotReplaced.NewWithRemedy(name,
+					fmt.Sprintf("{%s} is plain text: no column has this name", name), c.scope.listParams()))
 			}
 		}
 	}
@@ -240,7 +245,8 @@ func (c *templateChecker) checkShebang(n *node, path string) bool {
 	}
 	for _, p := range c.late.placeholdersIn(n.text) {
 		if p.IsValue() && c.scope.isLate(p.Name) && (p.Name != binding.Day || !strings.Contains(n.text, sharding.DayVariable)) {
-			c.warn(n.locationOf(p.From, p.To), finding.PlaceholderNotReplaced.NewWithRemedy(p.Name, fmt.Sprintf("{%s} is plain text in a script for %s", p.Name, s.Program), "give it to a variable in `env`, and read that"))
+			c.warn(n.locationOf(p.From, p.To), finding.PlaceholderNotReplaced.NewWithRemedy(p.Name,
+				fmt.Sprintf("{%s} is plain text in a script for %s", p.Name, s.Program), "give it to a variable in `env`, and read that"))
 		}
 	}
 	if strings.Contains(n.text, "VOLLEY_PARAM") {
@@ -248,19 +254,23 @@ func (c *templateChecker) checkShebang(n *node, path string) bool {
 	}
 	for _, b := range bracedTexts(n.text) {
 		if _, ok := c.scope.columns.aliasOf(b.name); ok && b.isValue() && !sharding.ValidName(b.name) && !c.scope.columns.keepsMeaning(b.name) {
-			c.warn(n.locationOf(b.from, b.to), finding.PlaceholderNotReplaced.NewWithRemedy(b.name, fmt.Sprintf("{%s} is plain text in a script for %s", b.name, s.Program), "read the variable VOLLEY_PARAMS there, which has all parameters as JSON"))
+			c.warn(n.locationOf(b.from, b.to), finding.PlaceholderNotReplaced.NewWithRemedy(b.name,
+				fmt.Sprintf("{%s} is plain text in a script for %s", b.name, s.Program),
+				"read the variable VOLLEY_PARAMS there, which has all parameters as JSON"))
 		}
 	}
 	array := c.spec.GetSpace().GetArray() > 0 && !strings.Contains(n.text, "VOLLEY_") && !strings.Contains(n.text, "AWS_BATCH_")
 	for _, b := range bracedTexts(n.text) {
 		if f := parseFormatted(c.scope, n.text, b); b.isValue() && f.isPlaceholder() {
-			c.warn(n.locationOf(b.from, b.to), finding.PlaceholderNotReplaced.NewWithRemedy(b.name, fmt.Sprintf("{%s} is plain text in a script for %s", b.name, s.Program), "read the variables VOLLEY_INDEX and VOLLEY_PARAMS there"))
+			c.warn(n.locationOf(b.from, b.to), finding.PlaceholderNotReplaced.NewWithRemedy(b.name,
+				fmt.Sprintf("{%s} is plain text in a script for %s", b.name, s.Program), "read the variables VOLLEY_INDEX and VOLLEY_PARAMS there"))
 		}
 	}
 	for _, p := range sharding.Placeholders(n.text) {
 		if array && p.Kind == sharding.PlaceholderValue && p.Name == "index" {
 			array = false // one warning is enough
-			c.warn(n.locationOf(p.From, p.To), finding.PlaceholderNotReplaced.NewWithRemedy(p.Name, fmt.Sprintf("{index} is plain text in a script for %s", s.Program), "read the variable VOLLEY_INDEX there"))
+			c.warn(n.locationOf(p.From, p.To), finding.PlaceholderNotReplaced.NewWithRemedy(p.Name,
+				fmt.Sprintf("{index} is plain text in a script for %s", s.Program), "read the variable VOLLEY_INDEX there"))
 		}
 		if p.Kind == sharding.PlaceholderValue && slices.Contains(c.scope.params, p.Name) && !c.used[p.Name] {
 			// The script does not read the variables, so the parameter was

@@ -86,7 +86,8 @@ func (w *wandbFile) translate() {
 		case "metrics":
 			w.errorf(e.key, key, "choose one as `metric`", "metrics: Volley cannot search for several goals at once")
 		case "controller", "scheduler":
-			w.warn(e.key.location(), finding.WandbKeyDiffers.NewWithRemedy(key, key+" is ignored: Volley draws and starts the runs itself", "`concurrency: N` limits the runs at once"))
+			w.warn(e.key.location(), finding.WandbKeyDiffers.NewWithRemedy(key,
+				key+" is ignored: Volley draws and starts the runs itself", "`concurrency: N` limits the runs at once"))
 		case "name":
 			w.job.set(key, textAt(e.val, defaultName(strings.ReplaceAll(e.val.text, "/", "-")+".yaml")))
 		case "project", "entity":
@@ -140,7 +141,8 @@ func (w *wandbFile) addDefaultPoints() {
 	sampler := sweep.get("sampler")
 	if sampler != nil && sampler.text != "grid" && sweep.get("points") == nil {
 		sweep.set("points", numberAt(sampler, defaultRunCap))
-		w.warn(w.from.get("method").location(), finding.WandbKeyDiffers.NewWithRemedy("run_cap", fmt.Sprintf("the file has no run_cap, so the search ends after %d runs", defaultRunCap),
+		w.warn(w.from.get("method").location(), finding.WandbKeyDiffers.NewWithRemedy("run_cap",
+			fmt.Sprintf("the file has no run_cap, so the search ends after %d runs", defaultRunCap),
 			fmt.Sprintf("--set run_cap=%d continues it", 2*defaultRunCap)))
 	}
 }
@@ -202,7 +204,8 @@ func (w *wandbFile) translateCommand() {
 		words.items = append(words.items, literalAt(item, word))
 	}
 	if !slices.ContainsFunc(items, func(n *node) bool { return wandb.IsArgsMacro(n.text) }) {
-		w.warn(command.location(), finding.ParameterUnused.NewWithRemedy("", "no word of the command is ${args}, so all runs are the same unless the program reads wandb.config", ""))
+		w.warn(command.location(), finding.ParameterUnused.NewWithRemedy("",
+			"no word of the command is ${args}, so all runs are the same unless the program reads wandb.config", ""))
 	}
 	w.job.set("command", words)
 }
@@ -258,7 +261,8 @@ func (w *wandbFile) translateHyperband(n *node) {
 	}
 	factor, first, last := min(max(math.Round(numbers["eta"]), 2), stoprule.MaxFactor), numbers["min_iter"], numbers["max_iter"]
 	if factor != numbers["eta"] {
-		w.warn(n.get("eta").location(), finding.WandbKeyDiffers.New(keyPath(path, "eta"), fmt.Sprintf("%s.eta counts as %v: Volley takes whole numbers from 2 to %d", path, factor, stoprule.MaxFactor)))
+		w.warn(n.get("eta").location(), finding.WandbKeyDiffers.New(keyPath(path, "eta"),
+			fmt.Sprintf("%s.eta counts as %v: Volley takes whole numbers from 2 to %d", path, factor, stoprule.MaxFactor)))
 	}
 	if last > 0 && (first == 0 || n.get("s") != nil) { // the bands are counted down from max_iter
 		span := 1.0

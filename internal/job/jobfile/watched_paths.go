@@ -70,7 +70,9 @@ func watchPaths(ctx context.Context, programs *programInputs, root *node, size u
 	w.ignoreOwnDatabase()
 	for _, abs := range slices.Sorted(maps.Keys(w.paths)) {
 		if len(w.out.Watched) == maxWatchedPaths {
-			w.warn(finding.PathNotWatched.NewWithRemedy(w.nameOf(abs), fmt.Sprintf("the job names more than %d paths: %s and those after it are not watched", maxWatchedPaths, w.nameOf(abs)), "name their folder in reuse.watch, or change reuse.version when they change"))
+			w.warn(finding.PathNotWatched.NewWithRemedy(w.nameOf(abs),
+				fmt.Sprintf("the job names more than %d paths: %s and those after it are not watched", maxWatchedPaths, w.nameOf(abs)),
+				"name their folder in reuse.watch, or change reuse.version when they change"))
 			break
 		}
 		if items[abs] == nil {
@@ -160,7 +162,8 @@ func (w *pathWatcher) addUserLists() {
 	for _, n := range listItems(w.root.get("reuse").get("watch")) {
 		abs := w.absolutePath(n.text)
 		if len(project.GlobAll(abs)) == 0 && !isOnlyOnNodes(w.o, w.spec, n.text) {
-			w.programs.report.warn(n.location(), finding.PathNotWatched.NewWithRemedy(n.text, clip(n.text, 200)+" does not exist on this machine", "for data that only the nodes have, change reuse.version when it changes"))
+			w.programs.report.warn(n.location(), finding.PathNotWatched.NewWithRemedy(n.text,
+				clip(n.text, 200)+" does not exist on this machine", "for data that only the nodes have, change reuse.version when it changes"))
 		}
 		w.addPath(abs, namedPath{why: "in reuse.watch", pinned: true, expected: true})
 	}
@@ -204,7 +207,8 @@ func (w *pathWatcher) watchNamed(ctx context.Context, abs string, named *namedPa
 		return w.isLeftOut(path, info) || path != abs && (path == w.dir || path == w.base)
 	})
 	if state.Truncated {
-		w.warn(finding.PathNotWatched.NewWithRemedy(name, fmt.Sprintf("%s, %s, has more than %d files: a change to the others does not run tasks again", name, named.why, w.o.WatchedEntries),
+		w.warn(finding.PathNotWatched.NewWithRemedy(name,
+			fmt.Sprintf("%s, %s, has more than %d files: a change to the others does not run tasks again", name, named.why, w.o.WatchedEntries),
 			"change reuse.version when it changes; `reuse: {ignore: ["+strconv.Quote(name)+"]}` ends this warning"))
 	}
 	watched := w.newWatchedPath(abs, name, state)

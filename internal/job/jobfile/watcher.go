@@ -94,7 +94,8 @@ func (w *watcher) eachUnwatched(ctx context.Context, top string, visit func(file
 			complete = false
 			return fs.SkipAll
 		case e.IsDir():
-			if strings.HasPrefix(e.Name(), ".") || slices.Contains(project.SkippedDirs, e.Name()) || w.isCovered(p, true) || environment.Is(p) {
+			isSkipped := strings.HasPrefix(e.Name(), ".") || slices.Contains(project.SkippedDirs, e.Name())
+			if isSkipped || w.isCovered(p, true) || environment.Is(p) {
 				return fs.SkipDir
 			}
 		case !strings.HasPrefix(e.Name(), ".") && !w.isCovered(p, false):
@@ -137,7 +138,8 @@ func (w *watcher) watchDoubtful(ctx context.Context, list []project.Found, n *no
 			if what == "." {
 				what = "the job file's directory"
 			}
-			w.report.warn(n.location(), finding.PathNotWatched.New(w.rel(found.Path), fmt.Sprintf("%s, %s, is not watched, since tasks may write there: changing it does not rerun tasks", what, found.Why)))
+			w.report.warn(n.location(), finding.PathNotWatched.New(w.rel(found.Path),
+				fmt.Sprintf("%s, %s, is not watched, since tasks may write there: changing it does not rerun tasks", what, found.Why)))
 		}
 	}
 }

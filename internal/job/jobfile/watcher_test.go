@@ -88,7 +88,7 @@ func checkWatched(t *testing.T, more string, cases map[string]watchCase) {
 			if c.watched != "" && !slices.ContainsFunc(l.Watched, func(w WatchedPath) bool { return w.Name == c.watched }) {
 				t.Errorf("watched %v, want %s", l.Watched, c.watched)
 			}
-			if c.warning == "" && len(l.Warnings) > 0 || c.warning != "" && (len(l.Warnings) != 1 || !strings.Contains(l.Warnings[0].Text+"; "+l.Warnings[0].Remedy, c.warning)) {
+			if len(l.Warnings) != min(1, len(c.warning)) || !strings.Contains(findingtest.Lines(l.Warnings...), c.warning) {
 				t.Errorf("warnings %v, want %q", l.Warnings, c.warning)
 			}
 		})

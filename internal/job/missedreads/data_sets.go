@@ -64,7 +64,8 @@ func listSendableData(dir string) (files []string, ok bool) {
 	ok = true
 	_ = filepath.WalkDir(dir+"/", func(abs string, e fs.DirEntry, err error) error { // the slash follows a link; errors clear ok
 		entries++
-		if err != nil || project.HasSecretName(e.Name()) || e.Name() == "__init__.py" || entries > project.DefaultSnapshotFiles/2 {
+		isUnsendable := err != nil || project.HasSecretName(e.Name()) || e.Name() == "__init__.py"
+		if isUnsendable || entries > project.DefaultSnapshotFiles/2 {
 			ok = false
 			return fs.SkipAll
 		}

@@ -75,7 +75,8 @@ func findMissedFiles(spec *volleyv1.JobSpec, record *volleyv1.Reads) []string {
 		return nil
 	}
 	sent := sync.OnceValue(func() map[string]bool { return sentPaths(spec.GetInputs()) })
-	outputs, missed := outputpaths.ProjectGlobs(spec, sharding.StartDir(spec), nil), map[string]bool{}
+	outputs := outputpaths.ProjectGlobs(spec, sharding.StartDir(spec), nil)
+	missed := map[string]bool{}
 	add := func(name string) {
 		abs := provenance.AbsolutePath(spec, name)
 		isSearchUpwards := provenance.IsWithin(path.Clean(name), "..") && strings.HasPrefix(path.Base(name), ".")
