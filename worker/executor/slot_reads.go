@@ -91,6 +91,7 @@ func (r *slotReads) beginProcess(c *execution, tree *stage.Tree, env taskreads.E
 // endTask gives a result the reads of its job so far.
 func (r *slotReads) endTask(t *Task, result *Result) {
 	result.reads = r.observer.Record()
+	result.addFinding(r.observer.TakeWarning())
 	if !tracksReads(t.Spec) {
 		result.reads = untrackedReads(t.Spec)
 		if t.Prepared != nil && len(t.Prepared.dropped.facts) > 0 {

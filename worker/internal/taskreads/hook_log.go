@@ -36,6 +36,7 @@ const (
 	recordPython     = "y" // see nodefacts.Recorder.AddPython
 	recordStarted    = "p" // a program of this name has loaded the hook
 	recordLinked     = "k" // a link to the original was made in the copy
+	recordOneNode    = "n" // torchrun has ignored the other nodes of its job
 	recordForeign    = "x" // one that will not was started; without a name: the hook has missed something
 )
 

@@ -14,6 +14,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/litter"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/reads"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -34,6 +35,8 @@ type Observer struct {
 	isBlind   bool // a folder with inputs could not be watched
 	// libraryLog reads the same file as log, for NewGPULibraries.
 	libraryLog hookLog
+	// warning is what the hook has found since the last TakeWarning; nil: nothing.
+	warning *volleyv1.Finding
 }
 
 // Environment is that of a process which is about to start.
@@ -115,6 +118,18 @@ func (o *Observer) Record() *volleyv1.Reads {
 	}
 	o.collectUses(true)
 	return o.job.Record()
+}
+
+// TakeWarning returns, once, what the hook has warned of up to the last End or Record; nil: nothing.
+func (o *Observer) TakeWarning() *volleyv1.Finding {
+	if o == nil {
+		return nil
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	warning := o.warning
+	o.warning = nil
+	return warning
 }
 
 // OriginalReads returns the inputs whose originals the last process has read so far, or may have.
@@ -215,6 +230,8 @@ func (o *Observer) readHookLog() bool {
 		o.originals.noteRecord(record)
 		switch record.kind {
 		case recordLinked, recordGPULibrary:
+		case recordOneNode:
+			o.warning = finding.LauncherConflict.New("torchrun", "torchrun has --standalone or --nnodes=1, so each node runs a training of its own")
 		case recordStarted:
 			o.hasHook = o.hasHook || record.name == o.job.program && record.name != ""
 		case recordForeign:

@@ -21,6 +21,16 @@ def asks_for_one_node(words: "list[str]") -> bool:
     return False
 
 
+def report_lone_torchrun() -> None:
+    """Says it in the task's log at once, and leaves a record from which the worker makes a finding."""
+    sys.stderr.write("volley: torchrun has --standalone or --nnodes=1, so each node runs a training of its own\n")
+    try:
+        with open(os.open(os.environ["VOLLEY_READS"], os.O_WRONLY | os.O_APPEND), "wb") as log:
+            log.write(b"n 0 0 torchrun\0")
+    except (KeyError, OSError):
+        pass  # the training goes on without the finding
+
+
 def adjust_launcher() -> None:
     program, *words = getattr(sys, "argv", None) or [""]
     if program == "-m" and hasattr(sys, "orig_argv"):
@@ -29,7 +39,7 @@ def adjust_launcher() -> None:
     if program in TORCHRUN_NAMES and asks_for_one_node(words):  # it would wait for the other nodes in vain
         for name in ("PET_NNODES", "PET_NODE_RANK", "PET_MASTER_ADDR", "PET_MASTER_PORT"):
             os.environ.pop(name, None)
-        sys.stderr.write("volley: warning: torchrun has --standalone or --nnodes=1, so each node runs a training of its own\n")
+        report_lone_torchrun()
     has_several_gpus = "," in os.environ.get("CUDA_VISIBLE_DEVICES", "")
     if program == "accelerate" and words[:1] == ["launch"] and has_several_gpus:
         # It would give torchrun the port 29500 in every job. The user's own option comes later, and wins.
