@@ -16,6 +16,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"google.golang.org/protobuf/testing/protocmp"
 
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/devices"
 	"github.com/volley-batch/volley/worker/gpu"
@@ -395,6 +397,9 @@ func testDeviceOutcomes(t *testing.T, supervised bool) {
 		touchFile(t, filepath.Join(dir, "go"))
 		x.s.collect(x.led, true, tt.name, func() bool { return x.led.finished(lease) == 1 })
 		row := x.led.results[lease][0]
+		if tt.xid == 31 {
+			findingtest.WantKind(t, finding.GPUFault, row.findings...)
+		}
 		if row.outcome != tt.outcome || row.reason != tt.reason {
 			t.Errorf("%s: %v %q, want %v %q", tt.name, row.outcome, row.reason, tt.outcome, tt.reason)
 		}

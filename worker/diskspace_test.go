@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/diskspace"
 )
@@ -30,7 +31,7 @@ func TestDiskFull(t *testing.T) {
 	set(defaultMinFree-1, -1)
 	touchFile(t, gate)
 	x.s.collect(x.led, true, "the first result", func() bool { return x.led.finished(lease) == 1 })
-	if r := x.led.results[lease][0]; !strings.Contains(r.reason, "WorkerDiskFull") {
+	if r := x.led.results[lease][0]; !strings.Contains(r.reason, "WorkerDiskFull") || !finding.NodeDiskFull.IsIn(r.findings) {
 		t.Errorf("%+v", r)
 	}
 	// The slot is idle, and would have taken the next task with the report.

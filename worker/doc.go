@@ -66,6 +66,11 @@
 // out, and the reason says so. The outcome depends only on the process, its devices and `outputs`. A leaving worker
 // waits at most half a minute to copy what tasks have printed to Config.OutputStore.
 //
+// # Warnings
+//
+// A result has its warnings as findings, at most three of a kind. The kinds that releases have put into the attempt's
+// reason are there too, as sentences, because retry rules match it. A new kind leaves the reason alone.
+//
 // # Fused processes
 //
 // With shard.target_ms, one process gets consecutive indexes, as many as sharding.Fuser says. All get its outcome and an equal

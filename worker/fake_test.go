@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -19,6 +20,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/core"
@@ -265,10 +267,24 @@ type rowResult struct {
 	start    int64
 	duration uint64
 	reason   string
+	findings []*volleyv1.Finding
 	metric   float64
 	output   string
 	columns  int // 1 metric, 2 output
 	gpu      core.GPUUse
+}
+
+// checkRemarks wants all of the reason of a success to be the sentences of findings with a kind.
+func (r *rowResult) checkRemarks(t testing.TB) {
+	t.Helper()
+	rest := r.reason
+	for _, f := range r.findings {
+		rest = strings.Replace(rest, finding.Sentence(f), "", 1)
+	}
+	hasOtherText := strings.Trim(rest, "; ") != "" || finding.Unnamed.IsIn(r.findings)
+	if r.outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED && hasOtherText {
+		t.Errorf("the reason %q has the findings %v", r.reason, r.findings)
+	}
 }
 
 func newLedger(t testing.TB) *ledger {
@@ -345,6 +361,8 @@ func (l *ledger) add(r *volleyv1.Report) {
 				}
 				if k := at(lr.GetReason(), n); k > 0 {
 					row.reason = lr.GetReasons()[k-1]
+					row.findings = lr.GetReasonFindings()[k-1].GetFindings()
+					row.checkRemarks(l.t)
 				}
 				l.results[id][index] = row
 				n++

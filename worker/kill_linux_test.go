@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"strconv"
 	"strings"
 	"syscall"
@@ -139,7 +140,7 @@ func TestKilledWorker(t *testing.T) {
 	}
 	l2 := newLedger(t)
 	s2.collect(l2, true, "spooled result", func() bool { return l2.finished(1) == 1 })
-	if got := l2.results[1][0]; got.exit != 3 || got != l.results[1][0] {
+	if got := l2.results[1][0]; got.exit != 3 || !reflect.DeepEqual(got, l.results[1][0]) {
 		t.Errorf("result after the restart %+v, was %+v", got, l.results[1][0])
 	}
 	x := &site{t: t, s: s2}

@@ -190,7 +190,8 @@ func TestColumns(t *testing.T) {
 		expect(t, "reports", []*volleyv1.Report{{Seq: 2*seq + 1, Leases: []*volleyv1.LeaseReport{{
 			LeaseId: 1, Finished: []uint64{0, 4}, StartMs: []int64{1000, 1000, 0, -1000}, DurationUs: []uint64{0, 1000, 1000, 0},
 			Outcome: []uint32{0, 0, 0, uint32(failed)}, ExitCode: []uint32{0, 0, 0, 3}, Reason: []uint32{0, 0, 0, 1}, Reasons: []string{"why"},
-			Metric: []float64{nan, 0, nan, nan}, Output: [][]byte{nil, []byte("{}"), nil, nil}, Started: []uint64{4, 2}, GpuMs: []uint64{0, 4, 4, 0},
+			ReasonFindings: []*volleyv1.ReasonFindings{{}},
+			Metric:         []float64{nan, 0, nan, nan}, Output: [][]byte{nil, []byte("{}"), nil, nil}, Started: []uint64{4, 2}, GpuMs: []uint64{0, 4, 4, 0},
 			Saved: []uint64{4, 2}, SavedNumber: []uint64{1, 2}, SavedMs: []int64{2000, -1000}, SavedTookMs: []uint32{0, 1}, SavedHere: true,
 		}}}}, w.send())
 		w.Finish(l, first, &core.Result{Lost: true})
@@ -198,6 +199,28 @@ func TestColumns(t *testing.T) {
 		w.send()
 		w.ack(2*seq + 2)
 	}
+}
+
+func TestFindingsAreInternedWithReasons(t *testing.T) {
+	t.Parallel()
+	ofKind := func(name string) []*volleyv1.Finding { return []*volleyv1.Finding{{Kind: name}} }
+	w := newWorker(t)
+	l := w.grant(1, 0, 0, 7)
+	for _, r := range []core.Result{
+		{},
+		{Findings: ofKind("a")},
+		{Reason: "x", Findings: ofKind("a")},
+		{Reason: "x", Findings: ofKind("b")},
+		{Findings: ofKind("a")},
+		{Reason: "x", Findings: ofKind("\xff")},
+		{},
+	} {
+		w.Finish(l, w.start(l, 1), &r)
+	}
+	got := w.send()[0].GetLeases()[0]
+	expect(t, "column", []uint32{0, 1, 2, 3, 1, 4, 0}, got.GetReason())
+	expect(t, "reasons", []string{"", "x", "x", "x"}, got.GetReasons())
+	expect(t, "findings", []*volleyv1.ReasonFindings{{Findings: ofKind("a")}, {Findings: ofKind("a")}, {Findings: ofKind("b")}, {}}, got.GetReasonFindings())
 }
 
 func TestHelloAndRepeatedGrants(t *testing.T) {
@@ -265,7 +288,7 @@ func TestNextProcessTakesOver(t *testing.T) {
 	expect(t, "reports", []*volleyv1.Report{{Seq: 1, Leases: []*volleyv1.LeaseReport{{LeaseId: 1, Finished: []uint64{0, 1}, Returned: []uint64{3, 1}}}}}, w.send())
 	expect(t, "in place of an unreadable one", &volleyv1.Report{Seq: 1, Leases: []*volleyv1.LeaseReport{{
 		LeaseId: 1, Finished: []uint64{0, 1}, StartMs: []int64{1000}, DurationUs: []uint64{0}, Outcome: []uint32{uint32(failed)},
-		ExitCode: []uint32{1<<16 - 1}, Reason: []uint32{1}, Reasons: []string{"gone"},
+		ExitCode: []uint32{1<<16 - 1}, Reason: []uint32{1}, Reasons: []string{"gone"}, ReasonFindings: []*volleyv1.ReasonFindings{{}},
 	}}}, last.AsFailed("gone", began))
 }
 

@@ -97,6 +97,9 @@ func (r *Result) ToReport(to *core.Result) {
 	to.Output, to.Metric, to.HasMetric = r.Output, r.Metric, r.HasMetric
 	to.History, to.Pause, to.Unstarted = r.history, r.pause, r.unstarted
 	to.Findings = r.findings
+	if r.Reason != "" && len(r.findings) == 0 && r.succeeded() { // another program's Executor can give only a text
+		to.Findings = readOlderReason(r.Reason, r.Outcome)
+	}
 	to.Reads = r.reads
 	to.StageTimes = r.stageTimes
 	if len(r.parts) > 0 {

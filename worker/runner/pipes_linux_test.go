@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/volley-batch/volley/internal/testing/waittest"
+	"github.com/volley-batch/volley/internal/text/finding"
 )
 
 // TestPipes: what a task writes is in the file, all of it and in order, and what
@@ -150,7 +151,7 @@ func TestPipesFullDisk(t *testing.T) {
 	res := newRunner(t, Options{NoCgroups: true}).Run(&Spec{
 		Path: "/bin/sh", Args: []string{"sh", "-c", "echo out; echo error >&2"}, Stdout: int(full.Fd()), Stderr: int(full.Fd()),
 	}, nil)
-	if res.Outcome != succeeded || res.Reason != "output lost: 10 bytes were not stored: no space left on device" {
+	if res.Outcome != succeeded || res.Reason != "output lost: 10 bytes were not stored: no space left on device" || !finding.LogIncomplete.IsIn(res.Findings.GetFindings()) {
 		t.Errorf("%+v", res)
 	}
 }

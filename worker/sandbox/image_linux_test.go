@@ -20,6 +20,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/volley-batch/volley/internal/testing/waittest"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	"github.com/volley-batch/volley/worker/runner"
 )
 
@@ -538,7 +540,13 @@ func TestImageTasksAreAlike(t *testing.T) {
 				s.prints(t, shell(c, "test ! -e "+file), "")
 			}
 			runUntilDirect()
-			s.fails(t, shell(c, "echo x >/home/app/model"), "files that it wrote to /home/app in the image are gone")
+			log, ended := s.start(t, shell(c, "echo x >/home/app/model"))
+			res := <-ended
+			must(t, log.Close())
+			discarded := findingtest.WantKind(t, finding.WrittenFilesDiscarded, res.Findings.GetFindings()...)
+			if !strings.Contains(discarded.GetText(), "files that it wrote to /home/app in the image are gone") {
+				t.Errorf("got %v", discarded)
+			}
 			runUntilDirect()
 			missing := shell(c, "")
 			missing.env = []string{"PATH=/nowhere"}

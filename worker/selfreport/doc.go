@@ -5,7 +5,7 @@
 // Package internal/data/results has the syntax.
 //
 // Nothing that a task reports changes its outcome. What is invalid or too large is left out, and
-// a remark in the reason of the attempt says so.
+// a finding, and a remark in the reason of the attempt, say so.
 //
 // A [Report] is not safe for concurrent use. [Report.MergeFile] may block for a second while
 // another process writes the file, and while two other large files are being read.

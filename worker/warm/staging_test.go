@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/data/rows"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -128,7 +130,7 @@ func TestWarningGoesToTheTaskOfItsRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		queue := new(fakeParts).newQueue(0, 8)
 		newScriptedProgram(t, newPartSession(), queue).say(`{"next": 4}` + "\n" + `{"computed": [0, 4], "warning": "no key"}`)
-		if got := queue.Warning(); got != "no key" {
+		if got := findingtest.WantKind(t, finding.ProgramWarning, queue.Finding()).GetText(); got != "no key" {
 			t.Errorf("the warning is %q", got)
 		}
 	})

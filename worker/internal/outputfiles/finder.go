@@ -50,7 +50,8 @@ func ListSoFar(root *os.Root, names []outputpaths.Name) (paths []string) {
 
 // List returns the files that one output names now. A directory that cannot be opened has none.
 func List(dir *Dir, name outputpaths.Name) (_ map[string]fs.FileInfo, err error) {
-	f, paths := finder{skipMissing: true, files: map[string]fs.FileInfo{}, warn: func(*volleyv1.Finding) {}}, dir.startPaths()
+	f := finder{skipMissing: true, files: map[string]fs.FileInfo{}, warn: func(*volleyv1.Finding) {}}
+	paths := dir.startPaths()
 	dir.Visit(func(root *os.Root) {
 		f.root = tree{root: root, paths: paths}
 		err = f.addName(name)

@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package worker
+
+import (
+	"testing"
+
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/runner"
+)
+
+// The reasons in this file are those of 0.5.0, which retry rules match.
+
+func wantRemark(t *testing.T, r rowResult, kind *finding.Kind, reason string) *volleyv1.Finding {
+	t.Helper()
+	if r.reason != reason {
+		t.Errorf("the reason is %q, want %q", r.reason, reason)
+	}
+	return findingtest.WantKind(t, kind, r.findings...)
+}
+
+func TestFindingsOfASupervisedTask(t *testing.T) {
+	t.Parallel()
+	x := supervisedSite(t, 1)
+	for i, tc := range []struct {
+		run    string
+		kind   *finding.Kind
+		reason string
+	}{
+		{`sleep 1000 &`, finding.ProcessesLeftRunning, runner.ReasonLeftRunning},
+		{`echo '{"a": NaN}' > results.json`, finding.ValueNotFinite, `results.json: "a" is NaN`},
+		{`echo '{"a": NaN, "b": x}' > results.json`, finding.ValueNotKept, `results.json: "a" is NaN; "b" is not a JSON value: x`},
+		{`echo 1 > results.json`, finding.ResultsNotRead, `results.json: not a JSON object but a single value: give it a name, as in {"loss": 0.25}`},
+		{`echo '{"y": []}' > results.json`, finding.MetricNotNumber, `metric "y" is a list, not a number`},
+	} {
+		spec := &volleyv1.JobSpec{Run: tc.run, Metric: &volleyv1.Metric{Name: "y"}}
+		wantRemark(t, x.runAs(uint64(i+1), spec, 1)[0], tc.kind, tc.reason)
+	}
+}
+
+func TestFindingsOfRows(t *testing.T) {
+	t.Parallel()
+	x := newSite(t, 1)
+	for i, tc := range []struct {
+		rows   string
+		kind   *finding.Kind
+		reason string
+	}{
+		{`{"line": "a"}`, finding.RecordsWithoutRow, "records without a row count as done (in one task, 1 of its 2); with `onError` in the job file they would fail"},
+		{`{"line": "a"}\n{"line": "b"}\n{"line": "b"}`, finding.RowLeftOut, "results.jsonl: several rows for one record; the last counts, so put several values into a list"},
+		{`{"v": 1}`, finding.RowsNotMatched, `results.jsonl: 1 row for 2 records, so those that do not name their record are left out: give each a key of its record, or "record": N`},
+		{`{"v": 1}\n{"v": 1}`, finding.RowsMatchedByGuess, "rows were matched with records by their order alone, which goes wrong unnoticed if the program reorders them, " +
+			"or leaves one out before an interruption: repeat a field of the record, such as its id, in each row, and more fields if records share it"},
+	} {
+		spec := x.mapOfLines(`printf '`+tc.rows+`\n' > "$VOLLEY_RESULTS" # {records}`, "a", "b")
+		wantRemark(t, x.runAs(uint64(i+1), spec, 1)[0], tc.kind, tc.reason)
+	}
+}
+
+func TestFindingsOfBadRecords(t *testing.T) {
+	t.Parallel()
+	x := newSite(t, 1)
+	for i, tc := range []struct {
+		onError volleyv1.OnError
+		kind    *finding.Kind
+		verb    string
+	}{
+		{volleyv1.OnError_ON_ERROR_SKIP, finding.RecordsSkipped, "skipped"},
+		{volleyv1.OnError_ON_ERROR_UNSPECIFIED, finding.RecordsFailed, "failed"},
+	} {
+		spec := x.mapOfLines(`for r in $(cat "$VOLLEY_RECORDS"); do
+  [ $r != bad ] || { echo 'odd); text' >&2; exit 3; }
+  echo '{"line": "'$r'"}' >> "$VOLLEY_RESULTS"
+done`, "a", "bad")
+		spec.GetSpace().GetMap().OnError = tc.onError
+		const cause = "exit code 3: odd); text"
+		f := wantRemark(t, x.runAs(uint64(i+1), spec, 1)[0], tc.kind, "1 of 2 records "+tc.verb+": d.txt:2 ("+cause+")")
+		if f.GetSubject() != "d.txt:2" || finding.Value(f, "count") != "1" || finding.Value(f, "error") != cause {
+			t.Errorf("got %v", f)
+		}
+	}
+}
+
+func TestFindingOfAWarmProgramThatFailsAtItsEnd(t *testing.T) {
+	t.Parallel()
+	x := newSite(t, 1)
+	spec := x.mapOfLines(`read r; echo '{"v": 1}'; read r; exit 1`, "a")
+	spec.GetSpace().GetMap().Serve = true
+	spec.GetSpace().GetMap().ServeLines = true
+	findingtest.WantKind(t, finding.RowsMaybeShifted, x.run(spec, 1)[0].findings...)
+}
