@@ -159,7 +159,7 @@ func commitText(p *volleyv1.Provenance) string {
 
 // readsRemarks returns the warnings about what the tasks of a job have missed, or read unwatched.
 func readsRemarks(spec *volleyv1.JobSpec, e *volleyv1.ExplainJobResponse) (remarks []*volleyv1.FailureGroup) {
-	for _, warning := range append(nodefacts.Warnings(spec, e.GetNodeFacts()), finding.Sentences(missedreads.Warnings(spec, e.GetReads()))...) {
+	for _, warning := range append(finding.Sentences(nodefacts.Warnings(spec, e.GetNodeFacts())), finding.Sentences(missedreads.Warnings(spec, e.GetReads()))...) {
 		remarks = append(remarks, &volleyv1.FailureGroup{Reason: warning})
 	}
 	return remarks

@@ -19,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/internal/causes"
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
+	"github.com/volley-batch/volley/coordinator/internal/jobwarnings"
 	"github.com/volley-batch/volley/coordinator/internal/livehistory"
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
@@ -47,6 +48,7 @@ type jobDescriber struct {
 	results *resultLister
 	secrets *secret.Keeper // may be nil
 
+	warnings warningReader
 	ageLimit engine.AgeLimit
 }
 
@@ -71,6 +73,7 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 	var addedRecords [][]string
 	running := map[*volleyv1.Child]leasedTask{}
 	var places []attemptLocation // of the attempts of a single task
+	var warnings *viewedWarnings // of a single job
 	var stored jobresults.StoredOutputs
 	mayLackRows := map[*volleyv1.RecordCounts][]state.RowChunk{}
 	who := request.RightsOf(ctx)
@@ -92,6 +95,7 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 			d := &volleyv1.JobDetail{Job: presentJob(who.AccessTo(st, j), liveJob(st, j, jd.images, jd.waits, ages)), DependsOn: dependenciesOf(j), SpotAdvice: spotAdvice(st, j, pools)}
 			if len(req.GetJobIds()) == 1 && !task {
 				d.Job.Summary = state.SummarizeWithRemarks(st, j)
+				warnings = jd.warnings.view(st, j, nil)
 			}
 			d.Job.Failure = causes.Finder{State: st, Caller: who, Secrets: jd.secrets, WalksAllTasks: len(req.GetJobIds()) == 1 && !task}.OfJob(j)
 			if task || !j.Array && j.MultiNode() == nil {
@@ -157,6 +161,9 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 		if isOneWholeJob && score.IsPerValue(specs[n].GetMetric()) {
 			d.Job.BestPerValue, _ = readBestPerValue(ctx, jd.results, jobs[n]) // it fails if the job was deleted meanwhile
 		}
+		if warnings != nil {
+			d.Job.Warnings, d.Job.FoundKinds = jd.warnings.complete(ctx, warnings)
+		}
 		mask := maskOfSpec(jd.secrets, specs[n])
 		mask.maskJob(d.Job)
 		mask.maskTasks(d.Child)
@@ -185,10 +192,7 @@ func liveJob(st *state.State, j *state.Job, images *dispatch.Images, waits *task
 	p.ImageWait, p.Waits = images.Wait(st, j), waits.OfJob(st, j, nil)
 	p.Silence = waits.Silences.DescribeUnusual(st, j)
 	p.Summary = state.Summarize(st, j)
-	p.TaskWarnings = mergeLoginWarnings(j.ID, waits.WarningsOf(st, j), state.DroppedVariablesOf(st, j))
-	if text := state.GPUListWarning(st, j); text != "" {
-		p.TaskWarnings = append(p.TaskWarnings, &volleyv1.TaskWarning{Job: j.ID, Text: text})
-	}
+	fillCheapWarnings(p, jobwarnings.Collector{State: st, Waits: waits}, j)
 	state.AddStepsToBill(st, j, p)
 	p.AgesAt = ages.AgesAt(j)
 	p.Successor = findSuccessor(st, j)

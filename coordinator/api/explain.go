@@ -28,14 +28,15 @@ import (
 // not in the state: waits for permits, images, idle GPUs, the waits that workers
 // report, and the estimate of the start.
 type explainer struct {
-	engine  Engine
-	workers Workers
-	images  *dispatch.Images
-	waits   *taskwaits.Registry
-	permits Permits // may be nil
-	starts  starttime.Cache
-	stacks  stackReader
-	secrets *secret.Keeper // may be nil
+	engine   Engine
+	workers  Workers
+	images   *dispatch.Images
+	waits    *taskwaits.Registry
+	permits  Permits // may be nil
+	starts   starttime.Cache
+	stacks   stackReader
+	warnings warningReader
+	secrets  *secret.Keeper // may be nil
 }
 
 // ExplainJob implements JobService.
@@ -59,8 +60,8 @@ func (e *explainer) explainOne(ctx context.Context, req *volleyv1.ExplainJobRequ
 	var held gpuHolders
 	var subject string // see explainWaits
 	var limits []*volleyv1.LimitUse
-	var asked []string    // limits from which running tasks may request permits
-	var refusing []string // limits whose refusals may have caused the job's failures
+	var asked []string           // limits from which running tasks may request permits
+	var warnings *viewedWarnings // nil if the response has none
 	var id string
 	var places []waitingNode
 	var imageWait *volleyv1.ImageWait
@@ -101,11 +102,8 @@ func (e *explainer) explainOne(ctx context.Context, req *volleyv1.ExplainJobRequ
 			} else if point != nil {
 				out.Failures = nil // its ranks would be taken for tasks of the sweep
 			} else if task == nil {
-				out.Remarks = append(state.FailingHostRemarks(st, j), state.CurrentRemarks(j, false)...)
+				out.Remarks = append(state.RemarksOnJob(state.WarnOfFailingHosts(st, j)), state.CurrentRemarks(j, false)...)
 				out.Reads = reads.MergeAll(state.ReadsOf(j))
-				if j.Counts().GetFailed() > 0 || j.RecordCounts().GetFailed() > 0 {
-					refusing = limitNames(st)
-				}
 			}
 			if request.RightsOf(ctx).AccessTo(st, j) == request.SeeJob {
 				redactExplanation(out, j, task)
@@ -115,6 +113,9 @@ func (e *explainer) explainOne(ctx context.Context, req *volleyv1.ExplainJobRequ
 			} else {
 				explainEarlyStop(out, j, task)
 				readable = j.Spec
+				if !req.GetBrief() {
+					warnings = e.warnings.view(st, j, task)
+				}
 			}
 			id, limits, places, whole = j.IDString(), nil, nodesOfLeases(st, j, task), task == nil
 			if j.Counts().GetStarting() > 0 {
@@ -144,7 +145,10 @@ func (e *explainer) explainOne(ctx context.Context, req *volleyv1.ExplainJobRequ
 			return nil, err
 		}
 	}
-	out.Remarks = append(e.refusalRemarks(ctx, question.Job, refusing), out.Remarks...)
+	if warnings != nil {
+		out.Remarks = append(state.RemarksOnJob(e.warnings.listRefusals(ctx, warnings)), out.Remarks...)
+		out.Warnings, out.FoundKinds = e.warnings.complete(ctx, warnings)
+	}
 	e.estimateStart(ctx, out.Turn, question)
 	explainWaits(out, subject, requests != nil && requests.Long, time.Now())
 	e.explainIdleGPUs(out, held)
@@ -552,20 +556,6 @@ func quoteRecentRefusal(l *volleyv1.LimitInfo, now time.Time) string {
 		return ""
 	}
 	return fmt.Sprintf("; the server said %q", reason)
-}
-
-// refusalRemarks quotes the last refusal of each limit, if it was the job's: programs often print only the status.
-// The remarks are about the whole job, so they have no count.
-func (e *explainer) refusalRemarks(ctx context.Context, job uint64, limits []string) (remarks []*volleyv1.FailureGroup) {
-	if e.permits == nil {
-		return nil
-	}
-	for _, name := range limits {
-		if last := readLimitInfo(ctx, e.engine, e.permits, name).GetLastRefusal(); last.GetJob() == job && last.GetReason() != "" {
-			remarks = append(remarks, &volleyv1.FailureGroup{Reason: fmt.Sprintf("a request under limit %s was refused with %q", name, last.GetReason())})
-		}
-	}
-	return remarks
 }
 
 func limitNames(st *state.State) (names []string) {

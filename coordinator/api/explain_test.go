@@ -15,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/dispatch/workertest"
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -120,7 +121,7 @@ func TestFailedJobQuotesItsOwnRefusal(t *testing.T) {
 	if _, err := volleyv1.NewLimitServiceClient(c.Conn).PutLimit(c.Ctx, &volleyv1.PutLimitRequest{Limit: &volleyv1.Limit{Name: "hub", Concurrency: 1}}); err != nil {
 		t.Fatal(err)
 	}
-	c.api.jobs.explainer.permits = knownPermits{"hub": {LastRefusal: &volleyv1.UpstreamRefusal{Job: 1, Reason: "no credit"}}}
+	c.api.jobs.explainer.warnings.permits = knownPermits{"hub": {LastRefusal: &volleyv1.UpstreamRefusal{Job: 1, Reason: "no credit"}}}
 	c.Worker(workertest.Options{NodeID: "n", Run: func(workertest.Task) workertest.Result {
 		return workertest.Result{Outcome: volleyv1.Outcome_OUTCOME_FAILED, Exit: 1}
 	}})
@@ -129,7 +130,7 @@ func TestFailedJobQuotesItsOwnRefusal(t *testing.T) {
 		c.ended(name)
 		r, err := c.ExplainJob(c.Ctx, &volleyv1.ExplainJobRequest{JobId: name})
 		isQuoted := len(r.GetRemarks()) == 1 && strings.Contains(r.GetRemarks()[0].GetReason(), `hub was refused with "no credit"`)
-		if err != nil || isQuoted != (name == "refused") {
+		if err != nil || isQuoted != (name == "refused") || finding.RequestRefused.IsIn(r.GetWarnings()) != isQuoted {
 			t.Errorf("%s: %v, %v", name, r.GetRemarks(), err)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/volley-batch/volley/coordinator/dispatch/workertest"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -81,7 +82,7 @@ func TestVariantsOfADayRunSideBySide(t *testing.T) {
 		`audit`: true,
 	} {
 		plan, err := l.PlanJob(l.Ctx, &volleyv1.PlanJobRequest{Spec: parseForDay(step)})
-		if err != nil || plan.GetRepairs() == isVariant || strings.Contains(fmt.Sprint(plan.GetHints()), "runs beside it") != isVariant {
+		if err != nil || plan.GetRepairs() == isVariant || finding.RunsBesideSameDay.IsIn(plan.GetWarnings()) != isVariant {
 			t.Errorf("%s: %v, %v", step, plan, err)
 		}
 	}

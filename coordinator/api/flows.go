@@ -25,12 +25,14 @@ import (
 type flowService struct {
 	volleyv1.UnimplementedFlowServiceServer
 
-	engine  Engine
-	secrets *secret.Keeper // may be nil
+	engine   Engine
+	warnings warningReader
+	secrets  *secret.Keeper // may be nil
 }
 
 // viewFlow copies a flow for a caller who needs this access.
 func (s *flowService) viewFlow(ctx context.Context, need request.Access, id string) (view *flows.View, jobID string, err error) {
+	warnings := map[*volleyv1.Job]*viewedWarnings{}
 	err = request.ViewWholeJobFor(ctx, s.engine, need, id, func(st *state.State, j *state.Job) {
 		if jobID = j.IDString(); j.IsFlow() {
 			finder := causesOfOneJob(ctx, st, s.secrets)
@@ -39,14 +41,24 @@ func (s *flowService) viewFlow(ctx context.Context, need request.Access, id stri
 				job.Summary = state.SummarizeWithRemarks(st, j)
 				state.AddStepsToBill(st, j, job)
 				job.Failure = finder.OfJob(j)
-				return presentJob(request.RightsOf(ctx).AccessTo(st, j), job)
+				job = presentJob(request.RightsOf(ctx).AccessTo(st, j), job)
+				if !job.GetHidden() {
+					warnings[job] = s.warnings.view(st, j, nil)
+				}
+				return job
 			})
 			for i := range j.FlowRun().GetSteps() {
 				view.StepFailures = append(view.StepFailures, finder.OfStep(j, i))
 			}
 		}
 	})
-	if err == nil && view == nil {
+	if err != nil {
+		return nil, "", err
+	}
+	for job, viewed := range warnings {
+		job.Warnings, job.FoundKinds = s.warnings.complete(ctx, viewed)
+	}
+	if view == nil {
 		err = request.Invalid("job %s is not a flow: it has no steps", jobID)
 	}
 	return view, jobID, err
@@ -96,7 +108,7 @@ func (s *flowService) MarkStep(ctx context.Context, req *volleyv1.MarkStepReques
 	}
 	out := &volleyv1.RerunJobResponse{}
 	response := func() *volleyv1.MarkStepResponse {
-		return &volleyv1.MarkStepResponse{JobId: out.GetJobId(), Notes: out.GetNotes(), Steps: out.GetChildren()}
+		return &volleyv1.MarkStepResponse{JobId: out.GetJobId(), Notes: out.GetNotes(), Warnings: out.GetWarnings(), Steps: out.GetChildren()}
 	}
 	ctx = engine.WithResponder(ctx, func(*state.State, state.Result) proto.Message { return response() })
 	err = journalRerun(ctx, s.engine, job, out, func(st *state.State, j *state.Job) (*journalv1.Rerun, error) {

@@ -17,6 +17,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/dispatch/workertest"
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -201,7 +202,7 @@ func TestFlowTakesNoResultOfAnotherNight(t *testing.T) {
 	runDay("2020-01-03", workertest.Failed(1), "FAILED load")
 	l.setResult("load", workertest.Result{})
 	spec.Flow.Day = ""
-	if plan, err := l.PlanJob(l.Ctx, &volleyv1.PlanJobRequest{Spec: spec}); !strings.Contains(fmt.Sprint(plan.GetHints()), "continues the run for 2020-01-03") {
+	if plan, err := l.PlanJob(l.Ctx, &volleyv1.PlanJobRequest{Spec: spec}); !strings.Contains(fmt.Sprint(plan.GetHints()), "continues the run for 2020-01-03") || !finding.ContinuesEarlierDay.IsIn(plan.GetWarnings()) {
 		t.Errorf("after a failure: %v, %v", plan, err)
 	}
 	l.continueFlow(spec)

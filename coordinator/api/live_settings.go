@@ -16,6 +16,7 @@ import (
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/job/fields"
 	"github.com/volley-batch/volley/internal/job/sbatch"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -61,15 +62,19 @@ func addDifferingSettings(ctx context.Context, eng Engine, keeper *secret.Keeper
 	plan.DifferingSettings = fields.DifferingSettings(was, is)
 	for _, name := range slices.Sorted(maps.Keys(gatheredSecrets)) {
 		if old, wasThere := oldValues[name]; wasThere && old != newValues[name] {
-			warning := fmt.Sprintf("warning: job %d keeps the %s from when it was submitted; to replace that, `volley cancel %[1]d` and run again", id, gatheredSecrets[name])
-			plan.Hints = slices.Insert(plan.Hints, 0, warning)
+			warnOfKeptSetting(plan, gatheredSecrets[name])
 		}
 	}
 	if visibleGPUsOf(was) != visibleGPUsOf(is) {
-		warning := fmt.Sprintf("warning: job %d keeps the CUDA_VISIBLE_DEVICES from when it was submitted; to replace that, `volley cancel %[1]d` and run again", id)
-		plan.Hints = slices.Insert(plan.Hints, 0, warning)
+		warnOfKeptSetting(plan, "CUDA_VISIBLE_DEVICES")
 	}
 	return nil
+}
+
+func warnOfKeptSetting(plan *volleyv1.PlanJobResponse, setting string) {
+	job := plan.GetLiveJobId()
+	f := finding.LiveJobKeepsSetting.New(setting, fmt.Sprintf("job %s keeps the %s from when it was submitted", job, setting), "job", job)
+	plan.Warnings = append([]*volleyv1.Finding{f}, plan.GetWarnings()...)
 }
 
 // visibleGPUsOf returns the list of a job, or that of a flow's steps with GPUs.

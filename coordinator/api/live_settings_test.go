@@ -14,6 +14,7 @@ import (
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/cluster/secret"
 	"github.com/volley-batch/volley/internal/job/sbatch"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -54,7 +55,7 @@ func TestPlanNamesSettingsThatLiveJobKeeps(t *testing.T) {
 			if strings.Contains(strings.Join(plan.GetHints(), "\n"), "keeps the CUDA_VISIBLE_DEVICES") != tt.warns {
 				t.Errorf("%s%+v: hints %q", prefix, tt.settings, plan.GetHints())
 			}
-			if !slices.Equal(plan.GetDifferingSettings(), tt.want) || warns != tt.warns {
+			if !slices.Equal(plan.GetDifferingSettings(), tt.want) || warns != tt.warns || finding.LiveJobKeepsSetting.IsIn(plan.GetWarnings()) != warns {
 				t.Errorf("%s%+v: %v", prefix, tt.settings, plan)
 			}
 		}
@@ -62,7 +63,7 @@ func TestPlanNamesSettingsThatLiveJobKeeps(t *testing.T) {
 		admin := auth.WithIdentity(c.Ctx, pki.Identity{Role: pki.Admin, Name: "bob"})
 		plan := &volleyv1.PlanJobResponse{SameWork: true, LiveJobId: "1"}
 		err = addDifferingSettings(admin, c.Engine, c.api.jobs.submitter.secrets, specOf(settings{token: "guess"}), plan)
-		if err != nil || len(plan.GetDifferingSettings())+len(plan.GetHints()) > 0 {
+		if err != nil || len(plan.GetDifferingSettings())+len(plan.GetWarnings()) > 0 {
 			t.Errorf("another user learns %v (%v)", plan, err)
 		}
 	}

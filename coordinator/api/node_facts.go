@@ -4,7 +4,6 @@ package api
 
 import (
 	"context"
-	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -15,17 +14,12 @@ import (
 
 // visibleNodeFacts returns ExplainJobResponse.node_facts. As in visiblePool, only admins see the text of a setup.
 func visibleNodeFacts(ctx context.Context, st *state.State, j *state.Job, task *uint64) []*volleyv1.NodeFact {
-	check := j.Spec.GetProvenance().GetNodeCheck()
-	if check == nil {
+	if j.Spec.GetProvenance().GetNodeCheck() == nil {
 		return nil
 	}
-	facts := slices.Clone(state.NodeFactsOf(j))
+	facts := state.NodeFactsOfResults(j)
 	if task != nil {
 		facts = state.NodeFactsOfTask(st, j, *task)
-	} else if j.Counts().GetSkipped()+j.RecordCounts().GetReused() > 0 {
-		facts = append(facts, check.GetInherited()...)
-		slices.SortStableFunc(facts, nodefacts.Compare)
-		facts = slices.CompactFunc(facts, func(a, b *volleyv1.NodeFact) bool { return nodefacts.Compare(a, b) == 0 })
 	}
 	for i, f := range facts {
 		if f.GetKind() == nodefacts.Setup && !isAdmin(ctx) {

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/coordinator/internal/jobwarnings"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/secret"
@@ -50,6 +51,11 @@ func (m reasonMask) maskJob(j *volleyv1.Job) {
 	for _, w := range j.GetSummary().GetWarnings() {
 		w.Text = m.maskText(w.GetText())
 	}
+	j.Warnings = jobwarnings.Mask(j.GetWarnings(), m.maskText)
+	for _, w := range j.GetTaskWarnings() {
+		w.Text = m.maskText(w.GetText())
+		w.Finding = jobwarnings.Mask([]*volleyv1.Finding{w.GetFinding()}, m.maskText)[0]
+	}
 }
 
 func (m reasonMask) maskTasks(tasks ...*volleyv1.Child) {
@@ -59,10 +65,12 @@ func (m reasonMask) maskTasks(tasks ...*volleyv1.Child) {
 		}
 		for i, a := range c.GetAttempts() {
 			reason := m.maskText(a.GetReason())
-			if reason != a.GetReason() { // attempts may be shared
+			mayQuoteSecret := len(a.GetWarnings()) > 0 && len(m()) > 0
+			if reason != a.GetReason() || mayQuoteSecret { // attempts may be shared
 				c.Attempts = slices.Clone(c.Attempts)
 				c.Attempts[i] = proto.CloneOf(a)
 				c.Attempts[i].Reason = reason
+				c.Attempts[i].Warnings = jobwarnings.Mask(a.GetWarnings(), m.maskText)
 			}
 		}
 	}
@@ -70,6 +78,7 @@ func (m reasonMask) maskTasks(tasks ...*volleyv1.Child) {
 
 func (m reasonMask) maskExplanation(e *volleyv1.ExplainJobResponse) {
 	e.Reason = m.maskText(e.GetReason())
+	e.Warnings = jobwarnings.Mask(e.GetWarnings(), m.maskText)
 	for _, g := range slices.Concat(e.GetFailures(), e.GetRemarks()) {
 		g.Reason, g.StatusReason = m.maskText(g.GetReason()), m.maskText(g.GetStatusReason())
 	}

@@ -218,7 +218,8 @@ func New(c Config) *Server {
 		watches   = &WatchService{secrets: c.Secrets, engine: c.Engine, hub: hub, followers: followers}
 		fetcher   = &logFetcher{workers: c.Workers, stored: c.StoredLogs, leadingSince: c.LeadingSince}
 		awsJobs   = &awsJobCompleter{engine: c.Engine, cache: awsCache, secrets: c.Secrets}
-		explains  = &explainer{stacks: stackReader{c.Engine, fetcher}, secrets: c.Secrets, engine: c.Engine, workers: c.Workers, waits: waits, images: c.Images, permits: c.Permits}
+		warnings  = warningReader{engine: c.Engine, waits: waits, permits: c.Permits, mayReadProjects: c.LocalNode != nil}
+		explains  = &explainer{warnings: warnings, stacks: stackReader{c.Engine, fetcher}, secrets: c.Secrets, engine: c.Engine, workers: c.Workers, waits: waits, images: c.Images, permits: c.Permits}
 		brief     = &briefDescriber{engine: c.Engine, workers: c.Workers, images: c.Images, explanations: &explanationCache{explain: explains.ExplainJob}}
 	)
 	if c.LeadingSince == nil {
@@ -243,7 +244,7 @@ func New(c Config) *Server {
 		jobs: jobService{
 			submitter:     &submitter{engine: c.Engine, workers: c.Workers, planner: plans, blobs: blobs, outputs: outputs, secrets: c.Secrets, aws: awsJobs},
 			jobController: &jobController{engine: c.Engine, blobs: blobs, workerFiles: c.WorkerFiles},
-			jobDescriber:  &jobDescriber{secrets: c.Secrets, engine: c.Engine, workers: c.Workers, live: c.Histories, waits: waits, images: c.Images, points: cache, outputs: outputs, logs: fetcher, brief: brief, results: results, ageLimit: c.AgeLimit},
+			jobDescriber:  &jobDescriber{warnings: warnings, secrets: c.Secrets, engine: c.Engine, workers: c.Workers, live: c.Histories, waits: waits, images: c.Images, points: cache, outputs: outputs, logs: fetcher, brief: brief, results: results, ageLimit: c.AgeLimit},
 			jobLister:     &jobLister{secrets: c.Secrets, engine: c.Engine, waits: waits, images: c.Images, ageLimit: c.AgeLimit},
 			resultLister:  results,
 			explainer:     explains,
@@ -292,7 +293,7 @@ func (s *Server) TaskUsage() *taskusage.Recorder { return s.histories.usage }
 func (s *Server) Register(r grpc.ServiceRegistrar) {
 	volleyv1.RegisterJobServiceServer(r, &s.jobs)
 	volleyv1.RegisterSubmitServiceServer(r, &s.jobs)
-	volleyv1.RegisterFlowServiceServer(r, &flowService{secrets: s.jobs.submitter.secrets, engine: s.jobs.flows.Engine})
+	volleyv1.RegisterFlowServiceServer(r, &flowService{warnings: s.jobs.explainer.warnings, secrets: s.jobs.submitter.secrets, engine: s.jobs.flows.Engine})
 	volleyv1.RegisterClusterServiceServer(r, s.cluster)
 	volleyv1.RegisterProblemServiceServer(r, s.Problems)
 	volleyv1.RegisterBlobServiceServer(r, s.Blobs)

@@ -8,6 +8,8 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/spacing"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -63,4 +65,12 @@ func spotAdvice(st *state.State, j *state.Job, pools state.SpotPools) *volleyv1.
 	}
 	a.LengthMs = spacing.LengthForRework(negligibleRepeat, losses).Milliseconds()
 	return a
+}
+
+// describeSpotAdvice returns nil if there is no advice.
+func describeSpotAdvice(a *volleyv1.SpotAdvice) *volleyv1.Finding {
+	if a.GetTakenPerHour() <= 0 {
+		return nil
+	}
+	return finding.SpotWorkRepeated.New("", render.SpotAdvice(a))
 }

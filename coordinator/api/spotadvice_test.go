@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -103,6 +105,9 @@ func TestSpotAdvice(t *testing.T) {
 			m.taken(tt.machines, 150*time.Minute) // 0.4 an hour
 			j := m.job(tt.n, tt.length, tt.save, tt.spec)
 			a := spotAdvice(m.st, j, m.st.SpotPools(m.st.Now()))
+			if a != nil {
+				findingtest.WantKind(t, finding.SpotWorkRepeated, describeSpotAdvice(a))
+			}
 			if (a != nil) != (tt.every+tt.tasks > 0) {
 				t.Fatalf("advice %v", a)
 			}

@@ -30,6 +30,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/binding"
 	"github.com/volley-batch/volley/internal/job/builtin"
 	"github.com/volley-batch/volley/internal/job/inputtree"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/why"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -197,7 +198,7 @@ func (s *submitter) journalAll(ctx context.Context, who request.Caller, jobs []s
 				op.IdempotencyKey = who.StoredKey(st, key)
 				return cmp.Or(who.CheckMayUseQueue(st, op.GetSpec()), applyQueueLimits(st, op.GetSpec()), keepOneLiveAttempt(st, entry, jobs[i].req.GetReuse()))
 			},
-			After: func(st *state.State, r state.Result) { created[n] = st.Job(r.Job).Proto() },
+			After: func(st *state.State, r state.Result) { created[n] = describeSubmitted(st, s.secrets, r.Job) },
 		}})
 	}
 	var lookups errgroup.Group
@@ -280,11 +281,13 @@ func (s *submitter) prepareEntry(ctx context.Context, who request.Caller, req *v
 		if check := spec.GetProvenance().GetNodeCheck(); check != nil {
 			check.SubmittedWork = identifyWorkOnNodes(spec)
 		}
-		return op, cmp.Or(s.blobs.checkInputsSound(ctx, op), s.planEmptyMap(ctx, op, p), s.encryptSecrets(spec))
+		return op, cmp.Or(s.blobs.checkInputsSound(ctx, op), s.planEmptyMap(ctx, op, p), refuseFatalWarnings(spec), s.encryptSecrets(spec))
 	}
 	switch {
 	case spec.GetFlow() != nil:
-		op.FlowRun, _, err = flows.Plan(ctx, s.flows, req)
+		var plan *volleyv1.PlanJobResponse
+		op.FlowRun, plan, err = flows.Plan(ctx, s.flows, req)
+		finding.AddToSpec(spec, plan.GetWarnings()...)
 	case req.GetReuse():
 		err = s.planner.AddReuse(ctx, op, p)
 	default:
@@ -292,6 +295,9 @@ func (s *submitter) prepareEntry(ctx context.Context, who request.Caller, req *v
 	}
 	if err != nil {
 		return nil, request.ToStatus(err)
+	}
+	if err := refuseFatalWarnings(spec); err != nil {
+		return nil, err
 	}
 	if err := s.blobs.checkInputsSound(ctx, op); err != nil {
 		return nil, err
@@ -400,7 +406,7 @@ func (s *submitter) CheckStored(ctx context.Context, spec *volleyv1.JobSpec) (*v
 	if err := notify.CheckAsks(ctx, s.engine, spec); err != nil {
 		return nil, err
 	}
-	if err := s.checkSample(ctx, who, spec, nil); err != nil {
+	if err := cmp.Or(s.checkSample(ctx, who, spec, nil), refuseFatalWarnings(spec)); err != nil {
 		return nil, err
 	}
 	if err := s.engine.View(ctx, func(st *state.State) { request.BindScheduleNames(st, who, spec) }); err != nil {
@@ -455,6 +461,7 @@ func (s *submitter) prepareCompletion(ctx context.Context, who request.Caller, r
 	spec.Name, spec.Queue, spec.Group, spec.Priority, spec.Placement = old.GetName(), old.GetQueue(), old.GetGroup(), old.GetPriority(), old.GetPlacement()
 	spec.StepOf, spec.Firing, spec.Notify, spec.Flow = old.GetStepOf(), old.GetFiring(), old.GetNotify(), nil
 	spec.Notify, spec.Overrides, spec.RunLink = old.GetNotify(), old.GetOverrides(), old.GetRunLink()
+	spec.WarningRules = old.GetWarningRules()
 	spec.DependsOn, spec.Secrets = job.dependencies, nil // by now a name may mean a newer job
 	op, err := s.prepareEntry(ctx, who, &volleyv1.SubmitJobRequest{Spec: spec, Reuse: old.GetDeferred().GetReuse(), KeepDone: old.GetDeferred().GetKeepDone()})
 	if err != nil {
@@ -471,7 +478,7 @@ func (s *submitter) findSubmitted(ctx context.Context, who request.Caller, key s
 	}
 	err = s.engine.View(ctx, func(st *state.State) {
 		if id, ok := st.JobByKey(who.StoredKey(st, key)); ok {
-			out = &volleyv1.SubmitJobResponse{JobId: request.FormatID(id), Existed: true, Job: st.Job(id).Proto()}
+			out = &volleyv1.SubmitJobResponse{JobId: request.FormatID(id), Existed: true, Job: describeSubmitted(st, s.secrets, id)}
 		}
 	})
 	if err != nil {
@@ -488,7 +495,9 @@ func (s *submitter) resolveDependencies(ctx context.Context, spec *volleyv1.JobS
 	var out []*journalv1.Depend
 	var refused error
 	err := s.engine.View(ctx, func(st *state.State) {
-		spec.Warnings = append(spec.Warnings, request.WarnOfOtherRuns(st, request.RightsOf(ctx), spec, time.Now())...)
+		found := request.WarnOfOtherRuns(st, request.RightsOf(ctx), spec, time.Now())
+		spec.Warnings = append(spec.Warnings, finding.Sentences(found)...)
+		finding.AddToSpec(spec, found...)
 		for n, d := range spec.GetDependsOn() {
 			dep := &journalv1.Depend{Type: d.GetType(), AnyOutcome: d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_ENDED}
 			if dep.Type == volleyv1.DependencyType_DEPENDENCY_TYPE_UNSPECIFIED {
@@ -554,7 +563,10 @@ func (s *submitter) PlanJob(ctx context.Context, req *volleyv1.PlanJobRequest) (
 	if err != nil {
 		return nil, err
 	}
-	return plan, addDifferingSettings(ctx, s.engine, s.secrets, req.GetSpec(), plan)
+	plan = inputtree.ShallowCopy(plan) // the planner may keep its own for the submit
+	err = addDifferingSettings(ctx, s.engine, s.secrets, req.GetSpec(), plan)
+	presentPlanWarnings(plan, req.GetSpec())
+	return plan, err
 }
 
 // planWork compares the work of a job with earlier jobs.

@@ -50,6 +50,7 @@ func journalFormat(j journal.Journal) uint32 {
 // dropNewerFields removes the fields that an older coordinator could not read, where the entry
 // still works without them. So reports and ordinary jobs are accepted during an upgrade.
 func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
+	dropFindingsIfUnreadable(j, e)
 	if r := e.GetWorkerReport(); state.HasPreemptedAgo(r) && mayWrite(j, state.FormatInterruptionTimes) != nil {
 		state.DropPreemptedAgo(r)
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -49,6 +50,11 @@ func explainState(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1
 	}
 	if task == nil && j.Counts().GetFailed() > 0 {
 		r.Failures = j.Failures() // even while the job runs: it may be worth stopping
+	}
+	if task == nil && j.FatalWarning() != nil {
+		r.Reason = what + " has failed: " + finding.DescribeError(j.FatalWarning())
+		r.Remedy = "remove the cause or allow it, and run the job again; its tasks have kept their results"
+		return r
 	}
 	if j.MultiNode() != nil {
 		explainMultiNode(s, j, task, h, r)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/text/finding"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -83,7 +84,7 @@ func TestBadNodeIsAvoidedAndNamed(t *testing.T) {
 		if !j.Terminal() || j.Counts().Failed != wantFailed {
 			t.Errorf("%d attempts: %v", attempts, j.Counts())
 		}
-		if remarks := state.FailingHostRemarks(c.st, j); len(remarks) != 1 || !strings.HasPrefix(remarks[0].Reason, "3 of 3 attempts failed on n1, and 0 of") {
+		if remarks := state.WarnOfFailingHosts(c.st, j); len(remarks) != 1 || !finding.HostFailsOften.Is(remarks[0]) || !strings.HasPrefix(remarks[0].GetText(), "3 of 3 attempts failed on n1, and 0 of") {
 			t.Errorf("%d attempts: %v", attempts, remarks)
 		}
 	}
@@ -125,7 +126,7 @@ func TestNodeThatTurnsBadIsAvoided(t *testing.T) {
 func TestJobThatFailsEverywhereIsNotHeldUp(t *testing.T) {
 	t.Parallel()
 	c := twoNodes(t, 1, 10, 2)
-	if n := failAllOn(c, "n1") + failAllOn(c, "n2") + failAllOn(c, "n1") + failAllOn(c, "n2"); n != 20 || state.FailingHostRemarks(c.st, c.st.Job(1)) != nil {
+	if n := failAllOn(c, "n1") + failAllOn(c, "n2") + failAllOn(c, "n1") + failAllOn(c, "n2"); n != 20 || state.WarnOfFailingHosts(c.st, c.st.Job(1)) != nil {
 		t.Errorf("%d attempts, %v", n, c.st.Job(1).Counts())
 	}
 }

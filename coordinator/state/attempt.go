@@ -19,6 +19,7 @@ type attemptEnd struct {
 	peakKiB    uint64
 	cpuMS      uint64
 	detail     string
+	findings   []*volleyv1.Finding
 	metric     float64
 	output     []byte
 	uncharged  bool // does not use up one of the job's attempts
@@ -150,6 +151,7 @@ func applyRequeue(j *Job, c *chunk, k uint16, i uint64, e *attemptEnd) {
 func attemptProto(workers *workerTable, j *Job, c *chunk, k uint16, r *record) *volleyv1.Attempt {
 	a := &volleyv1.Attempt{}
 	j.fillAttempt(a, r)
+	fillAttemptWarnings(a, j, r)
 	if r.exit != noExit {
 		code := int32(r.exit)
 		a.ExitCode = &code

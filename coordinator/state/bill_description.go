@@ -4,6 +4,7 @@ package state
 
 import (
 	"github.com/volley-batch/volley/internal/job/bill"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -17,7 +18,7 @@ func describeBill(j *Job, described *volleyv1.Job) *volleyv1.JobBill {
 	limits := j.bill.GetLimits()
 	b := &volleyv1.JobBill{
 		Total: bill.Total(limits), Limits: limits, Budget: j.Spec.GetBudget(), StoppedAtBudget: wasStoppedAtBudget(j),
-		Warnings: warnings, Hints: bill.Hints(limits),
+		Warnings: finding.Sentences(warnings), Hints: finding.Sentences(BillHints(j)),
 	}
 	if rest := forecastRest(j, described); rest != nil {
 		b.Forecast = bill.Sum(b.Total, rest)
@@ -77,16 +78,30 @@ func stepJobsOfRun(st *State, flow *Job) (jobs []*Job) {
 }
 
 // billWarnings returns JobBill.warnings.
-func billWarnings(j *Job) []string {
+func billWarnings(j *Job) []*volleyv1.Finding {
 	limits := j.bill.GetLimits()
-	if j.Spec.GetStepOf() != nil { // see flowBypassWarnings
+	if j.Spec.GetStepOf() != nil { // see FlowBypassWarnings
 		return bill.Warnings(limits)
 	}
 	warnings := append(bill.Warnings(limits), bill.BypassWarnings(expectedHosts(j), limits)...)
 	if len(warnings) == 0 && hasIdleBudget(j) {
-		return []string{bill.IdleBudgetWarning}
+		return []*volleyv1.Finding{bill.WarnOfIdleBudget()}
 	}
 	return warnings
+}
+
+// BillHints returns JobBill.hints.
+func BillHints(j *Job) []*volleyv1.Finding { return bill.Hints(j.bill.GetLimits()) }
+
+// fillBillWarnings gives a described job the findings of its bill. Without them, a client would take the bill's sentences
+// for those of an older coordinator, and show them whatever the rules say.
+func fillBillWarnings(described *volleyv1.Job, j *Job) {
+	if described.GetBill() == nil {
+		return
+	}
+	found := append(billWarnings(j), BillHints(j)...)
+	described.Warnings = finding.ApplyRules(j.Spec.GetWarningRules(), found)
+	described.FoundKinds = finding.KindsOf(found)
 }
 
 // hasIdleBudget reports whether a job with a budget has done its work under no limit. A flow may have had nothing new to ask.
@@ -106,9 +121,9 @@ func expectedHosts(j *Job) []*volleyv1.ProxiedHost {
 	return j.Spec.GetProxy()
 }
 
-// flowBypassWarnings judges the steps of an ended flow together, since all inherit a `proxy` that few of them need. If a
+// FlowBypassWarnings judges the steps of an ended flow together, since all inherit a `proxy` that few of them need. If a
 // step did not succeed in this run, that may be the one.
-func flowBypassWarnings(st *State, flow *Job) []string {
+func FlowBypassWarnings(st *State, flow *Job) []*volleyv1.Finding {
 	var hosts []*volleyv1.ProxiedHost
 	for i, step := range flow.FlowRun().GetSteps() {
 		if len(flow.Spec.GetFlow().GetSteps()[i].GetSpec().GetProxy()) == 0 {

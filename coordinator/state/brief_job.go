@@ -70,6 +70,7 @@ func (b *BriefJob) DescribeTask(i uint64) *volleyv1.Child {
 	add := func(r *record) {
 		a := &volleyv1.Attempt{}
 		b.fillAttempt(a, r)
+		fillAttemptWarnings(a, b.Job, r)
 		a.Node = b.nodeName(r.worker)
 		if r.exit != noExit {
 			a.ExitCode = new(int32(r.exit))

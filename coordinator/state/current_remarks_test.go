@@ -5,7 +5,9 @@ package state
 import (
 	"testing"
 
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	"github.com/volley-batch/volley/internal/text/why"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 func TestCurrentPartOfRemark(t *testing.T) {
@@ -25,10 +27,11 @@ func TestCurrentPartOfRemark(t *testing.T) {
 		"crash beside a failure":       {rules: failing, remark: crash, want: crash},
 		"restart before a rerun":       {rules: repaired, remark: crash},
 		"record that is still skipped": {rules: failing, remark: skipped, want: skipped},
-		"remark on GPUs":               {remark: crash + "; " + why.UnusedGPU + "idle", want: crash},
+		"GPUs of an earlier run":       {isOfEarlierRun: true, remark: "unused GPU: idle"},
 		"record that is done since":    {remark: skipped},
 	} {
-		if got := tt.rules.currentPart(tt.remark, tt.isOfEarlierRun); got != tt.want {
+		isCurrent := func(f *volleyv1.Finding) bool { return tt.rules.isCurrent(f, tt.isOfEarlierRun) }
+		if got := legacy.KeepRemarks(tt.remark, isCurrent); got != tt.want {
 			t.Errorf("%s: %q, want %q", name, got, tt.want)
 		}
 	}

@@ -23,12 +23,7 @@ func splitDroppedVariables(facts []*volleyv1.NodeFact) (compared, dropped []*vol
 
 // DroppedVariablesOf names the variables of logins that the ended tasks of a job or its steps have lacked. Names may repeat.
 func DroppedVariablesOf(st *State, j *Job) (names []string) {
-	_, dropped := splitDroppedVariables(j.nodeFacts)
-	for _, f := range dropped {
-		if f.GetValue() != nodefacts.VariableAsChosen {
-			names = append(names, f.GetName())
-		}
-	}
+	names = ownDroppedVariables(j)
 	for _, step := range j.FlowRun().GetSteps() {
 		hasRun := !step.GetKept() && step.GetState() != stepSkipped
 		if job := st.Job(step.GetJob()); job != nil && hasRun {
@@ -44,6 +39,16 @@ func NamedLoginVariablesOf(j *Job) (names []string) {
 	_, variables := splitDroppedVariables(j.nodeFacts)
 	for _, f := range variables {
 		if f.GetValue() != nodefacts.VariableOfLibrary {
+			names = append(names, f.GetName())
+		}
+	}
+	return names
+}
+
+func ownDroppedVariables(j *Job) (names []string) {
+	_, dropped := splitDroppedVariables(j.nodeFacts)
+	for _, f := range dropped {
+		if f.GetValue() != nodefacts.VariableAsChosen {
 			names = append(names, f.GetName())
 		}
 	}

@@ -116,6 +116,9 @@ func (fj *flowJobs) endTry(s *journalv1.StepRun, written *volleyv1.FlowStep, job
 // MainFailure is how most of a job's tasks that have run have failed or, in a multi-node job, the rank that failed first.
 // It is nil if no task has.
 func MainFailure(j *Job) *volleyv1.FailureGroup {
+	if j.fatalWarning != nil {
+		return nil
+	}
 	if j.multiNode != nil && j.multiNode.Attempt > 0 {
 		status, detail, _, exit := j.multiNode.LastEnd()
 		return &volleyv1.FailureGroup{StatusReason: status, Reason: detail, ExitCode: exit}

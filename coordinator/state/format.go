@@ -105,6 +105,9 @@ var ErrFormat = fmt.Errorf("%w: a newer program wrote it", ErrUnknownEntry)
 func FormatOf(e *journalv1.Entry) uint32 {
 	if r := e.GetWorkerReport(); r != nil {
 		// Reports come many times a second, and are too large to walk by reflection.
+		if HasFindings(r) {
+			return FormatFindings
+		}
 		if HasBills(r) {
 			return FormatBills
 		}

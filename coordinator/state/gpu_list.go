@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/job/gpuname"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -117,8 +118,8 @@ func DescribeGPUList(w *Worker, t Shape) string {
 	return ""
 }
 
-// GPUListWarning says that tasks of the job may get other GPUs than its user has listed, or returns "".
-func GPUListWarning(st *State, j *Job) string {
+// WarnOfGPUList says that tasks of the job may get other GPUs than its user has listed, or returns nil.
+func WarnOfGPUList(st *State, j *Job) *volleyv1.Finding {
 	shapes := []Shape{j.Shape}
 	for _, group := range j.Spec.GetMultiNode().GetGroups() {
 		shapes = append(shapes, j.NodeShape(group.GetFirst()))
@@ -128,36 +129,36 @@ func GPUListWarning(st *State, j *Job) string {
 			continue
 		}
 		for _, w := range st.Workers() {
-			if warning := gpuListWarningOn(w, j, &shape); warning != "" {
+			if warning := gpuListWarningOn(w, j, &shape); warning != nil {
 				return warning
 			}
 		}
 	}
-	return ""
+	return nil
 }
 
-func gpuListWarningOn(w *Worker, j *Job, t *Shape) string {
+func gpuListWarningOn(w *Worker, j *Job, t *Shape) *volleyv1.Finding {
 	if j.terminal && w.Connected > j.Stopped {
-		return "" // it may have had other GPUs, or another list
+		return nil // it may have had other GPUs, or another list
 	}
 	list := resolveGPUList(w.Hello, w.devices, t)
 	if !slices.Contains(list.isListed, false) || !j.Place.Matches(w) {
-		return ""
+		return nil
 	}
 	room := w.EmptyRoom()
 	hasNumbers := !strings.Contains(list.text, "GPU-") && !strings.Contains(list.text, "MIG-")
 	mayCountBySpeed := t.HasVisibleGPUs && hasNumbers && !j.Spec.GetCountsGpusByBus()
 	switch {
 	case room.Fits(*t) == 0, w.Status != NodeReady && !t.HasVisibleGPUs:
-		return ""
+		return nil
 	case !slices.Contains(list.isListed, true):
-		return list.describe(w, t) + " names no GPU of the machine, so tasks may take any: list numbers or UUIDs from `nvidia-smi -L`, or unset it"
+		return finding.GPUListNotKept.NewWithRemedy(list.text, list.describe(w, t)+" names no GPU of the machine, so tasks may take any", "list numbers or UUIDs from `nvidia-smi -L`, or unset it")
 	case !list.isBinding:
-		return "the job does not fit on the GPUs in " + list.describe(w, t) + ", so its tasks may take others too: list more, or ask for less"
+		return finding.GPUListNotKept.NewWithRemedy(list.text, "the job does not fit on the GPUs in "+list.describe(w, t)+", so its tasks may take others too", "list more, or ask for less")
 	case mayCountBySpeed && hasMixedModels(w.Hello.GetDevices()):
-		return list.describe(w, t) + " is read in the order of nvidia-smi, but CUDA counts the fastest GPU first: list UUIDs, or set CUDA_DEVICE_ORDER=PCI_BUS_ID"
+		return finding.GPUListNotKept.NewWithRemedy(list.text, list.describe(w, t)+" is read in the order of nvidia-smi, but CUDA counts the fastest GPU first", "list UUIDs, or set CUDA_DEVICE_ORDER=PCI_BUS_ID")
 	}
-	return ""
+	return nil
 }
 
 func hasMixedModels(devices []*volleyv1.Device) bool {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -81,7 +82,7 @@ func TestGPUList(t *testing.T) {
 			t.Errorf("%s: tasks get %s, want %s", name, got, c.want)
 		}
 		got := gpuListWarningOn(w, &Job{Spec: s, Place: NewPlace(s)}, &shape)
-		if !strings.Contains(got, c.warning) || (got == "") != (c.warning == "") {
+		if !strings.Contains(finding.Sentence(got), c.warning) || finding.GPUListNotKept.Is(got) != (c.warning != "") {
 			t.Errorf("%s: the warning is %q, want %q", name, got, c.warning)
 		}
 	}
@@ -95,7 +96,7 @@ func TestNoGPUListWarningFromLaterWorker(t *testing.T) {
 	w.Hello.VisibleGpus = new("1")
 	for connected, isWarned := range map[int64]bool{4: true, 6: false} {
 		w.Connected = connected
-		if got := gpuListWarningOn(w, ended, &ended.Shape); (got != "") != isWarned {
+		if got := gpuListWarningOn(w, ended, &ended.Shape); (got != nil) != isWarned {
 			t.Errorf("connected at %d: the warning is %q", connected, got)
 		}
 	}

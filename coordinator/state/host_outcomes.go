@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -58,9 +59,9 @@ func noteHostOutcome(launches *LaunchTable, j *Job, w *Worker, earlier []record,
 	}
 }
 
-// FailingHostRemarks names the hosts on which attempts of a job fail far more often than on the others. It reads
+// WarnOfFailingHosts names the hosts on which attempts of a job fail far more often than on the others. It reads
 // the records of all tasks, unless none has failed.
-func FailingHostRemarks(s *State, j *Job) (remarks []*volleyv1.FailureGroup) {
+func WarnOfFailingHosts(s *State, j *Job) (found []*volleyv1.Finding) {
 	ranWell := j.succeeded - j.skipped
 	if ranWell == 0 || j.attempts <= ranWell || j.multiNode != nil || len(s.workers.byNum) <= 2 {
 		return nil
@@ -99,10 +100,20 @@ func FailingHostRemarks(s *State, j *Job) (remarks []*volleyv1.FailureGroup) {
 		failedElsewhere, succeededElsewhere := all.failed-t.failed, all.succeeded-t.succeeded
 		const oddsRatio = 10
 		if t.failed >= 2 && t.failed*succeededElsewhere > oddsRatio*t.succeeded*max(failedElsewhere, 1) && (t.failed >= SuspectAfter || failedElsewhere == 0) {
-			remarks = append(remarks, &volleyv1.FailureGroup{Examples: []uint64{t.example}, Reason: fmt.Sprintf(
-				"%d of %d attempts failed on %s, and %d of %d on other nodes", t.failed, t.failed+t.succeeded, host, failedElsewhere, failedElsewhere+succeededElsewhere)})
+			f := finding.HostFailsOften.New(host, fmt.Sprintf(
+				"%d of %d attempts failed on %s, and %d of %d on other nodes", t.failed, t.failed+t.succeeded, host, failedElsewhere, failedElsewhere+succeededElsewhere))
+			f.Examples = []uint64{t.example}
+			found = append(found, f)
 		}
 	}
 	const most = 5
-	return remarks[:min(len(remarks), most)]
+	return found[:min(len(found), most)]
+}
+
+// RemarksOnJob returns findings about a whole job as ExplainJobResponse.remarks has them.
+func RemarksOnJob(found []*volleyv1.Finding) (remarks []*volleyv1.FailureGroup) {
+	for _, f := range found {
+		remarks = append(remarks, &volleyv1.FailureGroup{Reason: finding.Sentence(f), Examples: f.GetExamples()})
+	}
+	return remarks
 }

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -150,6 +151,8 @@ func (j *Job) Live() bool { return !j.terminal && !j.cancel }
 // State of the job as a whole.
 func (j *Job) State() volleyv1.JobState {
 	switch {
+	case j.fatalWarning != nil:
+		return volleyv1.JobState_JOB_STATE_FAILED
 	case j.multiNode != nil:
 		return multiNodeState(j)
 	case j.terminal && !j.allSucceeded():
@@ -170,7 +173,13 @@ func (j *Job) State() volleyv1.JobState {
 }
 
 // allSucceeded reports whether the job as a whole has succeeded.
-func (j *Job) allSucceeded() bool {
+func (j *Job) allSucceeded() bool { return j.fatalWarning == nil && j.HasAllResults() }
+
+// FatalWarning returns the finding for which the job's rules have failed it, or nil.
+func (j *Job) FatalWarning() *volleyv1.Finding { return j.fatalWarning }
+
+// HasAllResults reports whether the job has succeeded, or has failed only for its FatalWarning.
+func (j *Job) HasAllResults() bool {
 	if j.multiNode != nil {
 		return j.multiNode.Phase == MultiNodeSucceeded
 	}
@@ -1147,6 +1156,7 @@ func (j *Job) Proto() *volleyv1.Job {
 	p.SweepTask, p.MultiNodeSweep = j.SweepTask(), j.points != nil
 	p.Interruptions, p.Cost = j.interruptionsProto(), j.cost.proto()
 	p.Bill = describeBill(j, p)
+	fillBillWarnings(p, j)
 	p.CompanionError, p.HasUnpublishedParts = j.companionError, j.HasUnpublishedParts()
 	if j.cancel {
 		p.CancelledBy = j.cancelledBy
@@ -1162,6 +1172,8 @@ func (j *Job) Proto() *volleyv1.Job {
 
 func (j *Job) statusReason() string {
 	switch {
+	case j.fatalWarning != nil:
+		return finding.DescribeError(j.fatalWarning)
 	case j.multiNode != nil:
 		return multiNodeReason(j)
 	case j.cancel && (j.failed > 0 || j.companionError != "" || j.Growth().hasUnreadRows() || hasTooManyFailedRecords(j, j.taskSucceeded)):
@@ -1296,6 +1308,7 @@ func (j *Job) snapshot() *journalv1.SnapshotJob {
 	for _, r := range j.reasons {
 		m.Reasons = append(m.Reasons, r.status, r.detail)
 	}
+	snapshotFindings(m, j)
 	return m
 }
 
@@ -1352,7 +1365,10 @@ func readJob(m *journalv1.SnapshotJob, epoch uint64) (*Job, error) {
 		return nil, fmt.Errorf("job %d: %d reason texts", j.ID, len(m.GetReasons()))
 	}
 	for i := 0; i < len(m.GetReasons()); i += 2 {
-		j.reasons = append(j.reasons, reason{m.GetReasons()[i], m.GetReasons()[i+1]})
+		j.reasons = append(j.reasons, reason{status: m.GetReasons()[i], detail: m.GetReasons()[i+1]})
+	}
+	if err := restoreFindings(j, m); err != nil {
+		return nil, err
 	}
 	j.failed = j.cancelled.Len() + j.depFailed.Len()
 	return j, nil

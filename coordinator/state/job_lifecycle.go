@@ -64,6 +64,7 @@ func (lc *jobLifecycle) jobChanged(j *Job) {
 	if !j.terminal && over && lc.jobs.liveCompanion(j) == nil {
 		j.terminal, j.hostOutcomes = true, nil
 		j.Stopped = lc.step.now
+		j.fatalWarning = judgeWarnings(j)
 		lc.countLive(j, -1)
 		if !j.IsPointJob() {
 			lc.ended = append(lc.ended, j.ID)
@@ -563,6 +564,9 @@ func (lc *jobLifecycle) rerun(op *journalv1.Rerun) (Result, error) {
 
 // checkRestart says why a job that has ended cannot run again now.
 func (lc *jobLifecycle) checkRestart(j *Job, failedOnly bool) error {
+	if failedOnly && j.fatalWarning != nil {
+		return fmt.Errorf("%w: no task of job %d has failed: remove the cause of %s or add `warnings: {%[3]s: warn}`, and run its job file again", ErrConflict, j.ID, j.fatalWarning.GetKind())
+	}
 	if failedOnly && j.failed > 0 && hasTooManyFailedRecords(j, j.taskSucceeded) {
 		return fmt.Errorf("%w: job %d has skipped more records than its maxFailures allows: run its job file again, which tries them too", ErrConflict, j.ID)
 	}
@@ -615,6 +619,7 @@ func (lc *jobLifecycle) reopen(j *Job) {
 	}
 	j.terminal, j.cancel, j.terminate = false, false, false
 	j.Stopped, j.otherReasons, j.partsReleased = 0, nil, false
+	j.fatalWarning = nil
 	renewBudget(j)
 	companions := j.companions
 	j.jobLinks = j.withCompanions(nil, "")
@@ -773,6 +778,10 @@ func jobDependencyState(dep *Job, d *journalv1.Depend) (ok, failed bool) {
 	if d.Index != nil {
 		ok, failed = dep.taskSucceeded(d.GetIndex()), dep.taskFailed(d.GetIndex())
 	}
+	if d.Index != nil && hasFatalFinding(dep, d.GetIndex()) {
+		ok = false
+		failed = true
+	}
 	if d.GetAnyOutcome() {
 		return ok || failed, false
 	}
@@ -816,7 +825,7 @@ func (lc *jobLifecycle) releaseReady(j *Job) {
 		if d.GetType() != nToN || dep == nil { // a purged one holds nothing back
 			continue
 		}
-		done, bad := dep.outcomes()
+		done, bad := outcomesForDependents(dep)
 		ok.Intersect(done)
 		failed.Union(bad)
 	}

@@ -35,6 +35,8 @@ type jobProgress struct {
 	changedTags *[]*volleyv1.Tag
 	// partsReleased: its table was complete, and it has not run again since.
 	partsReleased bool
+	// fatalWarning is the finding for which its rules have failed it, although its tasks have succeeded; nil: none.
+	fatalWarning *volleyv1.Finding
 	// heldByOverlap: it repairs a run of a schedule, and waits for another run to end.
 	heldByOverlap bool
 
@@ -86,6 +88,9 @@ func newJobProgress(countInterruptions bool) *jobProgress {
 
 // isBlank reports whether p says the same as newJobProgress(true).
 func (p *jobProgress) isBlank() bool {
+	if p.fatalWarning != nil || len(p.findings)+p.reasonsWithFindings > 0 {
+		return false
+	}
 	return p.reads == nil && len(p.nodeFacts) == 0 && p.points == nil && p.flow == nil && len(p.drawnPoints) == 0 && p.leases.Len() == 0 && len(p.chunks) == 0 && len(p.origins) == 0 && len(p.reasons) == 1 && p.reasons[0] == reason{} &&
 		p.cancelled.Empty() && p.depFailed.Empty() && p.killing.Empty() && p.stopping.Empty() && p.reclaimed == nil && p.cancelReason == "" && p.cancelledBy == "" &&
 		p.otherReasons == nil && p.hostOutcomes == nil && len(p.postponed) == 0 && p.fence|p.leased|p.running|p.succeeded|p.failed|p.skipped|p.slots == 0 && p.leasesWaitingForPermits == 0 &&
@@ -103,6 +108,7 @@ func (p *jobProgress) clone() *jobProgress {
 	n.points, n.flow = p.points.clone(), p.flow.clone()
 	n.postponed = p.postponed.clone()
 	n.reasons = slices.Clone(p.reasons)
+	n.findings = slices.Clip(p.findings)
 	n.hostOutcomes = maps.Clone(p.hostOutcomes)
 	// reasonIdx is not part of a snapshot and may be shared.
 	n.chunks = maps.Clone(p.chunks)

@@ -158,7 +158,7 @@ func (t *jobTable) taskDependencyState(j *Job, i uint64) (ok, failed bool) {
 		dep := t.byID[d.GetJob()]
 		switch {
 		case dep == nil: // purged, which happens only when no live job depends on it
-		case dep.taskFailed(i):
+		case dep.taskFailed(i), hasFatalFinding(dep, i):
 			return false, true
 		case !dep.taskSucceeded(i):
 			ok = false

@@ -85,6 +85,21 @@ func NodeFactsOf(j *Job) []*volleyv1.NodeFact {
 	return facts
 }
 
+// NodeFactsOfResults returns a copy of NodeFactsOf, with the facts behind the results that the job reuses.
+func NodeFactsOfResults(j *Job) []*volleyv1.NodeFact {
+	check := j.Spec.GetProvenance().GetNodeCheck()
+	if check == nil {
+		return nil
+	}
+	facts := slices.Clone(NodeFactsOf(j))
+	if j.skipped+j.RecordCounts().GetReused() == 0 {
+		return facts
+	}
+	facts = append(facts, check.GetInherited()...)
+	slices.SortStableFunc(facts, nodefacts.Compare)
+	return slices.CompactFunc(facts, func(a, b *volleyv1.NodeFact) bool { return nodefacts.Compare(a, b) == 0 })
+}
+
 // NodeFactsOfTask returns what the node of a task's last attempt had, which may have been in an earlier job.
 func NodeFactsOfTask(s *State, j *Job, task uint64) []*volleyv1.NodeFact {
 	_, r := j.recordOf(task)

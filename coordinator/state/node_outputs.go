@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/volley-batch/volley/internal/data/filelist"
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // unitesOutputs reports whether the nodes of a job report parts of its outputs.
@@ -32,8 +34,18 @@ func uniteNodeOutputs(j *Job, now int64) {
 		c, k, _ := j.writableRecord(main)
 		c.setOutput(k, filelist.Prepend(files, heldOutputOf(j, main)))
 		// Not on the main rank, whose remark on outputs.to a client drops when it has made the copy.
-		addRankRemark(j, (main+perNode)%j.presentRanks(), joinRemarks(absence, conflict))
+		addRankRemark(j, (main+perNode)%j.presentRanks(), joinRemarks(absence, conflict), findingsOfUnion(absence, conflict))
 	}
+}
+
+func findingsOfUnion(absence, conflict string) (found []*volleyv1.Finding) {
+	if absence != "" {
+		found = append(found, finding.NodeOutputsMissing.New("", absence))
+	}
+	if conflict != "" {
+		found = append(found, finding.NodeOutputsDiffer.New("", conflict))
+	}
+	return found
 }
 
 // takeNodeParts removes the parts from the results of their ranks. absence is a remark if a node has none.

@@ -128,7 +128,8 @@ func (pj *pointJobs) updateTask(point *Job) {
 		sweep.updateBest(i, sweep.metricOf(i))
 	case to == stateFailed && hasRun:
 		shown.setPhase(phaseFailed)
-		shown.reason = sweep.internReason(point.statusReason(), sweep.reasons[shown.reason].detail)
+		was := sweep.reasons[shown.reason]
+		shown.reason = internFailure(sweep, point.statusReason(), was.detail, sweep.findings.resolve(was.findings))
 		sweep.failed++
 	case to == stateFailed:
 		sweep.writableCancelReasons().own[i] = point.statusReason()
@@ -203,9 +204,8 @@ func copyShownRank(sweep *Job, i uint64, point *Job) *record {
 	if point.Started > 0 {
 		sweep.noteStart(point.Started)
 	}
-	why := point.reasons[last.reason]
 	*r = last
-	r.reason = sweep.internReason(why.status, withRemarksOnFiles(why.detail, point))
+	r.reason = internReasonOfPoint(sweep, point, point.reasons[last.reason])
 	r.setStart(last.start() + later)
 	return r
 }

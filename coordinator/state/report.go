@@ -81,6 +81,9 @@ func readColumns(e *attemptEnd, lr *volleyv1.LeaseReport, n int) {
 	}
 	if len(lr.Reason) > 0 && lr.Reason[n] > 0 {
 		e.detail = lr.Reasons[lr.Reason[n]-1]
+		if len(lr.ReasonFindings) == len(lr.Reasons) { // a malformed list must not cost the results
+			e.findings = lr.ReasonFindings[lr.Reason[n]-1].GetFindings()
+		}
 	}
 	if len(lr.Metric) > 0 {
 		e.metric = lr.Metric[n]

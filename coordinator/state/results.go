@@ -184,7 +184,7 @@ func (rr *resultRecorder) finishAttempt(j *Job, l *Lease, w *Worker, i uint64, e
 	applyPostponement(j, i, e)
 	rr.measurePacking(j, l, w, e)
 	status := endStatus(j, w, i, e)
-	r.reason = j.internReason(status, e.detail)
+	r.reason = internEnd(j, status, e)
 	if e.uncharged || (stopped && status != reasonSilent) {
 		c.addUncharged(k, 1)
 	} else if endedByItself(status) {
@@ -248,7 +248,11 @@ func (rr *resultRecorder) finishRank(j *Job, l *Lease, w *Worker, i uint64, e *a
 	case killed && !multi.Active():
 		status = multi.stopReason()
 	}
-	r.reason = j.internReason(status, detail)
+	if detail == e.detail {
+		r.reason = internEnd(j, status, e)
+	} else {
+		r.reason = j.internReason(status, detail)
+	}
 	if e.outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED || killed && multi.Phase == MultiNodeClosing {
 		r.setPhase(phaseSucceeded)
 		j.succeeded++

@@ -5,8 +5,8 @@ package state
 import (
 	"slices"
 	"strconv"
-	"strings"
 
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -14,16 +14,6 @@ import (
 // remarkSeparator follows the id of the job that ran a reused result, in the detail of its reason, if the
 // worker had a remark on it.
 const remarkSeparator = "; "
-
-// splitReusedDetail returns the two parts of the detail of a reused result. In a job with more than
-// maxReasons reasons, job may be empty.
-func splitReusedDetail(detail string) (job, remark string) {
-	job, remark, _ = strings.Cut(detail, remarkSeparator)
-	if _, err := strconv.ParseUint(job, 10, 64); err != nil {
-		return "", detail
-	}
-	return job, remark
-}
 
 // copyDetails gives task i of j what task index of from has beside its last attempt and its output: its
 // earlier attempts, their use of GPUs, the history of its metrics, and its newest checkpoint.
@@ -37,7 +27,7 @@ func copyDetails(j *Job, i uint64, from *Job, index uint64) {
 	if earlier := slices.Clone(src.history[at]); len(earlier) > 0 {
 		for n := range earlier {
 			why := from.reasons[earlier[n].reason]
-			earlier[n].reason = j.internReason(why.status, why.detail)
+			earlier[n].reason = internFailure(j, why.status, why.detail, from.findings.resolve(why.findings))
 			earlier[n].setStart(0) // see jobTable.ranAt
 		}
 		if c.history == nil {
@@ -60,11 +50,8 @@ const FormatReread = 9
 // applyReread replaces parts of the result that task i has just been given.
 func applyReread(j *Job, i uint64, why reason, reread *journalv1.RereadResult) {
 	c, k, rec := j.writableRecord(i)
-	detail, _ := splitReusedDetail(why.detail)
-	if remark := reread.GetRemark(); remark != "" {
-		detail = strings.TrimPrefix(detail+remarkSeparator+remark, remarkSeparator)
-	}
-	rec.reason = j.internReason(why.status, detail)
+	job, _ := legacy.SplitReusedReason(why.detail)
+	rec.reason = internSuccess(j, why.status, joinRemarks(job, reread.GetRemark()), reread.GetFindings())
 	c.setOutput(k, reread.GetOutput())
 	if reread.History == nil {
 		return

@@ -34,6 +34,8 @@ func shareSpecParts(spec, earlier *volleyv1.JobSpec) {
 	shareList(&spec.Notify, earlier.GetNotify(), shareMessage)
 	shareList(&spec.Limits, earlier.GetLimits(), shareMessage)
 	shareList(&spec.DependsOn, earlier.GetDependsOn(), shareMessage)
+	shareList(&spec.Findings, earlier.GetFindings(), shareMessage)
+	shareMessage(&spec.WarningRules, earlier.GetWarningRules())
 	shareMessage(&spec.Resources, earlier.GetResources())
 	shareMessage(&spec.Environment, earlier.GetEnvironment())
 	shareMessage(&spec.SourceRecord, earlier.GetSourceRecord())

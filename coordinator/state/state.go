@@ -13,6 +13,7 @@ import (
 	"strconv"
 
 	"github.com/volley-batch/volley/internal/image/imagespec"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -216,6 +217,9 @@ func (s *State) Replay(e *journalv1.Entry, stamp uint32) error {
 	}
 	if h := e.GetWorkerHello().GetHello(); h != nil && stamp < FormatLogins {
 		h.Login = nil
+	}
+	if stamp < FormatFindings {
+		DropFindings(e.GetWorkerReport())
 	}
 	if stamp < FormatBills {
 		DropBills(e.GetWorkerReport())
@@ -943,7 +947,7 @@ func (s *State) FirstWaitingPoint(j *Job) *Job {
 // describeReuse adds where a reused result comes from to a task that has its attempts.
 func (s *State) describeReuse(p *volleyv1.Child, j *Job) {
 	last := p.GetAttempts()[len(p.GetAttempts())-1]
-	p.ReusedFrom, last.Reason = splitReusedDetail(last.GetReason())
+	p.ReusedFrom, last.Reason = legacy.SplitReusedReason(last.GetReason())
 	if made, ok := j.RanBy(p.GetIndex()); ok {
 		p.ReusedFrom, p.ReusedIndex = strconv.FormatUint(made.Job, 10), &made.Index
 	}

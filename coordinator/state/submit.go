@@ -160,7 +160,7 @@ func reuseResults(jobs *jobTable, j *Job, r *journalv1.Reuse, origins bool) {
 				why.detail += remarkSeparator + remark
 			}
 		}
-		rec.reason = j.internReason(why.status, why.detail)
+		rec.reason = internSuccess(j, why.status, why.detail, from.findings.resolve(from.reasons[old.reason].findings))
 		if origins {
 			j.addOrigin(i, from, o, old.phase() != phaseReused)
 		}
@@ -194,6 +194,7 @@ func mayReuse(j, from *Job, r *journalv1.Reuse) bool {
 	if j.multiNode == nil && from.multiNode == nil {
 		return (j.points == nil) == (from.points == nil) && !from.IsFlow()
 	}
-	return j.multiNode != nil && from.multiNode != nil && from.allSucceeded() && j.Size == from.Size &&
-		r.GetFirst() == 0 && r.GetFromFirst() == 0 && r.GetCount() == j.Size
+	haveSameRanks := j.multiNode != nil && from.multiNode != nil && j.Size == from.Size
+	takesAll := r.GetFirst() == 0 && r.GetFromFirst() == 0 && r.GetCount() == j.Size
+	return haveSameRanks && takesAll && from.HasAllResults()
 }

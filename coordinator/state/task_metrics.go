@@ -7,8 +7,8 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strings"
 
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	"github.com/volley-batch/volley/internal/text/why"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -170,9 +170,7 @@ func applyEarlyStop(j *Job, c *chunk, k uint16, e *attemptEnd) {
 		}
 		// Without a metric it cannot become the job's best.
 		e.outcome, e.status, e.metric = volleyv1.Outcome_OUTCOME_UNSPECIFIED, why.StoppedEarly, math.NaN()
-		if strings.HasPrefix(e.detail, why.Revoked) {
-			_, e.detail, _ = strings.Cut(e.detail, remarkSeparator)
-		}
+		e.detail = legacy.WithoutRevocation(e.detail)
 		c.recs[k].exit, e.exit = noExit, noExit // that of our signal would read as a failure
 		j.stoppedEarly++
 	}

@@ -11,6 +11,8 @@ import (
 	"sort"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -24,13 +26,27 @@ type taskRecords struct {
 	// after the first fewReasons.
 	reasons   []reason
 	reasonIdx map[reason]uint16
+	// findings are those that reasons refer to.
+	findings            findingTable
+	reasonsWithFindings int
 	// origins says where reused results come from, ascending. It does not change after the submit.
 	origins []originRun
 }
 
-type reason struct{ status, detail string }
+type reason struct {
+	status, detail string
+	findings       findingRefs
+}
 
-func (r reason) changedInput() bool { return strings.Contains(r.detail, sharding.ChangedInput) }
+func (r reason) isOfReusedResult() bool { return strings.HasPrefix(r.status, reasonReused) }
+
+// remarks is the detail as the worker has reported it.
+func (r reason) remarks() string {
+	if r.isOfReusedResult() {
+		_, r.detail = legacy.SplitReusedReason(r.detail)
+	}
+	return r.detail
+}
 
 // recordOf returns the task's record for reading; the zero record if it has none.
 func (t *taskRecords) recordOf(i uint64) (*chunk, record) {
@@ -113,16 +129,42 @@ const maxReasons = 4096
 // fewReasons is how many reasons are searched without an index.
 const fewReasons = 4
 
+const tooManyReasons = "more than 4,095 different reasons in this job: see the task's log"
+
+// internReason returns the index of a reason without findings.
 func (t *taskRecords) internReason(status, detail string) uint16 {
-	r := reason{status, detail}
+	r := reason{status: status, detail: detail}
+	if i, ok := t.findReason(r); ok {
+		return i
+	}
+	if plain := len(t.reasons) - t.reasonsWithFindings; plain >= maxReasons-1 {
+		r.detail = tooManyReasons
+		if i := slices.Index(t.reasons, r); i >= 0 {
+			return uint16(i)
+		}
+		if plain >= maxReasons+64 {
+			return t.lastPlainReason()
+		}
+	}
+	return t.appendReason(r)
+}
+
+func (t *taskRecords) lastPlainReason() uint16 {
+	i := len(t.reasons) - 1
+	for i > 0 && t.reasons[i].findings != "" {
+		i--
+	}
+	return uint16(i)
+}
+
+func (t *taskRecords) findReason(r reason) (uint16, bool) {
 	// Nearly all attempts end for one of a job's first reasons. Hashing theirs was a fifth of the
 	// cost of a result.
 	if i := slices.Index(t.reasons[:min(len(t.reasons), fewReasons)], r); i >= 0 {
-		return uint16(i)
+		return uint16(i), true
 	}
 	if len(t.reasons) < fewReasons {
-		t.reasons = append(t.reasons, r)
-		return uint16(len(t.reasons) - 1)
+		return 0, false
 	}
 	if t.reasonIdx == nil {
 		t.reasonIdx = make(map[reason]uint16)
@@ -130,21 +172,17 @@ func (t *taskRecords) internReason(status, detail string) uint16 {
 			t.reasonIdx[r] = uint16(i)
 		}
 	}
-	if i, ok := t.reasonIdx[r]; ok && int(i) < len(t.reasons) && t.reasons[i] == r {
-		return i
-	}
-	if len(t.reasons) >= maxReasons-1 {
-		r = reason{status, "more than 4,095 different reasons in this job: see the task's log"}
-		if i := slices.Index(t.reasons, r); i >= 0 {
-			return uint16(i)
-		}
-		if len(t.reasons) >= maxReasons+64 {
-			return uint16(len(t.reasons) - 1)
-		}
-	}
+	i, ok := t.reasonIdx[r]
+	return i, ok && int(i) < len(t.reasons) && t.reasons[i] == r
+}
+
+func (t *taskRecords) appendReason(r reason) uint16 {
+	i := uint16(len(t.reasons))
 	t.reasons = append(t.reasons, r)
-	i := uint16(len(t.reasons) - 1)
-	t.reasonIdx[r] = i
+	t.reasonsWithFindings += b2i(r.findings != "")
+	if t.reasonIdx != nil {
+		t.reasonIdx[r] = i
+	}
 	return i
 }
 
@@ -371,7 +409,7 @@ func (t *taskRecords) AddChangedInput(set *sharding.Set, block uint64) {
 		return
 	}
 	for k := range c.recs {
-		if r := &c.recs[k]; r.phase() == phaseSucceeded && t.reasons[r.reason].changedInput() {
+		if r := &c.recs[k]; r.phase() == phaseSucceeded && t.hasChangedInput(t.reasons[r.reason]) {
 			set.Add(block<<chunkBits + uint64(k))
 		}
 	}
@@ -379,7 +417,14 @@ func (t *taskRecords) AddChangedInput(set *sharding.Set, block uint64) {
 
 // HasChangedInput reports whether AddChangedInput may find any task.
 func (t *taskRecords) HasChangedInput() bool {
-	return slices.ContainsFunc(t.reasons, reason.changedInput)
+	return slices.ContainsFunc(t.reasons, t.hasChangedInput)
+}
+
+func (t *taskRecords) hasChangedInput(r reason) bool {
+	if r.findings == "" {
+		return legacy.HasChangedInput(r.detail)
+	}
+	return t.findings.hasKind(r.findings, finding.InputChanged)
 }
 
 // AddEnded adds the tasks of a block to the set that have run to their end or reuse a result.
@@ -419,9 +464,9 @@ func (t *taskRecords) Remarks() []*volleyv1.FailureGroup {
 // editedRemarks is Remarks with what edit leaves of each.
 func (t *taskRecords) editedRemarks(edit func(remark string, isReused bool) string) []*volleyv1.FailureGroup {
 	remark := func(r reason) reason {
-		isReused := strings.HasPrefix(r.status, reasonReused)
+		isReused := r.isOfReusedResult()
 		if isReused {
-			_, r.detail = splitReusedDetail(r.detail)
+			r.detail = r.remarks()
 			r.status = reasonExited
 		}
 		r.detail = edit(r.detail, isReused)
@@ -451,6 +496,7 @@ func (t *taskRecords) groupByReason(blocks []uint64, reasons []reason, want func
 	groups := map[key]*volleyv1.FailureGroup{}
 	first, firstOf := make([]uint16, len(reasons)), map[reason]uint16{}
 	for i, r := range reasons {
+		r.findings = ""
 		if _, seen := firstOf[r]; !seen {
 			firstOf[r] = uint16(i)
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -24,13 +25,13 @@ func Summarize(st *State, j *Job) *volleyv1.WorkSummary { return summarizeWork(s
 func SummarizeWithRemarks(st *State, j *Job) *volleyv1.WorkSummary { return summarizeWork(st, j, true) }
 
 func summarizeWork(st *State, j *Job, withRemarks bool) *volleyv1.WorkSummary {
-	ofBill := append(billWarnings(j), flowBypassWarnings(st, j)...)
+	ofBill := append(billWarnings(j), FlowBypassWarnings(st, j)...)
 	if !j.Array && len(j.Spec.GetWarnings())+len(ofBill) == 0 && !withRemarks {
 		return nil // lists have many of these
 	}
 	s := summaryBuilder{WorkSummary: &volleyv1.WorkSummary{}}
 	s.addWarningsOf("", j)
-	for _, text := range ofBill {
+	for _, text := range finding.Sentences(ofBill) {
 		s.addWarning("", text, 0)
 	}
 	if j.IsFlow() {
@@ -105,14 +106,15 @@ func countRecords(j *Job) *volleyv1.WorkCounts {
 		return nil
 	}
 	c := &volleyv1.WorkCounts{Total: r.GetTotal(), Run: r.GetDone(), Reused: r.GetReused(), Failed: r.GetFailed()}
-	if j.Spec.GetSpace().GetMap().GetOnError() == volleyv1.OnError_ON_ERROR_SKIP && j.State() != stateFailed {
+	hasFailed := j.terminal && !j.HasAllResults()
+	if j.Spec.GetSpace().GetMap().GetOnError() == volleyv1.OnError_ON_ERROR_SKIP && !hasFailed {
 		c.Skipped, c.Failed = c.Failed, 0
 	}
 	return c
 }
 
 func (s summaryBuilder) addWarningsOf(step string, j *Job) {
-	s.addWarning(step, describeSkippedRecords(j), 0)
+	s.addWarning(step, finding.Sentence(warnOfSkippedRecords(j)), 0)
 	for _, text := range slices.Concat(j.Spec.GetWarnings(), j.Spec.GetSpace().GetMap().GetWarnings()) {
 		s.addWarning(step, text, 0)
 	}
@@ -132,7 +134,7 @@ func (s summaryBuilder) addRemarksOf(st *State, step string, j *Job, isKept bool
 		return
 	}
 	if !isKept {
-		s.addWarning(step, GPUListWarning(st, j), 0)
+		s.addWarning(step, finding.Sentence(WarnOfGPUList(st, j)), 0)
 	}
 	for _, remark := range CurrentRemarks(j, isKept) {
 		s.addWarning(step, remark.GetReason(), remark.GetCount())
@@ -149,15 +151,16 @@ func (s summaryBuilder) addWarning(step, text string, tasks uint64) {
 	}
 }
 
-// describeSkippedRecords leaves reused records out, among which the failures of one night would look few.
-func describeSkippedRecords(j *Job) string {
+// warnOfSkippedRecords leaves reused records out, among which the failures of one night would look few.
+func warnOfSkippedRecords(j *Job) *volleyv1.Finding {
 	c := countRecords(j)
-	switch tried := c.GetTotal() - c.GetReused(); {
-	case c.GetSkipped() == 0:
-		return ""
-	case c.GetSkipped() == tried:
-		return fmt.Sprintf("every record of this run failed and was skipped (%d)", tried)
-	default:
-		return fmt.Sprintf("skipped %d of the %d records of this run after failures", c.GetSkipped(), tried)
+	if c.GetSkipped() == 0 {
+		return nil
 	}
+	tried := c.GetTotal() - c.GetReused()
+	text := fmt.Sprintf("skipped %d of the %d records of this run after failures", c.GetSkipped(), tried)
+	if c.GetSkipped() == tried {
+		text = fmt.Sprintf("every record of this run failed and was skipped (%d)", tried)
+	}
+	return finding.RecordsSkipped.New("", text, "count", fmt.Sprint(c.GetSkipped()), "tried", fmt.Sprint(tried))
 }

@@ -203,7 +203,7 @@ var layers = []layer{
 	{
 		folder: "coordinator/internal/notify",
 		allow: []string{
-			"proto", "internal", "coordinator/state", "coordinator/engine", "coordinator/auth",
+			"coordinator/internal/jobwarnings", "proto", "internal", "coordinator/state", "coordinator/engine", "coordinator/auth",
 			"coordinator/internal/request", "coordinator/internal/jobspec", "coordinator/internal/reconcile", "coordinator/internal/notify/channel",
 		},
 		tests:  []string{"coordinator/journal"},
@@ -256,6 +256,10 @@ var layers = []layer{
 		reason: "it only reads the state",
 	},
 	{
+		folder: "coordinator/internal/jobwarnings", allow: []string{"proto", "internal", "internal/job/missedreads", "coordinator/state", "coordinator/internal/taskwaits"},
+		reason: "responses and notifications have the same warnings",
+	},
+	{
 		folder: "coordinator/internal/flows",
 		allow: []string{
 			"proto", "sharding", "internal", "internal/job/binding", "internal/job/flow", "coordinator/state", "coordinator/internal/reconcile", "coordinator/internal/planner",
@@ -288,7 +292,7 @@ var layers = []layer{
 			"proto", "internal/data/chunkstream", "internal/data/inventory", "sharding", "internal", "internal/job/flow", "internal/job/binding", "internal/data/dataset", "internal/data/dataset/remote", "internal/job/definition", "coordinator/blob",
 			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/rpccode", "coordinator/dispatch",
 			"coordinator/forward", "coordinator/internal/outputloss", "coordinator/internal/filesweep", "coordinator/starttime", "coordinator/eventlog", "coordinator/internal/notify", "coordinator/internal/notify/channel", "coordinator/internal/spacing", "coordinator/internal/grower", "coordinator/internal/flows", "coordinator/internal/schedules", "coordinator/internal/scaler",
-			"coordinator/internal/livehistory", "coordinator/internal/taskusage", "coordinator/internal/taskwaits", "coordinator/internal/causes", "coordinator/internal/answerstore",
+			"coordinator/internal/livehistory", "coordinator/internal/taskusage", "coordinator/internal/taskwaits", "coordinator/internal/causes", "coordinator/internal/jobwarnings", "coordinator/internal/answerstore",
 			"coordinator/auth", "internal/job/fields", "coordinator/internal/reuse", "internal/job/workerneed",
 		},
 		tests:  []string{"coordinator/journal", "client"},

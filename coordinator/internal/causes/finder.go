@@ -11,6 +11,7 @@ import (
 	"github.com/volley-batch/volley/internal/cluster/secret"
 	"github.com/volley-batch/volley/internal/job/flow"
 	"github.com/volley-batch/volley/internal/text/failure"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -35,6 +36,9 @@ func (f Finder) OfJob(j *state.Job) *volleyv1.Cause {
 		return f.ofFlow(j)
 	}
 	job := j.Proto()
+	if j.FatalWarning() != nil {
+		return f.newCause(j, &volleyv1.FailureGroup{StatusReason: job.GetStatusReason()})
+	}
 	if job.GetCompanionError() != "" {
 		return f.newCause(j, &volleyv1.FailureGroup{StatusReason: job.GetCompanionError()})
 	}
@@ -68,9 +72,8 @@ func (f Finder) firstSkipped(j *state.Job) *volleyv1.FailureGroup {
 	const mostTasks = 32
 	seen := 0
 	for index := range j.WithFailedRecords() {
-		end := endOf(f.State.Task(j, index))
-		if _, ok := why.ParseRecordList(end.GetReason()); ok {
-			return end
+		if found := state.StoredFindings(j, index); finding.RecordsSkipped.IsIn(found) || finding.RecordsFailed.IsIn(found) {
+			return endOf(f.State.Task(j, index))
 		}
 		seen++
 		if seen == mostTasks {

@@ -23,6 +23,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/inputtree"
 	"github.com/volley-batch/volley/internal/job/ownfiles"
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -75,7 +76,7 @@ func (c *comparer) continueEarlier(ctx context.Context, b *flow.Beginning, out *
 	if c.isOfOtherCopy {
 		b.IsNewDay = c.keepsFacts // that run may have had other data for the day, so its steps are no facts
 	} else {
-		out.Hints = chooseDay(b, spec.GetFlow(), run, c.keepsFacts)
+		out.Warnings = chooseDay(b, spec.GetFlow(), run, c.keepsFacts)
 		c.isSameDay = b.Day == run.Day
 	}
 	if c.isSameDay && !isForDay(spec) { // what is run again after its success, without a day, is a computation
@@ -121,17 +122,17 @@ func namesOtherResults(st *state.State, now, earlier *volleyv1.JobSpec) bool {
 }
 
 // chooseDay decides whether a flow goes on with the day of the earlier run, and tells of what it takes from another day.
-func chooseDay(b *flow.Beginning, written *volleyv1.Flow, earlier *flow.Run, hasDay bool) (hints []string) {
+func chooseDay(b *flow.Beginning, written *volleyv1.Flow, earlier *flow.Run, hasDay bool) (hints []*volleyv1.Finding) {
 	switch {
 	case b.Day == earlier.Day:
 		b.Resumes = !earlier.IsComplete()
 	case written.GetDay() == "" && !earlier.IsComplete():
-		hints = []string{fmt.Sprintf("this continues the run for %s; `--day %s` starts today's", earlier.Day, b.Day)}
+		hints = append(hints, finding.ContinuesEarlierDay.New(earlier.Day.String(), "this continues the run for "+earlier.Day.String(), "today", b.Day.String()))
 		b.Day, b.Resumes = earlier.Day, true
 	case hasDay:
 		b.IsNewDay = true
 	default:
-		hints = []string{fmt.Sprintf("the last run was for %s, and no step uses {day}: unchanged steps run again only with --fresh", earlier.Day)}
+		hints = append(hints, finding.FlowWithoutDay.New(earlier.Day.String(), fmt.Sprintf("the last run was for %s, and no step uses {day}", earlier.Day)))
 	}
 	return hints
 }

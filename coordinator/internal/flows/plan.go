@@ -47,7 +47,7 @@ func Plan(ctx context.Context, c Config, req *volleyv1.SubmitJobRequest) (*journ
 		beginning.Compare = nil
 	}
 	if !comparison.isOfOtherCopy {
-		out.Hints = append(out.Hints, linkToEarlierFlow(spec, comparison.earlier, beginning.Day)...)
+		out.Warnings = append(out.Warnings, linkToEarlierFlow(spec, comparison.earlier, beginning.Day)...)
 	}
 	if comparison.keepsFacts {
 		spec.Provenance = cmp.Or(spec.Provenance, &volleyv1.Provenance{})

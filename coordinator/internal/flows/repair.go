@@ -17,6 +17,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/calendar"
 	"github.com/volley-batch/volley/internal/job/flow"
 	"github.com/volley-batch/volley/internal/job/overrides"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -97,7 +98,7 @@ func isStepEdited(now, was *volleyv1.FlowStep) bool {
 // linkToEarlierFlow sets RunLink.continues if a flow is the same day's work as the earlier one, which may be nil.
 // Flows without a day are computations, of which variants may run side by side. Those are linked only for a repair.
 // It warns of a variant that will run beside a live flow of its day.
-func linkToEarlierFlow(spec *volleyv1.JobSpec, earlier *View, day calendar.Day) (warnings []string) {
+func linkToEarlierFlow(spec *volleyv1.JobSpec, earlier *View, day calendar.Day) []*volleyv1.Finding {
 	if earlier == nil || spec.GetRunLink() != nil || earlier.run.Day != day {
 		return nil
 	}
@@ -105,7 +106,8 @@ func linkToEarlierFlow(spec *volleyv1.JobSpec, earlier *View, day calendar.Day) 
 	isVariant := len(overrides.Differences(spec.GetOverrides(), earlier.spec.GetOverrides())) > 0 || isOtherWork(spec, earlier)
 	switch {
 	case isVariant && hasDay && earlier.isLive:
-		return []string{fmt.Sprintf("warning: job %d for %s has not ended; this job has other settings or steps, and runs beside it", earlier.id, day)}
+		text := fmt.Sprintf("job %d for %s has not ended; this job has other settings or steps, and runs beside it", earlier.id, day)
+		return []*volleyv1.Finding{finding.RunsBesideSameDay.New(request.FormatID(earlier.id), text)}
 	case !isVariant && (hasDay || mendsFailedBranch(spec, earlier)):
 		spec.RunLink = &volleyv1.RunLink{Continues: earlier.id}
 	}
@@ -163,7 +165,8 @@ func previewRepair(spec *volleyv1.JobSpec, earlier *View, out *volleyv1.PlanJobR
 		out.SameWork = true
 		return nil
 	case len(unapplied) > 0:
-		out.Hints = append(out.Hints, fmt.Sprintf("job %d has started %s before the edit, which this repair leaves out", earlier.id, render.FirstNames(unapplied)))
+		text := fmt.Sprintf("job %d has started %s before the edit, which this repair leaves out", earlier.id, render.FirstNames(unapplied))
+		out.Warnings = append(out.Warnings, finding.EditNotApplied.New(request.FormatID(earlier.id), text))
 	}
 	out.Repairs, out.Flow = true, (&flow.Run{Graph: earlier.run.Graph, State: op.GetFlowRun(), Day: earlier.run.Day}).Describe()
 	for _, step := range out.GetFlow().GetSteps() {

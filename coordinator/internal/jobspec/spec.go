@@ -80,7 +80,7 @@ func Check(spec *volleyv1.JobSpec) (*points.Points, error) {
 	}
 	for _, check := range []func(*volleyv1.JobSpec) error{
 		checkSize, checkResultTable, checkCommand, checkFlow, CheckSecrets, checkBounds, checkTaskResources, checkPlacement, checkMultiNode, checkRetry, checkDepends, checkInputs, checkLabels, checkLimitUses, checkProxy, checkCheckpoint, checkMap, checkContainer,
-		checkDefinitionFields, CheckAwsJob, checkProvenance,
+		checkDefinitionFields, CheckAwsJob, checkProvenance, checkWarnings,
 	} {
 		if err := check(spec); err != nil {
 			return nil, err

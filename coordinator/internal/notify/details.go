@@ -11,12 +11,14 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/auth"
+	"github.com/volley-batch/volley/coordinator/internal/jobwarnings"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/cluster/secret"
 	"github.com/volley-batch/volley/internal/job/calendar"
 	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -25,8 +27,11 @@ import (
 // maxFailureGroups is how many kinds of failure a report names.
 const maxFailureGroups = 3
 
-// maxWarningBytes keeps the warnings of a report from filling its message.
-const maxWarningBytes = 300
+// These keep the warnings of a report from filling its message.
+const (
+	maxWarnings     = 10
+	maxWarningBytes = 300
+)
 
 // markWarnings finds the jobs that have succeeded with warnings, so that a digest shows them before other good news.
 func markWarnings(ctx context.Context, cfg *Config, reports []*report) {
@@ -34,7 +39,7 @@ func markWarnings(ctx context.Context, cfg *Config, reports []*report) {
 		for _, r := range reports {
 			j := st.Job(r.occurrence.GetJob())
 			if j != nil && r.Type == "job.succeeded" && j.Terminal() && j.Stopped <= r.occurrence.GetTime() {
-				r.noteWarnings(state.Summarize(st, j))
+				r.noteWarnings(listWarnings(jobwarnings.Collector{State: st}, j))
 			}
 		}
 	})
@@ -55,7 +60,11 @@ func addDetails(ctx context.Context, cfg *Config, r *report) {
 		if j != nil && (!hasEnded || r.Index != nil || j.Terminal() && j.Stopped <= r.occurrence.GetTime()) {
 			job, spec = j.Proto(), j.Spec
 			timetable = st.Schedules().Get(state.KeyOfFiring(spec.GetFiring())).GetSchedule().GetTimetable()
-			job.Summary = summarizeSubject(st, j, r)
+			job.Warnings = nil
+			if subject := findEndedSubject(st, j, r); subject != nil {
+				job.Summary = state.SummarizeWithRemarks(st, subject)
+				job.Warnings = listWarnings(jobwarnings.Collector{State: st, WalksAllTasks: true}, subject)
+			}
 		}
 	})
 	if err != nil || job == nil {
@@ -89,6 +98,10 @@ func addDetails(ctx context.Context, cfg *Config, r *report) {
 	for _, w := range r.Summary.GetWarnings() {
 		w.Text = text.Clip(cleanLine(mask.Replace(w.GetText())), maxWarningBytes)
 	}
+	r.warningCount = len(job.GetWarnings())
+	r.Warnings = jobwarnings.Mask(job.GetWarnings()[:min(r.warningCount, maxWarnings)], func(s string) string {
+		return text.Clip(cleanLine(mask.Replace(s)), maxWarningBytes)
+	})
 	target = addExplanation(r, target, explanation, job, mask)
 	tails := &tailReader{cfg: cfg, mask: mask}
 	if r.change() == "failed" || hasEnded && (!r.isGoodNews() || job.GetSize() == 1 || r.Count == 1) {
@@ -112,18 +125,21 @@ func describeRunTime(spec *volleyv1.Timetable, firing *volleyv1.Firing) string {
 	return time.UnixMilli(state.NominalTime(state.RunOfFiring(firing))).In(timetable.Calendar().Location()).Format("15:04:05 MST")
 }
 
-// summarizeSubject returns the summary of what has ended: the job, or a step of it. Otherwise it returns nil.
-func summarizeSubject(st *state.State, j *state.Job, r *report) *volleyv1.WorkSummary {
+// findEndedSubject returns what has ended: the job, or a step of it. Otherwise it returns nil.
+func findEndedSubject(st *state.State, j *state.Job, r *report) *state.Job {
 	switch {
 	case r.change() != "succeeded" && r.change() != "failed", r.Index != nil && !j.IsFlow():
 		return nil
 	case r.Index != nil && *r.Index < j.Size:
 		j = st.Job(j.FlowRun().GetSteps()[*r.Index].GetJob())
 	}
-	if j == nil {
-		return nil
-	}
-	return state.SummarizeWithRemarks(st, j)
+	return j
+}
+
+// listWarnings returns Job.warnings without the hints.
+func listWarnings(c jobwarnings.Collector, j *state.Job) []*volleyv1.Finding {
+	warnings, _ := c.OfJob(j).Fields()
+	return slices.DeleteFunc(warnings, func(f *volleyv1.Finding) bool { return f.GetSeverity() == finding.Info })
 }
 
 func addTotals(r *report, job *volleyv1.Job) {

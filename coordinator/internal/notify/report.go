@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -25,7 +26,9 @@ type report struct {
 	occurrence *journalv1.Occurrence
 	// hasWarnings is set for a job that has succeeded with warnings.
 	hasWarnings bool
-	runTime     string
+	// warningCount also counts those that Warnings has no room for.
+	warningCount int
+	runTime      string
 	// With Failure: the other kinds of failure, and what it has done to a job that has not failed in the same way.
 	otherErrors []string
 	effect      string
@@ -59,6 +62,7 @@ type report struct {
 	DurationMS   int64                  `json:"duration_ms,omitempty"`
 	Records      *volleyv1.RecordCounts `json:"records,omitempty"`
 	Summary      *volleyv1.WorkSummary  `json:"summary,omitempty"`
+	Warnings     []*volleyv1.Finding    `json:"warnings,omitempty"`
 	Best         *bestTask              `json:"best,omitempty"`
 	Failures     []string               `json:"failures,omitempty"`
 	FailureKinds int                    `json:"failure_kinds,omitempty"`
@@ -162,9 +166,9 @@ func (r *report) nameSubject() (subject, command string) {
 	}
 }
 
-// noteWarnings marks the success of a job that has warnings. summary may be nil.
-func (r *report) noteWarnings(summary *volleyv1.WorkSummary) {
-	if r.change() == "succeeded" && summary.GetWarningCount() > 0 && !r.hasWarnings {
+// noteWarnings marks the success of a job that has warnings.
+func (r *report) noteWarnings(warnings []*volleyv1.Finding) {
+	if r.change() == "succeeded" && len(warnings) > 0 && !r.hasWarnings {
 		r.hasWarnings, r.Subject = true, r.Subject+", with warnings"
 	}
 }
@@ -232,8 +236,11 @@ func (r *report) describe() string {
 	if r.Failure == nil {
 		addLines(explanationLines(r))
 	}
-	for _, warning := range render.SummaryWarnings(r.Summary) {
-		addLine("Warning", warning)
+	for _, warning := range r.Warnings {
+		addLine("Warning", describeWarning(warning))
+	}
+	if r.warningCount > len(r.Warnings) {
+		addLine("Warning", fmt.Sprintf("these are the first %d of %s", len(r.Warnings), render.Plural(r.warningCount, "warning")))
 	}
 	if b := r.Best; b != nil {
 		addLine("Best", fmt.Sprintf("%s = %s (task %d)", b.Metric, render.Number(b.Value), b.Index))
@@ -247,4 +254,15 @@ func (r *report) describe() string {
 	addLine("More", r.Command)
 	addLine("Link", r.Link)
 	return strings.Join(lines, "\n")
+}
+
+func describeWarning(f *volleyv1.Finding) string {
+	line := finding.Sentence(f) + " [" + f.GetKind() + "]"
+	if f.GetTasks() > 1 {
+		line = render.Plural(f.GetTasks(), "task") + ": " + line
+	}
+	if f.GetStep() != "" {
+		line = "step " + f.GetStep() + ": " + line
+	}
+	return render.Clean(line)
 }

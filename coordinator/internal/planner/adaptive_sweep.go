@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/job/tpe"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -42,8 +43,8 @@ func adoptDrawnPoints(ctx context.Context, out *plan, now *comparison, before []
 	last := before[0].spec
 	isOtherSearch := !proto.Equal(last.GetSpace(), now.Spec.GetSpace()) || !proto.Equal(last.GetMetric(), now.Spec.GetMetric())
 	if isOtherSearch && now.Known() == now.Size() {
-		out.response.Hints = append(out.response.Hints, fmt.Sprintf(
-			"earlier jobs have drawn all %d points, so tpe draws none for the changed sweep: raise sweep.points to search on, or use --fresh", sweep.GetPoints()))
+		out.response.Warnings = append(out.response.Warnings, finding.NoPointsLeft.New("", fmt.Sprintf(
+			"earlier jobs have drawn all %d points, so tpe draws none for the changed sweep", sweep.GetPoints())))
 	}
 	return ctx.Err()
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/inventory"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -191,7 +192,7 @@ func (c *outputChecker) dropLostTasks(ctx context.Context, p *plan, jobs map[uin
 // warnIfIncomplete adds a hint, and no reason, since a flow takes a reason for a change.
 func (c *outputChecker) warnIfIncomplete(p *plan) {
 	if c.isIncomplete {
-		p.response.Hints = append(p.response.Hints, uncheckedHint)
+		p.response.Warnings = append(p.response.Warnings, finding.OutputsNotChecked.New("", uncheckedHint))
 	}
 }
 

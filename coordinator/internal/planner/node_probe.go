@@ -10,6 +10,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	"github.com/volley-batch/volley/internal/job/nodefacts"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -33,8 +34,8 @@ func askForProbe(out *volleyv1.PlanJobResponse, now *comparison, jobs []*earlier
 	case subject == "" || now.keepsAllResults():
 	case mayDefer:
 		out.Probe = &volleyv1.NodeProbe{Pythons: nodefacts.ListInterpreters(facts)}
-		out.Hints = append(out.Hints, subject+": a node checks for changes before results are reused")
+		out.Warnings = append(out.Warnings, finding.NodeCheckPending.New("", subject+": a node checks for changes before results are reused"))
 	default:
-		out.Hints = append(out.Hints, subject+": after a change there, use --fresh")
+		out.Warnings = append(out.Warnings, finding.NodesNotChecked.New("", subject))
 	}
 }

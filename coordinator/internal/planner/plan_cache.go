@@ -30,6 +30,7 @@ func planKeyOf(now *comparison, jobs []*earlierJob) (planKey, bool) {
 	spec := reuse.WithoutInputs(now.Spec)
 	spec.Queue, spec.Secrets, spec.BaseEnv = "", nil, nil
 	spec.SourceRecord = nil
+	spec.Findings = nil
 	spec.VisibleGpus = nil
 	spec.CountsGpusByBus = false
 	parts := []proto.Message{&volleyv1.PlanJobRequest{Spec: spec, KeepDone: now.keepDone}}

@@ -19,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/stoprule"
+	"github.com/volley-batch/volley/internal/text/finding"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -93,6 +94,7 @@ func (pl *Planner) AddReuse(ctx context.Context, op *journalv1.Submit, p *points
 		return err
 	}
 	spec := op.GetSpec()
+	finding.AddToSpec(spec, out.response.GetWarnings()...)
 	op.Reuse, op.DrawnPoints = out.reuse, out.drawnPoints
 	if err := reuseRecords(ctx, pl.outputs, op, out.records); err != nil {
 		return fmt.Errorf("reuse the records of earlier jobs: %w", err)
@@ -285,7 +287,7 @@ func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 		now.byRecord = sharding.TracksRecords(now.Spec) && !hasTaskDependents(st, who, now.Spec.GetName())
 		now.facts = newJobFacts(st, who, now.Spec)
 		now.facts.Size = now.Size()
-		out.response.Hints = dependencyWarnings(st, who, now.facts)
+		out.response.Warnings = dependencyWarnings(st, who, now.facts)
 		var facts []*reuse.Job
 		attempts, isOnlySource := findOwnAttempts(st, now.Spec)
 		now.takesOnlyOwnAttempts = isOnlySource
@@ -298,7 +300,7 @@ func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 			}
 			e := &earlierJob{
 				Progress: jobresults.Progress{
-					ID: id, Size: j.Size, Spec: j.Spec, Blocks: j.Blocks(), Live: j.Live(), Succeeded: j.State() == succeeded,
+					ID: id, Size: j.Size, Spec: j.Spec, Blocks: j.Blocks(), Live: j.Live(), Succeeded: j.HasAllResults(),
 					Foreign: j.KeptDone && !now.keepDone, InputsChanged: j.HasChangedInput(),
 					OtherStopRule: stoprule.Of(j.Spec) != stoprule.Of(now.Spec),
 				},
@@ -682,8 +684,8 @@ func noteLaterWriter(p *plan, now *comparison, jobs []*earlierJob) {
 		isOlder = isOlder || slices.ContainsFunc(p.records.rows, func(s rowSource) bool { return s.job != 0 && s.job < jobs[i].ID })
 	}
 	if isOlder {
-		p.response.Hints = append(p.response.Hints, fmt.Sprintf(
-			"job %d has since run other values with the same workdir or outputs; if their files have the same names, use --fresh", jobs[i].ID))
+		p.response.Warnings = append(p.response.Warnings, finding.OutputsMaybeOverwritten.New(request.FormatID(jobs[i].ID), fmt.Sprintf(
+			"job %d has since run other values with the same workdir or outputs", jobs[i].ID)))
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -22,7 +23,7 @@ import (
 func factsOf(st *state.State, j *state.Job) *reuse.Job {
 	counts := j.Counts()
 	facts := &reuse.Job{
-		ID: j.ID, Spec: j.Spec, Size: j.Size, Created: j.Created, Succeeded: j.State() == succeeded, KeptDone: j.KeptDone,
+		ID: j.ID, Spec: j.Spec, Size: j.Size, Created: j.Created, Succeeded: j.HasAllResults(), KeptDone: j.KeptDone,
 		HasResults: counts.GetSucceeded() > 0 || j.RecordCounts().GetDone() > 0, Reuses: counts.GetSkipped() > 0 || j.RecordCounts().GetReused() > 0,
 	}
 	facts.Started, facts.Stopped = timesOf(j)
@@ -155,8 +156,8 @@ func judgeEarlierJobs(now *comparison, jobs []*earlierJob, out *plan) []*earlier
 	newest := jobs[0]
 	jobs = jobsOfProject(now, jobs)
 	if len(jobs) == 0 {
-		out.response.Hints = append(out.response.Hints, fmt.Sprintf(
-			"job %d of this name is of another project, in %s; if this one is a copy of it, --accept takes its results", newest.ID, newest.Spec.GetSubmitDir()))
+		out.response.Warnings = append(out.response.Warnings, finding.NameOfOtherProject.New(newest.Spec.GetSubmitDir(), fmt.Sprintf(
+			"job %d of this name is of another project, in %s", newest.ID, newest.Spec.GetSubmitDir())))
 		return nil
 	}
 	facts := make([]*reuse.Job, len(jobs))
@@ -183,9 +184,9 @@ func judgeEarlierJobs(now *comparison, jobs []*earlierJob, out *plan) []*earlier
 		j.takeVerdict(now, verdicts[i])
 	}
 	askForProbe(out.response, now, jobs)
-	out.response.Hints = slices.Concat(out.response.Hints, jobs[0].verdict.Hints)
+	out.response.Warnings = slices.Concat(out.response.Warnings, jobs[0].verdict.Warnings)
 	if jobs[0].verdict.Same {
-		out.response.Hints = append(out.response.Hints, reuse.OutputHints(now.facts, facts)...)
+		out.response.Warnings = append(out.response.Warnings, reuse.OutputHints(now.facts, facts)...)
 	}
 	return jobs
 }
@@ -210,7 +211,7 @@ func judgeAll(now *comparison, jobs []*earlierJob, facts []*reuse.Job, out *plan
 		return verdicts
 	}
 	if slices.ContainsFunc(p.GetUpstream(), (*volleyv1.Upstream).GetPending) {
-		out.response.Hints = append(out.response.Hints, "--accept is ignored: a job that this one depends on has not succeeded yet")
+		out.response.Warnings = append(out.response.Warnings, finding.AcceptIgnored.New("", "--accept is ignored: a job that this one depends on has not succeeded yet"))
 		return verdicts
 	}
 	p.AcceptedJobs = reuse.JobsToAccept(facts, verdicts, func(j *reuse.Job) bool {

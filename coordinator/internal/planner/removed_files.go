@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"path"
-	"slices"
 
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/internal/points"
@@ -16,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/text/finding"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -38,7 +38,7 @@ func findLastRecords(ctx context.Context, eng request.Engine, spec *volleyv1.Job
 			j := st.Job(id)
 			isOfOtherTask := provenance.HaveOtherIndexes(j.Spec.GetSubmitDir(), spec.GetSubmitDir())
 			if points.DataOf(j.Spec) != nil && !isOfOtherTask && homes.ShareProject(j.Spec, spec) {
-				last = &jobresults.Progress{ID: id, Size: j.Size, Spec: j.Spec, Blocks: j.Blocks(), Live: j.Live(), Succeeded: j.State() == succeeded}
+				last = &jobresults.Progress{ID: id, Size: j.Size, Spec: j.Spec, Blocks: j.Blocks(), Live: j.Live(), Succeeded: j.HasAllResults()}
 				return
 			}
 		}
@@ -55,7 +55,9 @@ func CheckEmptyMap(ctx context.Context, eng request.Engine, spec *volleyv1.JobSp
 		return err
 	}
 	last = cmp.Or(last, &jobresults.Progress{})
-	had, missing, warning := last.Spec.GetSpace().GetMap(), records.GetMissingFolder(), ""
+	had := last.Spec.GetSpace().GetMap()
+	missing := records.GetMissingFolder()
+	var warning *volleyv1.Finding
 	place := had.GetOver()
 	if !path.IsAbs(place) {
 		place = path.Join(spec.GetSubmitDir(), place)
@@ -65,12 +67,13 @@ func CheckEmptyMap(ctx context.Context, eng request.Engine, spec *volleyv1.JobSp
 	case missing != "" && had != nil && provenance.IsWithin(path.Clean(place), missing):
 		return request.Invalid("map.over: the folder %.300s has vanished since job %d: mount it or create it again", missing, last.ID)
 	case missing != "":
-		warning = fmt.Sprintf("the folder %.300s does not exist, so there was nothing to do", missing)
+		warning = finding.RecordsMissing.NewWithRemedy(missing, fmt.Sprintf("the folder %.300s does not exist, so there was nothing to do", missing), "")
 	case had.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_FILES, had.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_PARQUET, provenance.IsGlob(had.GetOver()):
-		warning = fmt.Sprintf("%.300s has no records, and job %d had %d: if some should be there, check that the folder is mounted", m.GetOver(), last.ID, had.GetData().GetRecords())
+		warning = finding.RecordsMissing.New(m.GetOver(), fmt.Sprintf("%.300s has no records, and job %d had %d", m.GetOver(), last.ID, had.GetData().GetRecords()))
 	}
-	if warning != "" && !slices.Contains(m.GetWarnings(), warning) {
-		m.Warnings = append(m.Warnings, warning)
+	if warning != nil {
+		addOnce(&m.Warnings, finding.Sentence(warning))
+		finding.AddToSpec(spec, warning)
 	}
 	return nil
 }

@@ -15,8 +15,10 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/text/finding"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -221,8 +223,8 @@ func sourcesWithout(sources []*volleyv1.CheckpointSource, tasks *sharding.Set) (
 func warnOfEarlierMetric(p *plan, now *comparison) {
 	for _, s := range p.sources {
 		if j := jobOfSource(now, s); j != nil && p.response.GetFailed() > 0 && missesMetricOf(now.Spec, j.Spec) {
-			p.response.Hints = append(p.response.Hints, fmt.Sprintf("tasks that resume from job %d keep its curves up to their checkpoints: "+
-				"when they have ended, run the job once more, which only applies the new metric to their earlier logs and files", j.ID))
+			text := fmt.Sprintf("tasks that resume from job %d keep its curves up to their checkpoints", j.ID)
+			p.response.Warnings = append(p.response.Warnings, finding.CurvesOfOldMetric.New(request.FormatID(j.ID), text))
 			return
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/internal/data/inventory"
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -83,7 +85,7 @@ func (r *runMatcher) matchRun(run *tableRun, isPublished bool, out *plan) error 
 		}
 	}
 	if r.rows.numbers.Len() > before && !run.comparesPackages {
-		addOnce(&out.response.Hints, "warning: the table's rows count, but they were made with another installation of Python, whose packages cannot be compared")
+		warnOfOtherPython(out.response)
 	}
 	return nil
 }
@@ -166,5 +168,12 @@ func (r *runMatcher) explainRun(run *tableRun, out *plan) {
 func addOnce(texts *[]string, text string) {
 	if !slices.Contains(*texts, text) {
 		*texts = append(*texts, text)
+	}
+}
+
+func warnOfOtherPython(plan *volleyv1.PlanJobResponse) {
+	f := finding.PackagesNotCompared.NewWithRemedy("", "the table's rows count, but they were made with another installation of Python, whose packages cannot be compared", "")
+	if !slices.ContainsFunc(plan.GetWarnings(), func(other *volleyv1.Finding) bool { return finding.KeyOf(other) == finding.KeyOf(f) }) {
+		plan.Warnings = append(plan.Warnings, f)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/inventory"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -22,7 +23,7 @@ import (
 
 const (
 	lostRowsReason     = "the rows of %d of them are not in the table's folder"
-	unknownRowsWarning = "warning: the table does not say which records %s came from, as with volley 0.4.0 once its job is gone, or with one result " +
+	unknownRowsWarning = "the table does not say which records %s came from, as with volley 0.4.0 once its job is gone, or with one result " +
 		"for a whole shard: they cannot be reused, and are set aside"
 )
 
@@ -114,7 +115,7 @@ func countDroppedRows(ctx context.Context, blobs dataset.Blobs, p *plan, now *co
 		p.response.Reasons = append(p.response.Reasons, fmt.Sprintf("the table keeps its %s of other records", render.Plural(rows, "row")))
 	}
 	if rows := min(history.GetUnknownRows(), p.response.GetDroppedRows()); rows > 0 {
-		p.response.Hints = append(p.response.Hints, fmt.Sprintf(unknownRowsWarning, render.Plural(rows, "row")))
+		p.response.Warnings = append(p.response.Warnings, finding.RowsOfUnknownRecords.New("", fmt.Sprintf(unknownRowsWarning, render.Plural(rows, "row")), "count", fmt.Sprint(rows)))
 	}
 	return nil
 }
@@ -142,9 +143,12 @@ func warnOfRivalJob(p *plan, now *volleyv1.JobSpec, jobs []*earlierJob) {
 	if i < 0 || !now.GetResults().GetWrittenByTasks() || p.response.GetSameWork() {
 		return
 	}
-	format := "job %d still writes this table, which this job will replace: `volley cancel %[1]d` ends it"
+	job := request.FormatID(jobs[i].ID)
+	table := now.GetResults().GetTo()
+	f := finding.TableStillWritten.New(table, "job "+job+" still writes this table, which this job will replace", "job", job)
 	if now.GetResults().GetAdds() {
-		format = "job %d still writes this table, and fails if this job finishes a record first; the rows that it has by then stay"
+		text := "job " + job + " still writes this table, and fails if this job finishes a record first; the rows that it has by then stay"
+		f = finding.TableStillWritten.NewWithRemedy(table, text, "", "job", job)
 	}
-	p.response.Hints = append(p.response.Hints, fmt.Sprintf(format, jobs[i].ID))
+	p.response.Warnings = append(p.response.Warnings, f)
 }

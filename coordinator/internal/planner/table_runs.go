@@ -175,11 +175,11 @@ func judgeStandIns(now *comparison, runs []*tableRun, out *plan) {
 		p.NodeCheck.Inherited = slices.CompactFunc(inherited, func(a, b *volleyv1.NodeFact) bool { return nodefacts.Compare(a, b) == 0 })
 	}
 	if out.response.GetProbe() == nil {
-		first := len(out.response.GetHints())
+		first := len(out.response.GetWarnings())
 		askForProbe(out.response, now, jobs)
-		for i := first; i < len(out.response.GetHints()); i++ {
+		for i := first; i < len(out.response.GetWarnings()); i++ {
 			for _, r := range runs {
-				out.response.Hints[i] = r.nameIn(out.response.Hints[i])
+				out.response.Warnings[i].Text = r.nameIn(out.response.Warnings[i].GetText())
 			}
 		}
 	}

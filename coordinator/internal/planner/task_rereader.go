@@ -23,13 +23,12 @@ import (
 	"github.com/volley-batch/volley/internal/data/metrichistory"
 	"github.com/volley-batch/volley/internal/data/results"
 	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	"github.com/volley-batch/volley/internal/text/why"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
-
-const remarkSeparator = "; "
 
 var errInCheckpoint = errors.New(why.ResumesForOutputs)
 
@@ -49,10 +48,12 @@ type taskRereader struct {
 	chain        attemptChain
 	wasStopped   bool
 
-	files   []*volleyv1.OutputFile
-	values  *results.Object
-	series  []*volleyv1.MetricSeries
-	remarks []string
+	files  []*volleyv1.OutputFile
+	values *results.Object
+	series []*volleyv1.MetricSeries
+	// reason is the released text of findings.
+	reason   string
+	findings []*volleyv1.Finding
 
 	hasNewSeries bool
 }
@@ -69,6 +70,7 @@ func (t *taskRereader) load(ctx context.Context) error {
 			if len(t.attempts) > 0 {
 				t.chain = findAttemptChain(st, j, t.task.Index)
 			}
+			t.findings = state.StoredFindings(j, t.task.Index)
 			t.origin, _ = producerOf(st, j, t.task.Index)
 			reported, _ = j.AppendReported(nil, sharding.Run{First: t.task.Index, Count: 1}, "")
 			history = jobresults.HistorySourceOf(st, j, t.task.Index, nil)
@@ -96,9 +98,7 @@ func (t *taskRereader) load(ctx context.Context) error {
 	t.files, output = filelist.Cut(output)
 	values, _, _ := results.Parse(output) // a worker has written it, unless it is empty
 	t.values = cmp.Or(values, new(results.Object))
-	if reason := t.lastAttempt().GetReason(); reason != "" {
-		t.remarks = strings.Split(reason, remarkSeparator)
-	}
+	t.reason = t.lastAttempt().GetReason()
 	return nil
 }
 
@@ -117,15 +117,15 @@ func (t *taskRereader) reread(ctx context.Context) error {
 		t.addEarlierFiles(ctx)
 	}
 	if metricErr != nil {
-		t.addRemark(metrichistory.PatternNotApplied + metricErr.Error())
+		t.addRemark(finding.MetricChangeNotApplied.New("", "metric.pattern: its change is not applied: "+metricErr.Error()))
 	}
 	if reuse.AddsOutputs(spec, t.before) {
 		outputsErr = t.addOutputs(ctx)
 	}
 	if outputsErr != nil {
-		t.addRemark(filelist.NotAdded + outputsErr.Error())
+		t.addRemark(finding.AddedOutputsNotKept.New("", "the added outputs are not kept: "+outputsErr.Error()))
 	}
-	result := &journalv1.RereadResult{Remark: strings.Join(t.remarks, remarkSeparator)}
+	result := &journalv1.RereadResult{Remark: t.reason, Findings: t.findings}
 	if !needsReread(spec, t.before) && !t.hasNewSeries && result.Remark == t.lastAttempt().GetReason() {
 		return nil
 	}
@@ -142,25 +142,24 @@ func (t *taskRereader) reread(ctx context.Context) error {
 	return cmp.Or(metricErr, outputsErr)
 }
 
-func (t *taskRereader) addRemark(text string) {
-	if text != "" && !slices.Contains(t.remarks, text) {
-		t.remarks = append(t.remarks, strings.ReplaceAll(text, remarkSeparator, ", "))
-	}
+func (t *taskRereader) addRemark(f *volleyv1.Finding) {
+	t.findings = append(t.findings, f) // the state keeps each once
+	t.reason = legacy.AppendRemark(t.reason, f)
 }
 
-// dropRemarks reports whether there was a remark with one of these beginnings.
-func (t *taskRereader) dropRemarks(beginnings ...string) bool {
-	before := len(t.remarks)
-	t.remarks = slices.DeleteFunc(t.remarks, func(remark string) bool {
-		return slices.ContainsFunc(beginnings, func(b string) bool { return strings.HasPrefix(remark, b) })
-	})
-	return len(t.remarks) < before
+// dropRemarks reports whether there was a finding of one of these kinds.
+func (t *taskRereader) dropRemarks(kinds ...*finding.Kind) bool {
+	isDropped := func(f *volleyv1.Finding) bool { return slices.Contains(kinds, finding.KindNamed(f.GetKind())) }
+	before := len(t.findings)
+	t.findings = slices.DeleteFunc(t.findings, isDropped)
+	t.reason = legacy.KeepRemarks(t.reason, func(f *volleyv1.Finding) bool { return !isDropped(f) })
+	return len(t.findings) < before
 }
 
 func (t *taskRereader) applyMetric(ctx context.Context) error {
 	metric, hasOtherPattern := t.now.Spec.GetMetric(), reuse.HasOtherPattern(t.now.Spec, t.before)
-	isStale := t.dropRemarks(metrichistory.PatternNotApplied)
-	t.dropRemarks(metrichistory.PatternRemark, metrichistory.FilesRemark, "stop needs the metric")
+	isStale := t.dropRemarks(finding.MetricChangeNotApplied)
+	t.dropRemarks(finding.MetricPatternFailed, finding.MetricFilesUnclear, finding.StopWithoutMetric)
 	if hasOtherPattern {
 		if t.wasStopped && !t.now.keepsAllResults() {
 			return errors.New("the earlier values have stopped it early")
@@ -182,7 +181,7 @@ func (t *taskRereader) applyMetric(ctx context.Context) error {
 // addEarlierLogs only remarks on a failure, since the result has all that its own job has found.
 func (t *taskRereader) addEarlierLogs(ctx context.Context) {
 	if err := t.applyPattern(ctx, false); err != nil {
-		t.addRemark(metrichistory.PatternRemark + "the values from before its resume are missing: " + err.Error())
+		t.addRemark(metrichistory.PatternFinding("the values from before its resume are missing: " + err.Error()))
 	}
 }
 
@@ -192,7 +191,7 @@ func (t *taskRereader) applyPattern(ctx context.Context, isStale bool) error {
 	was, is := newLogScan(t.before.GetMetric()), newLogScan(t.now.Spec.GetMetric())
 	warn := func(format string, job uint64) {
 		if is.pattern != nil { // else the logs only tell which values to remove
-			t.addRemark(metrichistory.PatternRemark + fmt.Sprintf(format, job))
+			t.addRemark(metrichistory.PatternFinding(fmt.Sprintf(format, job)))
 		}
 	}
 	for _, job := range t.chain.removedJobs {
@@ -224,7 +223,7 @@ func (t *taskRereader) applyPattern(ctx context.Context, isStale bool) error {
 	t.series, t.hasNewSeries = append(is.history.Series(), t.series...), true
 	printed, remarks := metrichistory.PrintedResults(&is.history, is.lastScanners)
 	t.addLastValues(printed)
-	for _, remark := range finding.Sentences(remarks) {
+	for _, remark := range remarks {
 		t.addRemark(remark)
 	}
 	return nil
@@ -242,7 +241,7 @@ func (t *taskRereader) addLastValues(series []*volleyv1.MetricSeries) {
 func (t *taskRereader) readMetricFiles(ctx context.Context) {
 	found, remarks, err := t.joinMetricFiles(ctx)
 	if err != nil {
-		t.addRemark(metrichistory.FilesRemark + "they are not read again: " + err.Error())
+		t.addRemark(metrichistory.FilesFinding("they are not read again: " + err.Error()))
 		return
 	}
 	for _, remark := range remarks {
@@ -250,7 +249,7 @@ func (t *taskRereader) readMetricFiles(ctx context.Context) {
 	}
 	if found.MainSeries() == nil {
 		if t.before.GetWorkdir() != "" || t.before.GetCheckpoint() != nil || len(t.files) > 0 {
-			t.addRemark(metrichistory.FilesRemark + "those in a workdir, a checkpoint or the outputs are read only in a new run, with --fresh")
+			t.addRemark(metrichistory.FilesFinding("those in a workdir, a checkpoint or the outputs are read only in a new run, with --fresh"))
 		}
 		return
 	}
@@ -281,7 +280,7 @@ func (t *taskRereader) addEarlierFiles(ctx context.Context) {
 }
 
 // joinMetricFiles reads the files of all attempts behind the result. The error is about those of the last.
-func (t *taskRereader) joinMetricFiles(ctx context.Context) (found *metrichistory.History, remarks []string, _ error) {
+func (t *taskRereader) joinMetricFiles(ctx context.Context) (found *metrichistory.History, remarks []*volleyv1.Finding, _ error) {
 	req := t.newRequest()
 	req.Metric = t.now.Spec.GetMetric()
 	found = &metrichistory.History{Main: req.Metric.GetName()}
@@ -296,7 +295,7 @@ func (t *taskRereader) joinMetricFiles(ctx context.Context) (found *metrichistor
 		case !isLast && own.MainSeries() == nil:
 			lackingJobs = append(lackingJobs, attempt.task.Job)
 		case own.MainSeries() != nil || found.MainSeries() == nil: // a resumed attempt may have had nothing left to do
-			remarks = []string{answer.GetRemark()}
+			remarks = legacy.FindingsOfReread(answer)
 		}
 		if repeatsStart(own.MainSeries(), found.MainSeries()) {
 			found = &metrichistory.History{Main: found.Main}
@@ -308,7 +307,7 @@ func (t *taskRereader) joinMetricFiles(ctx context.Context) (found *metrichistor
 		return found, remarks, nil
 	}
 	for _, job := range lackingJobs {
-		remarks = append(remarks, fmt.Sprintf("%sthose of an earlier attempt, in job %d, are not found, so values may be missing", metrichistory.FilesRemark, job))
+		remarks = append(remarks, metrichistory.FilesFinding(fmt.Sprintf("those of an earlier attempt, in job %d, are not found, so values may be missing", job)))
 	}
 	return found, remarks, nil
 }
@@ -373,9 +372,9 @@ func (t *taskRereader) addOutputs(ctx context.Context) error {
 		return errors.New("the result would have too many outputs")
 	}
 	t.files = files
-	t.dropRemarks("no output was kept")
+	t.dropRemarks(finding.OutputsMatchNothing)
 	if len(t.attempts) > 1 && t.before.GetCheckpoint() != nil {
-		t.addRemark("the added outputs are only those that its last attempt has left")
+		t.addRemark(finding.AddedOutputsPartial.New("", "the added outputs are only those that its last attempt has left"))
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -129,14 +130,15 @@ func producerOf(st *state.State, j *state.Job, i uint64) (producer state.TaskRef
 
 // dependencyWarnings names the dependencies of a new job that are of another project, and those, direct or not,
 // that were computed before a job on which they depend was run again.
-func dependencyWarnings(st *state.State, who request.Caller, now *reuse.Job) (warnings []string) {
+func dependencyWarnings(st *state.State, who request.Caller, now *reuse.Job) (warnings []*volleyv1.Finding) {
 	var open []uint64
 	for _, d := range now.Dependencies {
 		open = append(open, d.ID)
 		isNamed := slices.ContainsFunc(now.Spec.GetDependsOn(), func(named *volleyv1.Dependency) bool { return named.GetJobId() == d.Spec.GetName() })
 		isComparable := isNamed && now.Spec.GetProvenance() != nil && who.Owns(st.Job(d.ID))
 		if isComparable && !request.HomesOf(st, who).ShareProject(d.Spec, now.Spec) {
-			warnings = append(warnings, fmt.Sprintf("%s is job %d, from the folder %s", d.Spec.GetName(), d.ID, d.Spec.GetSubmitDir()))
+			text := fmt.Sprintf("%s is job %d, from the folder %s", d.Spec.GetName(), d.ID, d.Spec.GetSubmitDir())
+			warnings = append(warnings, finding.DependencyOfOtherProject.New(d.Spec.GetName(), text))
 		}
 	}
 	seen := map[uint64]bool{}
@@ -155,8 +157,8 @@ func dependencyWarnings(st *state.State, who request.Caller, now *reuse.Job) (wa
 			}
 			open = append(open, d.ID)
 			if had.KnowsDependencies() && !had.HadResultsOf(d) {
-				warnings = append(warnings, fmt.Sprintf("warning: %s (job %d) is older than the results of %s (job %d), on which it depends: run %[1]s first",
-					j.Name(), j.ID, d.Spec.GetName(), d.ID))
+				warnings = append(warnings, finding.DependencyOutdated.New(j.Name(), fmt.Sprintf("%s (job %d) is older than the results of %s (job %d), on which it depends",
+					j.Name(), j.ID, d.Spec.GetName(), d.ID)))
 			}
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/job/calendar"
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -107,7 +108,7 @@ func findJobOfSameRun(st *state.State, newest *state.Job, spec *volleyv1.JobSpec
 }
 
 // WarnOfOtherRuns tells of each name in spec that means a later or an older run of a schedule than it should.
-func WarnOfOtherRuns(st *state.State, who Caller, spec *volleyv1.JobSpec, now time.Time) (warnings []string) {
+func WarnOfOtherRuns(st *state.State, who Caller, spec *volleyv1.JobSpec, now time.Time) (warnings []*volleyv1.Finding) {
 	for _, name := range state.ReferencedJobs(spec) {
 		id, _, _, ok := LookupJobInProject(st, who, name, spec)
 		if !ok || st.Job(id).Name() != name {
@@ -122,7 +123,8 @@ func WarnOfOtherRuns(st *state.State, who Caller, spec *volleyv1.JobSpec, now ti
 			missing = m.findMissingRun(taken, now)
 		}
 		if missing != nil {
-			warnings = append(warnings, fmt.Sprintf("%s has no job for %s, so this run takes its job %d, which is for %s", name, m.describeRun(missing), id, m.describeRun(taken)))
+			text := fmt.Sprintf("%s has no job for %s, so this run takes its job %d, which is for %s", name, m.describeRun(missing), id, m.describeRun(taken))
+			warnings = append(warnings, finding.DependencyOfOtherRun.New(name, text, "job", FormatID(id)))
 		}
 	}
 	return warnings

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -64,7 +66,11 @@ func TestNameMeansTheRunOfItsOwnTime(t *testing.T) {
 			BindScheduleNames(n.State, ann, spec)
 			spec.Firing = parseFiring(t, "score", c.own)
 			n.wantMeant(spec, c.want)
-			got := strings.Join(WarnOfOtherRuns(n.State, ann, spec, time.Date(2020, 6, 1, 1, 0, 0, 0, time.UTC)), "; ")
+			found := WarnOfOtherRuns(n.State, ann, spec, time.Date(2020, 6, 1, 1, 0, 0, 0, time.UTC))
+			if len(found) > 0 {
+				findingtest.WantKind(t, finding.DependencyOfOtherRun, found...)
+			}
+			got := findingtest.Lines(found...)
 			if !strings.Contains(got, c.warning) || (got == "") != (c.warning == "") {
 				t.Errorf("got the warning %q, want %q", got, c.warning)
 			}

@@ -26,8 +26,8 @@ type Verdict struct {
 	Accepted bool
 	// MayYetDiffer says that the job has not ended, and its other tasks may read a file that has changed.
 	MayYetDiffer bool
-	// Hints say for users which changes were in doubt.
-	Hints []string
+	// Warnings say for users which changes were in doubt.
+	Warnings []*volleyv1.Finding
 	// NodeChange says for users why results do not count that come from some or all of the job's nodes.
 	// StaleWorkers has the numbers of those nodes, unless they are all.
 	NodeChange   string
@@ -36,8 +36,8 @@ type Verdict struct {
 	NeedsProbe string
 
 	validFacts []*volleyv1.NodeFact
-	// assumptions become Hints if results count because of them.
-	assumptions []string
+	// assumptions become Warnings if results count because of them.
+	assumptions []*volleyv1.Finding
 }
 
 func (v *Verdict) keepsAllResults() bool { return v.Same && len(v.Stale) == 0 && !v.OwnResultsOnly }
@@ -138,7 +138,7 @@ func (c *comparer) judge(j *Job) (v Verdict) {
 	compareSettings(p, &v)
 	c.nodes.compareNodes(j, &v)
 	if v.Same && j.HasResults {
-		v.Hints = append(v.Hints, v.assumptions...)
+		v.Warnings = append(v.Warnings, v.assumptions...)
 	}
 	v = decide(c.now, overrideRules, p)(p, v)
 	for _, id := range j.Spec.GetProvenance().GetAcceptedJobs() {

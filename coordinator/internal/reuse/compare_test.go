@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -120,7 +122,12 @@ func TestCompare(t *testing.T) {
 					got += "+"
 				}
 			}
-			hints := strings.Join(append(verdicts[0].Hints, OutputHints(tt.now, tt.earlier)...), "\n")
+			found := append(verdicts[0].Warnings, OutputHints(tt.now, tt.earlier)...)
+			if tt.hint != "" {
+				kinds := map[string]*finding.Kind{"ignore": finding.ChangedWhileRunning, "watch": finding.CountsAsOutput}
+				findingtest.WantKind(t, kinds[tt.hint], found...)
+			}
+			hints := findingtest.Lines(found...)
 			if got != tt.want || (hints == "") != (tt.hint == "") || !strings.Contains(hints, tt.hint) {
 				t.Errorf("got %s with hints %q, want %s with %q: %+v", got, hints, tt.want, tt.hint, verdicts)
 			}

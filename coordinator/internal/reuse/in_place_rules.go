@@ -5,11 +5,11 @@ package reuse
 import (
 	"fmt"
 	"path/filepath"
-	"strconv"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/data/litter"
 	"github.com/volley-batch/volley/internal/job/reads"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -125,7 +125,7 @@ func compareUsedInPlace(p *pair, v *Verdict) {
 		switch decide(p.now, inPlaceRules, inPlaceCase{p, reads.FindUse(p.record(), name), state}) {
 		case inPlaceIsSame:
 		case inPlaceIsInDoubt:
-			v.Hints = append(v.Hints, fmt.Sprintf("warning: %s was opened while job %d ran, and has changed; if tasks read it, add `reuse: {watch: [%s]}`", name, j.ID, strconv.Quote(name)))
+			v.Warnings = append(v.Warnings, warnOfPath(finding.InputInDoubt, name, fmt.Sprintf("was opened while job %d ran, and has changed", j.ID)))
 		case inPlaceNeedsProbe:
 			v.NeedsProbe = name
 		case inPlaceIsOfOtherMachine:
@@ -135,7 +135,7 @@ func compareUsedInPlace(p *pair, v *Verdict) {
 		case inPlaceIsChanged:
 			v.Changes = append(v.Changes, p.describe(name, "changed"))
 			if j.wasRunning(state.GetChangedAt()) {
-				v.Hints = append(v.Hints, ignoreHint(&volleyv1.WatchedPath{Path: name}, j.ID))
+				v.Warnings = append(v.Warnings, ignoreHint(&volleyv1.WatchedPath{Path: name}, j.ID))
 			}
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/flow"
 	"github.com/volley-batch/volley/internal/job/ownfiles"
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -126,7 +127,8 @@ func isWorkOfSameDay(p *pair) bool {
 func keepDaysWork(p *pair, v Verdict) Verdict {
 	kept := Verdict{Same: true, Accepted: true}
 	if len(v.Changes) > 0 && p.job.HasResults {
-		kept.Hints = []string{fmt.Sprintf("%s, but what has succeeded for %s stays done: --fresh repeats it", render.FirstNames(v.Changes), binding.DayOf(p.now.Spec))}
+		day := binding.DayOf(p.now.Spec)
+		kept.Warnings = []*volleyv1.Finding{finding.DayStaysDone.New(day, fmt.Sprintf("%s, but what has succeeded for %s stays done", render.FirstNames(v.Changes), day))}
 	}
 	return kept
 }

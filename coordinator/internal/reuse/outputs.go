@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -78,14 +79,14 @@ func FindOutputs(now *Job, earlier []*Job) (outputs []string) {
 
 // OutputHints names the first output that is gone, and the first that has changed while no job ran, or is
 // taken for one by its time alone. None of that runs a task again, which the user may expect.
-func OutputHints(now *Job, earlier []*Job) (hints []string) {
+func OutputHints(now *Job, earlier []*Job) (hints []*volleyv1.Finding) {
 	relateJobs(now, earlier)
 	var gone, changed bool
 	for _, path := range now.Spec.GetProvenance().GetOutputs() {
 		switch w := now.recordedPath(path); {
 		case len(w.GetDigest()) == 0:
 			if !gone {
-				hints = append(hints, path+", which this job has written, is gone: --fresh runs the job again")
+				hints = append(hints, finding.WrittenFileGone.New(path, path+", which this job has written, is gone"))
 			}
 			gone = true
 		case changed || !isNewsTo(earlier[0], w) || anyDependentHasWritten(earlier, w):
@@ -138,14 +139,19 @@ func anyDependentHasWritten(jobs []*Job, w *volleyv1.WatchedPath) bool {
 	return slices.ContainsFunc(jobs, func(j *Job) bool { return j.dependentHasWritten(w) }) || len(jobs) > 0 && jobs[0].otherStepHasWritten(w)
 }
 
-func watchHint(w *volleyv1.WatchedPath, what string) string {
-	return fmt.Sprintf("%s %s; if tasks read it, add `reuse: {watch: [%s]}`", w.GetPath(), what, strconv.Quote(w.GetPath()))
+// warnOfPath returns a finding whose remedy names the path under the key `reuse`.
+func warnOfPath(kind *finding.Kind, path, what string) *volleyv1.Finding {
+	return kind.New(path, path+" "+what, "quoted_path", strconv.Quote(path))
 }
 
-func ignoreHint(w *volleyv1.WatchedPath, job uint64) string {
+func watchHint(w *volleyv1.WatchedPath, what string) *volleyv1.Finding {
+	return warnOfPath(finding.CountsAsOutput, w.GetPath(), what)
+}
+
+func ignoreHint(w *volleyv1.WatchedPath, job uint64) *volleyv1.Finding {
 	path := w.GetPath()
 	if w.GetChangedEntry() != "" {
 		path += "/" + w.GetChangedEntry()
 	}
-	return fmt.Sprintf("%s changed while job %d ran; if the job itself writes it, add `reuse: {ignore: [%s]}`", path, job, strconv.Quote(path))
+	return warnOfPath(finding.ChangedWhileRunning, path, fmt.Sprintf("changed while job %d ran", job))
 }

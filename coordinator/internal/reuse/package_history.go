@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/volley-batch/volley/internal/job/ownfiles"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -37,7 +38,7 @@ func newPackageHistory(now *Job) packageHistory {
 
 // completePackages sets the packages of the earlier job, also where it has not listed them, and returns a hint for
 // each environment that was judged by times. It must be called with each earlier job in turn.
-func (h packageHistory) completePackages(p *pair) (hints []string) {
+func (h packageHistory) completePackages(p *pair) (hints []*volleyv1.Finding) {
 	if len(h) == 0 {
 		return nil
 	}
@@ -62,7 +63,7 @@ func (h packageHistory) completePackages(p *pair) (hints []string) {
 			delete(assumed, ownfiles.PackageName) // its earlier version is not known
 			state.packages = func() ownfiles.Packages { return assumed }
 			state.isAssumed = true
-			hints = append(hints, fmt.Sprintf("warning: only Volley was installed in %s since job %d, so its results count; if you also removed a package, use --fresh", name, j.ID))
+			hints = append(hints, finding.PackagesNotCompared.New(name, fmt.Sprintf("only Volley was installed in %s since job %d, so its results count", name, j.ID)))
 		default:
 			continue
 		}

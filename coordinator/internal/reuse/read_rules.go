@@ -13,6 +13,8 @@ import (
 	"github.com/volley-batch/volley/internal/job/inputdiff"
 	"github.com/volley-batch/volley/internal/job/ownfiles"
 	"github.com/volley-batch/volley/internal/job/reads"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -171,7 +173,7 @@ func (c fileCase) wasCut() bool {
 	if c.Was != nil || c.Is.GetModifiedMs() > c.job.Created || reads.DescribesProject(c.Name) {
 		return false
 	}
-	return slices.ContainsFunc(c.job.Spec.GetWarnings(), func(warning string) bool { return strings.Contains(warning, reads.CutAtLimit) })
+	return finding.FilesCutAtLimit.IsIn(legacy.FindingsOfSpec(c.job.Spec))
 }
 
 func (c fileCase) isMarker() bool {
@@ -195,7 +197,7 @@ func compareExtraFiles(p *pair, v *Verdict) {
 		}
 		if outcome == extraIsWorthAHint {
 			if !hasLitterHint && p.job == p.comparer.earlier[0] {
-				v.Hints = append(v.Hints, p.describe(file.Name, "was removed")+", which runs nothing again; if tasks took it for data, use --fresh")
+				v.Warnings = append(v.Warnings, finding.ListedFileRemoved.New(file.Name, p.describe(file.Name, "was removed")+", which runs nothing again"))
 			}
 			hasLitterHint = true
 			continue
@@ -210,7 +212,7 @@ func compareExtraFiles(p *pair, v *Verdict) {
 			v.Changes = append(v.Changes, p.describe(file.Name, what))
 		} else if !v.MayYetDiffer {
 			v.MayYetDiffer = true
-			v.Hints = append(v.Hints, p.describe(file.Name, what)+", whose unfinished tasks may yet read it")
+			v.Warnings = append(v.Warnings, finding.ChangeMayCount.New(file.Name, p.describe(file.Name, what)+", whose unfinished tasks may yet read it"))
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/volley-batch/volley/internal/job/reads"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -114,7 +115,7 @@ func TestPathsUsedInPlace(t *testing.T) {
 		was.Reads[1].Paths[0].Stamp = 7
 		now.Spec.Provenance.Tracking = &volleyv1.ReadTracking{Remote: tt.isRemote, States: []*volleyv1.PathState{{Path: "/data/a", Stamp: tt.stamp, ChangedAt: tt.changedAt * second}}}
 		v := Compare(now, []*Job{was})[0]
-		if v.Same != tt.stays || (len(v.Hints) > 0) != (tt.uses == reads.Doubtful) {
+		if v.Same != tt.stays || finding.InputInDoubt.IsIn(v.Warnings) != (tt.uses == reads.Doubtful) {
 			t.Errorf("%+v: %+v", tt, v)
 		}
 	}

@@ -275,7 +275,7 @@ func readRows() []row {
 	live[0].IsLive = true
 	live[0].Stopped = Never
 	cut := changing("a.csv", "", "1", extra, reads.LookupsUnknown, nil)
-	cut[0].Spec.Warnings = []string{"the files that git tracks" + reads.CutAtLimit + "10000 files"}
+	cut[0].Spec.Warnings = []string{"the files that git tracks are left out, since the job would have more than 10000 files"}
 	return []row{
 		{"former-litter", "+", jobs(tracked(finders, "1", named, unseen, nil), tracked(finders, "2", extra, 0, nil))},
 		{"former-litter", "+", withoutRecord(changing(finders, "1", "", named, 0, nil))},

@@ -12,7 +12,7 @@ import (
 
 // compareStates reports whether the tasks of the earlier job have seen a path as it is now, and adds doubts to v.
 func compareStates(c *pathCase, v *Verdict) bool {
-	var f finding
+	var f observation
 	changed := c.is // the state whose change is in doubt
 	switch decide(c.now, evidenceRules, c) {
 	case byContent:
@@ -28,7 +28,7 @@ func compareStates(c *pathCase, v *Verdict) bool {
 		v.OwnResultsOnly = true
 	}
 	if f.mayBeOwnWriting {
-		v.Hints = append(v.Hints, ignoreHint(changed, c.job.ID))
+		v.Warnings = append(v.Warnings, ignoreHint(changed, c.job.ID))
 	}
 	switch f.saw {
 	case recordedState:
@@ -77,8 +77,8 @@ func (c *pathCase) wouldBeRecorded() bool {
 
 func (c *pathCase) hasSameDigest() bool { return bytes.Equal(c.was.GetDigest(), c.is.GetDigest()) }
 
-// finding is what the tasks of the earlier job have seen of a path.
-type finding struct {
+// observation is what the tasks of the earlier job have seen of a path.
+type observation struct {
 	saw seenState
 	// doubtsReusedResults says that the job has compared another state than its own tasks saw.
 	doubtsReusedResults bool
@@ -97,13 +97,13 @@ const (
 )
 
 // contentRules judge a path without times.
-var contentRules = Rules[*pathCase, finding]{
+var contentRules = Rules[*pathCase, observation]{
 	// The content is equal, or neither job has a file there.
-	{"same-content", (*pathCase).hasSameDigest, finding{saw: presentState}},
+	{"same-content", (*pathCase).hasSameDigest, observation{saw: presentState}},
 	// A moved environment is recorded as it was before the move, but not by clients without provenance.
-	{"same-moved-environment", (*pathCase).hasSameInput, finding{saw: presentState}},
+	{"same-moved-environment", (*pathCase).hasSameInput, observation{saw: presentState}},
 	// Tasks would get other bytes.
-	{"other-content", nil, finding{saw: otherState}},
+	{"other-content", nil, observation{saw: otherState}},
 }
 
 func (c *pathCase) hasSameInput() bool {
@@ -113,17 +113,17 @@ func (c *pathCase) hasSameInput() bool {
 }
 
 // timeRules judge a path of which the earlier job has no record that could be compared, by its last change.
-var timeRules = Rules[*pathCase, finding]{
+var timeRules = Rules[*pathCase, observation]{
 	// No task of the job had begun.
-	{"changed-before-start", (*pathCase).isOlderThanTasks, finding{saw: presentState}},
+	{"changed-before-start", (*pathCase).isOlderThanTasks, observation{saw: presentState}},
 	// The job names it as a place to write, and it changed while a job of this name ran.
-	{"last-written-by-job", func(c *pathCase) bool { return c.isOwnWriting(c.is) }, finding{saw: presentState}},
+	{"last-written-by-job", func(c *pathCase) bool { return c.isOwnWriting(c.is) }, observation{saw: presentState}},
 	// What a later job of a pipeline writes is not the input of an earlier one.
-	{"last-written-by-dependent", func(c *pathCase) bool { return c.isWritingOfDependent(c.is) }, finding{saw: presentState}},
+	{"last-written-by-dependent", func(c *pathCase) bool { return c.isWritingOfDependent(c.is) }, observation{saw: presentState}},
 	// Nothing says that the job writes there, so it may be the user's edit.
-	{"last-changed-while-running", (*pathCase).mayBeUndeclaredOutput, finding{saw: otherState, mayBeOwnWriting: true}},
+	{"last-changed-while-running", (*pathCase).mayBeUndeclaredOutput, observation{saw: otherState, mayBeOwnWriting: true}},
 	// The tasks have seen an older state.
-	{"changed-since-start", nil, finding{saw: otherState}},
+	{"changed-since-start", nil, observation{saw: otherState}},
 }
 
 func (c *pathCase) isOlderThanTasks() bool {
@@ -164,7 +164,7 @@ func followHistory(c *pathCase, v *Verdict) history {
 	if !bytes.Equal(c.was.GetDigest(), h.state.GetDigest()) {
 		by := decide(c.now, writerRules, writerCase{c, h.state})
 		if by == theJob && c.job == c.comparer.earlier[0] {
-			v.Hints = append(v.Hints, watchHint(c.is, fmt.Sprintf("changed while job %d ran, and counts as its output", c.job.ID)))
+			v.Warnings = append(v.Warnings, watchHint(c.is, fmt.Sprintf("changed while job %d ran, and counts as its output", c.job.ID)))
 		}
 		h.next = h.state
 		h.nextIsCurrent = h.stateIsCurrent
@@ -205,28 +205,28 @@ var writerRules = Rules[writerCase, writer]{
 }
 
 // historyRules say by the time of the next change whether the tasks have seen the state of their submit.
-var historyRules = Rules[*pathCase, finding]{
+var historyRules = Rules[*pathCase, observation]{
 	// There is no next change, or it has brought files that are older than the submit, or no task has run.
-	{"no-change-to-see", (*pathCase).hasNoChangeToSee, finding{saw: recordedState}},
+	{"no-change-to-see", (*pathCase).hasNoChangeToSee, observation{saw: recordedState}},
 	// The tasks had ended.
-	{"changed-after-end", func(c *pathCase) bool { return c.nextChangeAt() > c.job.Stopped }, finding{saw: recordedState}},
+	{"changed-after-end", func(c *pathCase) bool { return c.nextChangeAt() > c.job.Stopped }, observation{saw: recordedState}},
 	// The tasks have made the change themselves.
-	{"own-writing", func(c *pathCase) bool { return c.is.GetMayWrite() && c.wasRunningAtNextChange() }, finding{saw: recordedState}},
+	{"own-writing", func(c *pathCase) bool { return c.is.GetMayWrite() && c.wasRunningAtNextChange() }, observation{saw: recordedState}},
 	// The tasks have waited for what a dependency writes, and have read it in place.
 	{"written-by-dependency", func(c *pathCase) bool {
 		return c.isReadInPlace() && c.job.dependencyMayHaveWritten(c.name, c.nextChangeAt())
-	}, finding{saw: nextState}},
+	}, observation{saw: nextState}},
 	// They have also read any other change from before their start. What the job has reused is from before that change.
 	{
 		"changed-while-waiting", func(c *pathCase) bool { return c.isReadInPlace() && c.nextChangeAt() <= c.job.earliestStart() },
-		finding{saw: nextState, doubtsReusedResults: true},
+		observation{saw: nextState, doubtsReusedResults: true},
 	},
 	// Nothing says that the job writes there, so it may be the user's edit.
-	{"changed-while-running", func(c *pathCase) bool { return !c.history.stateIsCurrent && c.wasRunningAtNextChange() }, finding{saw: otherState, mayBeOwnWriting: true}},
+	{"changed-while-running", func(c *pathCase) bool { return !c.history.stateIsCurrent && c.wasRunningAtNextChange() }, observation{saw: otherState, mayBeOwnWriting: true}},
 	// Any task may have seen the change, even if it was taken back since.
-	{"changed-back-unobserved", func(c *pathCase) bool { return c.is.FileSize == nil || len(c.is.GetTasks()) > 0 }, finding{saw: otherState}},
+	{"changed-back-unobserved", func(c *pathCase) bool { return c.is.FileSize == nil || len(c.is.GetTasks()) > 0 }, observation{saw: otherState}},
 	// Workers check a small file that all tasks name, and mark the results that a change has concerned.
-	{"checked-by-workers", nil, finding{saw: recordedState}},
+	{"checked-by-workers", nil, observation{saw: recordedState}},
 }
 
 func (c *pathCase) nextChangeAt() int64 { return c.history.next.GetChangedAt() }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/volley-batch/volley/internal/job/flow"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -91,7 +92,7 @@ func TestUpgradeInAnEnvironment(t *testing.T) {
 			switch {
 			case !v.Same:
 				got.WriteString("-")
-			case len(v.Hints) > 0:
+			case finding.PackagesNotCompared.IsIn(v.Warnings):
 				got.WriteString("?")
 			default:
 				got.WriteString("+")

@@ -13,6 +13,8 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/job/pausescope"
 	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -98,6 +100,10 @@ func (r *Registry) SetTasks(worker uint32, list []*volleyv1.TaskWait) {
 func (r *Registry) SetWarnings(worker uint32, list []*volleyv1.TaskWarning) {
 	list = list[:min(len(list), maxOfWorker)]
 	for _, w := range list {
+		w.Finding = legacy.FindingOfTaskWarning(w)
+		if proto.Size(w.GetFinding()) > finding.MaxTextBytes {
+			w.Finding = finding.Unnamed.New("", text.Clip(w.GetText(), maxDetail))
+		}
 		w.Text = text.Clip(w.GetText(), maxDetail)
 	}
 	r.update(func() bool { return setOrDelete(r.warnings, worker, list, len(list) > 0) })
@@ -119,6 +125,7 @@ func (r *Registry) WarningsOf(st *state.State, j *state.Job) (list []*volleyv1.T
 			named := proto.CloneOf(w)
 			named.Task = nameOfTask(st.Job(l.Job), w.GetIndex())
 			named.Node = st.Worker(l.Worker).Name()
+			named.Finding.Values = append(named.Finding.Values, &volleyv1.FindingValue{Name: "task", Value: named.Task}, &volleyv1.FindingValue{Name: "node", Value: named.Node})
 			list = append(list, named)
 		}
 	}

@@ -4,12 +4,15 @@ package bill
 
 import (
 	"math"
+	"slices"
 	"strings"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -69,20 +72,31 @@ func TestProgressText(t *testing.T) {
 func TestEachIncidentIsToldOnce(t *testing.T) {
 	t.Parallel()
 	hosts := []*volleyv1.ProxiedHost{{Host: "a", Limit: "llm"}, {Host: "b", Limit: "llm"}}
-	for want, b := range map[string]*volleyv1.Bill{
-		"HTTPS through the proxy escaped the limit llm, which counted 2 connections": {Tunnels: 2},
-		"broke off 1 HTTPS connection": {Distrusted: 1},
-		"3 requests gave up":           {GaveUp: 3},
-		"reported no usage":            {Requests: 1, Estimated: 1},
-		"limit set llm --price":        {Requests: 1, Unpriced: 1},
-		"could not be kept":            {Requests: 1, NotKept: 1},
-		"limit set llm --keep-answers": {Requests: 1, Keepable: 1},
-		"no request went through":      {Permits: 1},
+	for _, tt := range []struct {
+		kind *finding.Kind
+		bill *volleyv1.Bill
+		want string
+	}{
+		{finding.HTTPSEscapedLimit, &volleyv1.Bill{Tunnels: 2}, "HTTPS through the proxy escaped the limit llm, which counted 2 connections"},
+		{finding.ProxyNotTrusted, &volleyv1.Bill{Distrusted: 1}, "broke off 1 HTTPS connection"},
+		{finding.RequestGaveUp, &volleyv1.Bill{GaveUp: 3}, "3 requests gave up"},
+		{finding.UsageEstimated, &volleyv1.Bill{Requests: 1, Estimated: 1}, "reported no usage"},
+		{finding.ModelWithoutPrice, &volleyv1.Bill{Requests: 1, Unpriced: 1}, "limit set llm --price"},
+		{finding.AnswersNotKept, &volleyv1.Bill{Requests: 1, NotKept: 1}, "could not be kept"},
+		{finding.CallsPaidTwice, &volleyv1.Bill{Requests: 1, Repeated: 1}, "1 call under the limit llm: catch"},
+		{finding.RecordsNotRetried, &volleyv1.Bill{Requests: 1, NotRepeated: 1}, "llm, so some may be good: catch"},
+		{finding.AnswersWorthKeeping, &volleyv1.Bill{Requests: 1, Keepable: 1}, "limit set llm --keep-answers"},
+		{finding.ProxyUnused, &volleyv1.Bill{Permits: 1}, "no request went through"},
 	} {
-		limits := []*volleyv1.LimitBill{{Limit: "llm", Bill: b}}
-		got := append(append(Warnings(limits), BypassWarnings(hosts, limits)...), Hints(limits)...)
-		if len(got) != 1 || !strings.Contains(got[0], want) || strings.Contains(got[0], "%!") {
-			t.Errorf("%v: got %q, want one line with %q", b, got, want)
+		limits := []*volleyv1.LimitBill{{Limit: "llm", Bill: tt.bill}}
+		got := slices.Concat(Warnings(limits), BypassWarnings(hosts, limits), Hints(limits))
+		line := finding.Sentence(findingtest.WantKind(t, tt.kind, got...))
+		if len(got) != 1 || !strings.Contains(line, tt.want) || strings.Contains(line, "%!") {
+			t.Errorf("%v: got %v, want one finding with %q", tt.bill, got, tt.want)
+		}
+		// Rules fail a job for these, so old journals would replay to another state if one became a hint.
+		if tt.kind.Severity == finding.Info && len(Hints(limits)) == 0 {
+			t.Errorf("%s is a hint", tt.kind.Name)
 		}
 	}
 }

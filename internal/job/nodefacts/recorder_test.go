@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -64,7 +65,7 @@ func TestCopiesOfPaths(t *testing.T) {
 		spec.Provenance.NodeCheck.Submitter = ObservePaths(t.Context(), spec)
 		spec.SubmitDir = writeFolder(t, tt.day, tt.there)
 		facts := NewRecorder(t.Context(), spec, asThisUser).Facts()
-		if warnings := Warnings(spec, facts); facts[1].GetDiffers() != tt.differs || (len(warnings) == 1) != tt.differs {
+		if warnings := Warnings(spec, facts); facts[1].GetDiffers() != tt.differs || finding.NodeDataDiffers.IsIn(warnings) != tt.differs {
 			t.Errorf("%s: %v, warnings %q", name, facts[1], warnings)
 		}
 	}
@@ -106,7 +107,7 @@ func TestWarningOfPinnedVersion(t *testing.T) {
 	for pin, warns := range map[string]bool{"Scikit-Learn==1.5.1": true, "scikit-learn==1.4": false, "scikit-learn>=1": false, "six==1": false} {
 		spec := remoteSpec()
 		spec.Environment = &volleyv1.Environment{Recipe: &volleyv1.EnvironmentRecipe{Packages: &volleyv1.PackageLists{Requirements: []string{pin}}}}
-		if got := Warnings(spec, []*volleyv1.NodeFact{{Kind: Module, Name: "sklearn", Text: "scikit_learn 1.4.0"}}); (len(got) == 1) != warns {
+		if got := Warnings(spec, []*volleyv1.NodeFact{{Kind: Module, Name: "sklearn", Text: "scikit_learn 1.4.0"}}); finding.NodePackagesDiffer.IsIn(got) != warns {
 			t.Errorf("%s: %q", pin, got)
 		}
 	}

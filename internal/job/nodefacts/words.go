@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -32,9 +33,9 @@ func NameNodes(f *volleyv1.NodeFact) string {
 	return cmp.Or(strings.Join(f.GetNodes(), ", "), "a node")
 }
 
-// Warnings tells where the nodes of a job had other data or packages than its submitter: once for each remedy.
+// Warnings tells where the nodes of a job had other data or packages than its submitter: once for each kind.
 // What only the nodes have is no surprise.
-func Warnings(spec *volleyv1.JobSpec, facts []*volleyv1.NodeFact) (warnings []string) {
+func Warnings(spec *volleyv1.JobSpec, facts []*volleyv1.NodeFact) (warnings []*volleyv1.Finding) {
 	p := spec.GetProvenance()
 	var paths, folders, packages []string
 	shared := FindSharedFolders(spec)
@@ -60,18 +61,18 @@ func Warnings(spec *volleyv1.JobSpec, facts []*volleyv1.NodeFact) (warnings []st
 			paths = append(paths, text)
 		}
 	}
-	add := func(list []string, remedy string) {
+	add := func(list []string, kind *finding.Kind) {
 		const most = 3
 		if len(list) > most {
 			list = append(slices.Clip(list[:most]), fmt.Sprintf("and %d more", len(list)-most))
 		}
 		if len(list) > 0 {
-			warnings = append(warnings, strings.Join(list, "; ")+": "+remedy)
+			warnings = append(warnings, kind.New("", strings.Join(list, "; ")))
 		}
 	}
-	add(paths, "copy the data with `rsync -a` and run again, or name it by a relative path in the project, which is sent (a link will do)")
-	add(folders, "with `sendData: true`, tasks get the submitter's files")
-	add(packages, "the key `environment` makes nodes install the versions that you name")
+	add(paths, finding.NodeDataDiffers)
+	add(folders, finding.SharedFolderDiffers)
+	add(packages, finding.NodePackagesDiffer)
 	return warnings
 }
 

@@ -167,7 +167,3 @@ func isMerged(r *volleyv1.Reads) bool {
 	}
 	return r != nil
 }
-
-// CutAtLimit is in the warning of a job that has got none of a group of extra files, since they did not fit. Stored jobs
-// are recognised by it.
-const CutAtLimit = " are left out, since the job would have more than "

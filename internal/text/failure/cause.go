@@ -9,26 +9,23 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// brokenProgram matches a worker's verdict on the program of a map, and the program's last line after it.
-var brokenProgram = lazyregexp.New(`^(the program (?:seems broken.*? failed alone(?: \(.*?\))?|ended before it took a record)): (.+)$`)
-
 // SetError sets the fields of a cause that the end of a task tells: the error, the ending and the record.
 func SetError(c *volleyv1.Cause, task *volleyv1.FailureGroup) {
-	list, namesRecords := why.ParseRecordList(task.GetReason())
+	list, namesRecords := legacy.ParseRecordList(task.GetReason())
 	c.ExampleRecord = list.Name
 	c.OutputUnread = false
 	c.Ending = ""
-	switch verdict := brokenProgram.FindStringSubmatch(task.GetReason()); {
-	case verdict != nil:
-		c.Error = verdict[2]
-		c.Ending = why.Full(task.ExitCode, verdict[1], task.GetStatusReason())
+	switch verdict, lastLine := legacy.SplitVerdict(task.GetReason()); {
+	case verdict != "":
+		c.Error = lastLine
+		c.Ending = why.Full(task.ExitCode, verdict, task.GetStatusReason())
 	case namesRecords:
-		ending, words := why.SplitEnding(list.Error)
+		ending, words := legacy.SplitEnding(list.Error)
 		c.Error = cmp.Or(words, "the record has failed")
 		c.Ending = joinParts("; ", ending, otherRemarks(list))
 	default:
@@ -115,7 +112,7 @@ func LeadingCause(e *volleyv1.ExplainJobResponse) (c *volleyv1.Cause, isOfOther 
 
 // ErrorPattern is the same for tasks that have failed alike, although their reasons name different records.
 func ErrorPattern(g *volleyv1.FailureGroup) string {
-	if list, ok := why.ParseRecordList(g.GetReason()); ok {
+	if list, ok := legacy.ParseRecordList(g.GetReason()); ok {
 		return list.Pattern()
 	}
 	return why.Full(g.ExitCode, g.GetReason(), g.GetStatusReason())

@@ -9,9 +9,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/internal/text/render"
-	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -190,7 +190,7 @@ func (l *LastLines) split(groups []*volleyv1.FailureGroup) (rows []*Group) {
 	var shards LastLines
 	for _, g := range groups {
 		if line, ok := FirstRecordError(g.GetReason()); ok {
-			ending, words := why.SplitEnding(line)
+			ending, words := legacy.SplitEnding(line)
 			shards.addGroup(g, cmp.Or(ending, "error of a record"), words)
 			continue
 		}

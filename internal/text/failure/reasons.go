@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -14,7 +15,7 @@ import (
 
 // Kind describes what the failures of a group have in common. Of failed records it has the first error, and then the name.
 func Kind(g *volleyv1.FailureGroup) string {
-	list, ok := why.ParseRecordList(g.GetReason())
+	list, ok := legacy.ParseRecordList(g.GetReason())
 	if !ok || list.IsSkipped {
 		return render.Clean(why.Full(g.ExitCode, g.Reason, g.StatusReason))
 	}
@@ -26,7 +27,7 @@ func Kind(g *volleyv1.FailureGroup) string {
 }
 
 // otherRemarks returns what a reason says beside its records, unless their error says it too.
-func otherRemarks(list why.RecordList) string {
+func otherRemarks(list legacy.RecordList) string {
 	if rest := why.Short(nil, list.Rest, ""); !strings.Contains(list.Error, rest) {
 		return rest
 	}
@@ -81,6 +82,6 @@ func IsStoppedRank(statusReason string) bool { return strings.HasPrefix(statusRe
 // FirstRecordError returns the error of the first failed record that the reason of a task names. false: it
 // names none.
 func FirstRecordError(reason string) (string, bool) {
-	list, ok := why.ParseRecordList(reason)
+	list, ok := legacy.ParseRecordList(reason)
 	return list.Error, ok && !list.IsSkipped
 }

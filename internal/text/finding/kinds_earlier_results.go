@@ -111,6 +111,21 @@ var (
 		Remedy:    "when they have ended, run the job once more, which only applies the new metric to their earlier logs and files",
 		Separator: ": ",
 	})
+	MetricChangeNotApplied = define(topicEarlierResults, &Kind{
+		Name:     "metric-change-not-applied",
+		Severity: Critical,
+		Meaning:  "A reused result keeps the values of the earlier metric, because its log could not be read again.",
+	})
+	AddedOutputsNotKept = define(topicEarlierResults, &Kind{
+		Name:     "added-outputs-not-kept",
+		Severity: Critical,
+		Meaning:  "A reused result lacks the files that were added to `outputs` after it had run.",
+	})
+	AddedOutputsPartial = define(topicEarlierResults, &Kind{
+		Name:     "added-outputs-partial",
+		Severity: Warning,
+		Meaning:  "Of the files that were added to `outputs`, a reused result has only those that its last attempt has left.",
+	})
 	RowsOfUnknownRecords = define(topicEarlierResults, &Kind{
 		Name:     "rows-of-unknown-records",
 		Severity: Critical,

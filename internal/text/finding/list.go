@@ -105,3 +105,12 @@ func AddToSpec(spec *volleyv1.JobSpec, more ...*volleyv1.Finding) {
 		}
 	}
 }
+
+// KindsOf returns the names of the kinds in a list, sorted.
+func KindsOf(list []*volleyv1.Finding) (names []string) {
+	for _, f := range list {
+		names = append(names, f.GetKind())
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}

@@ -67,3 +67,8 @@ func ApplyRules(rules *volleyv1.WarningRules, list []*volleyv1.Finding) (kept []
 
 // IsError says whether a job's rules have made f an error.
 func IsError(f *volleyv1.Finding) bool { return f.GetSeverity() == Error }
+
+// DescribeError says that a job's rules have made f an error, and how to allow it.
+func DescribeError(f *volleyv1.Finding) string {
+	return Sentence(f) + " [" + f.GetKind() + "]; the job makes that an error, and `warnings: {" + f.GetKind() + ": warn}` allows it"
+}

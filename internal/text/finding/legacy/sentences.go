@@ -3,35 +3,500 @@
 package legacy
 
 import (
+	"iter"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/volley-batch/volley/internal/job/silence"
 	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
+const (
+	separator        = "; "
+	label            = "warning: "
+	restarted        = "the warm program was started again: "
+	droppedVariables = "set in your login on the host, but not given to tasks: "
+)
+
+// phrases gives a sentence the kind of the first row that it matches. A row has a beginning, or words from anywhere.
+var phrases = []struct {
+	kind             *finding.Kind
+	beginning, words string
+}{
+	{kind: finding.InputChanged, words: changedInput},
+	{kind: finding.ProgramRestarted, beginning: restarted},
+	{kind: finding.GPUUnused, beginning: "unused GPU: "},
+	{kind: finding.GPUHidden, beginning: "hidden GPU: "},
+	{kind: finding.GPUBusy, beginning: "busy GPU: "},
+	{kind: finding.MetricChangeNotApplied, beginning: "metric.pattern: its change is not applied: "},
+	{kind: finding.MetricPatternFailed, beginning: "metric.pattern: "},
+	{kind: finding.MetricFilesUnclear, beginning: "metric files: "},
+	{kind: finding.StopWithoutMetric, beginning: "stop needs the metric"},
+	{kind: finding.OutputsMatchNothing, beginning: "no output was kept"},
+	{kind: finding.OutputsNotCopied, beginning: "the node has left the copy to outputs.to for "},
+	{kind: finding.OutputsRestored, beginning: "outputs were restored with its checkpoint"},
+	{kind: finding.AddedOutputsNotKept, beginning: "the added outputs are not kept: "},
+	{kind: finding.AddedOutputsPartial, beginning: "the added outputs are only those "},
+	{kind: finding.RanksNeverCommitted, beginning: "the ranks wrote files but never committed: "},
+	{kind: finding.RankOutputsMissing, beginning: "the outputs lack files that other ranks "},
+	{kind: finding.NodeOutputsMissing, beginning: "the outputs lack "},
+	{kind: finding.NodeOutputsDiffer, words: "the outputs have those of"},
+	{kind: finding.RankCheckpointsMissing, words: "lack those of other ranks"},
+	{kind: finding.NodeCheckpointsDiffer, words: "checkpoints have those of"},
+	{kind: finding.DiskLimitExceeded, beginning: "DiskLimitExceeded"},
+	{kind: finding.NodeDiskFull, beginning: "something else filled the node's disk"},
+	{kind: finding.LoginVariablesDropped, beginning: droppedVariables},
+	{kind: finding.RecordsSkipped, beginning: "every record of this run failed and was skipped"},
+	{kind: finding.RecordsSkipped, words: " records of this run after failures"},
+	{kind: finding.FilesCutAtLimit, words: " are left out, since the job would have more than "},
+	{kind: finding.InputInDoubt, words: " ran, and has changed; if tasks read it, add `reuse: "},
+	{kind: finding.CountsAsOutput, words: "; if tasks read it, add `reuse: "},
+	{kind: finding.ChangedWhileRunning, words: "; if the job itself writes it, add `reuse: "},
+}
+
+// ReadSentence returns the finding whose text is all of the sentence. It is never a hint, whatever the table says of
+// its kind, so a job's rules make the same of it in every version.
+func ReadSentence(sentence string) *volleyv1.Finding {
+	kind := findKind(sentence)
+	f := kind.NewWithRemedy("", sentence, "", readValues(kind, sentence)...)
+	if f.GetSeverity() == finding.Info {
+		f.Severity = finding.Warning
+	}
+	return f
+}
+
+func findKind(sentence string) *finding.Kind {
+	for _, p := range phrases {
+		if strings.HasPrefix(sentence, p.beginning) && strings.Contains(sentence, p.words) {
+			return p.kind
+		}
+	}
+	return finding.Unnamed
+}
+
+// readValues returns the values that decisions or remedies need, as pairs.
+func readValues(kind *finding.Kind, sentence string) []string {
+	switch kind {
+	case finding.ProgramRestarted:
+		return []string{"ending", strings.TrimPrefix(sentence, restarted), "repeats_records", strconv.FormatBool(strings.Contains(sentence, "tried in a new process"))}
+	case finding.LoginVariablesDropped:
+		names, _, _ := strings.Cut(strings.TrimPrefix(sentence, droppedVariables), ";")
+		return []string{"names", strings.ReplaceAll(strings.TrimSuffix(names, " and more"), ", ", ",")}
+	case finding.NodeDiskFull:
+		return []string{"cause", "others"}
+	case finding.InputInDoubt, finding.CountsAsOutput, finding.ChangedWhileRunning:
+		_, path, _ := strings.Cut(sentence, ": [")
+		return []string{"quoted_path", strings.TrimSuffix(path, "]}`")}
+	}
+	return nil
+}
+
+func readHint(sentence string) *volleyv1.Finding {
+	f := ReadSentence(sentence)
+	f.Severity = finding.Info
+	return f
+}
+
+// clausesOf yields the clauses of an attempt's reason, each with its finding.
+func clausesOf(reason string) iter.Seq2[string, *volleyv1.Finding] {
+	return func(yield func(string, *volleyv1.Finding) bool) {
+		for rest := reason; rest != ""; {
+			clause, after, _ := strings.Cut(rest, separator)
+			f := ReadSentence(clause)
+			if list, ok := parseLeadingList(rest); ok {
+				after = list.Rest
+				clause = strings.TrimSuffix(rest, separator+after)
+				f = list.toFinding(clause)
+			}
+			if !yield(clause, f) {
+				return
+			}
+			rest = after
+		}
+	}
+}
+
+// ReadRemarks returns the findings in an attempt's reason. Unknown clauses that follow each other make one, since the
+// later ones may be a remedy. If the attempt has failed, such a finding may be its error.
+func ReadRemarks(reason string) (list []*volleyv1.Finding) {
+	var last *volleyv1.Finding
+	for clause, f := range clausesOf(reason) {
+		if finding.Unnamed.Is(f) && finding.Unnamed.Is(last) {
+			last.Text += separator + clause
+			continue
+		}
+		last = f
+		list = append(list, f)
+	}
+	return list
+}
+
+// KeepRemarks returns the clauses of a reason that keep accepts. It is for the released text fields, in which reasons of
+// all versions have the same words.
+func KeepRemarks(reason string, keep func(*volleyv1.Finding) bool) string {
+	var kept []string
+	for clause, f := range clausesOf(reason) {
+		if keep(f) {
+			kept = append(kept, clause)
+		}
+	}
+	return strings.Join(kept, separator)
+}
+
+// AppendRemark adds a finding to a reason as one clause, unless the reason has it.
+func AppendRemark(reason string, f *volleyv1.Finding) string {
+	clause := strings.ReplaceAll(finding.Sentence(f), separator, ", ")
+	if slices.Contains(strings.Split(reason, separator), clause) {
+		return reason
+	}
+	return strings.TrimPrefix(reason+separator+clause, separator)
+}
+
+// Mentions reports whether a released text field has the words of f.
+func Mentions(field string, f *volleyv1.Finding) bool { return strings.Contains(field, f.GetText()) }
+
+const changedInput = "the next run repeats this task"
+
+// HasChangedInput reports whether a reason says finding.InputChanged. It is cheap, and no path or error in the reason
+// can hide the words from it.
+func HasChangedInput(reason string) bool { return strings.Contains(reason, changedInput) }
+
+// FindRemarksOnRankFiles returns the first clause of each sort that tells of files of ranks which are left out, unless
+// known has one. Journals replay with it, so its result must not change.
+func FindRemarksOnRankFiles(reasons []string, known string) (found string) {
+	for _, reason := range reasons {
+		for clause := range strings.SplitSeq(reason, separator) {
+			for _, words := range []string{"the outputs lack ", "lack those of other ranks", "the outputs have those of", "checkpoints have those of"} {
+				if strings.Contains(clause, words) && !strings.Contains(known+found, words) {
+					found = strings.TrimPrefix(found+separator+clause, separator)
+				}
+			}
+		}
+	}
+	return found
+}
+
+// SplitReusedReason divides the stored reason of a reused result into the id of the job that ran it, and the remarks.
+// job may be empty if its job has more reasons than are kept.
+func SplitReusedReason(reason string) (job, remarks string) {
+	job, remarks, _ = strings.Cut(reason, separator)
+	if _, err := strconv.ParseUint(job, 10, 64); err != nil {
+		return "", reason
+	}
+	return job, remarks
+}
+
+// WithoutRevocation returns the remarks that follow a worker's word that the coordinator has stopped the attempt.
+func WithoutRevocation(reason string) string {
+	if strings.HasPrefix(reason, "revoked by the coordinator") {
+		_, reason, _ = strings.Cut(reason, separator)
+	}
+	return reason
+}
+
+// ReadSpec returns a finding for each sentence in JobSpec.warnings and Map.warnings: the one in JobSpec.findings, if
+// the sentence comes from that. Programs of several versions may have added to one spec.
+func ReadSpec(spec *volleyv1.JobSpec) (list []*volleyv1.Finding) {
+	stored := spec.GetFindings()
+	isCut := slices.ContainsFunc(stored, func(f *volleyv1.Finding) bool { return f.GetOmitted() > 0 })
+	for _, sentence := range slices.Concat(spec.GetWarnings(), spec.GetSpace().GetMap().GetWarnings()) {
+		i := slices.IndexFunc(stored, func(f *volleyv1.Finding) bool { return Mentions(sentence, f) })
+		if i >= 0 {
+			list = append(list, stored[i])
+		} else if !isCut {
+			list = append(list, ReadSentence(sentence))
+		}
+	}
+	return list
+}
+
+// FindingsOfSpec returns JobSpec.findings, whatever version has made the spec. Some may be there twice.
+func FindingsOfSpec(spec *volleyv1.JobSpec) []*volleyv1.Finding {
+	return slices.Concat(spec.GetFindings(), ReadSpec(spec))
+}
+
+// response is a message of the API with warnings.
+type response interface {
+	GetWarnings() []*volleyv1.Finding
+	GetFoundKinds() []string
+}
+
+// hasFindings is false if the coordinator is older, or if there is nothing to warn of.
+func hasFindings(r response) bool { return len(r.GetWarnings())+len(r.GetFoundKinds()) > 0 }
+
 // WarningsOfJob returns all warnings of a job, whatever the version of its coordinator. Either argument may be nil.
 func WarningsOfJob(job *volleyv1.Job, explanation *volleyv1.ExplainJobResponse) []*volleyv1.Finding {
-	return job.GetWarnings()
+	switch {
+	case hasFindings(explanation): // it is complete, which a job from a watch is not
+		return explanation.GetWarnings()
+	case hasFindings(job):
+		return job.GetWarnings()
+	}
+	var list []*volleyv1.Finding
+	isExplained := map[string]bool{}
+	for _, g := range explanation.GetRemarks() {
+		list = append(list, readGroup("", g)...)
+		isExplained[g.GetReason()] = true
+	}
+	for _, w := range job.GetSummary().GetWarnings() {
+		if !isExplained[w.GetText()] {
+			list = append(list, readGroup(w.GetStep(), &volleyv1.FailureGroup{Reason: w.GetText(), Count: w.GetCount()})...)
+		}
+	}
+	for _, w := range job.GetTaskWarnings() {
+		list = append(list, FindingOfTaskWarning(w))
+	}
+	for _, sentence := range job.GetBill().GetWarnings() {
+		list = append(list, ReadSentence(sentence))
+	}
+	for _, sentence := range job.GetBill().GetHints() {
+		list = append(list, readHint(sentence))
+	}
+	return finding.GroupByKind(append(list, silence.Warning(job.GetSilence())))
 }
 
-// WarningsOfPlan returns PlanJobResponse.warnings, whatever the version of the coordinator.
-func WarningsOfPlan(plan *volleyv1.PlanJobResponse) []*volleyv1.Finding { return plan.GetWarnings() }
+// readGroup reads the remarks on some tasks or, without a count, one sentence about the job.
+func readGroup(step string, g *volleyv1.FailureGroup) []*volleyv1.Finding {
+	list := []*volleyv1.Finding{ReadSentence(g.GetReason())}
+	if g.GetCount() > 0 {
+		list = ReadRemarks(g.GetReason())
+	}
+	for _, f := range list {
+		f.Step = step
+		f.Tasks = g.GetCount()
+		f.Examples = g.GetExamples()
+	}
+	return list
+}
+
+// FindingOfTaskWarning returns TaskWarning.finding, whatever the version of the worker.
+func FindingOfTaskWarning(w *volleyv1.TaskWarning) *volleyv1.Finding {
+	if w.GetFinding() != nil {
+		return w.GetFinding()
+	}
+	return ReadSentence(w.GetText())
+}
+
+// FindingsOfReread returns RereadResponse.findings, whatever the version of the worker.
+func FindingsOfReread(r *volleyv1.RereadResponse) []*volleyv1.Finding {
+	if len(r.GetFindings()) > 0 || r.GetRemark() == "" {
+		return r.GetFindings()
+	}
+	return []*volleyv1.Finding{ReadSentence(r.GetRemark())}
+}
+
+// FoundIn reports whether a job has a finding of that kind, even if its rules ignore it or its task has failed. Either
+// message may be nil.
+func FoundIn(job *volleyv1.Job, explanation *volleyv1.ExplainJobResponse, kind *finding.Kind) bool {
+	if slices.Contains(slices.Concat(job.GetFoundKinds(), explanation.GetFoundKinds()), kind.Name) || kind.IsIn(WarningsOfJob(job, explanation)) {
+		return true
+	}
+	isInReason := func(g *volleyv1.FailureGroup) bool { return kind.IsIn(ReadRemarks(g.GetReason())) }
+	return !hasFindings(explanation) && slices.ContainsFunc(explanation.GetFailures(), isInReason)
+}
 
 // WarningsOfAttempt returns Attempt.warnings, whatever the version of the coordinator.
-func WarningsOfAttempt(a *volleyv1.Attempt) []*volleyv1.Finding { return a.GetWarnings() }
-
-// SplitNotes divides the notes of RerunJob or MarkStep into those on progress, and warnings.
-func SplitNotes(notes []string, warnings []*volleyv1.Finding) ([]string, []*volleyv1.Finding) {
-	return notes, warnings
-}
-
-// ReadRemarks returns the findings in the reason of an attempt that has succeeded.
-func ReadRemarks(reason string) []*volleyv1.Finding { return nil }
-
-// FoundIn reports whether a job has a finding of that kind, even if its rules ignore it. Either message may be nil.
-func FoundIn(job *volleyv1.Job, explanation *volleyv1.ExplainJobResponse, kind *finding.Kind) bool {
-	return kind.IsIn(WarningsOfJob(job, explanation))
+func WarningsOfAttempt(a *volleyv1.Attempt) []*volleyv1.Finding {
+	if hasFindings(a) {
+		return a.GetWarnings()
+	}
+	return slices.DeleteFunc(ReadRemarks(a.GetReason()), finding.Unnamed.Is) // the rest may be an error
 }
 
 // FoundInAttempt is FoundIn for one attempt.
 func FoundInAttempt(a *volleyv1.Attempt, kind *finding.Kind) bool {
-	return kind.IsIn(WarningsOfAttempt(a))
+	return slices.Contains(a.GetFoundKinds(), kind.Name) || kind.IsIn(WarningsOfAttempt(a))
+}
+
+// WarningsOfPlan returns PlanJobResponse.warnings, whatever the version of the coordinator.
+func WarningsOfPlan(plan *volleyv1.PlanJobResponse) (list []*volleyv1.Finding) {
+	if hasFindings(plan) {
+		return plan.GetWarnings()
+	}
+	for _, hint := range plan.GetHints() {
+		if sentence, isWarning := strings.CutPrefix(hint, label); isWarning {
+			list = append(list, ReadSentence(sentence))
+		} else {
+			list = append(list, readHint(hint))
+		}
+	}
+	return list
+}
+
+// SplitNotes divides the notes of RerunJob or MarkStep into those on progress, and warnings.
+func SplitNotes(notes []string, warnings []*volleyv1.Finding) (progress []string, _ []*volleyv1.Finding) {
+	if len(warnings) > 0 {
+		return notes[:max(0, len(notes)-len(warnings))], warnings
+	}
+	for _, note := range notes {
+		if sentence, isWarning := strings.CutPrefix(note, label); isWarning {
+			warnings = append(warnings, ReadSentence(sentence))
+		} else {
+			progress = append(progress, note)
+		}
+	}
+	return progress, warnings
+}
+
+var brokenProgram = lazyregexp.New(`^(the program (?:seems broken.*? failed alone(?: \(.*?\))?|ended before it took a record)): (.+)$`)
+
+// SplitVerdict divides a reason into a worker's verdict on the program of a map, and the program's last line. Both are
+// empty for another reason.
+func SplitVerdict(reason string) (verdict, lastLine string) {
+	if match := brokenProgram.FindStringSubmatch(reason); match != nil {
+		return match[1], match[2]
+	}
+	return "", ""
+}
+
+// RecordList is the clause of an attempt's detail that names failed records, taken apart. Workers of all releases write
+// "failed: NAME (ERROR)" or "2 of 9 records failed: NAME (ERROR), NAME (ERROR)", or the same with "skipped".
+type RecordList struct {
+	// Name and Error are those of the first of Count records.
+	Name, Error string
+	Count       uint64
+	IsSkipped   bool
+	// Rest has the other clauses of the detail, without the restarts that the records have caused.
+	Rest string
+}
+
+// ParseRecordList returns false for a detail that names no record. It runs in the engine's loop, so it does without
+// regular expressions.
+func ParseRecordList(detail string) (RecordList, bool) {
+	for clause := detail; clause != ""; _, clause, _ = strings.Cut(clause, separator) {
+		if list, ok := parseLeadingList(clause); ok {
+			others := strings.Split(strings.TrimSuffix(detail[:len(detail)-len(clause)]+list.Rest, separator), separator)
+			list.Rest = strings.Join(slices.DeleteFunc(others, func(s string) bool { return strings.HasPrefix(s, restarted) }), separator)
+			return list, true
+		}
+	}
+	return RecordList{}, false
+}
+
+// parseLeadingList reads the list with which a text begins. Its Rest is all that follows.
+func parseLeadingList(text string) (RecordList, bool) {
+	head, items, _ := strings.Cut(text, ": ")
+	count, verb := parseListHead(head)
+	if verb != "failed" && verb != "skipped" {
+		return RecordList{}, false
+	}
+	open := findErrorBracket(items)
+	if open < 0 {
+		return RecordList{}, false
+	}
+	return RecordList{
+		Name: items[:open], Error: bracketedError(items[open+len(" ("):]), Count: count, IsSkipped: verb == "skipped", Rest: clausesAfterList(items[open:]),
+	}, true
+}
+
+func (l RecordList) toFinding(clause string) *volleyv1.Finding {
+	kind := finding.RecordsFailed
+	if l.IsSkipped {
+		kind = finding.RecordsSkipped
+	}
+	return kind.NewWithRemedy(l.Name, clause, "", "count", strconv.FormatUint(l.Count, 10), "error", l.Error)
+}
+
+func parseListHead(head string) (count uint64, verb string) {
+	counts, verb, isShard := strings.Cut(head, " records ")
+	if !isShard {
+		return 1, head
+	}
+	failed, _, _ := strings.Cut(counts, " of ")
+	count, err := strconv.ParseUint(failed, 10, 64)
+	if err != nil {
+		return 0, ""
+	}
+	return count, verb
+}
+
+// findErrorBracket returns the offset of the " (" after the first name, or -1. It passes over the brackets in a name
+// such as "cat (1).jpg".
+func findErrorBracket(items string) int {
+	for at := range len(items) {
+		inner, opens := strings.CutPrefix(items[at:], " (")
+		if !opens {
+			continue
+		}
+		if end := findClosingBracket(inner); end < 0 || followsItem(inner[end+1:]) {
+			return at
+		}
+	}
+	return strings.Index(items, " (")
+}
+
+// findClosingBracket returns the offset of the bracket that closes one before text, or -1.
+func findClosingBracket(text string) int {
+	depth := 1
+	for i, r := range text {
+		switch r {
+		case '(':
+			depth++
+		case ')':
+			depth--
+		}
+		if depth == 0 {
+			return i
+		}
+	}
+	return -1
+}
+
+func followsItem(text string) bool {
+	return text == "" || slices.ContainsFunc([]string{", ", "; ", " and "}, func(s string) bool { return strings.HasPrefix(text, s) })
+}
+
+// bracketedError returns text up to the end of its item. The brackets of an error need not match: it may be cut short,
+// or quote one.
+func bracketedError(text string) string {
+	if end := findClosingBracket(text); end >= 0 && followsItem(text[end+1:]) {
+		return text[:end]
+	}
+	for i, r := range text {
+		if r == ')' && followsItem(text[i+1:]) {
+			return text[:i]
+		}
+	}
+	return text
+}
+
+// clausesAfterList returns what follows the last item. An error may have "); " in it.
+func clausesAfterList(items string) string {
+	isClosed := func(s string) bool { return strings.Count(s, "(") <= strings.Count(s, ")") }
+	for at := range len(items) {
+		rest, isClause := strings.CutPrefix(items[at:], "; ")
+		endsList := strings.HasSuffix(items[:at], ")") || strings.HasSuffix(items[:at], " more")
+		if !isClause || !endsList {
+			continue
+		}
+		if isClosed(items[:at]) || !isClosed(items) {
+			return rest
+		}
+	}
+	return ""
+}
+
+// Pattern is the same for lists whose first errors differ only in numbers, and in the name of the record.
+func (l RecordList) Pattern() string {
+	return strings.Join(strings.FieldsFunc(strings.ReplaceAll(l.Error, l.Name, ""), unicode.IsDigit), "*")
+}
+
+// SplitEnding divides the error of a record, such as "exit code 1: no such city", into how its process has ended and
+// the program's words. ending is empty unless it has both.
+func SplitEnding(recordError string) (ending, words string) {
+	ending, words, _ = strings.Cut(recordError, ": ")
+	if words == "" || !strings.HasPrefix(ending, "exit code ") {
+		return "", recordError // what a program has printed before a timeout or a signal is not the error
+	}
+	return ending, words
+}
+
+// EndingOfRecord returns how the error of a record begins, which is how its process has ended if it has.
+func EndingOfRecord(recordError string) string {
+	ending, _, _ := strings.Cut(recordError, ": ")
+	return ending
 }
