@@ -12,7 +12,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -22,6 +21,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/folder"
+	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/internal/cluster/credential"
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/text/finding/terminal"
@@ -52,8 +52,6 @@ type app struct {
 	signals signalHandler
 	// warnings knows which findings this command has shown.
 	warnings terminal.Printer
-	// unseenGPUs warns of them once, although a command may open several workers.
-	unseenGPUs sync.Once
 }
 
 // newApp returns an app with the streams and the environment of this process.
@@ -68,6 +66,9 @@ func (a *app) printf(format string, args ...any) { fmt.Fprintf(a.out, format, ar
 func (a *app) printError(w io.Writer, status int, err error) {
 	if errors.Is(err, errTaskFailed) || status == exitInterrupted {
 		return // already reported, or caused by the user
+	}
+	if refusal, ok := errors.AsType[*submit.WarningsError](err); ok {
+		err = reportRefusal(a, refusal)
 	}
 	if a.script != nil {
 		a.script.Send("error", a.script.formatError(err))
@@ -315,11 +316,4 @@ func (a *app) showWarnings(list ...*volleyv1.Finding) {
 	if unseen := a.takeWarnings("", list); len(unseen) > 0 {
 		fmt.Fprint(a.err, terminal.Layout{Style: a.errStyle()}.Lines(unseen))
 	}
-}
-
-func (a *app) warn(line string) { fmt.Fprintln(a.err, a.errStyle().Yellow("warning:"), line) }
-
-// warnOfUnseenGPUs bypasses the log, which embedded instances show only with --verbose.
-func (a *app) warnOfUnseenGPUs(warning string) {
-	a.unseenGPUs.Do(func() { a.warn(warning) })
 }

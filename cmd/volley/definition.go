@@ -61,6 +61,7 @@ func registerDefinition(ctx context.Context, a *app, from *jobSource) (err error
 	if err != nil {
 		return err
 	}
+	useLanguageOf(a, &from.Source)
 	j, err := newLauncher(a).LoadJob(ctx, &from.Source)
 	if err != nil {
 		return err

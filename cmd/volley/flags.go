@@ -172,7 +172,7 @@ func findDevices(fake string, isShared bool) (worker.OpenDevices, error) {
 
 // driverDevices returns the source of the GPUs that the driver shows. If there are none, but the machine has some,
 // it calls warn.
-func driverDevices(warn func(warning string)) worker.OpenDevices {
+func driverDevices(warn func(...*volleyv1.Finding)) worker.OpenDevices {
 	return func(_ string, log *slog.Logger) (gpu.Source, error) {
 		src := gpu.Open(log)
 		gpu.LoadUVM(src, log)
@@ -180,7 +180,7 @@ func driverDevices(warn func(warning string)) worker.OpenDevices {
 		if len(src.Devices()) > 0 {
 			return src, nil
 		}
-		if warning := gpu.UnseenWarning("/", os.LookupEnv); warning != "" {
+		if warning := gpu.FindUnseen("/", os.LookupEnv); warning != nil {
 			warn(warning)
 		}
 		return src, nil

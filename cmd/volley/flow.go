@@ -31,16 +31,14 @@ func newFlowPicture(a *app, w io.Writer, flow *volleyv1.GetFlowResponse) progres
 }
 
 // printFlow tells why steps of a flow have failed, and draws it.
-func printFlow(ctx context.Context, a *app, s *session, w io.Writer, id string, edits ...func(*volleyv1.WorkSummary)) (*volleyv1.GetFlowResponse, error) {
+func printFlow(ctx context.Context, a *app, s *session, w io.Writer, id string, warnings []*volleyv1.Finding) (*volleyv1.GetFlowResponse, error) {
 	flow, err := s.Flow(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	for _, edit := range edits {
-		edit(flow.GetJob().GetSummary())
-	}
 	failed := failedSteps(flow)
 	picture := newFlowPicture(a, w, flow)
+	picture.Warnings = warnings
 	picture.Causes = tellFailedSteps(ctx, a, s, picture.Style, id, failed)
 	picture.ToldSteps = failed[:min(len(failed), maxToldSteps)]
 	_, err = io.WriteString(w, picture.Summary(time.Now()))
@@ -75,7 +73,7 @@ func nextFlowCommands(flow *volleyv1.GetFlowResponse, isContinued bool) string {
 }
 
 func showFlow(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) error {
-	flow, err := printFlow(ctx, a, s, a.out, d.GetJob().GetId())
+	flow, err := printFlow(ctx, a, s, a.out, d.GetJob().GetId(), d.GetJob().GetWarnings())
 	if err != nil {
 		return err
 	}

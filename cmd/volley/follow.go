@@ -19,11 +19,12 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/cmd/internal/script"
 	"github.com/volley-batch/volley/cmd/internal/tasklog"
-	"github.com/volley-batch/volley/internal/data/results"
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/job/query"
 	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/text/failure"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -44,6 +45,8 @@ type followOptions struct {
 	stop func(*volleyv1.Job) bool
 	// output prints the output of the tasks, unless it is nil.
 	output *tasklog.Follower
+	// takeWarnings is as in progress.Follower.
+	takeWarnings func([]*volleyv1.Finding) []*volleyv1.Finding
 	// script is that of the app.
 	script *scriptLink
 }
@@ -114,7 +117,10 @@ func followUntilStuck(ctx context.Context, s *session, id string, f followOption
 	}
 	p := progress.Follower{Client: s.Client, View: view, Style: f.style, Stopping: f.stopping, StopWhen: f.stop, Pool: f.pool, WorkRoot: s.WorkRoot()}
 	p.OnlyNode = func() bool { return f.pool != "" || s.OnlyNode() }
-	p.Alarm = func(ctx context.Context, job *volleyv1.Job) string {
+	if f.view != nil {
+		p.TakeWarnings = f.takeWarnings
+	}
+	p.Alarm = func(ctx context.Context, job *volleyv1.Job) *volleyv1.Finding {
 		e, _ := s.Explain(ctx, client.Ref{ID: id}) // the watch reports a lasting error
 		return progress.Alarm(progress.Report{
 			Job: job, Style: f.style, Failures: e.GetFailures(),
@@ -136,9 +142,9 @@ func followUntilStuck(ctx context.Context, s *session, id string, f followOption
 	return job, err
 }
 
-// jobExitError is nil when the job succeeded.
+// jobExitError is nil when the job succeeded, unless an error that only a client can find is among its warnings.
 func jobExitError(j *volleyv1.Job) error {
-	if j.GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED {
+	if j.GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED && !slices.ContainsFunc(j.GetWarnings(), finding.IsError) {
 		return nil
 	}
 	return errTaskFailed
@@ -170,25 +176,22 @@ func commandExitError(ctx context.Context, s *session, j *volleyv1.Job) error {
 // job has ended either way.
 func buildReport(ctx context.Context, a *app, s *session, job *volleyv1.Job, spec *volleyv1.JobSpec) progress.Report {
 	r := progress.Report{
-		Job: job, Table: spec.GetResults(), Noun: progress.Noun(spec), Shared: spec.GetWorkdir() != "" && job.GetSize() > 1,
+		Job: job, Table: spec.GetResults(), Noun: progress.Noun(spec),
 		Style: a.outStyle(), Width: a.width(a.out), Inputs: spec.GetJobInputs().GetSources(), Outputs: outputsHint(job, spec),
 	}
 	r.GPUs = fetchGPUUse(ctx, s, job, spec)
-	// A warm program may still run, so its directory exists even if it leaves nothing there.
-	if client.Terminal(job.GetState()) && !job.GetHidden() && spec.GetWorkdir() == "" && !spec.GetSpace().GetMap().GetServe() {
-		isLocal := s.IsLocal() && spec.GetPlacement().GetPool() == ""
+	if mayLeaveFiles(job, spec) {
+		isLocal := runsHere(s, spec)
 		r.Files = taskFiles(ctx, s, job, isLocal)
 		if !isLocal {
 			task := findTaskWithFilesInPool(ctx, s, job)
-			r.LosesFiles = task != nil && task.GetPlace().GetLogin() == nil
 			if task.GetPlace().GetLogin() != nil {
 				r.Files = fmt.Sprintf("the tasks' directories, for up to 14 days: `volley get %s --left` fetches them", job.GetId())
 			}
 		}
 	}
 	if e, err := s.Explain(ctx, client.Ref{ID: job.Id}); err == nil {
-		r.Remarks = withUnsavedWarning(ctx, s, spec, job, append(readsRemarks(spec, e), e.Remarks...))
-		if lacksAddedOutputs(e.Remarks) {
+		if legacy.FoundIn(job, e, finding.AddedOutputsNotKept) {
 			r.Outputs = fmt.Sprintf("some are missing; `volley get %s --list` names those that are kept", job.GetId())
 		}
 		addFailures(ctx, a, s, &r, spec, e)
@@ -206,10 +209,18 @@ func buildReport(ctx context.Context, a *app, s *session, job *volleyv1.Job, spe
 		r.TopSteps = query.ReadRankingSteps(r.Top, spec, func(index uint64) (*volleyv1.Child, error) { return s.TaskResult(ctx, job.Id, index) })
 		r.ScoreNote = progress.ReadScoreNote(ctx, s.Client, job, spec)
 	}
-	if job.GetMetric().GetName() != "" && job.GetBest() == nil && len(r.Top) == 0 && job.GetCounts().GetSucceeded() > 0 {
-		r.Reported = reportedMetrics(ctx, s, job.Id, r.RanksRecords)
-	}
 	return r
+}
+
+// mayLeaveFiles reports whether a job has ended, and its tasks had directories of their own. A warm program may still
+// run, so its directory exists even if it leaves nothing there.
+func mayLeaveFiles(job *volleyv1.Job, spec *volleyv1.JobSpec) bool {
+	hasTaskDirs := spec.GetWorkdir() == "" && !spec.GetSpace().GetMap().GetServe()
+	return client.Terminal(job.GetState()) && !job.GetHidden() && hasTaskDirs
+}
+
+func runsHere(s *session, spec *volleyv1.JobSpec) bool {
+	return s.IsLocal() && spec.GetPlacement().GetPool() == ""
 }
 
 // withScoreGroups returns the stored spec in place of a submitted one that lacks the groups, which the coordinator finds.
@@ -227,7 +238,6 @@ func withScoreGroups(ctx context.Context, s *session, job *volleyv1.Job, spec *v
 // addFailures adds the table of failures, from the explanation of the whole job.
 func addFailures(ctx context.Context, a *app, s *session, r *progress.Report, spec *volleyv1.JobSpec, e *volleyv1.ExplainJobResponse) {
 	r.Failures, r.LastLines = e.GetFailures(), readLastLines(ctx, s, r.Job, e.GetFailures())
-	r.Remarks = append(r.Remarks, progress.RepeatedRecordsRemarks(e)...)
 	r.Hint = failureHint(ctx, a.getenv, s, r.Job, spec, e.GetFailures())
 	if len(r.Failures) == 1 && r.Failures[0].GetStatusReason() == why.Dependency && e.GetState() == volleyv1.JobState_JOB_STATE_FAILED {
 		r.Hint = e.GetReason() // it names the dependency
@@ -372,28 +382,6 @@ func isWithheldFromTasks(getenv func(string) string, name string) bool {
 		return false
 	}
 	return getenv(name) != "" && !slices.ContainsFunc(executor.BaseEnv(), func(v string) bool { return strings.HasPrefix(v, name+"=") })
-}
-
-// reportedMetrics lists the metric names that the job's first tasks reported.
-func reportedMetrics(ctx context.Context, s *session, id string, records bool) []string {
-	const tasks, most = 20, 8
-	var names []string
-	req := &volleyv1.ListResultsRequest{JobId: id, Limit: tasks, Records: records, States: []volleyv1.JobState{volleyv1.JobState_JOB_STATE_SUCCEEDED}}
-	for c, err := range s.Results(ctx, req) {
-		if err != nil {
-			break
-		}
-		o, _, err := results.Parse([]byte(c.Output))
-		if err != nil {
-			continue
-		}
-		for _, name := range o.Numbers(most) {
-			if len(names) < most && !slices.Contains(names, name) {
-				names = append(names, name)
-			}
-		}
-	}
-	return names
 }
 
 // doneText describes the progress of an interrupted job.

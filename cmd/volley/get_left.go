@@ -22,6 +22,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/destination"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/score"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -151,7 +152,7 @@ func printLeftFiles(a *app, rows []*volleyv1.Child, folder string, o getOptions)
 		return cmp.Or(cmp.Compare(x.Index, y.Index), cmp.Compare(x.Files[0].Name, y.Files[0].Name))
 	})
 	if slices.ContainsFunc(rows, func(c *volleyv1.Child) bool { return c.State != volleyv1.JobState_JOB_STATE_SUCCEEDED }) {
-		fmt.Fprintln(a.err, a.errStyle().Yellow("warning:"), "these include files of a task that has not succeeded, which may be incomplete")
+		a.showWarnings(finding.LeftFilesIncomplete.New("", "these include files of a task that has not succeeded, which may be incomplete"))
 	}
 	if format, _ := a.format(); o.list || format != render.FormatTable { // runGet has checked it
 		return printList(a, format, "files", outputListing(!o.list), render.Slice(rows))

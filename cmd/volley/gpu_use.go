@@ -8,7 +8,6 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/gpulib"
 	"github.com/volley-batch/volley/internal/text/render"
-	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -36,11 +35,6 @@ func printGPUUse(ctx context.Context, a *app, s *session, jobs []*volleyv1.Job) 
 		summary := fetchWholeSummary(ctx, s, j)
 		if summary.GetGpu() != nil {
 			fmt.Fprintf(a.err, "job %s: GPUs: %s\n", j.GetId(), render.GPUUse(summary.GetGpu()))
-		}
-		for _, w := range summary.GetWarnings() {
-			if remark, _ := why.SplitGPURemark(w.GetText()); remark != "" {
-				fmt.Fprintf(a.err, "warning: job %s: %s: %s\n", j.GetId(), render.Plural(w.GetCount(), "task"), render.Clean(remark))
-			}
 		}
 	}
 }

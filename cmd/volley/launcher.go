@@ -11,7 +11,6 @@ import (
 
 	"github.com/volley-batch/volley/cmd/internal/launch"
 	"github.com/volley-batch/volley/cmd/internal/progress"
-	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -21,12 +20,8 @@ const yesHelp = "with --on ec2: create what the account lacks and rent instances
 // newLauncher returns a launcher whose notes and questions go to stderr.
 func newLauncher(a *app) launch.Launcher {
 	return launch.Launcher{Opener: opener(a), Input: a.in, Observer: launch.Observer{
-		OnWarnings: a.showWarnings,
-		OnNote:     func(line string) { a.note(a.script.translate(line)) },
-		OnDiagnostic: func(d jobfile.Diagnostic) {
-			d.Message = "warning: " + d.Message
-			a.note(a.script.formatDiagnostic(d, a.errStyle().Color))
-		},
+		OnWarnings:  a.showWarnings,
+		OnNote:      func(line string) { a.note(a.script.translate(line)) },
 		OnSupersede: func(old launch.Superseded) { printSuperseded(a.err, old) },
 		OnLargeLayer: func(image string, bytes int64) {
 			fmt.Fprintf(a.err, "storing %s of the image %s\n", render.Bytes(bytes), render.Clean(image))

@@ -53,7 +53,7 @@ func markStep(ctx context.Context, a *app, s *session, job, step, reason string)
 	if err != nil {
 		return err
 	}
-	printRunNotes(a, answer.GetNotes())
+	printRunNotes(a, answer.GetNotes(), answer.GetWarnings())
 	fmt.Fprintf(a.out, "job %s: step %s is marked as succeeded\n", answer.GetJobId(), render.Clean(step))
 	if answer.GetSteps() > 0 {
 		fmt.Fprintf(a.out, "job %s: %s queued again\n", answer.GetJobId(), render.Plural(answer.GetSteps(), "step"))

@@ -7,14 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/companion"
 	"github.com/volley-batch/volley/cmd/internal/download"
+	"github.com/volley-batch/volley/cmd/internal/jobwarnings"
 	"github.com/volley-batch/volley/cmd/internal/progress"
-	"github.com/volley-batch/volley/internal/data/filelist"
-	"github.com/volley-batch/volley/internal/job/outputpaths"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -53,7 +51,7 @@ func restoreOutputs(ctx context.Context, a *app, s *session, job *volleyv1.Job, 
 		return nil
 	}
 	var copied download.Totals
-	selection := download.Selection{Job: &volleyv1.JobDetail{Job: job, Spec: spec}, Relocate: findRelocation(ctx, s, spec).MoveOutput, OnClash: clashWarner(a)}
+	selection := download.Selection{Job: &volleyv1.JobDetail{Job: job, Spec: spec}, Relocate: findRelocation(ctx, s, spec).MoveOutput, OnClash: clashWarner(a, spec)}
 	results, err := selection.List(ctx, s.Client)
 	if err == nil {
 		copied, err = copyOutputs(ctx, a, s, job.GetId(), results)
@@ -85,49 +83,13 @@ func restoreStepOutputs(ctx context.Context, a *app, s *session, job *volleyv1.J
 	return err
 }
 
-// warnOfMissingCopies says which of the first few jobs have outputs that a node could not copy to their `to`.
-func warnOfMissingCopies(ctx context.Context, a *app, s *session, jobs []*volleyv1.Job) {
-	const most = 10
-	for _, j := range jobs[:min(len(jobs), most)] {
-		e, _ := s.Explain(ctx, client.Ref{ID: j.GetId()}) // the job has ended either way
-		for _, remark := range e.GetRemarks() {
-			if strings.Contains(remark.GetReason(), outputpaths.NotCopied) {
-				fmt.Fprintf(a.err, "warning: job %s: %s\n", j.GetId(), render.Clean(remark.GetReason()))
-				break
-			}
-		}
-	}
-}
-
-func isCopyLeftToClient(remark *volleyv1.FailureGroup) bool {
-	return strings.HasPrefix(remark.GetReason(), outputpaths.NotCopied)
-}
-
-// dropCopyWarnings is for the summary of a flow, which may be nil, after restoreOutputs has made the copies or said why not.
-func dropCopyWarnings(summary *volleyv1.WorkSummary) {
-	if listed := len(summary.GetWarnings()); listed > 0 {
-		summary.Warnings = slices.DeleteFunc(summary.Warnings, func(w *volleyv1.JobWarning) bool { return strings.HasPrefix(w.GetText(), outputpaths.NotCopied) })
-		summary.WarningCount -= uint64(listed - len(summary.Warnings))
-	}
-}
-
 // clashWarner returns an OnClash that names the first few.
-func clashWarner(a *app) func(string, uint64, uint64) {
-	left := 5
-	return func(destination string, first, second uint64) {
-		if left > 0 {
-			left--
-			fmt.Fprintf(a.err, "warning: the indexes %d and %d both write %s, which gets the file of the first; `volley get --to DIR` fetches all\n", first, second, render.Clean(destination))
-		}
-	}
+func clashWarner(a *app, spec *volleyv1.JobSpec) func(string, uint64, uint64) {
+	return jobwarnings.ReportClashes(func(list ...*volleyv1.Finding) { showWarningsOfJob(a, spec, list...) })
 }
 
 func hasResults(job *volleyv1.Job) bool {
 	return job.GetCounts().GetSucceeded()+job.GetRecords().GetDone()+job.GetRecords().GetReused() > 0
-}
-
-func lacksAddedOutputs(remarks []*volleyv1.FailureGroup) bool {
-	return slices.ContainsFunc(remarks, func(g *volleyv1.FailureGroup) bool { return strings.Contains(g.GetReason(), filelist.NotAdded) })
 }
 
 // outputsHint says where the outputs of a job are, or how to get them; empty: it has none.

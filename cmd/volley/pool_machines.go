@@ -4,7 +4,6 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"io"
 	"strings"
@@ -118,15 +117,6 @@ func offerSizeText(o *volleyv1.Offer) string {
 		return "up to " + cmp.Or(size, "what tasks need")
 	}
 	return cmp.Or(size, "unknown until it answers")
-}
-
-// poolFindings has the warnings of a pool, and its hosts that are down. A short job may never ask for them.
-func poolFindings(ctx context.Context, s *session, pool string) []*volleyv1.Finding {
-	if pool == "" {
-		return nil
-	}
-	info, _ := pools.Find(ctx, s.Client, pool) // the summary is of use without it
-	return legacy.WarningsOfPool(info)
 }
 
 // printPoolPlan prints the machines of a trial, which may be nil, and shows its warnings.

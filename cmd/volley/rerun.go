@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"strings"
 	"time"
 
@@ -15,6 +14,8 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/image/imagespec"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -81,15 +82,13 @@ func runRerun(ctx context.Context, a *app, name string, req *volleyv1.RerunJobRe
 		if err != nil {
 			return err
 		}
-		printRunNotes(a, answer.GetNotes())
+		printRunNotes(a, answer.GetNotes(), answer.GetWarnings())
 		ref.ID = cmp.Or(answer.GetJobId(), ref.ID)
 		n, all := answer.GetChildren(), !req.GetFailedOnly()
 		var job *volleyv1.Job // nil: the details that it would add are not printed
-		var img *volleyv1.Image
 		skips := false
 		if d, err := s.Job(ctx, client.Ref{ID: ref.ID}); err == nil {
 			job, skips = d.Job, d.Spec.GetSpace().GetMap().GetOnError() == volleyv1.OnError_ON_ERROR_SKIP
-			img = d.Spec.GetContainer().GetImage()
 		}
 		if skips && !all && job.GetRecords().GetFailed() > 0 {
 			defer fmt.Fprintln(a.out, "to try skipped records again, run the job file again")
@@ -115,7 +114,6 @@ func runRerun(ctx context.Context, a *app, name string, req *volleyv1.RerunJobRe
 			queued = "its table of results is"
 		}
 		fmt.Fprintf(a.out, "job %s: %s queued again\n", ref.ID, queued)
-		warnOfMovedTag(ctx, a.err, s, job, img)
 		continueOrAdviseWait(ctx, a, s, ref.ID)
 		return nil
 	})
@@ -133,35 +131,33 @@ func continueOrAdviseWait(ctx context.Context, a *app, s *session, id string) {
 	}
 }
 
-func printRunNotes(a *app, notes []string) {
+func printRunNotes(a *app, notes []string, warnings []*volleyv1.Finding) {
+	notes, warnings = legacy.SplitNotes(notes, warnings)
 	for _, note := range notes {
 		fmt.Fprintln(a.err, render.Clean(note))
 	}
+	a.showWarnings(warnings...)
 }
 
-// movedTagPatience bounds the wait for a registry. The tasks are queued already.
+// movedTagPatience bounds the wait for a registry.
 const movedTagPatience = 5 * time.Second
 
-// warnOfMovedTag prints the movedTagNote of the user's own job, whose image may be nil. Others have chosen a registry
-// that this user may not want to call.
-func warnOfMovedTag(ctx context.Context, stderr io.Writer, s *session, job *volleyv1.Job, img *volleyv1.Image) {
+// checkImageTag returns the movedTagWarning of a job's image, which may be nil.
+func checkImageTag(ctx context.Context, s *session, img *volleyv1.Image) *volleyv1.Finding {
 	if img == nil {
-		return
+		return nil
 	}
-	if me, err := s.CertifiedUser(ctx); err != nil || !isOwnJob(me, job) {
-		return
+	loaded, err := s.LoadedImages(ctx)
+	if err != nil {
+		return nil
 	}
-	if loaded, err := s.LoadedImages(ctx); err == nil {
-		if note := movedTagNote(ctx, img, loaded); note != "" {
-			fmt.Fprintln(stderr, "warning:", note)
-		}
-	}
+	return movedTagWarning(ctx, img, loaded)
 }
 
-// movedTagNote says that the name of a job's image means another image now. It is empty if not, or if that is not known.
-func movedTagNote(ctx context.Context, img *volleyv1.Image, loaded []*volleyv1.Image) string {
+// movedTagWarning says that the name of a job's image means another image now. It is nil if not, or if that is not known.
+func movedTagWarning(ctx context.Context, img *volleyv1.Image, loaded []*volleyv1.Image) *volleyv1.Finding {
 	if img.GetDigest() == "" || image.IsPath(img.GetName()) || strings.Contains(img.GetName(), "@") {
-		return ""
+		return nil
 	}
 	current := image.FindLoaded(loaded, img.GetName())
 	if current == nil && img.GetRepository() != "" {
@@ -170,8 +166,8 @@ func movedTagNote(ctx context.Context, img *volleyv1.Image, loaded []*volleyv1.I
 		current, _ = image.Resolve(ctx, img.GetName())
 	}
 	if current == nil || current.GetDigest() == img.GetDigest() {
-		return ""
+		return nil
 	}
-	return render.Clean(fmt.Sprintf("%s now means %s, and the job keeps %s: submit it again to use the new image",
+	return finding.ImageTagMoved.New(img.GetName(), fmt.Sprintf("%s now means %s, and the job keeps %s",
 		img.GetName(), imagespec.ShortDigest(current.GetDigest()), imagespec.ShortDigest(img.GetDigest())))
 }

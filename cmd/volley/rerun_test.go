@@ -9,6 +9,8 @@ import (
 	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/image/imagetest"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -24,7 +26,7 @@ func TestMovedTagNote(t *testing.T) {
 		return img
 	}
 	old, current := push("hello"), push("good day")
-	if got := movedTagNote(t.Context(), old, nil); !strings.Contains(got, "now means "+imagespec.ShortDigest(current.GetDigest())) {
+	if got := findingtest.WantKind(t, finding.ImageTagMoved, movedTagWarning(t.Context(), old, nil)).GetText(); !strings.Contains(got, "now means "+imagespec.ShortDigest(current.GetDigest())) {
 		t.Errorf("after a push: %q", got)
 	}
 	for name, img := range map[string]*volleyv1.Image{
@@ -34,7 +36,7 @@ func TestMovedTagNote(t *testing.T) {
 		"loaded, and removed since":   {Name: old.GetName(), Digest: old.GetDigest()},
 		"not resolved, as AWS allows": {Name: old.GetName()},
 	} {
-		if got := movedTagNote(t.Context(), img, nil); got != "" {
+		if got := movedTagWarning(t.Context(), img, nil); got != nil {
 			t.Errorf("%s: %q", name, got)
 		}
 	}

@@ -5,11 +5,13 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/packagediff"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -28,15 +30,21 @@ func warnBeforeRerun(ctx context.Context, a *app, s *session, id string, req *vo
 	if !wouldRunAgain(job, req) {
 		return nil
 	}
-	isEnvironmentChanged := warnOfChangedPackages(ctx, a, s, d)
-	if !replacesResults(job, req) {
-		return nil
+	var found []*volleyv1.Finding
+	// In another user's job the same path may be another environment, and the registry one that this user would not call.
+	if me, err := s.CertifiedUser(ctx); err == nil && isOwnJob(me, job) {
+		found = finding.Append(checkPackages(ctx, s, d), checkImageTag(ctx, s, d.GetSpec().GetContainer().GetImage()))
 	}
-	if job.GetPinned() {
-		a.warn("job " + id + " is pinned, and this rerun replaces its results")
+	if job.GetPinned() && replacesResults(job, req) {
+		found = append(found, finding.PinnedResultsReplaced.New(id, "job "+id+" is pinned, and this rerun replaces its results"))
 	}
-	if job.GetPinned() || isEnvironmentChanged {
+	found = finding.ApplyRules(d.GetSpec().GetWarningRules(), found)
+	a.showWarnings(found...)
+	if replacesResults(job, req) && (finding.PinnedResultsReplaced.IsIn(found) || finding.RerunPackagesChanged.IsIn(found)) {
 		a.note(fmt.Sprintf("to repeat a result without replacing it, run the folder that `volley get %s --source --to DIR` writes", sourceExample(job)))
+	}
+	if slices.ContainsFunc(found, finding.IsError) {
+		return fmt.Errorf("the `warnings` of job %s refuse this rerun: submit it as a new job", id)
 	}
 	return nil
 }
@@ -77,12 +85,8 @@ func sourceExample(job *volleyv1.Job) string {
 	}
 }
 
-// warnOfChangedPackages reports whether it has warned. Of another user's job it says nothing: the same path may be
-// another environment on this machine.
-func warnOfChangedPackages(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) (hasWarned bool) {
-	if me, err := s.CertifiedUser(ctx); err != nil || !isOwnJob(me, d.GetJob()) {
-		return false
-	}
+// checkPackages warns of each environment of a job that has changed since its submit.
+func checkPackages(ctx context.Context, s *session, d *volleyv1.JobDetail) (found []*volleyv1.Finding) {
 	stateDir := ""
 	if s.IsLocal() {
 		stateDir = s.Dir()
@@ -98,8 +102,8 @@ func warnOfChangedPackages(ctx context.Context, a *app, s *session, d *volleyv1.
 		if more := len(env.Changes) - maxNamedPackages; more > 0 {
 			what += fmt.Sprintf(", and %d more", more)
 		}
-		a.warn(render.Clean(fmt.Sprintf("the environment %s has changed since job %s was submitted: %s", env.Dir, d.GetJob().GetId(), what)))
-		hasWarned = true
+		text := fmt.Sprintf("the environment %s has changed since job %s was submitted: %s", env.Dir, d.GetJob().GetId(), what)
+		found = append(found, finding.RerunPackagesChanged.New(env.Dir, text))
 	}
-	return hasWarned
+	return found
 }

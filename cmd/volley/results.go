@@ -206,7 +206,7 @@ func runResults(ctx context.Context, a *app, names []string, format export.Forma
 			return err
 		}
 		for _, j := range jobs {
-			j.noteMissingRows(ctx, a.err, s, format, o)
+			j.noteMissingRows(ctx, a, s, format, o)
 		}
 		noteChangesOfExport(a.err, info)
 		if o.file != "" {

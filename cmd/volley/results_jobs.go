@@ -5,7 +5,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"iter"
 	"slices"
 
@@ -109,23 +108,23 @@ func openJobResults(ctx context.Context, a *app, s *session, d *volleyv1.JobDeta
 }
 
 // noteMissingRows says, after the rows were read, what the user may miss among them.
-func (j *jobResults) noteMissingRows(ctx context.Context, stderr io.Writer, s *session, format export.Format, o resultsOptions) {
+func (j *jobResults) noteMissingRows(ctx context.Context, a *app, s *session, format export.Format, o resultsOptions) {
 	job := j.detail.Job
 	if !client.Terminal(job.State) && !o.history {
 		ended, total, noun := countEnded(job, j.req.Records)
-		fmt.Fprintf(stderr, "job %s has not ended: these are results of %s of %s so far\n", job.Id, render.Count(ended), render.Plural(total, noun))
+		fmt.Fprintf(a.err, "job %s has not ended: these are results of %s of %s so far\n", job.Id, render.Count(ended), render.Plural(total, noun))
 		if job.GetRecords() != nil && s.LacksWorker() {
-			fmt.Fprintln(stderr, "if its run was killed, more may appear at the next `volley run`: the worker keeps the rows that it had not yet reported")
+			fmt.Fprintln(a.err, "if its run was killed, more may appear at the next `volley run`: the worker keeps the rows that it had not yet reported")
 		}
 	}
 	if j.req.Order == volleyv1.ResultOrder_RESULT_ORDER_METRIC && !o.failed {
-		warnUnranked(ctx, stderr, s, job, j.req.Records)
+		warnUnranked(ctx, a.err, s, job, j.req.Records)
 	}
 	hasChosenKind := o.records || o.tasks || o.dirs
 	if format == export.Table && !hasChosenKind && hasShardsWithoutRows(j.detail) {
-		fmt.Fprintln(stderr, "these are shards: no task has reported rows, which are lines of JSON in results.jsonl; --records lists the records")
+		fmt.Fprintln(a.err, "these are shards: no task has reported rows, which are lines of JSON in results.jsonl; --records lists the records")
 	}
-	j.split.warn(stderr, job)
+	a.showWarnings(j.split.warning(job))
 }
 
 // commonRowKind has only the columns of records if the records of some job share their tasks.

@@ -4,12 +4,12 @@ package main
 
 import (
 	"fmt"
-	"io"
 	"iter"
 	"path/filepath"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -43,15 +43,17 @@ func (s *splitTasks) watch(d *volleyv1.JobDetail, tasks iter.Seq2[*volleyv1.Chil
 	}
 }
 
-// warn says where the other files are, if there are split tasks.
-func (s *splitTasks) warn(stderr io.Writer, j *volleyv1.Job) {
+// warning says where the other files are. It is nil if there are no split tasks.
+func (s *splitTasks) warning(j *volleyv1.Job) *volleyv1.Finding {
 	if s.count == 0 {
-		return
+		return nil
 	}
 	index, _, _ := strings.Cut(filepath.Base(s.first), ".")
-	fmt.Fprintf(stderr, "warning: %s of job %s ran in several processes, and dir has only the files of the last. The others are beside it, as in %s, "+
-		"with partial files of the processes that failed. To get each record's files once, name them after the record and write them to one directory, with `workdir` or an absolute path\n",
-		render.Plural(s.count, "task"), j.GetId(), render.Clean(filepath.Join(filepath.Dir(s.first), index+".*")))
+	others := filepath.Join(filepath.Dir(s.first), index+".*")
+	text := fmt.Sprintf("%s of job %s ran in several processes, and dir has only the files of the last. The others are beside it, as in %s, "+
+		"with partial files of the processes that failed", render.Plural(s.count, "task"), j.GetId(), others)
+	return finding.LeftFilesIncomplete.NewWithRemedy(others, text,
+		"to get each record's files once, name them after the record and write them to one directory, with `workdir` or an absolute path")
 }
 
 // sharesProcesses reports whether a process of a map may have several records. m may be nil.

@@ -9,40 +9,10 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/job/jobfile"
-	"github.com/volley-batch/volley/internal/job/missedreads"
-	"github.com/volley-batch/volley/internal/job/nodefacts"
-	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
-
-// maxPlanHints bounds the hints that are printed with a plan.
-const maxPlanHints = 3
-
-// printPlanHints says what the coordinator was in doubt about.
-func printPlanHints(w io.Writer, l *jobfile.Loaded, p *volleyv1.PlanJobResponse) {
-	hints := p.GetHints()
-	for _, path := range l.Watched { // a configuration may be shared with other jobs, and name their outputs
-		isReason := slices.ContainsFunc(p.GetReasons(), func(reason string) bool { return strings.HasPrefix(reason, path.Name+" ") })
-		if len(hints) == 0 && isReason && path.Folder && strings.HasPrefix(path.Why, "named in ") {
-			hints = append(hints, fmt.Sprintf("%s is %s; if tasks do not read it, add `reuse: {ignore: [%[1]q]}`", path.Name, path.Why))
-		}
-		if len(hints) == 0 && isReason && p.GetRecords().GetNewRecords() > 0 {
-			hints = append(hints, "if "+path.Name+" has only gained the files of new records, --accept runs just those")
-		}
-	}
-	for _, hint := range hints[:min(len(hints), maxPlanHints)] {
-		fmt.Fprintln(w, render.Clean(hint))
-	}
-	if more := len(hints) - maxPlanHints; more > 0 {
-		fmt.Fprintf(w, "and %d more such paths (--dry-run -o json lists all)\n", more)
-	}
-	hasNewRules := len(l.Watched) > 0 || len(l.Spec.GetDependsOn()) > 0 || l.Spec.GetProvenance().GetVersion() != ""
-	if hasNewRules && !p.GetKnowsProvenance() && p.GetReused()+p.GetRecords().GetReused() > 0 {
-		fmt.Fprintln(w, "warning: the coordinator runs an older volley, which does not compare watched paths, dependencies and reuse.version: use --fresh after a change")
-	}
-}
 
 // maxReasonRows bounds the rows of the table of tasks that run.
 const maxReasonRows = 40
@@ -155,12 +125,4 @@ func commitText(p *volleyv1.Provenance) string {
 		return commit + ", with uncommitted changes"
 	}
 	return commit
-}
-
-// readsRemarks returns the warnings about what the tasks of a job have missed, or read unwatched.
-func readsRemarks(spec *volleyv1.JobSpec, e *volleyv1.ExplainJobResponse) (remarks []*volleyv1.FailureGroup) {
-	for _, warning := range append(finding.Sentences(nodefacts.Warnings(spec, e.GetNodeFacts())), finding.Sentences(missedreads.Warnings(spec, e.GetReads()))...) {
-		remarks = append(remarks, &volleyv1.FailureGroup{Reason: warning})
-	}
-	return remarks
 }

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +13,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/folder"
@@ -20,8 +20,9 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/cmd/internal/tasklog"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	"github.com/volley-batch/volley/internal/text/render"
-	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -163,6 +164,9 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 		if err != nil {
 			return err
 		}
+		if err := r.checkPlan(ctx, plan); err != nil {
+			return err
+		}
 		if err := showPlan(ctx, r, plan); err != nil || o.from.DryRun {
 			return err
 		}
@@ -216,6 +220,7 @@ func newRunner(a *app, o runOptions, interrupt func()) (*runner, error) {
 		a.script.words.HasArguments = true
 		from.KeptColumns = a.script.keptColumns
 	}
+	useLanguageOf(a, from)
 	launcher := newLauncher(a)
 	launcher.Observer.OnSupersede = func(old launch.Superseded) { printSuperseded(r.messages, old) }
 	launcher.Observer.OnPoolTrial = r.showPoolTrial
@@ -266,16 +271,21 @@ func (r *runner) place(ctx context.Context) error {
 	if r.session.RunsTasks() {
 		return nil
 	}
+	const reason = "the worker of another process runs the tasks"
 	if r.options.jobs > 0 {
-		r.note("--jobs is ignored: the worker of another process runs the tasks")
+		r.job.AddUnstoredWarnings(ignoredFlag("--jobs", reason))
 	}
 	if r.options.fakeGPUs != "" {
-		r.note("--fake-gpus is ignored: the worker of another process runs the tasks")
+		r.job.AddUnstoredWarnings(ignoredFlag("--fake-gpus", reason))
 	}
 	if r.options.maxOutput != "" {
-		r.note("--max-output is ignored: the worker of another process runs the tasks; set `maxOutput` in the job file instead")
+		r.job.AddUnstoredWarnings(ignoredFlag("--max-output", reason+"; set `maxOutput` in the job file instead"))
 	}
 	return nil
+}
+
+func ignoredFlag(flag, reason string) *volleyv1.Finding {
+	return finding.FlagIgnored.New(flag, flag+" is ignored: "+reason)
 }
 
 // showPoolTrial is launch.Observer.OnPoolTrial. In a dry run, the plan for the machines is part of the result.
@@ -315,7 +325,6 @@ func (r *runner) start(ctx context.Context, plan *launch.Plan) (launch.Started, 
 	}
 	if text := joinTexts[started.Action]; text != "" {
 		fmt.Fprintf(r.messages, text, started.JobID)
-		r.warnOfIgnoredSettings(ctx, started.JobID, plan.IgnoredSettings)
 	}
 	return started, nil
 }
@@ -325,24 +334,6 @@ var joinTexts = map[launch.Action]string{
 	launch.Join:     "job %s of the same name is already doing this work: following it\n",
 	launch.TakeOver: "job %s of the same name had not ended: this run takes it over, with the tasks that still run\n",
 	launch.Repair:   "job %s of the same run has not ended: it takes the repair, and its other steps go on\n",
-}
-
-// warnOfIgnoredSettings names what this command asks for, and the job that it has joined does otherwise.
-func (r *runner) warnOfIgnoredSettings(ctx context.Context, id string, keys []string) {
-	keys = slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return key == "notify" }) // see below
-	if len(keys) > 0 {
-		r.warn(fmt.Sprintf("job %s keeps the settings that it was submitted with, not this run's: %s; to change them, end it with `volley cancel %[1]s --terminate` and run again",
-			id, render.Clean(strings.Join(keys, ", "))))
-	}
-	if len(r.job.Spec.GetNotify()) == 0 {
-		return
-	}
-	joined, _ := r.session.Job(ctx, client.Ref{ID: id}) // following it reports the error
-	for _, ask := range r.job.Spec.GetNotify() {
-		if !slices.ContainsFunc(joined.GetSpec().GetNotify(), func(n *volleyv1.Notify) bool { return proto.Equal(n, ask) }) {
-			fmt.Fprintf(r.err, "notify %s is ignored: job %s keeps the notifications that it was submitted with\n", render.Clean(ask.GetTo()), id)
-		}
-	}
 }
 
 // finish closes the launch, and updates the command's error.
@@ -366,6 +357,7 @@ func (r *runner) followToEnd(ctx context.Context, started launch.Started) (resub
 	id := started.JobID
 	mine := started.IsOwn()
 	f := followOptions{output: r.output, script: r.script}
+	f.takeWarnings = func(list []*volleyv1.Finding) []*volleyv1.Finding { return r.takeWarnings("", list) }
 	if mine {
 		f.pool = r.launch.Pool()
 	}
@@ -380,9 +372,9 @@ func (r *runner) followToEnd(ctx context.Context, started launch.Started) (resub
 	case r.options.keepGoing:
 	case r.job.Spec.GetMultiNode() != nil && !r.job.Array: // the job ends or retries as a whole
 	case r.job.Steps != nil:
-		fmt.Fprintln(r.err, "--keep-going=false is ignored: in a flow, `after` says what follows a failure")
+		r.showWarnings(ignoredFlag("--keep-going=false", "in a flow, `after` says what follows a failure"))
 	case !mine:
-		fmt.Fprintf(r.err, "--keep-going=false is ignored: another command has started job %s\n", id)
+		r.showWarnings(ignoredFlag("--keep-going=false", "another command has started job "+id))
 	default:
 		f.stop = func(j *volleyv1.Job) bool { return j.GetCounts().GetFailed() > 0 && !j.GetBill().GetStoppedAtBudget() }
 	}
@@ -417,11 +409,11 @@ func (r *runner) followToEnd(ctx context.Context, started launch.Started) (resub
 		r.script.sendOwnFailure(job, restoreErr)
 	}
 	ctx = context.WithoutCancel(ctx)
-	if err := errors.Join(r.printResult(ctx, job), restoreErr); err != nil {
-		return false, err
-	}
 	if r.options.keep.givenAge() == 0 { // with it all jobs age, for as long as this command runs
 		warnOfKeptSpace(ctx, r.app, r.session)
+	}
+	if err := errors.Join(r.printResult(ctx, job), restoreErr); err != nil {
+		return false, err
 	}
 	if !r.options.from.IsFile() && !r.job.Array && !job.MultiNode {
 		return false, commandExitError(ctx, r.session, job)
@@ -437,9 +429,7 @@ func (r *runner) fetchCompletedSpec(ctx context.Context, id string) {
 	if d, err := r.session.Job(ctx, client.Ref{ID: id}); err == nil {
 		r.job.Spec = d.GetSpec()
 	}
-	for _, w := range r.job.Spec.GetSpace().GetMap().GetWarnings() {
-		fmt.Fprintln(r.err, "warning:", render.Clean(w))
-	}
+	showWarningsOfJob(r.app, r.job.Spec, legacy.FindingsOfSpec(r.job.Spec)...)
 }
 
 // forecastBill asks only for a dry run. A real one soon has a forecast from its own bill.
@@ -450,6 +440,58 @@ func (r *runner) forecastBill(ctx context.Context, plan *launch.Plan) (launch.Fo
 	return launch.ForecastBill(ctx, r.session.Client, r.job.Spec, plan)
 }
 
+// checkPlan completes the warnings of a plan, and refuses the job if it has errors.
+func (r *runner) checkPlan(ctx context.Context, plan *launch.Plan) error {
+	p := plan.Details
+	if id := p.GetPreviousJobId(); p.GetFailed() > 0 && ranksNeverCommitted(ctx, r.session, r.job.Spec, id) {
+		plan.AddWarnings(r.job, finding.RanksNeverCommitted.New(id, "job "+id+": "+progress.NeverCommittedText))
+	}
+	if p.GetChanged() > 0 && !legacy.ResumesForOutputs(p) {
+		plan.AddWarnings(r.job, earlierCheckpointHint(ctx, r.session, r.job.Spec, p.GetTotal(), "what changed", ""))
+	}
+	all := slices.Concat(r.job.Findings, plan.Warnings)
+	err := submit.RefuseErrors(all)
+	if err != nil {
+		r.showWarnings(all...)
+	}
+	return err
+}
+
+// printPlanLine prints the counts of a plan, if there are any, with all warnings so far and the gravest first. Those of
+// the plan follow the line in its stream. The others go to stderr, as early as their order allows.
+func (r *runner) printPlanLine(line string, plan *launch.Plan, forecast launch.Forecast) {
+	isLineShown := r.messages != io.Discard && r.script == nil
+	if i := slices.IndexFunc(r.job.Findings, finding.OtherRowsDropped.Is); i >= 0 && plan.DroppedRows > 0 && isLineShown {
+		r.takeWarnings("", r.job.Findings[i:i+1]) // the line ends with the same words
+		line += " [" + finding.OtherRowsDropped.Name + "]"
+	}
+	showOthersBefore := func(next []*volleyv1.Finding) {
+		r.showWarnings(slices.DeleteFunc(slices.Clone(r.job.Findings), func(f *volleyv1.Finding) bool { return len(next) > 0 && finding.IsGraver(next[0], f) })...)
+	}
+	showOthersBefore(plan.Warnings)
+	if line != "" {
+		fmt.Fprintln(r.messages, line)
+	}
+	printForecast(r.messages, forecast, r.job.Spec.GetBudget())
+	for i, f := range plan.Warnings {
+		printWarnings(r.app, r.messages, f)
+		showOthersBefore(plan.Warnings[i+1:])
+	}
+}
+
+// printPlanObject is the JSON or YAML of a dry run.
+func (r *runner) printPlanObject(plan *launch.Plan, forecast launch.Forecast) error {
+	l := r.job.Loaded
+	r.launch.ShowWarnings()
+	p := cmp.Or(plan.Details, &volleyv1.PlanJobResponse{Total: plan.Total, NewPoints: plan.New})
+	p.Warnings = warningsForJSON(r.app, r.warnings.Shown(""), plan.Warnings)
+	o := append(render.Message(p), render.Field{Name: "files", Value: fileObjects(withFilesOfSteps(l))}, render.Field{Name: "watched", Value: watchedObjects(l)})
+	if c := l.Spec.GetContainer(); c != nil {
+		o = append(o, render.Field{Name: "container", Value: render.Message(c)})
+	}
+	return render.One(r.out, r.format, append(o, forecastFields(forecast)...))
+}
+
 // printPlan says what will run, and why earlier results are not reused.
 func (r *runner) printPlan(ctx context.Context, plan *launch.Plan) error {
 	l := r.job.Loaded
@@ -458,48 +500,31 @@ func (r *runner) printPlan(ctx context.Context, plan *launch.Plan) error {
 	if err != nil {
 		return err
 	}
+	if r.options.from.DryRun && (r.format == render.FormatJSON || r.format == render.FormatYAML) {
+		return r.printPlanObject(plan, forecast)
+	}
 	if p == nil {
+		line := ""
 		if r.output == nil || l.Size > 1 {
-			fmt.Fprintln(r.messages, sizeText(l.Spec, l.Size))
+			line = sizeText(l.Spec, l.Size)
 		}
-		printForecast(r.messages, forecast, r.job.Spec.GetBudget())
+		r.printPlanLine(line, plan, forecast)
 		if r.listsDetails() {
 			printContainer(r.messages, r.style(r.messages), l.Spec)
 			printEnvironment(r.messages, l.Spec.GetEnvironment())
 		}
 		return nil
 	}
-	if r.options.from.DryRun && (r.format == render.FormatJSON || r.format == render.FormatYAML) {
-		o := append(render.Message(p), render.Field{Name: "files", Value: fileObjects(withFilesOfSteps(l))}, render.Field{Name: "watched", Value: watchedObjects(l)})
-		if c := l.Spec.GetContainer(); c != nil {
-			o = append(o, render.Field{Name: "container", Value: render.Message(c)})
-		}
-		return render.One(r.out, r.format, append(o, forecastFields(forecast)...))
-	}
 	if p.GetFlow() != nil {
-		return r.printFlowPlan(p, forecast)
+		return r.printFlowPlan(plan, forecast)
 	}
+	line := planText(plan, progress.Noun(l.Spec))
 	if p.GetDeferred() != nil {
-		fmt.Fprintln(r.messages, sizeText(l.Spec, l.Size))
-	} else {
-		fmt.Fprintln(r.messages, planText(plan, progress.Noun(l.Spec)))
+		line = sizeText(l.Spec, l.Size)
 	}
-	printForecast(r.messages, forecast, r.job.Spec.GetBudget())
-	printPlanHints(r.messages, l, p)
+	r.printPlanLine(line, plan, forecast)
 	if r.script != nil {
 		r.script.warnOfDoubleWork(p)
-	}
-	if p.GetFailed() > 0 && ranksNeverCommitted(ctx, r.session, l.Spec, p.GetPreviousJobId()) {
-		fmt.Fprintf(r.messages, "%s job %s: %s\n", r.style(r.messages).Yellow("warning:"), p.GetPreviousJobId(), why.NeverCommitted)
-	}
-	if p.GetChanged() > 0 {
-		if hint := ignoreHint(l, p); hint != "" {
-			fmt.Fprintln(r.messages, hint)
-		}
-		resumes := slices.ContainsFunc(p.GetReasons(), func(reason string) bool { return strings.HasPrefix(reason, why.ResumesForOutputs) })
-		if text := earlierCheckpointHint(ctx, r.session, l.Spec, p.GetTotal(), ""); text != "" && !resumes {
-			fmt.Fprintln(r.messages, "what changed "+text)
-		}
 	}
 	if r.listsDetails() {
 		printContainer(r.messages, r.style(r.messages), l.Spec)
@@ -527,10 +552,9 @@ func printEnvironment(w io.Writer, env *volleyv1.Environment) {
 }
 
 // printFlowPlan says how much is done, and for a dry run what becomes of each step and which files it gets.
-func (r *runner) printFlowPlan(p *volleyv1.PlanJobResponse, forecast launch.Forecast) error {
-	fmt.Fprintln(r.messages, flowPlanText(p))
-	printForecast(r.messages, forecast, r.job.Spec.GetBudget())
-	printPlanHints(r.messages, r.job.Loaded, p)
+func (r *runner) printFlowPlan(plan *launch.Plan, forecast launch.Forecast) error {
+	p := plan.Details
+	r.printPlanLine(flowPlanText(p), plan, forecast)
 	if !r.listsDetails() {
 		printFlowReasons(r.messages, p)
 		return nil
@@ -636,12 +660,13 @@ func (r *runner) printInterrupted(job *volleyv1.Job) error {
 			how = fmt.Sprintf("`volley rerun %s && volley wait %s` resumes it", job.Id, job.Id)
 		}
 		if ranksNeverCommitted(context.Background(), r.session, r.job.Spec, job.Id) {
-			how = why.NeverCommitted
+			how = finding.Sentence(finding.RanksNeverCommitted.New("", progress.NeverCommittedText))
 		}
-		for _, remark := range remarkOnDroppedRows(context.Background(), job, r.job.Spec) {
-			fmt.Fprintln(r.messages, "warning:", remark.GetReason())
+		for _, line := range progress.BillLines(job.GetBill()) {
+			fmt.Fprintln(r.messages, line)
 		}
-		printBillLines(r.messages, progress.BillLines(job.GetBill()), progress.BillWarnings(r.style(r.messages), job.GetBill()))
+		completeWarnings(context.Background(), r.session, job, false)
+		printWarnings(r.app, r.messages, job.GetWarnings()...)
 		fmt.Fprintf(r.messages, "interrupted: %s; %s\n", doneText(job), how)
 	} else if err := r.printResult(context.Background(), job); err != nil {
 		return err
@@ -651,15 +676,16 @@ func (r *runner) printInterrupted(job *volleyv1.Job) error {
 
 // printResult prints the outcome of the job.
 func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
+	completeWarnings(ctx, r.session, job, true)
 	if r.format != render.FormatTable && r.format != render.FormatWide {
-		printBillLines(r.err, progress.BillWarnings(r.style(r.err), job.GetBill()))
+		r.showWarnings(withoutHints(job.GetWarnings())...)
 	}
 	switch r.format {
 	case render.FormatName:
 		_, err := fmt.Fprintln(r.out, job.Id)
 		return err
 	case render.FormatYAML, render.FormatJSON:
-		outcome, err := withSteps(ctx, r.session, job, r.outcome(ctx, job))
+		outcome, err := withSteps(ctx, r.session, job, append(r.outcome(ctx, job), warningsField(r.app, job.GetWarnings())))
 		if err != nil {
 			return err
 		}
@@ -673,7 +699,7 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 		return err
 	}
 	if job.GetFlow() {
-		flow, err := printFlow(ctx, r.app, r.session, r.messages, job.Id, dropCopyWarnings)
+		flow, err := printFlow(ctx, r.app, r.session, r.messages, job.Id, r.takeWarnings("", job.GetWarnings()))
 		if err == nil {
 			printAgeingDate(r.messages, job, r.job.Spec)
 			_, err = fmt.Fprintf(r.messages, "\nnext: %s\n", nextFlowCommands(flow, r.job.Reuses() && r.options.from.Steps.IsZero()))
@@ -681,11 +707,9 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 		return err
 	}
 	report := buildReport(ctx, r.app, r.session, job, r.job.Spec)
-	report.Remarks = slices.DeleteFunc(report.Remarks, isCopyLeftToClient) // restoreOutputs has made it, or says why not
-	r.showWarnings(poolFindings(ctx, r.session, r.job.Spec.GetPlacement().GetPool())...)
-	report.Remarks = append(remarkOnDroppedRows(ctx, job, r.job.Spec), report.Remarks...)
+	report.Warnings = r.takeWarnings("", job.GetWarnings())
+	report.CutsWarnings = true
 	if r.script != nil {
-		r.script.translateRemarks(report.Remarks)
 		r.script.sendFinished(&report)
 	}
 	report.Style, report.Width = r.style(r.messages), r.width(r.messages)

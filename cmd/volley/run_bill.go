@@ -59,9 +59,3 @@ func forecastFields(f launch.Forecast) render.Object {
 	}
 	return render.Object{{Name: "forecast", Value: render.Message(f.Bill)}}
 }
-
-func printBillLines(w io.Writer, lists ...[]string) {
-	for _, line := range slices.Concat(lists...) {
-		fmt.Fprintln(w, line)
-	}
-}

@@ -130,31 +130,6 @@ func printFiles(w io.Writer, style render.Style, l *jobfile.Loaded) error {
 	return nil
 }
 
-// ignoreHint suggests .volleyignore if points run again only because a new file, such as exported
-// results, appeared in an included directory. Otherwise it is empty.
-func ignoreHint(l *jobfile.Loaded, plan *volleyv1.PlanJobResponse) string {
-	added := map[string]bool{}
-	for _, name := range plan.GetNewInputs() {
-		added[name] = true
-	}
-	for _, reason := range plan.GetReasons() { // older coordinators have only these
-		if name, _, ok := strings.Cut(reason, " is a new input "); ok {
-			added[name] = true
-		}
-	}
-	for _, in := range l.Spec.GetInputs() {
-		if in.GetRole() == volleyv1.InputRole_INPUT_ROLE_EXTRA { // it counts because tasks have looked for it
-			delete(added, in.GetPath())
-		}
-	}
-	for _, in := range l.Inputs {
-		if in.Incidental && added[in.Name] {
-			return "if tasks do not read " + render.Clean(in.Name) + ", name it in .volleyignore"
-		}
-	}
-	return ""
-}
-
 // fileObjects is the complete list, for -o json.
 func fileObjects(l *jobfile.Loaded) []any {
 	out := make([]any, 0, len(l.Spec.Inputs))

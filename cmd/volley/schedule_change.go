@@ -57,7 +57,10 @@ func createSchedules(ctx context.Context, a *app, from *jobSource, files []strin
 			return usagef("%s and %s are both named %s, and one would replace the other", other, from.File, j.Spec.GetName())
 		}
 		fileByName[j.Spec.GetName()] = from.File
-		warnOfYearAhead(a, from.File, j.Schedule.GetTimetable(), j.Spec.GetFlow(), time.Now())
+		j.AddUnstoredWarnings(checkYearAhead(from.File, j.Schedule.GetTimetable(), j.Spec.GetFlow(), time.Now())...)
+	}
+	if err := newLauncher(a).CheckWarnings(jobs...); err != nil {
+		return err
 	}
 	s, err := opener(a).Open(ctx, folder.Needs{Create: true, Placement: folder.Placement{IsLocal: true, StartsMachines: true}})
 	if err != nil {
@@ -70,8 +73,9 @@ func createSchedules(ctx context.Context, a *app, from *jobSource, files []strin
 			return err
 		}
 		old, _ := s.Schedule(ctx, j.Spec.GetName()) // there may be none
-		for _, warning := range submit.CompareScheduledMaps(j, old.GetSchedule().GetSpec()) {
-			fmt.Fprintln(a.err, warning)
+		submit.CompareScheduledMaps(j, old.GetSchedule().GetSpec())
+		if err := newLauncher(a).CheckWarnings(j); err != nil {
+			return err
 		}
 		r, err := submitter.Schedule(ctx, j)
 		if err != nil {

@@ -94,7 +94,7 @@ func (p *schedulePreview) run(ctx context.Context, source string) error {
 	} else {
 		err = p.writeTable(runs, timetable)
 	}
-	warnOfYearAhead(p.app, source, spec, p.steps, from)
+	p.showWarnings(checkYearAhead(source, spec, p.steps, from)...)
 	if remark != "" {
 		fmt.Fprintln(p.err, remark)
 	}

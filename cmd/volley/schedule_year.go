@@ -10,16 +10,16 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// warnOfYearAhead plays a year of firings, and prints what does not fit. steps may be nil. What is invalid is
+// checkYearAhead plays a year of firings, and returns what does not fit. steps may be nil. What is invalid is
 // reported by others.
-func warnOfYearAhead(a *app, source string, spec *volleyv1.Timetable, steps *volleyv1.Flow, from time.Time) {
+func checkYearAhead(source string, spec *volleyv1.Timetable, steps *volleyv1.Flow, from time.Time) []*volleyv1.Finding {
 	timetable, err := calendar.Compile(spec)
 	if err != nil {
-		return
+		return nil
 	}
 	year, err := calendar.NewYear(timetable, from)
 	if err != nil {
-		return
+		return nil
 	}
 	warnings := year.Warnings()
 	if graph, err := flow.Compile(steps); err == nil {
@@ -28,5 +28,5 @@ func warnOfYearAhead(a *app, source string, spec *volleyv1.Timetable, steps *vol
 	for _, warning := range warnings {
 		warning.Position = &volleyv1.FilePosition{File: source}
 	}
-	a.showWarnings(warnings...)
+	return warnings
 }

@@ -67,13 +67,6 @@ func (l *scriptLink) translate(message string) string {
 	return l.words.Translate(message)
 }
 
-// translateRemarks is for the warnings of a summary.
-func (l *scriptLink) translateRemarks(remarks []*volleyv1.FailureGroup) {
-	for _, remark := range remarks {
-		remark.Reason = l.translate(remark.GetReason())
-	}
-}
-
 // formatDiagnostic leaves out positions in the job of a function, which its user has never seen. l may be nil.
 func (l *scriptLink) formatDiagnostic(d jobfile.Diagnostic, colour bool) string {
 	d.Hint = l.translate(d.Hint)
@@ -125,7 +118,7 @@ func (l *scriptLink) sendOwnFailure(job *volleyv1.Job, restoreErr error) {
 // sendFinished tells that all rows are sent and all outputs restored. A script shows only the warnings of the summary,
 // so it is first told of files that nothing keeps.
 func (l *scriptLink) sendFinished(r *progress.Report) {
-	if !r.LosesFiles && r.Files != "" && r.Outputs == "" { // the summary warns of files that get lost
+	if r.Files != "" && r.Outputs == "" { // the summary warns of files that get lost
 		l.Send("stderr", r.Job.GetName()+" wrote files in "+render.Clean(r.Files)+`. Name them in outputs to keep them, or set workdir to "." to write here`+"\n")
 	}
 	l.Send("finished", true)

@@ -9,6 +9,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/launch"
 	"github.com/volley-batch/volley/cmd/internal/script"
 	"github.com/volley-batch/volley/internal/data/inventory"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -19,7 +20,9 @@ func showPlan(ctx context.Context, r *runner, plan *launch.Plan) error {
 		return r.printPlan(ctx, plan)
 	}
 	if assumed := r.job.AssumedPlan; assumed != nil { // the other has no counts
+		warnings := plan.Warnings
 		plan = launch.NewPlan(r.job, assumed)
+		plan.Warnings = finding.Unite(warnings, plan.Warnings)
 	}
 	var text strings.Builder
 	printer := *r

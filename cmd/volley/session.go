@@ -32,7 +32,7 @@ func opener(a *app) *folder.Opener {
 		Dir: a.dir, FindCluster: a.resolveTarget, DialCluster: a.dial, ConfigureRetry: a.configureRetry,
 		Program: folder.Program{
 			Version: version(), Logger: a.logger(), Path: executablePath(), Supervisor: supervisorCommand,
-			StoredLogs: func() *logs.StoreReader { return storedLogs(a.getenv, "") }, Devices: driverDevices(a.warnOfUnseenGPUs),
+			StoredLogs: func() *logs.StoreReader { return storedLogs(a.getenv, "") }, Devices: driverDevices(a.showWarnings),
 			OpenStore: func(ctx context.Context) (objstore.Store, error) { return openWorkerStore(ctx, a, "") },
 		},
 		Notices: folder.Notices{

@@ -14,6 +14,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/progress"
+	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/job/queuelimits"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -56,6 +57,9 @@ func runShow(ctx context.Context, a *app, names []string) error {
 				return err
 			}
 			s.FindWorkdirs(refs[i], details[i].Child)
+			if !refs[i].Child && format != render.FormatName {
+				details[i].Job.Warnings = readJobWarnings(ctx, s, details[i])
+			}
 		}
 		switch {
 		case format == render.FormatName:
@@ -81,6 +85,11 @@ func printDetails(ctx context.Context, a *app, s *session, format render.Format,
 	completeCauses(ctx, s, causes...)
 	objects := make([]render.Object, len(details))
 	for i, d := range details {
+		for _, spec := range state.SpecAndSteps(d.GetSpec()) {
+			if spec != nil {
+				spec.Findings = nil // the job's warnings have those that it does not ignore
+			}
+		}
 		if objects[i], err = withSteps(ctx, s, d.GetJob(), render.Message(d)); err != nil {
 			return err
 		}
@@ -144,6 +153,7 @@ func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) err
 		return showFlow(ctx, a, s, d)
 	}
 	r := buildReport(ctx, a, s, d.Job, d.Spec)
+	r.Warnings = d.Job.GetWarnings()
 	if d.Child != nil && !d.Job.Array {
 		r.Files = "" // listed with the facts below
 	}
@@ -189,7 +199,6 @@ func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) err
 		}
 		f.add("checkpoint", "%s, %s: `volley checkpoint ls %s`", cmp.Or(c.GetDir(), saver.DefaultDir), when, d.Job.GetId())
 	}
-	f.add("advice", "%s", spotAdvice(d.SpotAdvice))
 	if ms := d.Spec.GetEstimateMs(); ms > 0 {
 		f.add("estimate", "%s", render.Duration(time.Duration(ms)*time.Millisecond))
 	}
@@ -202,7 +211,6 @@ func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) err
 	for _, dep := range d.DependsOn {
 		f.add("depends on", "%s", dependencyText(dep))
 	}
-	addSummaryFacts(&f, d)
 	for _, l := range j.Labels {
 		f.add("label", "%s=%s", render.Clean(l.Key), render.Clean(l.Value))
 	}
@@ -606,33 +614,4 @@ func printRanks(ctx context.Context, a *app, s *session, j *volleyv1.Job) error 
 		return err
 	}
 	return nil
-}
-
-// spotAdvice says how a job could lose less work on Spot machines, or is empty.
-func spotAdvice(a *volleyv1.SpotAdvice) string {
-	if a.GetTakenPerHour() <= 0 {
-		return ""
-	}
-	ms := func(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
-	between := inOneUnit(time.Duration(min(float64(time.Hour)/a.GetTakenPerHour(), 1<<62)))
-	machines := fmt.Sprintf("Spot machines of this kind are reclaimed after %s on average", between)
-	if a.GetEveryMs() > 0 {
-		return fmt.Sprintf("checkpoint: {every: %s} would be best: a checkpoint takes %s, and %s", inOneUnit(ms(a.GetEveryMs())), render.Duration(ms(a.GetCheckpointMs())), machines)
-	}
-	return fmt.Sprintf("add checkpoint:, or use tasks of at most %s: they take %s, and %s, so that %.0f %% of the work is repeated",
-		inOneUnit(ms(a.GetLengthMs())), inOneUnit(ms(a.GetTaskMs())), machines, 100*a.GetRepeated())
-}
-
-// inOneUnit formats a duration in a single unit, as in a job file.
-func inOneUnit(d time.Duration) string {
-	switch {
-	case d < time.Second:
-		return "1s"
-	case d < 2*time.Minute:
-		return fmt.Sprintf("%ds", int64(d.Round(time.Second)/time.Second))
-	case d < 3*time.Hour:
-		return fmt.Sprintf("%dm", int64(d.Round(time.Minute)/time.Minute))
-	default:
-		return fmt.Sprintf("%dh", int64(d.Round(time.Hour)/time.Hour))
-	}
 }

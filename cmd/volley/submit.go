@@ -14,6 +14,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/launch"
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/cmd/internal/submit"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -87,6 +88,7 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 	}
 	o.from.Reuse = o.from.Reuse || !o.from.Steps.IsZero() // the other steps stay as they were
 	o.from.Key = o.key
+	useLanguageOf(a, &o.from.Source)
 	l := newLauncher(a).New(launch.Request{Source: &o.from.Source, Files: o.files, On: o.on, Yes: o.yes, Script: a.script.forLaunch()})
 	defer closeLaunch(ctx, a, l, &err)
 	for _, step := range []func(context.Context) error{l.Load, l.Place, l.Prepare} {
@@ -94,7 +96,7 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 			return err
 		}
 	}
-	hints := previewJobs(ctx, a, l)
+	hints := previewJobs(ctx, l)
 	if err := l.PrepareMachines(ctx); err != nil {
 		return err
 	}
@@ -115,13 +117,13 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 	return cmp.Or(refusal, err)
 }
 
-// previewJobs prints the hints of the jobs' plans, and returns what to say of those that start without the checkpoints
+// previewJobs gives the jobs the warnings of their plans, and returns what to say of those that start without the checkpoints
 // of an earlier job.
-func previewJobs(ctx context.Context, a *app, l *launch.Launch) map[*submit.Job]string {
-	hints := map[*submit.Job]string{}
-	for i, j := range l.Jobs {
+func previewJobs(ctx context.Context, l *launch.Launch) map[*submit.Job]*volleyv1.Finding {
+	hints := map[*submit.Job]*volleyv1.Finding{}
+	for _, j := range l.Jobs {
 		if !j.Reuses() {
-			hints[j] = earlierCheckpointHint(ctx, l.Session, j.Spec, j.Size, "--reuse, or ")
+			hints[j] = earlierCheckpointHint(ctx, l.Session, j.Spec, j.Size, "it", "--reuse, or ")
 			continue
 		}
 		mayHaveHints := j.Spec.GetCheckpoint() != nil || len(j.Spec.GetProvenance().GetWatched()) > 0 || len(j.Spec.GetDependsOn()) > 0
@@ -133,22 +135,32 @@ func previewJobs(ctx context.Context, a *app, l *launch.Launch) map[*submit.Job]
 			continue // the submit reports it
 		}
 		if plan.Details.GetChanged() > 0 {
-			hints[j] = earlierCheckpointHint(ctx, l.Session, j.Spec, j.Size, "")
+			hints[j] = earlierCheckpointHint(ctx, l.Session, j.Spec, j.Size, "it", "")
 		}
-		if i > 0 { // the plan does not know of the dependencies that this command is about to submit
-			plan.Details.Hints = slices.DeleteFunc(plan.Details.Hints, func(hint string) bool { return !strings.Contains(hint, "`reuse: ") })
-		}
-		printPlanHints(a.err, j.Loaded, plan.Details)
+		j.Findings = append(j.Findings, plan.Warnings...)
+	}
+	for j, hint := range hints {
+		finding.AddToSpec(j.Spec, hint)
 	}
 	return hints
 }
 
 // printSubmitted prints the jobs in the order of their files. hints say which start without the checkpoints
 // of an earlier job. With asList, JSON and YAML have a list.
-func printSubmitted(a *app, s *session, format render.Format, jobs []*submit.Job, hints map[*submit.Job]string, asList bool) error {
+func printSubmitted(a *app, s *session, format render.Format, jobs []*submit.Job, hints map[*submit.Job]*volleyv1.Finding, asList bool) error {
 	var responses []*volleyv1.SubmitJobResponse
 	var ids []string
+	ofCommand := slices.DeleteFunc(a.warnings.Shown(""), func(f *volleyv1.Finding) bool {
+		kind := finding.KindNamed(f.GetKind())
+		return asList && (kind == nil || !kind.IsOutsideJobs)
+	})
 	for _, j := range jobs {
+		if !j.Response.GetExisted() {
+			j.AddUnstoredWarnings(hints[j])
+		}
+		if job := j.Response.GetJob(); job != nil {
+			job.Warnings = warningsForJSON(a, job.GetWarnings(), j.Findings, ofCommand)
+		}
 		responses, ids = append(responses, j.Response), append(ids, j.Response.JobId)
 	}
 	switch format {
@@ -171,9 +183,7 @@ func printSubmitted(a *app, s *session, format render.Format, jobs []*submit.Job
 			size = sizeText(j.Spec, j.Size)
 		}
 		fmt.Fprintf(a.out, "job %s %s: %s, %s\n", r.JobId, what, render.Clean(j.Spec.Name), size)
-		if hints[j] != "" && !r.Existed {
-			fmt.Fprintln(a.err, "it "+hints[j])
-		}
+		a.showWarnings(j.Findings...)
 	}
 	switch {
 	case !s.IsLocal() && s.Location().Host != "":

@@ -13,12 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/internal/data/destination"
 	"github.com/volley-batch/volley/internal/data/tablefolder"
 	"github.com/volley-batch/volley/internal/job/tablespec"
 	"github.com/volley-batch/volley/internal/text/render"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 func newTableCommand(a *app) *cobra.Command {
@@ -183,52 +181,4 @@ func restoreDroppedRows(ctx context.Context, a *app, to string, id int64) error 
 		}
 	}
 	return nil
-}
-
-// dropListingTimeout bounds how long a summary waits for the server of a table.
-const dropListingTimeout = 10 * time.Second
-
-// remarkOnDroppedRows says what the folder of a job's table shows that the job has set aside, or has left.
-func remarkOnDroppedRows(ctx context.Context, job *volleyv1.Job, spec *volleyv1.JobSpec) (remarks []*volleyv1.FailureGroup) {
-	table := spec.GetResults()
-	if table == nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, dropListingTimeout)
-	defer cancel()
-	drops, _ := tablefolder.ListDrops(ctx, table.GetTo()) // the summary is right without it
-	for _, d := range drops {
-		// With `writer: volley`, the ID is the time of the drop itself.
-		if d.ID == job.GetCreatedAt() || (d.ID > job.GetCreatedAt() && !table.GetWrittenByTasks()) {
-			for _, text := range describeDoneDrop(job, table, d) {
-				remarks = append(remarks, &volleyv1.FailureGroup{Reason: text})
-			}
-		}
-	}
-	if table.GetWrittenByTasks() { // its submit has named the other files
-		return remarks
-	}
-	if names, _ := tablefolder.ListForeign(ctx, table.GetTo(), table.GetFormat()); len(names) > 0 {
-		text := fmt.Sprintf("%s has other files, which stay, and which readers will take for parts of the table: %s", table.GetTo(), render.FirstNames(names))
-		remarks = append(remarks, &volleyv1.FailureGroup{Reason: render.Clean(text)})
-	}
-	return remarks
-}
-
-func describeDoneDrop(job *volleyv1.Job, table *volleyv1.ResultTable, d tablefolder.Drop) (texts []string) {
-	rows := render.Plural(d.Rows, "row")
-	lifetime := submit.DescribeLifetime(d.Rows, d.KeptRows, "until "+d.KeptUntil.Format(time.DateOnly))
-	switch {
-	case d.Rows == 0:
-	case !table.GetWrittenByTasks(): // its plan does not look at the table
-		texts = append(texts, fmt.Sprintf("this job has set %s of the table aside %s: %s undoes that", rows, lifetime, submit.RestoreCommandFor(table.GetTo(), d.ID)))
-	case job.GetState() != volleyv1.JobState_JOB_STATE_SUCCEEDED: // its plan has said so too, but long before
-		texts = append(texts, fmt.Sprintf("this job has set %s of the table aside %s: run it again to finish the new rows, or undo that with %s",
-			rows, lifetime, submit.RestoreCommand(table.GetTo())))
-	}
-	if kept := uint64(len(d.KeptFiles)); kept > 0 {
-		texts = append(texts, fmt.Sprintf("this job has set aside %s that Volley cannot verify as its own, and keeps until you delete %s",
-			render.Plural(kept, "part"), render.Clean(destination.Join(table.GetTo(), tablefolder.KeptPattern))))
-	}
-	return texts
 }

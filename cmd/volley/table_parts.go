@@ -10,6 +10,7 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/companion"
 	"github.com/volley-batch/volley/internal/data/tablefolder"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -50,7 +51,7 @@ func publishAwaitedTables(ctx context.Context, a *app, s *session, jobs []*volle
 		if table := d.GetSpec().GetResults(); userErr == nil && isOwnJob(me, job) && tablefolder.HasMarker(ctx, table.GetTo(), table.GetFolderId()) {
 			jobErr = publishTable(ctx, a, s, job, d.GetSpec())
 		} else {
-			fmt.Fprintf(a.err, "warning: the nodes of job %s could not write its table: `volley get %[1]s --restore` does, on the machine with the folder\n", job.GetId())
+			showWarningsOfJob(a, d.GetSpec(), finding.TableNotWritten.New(table.GetTo(), "the nodes of job "+job.GetId()+" could not write its table", "job", job.GetId()))
 		}
 		err = errors.Join(err, jobErr)
 	}

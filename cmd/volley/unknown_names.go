@@ -4,7 +4,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -31,9 +30,7 @@ func warnOfUnknownSubjects(ctx context.Context, a *app, s *session, subjects ...
 		case strings.HasSuffix(of.Name, "*"), slices.Contains(known, word):
 			continue
 		case of.Kind == volleyv1.SubjectKind_SUBJECT_KIND_QUEUE:
-			if w := submit.UnknownQueueWarning(ctx, s.Client, of.Name); w != "" {
-				fmt.Fprintln(a.err, w)
-			}
+			a.showWarnings(submit.UnknownQueueWarning(ctx, s.Client, of.Name))
 			continue
 		}
 		meant := sharding.NearestWord(word, known)

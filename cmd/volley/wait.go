@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,9 +15,9 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/cmd/internal/launch"
 	"github.com/volley-batch/volley/cmd/internal/progress"
+	"github.com/volley-batch/volley/internal/text/finding/terminal"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/sharding"
 )
 
 func newWaitCommand(a *app) *cobra.Command {
@@ -27,8 +26,8 @@ func newWaitCommand(a *app) *cobra.Command {
 		Short: "Wait until jobs have ended",
 		Long: `Wait until all the jobs have ended, and exit with the status that run would have.
 
-If no process runs the tasks of .volley, this one runs them while it waits. Progress
-and a table of failures go to stderr. Ctrl-C stops waiting and does not cancel
+If no process runs the tasks of .volley, this one runs them while it waits. Progress,
+warnings and a table of failures go to stderr. Ctrl-C stops waiting and does not cancel
 the jobs. For a job of "volley submit --on", it then writes results.to and outputs.to here.`,
 		Example:           "  volley wait 3 4",
 		Args:              cobra.MinimumNArgs(1),
@@ -63,6 +62,7 @@ func runWait(ctx context.Context, a *app, names []string) (err error) {
 	}
 	var jobs []*volleyv1.Job
 	for _, id := range ids {
+		f.takeWarnings = func(list []*volleyv1.Finding) []*volleyv1.Finding { return a.takeWarnings(id, list) }
 		j, err := followJob(ctx, a.err, s, id, f)
 		if err != nil {
 			return err
@@ -70,45 +70,43 @@ func runWait(ctx context.Context, a *app, names []string) (err error) {
 		jobs = append(jobs, j)
 	}
 	s.NeedNoWorker()
-	if err := printList(a, format, "jobs", jobListing(time.Now()), render.Slice(jobs)); err != nil {
-		return err
-	}
-	if format == render.FormatTable || format == render.FormatWide {
+	return reportAwaitedJobs(ctx, a, s, format, jobs)
+}
+
+// reportAwaitedJobs prints ended jobs and delivers their results. A table comes first, since that may take long, and
+// JSON or YAML last, so that it has all warnings.
+func reportAwaitedJobs(ctx context.Context, a *app, s *session, format render.Format, jobs []*volleyv1.Job) error {
+	printJobs := func() error { return printList(a, format, "jobs", jobListing(time.Now()), render.Slice(jobs)) }
+	isForPeople := format == render.FormatTable || format == render.FormatWide
+	if isForPeople {
+		if err := printJobs(); err != nil {
+			return err
+		}
 		printGPUUse(ctx, a, s, jobs)
 		if err := printFailuresOf(ctx, a, s, jobs); err != nil {
 			return err
 		}
 	}
 	others, err := deliverResults(ctx, a, s, jobs)
-	warnOfMissingCopies(ctx, a, s, others)
-	warnOfChangedInputs(ctx, a, s, jobs)
 	err = errors.Join(err, publishAwaitedTables(ctx, a, s, others))
+	callConcurrently(len(jobs), func(i int) error {
+		completeWarnings(ctx, s, jobs[i], !slices.Contains(others, jobs[i]))
+		return nil
+	})
+	ofCommand := a.warnings.Shown("")
 	for _, j := range jobs {
+		list := j.GetWarnings()
+		if !isForPeople {
+			list = withoutHints(list)
+		}
+		fmt.Fprint(a.err, terminal.Layout{Style: a.errStyle(), Job: j.GetId()}.Lines(a.takeWarnings(j.GetId(), list)))
 		err = errors.Join(err, jobExitError(j))
+		j.Warnings = warningsForJSON(a, j.GetWarnings(), a.warnings.Shown(j.GetId()), ofCommand)
+	}
+	if !isForPeople {
+		err = errors.Join(err, printJobs())
 	}
 	return err
-}
-
-// warnOfChangedInputs says which of the first jobs ran with another file or package than was submitted.
-func warnOfChangedInputs(ctx context.Context, a *app, s *session, jobs []*volleyv1.Job) {
-	const most = 100
-	for _, j := range jobs[:min(len(jobs), most)] {
-		if j.GetFlow() {
-			flow, _ := s.Flow(ctx, j.GetId()) // the job has ended either way
-			for _, step := range flow.GetSteps() {
-				if hasResults(step.GetJob()) {
-					warnOfChangedInputs(ctx, a, s, []*volleyv1.Job{step.GetJob()})
-				}
-			}
-			continue
-		}
-		e, _ := s.Explain(ctx, client.Ref{ID: j.GetId()}) // as above
-		for _, remark := range e.GetRemarks() {
-			if strings.Contains(remark.GetReason(), sharding.ChangedInput) {
-				fmt.Fprintf(a.err, "warning: job %s: %s: %s\n", j.GetId(), render.Plural(remark.GetCount(), "task"), render.Clean(remark.GetReason()))
-			}
-		}
-	}
 }
 
 // printFailuresOf writes the table of failures of the first few failed jobs to stderr.
@@ -118,11 +116,6 @@ func printFailuresOf(ctx context.Context, a *app, s *session, jobs []*volleyv1.J
 		if failure := j.GetCompanionError(); failure != "" {
 			fmt.Fprintf(a.err, "job %s: %s\n", j.GetId(), render.Clean(failure))
 		}
-		if j.GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED {
-			for _, warning := range render.SummaryWarnings(j.GetSummary()) {
-				fmt.Fprintf(a.err, "warning: job %s: %s\n", j.GetId(), warning)
-			}
-		}
 	}
 	failed := slices.DeleteFunc(slices.Clone(jobs), func(j *volleyv1.Job) bool { return j.GetCounts().GetFailed() == 0 || jobExitError(j) == nil })
 	if len(failed) > most {
@@ -131,7 +124,7 @@ func printFailuresOf(ctx context.Context, a *app, s *session, jobs []*volleyv1.J
 	for _, j := range failed[:min(len(failed), most)] {
 		if j.GetFlow() {
 			fmt.Fprintln(a.err)
-			_, _ = printFlow(ctx, a, s, a.err, j.GetId()) // it has ended either way
+			_, _ = printFlow(ctx, a, s, a.err, j.GetId(), nil) // it has ended either way
 			continue
 		}
 		for _, line := range progress.BudgetStopLines(j, true) {

@@ -15,6 +15,8 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/internal/job/queuelimits"
 	"github.com/volley-batch/volley/internal/text/failure"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -66,13 +68,18 @@ func runWhy(ctx context.Context, a *app, name string) error {
 		if ref.Rank {
 			readExampleAlone(ctx, s, e.GetFailure())
 		}
-		switch format {
-		case render.FormatJSON, render.FormatYAML:
-			completeCauses(ctx, s, e.GetFailure(), e.GetCause().GetExplanation().GetFailure())
-			return render.One(a.out, format, render.Message(e))
-		case render.FormatName:
+		if format == render.FormatName {
 			_, err = fmt.Fprintln(a.out, render.Enum(e.Tier))
 			return err
+		}
+		d, err := s.Job(ctx, ref)
+		if err != nil {
+			return err
+		}
+		r := readWhyReport(ctx, s, ref, d, e)
+		if format == render.FormatJSON || format == render.FormatYAML {
+			completeCauses(ctx, s, e.GetFailure(), e.GetCause().GetExplanation().GetFailure())
+			return render.One(a.out, format, render.Message(e))
 		}
 		if step != nil {
 			fmt.Fprintf(a.out, "step %s  %s\n", render.Clean(name), render.Enum(step.GetState()))
@@ -80,19 +87,9 @@ func runWhy(ctx context.Context, a *app, name string) error {
 			printRootCause(a.out, e)
 			return nil
 		}
-		d, err := s.Job(ctx, ref)
-		if err != nil {
-			return err
-		}
-		r := progress.Report{Job: d.Job, Table: d.Spec.GetResults(), Noun: progress.Noun(d.Spec)}
 		r.Told, _ = failure.LeadingCause(e)
 		if r.Told == nil {
 			r.Hint = failureHint(ctx, a.getenv, s, d.Job, d.Spec, e.Failures)
-		}
-		if ref.String() == ref.ID { // the whole job
-			e.Remarks = append(readsRemarks(d.Spec, e), e.Remarks...)
-			r.LastLines = readLastLines(ctx, s, d.Job, e.Failures)
-			addFailedRecords(ctx, s, &r, d.Spec)
 		}
 		if err := printExplanation(ctx, a, s, ref, e, r, d.GetChild().GetStopped()); err != nil {
 			return err
@@ -101,7 +98,9 @@ func runWhy(ctx context.Context, a *app, name string) error {
 		f := facts{style: a.outStyle()}
 		if !ref.Child {
 			addGPUUseFact(&f, d.GetJob())
-			addSummaryFacts(&f, d)
+		}
+		if !ref.Child && d.GetJob().GetFlow() {
+			f.rows = append(f.rows, render.SummaryLines(d.GetJob().GetSummary())...)
 		}
 		addQueueLimitsFact(&f, d)
 		if addDefinitionFacts(&f, d); len(f.rows) > 0 {
@@ -119,18 +118,20 @@ func addQueueLimitsFact(f *facts, d *volleyv1.JobDetail) {
 	}
 }
 
-// addSummaryFacts adds what an explanation leaves out: the summary of a flow, or another job's warnings.
-func addSummaryFacts(f *facts, d *volleyv1.JobDetail) {
-	if d.GetJob().GetFlow() {
-		f.rows = append(f.rows, render.SummaryLines(d.GetJob().GetSummary())...)
-		return
+// readWhyReport gathers what an explanation lacks, and completes the warnings of e.
+func readWhyReport(ctx context.Context, s *session, ref client.Ref, d *volleyv1.JobDetail, e *volleyv1.ExplainJobResponse) progress.Report {
+	r := progress.Report{Job: d.Job, Table: d.Spec.GetResults(), Noun: progress.Noun(d.Spec), Failures: e.Failures}
+	if isWholeJob := ref.String() == ref.ID; !isWholeJob {
+		e.Warnings = finding.InLanguage(languageOf(d.Spec), legacy.WarningsOfJob(nil, e))
+		return r
 	}
-	for _, warning := range d.GetJob().GetTaskWarnings() {
-		f.add("warning", "%s", render.TaskWarning(warning))
+	r.LastLines = readLastLines(ctx, s, d.Job, e.Failures)
+	addFailedRecords(ctx, s, &r, d.Spec)
+	e.Warnings = readJobWarnings(ctx, s, d)
+	if !r.Table.GetWrittenByTasks() { // good records may be in an open part
+		e.Warnings = finding.Unite(e.Warnings, finding.ApplyRules(d.Spec.GetWarningRules(), finding.Append(nil, progress.Alarm(r))))
 	}
-	for _, warning := range slices.Concat(d.GetSpec().GetWarnings(), d.GetSpec().GetSpace().GetMap().GetWarnings()) {
-		f.add("warning", "%s", render.Clean(warning))
-	}
+	return r
 }
 
 // resolveStepOrJob looks for FLOW.STEP in the flow first: a job of that name may be of an earlier run. If no job
@@ -218,7 +219,9 @@ func printExplanation(ctx context.Context, a *app, s *session, ref client.Ref, e
 		head += "  " + st.Yellow(render.Enum(e.Tier))
 	}
 	fmt.Fprintln(a.out, head)
-	r.Failures, r.Remarks, r.All, r.Style = e.Failures, e.Remarks, true, st
+	r.Warnings = e.GetWarnings()
+	r.All = true
+	r.Style = st
 	if r.Job.GetFlow() && !ref.Child {
 		printFlowReason(ctx, a, s, ref.ID, e)
 	} else {
@@ -230,12 +233,7 @@ func printExplanation(ctx context.Context, a *app, s *session, ref client.Ref, e
 	if text := progress.GrowthText(r.Job); text != "" && ref.String() == ref.ID {
 		fmt.Fprintf(a.out, "  %s\n", text)
 	}
-	if ref.String() == ref.ID && !r.Table.GetWrittenByTasks() { // good records may be in an open part
-		fmt.Fprint(a.out, progress.Alarm(r))
-	}
-	if err := progress.Remarks(a.out, r); err != nil {
-		return err
-	}
+	fmt.Fprint(a.out, progress.WarningLines(r))
 	if err := progress.Failures(a.out, r); err != nil {
 		return err
 	}

@@ -26,6 +26,7 @@ import (
 	"github.com/volley-batch/volley/internal/sys/dirlock"
 	"github.com/volley-batch/volley/internal/sys/hostcache"
 	"github.com/volley-batch/volley/internal/sys/systemd"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
@@ -159,11 +160,11 @@ func runWorker(ctx context.Context, a *app, o workerOptions) error {
 		return &configError{err}
 	}
 	if c.Devices == nil && o.gpus != 0 {
-		c.Devices = driverDevices(func(warning string) {
+		c.Devices = driverDevices(func(warnings ...*volleyv1.Finding) {
 			if o.gpus > 0 {
 				a.serverLogger().Warn("GPUs are assigned by number, and not measured: `volley doctor` says why")
 			} else {
-				a.serverLogger().Warn("GPUs are not used", "reason", warning)
+				a.serverLogger().Warn("GPUs are not used", "reason", finding.Sentence(warnings[0]))
 			}
 		})
 	}

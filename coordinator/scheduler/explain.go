@@ -148,6 +148,7 @@ func explainRequests(h Hints, r *volleyv1.ExplainJobResponse) {
 	r.Reason += "; " + h.Requests.What
 	if h.Requests.Long {
 		r.Tier, r.Remedy = volleyv1.WaitTier_WAIT_TIER_LIMIT, h.Requests.Remedy
+		r.AtOwnConcurrency = false
 	}
 	if r.Remedy == "" {
 		r.Remedy = h.Requests.Remedy
@@ -181,6 +182,7 @@ func explainArray(s *state.State, j *state.Job, what string, h Hints, r *volleyv
 	}
 	explainRunnable(s, j, what, verb(c.Runnable, "waits", "wait"), h, &rest)
 	r.Tier, r.Remedy, r.Turn = rest.Tier, rest.Remedy, rest.Turn
+	r.AtOwnConcurrency = rest.AtOwnConcurrency
 	r.Reason += "; " + rest.Reason
 }
 
@@ -342,6 +344,7 @@ func explainConcurrency(j *state.Job, what, waits string, r *volleyv1.ExplainJob
 	r.Tier = volleyv1.WaitTier_WAIT_TIER_LIMIT
 	r.Reason = fmt.Sprintf("%s %s: the job's own `concurrency: %d` is used up", what, waits, j.Spec.GetConcurrency())
 	r.Remedy = "raise `concurrency` in the job file"
+	r.AtOwnConcurrency = true
 }
 
 func explainRunnableInPool(s *state.State, j *state.Job, what, waits string, h Hints, r *volleyv1.ExplainJobResponse) {

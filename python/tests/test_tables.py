@@ -145,7 +145,7 @@ def test_table_on_a_volume_belongs_to_its_script():
     run_script("laptop", "laptop", to="../labels")
     os.rename("labels", "mounted")
     make_project("server", photos=41)
-    assert "continues the table of" in run_script("server", "server", to="../mounted")
+    assert "table-continued" in run_script("server", "server", to="../mounted")
     assert count_by_run("mounted") == {"laptop": 40, "server": 1}
 
     make_project("other", factor=3)
@@ -222,7 +222,7 @@ def test_change_of_writer_says_how_to_undo_it() -> None:
     assert count_by_run() == {"tasks": 1}
 
     shutil.copy("row.parquet", "labels")
-    assert "has other files" in run_job("volley")
+    assert "table-has-other-files" in run_job("volley")
     os.remove("labels/row.parquet")
     assert "`volley table restore labels` undoes that" in run_job("tasks")
     call_volley("table", "restore", "labels")

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/parquet-go/parquet-go"
+
+	"github.com/volley-batch/volley/internal/text/finding"
 )
 
 // copyingMap hands in each of its records, a Parquet file, as a part.
@@ -49,6 +51,21 @@ func wantWordTable(t *testing.T, dir, want string) []string {
 		t.Fatalf("the table has %q, want %q", got, want)
 	}
 	return parts
+}
+
+func TestEditionRefusesToDropRowsOfAnotherSource(t *testing.T) {
+	t.Parallel()
+	f := newFolder(t)
+	f.write("copy.yaml", copyingMap+", edition: 2027}")
+	writeWordFiles(t, f.dir, "a1", "a2", "a3", "a4", "b1")
+	wantExitAndText(f, 0, "4 records", "run", "copy.yaml", "--set", "map.over=in/a*")
+	os.Remove(filepath.Join(f.dir, "in/a4.bin"))
+	wantExitAndText(f, 0, "1 row of the table will be dropped", "run", "copy.yaml", "--set", "map.over=in/a*")
+	wantExitAndText(f, 2, finding.OtherRowsDropped.Name, "run", "copy.yaml", "--set", "map.over=in/b*", "--fresh")
+	wantExitAndText(f, 2, finding.OtherRowsDropped.Name, "submit", "copy.yaml", "--set", "map.over=in/*1.bin")
+	wantWordTable(t, f.dir, "a1 a2 a3")
+	wantExitAndText(f, 0, "other records [other-rows-dropped]", "run", "copy.yaml", "--set", "map.over=in/b*", "--set", "warnings.other-rows-dropped=warn")
+	wantWordTable(t, f.dir, "b1")
 }
 
 func TestTablePartsAfterChanges(t *testing.T) {

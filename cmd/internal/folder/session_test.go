@@ -22,7 +22,10 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/data/objstore"
 	"github.com/volley-batch/volley/internal/sys/dirlock"
+	"github.com/volley-batch/volley/internal/sys/inherited"
 	"github.com/volley-batch/volley/internal/testing/waittest"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/logs"
 )
@@ -298,4 +301,23 @@ func TestGuestKeepsToItsFolder(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestMovedFolderIsNotContinued(t *testing.T) {
+	t.Parallel()
+	o := newOpener(t)
+	var shown []*volleyv1.Finding
+	o.Notices.OnWarnings = func(list ...*volleyv1.Finding) { shown = append(shown, list...) }
+	s := mustOpen(t, o, Needs{Create: true})
+	s.ContinueOnClose(submitEcho(t, s))
+	if err := os.Rename(o.Dir, o.Dir+"-moved"); err != nil {
+		t.Fatal(err)
+	}
+	_ = s.Close() // its files are gone
+	findingtest.WantKind(t, finding.StateDirectoryLost, shown...)
+}
+
+func TestInheritedNicenessIsNamed(t *testing.T) {
+	t.Parallel()
+	findingtest.WantKind(t, finding.InheritedProcessSettings, checkInheritedSettings([]inherited.Settings{{}, {Niceness: 10}}, inherited.Settings{}))
 }

@@ -15,7 +15,9 @@
 // A command that does not follow its jobs ends with [Launch.SubmitAll] in place of Plan and Start. One that only
 // waits has nothing to load: it calls [Launch.PlaceForWait] and [Launch.Join].
 //
-// Nothing here prints. A [Plan] is a value, and what happens on the way is passed to an [Observer].
+// Nothing here prints. A [Plan] is a value, and what happens on the way is passed to an [Observer]. The findings
+// of a job are collected until [Launch.ShowWarnings]. Load, Prepare and SubmitAll refuse a job that has an error among
+// them. After Plan the caller does, since it may add its own.
 //
 // From Plan until Start, the launch holds the folder's lock for submits, so that the same command in another terminal
 // joins this job. Start returns when the job is durable. A Launch is not safe for concurrent use.

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/volley-batch/volley/client"
@@ -42,8 +43,10 @@ type earlierRuns struct {
 	superseded []Superseded
 }
 
-// endOrKeep ends the unfinished jobs with the name and project of j, except one that takeOverOrEnd decides about.
+// endOrKeep ends the unfinished jobs with the name and project of j, except one that takeOverOrEnd decides about. It
+// ends none for a job that is known to be refused.
 func (e *earlierRuns) endOrKeep(ctx context.Context, c *client.Client, j *submit.Job, stateDir string) error {
+	checkOnce := sync.OnceValue(func() error { return (&submit.Submitter{Client: c}).CheckEarly(ctx, j) })
 	for job, err := range c.List(ctx, &volleyv1.ListJobsRequest{Name: j.Spec.GetName(), States: folder.UnfinishedStates}) {
 		if err != nil {
 			return err
@@ -57,6 +60,9 @@ func (e *earlierRuns) endOrKeep(ctx context.Context, c *client.Client, j *submit
 		}
 		if earlier.GetSpec().GetProvenance() != nil && !provenance.SameProject(earlier.GetSpec(), j.Spec) {
 			continue
+		}
+		if err := checkOnce(); err != nil {
+			return err
 		}
 		old := Superseded{Job: job}
 		if e.kept == nil && j.Reuses() && hasTasksInPool(job, j.Spec) {

@@ -5,6 +5,7 @@ package launch
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/volley-batch/volley/cmd/internal/detached"
 	"github.com/volley-batch/volley/cmd/internal/ec2setup"
@@ -13,7 +14,6 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/internal/aws/ec2account"
 	"github.com/volley-batch/volley/internal/job/jobfile"
-	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -56,15 +56,20 @@ func setUpEC2(ctx context.Context, observer Observer, r Request, hosts *detached
 		j.Target().Name = setup.Pool.GetName()
 		j.Target().Provider = setup.Pool.GetProvider()
 		j.PlaceInPool(setup.Pool.GetName())
+		for _, part := range append([]*jobfile.Loaded{j.Loaded}, j.Steps...) {
+			j.AddWarningsOf(part, setup.JobWarnings[part.Spec]...)
+		}
+	}
+	observer.OnWarnings(slices.Concat(setup.Warnings, findingsOf(jobs))...)
+	if err := submit.RefuseErrors(findingsOf(jobs)); err != nil {
+		return err
 	}
 	hasAgreed := r.Yes || pools.SaysYes(r.On)
 	if err := observer.ConfirmEC2(ctx, setup, !hasAgreed && !r.Source.DryRun); err != nil || r.Source.DryRun {
 		return err
 	}
 	warnings, err := setup.Apply(ctx)
-	for _, warning := range warnings {
-		observer.OnNote(finding.LabelledSentence(warning))
-	}
+	observer.OnWarnings(warnings...)
 	if err != nil || hosts == nil {
 		return err
 	}

@@ -48,7 +48,7 @@ func (h hostAdder) addToLiveJob(ctx context.Context, j *submit.Job) {
 	if len(added) > 0 {
 		pool = pools.WithHosts(j.Target(), kept)
 		if err := h.moveJob(ctx, id, pool); err != nil {
-			h.launcher.Observer.OnWarnings(refusedHostsWarning(id, err))
+			j.AddUnstoredWarnings(refusedHostsWarning(id, err))
 			pool = oldPool
 		} else {
 			h.launcher.Observer.OnNote(fmt.Sprintf("job %s now also runs on %s", id, render.Clean(strings.Join(added, ", "))))

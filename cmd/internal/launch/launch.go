@@ -136,12 +136,19 @@ func (l *Launch) loadJob(ctx context.Context) error {
 	return nil
 }
 
+// ShowWarnings gives the observer what was found in the jobs so far. Until then findings are collected, so that the
+// gravest come first. The launch itself calls it before long work, and when it closes.
+func (l *Launch) ShowWarnings() { l.launcher.Observer.OnWarnings(findingsOf(l.Jobs)...) }
+
 // Pool is the name of the first job's pool of --on, or empty. It is final after Place.
 func (l *Launch) Pool() string { return l.Jobs[0].Target().GetName() }
 
 // Place opens the session. If it takes the folder for a command that follows, it ends the jobs that killed runs have
 // left, except one that TakeOver may adopt.
 func (l *Launch) Place(ctx context.Context) (err error) {
+	if l.target != nil { // reaching its machines may take long
+		l.ShowWarnings()
+	}
 	if err := setUpEC2(ctx, l.launcher.Observer, l.request, l.hosts, l.Jobs); err != nil {
 		return err
 	}
@@ -169,6 +176,7 @@ func (l *Launch) Place(ctx context.Context) (err error) {
 		return err
 	}
 	l.submitter = l.launcher.NewSubmitter(l.Session)
+	l.submitter.BeforeTransfer = l.ShowWarnings
 	if runs && l.Session.IsLocal() {
 		folder.MarkFollowed(l.Session.Dir(), spec.GetName())
 	}
@@ -197,11 +205,34 @@ func (l *Launch) Prepare(ctx context.Context) error {
 		_ = awaitStoppingRuns(ctx, l.Session.Client, name) // the submit reports a lasting error
 	}
 	for _, j := range l.Jobs {
-		if err := l.launcher.PrepareJob(ctx, l.submitter, j); err != nil {
+		if j.RunOnceNote != "" {
+			l.launcher.Observer.OnNote(j.RunOnceNote)
+		}
+		if err := l.submitter.Prepare(ctx, j); err != nil {
 			return err
 		}
+		for _, line := range j.ChosenPoints {
+			l.launcher.Observer.OnNote(line)
+		}
 	}
-	return nil
+	if plansNext := l.follows() && l.target == nil && l.earlier.kept == nil; plansNext {
+		return nil
+	}
+	return l.checkPlans(ctx)
+}
+
+// checkPlans refuses the jobs if a plan has errors, before a job is ended or a pool is made for them.
+func (l *Launch) checkPlans(ctx context.Context) error {
+	for _, j := range l.Jobs {
+		if !j.HasErrorRules() {
+			continue
+		}
+		plan, err := l.Preview(ctx, j) // the submit reports the error
+		if err == nil && slices.ContainsFunc(plan.Warnings, finding.IsError) {
+			j.Findings = append(j.Findings, plan.Warnings...)
+		}
+	}
+	return submit.RefuseErrors(findingsOf(l.Jobs))
 }
 
 // cannotJoin reports whether an earlier job must have ended before this one is prepared. The records of a function are
@@ -230,6 +261,9 @@ func (l *Launch) addOwnJob(id string) {
 // which may be out of reach just now.
 func (l *Launch) PrepareMachines(ctx context.Context) error {
 	machines := machinePreparer{launcher: l.launcher, session: l.Session, submitter: l.submitter, jobs: l.Jobs}
+	if l.target != nil {
+		l.ShowWarnings()
+	}
 	isOnHost := l.Session.Location().Host != ""
 	switch {
 	case l.target == nil:
@@ -264,7 +298,8 @@ func (l *Launch) Plan(ctx context.Context) (*Plan, error) {
 		return nil, err
 	}
 	plan := NewPlan(j, details)
-	l.warnOfOlderCoordinator(ctx, plan)
+	l.warnOfOlderCoordinator(ctx, j, plan)
+	l.warnOfIgnoredSettings(ctx, j, plan)
 	plan.Superseded = l.earlier.superseded
 	if plan.Action == Join && slices.Contains(l.ownIDs, plan.LiveJob) {
 		plan.Action = TakeOver
@@ -294,12 +329,15 @@ func (l *Launch) Preview(ctx context.Context, j *submit.Job) (*Plan, error) {
 	}
 	plan := NewPlan(j, details)
 	plan.Action = Submit
-	l.warnOfOlderCoordinator(ctx, plan)
+	if j != l.Jobs[0] && len(j.Spec.GetDependsOn()) > 0 {
+		plan.Warnings = slices.DeleteFunc(plan.Warnings, isAboutDependency)
+	}
+	l.warnOfOlderCoordinator(ctx, j, plan)
 	return plan, nil
 }
 
 // warnOfOlderCoordinator names what a coordinator from before 0.5.0 does with a plan, and a newer one would not.
-func (l *Launch) warnOfOlderCoordinator(ctx context.Context, plan *Plan) {
+func (l *Launch) warnOfOlderCoordinator(ctx context.Context, j *submit.Job, plan *Plan) {
 	warning := olderCoordinatorWarning(plan)
 	if warning == "" || l.Session.IsOwner() {
 		return
@@ -311,7 +349,30 @@ func (l *Launch) warnOfOlderCoordinator(ctx context.Context, plan *Plan) {
 	if l.Session.Dir() != "" {
 		who = "an older volley still has this folder open"
 	}
-	l.launcher.Observer.OnWarnings(finding.OlderCluster.New("", who+", "+warning))
+	j.AddUnstoredWarnings(finding.OlderCluster.New("", who+", "+warning))
+}
+
+// warnOfIgnoredSettings names what j asks for, and the job that it joins does otherwise.
+func (l *Launch) warnOfIgnoredSettings(ctx context.Context, j *submit.Job, plan *Plan) {
+	if plan.Action == Submit {
+		return
+	}
+	id := plan.LiveJob
+	keys := slices.DeleteFunc(slices.Clone(plan.IgnoredSettings), func(key string) bool { return key == "notify" }) // see below
+	if len(keys) > 0 {
+		text := fmt.Sprintf("job %s keeps the settings that it was submitted with, not this run's: %s", id, strings.Join(keys, ", "))
+		j.AddUnstoredWarnings(finding.JoinedJobDiffers.New(id, text, "keys", strings.Join(keys, ",")))
+	}
+	if len(j.Spec.GetNotify()) == 0 {
+		return
+	}
+	joined, _ := l.Session.Job(ctx, client.Ref{ID: id}) // following it reports the error
+	for _, ask := range j.Spec.GetNotify() {
+		if !slices.ContainsFunc(joined.GetSpec().GetNotify(), func(n *volleyv1.Notify) bool { return proto.Equal(n, ask) }) {
+			text := fmt.Sprintf("notify %s is ignored: job %s keeps the notifications that it was submitted with", ask.GetTo(), id)
+			j.AddUnstoredWarnings(finding.JoinedJobDiffers.NewWithRemedy(id, text, "", "keys", "notify"))
+		}
+	}
 }
 
 func (l *Launch) releaseSubmitLock() {
@@ -325,6 +386,7 @@ func (l *Launch) releaseSubmitLock() {
 func (l *Launch) Start(ctx context.Context, plan *Plan) (Started, error) {
 	defer l.releaseSubmitLock()
 	j := l.Jobs[0]
+	finding.AddToSpec(j.Spec, plan.ownWarnings...)
 	started := Started{JobID: plan.LiveJob, Action: plan.Action}
 	switch plan.Action {
 	case Join, TakeOver:
@@ -348,7 +410,8 @@ func (l *Launch) Start(ctx context.Context, plan *Plan) (Started, error) {
 	return started, nil
 }
 
-// joinRunningWork gives each job that joins a live one its Response. It returns the others, with their warnings.
+// joinRunningWork gives each job that joins a live one its Response. It returns the others. Their
+// warnings are held back if the user has given a key, since the live job may be that of the key.
 func (l *Launch) joinRunningWork(ctx context.Context) (toSubmit []*submit.Job, warnings map[*submit.Job]*volleyv1.Finding) {
 	warnings = map[*submit.Job]*volleyv1.Finding{}
 	hasUsersKey := l.request.Source.Key != "" && l.request.Script == nil // the Python package makes one up for each call
@@ -356,7 +419,13 @@ func (l *Launch) joinRunningWork(ctx context.Context) (toSubmit []*submit.Job, w
 		j := l.Jobs[i]
 		if newest != nil {
 			mayAwaitNewJob := len(toSubmit) > 0 && len(j.Spec.GetDependsOn()) > 0
-			warnings[j] = l.joinLiveJob(ctx, j, newest, hasUsersKey || mayAwaitNewJob)
+			warning := l.joinLiveJob(ctx, j, newest, hasUsersKey || mayAwaitNewJob)
+			if hasUsersKey {
+				finding.AddToSpec(j.Spec, warning)
+				warnings[j] = warning
+			} else {
+				j.AddWarnings(warning)
+			}
 		}
 		if j.Response == nil {
 			toSubmit = append(toSubmit, j)
@@ -383,7 +452,7 @@ func (l *Launch) joinLiveJob(ctx context.Context, j *submit.Job, newest *volleyv
 	j.Response = &volleyv1.SubmitJobResponse{JobId: plan.LiveJob, Existed: true, Job: live.GetJob()}
 	l.launcher.Observer.OnNote("job " + plan.LiveJob + " is already doing this work, so no other is submitted")
 	if live.GetJob().GetCounts().GetFailed() > 0 {
-		l.launcher.Observer.OnWarnings(finding.JoinedJobDiffers.NewWithRemedy(plan.LiveJob, "the failed tasks of job "+plan.LiveJob+" do not run again", "repeat this command when it has ended"))
+		j.AddUnstoredWarnings(finding.JoinedJobDiffers.NewWithRemedy(plan.LiveJob, "the failed tasks of job "+plan.LiveJob+" do not run again", "repeat this command when it has ended"))
 	}
 	return nil
 }
@@ -399,6 +468,9 @@ func (l *Launch) SubmitAll(ctx context.Context) (submitted []*submit.Job, refusa
 		defer unlock()
 	}
 	toSubmit, warnings := l.joinRunningWork(ctx)
+	if err := l.launcher.CheckWarnings(l.Jobs...); err != nil {
+		return nil, err
+	}
 	refusal = l.submitter.Submit(ctx, toSubmit...)
 	var started []string
 	for _, j := range l.Jobs {
@@ -406,8 +478,9 @@ func (l *Launch) SubmitAll(ctx context.Context) (submitted []*submit.Job, refusa
 			continue
 		}
 		submitted = append(submitted, j)
-		if isNew := !j.Response.GetExisted() && !j.Response.GetRepaired(); isNew && warnings[j] != nil {
-			l.launcher.Observer.OnWarnings(warnings[j])
+		if isNew := !j.Response.GetExisted() && !j.Response.GetRepaired(); isNew {
+			j.AddUnstoredWarnings(warnings[j])
+			j.Findings = finding.Unite(j.Findings, j.Response.GetJob().GetWarnings()) // those of its plan
 		}
 		switch job := j.Response.GetJob(); {
 		case client.Terminal(job.GetState()):
@@ -418,6 +491,7 @@ func (l *Launch) SubmitAll(ctx context.Context) (submitted []*submit.Job, refusa
 			started = append(started, job.GetId())
 		}
 	}
+	l.ShowWarnings()
 	l.Session.ContinueOnClose(started...)
 	if l.request.Script != nil {
 		l.Session.ContinueAllOnClose(ctx)
@@ -521,6 +595,7 @@ type Closing struct {
 
 // Close takes the command's error. It replaces that with its root cause, or sets it to the error of closing.
 func (l *Launch) Close(ctx context.Context, err *error, closing Closing) {
+	l.ShowWarnings()
 	l.releaseSubmitLock()
 	if l.Session != nil {
 		l.endMachines(context.WithoutCancel(ctx), closing)

@@ -20,6 +20,8 @@ import (
 	"github.com/volley-batch/volley/internal/data/objstore"
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/testing/waittest"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/logs"
 )
@@ -42,7 +44,7 @@ func (p project) launcher() Launcher {
 	warn := func(list ...*volleyv1.Finding) { p.t.Log(list) }
 	return Launcher{
 		Input:    strings.NewReader(""),
-		Observer: Observer{OnNote: note, OnWarnings: warn, OnDiagnostic: func(jobfile.Diagnostic) {}, OnSupersede: func(Superseded) {}},
+		Observer: Observer{OnNote: note, OnWarnings: warn, OnSupersede: func(Superseded) {}},
 		Opener: &folder.Opener{
 			Dir:            filepath.Join(p.dir, ".volley"),
 			FindCluster:    func() (client.Options, error) { return client.Options{}, nil },
@@ -85,7 +87,7 @@ func (p project) start(l *Launch, want Plan) Started {
 		p.t.Fatal(err)
 	}
 	onlyIDs := cmp.Transformer("id", func(j *volleyv1.Job) string { return j.GetId() })
-	if diff := cmp.Diff(want, *plan, cmpopts.IgnoreFields(Plan{}, "Details"), cmpopts.EquateEmpty(), onlyIDs); diff != "" {
+	if diff := cmp.Diff(want, *plan, cmpopts.IgnoreFields(Plan{}, "Details", "ownWarnings"), cmpopts.EquateEmpty(), onlyIDs); diff != "" {
 		p.t.Errorf("the plan (-want +got):\n%s", diff)
 	}
 	started, err := l.Start(p.t.Context(), plan)
@@ -201,4 +203,36 @@ func TestOlderCoordinatorWarning(t *testing.T) {
 			t.Errorf("%+v: got %q, want %q", tt.plan, got, tt.want)
 		}
 	}
+}
+
+func TestJoinNamesIgnoredSettings(t *testing.T) {
+	t.Parallel()
+	p := project{t, t.TempDir()}
+	p.write("job.yaml", "array: 2\nrun: 'true'\n")
+	first, closeFirst := p.prepare(nil)
+	defer closeFirst()
+	p.start(first, Plan{Total: 2, New: 2})
+	second, closeSecond := p.prepare(nil, "grace=3s")
+	defer closeSecond()
+	if _, err := second.Plan(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	findingtest.WantKind(t, finding.JoinedJobDiffers, second.Jobs[0].Findings...)
+}
+
+func TestUnconfirmedEndOfMachinesIsNamed(t *testing.T) {
+	t.Parallel()
+	p := project{t, t.TempDir()}
+	p.write("job.yaml", "run: 'true'\n")
+	l, closeLaunch := p.prepare(nil)
+	defer closeLaunch()
+	if err := l.machines.Hold(t.Context(), l.Session.Dir(), &volleyv1.JobSpec{Placement: &volleyv1.Placement{Pool: "rented"}}); err != nil {
+		t.Fatal(err)
+	}
+	var shown []*volleyv1.Finding
+	l.launcher.Observer.OnWarnings = func(list ...*volleyv1.Finding) { shown = append(shown, list...) }
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	l.endMachines(ended, Closing{OnEndingMachines: func() {}})
+	findingtest.WantKind(t, finding.MachinesNotEnded, shown...)
 }

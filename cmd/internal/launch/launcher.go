@@ -6,18 +6,18 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // Observer is told what happens during a launch. All fields are required.
 type Observer struct {
-	// OnDiagnostic gets a warning about a job file.
-	OnDiagnostic func(jobfile.Diagnostic)
 	// OnWarnings may get a finding again, and nil ones.
 	OnWarnings func(...*volleyv1.Finding)
 	// OnNote gets one line without its end.
@@ -48,7 +48,8 @@ func (e *UsageError) Unwrap() error { return e.error }
 
 func usagef(format string, args ...any) error { return &UsageError{fmt.Errorf(format, args...)} }
 
-// LoadJob reads a job. The caller closes it.
+// LoadJob reads a job, and refuses it if one of its findings is an error. Otherwise they are not shown yet. The caller
+// closes the job.
 func (l Launcher) LoadJob(ctx context.Context, from *Source) (_ *submit.Job, err error) {
 	from.Input = l.Input
 	from.FindSlurmPool = func(ctx context.Context, pool string) *jobfile.SlurmPool {
@@ -64,6 +65,7 @@ func (l Launcher) LoadJob(ctx context.Context, from *Source) (_ *submit.Job, err
 	if cluster.Addr == "" {
 		from.StateDir, _ = l.Opener.FindDir(true) // opening it reports the error
 	}
+	var ofStdin *volleyv1.Finding
 	switch {
 	case from.DefinitionName != "":
 		from.Definition, err = findDefinition(ctx, l, from.DefinitionName)
@@ -72,7 +74,7 @@ func (l Launcher) LoadJob(ctx context.Context, from *Source) (_ *submit.Job, err
 	case from.PassesStdin:
 		from.Stdin, err = saveStdin(ctx, l, from)
 	case from.Command != nil && stdinHasData(l.Input):
-		l.Observer.OnNote("the task does not read standard input: write `volley run --stdin -- …` if it should, or `< /dev/null`")
+		ofStdin = finding.StdinNotRead.New("", "the task does not read standard input")
 	}
 	if err != nil {
 		return nil, err
@@ -85,8 +87,25 @@ func (l Launcher) LoadJob(ctx context.Context, from *Source) (_ *submit.Job, err
 	if err != nil {
 		return nil, err
 	}
-	l.Observer.OnWarnings(j.Warnings...)
+	j.AddUnstoredWarnings(ofStdin)
+	if slices.ContainsFunc(j.Findings, finding.IsError) {
+		j.Close()
+		return nil, l.CheckWarnings(j)
+	}
 	return j, nil
+}
+
+// CheckWarnings shows what was found in the jobs so far, and returns a submit.WarningsError if there are errors among it.
+func (l Launcher) CheckWarnings(jobs ...*submit.Job) error {
+	l.Observer.OnWarnings(findingsOf(jobs)...)
+	return submit.RefuseErrors(findingsOf(jobs))
+}
+
+func findingsOf(jobs []*submit.Job) (all []*volleyv1.Finding) {
+	for _, j := range jobs {
+		all = append(all, j.Findings...)
+	}
+	return all
 }
 
 // NewSubmitter returns the submitter for a session.
@@ -98,14 +117,9 @@ func (l Launcher) NewSubmitter(s *folder.Session) *submit.Submitter {
 	return submitter
 }
 
-// PrepareJob is submit.Submitter.Prepare with its warnings passed to the observer.
+// PrepareJob is submit.Submitter.Prepare for a job that is stored, and so has no plan. It shows the findings.
 func (l Launcher) PrepareJob(ctx context.Context, submitter *submit.Submitter, j *submit.Job) error {
-	warnings, err := submitter.Prepare(ctx, j)
-	for _, warning := range warnings {
-		l.Observer.OnNote(warning)
-	}
-	for _, line := range j.ChosenPoints {
-		l.Observer.OnNote(line)
-	}
+	err := submitter.Prepare(ctx, j)
+	l.Observer.OnWarnings(j.Findings...)
 	return err
 }

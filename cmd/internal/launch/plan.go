@@ -3,11 +3,9 @@
 package launch
 
 import (
-	"slices"
-	"strings"
-
 	"github.com/volley-batch/volley/cmd/internal/submit"
-	"github.com/volley-batch/volley/internal/job/ownfiles"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -49,6 +47,9 @@ type Plan struct {
 	// IgnoredSettings are keys of the job file for which LiveJob keeps its own values, if it is joined.
 	IgnoredSettings []string
 
+	// Warnings are those of the plan alone, after the rules of the job. The coordinator stores all but ownWarnings.
+	Warnings, ownWarnings []*volleyv1.Finding
+
 	// Details is the coordinator's whole answer, with the reason for each task. It is nil if the job reuses nothing.
 	Details *volleyv1.PlanJobResponse
 }
@@ -79,7 +80,15 @@ func NewPlan(j *submit.Job, details *volleyv1.PlanJobResponse) *Plan {
 	if p.CountsRecords && p.Changed > 0 && len(p.Reasons) == 0 {
 		p.Reasons = []string{"the program or its data differed when they were done"}
 	}
+	p.Warnings = finding.ApplyRules(j.Spec.GetWarningRules(), legacy.WarningsOfPlan(details))
+	p.AddWarnings(j, guessNeedlessRepeat(j.Loaded, details), warnOfIncidentalInput(j.Loaded, details), warnOfUncomparedRules(j.Loaded, details))
 	return p
+}
+
+// AddWarnings adds what this side has found in the plan of j. It skips those that are nil.
+func (p *Plan) AddWarnings(j *submit.Job, list ...*volleyv1.Finding) {
+	p.ownWarnings = finding.Append(p.ownWarnings, list...)
+	p.Warnings = finding.Unite(p.Warnings, finding.ApplyRules(j.Spec.GetWarningRules(), list))
 }
 
 func actionOf(details *volleyv1.PlanJobResponse) Action {
@@ -117,11 +126,10 @@ func startedBy(response *volleyv1.SubmitJobResponse, plan *Plan) Started {
 
 // olderCoordinatorWarning continues "the coordinator runs an older volley, " if that matters for a plan. Otherwise it is empty.
 func olderCoordinatorWarning(p *Plan) string {
-	namesVolley := slices.ContainsFunc(p.Reasons, func(reason string) bool { return strings.Contains(reason, ownfiles.PackageName) })
 	switch {
 	case p.Action != Submit:
 		return "and cannot compare settings: job " + p.LiveJob + " keeps the secrets and settings that it was submitted with"
-	case namesVolley:
+	case legacy.TakesUpgradeForChange(p.Reasons):
 		return "and takes the upgrade of Volley for a change: to keep the results, stop this job, and start it again when that process has ended or was upgraded"
 	}
 	return ""

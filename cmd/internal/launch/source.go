@@ -108,10 +108,8 @@ func findContinuedRun(ctx context.Context, l Launcher, from *Source) (run *submi
 		run, err = submit.FindContinuedRun(ctx, s.Client, file, from.Options)
 		return err
 	})
-	if run != nil {
-		for _, note := range run.Notes {
-			l.Observer.OnNote(render.Clean(note))
-		}
+	if run != nil && run.Note != "" {
+		l.Observer.OnNote(render.Clean(run.Note))
 	}
 	return run, err
 }

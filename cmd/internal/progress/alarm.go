@@ -10,6 +10,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/text/failure"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -29,28 +30,27 @@ func OnlyFails(j *volleyv1.Job) bool {
 		!client.Terminal(j.GetState()) && !j.GetCancelled() && !j.GetMultiNode() && !j.GetHidden()
 }
 
-// Alarm returns the warning for a job that OnlyFails, and always in the same way; otherwise "". It uses the
+// Alarm returns the warning for a job that OnlyFails, and always in the same way; otherwise nil. It uses the
 // Failures, LastLines and FailedRecords of the report.
-func Alarm(r Report) string {
+func Alarm(r Report) *volleyv1.Finding {
 	if !OnlyFails(r.Job) {
-		return ""
+		return nil
 	}
 	noun, line := "task", commonTaskFailure(r)
 	if len(r.FailedRecords) > 0 {
 		noun, line = "record", commonRecordError(r.FailedRecords)
 	}
 	if line == "" {
-		return ""
+		return nil
 	}
 	line = render.Truncate(render.Clean(line), 300)
 	c, total := WorkCounts(r.Job)
 	// The same program has done most of the work, so the rest may well be the bad records of the last run.
 	if isMostlyReused := c.GetSkipped() >= total-c.GetSkipped(); isMostlyReused {
-		return fmt.Sprintf("%s %s were done before, and the first %s of the others have failed: %s\n",
-			r.Style.Yellow("warning:"), render.Plural(c.GetSkipped(), noun), render.Count(c.GetFailed()), line)
+		text := fmt.Sprintf("%s were done before, and the first %s of the others have failed: %s", render.Plural(c.GetSkipped(), noun), render.Count(c.GetFailed()), line)
+		return finding.FirstTasksFailed.NewWithRemedy("", text, "", "job", r.Job.GetId())
 	}
-	return fmt.Sprintf("%s the first %s have all failed: %s\n  `volley cancel --terminate %s` stops the job; `maxFailures: 20` in the job file would do so by itself\n",
-		r.Style.Yellow("warning:"), render.Plural(c.GetFailed(), noun), line, r.Job.GetId())
+	return finding.FirstTasksFailed.New("", fmt.Sprintf("the first %s have all failed: %s", render.Plural(c.GetFailed(), noun), line), "job", r.Job.GetId())
 }
 
 func commonTaskFailure(r Report) string {

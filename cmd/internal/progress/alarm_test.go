@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -20,7 +22,8 @@ func TestAlarmAdvisesCancellingOnlyIfLittleIsReused(t *testing.T) {
 		"the bad records once again": {991, false},
 	} {
 		job := &volleyv1.Job{Id: "2", Size: 4, Records: &volleyv1.RecordCounts{Total: 1000, Reused: tt.reused, Failed: 9, HasRows: true}}
-		got := Alarm(Report{Job: job, FailedRecords: []*volleyv1.Child{{StatusReason: "cut off"}}})
+		alarm := Alarm(Report{Job: job, FailedRecords: []*volleyv1.Child{{StatusReason: "cut off"}}})
+		got := finding.Sentence(findingtest.WantKind(t, finding.FirstTasksFailed, alarm))
 		if !strings.Contains(got, "failed: cut off") || strings.Contains(got, "volley cancel") != tt.wantsCancel {
 			t.Errorf("%s: %q", name, got)
 		}

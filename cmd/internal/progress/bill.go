@@ -11,7 +11,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// BillLines say what a job has used, what all of its work would use, and how to pay less. The Python package finds them
+// BillLines say what a job has used, and what all of its work would use. The Python package finds them
 // by their first words.
 func BillLines(b *volleyv1.JobBill) (lines []string) {
 	if bill.IsWorthShowing(b) {
@@ -29,29 +29,7 @@ func BillLines(b *volleyv1.JobBill) (lines []string) {
 			lines = append(lines, "forecast: about "+bill.Text(b.GetForecast())+" in all")
 		}
 	}
-	for _, hint := range b.GetHints() {
-		lines = append(lines, "hint: "+render.Clean(hint))
-	}
 	return lines
-}
-
-// BillWarnings say what has escaped a limit or the meter.
-func BillWarnings(style render.Style, b *volleyv1.JobBill) (lines []string) {
-	for _, warning := range b.GetWarnings() {
-		lines = append(lines, style.Yellow("warning:")+" "+render.Clean(warning))
-	}
-	if len(lines) > 0 {
-		lines = append(lines, unusedBudgetHints(b)...)
-	}
-	return lines
-}
-
-// unusedBudgetHints follow the warnings of a job whose budget has seen no request.
-func unusedBudgetHints(b *volleyv1.JobBill) []string {
-	if b.GetBudget() == nil || b.GetStoppedAtBudget() || len(b.GetLimits()) > 0 {
-		return nil
-	}
-	return []string{"hint: a job that a task submits, as with volley.map, has its own bill and needs its own budget"}
 }
 
 // BudgetStopLines say why a job has ended at a budget, and how to go on. There are none for any other job. With

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/volley-batch/volley/internal/text/finding/terminal"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -34,6 +35,8 @@ type FlowPicture struct {
 	// Causes follows the title of a summary. It tells why ToldSteps have failed, so their rows do not.
 	Causes    string
 	ToldSteps []*volleyv1.StepStatus
+	// Warnings follow the graph of a summary.
+	Warnings []*volleyv1.Finding
 	// maxRows leaves out the rows that are far from the running steps, and cuts details. 0: no limit.
 	maxRows int
 }
@@ -59,8 +62,8 @@ func (p FlowPicture) Summary(now time.Time) string {
 		text += "\n  cost " + Cost(&volleyv1.Job{Cost: cost})
 	}
 	text += "\n" + indentLines(BillLines(p.Flow.GetJob().GetBill()), BudgetStopLines(p.Flow.GetJob(), true)) + "\n" + p.table(now)
-	if summary.GetWarningCount() > 0 {
-		text += "\n" + warningLines(p.Style, summary) + indentLines(unusedBudgetHints(p.Flow.GetJob().GetBill()))
+	if len(p.Warnings) > 0 {
+		text += "\n" + terminal.Layout{Style: p.Style}.Lines(p.Warnings)
 	}
 	if hints := eventHints(p.Flow); len(hints) > 0 {
 		text += "\n" + strings.Join(hints, "\n") + "\n"
@@ -296,13 +299,4 @@ func FlowCost(flow *volleyv1.GetFlowResponse) *volleyv1.Money {
 		sum.OnDemand = 0
 	}
 	return sum
-}
-
-// warningLines has a line for each warning of a summary, which may be nil.
-func warningLines(style render.Style, summary *volleyv1.WorkSummary) string {
-	var b strings.Builder
-	for _, warning := range render.SummaryWarnings(summary) {
-		fmt.Fprintf(&b, "%s %s\n", style.Yellow("warning:"), warning)
-	}
-	return b.String()
 }

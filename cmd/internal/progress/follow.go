@@ -11,7 +11,6 @@ import (
 	"iter"
 	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/volley-batch/volley/client"
@@ -19,6 +18,8 @@ import (
 	"github.com/volley-batch/volley/internal/job/rankerrors"
 	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
+	"github.com/volley-batch/volley/internal/text/finding/terminal"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -72,8 +73,10 @@ type Follower struct {
 	// WorkRoot is where the worker keeps the directories of tasks; they are left out of the paths
 	// in the notice of a failure. Empty: not known.
 	WorkRoot string
-	// Alarm is called once if the job OnlyFails, and returns a warning or "". It may be nil.
-	Alarm func(context.Context, *volleyv1.Job) string
+	// Alarm is called once if the job OnlyFails, and returns a warning or nil. It may be nil.
+	Alarm func(context.Context, *volleyv1.Job) *volleyv1.Finding
+	// TakeWarnings returns those of a list that the view has to show. Without it, the view shows none.
+	TakeWarnings func([]*volleyv1.Finding) []*volleyv1.Finding
 
 	wait          waitTracker
 	stall         stallTracker
@@ -86,13 +89,11 @@ type Follower struct {
 	seenFailed uint64
 	// seenAttempt is the attempt of a multi-node job that is being followed; 0: not known yet.
 	seenAttempt uint32
-	// warnedOfCommits is set once why.NeverCommitted has been shown.
-	warnedOfCommits bool
-	nextFetch       time.Time
+	nextFetch   time.Time
 	// alarmAt is when Alarm is due; zero until the job OnlyFails.
 	alarmAt time.Time
-	// shownWarnings has the texts of Job.task_warnings that were printed.
-	shownWarnings []string
+	// rulesByJob has the rules of the job and its steps, from their first warning on.
+	rulesByJob map[string]*volleyv1.WarningRules
 	// shownVariables are those of logins that a warning has named.
 	shownVariables []string
 	// steps know why the steps of a flow wait, by the ids of their jobs.
@@ -136,10 +137,10 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 				return job, e.err
 			}
 			if failure := e.job.GetCompanionError(); failure != job.GetCompanionError() && !client.Terminal(e.job.GetState()) && !f.Stopping {
-				f.View.Note(f.Style.Yellow("warning: ") + render.Clean(failure) + "; the tasks run on, and their results are kept\n")
+				f.showWarnings(ctx, e.job, finding.CompanionFailed.New("", failure+"; the tasks run on, and their results are kept"))
 			}
 			job = e.job
-			f.showTaskWarnings(job)
+			f.showTaskWarnings(ctx, job)
 			f.Stopping = f.Stopping || job.GetBill().GetStoppedAtBudget()
 			if f.StopWhen != nil && !client.Terminal(job.State) && f.StopWhen(job) {
 				f.fetchDetails(ctx, job, time.Now(), true)
@@ -151,10 +152,12 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 			continue
 		}
 		now := time.Now()
-		if news := f.machines.fetchNews(ctx, f.Client, f.Pool, job, now); news != "" && !f.Stopping {
+		news, ofPool := f.machines.fetchNews(ctx, f.Client, f.Pool, job, now)
+		f.showWarnings(ctx, job, ofPool...)
+		if news != "" && !f.Stopping {
 			f.View.Note(news)
 		}
-		f.silences.warnOfJob(f, job, now)
+		f.silences.warnOfJob(ctx, f, job, now)
 		if job.GetFlow() {
 			if err := f.showFlow(ctx, job, now); err != nil {
 				return job, err
@@ -188,7 +191,7 @@ func (f *Follower) showFlow(ctx context.Context, job *volleyv1.Job, now time.Tim
 		if step.GetState() != stepRunning || step.GetJob() == nil {
 			continue
 		}
-		f.showTaskWarnings(step.GetJob())
+		f.showTaskWarnings(ctx, step.GetJob())
 		follower := cmp.Or(f.steps[step.GetJob().GetId()], &Follower{Client: f.Client, OnlyNode: f.OnlyNode, Stopping: f.Stopping})
 		pause, running[step.GetJob().GetId()] = frameInterval, follower
 		if err := follower.explainWait(ctx, step.GetJob(), now); err != nil {
@@ -222,27 +225,52 @@ func (f *Follower) raiseAlarm(ctx context.Context, job *volleyv1.Job, now time.T
 	if now.Before(f.alarmAt) {
 		return
 	}
-	if warning := f.Alarm(ctx, job); warning != "" {
-		f.View.Note(warning)
-	}
+	f.showWarnings(ctx, job, f.Alarm(ctx, job))
 	f.Alarm = nil
 }
 
+// takeWarnings returns those of a running job's warnings that the view has to show. They may pass, so the job's rules
+// only ignore them, and make none an error.
+func (f *Follower) takeWarnings(ctx context.Context, job *volleyv1.Job, list ...*volleyv1.Finding) []*volleyv1.Finding {
+	list = finding.Append(nil, list...)
+	if len(list) == 0 || f.TakeWarnings == nil || f.Stopping {
+		return nil
+	}
+	rules := f.fetchRules(ctx, job.GetId())
+	return f.TakeWarnings(slices.DeleteFunc(list, func(w *volleyv1.Finding) bool { return finding.ActionFor(rules, w) == finding.Ignore }))
+}
+
+func (f *Follower) fetchRules(ctx context.Context, id string) *volleyv1.WarningRules {
+	if f.rulesByJob == nil {
+		f.rulesByJob = map[string]*volleyv1.WarningRules{}
+	}
+	if _, isKnown := f.rulesByJob[id]; !isKnown {
+		if d, err := f.Client.Job(ctx, client.Ref{ID: id}); err == nil { // the watch reports a lasting error
+			f.rulesByJob[id] = d.GetSpec().GetWarningRules()
+		}
+	}
+	return f.rulesByJob[id]
+}
+
+func (f *Follower) showWarnings(ctx context.Context, job *volleyv1.Job, list ...*volleyv1.Finding) {
+	for _, w := range f.takeWarnings(ctx, job, list...) {
+		noteBesideLogs(f.View, terminal.Format(w, f.Style)+"\n")
+	}
+}
+
 // showTaskWarnings prints each warning of workers once, however many tasks it is about.
-func (f *Follower) showTaskWarnings(job *volleyv1.Job) {
-	for _, w := range job.GetTaskWarnings() {
-		if names := loginenv.NamesInWarning(w.GetFinding()); names != nil { // another host or step may add some
+func (f *Follower) showTaskWarnings(ctx context.Context, job *volleyv1.Job) {
+	for _, ofTask := range job.GetTaskWarnings() {
+		w := legacy.FindingOfTaskWarning(ofTask)
+		if names := loginenv.NamesInWarning(w); names != nil { // another host or step may add some
 			names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(f.shownVariables, name) })
 			if len(names) == 0 {
 				continue
 			}
 			f.shownVariables = append(f.shownVariables, names...)
-			w = &volleyv1.TaskWarning{Text: finding.Sentence(loginenv.WarnOfDropped(names))}
+			w = loginenv.WarnOfDropped(names)
 		}
-		if !f.Stopping && !slices.Contains(f.shownWarnings, w.GetText()) {
-			f.shownWarnings = append(f.shownWarnings, w.GetText())
-			noteBesideLogs(f.View, f.Style.Yellow("warning: ")+render.TaskWarning(w)+"\n")
-		}
+		f.showWarnings(ctx, job, w)
 	}
 }
 
@@ -296,14 +324,17 @@ func (f *Follower) reportRestart(ctx context.Context, job *volleyv1.Job) {
 	if cause != nil {
 		f.reportFailure(ctx, job, rank, cause.GetAttempt(), &volleyv1.FailureGroup{ExitCode: cause.ExitCode, Reason: cause.GetReason(), StatusReason: cause.GetStatusReason()})
 	}
-	if neverCommitted && !f.warnedOfCommits {
-		f.warnedOfCommits = true
-		f.View.Note(f.Style.Yellow("warning:") + " " + why.NeverCommitted + "\n  if only rank 0 saves, write `checkpoint: {ranks: rank0}`\n")
+	if neverCommitted {
+		f.showWarnings(ctx, job, finding.RanksNeverCommitted.NewWithRemedy("", NeverCommittedText,
+			finding.RanksNeverCommitted.Remedy+"; if only rank 0 saves, write `checkpoint: {ranks: rank0}`"))
 	}
 }
 
+// NeverCommittedText is the text of finding.RanksNeverCommitted.
+const NeverCommittedText = "the ranks wrote files but never committed"
+
 // restartCause finds the rank whose end tells best why an attempt failed: one that failed by itself, else
-// one that was stopped. cause is nil if there is none. neverCommitted: a rank has why.NeverCommitted.
+// one that was stopped. cause is nil if there is none. neverCommitted: a rank has finding.RanksNeverCommitted.
 func restartCause(ranks []*volleyv1.Child, attempt uint32) (rank uint64, cause *volleyv1.Attempt, neverCommitted bool) {
 	for _, c := range ranks {
 		for _, a := range c.GetAttempts() {
@@ -311,7 +342,7 @@ func restartCause(ranks []*volleyv1.Child, attempt uint32) (rank uint64, cause *
 			if a.GetAttempt() != attempt || succeeded {
 				continue
 			}
-			neverCommitted = neverCommitted || strings.Contains(a.GetReason(), why.NeverCommitted)
+			neverCommitted = neverCommitted || legacy.FoundInAttempt(a, finding.RanksNeverCommitted)
 			if cause == nil || failure.IsStoppedRank(cause.GetStatusReason()) && !failure.IsStoppedRank(a.GetStatusReason()) {
 				rank, cause = c.GetIndex(), a
 			}
@@ -354,7 +385,6 @@ func (f *Follower) reportFailure(ctx context.Context, job *volleyv1.Job, index u
 	}
 	f.reportedKinds[pattern] = true
 	kind := failure.Kind(end)
-	f.warnedOfCommits = f.warnedOfCommits || strings.Contains(kind, why.NeverCommitted)
 	ref := client.ChildRef(job, index)
 	if first := f.findFirstError(ctx, job, attempt); first != nil && end.GetStatusReason() == why.Exited {
 		ref.Index = first.FirstRank()
@@ -453,11 +483,6 @@ func explainTaskWaits(job *volleyv1.Job, now time.Time) *volleyv1.ExplainJobResp
 // isForSite reports whether a wait is for one key of a limit, of which explainTaskWaits says all.
 func isForSite(w *volleyv1.Wait) bool { return w.GetKey() != "" }
 
-// isOwnConcurrency reports whether tasks wait only because their job has asked for that, which is no stall.
-func isOwnConcurrency(e *volleyv1.ExplainJobResponse) bool {
-	return strings.HasPrefix(e.GetRemedy(), "raise `concurrency`")
-}
-
 // checkLimitStall asks whether running tasks are held up by a limit: a budget that is spent until
 // midnight makes any estimate wrong.
 func (f *Follower) checkLimitStall(ctx context.Context, job *volleyv1.Job, now time.Time) {
@@ -467,7 +492,7 @@ func (f *Follower) checkLimitStall(ctx context.Context, job *volleyv1.Job, now t
 	ctx, cancel := context.WithTimeout(ctx, detailsInterval)
 	defer cancel()
 	f.stall.explanation = nil
-	if e, err := f.Client.Explain(ctx, client.Ref{ID: job.Id}); err == nil && e.Tier == volleyv1.WaitTier_WAIT_TIER_LIMIT && !slices.ContainsFunc(e.GetWaits(), isForSite) && !isOwnConcurrency(e) {
+	if e, err := f.Client.Explain(ctx, client.Ref{ID: job.Id}); err == nil && e.Tier == volleyv1.WaitTier_WAIT_TIER_LIMIT && !slices.ContainsFunc(e.GetWaits(), isForSite) && !legacy.IsAtOwnConcurrency(e) {
 		f.stall.explanation, f.stall.every = e, stallCheckAfter
 	}
 }

@@ -19,6 +19,8 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/terminal"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -389,15 +391,33 @@ func TestAlarmWaitsForOpenParts(t *testing.T) {
 	for _, hasParts := range []bool{false, true} {
 		isRaised, now := false, time.Now()
 		f := Follower{Client: serve(t, &fake{spec: &volleyv1.JobSpec{Results: &volleyv1.ResultTable{WrittenByTasks: hasParts}}})}
-		f.Alarm = func(context.Context, *volleyv1.Job) string {
+		f.Alarm = func(context.Context, *volleyv1.Job) *volleyv1.Finding {
 			isRaised = true
-			return ""
+			return nil
 		}
 		f.raiseAlarm(t.Context(), job, now)
 		atOnce := isRaised
 		f.raiseAlarm(t.Context(), job, now.Add(openPartGrace))
 		if atOnce == hasParts || !isRaised {
 			t.Errorf("with parts %t: raised at once %t, in the end %t", hasParts, atOnce, isRaised)
+		}
+	}
+}
+
+func TestWarningsOfARunningJobAreShownOnce(t *testing.T) {
+	t.Parallel()
+	job := step(running, 1, 0)
+	job.CompanionError = "the disk is full"
+	job.TaskWarnings = []*volleyv1.TaskWarning{{Finding: finding.GPUUnused.NewWithRemedy("", "idle", "", "task", "3:1", "node", "a")}}
+	ofCompanion := "warning: the disk is full; the tasks run on, and their results are kept [" + finding.CompanionFailed.Name + "]\n"
+	for ignored, want := range map[string]string{"": ofCompanion + "warning: task 3:1 on a: idle [gpu-unused]\n", "gpu-unused": ofCompanion, "all": ""} {
+		spec := &volleyv1.JobSpec{WarningRules: &volleyv1.WarningRules{Ignore: []string{ignored}}}
+		var printer terminal.Printer
+		view := &record{}
+		f := Follower{Client: serve(t, &fake{spec: spec, steps: []*volleyv1.Job{job, job, step(failed, 20, 0)}}), View: view}
+		f.TakeWarnings = func(list []*volleyv1.Finding) []*volleyv1.Finding { return printer.TakeNew("", list) }
+		if _, err := f.Follow(t.Context(), "3"); err != nil || view.String() != want {
+			t.Errorf("without %q: got %q, %v", ignored, view.String(), err)
 		}
 	}
 }

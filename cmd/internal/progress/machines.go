@@ -10,7 +10,8 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -20,44 +21,33 @@ type machineTracker struct {
 	lastCounts string
 	// warnedOf has the offers whose failure was told.
 	warnedOf map[string]bool
-	// poolWarnings are those that the pool had when it was last asked.
-	poolWarnings []string
 }
 
-// fetchNews returns lines for View.Note, or "".
-func (m *machineTracker) fetchNews(ctx context.Context, c *client.Client, pool string, job *volleyv1.Job, now time.Time) string {
+// fetchNews returns lines for View.Note, or "", and warnings, which may repeat.
+func (m *machineTracker) fetchNews(ctx context.Context, c *client.Client, pool string, job *volleyv1.Job, now time.Time) (news string, warnings []*volleyv1.Finding) {
 	const interval = 5 * time.Second
 	if pool == "" || job.GetCounts().GetRunning() == 0 || now.Before(m.next) {
-		return ""
+		return "", nil
 	}
 	m.next = now.Add(interval)
 	ctx, cancel := context.WithTimeout(ctx, detailsInterval)
 	defer cancel()
 	launches, _ := c.Launches(ctx, pool) // the watch reports a lasting error
-	news := m.describeNews(launches, job.GetCreatedAt())
-	if news == "" { // warnings come with machines
-		return ""
+	news, warnings = m.describeNews(launches, job.GetCreatedAt())
+	if news == "" && len(warnings) == 0 { // warnings come with machines
+		return "", nil
 	}
 	pools, _ := c.Pools(ctx) // the summary has the warnings too
 	for _, info := range pools {
 		if info.GetPool().GetName() == pool {
-			news += m.describeNewWarnings(info.GetWarnings())
+			// The failed launch of a host has told of it.
+			warnings = append(warnings, slices.DeleteFunc(legacy.WarningsOfPool(info), finding.HostUnusable.Is)...)
 		}
 	}
-	return news
+	return news, warnings
 }
 
-func (m *machineTracker) describeNewWarnings(warnings []string) (news string) {
-	for _, warning := range warnings {
-		if !slices.Contains(m.poolWarnings, warning) {
-			news += "warning: " + render.Clean(warning) + "\n"
-		}
-	}
-	m.poolWarnings = warnings
-	return news
-}
-
-func (m *machineTracker) describeNews(launches []*volleyv1.Launch, since int64) (news string) {
+func (m *machineTracker) describeNews(launches []*volleyv1.Launch, since int64) (news string, warnings []*volleyv1.Finding) {
 	const maxWarnings = 5
 	if m.warnedOf == nil {
 		m.warnedOf = map[string]bool{}
@@ -72,7 +62,7 @@ func (m *machineTracker) describeNews(launches []*volleyv1.Launch, since int64) 
 			running += l.Machines
 		case hasFailed && cmp.Or(l.EndedAt, since) >= since && !m.warnedOf[offer] && len(m.warnedOf) < maxWarnings:
 			m.warnedOf[offer] = true
-			news += render.Clean("warning: no machine from "+offer+": "+l.Reason) + "\n"
+			warnings = append(warnings, finding.MachineNotStarted.New(offer, "no machine from "+offer+": "+l.Reason))
 		}
 	}
 	counts := fmt.Sprintf("machines: %d running", running)
@@ -82,5 +72,5 @@ func (m *machineTracker) describeNews(launches []*volleyv1.Launch, since int64) 
 	if running > 0 && counts != m.lastCounts {
 		news, m.lastCounts = news+counts+"\n", counts
 	}
-	return news
+	return news, warnings
 }

@@ -5,6 +5,8 @@ package progress
 import (
 	"testing"
 
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/terminal"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -18,17 +20,10 @@ func TestNewsOfMachinesAreToldOnce(t *testing.T) {
 		{State: refused, Offer: &volleyv1.Offer{Name: "before the job"}, EndedAt: 9},
 	}
 	var m machineTracker
-	for _, want := range []string{"warning: no machine from gpu3: down\nmachines: 2 running, 1 queued or starting\n", ""} {
-		if got := m.describeNews(launches, 10); got != want {
+	for _, want := range []string{"warning: no machine from gpu3: down [" + finding.MachineNotStarted.Name + "]\nmachines: 2 running, 1 queued or starting\n", ""} {
+		news, warnings := m.describeNews(launches, 10)
+		if got := (terminal.Layout{}).Lines(warnings) + news; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
-	}
-}
-
-func TestWarningOfAPoolIsToldOnce(t *testing.T) {
-	t.Parallel()
-	var m machineTracker
-	if got := m.describeNewWarnings([]string{"a"}) + m.describeNewWarnings([]string{"a", "b"}); got != "warning: a\nwarning: b\n" {
-		t.Errorf("got %q", got)
 	}
 }

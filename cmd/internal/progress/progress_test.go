@@ -4,6 +4,7 @@ package progress
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/text/failure"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -324,12 +326,17 @@ func TestNoun(t *testing.T) {
 	}
 }
 
-func TestRemarkOnTheWholeJobHasNoCount(t *testing.T) {
+func TestSummaryHidesNoGraveWarning(t *testing.T) {
 	t.Parallel()
-	var b strings.Builder
-	r := Report{Job: &volleyv1.Job{Id: "7"}, Remarks: []*volleyv1.FailureGroup{{Reason: "refused"}, {Count: 2, Reason: "slow"}}}
-	if err := Remarks(&b, r); err != nil || b.String() != "  warning: refused\n  warning: 2 tasks: slow\n" {
-		t.Errorf("got %q, %v", &b, err)
+	r := Report{Job: &volleyv1.Job{Id: "7", Array: true}, CutsWarnings: true}
+	for _, severity := range []string{finding.Error, finding.Critical, finding.Warning, finding.Info} {
+		r.Warnings = append(r.Warnings, slices.Repeat([]*volleyv1.Finding{{Kind: severity, Severity: severity, Text: "slow", Tasks: 2, Examples: []uint64{4}}}, 5)...)
+	}
+	got := WarningLines(r)
+	for line, want := range map[string]int{"  error: 2 tasks: slow (volley show 7:4) [error]\n": 5, "[critical]": 5, "[warning]": 3, "[info]": 3, "and 4 more warnings": 1} {
+		if strings.Count(got, line) != want {
+			t.Errorf("want %q %d times in\n%s", line, want, got)
+		}
 	}
 }
 
@@ -340,11 +347,11 @@ func TestNothingIsCutOff(t *testing.T) {
 	reason := `command "/home/user/project/x.sh" has Windows line ends (CRLF), so the system looks for a program called "/bin/bash\r": ` + remedy
 	r := Report{Job: &volleyv1.Job{Id: "7"}, Failures: []*volleyv1.FailureGroup{{Count: 1, Reason: reason}}}
 	for _, name := range []string{"first", "second", "third", "fourth"} {
-		r.Remarks = append(r.Remarks, &volleyv1.FailureGroup{Count: 1, Reason: name})
+		r.Warnings = append(r.Warnings, finding.Unnamed.New("", name))
 	}
 	for all, last := range map[bool]string{false: "and 1 more warning: volley why 7\n", true: "fourth"} {
 		var b strings.Builder
-		r.All = all
+		r.CutsWarnings = !all
 		if err := Summary(&b, r); err != nil || !strings.Contains(b.String(), remedy+"\n") || !strings.Contains(b.String(), last) {
 			t.Errorf("all %t: %v\n%s", all, err, &b)
 		}

@@ -3,10 +3,8 @@
 package progress
 
 import (
-	"cmp"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"github.com/volley-batch/volley/client"
@@ -124,24 +122,4 @@ func FailedRecords(w io.Writer, r Report) error {
 	fmt.Fprintf(&b, "  %s: volley results %s --records --failed\n", more, r.Job.GetId())
 	_, err := io.WriteString(w, b.String())
 	return err
-}
-
-// currentRemarks returns the remarks without what they say of skipped records. That is as old as the task,
-// which may be reused: FailedRecords names the records that are still skipped.
-func currentRemarks(r Report) (list []*volleyv1.FailureGroup) {
-	if records := r.Job.GetRecords(); records == nil || records.GetFailed() > 0 && len(r.FailedRecords) == 0 {
-		return r.Remarks
-	}
-	byReason := map[string]*volleyv1.FailureGroup{}
-	for _, g := range r.Remarks {
-		reason := why.WithoutSkippedRecords(g.GetReason())
-		if same := byReason[reason]; same != nil {
-			same.Count += g.GetCount()
-		} else if reason != "" {
-			byReason[reason] = &volleyv1.FailureGroup{Count: g.GetCount(), Reason: reason, Examples: g.GetExamples()}
-			list = append(list, byReason[reason])
-		}
-	}
-	slices.SortStableFunc(list, func(a, b *volleyv1.FailureGroup) int { return cmp.Compare(b.GetCount(), a.GetCount()) })
-	return list
 }

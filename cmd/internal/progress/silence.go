@@ -3,9 +3,10 @@
 package progress
 
 import (
+	"context"
 	"time"
 
-	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/internal/job/silence"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -28,9 +29,9 @@ func (w *silenceWarner) isNews(s *volleyv1.Silence, now time.Time) bool {
 	return s.GetAttempt() != w.last.GetAttempt() || s.GetSilentMs() >= 3*w.last.GetSilentMs()
 }
 
-func (w *silenceWarner) warnOfJob(f *Follower, job *volleyv1.Job, now time.Time) {
+func (w *silenceWarner) warnOfJob(ctx context.Context, f *Follower, job *volleyv1.Job, now time.Time) {
 	if s := job.GetSilence(); w.isNews(s, now) && !f.Stopping {
 		*w = silenceWarner{s, now}
-		noteBesideLogs(f.View, f.Style.Yellow("warning: ")+render.Silence(s)+"\n  "+render.SilenceRemedy(s)+"\n")
+		f.showWarnings(ctx, job, silence.Warning(s))
 	}
 }

@@ -3,7 +3,6 @@
 package progress
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
@@ -12,10 +11,11 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/data/metrichistory"
 	"github.com/volley-batch/volley/internal/job/query"
 	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/text/failure"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/terminal"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -28,8 +28,6 @@ type Report struct {
 	Noun string
 	// Outputs says where the outputs are, or how to get them; empty: there are none.
 	Outputs string
-	// Shared is set if the tasks share one workdir, where results.json is not read.
-	Shared bool
 	// Failures, most first.
 	Failures []*volleyv1.FailureGroup
 	// Told is a cause that was printed before, whose row the table of failures leaves out. It may be nil.
@@ -48,14 +46,13 @@ type Report struct {
 	Hint string
 	// Files describes where the tasks have left files. If it is empty, no line is printed.
 	Files string
-	// LosesFiles: tasks have left files on machines that a pool will end.
-	LosesFiles bool
 	// Inputs are the jobs whose outputs it takes.
 	Inputs []*volleyv1.JobInput
 	// GPUs is nil if no task has held one.
 	GPUs *volleyv1.GpuSummary
-	// Remarks on tasks that succeeded, most first.
-	Remarks []*volleyv1.FailureGroup
+	// Warnings are printed in their order. CutsWarnings leaves out all but the first of those that are not grave.
+	Warnings     []*volleyv1.Finding
+	CutsWarnings bool
 	// Top are the best tasks by the job's metric, best first.
 	Top []*volleyv1.Child
 	// ScoreNote follows the ranking: see ReadScoreNote.
@@ -64,11 +61,9 @@ type Report struct {
 	TopSteps query.RankingSteps
 	// Ranked is the number of tasks with a value of the metric, or 0 if unknown.
 	Ranked uint64
-	// Reported lists the metrics that tasks did report, if none reported the job's metric.
-	Reported []string
 	// StartsOver is set if running the same command again would reuse no results.
 	StartsOver bool
-	// All lists every kind of failure and every remark, not only the first.
+	// All lists every kind of failure, not only the first.
 	All   bool
 	Style render.Style
 	// Width cuts tables. 0: no limit.
@@ -143,7 +138,7 @@ func Summary(w io.Writer, r Report) error {
 	if text := Cost(j); text != "" {
 		fmt.Fprintf(&b, "  cost %s\n", text)
 	}
-	b.WriteString(indentLines(BillLines(j.GetBill()), BillWarnings(r.Style, j.GetBill())))
+	b.WriteString(indentLines(BillLines(j.GetBill())))
 	if text := Interruptions(j); text != "" {
 		fmt.Fprintf(&b, "  %s\n", text)
 	}
@@ -161,9 +156,6 @@ func Summary(w io.Writer, r Report) error {
 	if r.Files != "" {
 		fmt.Fprintf(&b, "  files in %s\n", render.Clean(r.Files))
 	}
-	if r.LosesFiles {
-		fmt.Fprintf(&b, "  %s tasks wrote files that are lost when their machines end: name them in `outputs` to keep them\n", r.Style.Yellow("warning:"))
-	}
 	hasTable := r.Table != nil && c.GetSucceeded() > 0
 	if r.Table.GetWrittenByTasks() {
 		hasTable = j.GetRecords().GetDone()+j.GetRecords().GetReused() > 0 && !j.HasUnpublishedParts
@@ -174,13 +166,8 @@ func Summary(w io.Writer, r Report) error {
 	if j.CompanionError == "" {
 		b.WriteString(indentLines(BudgetStopLines(j, r.StartsOver)))
 	}
-	if text := missingMetricHint(r); text != "" {
-		fmt.Fprintf(&b, "  %s\n", text)
-	}
+	b.WriteString(WarningLines(r))
 	if _, err := io.WriteString(w, b.String()); err != nil {
-		return err
-	}
-	if err := Remarks(w, r); err != nil {
 		return err
 	}
 	return Ranking(w, r)
@@ -292,59 +279,31 @@ func countsText(c *volleyv1.Counts, notDone uint64) string {
 	return strings.Join(parts, ", ")
 }
 
-// missingMetricHint says how to report the metric when no task did: without it a sweep
-// has no ranking, and nothing else says why.
-func missingMetricHint(r Report) string {
-	name := r.Job.GetMetric().GetName()
-	if name == "" || r.Job.Best != nil || len(r.Top) > 0 || r.Job.GetCounts().GetSucceeded() == 0 {
-		return ""
-	}
-	if slices.ContainsFunc(r.Remarks, func(g *volleyv1.FailureGroup) bool {
-		return strings.Contains(g.GetReason(), metrichistory.PatternNotApplied)
-	}) {
-		return "" // lines may well match, and the warning says why they were not read
-	}
-	key, err := json.Marshal(name)
-	if err != nil {
-		return "" // a string always encodes
-	}
-	text := fmt.Sprintf("no task reported %s: write {%s: …} to results.json in the task's directory", name, key)
-	if pattern := r.Job.GetMetric().GetPattern(); pattern != "" {
-		text = fmt.Sprintf("no task printed a finite %s in a line that matches metric.pattern, %s", name, pattern)
-	} else if len(r.Reported) > 0 {
-		text = fmt.Sprintf("no task reported %s: set `metric` to a value that they did report: %s", name, strings.Join(r.Reported, ", "))
-	} else if r.RanksRecords {
-		text = fmt.Sprintf("no record has a number for %s in its row", name)
-	} else if r.Shared {
-		text = fmt.Sprintf(`no task reported %s: write {%s: …} to the file $VOLLEY_RESULTS_JSON (results.json is not read in a workdir that tasks share)`, name, key)
-	} else {
-		return r.Style.Yellow(render.Clean(text)) + "\n  " + r.Style.Yellow("or set metric.pattern to find it in what they print; TensorBoard, CSV and JSON-lines logs are read too")
-	}
-	return r.Style.Yellow(render.Clean(text))
-}
-
-// Remarks writes the warnings about tasks that succeeded, with a command that shows one of them.
-func Remarks(w io.Writer, r Report) error {
-	const most = 3
-	var b strings.Builder
-	remarks := currentRemarks(r)
-	for i, g := range remarks {
-		if i == most && !r.All {
-			fmt.Fprintf(&b, "  and %s: volley why %s\n", render.Plural(len(remarks)-most, "more warning"), r.Job.Id)
-			break
+// WarningLines returns the warnings of a report, each with a command that shows one of its tasks.
+func WarningLines(r Report) string {
+	const mostPerSeverity = 3
+	// FailedRecords has the errors of skipped records, and a warning about the whole job has their number.
+	r.Warnings = slices.DeleteFunc(slices.Clone(r.Warnings), func(f *volleyv1.Finding) bool {
+		return finding.RecordsSkipped.Is(f) && f.GetTasks() > 0 && len(r.FailedRecords) > 0
+	})
+	var listed []*volleyv1.Finding
+	counts := map[string]int{}
+	for _, f := range r.Warnings {
+		counts[f.GetSeverity()]++
+		isGrave := finding.IsError(f) || f.GetSeverity() == finding.Critical
+		if isGrave || !r.CutsWarnings || counts[f.GetSeverity()] <= mostPerSeverity {
+			listed = append(listed, f)
 		}
-		text := render.Clean(g.Reason)
-		if g.Count > 0 { // otherwise it is about the whole job
-			text = render.Plural(g.Count, "task") + ": " + text
-		}
-		fmt.Fprintf(&b, "  %s %s", r.Style.Yellow("warning:"), text)
-		if len(g.Examples) > 0 {
-			fmt.Fprintf(&b, " (volley show %s)", client.ChildRef(r.Job, g.Examples[0]))
-		}
-		b.WriteByte('\n')
 	}
-	_, err := io.WriteString(w, b.String())
-	return err
+	layout := terminal.Layout{Style: r.Style, Indent: "  "}
+	if !r.Job.GetFlow() { // there the examples are tasks of other jobs
+		layout.NameTask = func(index uint64) string { return client.ChildRef(r.Job, index).String() }
+	}
+	lines := layout.Lines(listed)
+	if more := len(r.Warnings) - len(listed); more > 0 {
+		lines += fmt.Sprintf("  and %s: volley why %s\n", render.Plural(more, "more warning"), r.Job.GetId())
+	}
+	return lines
 }
 
 // Failures writes the groups of failures with the command that shows one.

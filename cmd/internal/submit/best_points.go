@@ -12,6 +12,7 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/job/bestpoints"
 	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -33,16 +34,17 @@ func planDependencies(ctx context.Context, c *client.Client, asker *volleyv1.Job
 }
 
 // chooseForOlderCluster finishes a sweep with the best points of a job that has ended, since the cluster cannot wait for them.
-func chooseForOlderCluster(ctx context.Context, c *client.Client, j *Job) (warnings []string, _ error) {
+func chooseForOlderCluster(ctx context.Context, c *client.Client, j *Job) error {
 	plan, err := planDependencies(ctx, c, j.Spec, j.Spec.GetDependsOn())
 	if err != nil && client.Kind(err) != client.Invalid {
-		return nil, err
+		return err
 	}
 	if plan == nil || plan.SatisfiedMs == nil {
-		return nil, &client.Error{Kind: client.Refused, Msg: "a coordinator or all workers are too old to wait for the best points of a job: submit this one when that job has ended, or upgrade them"}
+		return &client.Error{Kind: client.Refused, Msg: "a coordinator or all workers are too old to wait for the best points of a job: submit this one when that job has ended, or upgrade them"}
 	}
-	warnings, err = finishSpec(ctx, c, j, plan.GetDependsOn())
-	return warnings, j.withSourcePosition(err)
+	warnings, err := finishSpec(ctx, c, j, plan.GetDependsOn())
+	j.AddWarnings(warnings...)
+	return j.withSourcePosition(err)
 }
 
 // findDependency returns the spec of the job that a name or id means in `dependsOn` of a job of asker's project.
@@ -66,7 +68,7 @@ func findDependency(ctx context.Context, c *client.Client, asker *volleyv1.JobSp
 }
 
 // chooseBestPoints replaces the examples of a sweep with the best points of the dependency that gives them.
-func chooseBestPoints(ctx context.Context, c *client.Client, j *Job, dependencies []*volleyv1.Dependency) (warnings []string, _ error) {
+func chooseBestPoints(ctx context.Context, c *client.Client, j *Job, dependencies []*volleyv1.Dependency) (warnings []*volleyv1.Finding, _ error) {
 	key := "sweep.points"
 	if j.Spec.GetSpace().GetSweep().GetStartPoints() != nil {
 		key = "sweep.startWith"
@@ -113,14 +115,15 @@ func chooseBestPoints(ctx context.Context, c *client.Client, j *Job, dependencie
 	}
 	j.ChosenPoints = describeChoices(subject, source, chooser.Choices())
 	if source.GetState() != volleyv1.JobState_JOB_STATE_SUCCEEDED {
-		warnings = append(warnings, warningPrefix+subject+" has not succeeded, so the best points are those of its tasks that have")
+		warnings = append(warnings, finding.BestPointsIncomplete.New(source.GetId(), subject+" has not succeeded, so the best points are those of its tasks that have"))
 	}
 	if best := j.Spec.GetDeferred().GetBestPoints(); chooser.Fewest() < best {
 		where := ""
 		if per := d.GetSpec().GetMetric().GetPer(); len(per) > 0 {
 			where = " for one " + render.Clean(strings.Join(per, " and "))
 		}
-		warnings = append(warnings, fmt.Sprintf("%s%s has only %s with a score%s, not %d", warningPrefix, subject, render.Plural(chooser.Fewest(), "point"), where, best))
+		message := fmt.Sprintf("%s has only %s with a score%s, not %d", subject, render.Plural(chooser.Fewest(), "point"), where, best)
+		warnings = append(warnings, finding.BestPointsIncomplete.New(source.GetId(), message))
 	}
 	return warnings, nil
 }

@@ -17,14 +17,17 @@ import (
 	"github.com/volley-batch/volley/internal/job/overrides"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/shellenv"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // ContinuedRun is the run of a schedule that its job file is run for by hand.
 type ContinuedRun struct {
-	// Notes tell the user what the job takes from the run, and how it differs.
-	Notes []string
+	// Note tells the user what the job takes from the run. It may be empty.
+	Note string
 
+	// warnings say how the job differs from the run.
+	warnings []*volleyv1.Finding
 	// link is nil if the job is no attempt of the run.
 	link      *volleyv1.RunLink
 	inherited *volleyv1.Overrides
@@ -111,20 +114,26 @@ func planContinuation(schedule *volleyv1.ScheduleStatus, found *volleyv1.Schedul
 	if found.GetJob() != nil && !client.Terminal(run.GetJobState()) {
 		isMeant = found.GetJob().GetFlow() && (o.Reuse || o.KeepDone && o.Day != "")
 		if !o.Reuse && !o.KeepDone {
-			c.Notes = []string{fmt.Sprintf("%sjob %d, %s, has not ended; this job does all the work again beside it, and does not count as that run", warningPrefix, run.GetJob(), title)}
+			text := fmt.Sprintf("job %d, %s, has not ended; this job does all the work again beside it, and does not count as that run", run.GetJob(), title)
+			c.warnings = append(c.warnings, finding.WorkRunsTwice.NewWithRemedy(fmt.Sprint(run.GetJob()), text, ""))
 			return c
+		}
+	}
+	addWarning := func(applies bool, format string, args ...any) {
+		if applies {
+			c.warnings = append(c.warnings, finding.ScheduledRunDiffers.New(schedule.GetSchedule().GetName(), fmt.Sprintf(format, args...), "day", run.GetDay()))
 		}
 	}
 	link := &volleyv1.RunLink{AttemptOf: state.FiringOfRun(schedule, run)}
 	differences := overrides.Differences(recordOverrides(o), earlier.GetOverrides())
 	switch inherits := isMeant && o.Reuse && run.GetJob() != 0; {
 	case !inherits && len(differences) > 0:
-		c.Notes = []string{fmt.Sprintf("%sthis job runs %s, so it does not count as %s", warningPrefix, strings.Join(differences, ", "), title)}
+		addWarning(true, "this job runs %s, so it does not count as %s", strings.Join(differences, ", "), title)
 		return c
 	case !isMeant:
 		return nil
 	case !inherits:
-		return &ContinuedRun{link: link, Notes: []string{"this job counts as " + title}}
+		return &ContinuedRun{link: link, Note: "this job counts as " + title}
 	}
 	c.link, c.inherited = link, overrides.Inherited(recordOverrides(o), earlier.GetOverrides())
 	link.InheritedSecrets = findUnsetSecrets(schedule.GetSchedule().GetSpec(), earlier)
@@ -132,9 +141,10 @@ func planContinuation(schedule *volleyv1.ScheduleStatus, found *volleyv1.Schedul
 	for _, name := range link.GetInheritedSecrets() {
 		c.variables[name] = "the coordinator puts the value here"
 	}
+	var notes []string
 	addNote := func(applies bool, format string, args ...any) {
 		if applies {
-			c.Notes = append(c.Notes, fmt.Sprintf(format, args...))
+			notes = append(notes, fmt.Sprintf(format, args...))
 		}
 	}
 	flags := overrides.Flags(c.inherited)
@@ -143,10 +153,10 @@ func planContinuation(schedule *volleyv1.ScheduleStatus, found *volleyv1.Schedul
 	addNote(o.Day == "", "`--day` chooses another day")
 	addNote(len(flags) > 0, "it inherits %s", strings.Join(flags, " "))
 	addNote(len(link.InheritedSecrets) > 0, "it takes %s from the schedule's secrets", strings.Join(link.InheritedSecrets, ", "))
-	c.Notes = []string{strings.Join(c.Notes, "; ")}
-	addNote(earlier.GetOverrides() == nil, "%sthe run has no record of --param, --env or --set: repeat those that `volley schedule create` had", warningPrefix)
-	addNote(earlier.GetOverrides() != nil && len(differences) > 0, "%sunlike job %d, it runs %s", warningPrefix, run.GetJob(), strings.Join(differences, ", "))
-	addNote(found.GetJob() == nil, "%sjob %d was deleted, so what it has done may run again", warningPrefix, run.GetJob())
+	c.Note = strings.Join(notes, "; ")
+	addWarning(earlier.GetOverrides() == nil, "the run has no record of --param, --env or --set: repeat those that `volley schedule create` had")
+	addWarning(earlier.GetOverrides() != nil && len(differences) > 0, "unlike job %d, it runs %s", run.GetJob(), strings.Join(differences, ", "))
+	addWarning(found.GetJob() == nil, "job %d was deleted, so what it has done may run again", run.GetJob())
 	return c
 }
 

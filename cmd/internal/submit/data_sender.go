@@ -15,7 +15,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/sys/usage"
 	"github.com/volley-batch/volley/internal/text/finding"
-	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // networkFileSystems are as usage.FileSystem names them. The numbers are those of GPFS, BeeGFS, WekaFS and SMB2.
@@ -29,7 +29,7 @@ type dataSender struct {
 }
 
 // sendLargeData may be repeated after an error, and continues then.
-func (s dataSender) sendLargeData(ctx context.Context) (warnings []string, _ error) {
+func (s dataSender) sendLargeData(ctx context.Context) (warnings []*volleyv1.Finding, _ error) {
 	for _, data := range s.job.UnsentData() {
 		send, obstacle, err := s.decideToSend(ctx, data)
 		if send && !s.options.DryRun {
@@ -39,9 +39,9 @@ func (s dataSender) sendLargeData(ctx context.Context) (warnings []string, _ err
 		case err != nil:
 			return warnings, err
 		case obstacle != "":
-			warnings = append(warnings, render.Clean(fmt.Sprintf("%s is not sent, so nodes need %s at the same path: %s", data.Name, data.Path, obstacle)))
+			warnings = append(warnings, finding.DataNotSent.New(data.Name, fmt.Sprintf("%s is not sent, so nodes need %s at the same path: %s", data.Name, data.Path, obstacle), "path", data.Path))
 		case data.Warning != nil && s.job.SendPolicy != jobfile.SendAlways:
-			warnings = append(warnings, warningPrefix+render.Clean(finding.Sentence(data.Warning)))
+			warnings = append(warnings, data.Warning)
 		}
 	}
 	return warnings, nil
@@ -65,7 +65,7 @@ func (s dataSender) decideToSend(ctx context.Context, data *jobfile.LargeData) (
 		if isLocal {
 			return false, "", err
 		}
-		return false, "a coordinator or all workers run an older volley", err
+		return false, olderClusterText, err
 	}
 	// Only in a cluster may a copy cost so much that nodes are asked first.
 	isOwnCoordinator := s.Embedded != nil || strings.HasPrefix(s.options.Pool, embedded.RunPoolPrefix)
@@ -124,5 +124,6 @@ func (s dataSender) beginTransfer(what string) (update func(done, total int64), 
 	if s.OnTransfer == nil {
 		return func(int64, int64) {}, func() {}
 	}
+	s.announceTransfer()
 	return s.OnTransfer(what)
 }

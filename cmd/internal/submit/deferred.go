@@ -16,11 +16,9 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-const warningPrefix = "warning: "
-
 // finishSpec does what a deferred spec has left for the end of its dependencies, which are given with their ids.
 // On a worker, j has only its Spec.
-func finishSpec(ctx context.Context, c *client.Client, j *Job, dependencies []*volleyv1.Dependency) (warnings []string, err error) {
+func finishSpec(ctx context.Context, c *client.Client, j *Job, dependencies []*volleyv1.Dependency) (warnings []*volleyv1.Finding, err error) {
 	if j.Spec.GetDeferred().GetRecords() != nil {
 		if warnings, err = readRecords(ctx, c, j, dependencies); err != nil {
 			return nil, err
@@ -42,7 +40,7 @@ func finishSpec(ctx context.Context, c *client.Client, j *Job, dependencies []*v
 }
 
 // readRecords reads the records of a map from its files, or from the dependency that gives them.
-func readRecords(ctx context.Context, c *client.Client, j *Job, dependencies []*volleyv1.Dependency) (warnings []string, _ error) {
+func readRecords(ctx context.Context, c *client.Client, j *Job, dependencies []*volleyv1.Dependency) (warnings []*volleyv1.Finding, _ error) {
 	rowsFile := ""
 	if i := slices.IndexFunc(dependencies, (*volleyv1.Dependency).GetGivesRecords); i >= 0 {
 		dir, err := os.MkdirTemp("", "volley-rows-")
@@ -55,10 +53,7 @@ func readRecords(ctx context.Context, c *client.Client, j *Job, dependencies []*
 			return nil, err
 		}
 	}
-	diagnostics, err := jobfile.ReadRecords(ctx, j.Loaded, rowsFile)
-	for _, d := range diagnostics {
-		warnings = append(warnings, warningPrefix+render.Clean(finding.Sentence(d)))
-	}
+	warnings, err := jobfile.ReadRecords(ctx, j.Loaded, rowsFile)
 	j.listBlobs()
 	return warnings, err
 }
@@ -68,18 +63,19 @@ func withoutPosition(d jobfile.Diagnostic) string {
 }
 
 // finishForOlderCluster finishes a spec with what is there now, since the cluster cannot defer it.
-func finishForOlderCluster(ctx context.Context, c *client.Client, j *Job) (warnings []string, _ error) {
+func finishForOlderCluster(ctx context.Context, c *client.Client, j *Job) error {
 	if j.Spec.GetJobInputs() != nil || slices.ContainsFunc(j.Spec.GetDependsOn(), (*volleyv1.Dependency).GetGivesRecords) {
-		return nil, &client.Error{Kind: client.Refused, Msg: "a coordinator or all workers are too old for the rows or outputs of another job: upgrade them"}
+		return &client.Error{Kind: client.Refused, Msg: "a coordinator or all workers are too old for the rows or outputs of another job: upgrade them"}
 	}
 	if j.Data != nil {
 		j.Spec.Deferred.Records = nil
 	}
 	warnings, err := finishSpec(ctx, c, j, nil)
+	j.AddWarnings(warnings...)
 	if p := j.Spec.GetProvenance(); p != nil {
 		p.RecordsAreFinal = false
 	}
-	return warnings, err
+	return err
 }
 
 // Complete finishes the spec of a deferred job whose dependencies have ended, and gives it to that job. It may be
@@ -97,7 +93,7 @@ func Complete(ctx context.Context, c *client.Client, id string) error {
 	if spec.GetDeferred().GetRecords() != nil && len(spec.GetBaseEnv()) == 0 {
 		if why := jobfile.WhyKeepRecords(ctx, spec); why != "" {
 			jobfile.KeepRecords(ctx, spec)
-			m.Warnings = append(m.Warnings, "the records are those of the submit: "+render.Clean(why))
+			addLateWarnings(j, finding.RecordsFromSubmit.New(m.GetOver(), "the records are those of the submit: "+why))
 		}
 	}
 	wasSent := jobfile.SendsFiles(m) || m.GetData().GetBundle() != nil
@@ -115,23 +111,28 @@ func Complete(ctx context.Context, c *client.Client, id string) error {
 			return err
 		}
 		if obstacle != "" {
-			warnings = append(warnings, "the records are not sent: "+render.Clean(obstacle))
+			warnings = append(warnings, finding.DataNotSent.New(m.GetOver(), "the records are not sent: "+obstacle))
 		}
 	}
-	ofTable, err := reopenTable(ctx, c, d.GetJob().GetUser(), j)
-	if err != nil {
+	addLateWarnings(j, warnings...)
+	if err := reopenTable(ctx, c, d.GetJob().GetUser(), j); err != nil {
 		return err
 	}
-	if len(j.ChosenPoints) > 0 {
-		for _, w := range warnings {
-			spec.Warnings = append(spec.Warnings, strings.TrimPrefix(w, warningPrefix))
-		}
-	}
-	if m != nil {
-		for _, w := range append(warnings, ofTable...) {
-			m.Warnings = append(m.Warnings, strings.TrimPrefix(w, warningPrefix))
-		}
+	if err := RefuseErrors(j.Findings); err != nil {
+		return err
 	}
 	_, err = c.Submit(ctx, j.submission)
 	return err
+}
+
+// addLateWarnings is AddWarnings in a companion, whose findings the released text fields have too.
+func addLateWarnings(j *Job, list ...*volleyv1.Finding) {
+	j.AddWarnings(list...)
+	for _, sentence := range finding.Sentences(list) {
+		if m := j.Spec.GetSpace().GetMap(); m != nil {
+			m.Warnings = append(m.Warnings, render.Clean(sentence))
+		} else {
+			j.Spec.Warnings = append(j.Spec.Warnings, render.Clean(sentence))
+		}
+	}
 }

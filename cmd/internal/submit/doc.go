@@ -10,6 +10,9 @@
 //
 // The steps of a flow are loaded and uploaded with it, and never finished here: the coordinator submits them.
 //
-// It prints nothing: warnings are values. A coordinator's error about a field comes back with its position in
+// What is found on the way is stored in the spec of the job or the step, whatever its rules say. [Job.Findings] has it
+// after those rules, and an error among them refuses the job with a [WarningsError].
+//
+// It prints nothing. A coordinator's error about a field comes back with its position in
 // the job file. A job is durable when Submit returns. Nothing here is safe for concurrent use.
 package submit

@@ -12,7 +12,7 @@ import (
 )
 
 // fitEnvironments removes the environments that a job does not ask for, if the cluster is too old to build them.
-func fitEnvironments(ctx context.Context, c *client.Client, j *Job) (warnings []string, _ error) {
+func fitEnvironments(ctx context.Context, c *client.Client, j *Job) error {
 	for _, part := range j.withSteps() {
 		env := part.Spec.GetEnvironment()
 		if env == nil || env.GetChosen() {
@@ -20,14 +20,14 @@ func fitEnvironments(ctx context.Context, c *client.Client, j *Job) (warnings []
 		}
 		info, err := c.ServerInfo(ctx)
 		if err != nil || info.GetKnowsFormat9() {
-			return nil, err
+			return err
 		}
 		if env.GetInstalled() != nil && !env.GetInstalled().GetNamed() && !env.GetSamePython() {
-			warnings = []string{"warning: a coordinator or all workers run an older volley: until their upgrade, nodes do not build the active Python environment"}
+			j.AddWarnings(olderClusterWarning("environment", "nodes do not build the active Python environment"))
 		}
 		part.Spec.Environment, part.EnvironmentFiles = nil, nil
 		part.Spec.Secrets = slices.DeleteFunc(part.Spec.Secrets, func(s *volleyv1.Secret) bool { return s.GetName() == sharding.PackageSettingsSecret })
 		j.listFiles()
 	}
-	return warnings, nil
+	return nil
 }

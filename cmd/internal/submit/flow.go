@@ -10,6 +10,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -25,7 +26,7 @@ func chooseSteps(spec *volleyv1.JobSpec, choice client.StepChoice) error {
 
 // checkStepDependencies refuses a name that is neither a step nor a job, which would fail only when its step starts.
 // For a schedule it is a warning, since the job may exist by then. before has the jobs that are about to be submitted.
-func checkStepDependencies(ctx context.Context, c *client.Client, j *Job, before map[string]*volleyv1.JobSpec) (warnings []string, _ error) {
+func checkStepDependencies(ctx context.Context, c *client.Client, j *Job, before map[string]*volleyv1.JobSpec) error {
 	for _, step := range j.Spec.GetFlow().GetSteps() {
 		for _, dependency := range step.GetSpec().GetDependsOn() {
 			name := jobOf(dependency)
@@ -41,10 +42,10 @@ func checkStepDependencies(ctx context.Context, c *client.Client, j *Job, before
 				problem = fmt.Sprintf("steps.%s: %v", step.GetName(), err)
 			}
 			if !j.options.Stored {
-				return nil, j.withSourcePosition(&client.Error{Kind: client.NotFound, Msg: problem})
+				return j.withSourcePosition(&client.Error{Kind: client.NotFound, Msg: problem})
 			}
-			warnings = append(warnings, warningPrefix+problem)
+			j.AddUnstoredWarnings(finding.StepDependencyMissing.New(name, problem))
 		}
 	}
-	return warnings, nil
+	return nil
 }

@@ -13,10 +13,13 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/job/project"
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -57,16 +60,18 @@ type Job struct {
 	*jobfile.Loaded
 	// Response is nil until the job is submitted.
 	Response *volleyv1.SubmitJobResponse
+	// Findings are what was found so far in the job and its steps, after their rules.
+	Findings []*volleyv1.Finding
 	// ChosenPoints are lines that name the job whose best points Prepare has taken, and those points.
 	ChosenPoints []string
+	// RunOnceNote says that the job's schedule is not created; empty for other jobs.
+	RunOnceNote string
 	// AssumedPlan is set if PlanSubmit has deferred the job for a probe: it holds if the nodes are as they were.
 	AssumedPlan *volleyv1.PlanJobResponse
 	options     Options
 	submission  client.Submission
 	// loadedAt is when Load began.
 	loadedAt time.Time
-	// runOnceNote says that the job's schedule is not created; empty for other jobs.
-	runOnceNote string
 	// hasJoined says that another job has written to this one's table since Prepare.
 	hasJoined bool
 	// hasRowsOfOtherRecords says that its table has rows which are of none of its records.
@@ -89,6 +94,61 @@ func (j *Job) NoteTableChanged() { j.hasJoined = true }
 
 // withSteps returns the job and, if it is a flow, its steps.
 func (j *Job) withSteps() []*jobfile.Loaded { return append([]*jobfile.Loaded{j.Loaded}, j.Steps...) }
+
+// AddWarnings adds to Findings, and stores the list with the job. It skips those that are nil.
+func (j *Job) AddWarnings(list ...*volleyv1.Finding) { j.AddWarningsOf(j.Loaded, list...) }
+
+// AddUnstoredWarnings is AddWarnings for what is true of this command, and not of the job or of its later runs.
+func (j *Job) AddUnstoredWarnings(list ...*volleyv1.Finding) {
+	j.addUnstoredWarningsOf(j.Loaded, list...)
+}
+
+// AddWarningsOf is AddWarnings for the job or one of its steps.
+func (j *Job) AddWarningsOf(part *jobfile.Loaded, list ...*volleyv1.Finding) {
+	finding.AddToSpec(part.Spec, list...)
+	j.addUnstoredWarningsOf(part, list...)
+}
+
+func (j *Job) addUnstoredWarningsOf(part *jobfile.Loaded, list ...*volleyv1.Finding) {
+	for _, f := range finding.ApplyRules(part.Spec.GetWarningRules(), list) {
+		if i := slices.Index(j.Steps, part); i >= 0 {
+			f = proto.CloneOf(f)
+			f.Step = j.Spec.GetFlow().GetSteps()[i].GetName()
+		}
+		j.Findings = append(j.Findings, f)
+	}
+}
+
+// addWarningsOfLoad takes those of the job file, and those that a definition was registered with.
+func (j *Job) addWarningsOfLoad() {
+	isCopyFromStep := func(f *volleyv1.Finding) bool { return f.GetStep() != "" }
+	for _, part := range j.withSteps() {
+		j.addUnstoredWarningsOf(part, part.Spec.GetFindings()...)
+		j.AddWarningsOf(part, slices.DeleteFunc(slices.Clone(part.Warnings), isCopyFromStep)...)
+	}
+	if run := j.options.Run; run != nil {
+		j.AddWarnings(run.warnings...)
+	}
+}
+
+// HasErrorRules reports whether a finding could refuse the job.
+func (j *Job) HasErrorRules() bool {
+	return slices.ContainsFunc(j.withSteps(), func(part *jobfile.Loaded) bool { return len(part.Spec.GetWarningRules().GetError()) > 0 })
+}
+
+// copyForCheck returns a dry run of the job, whose specs can be changed. It must not be closed.
+func (j *Job) copyForCheck() *Job {
+	c := &Job{Loaded: new(*j.Loaded), options: j.options, submission: j.submission}
+	c.options.DryRun = true
+	c.Spec = proto.CloneOf(j.Spec)
+	c.submission.Blobs = slices.Clone(j.submission.Blobs)
+	c.Steps = nil
+	for i, step := range j.Steps {
+		c.Steps = append(c.Steps, new(*step))
+		c.Steps[i].Spec = c.Spec.GetFlow().GetSteps()[i].GetSpec()
+	}
+	return c
+}
 
 // PlaceInPool sets the pool of the job, or of each of its steps.
 func (j *Job) PlaceInPool(name string) {
@@ -211,6 +271,9 @@ func (l *Loader) Load(ctx context.Context, o Options) (_ *Job, err error) {
 			part.Spec.Provenance.Accept = o.Accept && !o.Stored
 		}
 	}
+	if o.Command != nil && o.Definition == nil && !o.Register {
+		j.Spec.Provenance.Caller = volleyv1.JobCaller_JOB_CALLER_COMMAND
+	}
 	isForDay := o.Day != "" || j.Spec.GetRunLink() != nil
 	if j.Schedule != nil && isForDay && j.Spec.GetFlow() == nil && (j.Spec.GetProvenance().GetDayCounts() || j.Spec.GetSpace().GetMap().GetOverHasDay()) {
 		j.Spec.Provenance.ContinuesDay = true
@@ -233,6 +296,7 @@ func (l *Loader) Load(ctx context.Context, o Options) (_ *Job, err error) {
 	}
 	j.listFiles()
 	j.listBlobs()
+	j.addWarningsOfLoad()
 	if l.SharesReads && j.Spec.GetSpace().GetSweep() != nil {
 		if l.sweeps == nil {
 			l.sweeps = map[string]*volleyv1.JobSpec{}

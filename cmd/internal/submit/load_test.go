@@ -12,6 +12,8 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 )
 
 const nightlyJob = "command: [echo, '{day}']\nschedule: {at: '02:00', zone: UTC}\n"
@@ -94,9 +96,13 @@ steps:
   read: {after: check, inputs: [table.csv]}
   apart: {inputs: [table.csv]}
 `, Options{})
-	if got := staleOutputWarnings(job); len(got) != 1 || !strings.Contains(got[0], "step read gets table.csv from before this run, not from write") {
-		t.Errorf("got %q", got)
+	job.Findings = nil
+	warnOfStaleOutputs(job)
+	got := findingtest.WantKind(t, finding.StaleOutputRead, job.Findings...)
+	if len(job.Findings) != 1 || got.GetStep() != "read" || got.GetText() != "it gets table.csv from before this run, not from write" {
+		t.Errorf("got %v", job.Findings)
 	}
+	findingtest.WantKind(t, finding.StaleOutputRead, job.Spec.GetFlow().GetSteps()[2].GetSpec().GetFindings()...)
 }
 
 // Otherwise each of 10,000 job files would list their folder and hash their program again.

@@ -40,10 +40,10 @@ func bindDay(j *Job) error {
 		if binding.UsesTime(flow) {
 			flow.Time = dates.Time.UnixMilli()
 		}
-		j.runOnceNote = describeRunOnce(j, "now")
+		j.RunOnceNote = describeRunOnce(j, "now")
 		return nil
 	}
-	j.runOnceNote = describeRunOnce(j, "now, for "+day.String())
+	j.RunOnceNote = describeRunOnce(j, "now, for "+day.String())
 	j.Spec, err = dates.BindRun(j.Spec)
 	return err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/binding"
 	"github.com/volley-batch/volley/internal/job/flow"
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -18,7 +19,7 @@ import (
 
 // CompareScheduledMaps warns of each incremental map of a schedule that will run all its records again, because it
 // differs from the map in old, the spec that it replaces. With Options.Accept it keeps them done instead.
-func CompareScheduledMaps(j *Job, old *volleyv1.JobSpec) (warnings []string) {
+func CompareScheduledMaps(j *Job, old *volleyv1.JobSpec) {
 	before := map[string]*volleyv1.JobSpec{}
 	for _, spec := range state.SpecAndSteps(old) {
 		before[spec.GetName()] = spec
@@ -35,11 +36,11 @@ func CompareScheduledMaps(j *Job, old *volleyv1.JobSpec) (warnings []string) {
 		case len(changes) == 0:
 			spec.Provenance.AcceptedAt = was.GetProvenance().GetAcceptedAt() // no run may have used it yet
 		default:
-			warnings = append(warnings, render.Clean(fmt.Sprintf("%s%s: %s, so its next run does all records again; to keep them done, repeat this command with --accept",
-				warningPrefix, spec.GetName(), render.FirstNames(changes))))
+			text := fmt.Sprintf("%s: %s, so its next run does all records again", spec.GetName(), render.FirstNames(changes))
+			warnings := []*volleyv1.Finding{finding.ScheduledMapRepeats.New(spec.GetName(), text)}
+			j.Findings = append(j.Findings, finding.ApplyRules(spec.GetWarningRules(), warnings)...) // its text names the step
 		}
 	}
-	return warnings
 }
 
 // findStoredChanges names the edits of a map, and the other files that have changed in its snapshot.

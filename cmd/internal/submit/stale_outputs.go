@@ -11,19 +11,20 @@ import (
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/job/outputpaths"
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// staleOutputWarnings names the steps that read the outputs.to or results.to of an earlier step, but get what is
+// warnOfStaleOutputs names the steps that read the outputs.to or results.to of an earlier step, but get what is
 // there at the submit.
-func staleOutputWarnings(j *Job) (warnings []string) {
+func warnOfStaleOutputs(j *Job) {
 	if len(j.Steps) == 0 {
-		return nil
+		return
 	}
 	graph, err := flow.Compile(j.Spec.GetFlow())
 	if err != nil {
-		return nil // the submit reports it
+		return // the submit reports it
 	}
 	written := map[int][]string{}
 	for i, step := range j.Spec.GetFlow().GetSteps() {
@@ -32,17 +33,15 @@ func staleOutputWarnings(j *Job) (warnings []string) {
 	for i, step := range j.Steps {
 		for _, earlier := range stepsBefore(graph, i) {
 			if read := staleReads(step, written[earlier], j.options); len(read) > 0 {
-				warnings = append(warnings, staleOutputWarning("step "+graph.Names[i], read, graph.Names[earlier]))
+				j.AddWarningsOf(step, staleOutputWarning("it", read, graph.Names[earlier]))
 				break
 			}
 		}
 	}
-	return warnings
 }
 
-func staleOutputWarning(reader string, read []string, writer string) string {
-	return fmt.Sprintf("warning: %s gets %s from before this run, not from %s; for the new content, write `inputs: [{job: %[3]s, files: [FILE]}]` or `map: {over: {job: %[3]s}}`",
-		render.Clean(reader), render.FirstNames(read), render.Clean(writer))
+func staleOutputWarning(reader string, read []string, writer string) *volleyv1.Finding {
+	return finding.StaleOutputRead.New(read[0], fmt.Sprintf("%s gets %s from before this run, not from %s", reader, render.FirstNames(read), writer), "job", writer)
 }
 
 // stepsBefore returns the steps that a step follows, directly or not, the nearest first.

@@ -50,14 +50,16 @@ type Submitter struct {
 	Client *client.Client
 	// Embedded is the .volley behind Client; nil for a cluster.
 	Embedded Folder
+	// BeforeTransfer is called before OnLargeLayer and OnTransfer.
+	BeforeTransfer func()
 	// OnLargeLayer is called before a large layer of an image is stored.
 	OnLargeLayer func(image string, bytes int64)
 	// OnTransfer is called before large data is read or sent. Calls of update, with bytes, may be concurrent.
 	OnTransfer func(what string) (update func(done, total int64), end func())
 
-	// prepared has the last job of each name that Prepare has seen, and checkedQueues their queues.
+	// prepared has the last job of each name that Prepare has seen, and queueWarnings their queues, mostly with nil.
 	prepared      map[string]*volleyv1.JobSpec
-	checkedQueues map[string]bool
+	queueWarnings map[string]*volleyv1.Finding
 	// knowsReads is set once the coordinator has said that it tracks reads.
 	knowsReads bool
 	localFacts localFacts
@@ -65,62 +67,72 @@ type Submitter struct {
 
 // Prepare finishes a deferred job if it can, fits a job to an older cluster, and stores its image if that is a file or
 // directory. A definition is not fitted, and a dry run stores nothing. Jobs are prepared in the order of their
-// submits. The warnings are valid even with an error.
-func (s *Submitter) Prepare(ctx context.Context, j *Job) (warnings []string, err error) {
-	if j.runOnceNote != "" {
-		warnings = append(warnings, j.runOnceNote)
-	}
+// submits. It adds to Job.Findings, and returns a WarningsError before it sends data if one of them is an error.
+func (s *Submitter) Prepare(ctx context.Context, j *Job) error {
 	if !j.options.Register {
-		ofEnvironments, err := fitEnvironments(ctx, s.Client, j)
-		if err != nil {
-			return warnings, err
+		if err := fitEnvironments(ctx, s.Client, j); err != nil {
+			return err
 		}
-		warnings = append(warnings, ofEnvironments...)
-		for _, step := range []func(context.Context, *Job) ([]string, error){s.fitLoginEnv, s.trackReads, s.finishUnlessWaiting, s.expandForOlderCluster, s.fitToCluster} {
-			more, err := step(ctx, j)
-			if warnings = append(warnings, more...); err != nil {
-				return warnings, err
+		for _, step := range []func(context.Context, *Job) error{
+			s.fitLoginEnv, s.trackReads, s.finishUnlessWaiting, s.expandForOlderCluster, s.fitToCluster,
+		} {
+			if err := step(ctx, j); err != nil {
+				return err
 			}
 		}
-		more, err := checkStepDependencies(ctx, s.Client, j, s.prepared)
-		if err != nil {
-			return warnings, err
-		}
-		ofTables, err := openTables(ctx, s, j)
-		if err != nil {
-			return warnings, err
-		}
-		warnings = slices.Concat(warnings, more, ofTables, s.warnOfMistakes(ctx, j))
-		if j.Reuses() {
-			warnings = append(warnings, warnOfResultsInTaskFolder(j.Spec, j.options.StateDir)...)
+		if err := s.checkAgainstOtherJobs(ctx, j); err != nil {
+			return err
 		}
 	}
 	for _, part := range j.withSteps() {
-		more, err := s.prepareForNodes(ctx, part, j.options)
-		warnings = append(warnings, slices.DeleteFunc(more, func(w string) bool { return slices.Contains(warnings, w) })...)
+		warnings, err := s.prepareForNodes(ctx, part, j.options)
+		j.AddWarningsOf(part, warnings...)
 		if err != nil {
-			return warnings, err
+			return err
 		}
 	}
-	return warnings, nil
+	return RefuseErrors(j.Findings)
+}
+
+// checkAgainstOtherJobs looks at the dependencies, tables and queue of a job.
+func (s *Submitter) checkAgainstOtherJobs(ctx context.Context, j *Job) error {
+	if err := checkStepDependencies(ctx, s.Client, j, s.prepared); err != nil {
+		return err
+	}
+	if err := openTables(ctx, s, j); err != nil {
+		return err
+	}
+	s.warnOfMistakes(ctx, j)
+	return RefuseErrors(j.Findings)
+}
+
+// CheckEarly returns a WarningsError that Prepare would, as far as that is known without changing the job or its table.
+// It leaves other errors to Prepare.
+func (s *Submitter) CheckEarly(ctx context.Context, j *Job) error {
+	if !j.HasErrorRules() {
+		return nil
+	}
+	trial := j.copyForCheck()
+	_ = s.checkAgainstOtherJobs(ctx, trial)
+	return RefuseErrors(trial.Findings)
 }
 
 // fitLoginEnv drops `loginEnv` for a cluster that cannot store it yet, whose workers ignore it anyway. That cluster
 // would refuse every file of `volley init`.
-func (s *Submitter) fitLoginEnv(ctx context.Context, j *Job) (warnings []string, _ error) {
+func (s *Submitter) fitLoginEnv(ctx context.Context, j *Job) error {
 	parts := j.withSteps()
 	if s.Embedded != nil || !slices.ContainsFunc(parts, func(part *jobfile.Loaded) bool { return part.Spec.GetLoginEnv() }) {
-		return nil, nil
+		return nil
 	}
 	canStore, err := s.Client.KnowsInputTrees(ctx) // they have the same format
 	for _, part := range parts {
 		part.Spec.LoginEnv = canStore && part.Spec.GetLoginEnv()
 	}
-	return nil, err
+	return err
 }
 
 // prepareForNodes sees to the variables, files and image that the tasks of a job or a step need.
-func (s *Submitter) prepareForNodes(ctx context.Context, j *jobfile.Loaded, o Options) (warnings []string, _ error) {
+func (s *Submitter) prepareForNodes(ctx context.Context, j *jobfile.Loaded, o Options) (warnings []*volleyv1.Finding, _ error) {
 	// With .volley the job records PATH, HOME and the like of this process, because another one may run its tasks.
 	// A job of AWS Batch gets the worker's, as through the endpoint: only the coordinator knows whether it has an
 	// image. Protobuf strings must be valid UTF-8.
@@ -132,12 +144,12 @@ func (s *Submitter) prepareForNodes(ctx context.Context, j *jobfile.Loaded, o Op
 	if err != nil {
 		return warnings, err
 	}
-	warnings = append(warnings, recordVisibleGPUs(ctx, s, j.Spec)...)
+	warnings = finding.Append(warnings, recordVisibleGPUs(ctx, s, j.Spec))
 	if s.Embedded == nil || o.Remote {
-		warnings = append(warnings, warnOfInputsInPlace(j)...)
+		warnings = finding.Append(warnings, warnOfInputsInPlace(j))
 	}
 	if to := j.Spec.GetResults().GetTo(); s.Embedded == nil && !builtin.IsRemotePool(o.Pool) && !j.Spec.GetResults().GetWrittenByTasks() && sandbox.PathToShow(to+"/part", "") != "" {
-		warnings = append(warnings, "warning: results.to is "+render.Clean(to)+", and the job fails on nodes whose tasks have temporary directories of their own: choose a shared folder or s3://")
+		warnings = append(warnings, finding.TableInTempFolder.New(to, "results.to is "+to+", and the job fails on nodes whose tasks have temporary directories of their own"))
 	}
 	if j.LocalImage == nil || o.DryRun {
 		return warnings, nil
@@ -147,11 +159,11 @@ func (s *Submitter) prepareForNodes(ctx context.Context, j *jobfile.Loaded, o Op
 
 // trackReads gives a job its extra files, the state of what its earlier runs have read, and its NodeCheck, unless the
 // coordinator is too old to tell which of those count.
-func (s *Submitter) trackReads(ctx context.Context, j *Job) (warnings []string, err error) {
+func (s *Submitter) trackReads(ctx context.Context, j *Job) error {
 	defer j.listFiles()
 	shares, err := s.sharesOfFileLimit(ctx, j)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	for _, part := range j.withSteps() {
 		spec, comparesNow := part.Spec, j.Reuses() && !j.options.Stored
@@ -167,10 +179,10 @@ func (s *Submitter) trackReads(ctx context.Context, j *Job) (warnings []string, 
 			s.knowsReads = earlier.GetKnowsReads()
 		}
 		if err != nil && client.Kind(err) != client.Refused { // the submit reports that
-			return nil, err
+			return err
 		}
 		if !s.knowsReads {
-			return nil, nil
+			return nil
 		}
 		if !comparesNow {
 			earlier = nil
@@ -179,7 +191,7 @@ func (s *Submitter) trackReads(ctx context.Context, j *Job) (warnings []string, 
 		if part.CanTrackReads() {
 			o.UsedInPlace = earlier.GetUsedInPlace()
 			if err := part.TrackReads(ctx, o); err != nil {
-				return nil, err
+				return err
 			}
 			if !mayRunElsewhere && s.Embedded.KeepsTasksHere() {
 				part.UseEnvironmentsInPlace()
@@ -193,7 +205,8 @@ func (s *Submitter) trackReads(ctx context.Context, j *Job) (warnings []string, 
 		}
 		j.mayNeedProbe = mayRunElsewhere && earlier.GetHasNodeFacts() && len(j.Steps) == 0
 	}
-	return noteCuts(j, shares > 1), nil
+	noteCuts(j, shares > 1)
+	return nil
 }
 
 // sharesOfFileLimit returns jobfile.TrackingOptions.Jobs.
@@ -208,35 +221,25 @@ func (s *Submitter) sharesOfFileLimit(ctx context.Context, j *Job) (int, error) 
 	return len(j.Steps), err
 }
 
-// noteCuts makes the job, or each of its steps, say which of its files were left out at a limit, and returns the same as warnings.
-func noteCuts(j *Job, stepsShareLimit bool) (warnings []string) {
-	const most = 5
-	var cuts []string
+// noteCuts makes the job, or each of its steps, say which of its files were left out at a limit.
+func noteCuts(j *Job, stepsShareLimit bool) {
 	for _, part := range j.withSteps() {
 		part.Spec.Warnings = append(part.Spec.Warnings, finding.Sentences(part.Cuts)...)
-		for _, cut := range finding.Sentences(part.Cuts) {
-			if len(cuts) < most && !slices.Contains(cuts, cut) {
-				cuts = append(cuts, cut)
-			}
+		j.AddWarningsOf(part, part.Cuts...)
+		if len(part.Cuts) > 0 && stepsShareLimit {
+			j.AddWarnings(finding.OlderCluster.New("steps", "the steps share the limit on files, since a coordinator runs an older volley"))
 		}
 	}
-	if len(cuts) > 0 && stepsShareLimit {
-		cuts = append(cuts, "the steps share the limit on files, since a coordinator runs an older volley")
-	}
-	for _, cut := range cuts {
-		warnings = append(warnings, warningPrefix+render.Clean(cut))
-	}
-	return warnings
 }
 
 // finishUnlessWaiting finishes a deferred spec, unless a companion task will have to.
-func (s *Submitter) finishUnlessWaiting(ctx context.Context, j *Job) (warnings []string, _ error) {
+func (s *Submitter) finishUnlessWaiting(ctx context.Context, j *Job) error {
 	if j.Spec.GetDeferred() == nil || j.Spec.GetDeferred().GetProbe() != nil || j.options.Stored {
-		return nil, nil
+		return nil
 	}
 	info, err := s.Client.ServerInfo(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if isOwner := s.Embedded != nil && s.Embedded.IsOwner(); !isOwner && !info.GetKnowsFormat8() {
 		return finishForOlderCluster(ctx, s.Client, j)
@@ -245,18 +248,18 @@ func (s *Submitter) finishUnlessWaiting(ctx context.Context, j *Job) (warnings [
 		return chooseForOlderCluster(ctx, s.Client, j)
 	}
 	if slices.ContainsFunc(j.Spec.GetDependsOn(), func(d *volleyv1.Dependency) bool { return s.prepared[jobOf(d)] != nil }) {
-		return nil, nil
+		return nil
 	}
 	plan, err := s.Client.PlanSubmission(ctx, client.Submission{Spec: j.Spec})
 	if err != nil && client.Kind(err) != client.Invalid { // the submit reports that, unless it is of a job submitted before it
-		return nil, err
+		return err
 	}
 	dependencies := cmp.Or(plan.GetDeferred(), &volleyv1.DeferredPlan{})
 	if dependencies.SatisfiedMs == nil {
 		if err != nil && j.options.DryRun && j.Data != nil { // a job file can be checked without its dependencies
 			j.Spec.Deferred = nil
 		}
-		return nil, nil
+		return nil
 	}
 	if j.Data != nil && dependencies.GetSatisfiedMs() > time.Since(j.loadedAt).Milliseconds() {
 		j.Spec.Deferred.Records = nil // Load has read what they have left
@@ -264,84 +267,92 @@ func (s *Submitter) finishUnlessWaiting(ctx context.Context, j *Job) (warnings [
 			p.RecordsAreFinal = true
 		}
 	}
-	warnings, err = finishSpec(ctx, s.Client, j, dependencies.GetDependsOn())
-	return warnings, j.withSourcePosition(err)
+	warnings, err := finishSpec(ctx, s.Client, j, dependencies.GetDependsOn())
+	j.AddWarnings(warnings...)
+	return j.withSourcePosition(err)
 }
 
-// warnOfMistakes warns of early reads, and once of each queue.
-func (s *Submitter) warnOfMistakes(ctx context.Context, j *Job) []string {
+// warnOfMistakes warns of early and stale reads, of the queue, and of results that cannot be reused.
+func (s *Submitter) warnOfMistakes(ctx context.Context, j *Job) {
 	if s.prepared == nil {
-		s.prepared, s.checkedQueues = map[string]*volleyv1.JobSpec{}, map[string]bool{}
+		s.prepared = map[string]*volleyv1.JobSpec{}
+		s.queueWarnings = map[string]*volleyv1.Finding{}
 	}
-	warnings, queue := earlyReadWarnings(ctx, s.Client, j.Loaded, j.options, s.prepared), j.Spec.GetQueue()
-	warnings = append(warnings, staleOutputWarnings(j)...)
-	if !s.checkedQueues[queue] {
-		if w := UnknownQueueWarning(ctx, s.Client, queue); w != "" && !hasOwnQuota(ctx, s.Client, queue) {
-			warnings = append(warnings, w)
+	j.AddWarnings(earlyReadWarnings(ctx, s.Client, j.Loaded, j.options, s.prepared)...)
+	warnOfStaleOutputs(j)
+	queue := j.Spec.GetQueue()
+	if _, isChecked := s.queueWarnings[queue]; !isChecked {
+		s.queueWarnings[queue] = nil
+		if w := UnknownQueueWarning(ctx, s.Client, queue); w != nil && !hasOwnQuota(ctx, s.Client, queue) {
+			s.queueWarnings[queue] = w
 		}
 	}
-	s.prepared[j.Spec.GetName()], s.checkedQueues[queue] = j.Spec, true
-	return warnings
+	j.AddWarnings(s.queueWarnings[queue])
+	if j.Reuses() {
+		j.AddWarnings(warnOfResultsInTaskFolder(j.Spec, j.options.StateDir))
+	}
+	s.prepared[j.Spec.GetName()] = j.Spec
 }
 
 // expandForOlderCluster lists the points of a sweep whose rows are crossed with parameters, if the cluster cannot
 // compute them. They keep their order and their identities.
-func (s *Submitter) expandForOlderCluster(ctx context.Context, j *Job) (warnings []string, _ error) {
+func (s *Submitter) expandForOlderCluster(ctx context.Context, j *Job) error {
 	const maxCells = 1 << 20
 	sweep := j.Spec.GetSpace().GetSweep()
 	isCrossed := sweep.GetTable() != nil && len(sweep.GetParams()) > 0
 	isFinal := j.Spec.GetDeferred() == nil && !j.options.Stored
 	if !isCrossed || !isFinal || j.Size > maxCells/uint64(len(sharding.WrittenNames(sweep))) {
-		return nil, nil
+		return nil
 	}
 	info, err := s.Client.ServerInfo(ctx)
 	if err != nil || info.GetJobFormat() >= formatOfGivenPoints {
-		return nil, err
+		return err
 	}
 	space, err := sharding.NewSpace(sweep)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	j.Spec.Space.Kind = &volleyv1.Space_Sweep{Sweep: sharding.ListOf(sweep, sharding.TableOf(space))}
-	return nil, nil
+	return nil
 }
 
 // fitToCluster gives a job a form that older coordinators or workers run, and warns of what it loses. Where
 // that is impossible, the refusal or the wait of the job says what to upgrade.
-func (s *Submitter) fitToCluster(ctx context.Context, j *Job) (warnings []string, _ error) {
+func (s *Submitter) fitToCluster(ctx context.Context, j *Job) error {
 	if j.Data == nil && !sharding.NeedsFormat8(j.Spec) || s.Embedded != nil && s.Embedded.IsOwner() {
-		return nil, nil
+		return nil
 	}
 	info, err := s.Client.ServerInfo(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	const older = "warning: a coordinator or all workers run an older volley"
 	if j.Spec.GetSlurmEnv() && !info.GetKnowsFormat8() {
 		j.Spec.SlurmEnv = false
-		warnings = append(warnings, older+": until their upgrade, the script gets none of Slurm's variables but those in `env`")
+		j.AddWarnings(olderClusterWarning("sbatch", "the script gets none of Slurm's variables but those in `env`"))
 	}
 	if data := j.Spec.GetSpace().GetMap().GetData(); data.GetWrittenNumbers() && !info.GetKnowsFormat8() {
 		data.WrittenNumbers = false
-		warnings = append(warnings, older+": until their upgrade, tasks get the numbers of records in their shortest form, 1 for 1.0; after it, --fresh runs them again")
+		j.AddWarnings(olderClusterWarning("map", "tasks get the numbers of records in their shortest form, 1 for 1.0; after it, "+inCallersWords(j.Spec, "fresh=True", "--fresh")+" runs them again"))
 	}
 	if j.Data == nil || info.GetKnowsRecords() {
-		return warnings, nil
+		return nil
 	}
 	if err := jobfile.ToManifest(ctx, j.Loaded); ctx.Err() != nil {
-		return warnings, context.Cause(ctx)
+		return context.Cause(ctx)
 	} else if err != nil {
-		return append(warnings, older+", and this map needs their upgrade: "+render.Clean(err.Error())), nil
+		j.AddWarnings(finding.OlderCluster.New("map", olderClusterText+", and this map needs their upgrade: "+err.Error()))
+		return nil
 	}
 	j.submission.Blobs = nil
-	return append(warnings, older+": until their upgrade, a map has no rows, its shards fail and run again whole, and workers read the data at this path"), nil
+	j.AddWarnings(olderClusterWarning("map", "a map has no rows, its shards fail and run again whole, and workers read the data at this path"))
+	return nil
 }
 
 // warnOfInputsInPlace names the first input that is never sent, such as a folder that tasks write to through a link.
-func warnOfInputsInPlace(j *jobfile.Loaded) []string {
+func warnOfInputsInPlace(j *jobfile.Loaded) *volleyv1.Finding {
 	for i, in := range j.Spec.GetInputs() {
 		if in.External != "" && in.Bundle == 0 && !sharding.IsOutside(in) && j.Spec.GetWorkdir() == "" && !j.Inputs[i].CanBeSent {
-			return []string{render.Clean(fmt.Sprintf("%s is used in place: nodes need %s at the same path, for example on a shared file system", in.Path, in.External))}
+			return finding.InputUsedInPlace.New(in.Path, fmt.Sprintf("%s is used in place: nodes need %s at the same path, for example on a shared file system", in.Path, in.External), "path", in.External)
 		}
 	}
 	return nil
@@ -370,10 +381,17 @@ func (s *Submitter) StoreLayers(ctx context.Context, img *volleyv1.Image, local 
 			return nil, fmt.Errorf("a layer has %s, and at most %s can be stored: pull the image from a registry", render.Bytes(layer.GetSize()), render.Bytes(blob.MaxSize))
 		}
 		if layer.GetSize() > largeLayerBytes && s.OnLargeLayer != nil {
+			s.announceTransfer()
 			s.OnLargeLayer(img.GetName(), layer.GetSize())
 		}
 		return local.OpenLayer(layer.GetDigest())
 	})
+}
+
+func (s *Submitter) announceTransfer() {
+	if s.BeforeTransfer != nil {
+		s.BeforeTransfer()
+	}
 }
 
 // Upload stores the files of a job before its submit.
@@ -413,6 +431,7 @@ func (s *Submitter) planOrDefer(ctx context.Context, j *Job) (*volleyv1.PlanJobR
 	plan, err := s.Plan(ctx, j)
 	if err == nil {
 		plan.Hints = assumed.GetHints()
+		plan.Warnings = assumed.GetWarnings()
 	}
 	return plan, err
 }
@@ -420,7 +439,7 @@ func (s *Submitter) planOrDefer(ctx context.Context, j *Job) (*volleyv1.PlanJobR
 // PlanSubmit is Plan for a job that is submitted next, and prepares it for that. The plan is nil if the job reuses nothing.
 func (s *Submitter) PlanSubmit(ctx context.Context, j *Job) (*volleyv1.PlanJobResponse, error) {
 	if j.hasJoined { // that job has added to the table
-		if _, err := openTables(ctx, s, j); err != nil {
+		if err := openTables(ctx, s, j); err != nil {
 			return nil, err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path"
 	"slices"
 	"strings"
 
@@ -23,6 +24,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/builtin"
 	"github.com/volley-batch/volley/internal/job/reads"
 	"github.com/volley-batch/volley/internal/job/tablespec"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/sandbox"
@@ -43,7 +45,7 @@ type tableOpener struct {
 }
 
 // openTables opens the tables of a job and its steps. Those of a schedule are only checked.
-func openTables(ctx context.Context, s *Submitter, j *Job) (warnings []string, _ error) {
+func openTables(ctx context.Context, s *Submitter, j *Job) error {
 	for _, part := range j.withSteps() {
 		table := part.Spec.GetResults()
 		if !table.GetWrittenByTasks() || hasLatePath(part.Spec) {
@@ -51,14 +53,14 @@ func openTables(ctx context.Context, s *Submitter, j *Job) (warnings []string, _
 		}
 		user, err := submittingUser(ctx, s)
 		if err != nil {
-			return warnings, err
+			return err
 		}
 		o := j.options
 		opener := tableOpener{client: s.Client, user: user, job: j}
 		opener.isForCluster = s.Embedded == nil && !builtin.IsRemotePool(o.Pool)
 		opener.onlyLooks = o.DryRun || o.Stored
 		opener.reuses = j.Reuses() || o.Stored
-		more, err := opener.openTable(ctx, part.Spec)
+		warnings, err := opener.openTable(ctx, part.Spec)
 		if o.Stored {
 			table.Inventory = nil
 			table.History = nil
@@ -67,11 +69,15 @@ func openTables(ctx context.Context, s *Submitter, j *Job) (warnings []string, _
 			err = j.withSourcePosition(&client.Error{Kind: client.Invalid, Msg: err.Error()})
 		}
 		if err != nil {
-			return warnings, err
+			return err
 		}
-		warnings = append(warnings, more...)
+		if o.Stored { // each run looks at the table again
+			j.addUnstoredWarningsOf(part, warnings...)
+		} else {
+			j.AddWarningsOf(part, warnings...)
+		}
 	}
-	return warnings, nil
+	return nil
 }
 
 // submittingUser returns the user that a new job will have.
@@ -93,21 +99,28 @@ func hasLatePath(spec *volleyv1.JobSpec) bool {
 
 // reopenTable is openTables in the companion of a deferred job. If that cannot reach the folder, the job keeps the
 // inventory of its submit.
-func reopenTable(ctx context.Context, c *client.Client, user string, j *Job) (warnings []string, _ error) {
+func reopenTable(ctx context.Context, c *client.Client, user string, j *Job) error {
 	spec := j.Spec
 	if !spec.GetResults().GetWrittenByTasks() || spec.GetDeferred() != nil || !companion.SeesTable(ctx, spec) {
-		return nil, nil
+		return nil
 	}
 	wasOpened := spec.GetResults().GetFolderId() != ""
 	warnings, err := tableOpener{client: c, user: user, reuses: true, job: j}.openTable(ctx, spec)
-	if companion.LeavesTableToClient(spec, err) || wasOpened && err == nil { // the submit has warned
-		return nil, nil
+	if companion.LeavesTableToClient(spec, err) {
+		return nil
 	}
-	return warnings, err
+	for _, f := range warnings {
+		if wasOpened || finding.OtherRowsDropped.Is(f) { // Map.warnings has never had these
+			j.AddWarnings(f)
+		} else {
+			addLateWarnings(j, f)
+		}
+	}
+	return err
 }
 
 // openTable enters the folder's id, inventory and history in the spec.
-func (t tableOpener) openTable(ctx context.Context, spec *volleyv1.JobSpec) (warnings []string, _ error) {
+func (t tableOpener) openTable(ctx context.Context, spec *volleyv1.JobSpec) (warnings []*volleyv1.Finding, _ error) {
 	o, err := companion.TableOptions(ctx, t.client, t.user, spec)
 	if err != nil {
 		return nil, err
@@ -126,11 +139,11 @@ func (t tableOpener) openTable(ctx context.Context, spec *volleyv1.JobSpec) (war
 	}
 	spec.Results.FolderId, spec.Results.Inventory = opened.FolderID, opened.Inventory.Encode()
 	if len(opened.Foreign) > 0 {
-		warnings = append(warnings, render.Clean(fmt.Sprintf("%s%s has other Parquet files, which stay, and which readers will take for parts of the table: %s",
-			warningPrefix, o.To, render.FirstNames(opened.Foreign))))
+		text := fmt.Sprintf("%s has other Parquet files, which stay, and which readers will take for parts of the table: %s", o.To, render.FirstNames(opened.Foreign))
+		warnings = append(warnings, finding.TableHasOtherFiles.New(o.To, text))
 	}
 	if opened.AdoptedFrom != "" {
-		warnings = append(warnings, render.Clean(fmt.Sprintf("%sthis job continues the table of %s", warningPrefix, opened.AdoptedFrom)))
+		warnings = append(warnings, finding.TableContinued.New(o.To, "this job continues the table of "+opened.AdoptedFrom))
 	}
 	if err := t.enterHistory(spec.GetResults(), opened.History); err != nil {
 		return nil, err
@@ -141,17 +154,42 @@ func (t tableOpener) openTable(ctx context.Context, spec *volleyv1.JobSpec) (war
 	}
 	t.job.keptRows = opened.KeptRows
 	warnings = append(warnings, warnOfChangedParts(o.To, opened)...)
-	published := opened.Inventory.PublishedRows()
-	if rows := published - min(spec.GetResults().GetHistory().GetStayingRows(), published); rows > 0 && !t.reuses { // such a job has no plan
-		warnings = append(warnings, describeDrop(spec, rows, t.job))
-	}
+	warnings = finding.Append(warnings, t.warnOfDrop(spec, opened))
 	return append(warnings, warnOfTable(spec, opened.History)...), nil
+}
+
+// warnOfDrop returns nil if no rows are dropped, or only such as the job's plan tells of.
+func (t tableOpener) warnOfDrop(spec *volleyv1.JobSpec, opened *tablefolder.Opened) *volleyv1.Finding {
+	published := opened.Inventory.PublishedRows()
+	rows := published - min(spec.GetResults().GetHistory().GetStayingRows(), published)
+	hasFinalRecords := spec.GetDeferred().GetRecords() == nil
+	isLoss := hasFinalRecords && losesOtherRows(spec.GetResults(), opened.History, published)
+	switch {
+	case isLoss && t.reuses:
+		return dropWarning(finding.OtherRowsDropped, spec, opened.History.OfOtherRecords, t.job)
+	case isLoss:
+		return dropWarning(finding.OtherRowsDropped, spec, rows, t.job)
+	case rows > 0 && !t.reuses: // such a job has no plan
+		return dropWarning(finding.RowsDropped, spec, rows, t.job)
+	}
+	return nil
+}
+
+// losesOtherRows tells a forgotten `add` from a source that has lost some records. h may be nil.
+func losesOtherRows(table *volleyv1.ResultTable, h *tablefolder.History, publishedRows uint64) bool {
+	if h == nil || table.GetAdds() || h.OfOtherRecords == 0 {
+		return false
+	}
+	return h.HasRowsOfOtherSource || h.OfOtherRecords >= publishedRows
 }
 
 // describeJob completes the options of a table with what only a submit knows.
 func (t tableOpener) describeJob(o *tablefolder.Options, spec *volleyv1.JobSpec) {
 	o.Spec = spec
 	o.HasProgramOf = func(described *volleyv1.JobSpec) bool { return tablespec.HasProgramOf(described, spec) }
+	o.HasOtherSource = func(described *volleyv1.JobSpec) bool {
+		return path.Clean(tablespec.NameSource(described)) != path.Clean(tablespec.NameSource(spec))
+	}
 	o.IsRenamedFrom = func(name string) bool {
 		return tablespec.IsNamedAfterTable(name) && tablespec.IsNamedAfterTable(spec.GetName())
 	}

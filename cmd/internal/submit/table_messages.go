@@ -10,6 +10,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/tablefolder"
 	"github.com/volley-batch/volley/internal/job/tablespec"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -17,21 +18,22 @@ import (
 
 // DroppedRowsText tells of PlanJobResponse.dropped_rows.
 func DroppedRowsText(j *Job, rows uint64) string {
-	return describeDrop(j.Spec, rows, j)
+	return finding.Sentence(dropWarning(finding.RowsDropped, j.Spec, rows, j))
 }
 
-func describeDrop(spec *volleyv1.JobSpec, rows uint64, j *Job) string {
+func dropWarning(kind *finding.Kind, spec *volleyv1.JobSpec, rows uint64, j *Job) *volleyv1.Finding {
 	which := ","
 	if spec.GetResults().GetAdds() && !j.dropsRegardlessOfKey {
 		which = ", since records of this run have the same key,"
 	}
 	lifetime := DescribeLifetime(rows, j.keptRows, fmt.Sprintf("for %d days", tablefolder.AsideDays))
-	text := fmt.Sprintf("%s of the table will be dropped%s and set aside %s: %s undoes that",
-		render.Plural(rows, "row"), which, lifetime, RestoreCommand(spec.GetResults().GetTo()))
+	text := fmt.Sprintf("%s of the table will be dropped%s and set aside %s", render.Plural(rows, "row"), which, lifetime)
+	to := spec.GetResults().GetTo()
+	remedy := RestoreCommand(to) + " undoes that"
 	if j.hasRowsOfOtherRecords && !spec.GetResults().GetAdds() {
-		text += ", and " + inCallersWords(spec, "add=True", "`add: true` under `results`") + " keeps the rows of other records"
+		remedy += ", and " + inCallersWords(spec, "add=True", "`add: true` under `results`") + " keeps the rows of other records"
 	}
-	return text
+	return kind.NewWithRemedy(to, text, remedy, "rows", fmt.Sprint(rows), "restore", RestoreCommand(to))
 }
 
 // DescribeLifetime says how long rows stay set aside, of which keptRows never expire. expiry says it for the others.
@@ -70,39 +72,39 @@ func inCallersWords(spec *volleyv1.JobSpec, python, yaml string) string {
 }
 
 // warnOfChangedParts says what becomes of the parts that Volley has not written as they are.
-func warnOfChangedParts(to string, opened *tablefolder.Opened) (warnings []string) {
+func warnOfChangedParts(to string, opened *tablefolder.Opened) (warnings []*volleyv1.Finding) {
+	begin := to + " has parts that were changed outside Volley, which "
 	if names := opened.ChangedStaying; len(names) > 0 {
-		warnings = append(warnings, render.Clean(fmt.Sprintf("%s%s has parts that were changed outside Volley, which stay as they are, and get no new columns: %s",
-			warningPrefix, to, render.FirstNames(names))))
+		warnings = append(warnings, finding.TablePartsChanged.New(to, begin+"stay as they are, and get no new columns: "+render.FirstNames(names)))
 	}
 	if names := opened.ChangedLeaving; len(names) > 0 {
-		warnings = append(warnings, render.Clean(fmt.Sprintf("%s%s has parts that were changed outside Volley, which this run cannot reuse; "+
-			"it sets them aside with all their rows, also those of other records, which are computed anew if you add their sources again: %s",
-			warningPrefix, to, render.FirstNames(names))))
+		warnings = append(warnings, finding.TablePartsChanged.New(to, begin+"this run cannot reuse; "+
+			"it sets them aside with all their rows, also those of other records, which are computed anew if you add their sources again: "+render.FirstNames(names)))
 	}
 	return warnings
 }
 
 // warnOfTable says what a job should know of the rows that its table has. h may be nil.
-func warnOfTable(spec *volleyv1.JobSpec, h *tablefolder.History) (warnings []string) {
+func warnOfTable(spec *volleyv1.JobSpec, h *tablefolder.History) (warnings []*volleyv1.Finding) {
 	if h == nil {
 		return nil
 	}
+	to := spec.GetResults().GetTo()
 	if h.HasResurfacedRows {
-		warnings = append(warnings, warningPrefix+"the table has rows that a run had dropped, as after copying a newer table over an older one without deleting "+
-			"its parts; this run takes them out, unless they are of its own records")
+		warnings = append(warnings, finding.TablePartsChanged.New(to, "the table has rows that a run had dropped, as after copying a newer table over an older one without deleting "+
+			"its parts; this run takes them out, unless they are of its own records"))
 	}
 	if column := spec.GetSpace().GetMap().GetIndexColumn(); column != "" && h.StayingRows > 0 {
-		warnings = append(warnings, fmt.Sprintf("%sthe column %q counts from 0 in each source, so it cannot tell these records from those that the table has: keep a column that can",
-			warningPrefix, render.Clean(column)))
+		text := fmt.Sprintf("the column %q counts from 0 in each source, so it cannot tell these records from those that the table has", render.Clean(column))
+		warnings = append(warnings, finding.TableKeyAmbiguous.New(to, text, "column", column))
 	}
 	if h.OfOtherProgram > 0 && !spec.GetProvenance().GetAccept() {
-		warnings = append(warnings, fmt.Sprintf("%sthe table keeps %s that another version of the %s has made; a run over their records renews them",
-			warningPrefix, render.Plural(h.OfOtherProgram, "row"), inCallersWords(spec, "function", "program")))
+		text := fmt.Sprintf("the table keeps %s that another version of the %s has made", render.Plural(h.OfOtherProgram, "row"), inCallersWords(spec, "function", "program"))
+		warnings = append(warnings, finding.TableMixesVersions.New(to, text, "rows", fmt.Sprint(h.OfOtherProgram)))
 	}
 	if h.WithOtherKey > 0 {
-		warnings = append(warnings, fmt.Sprintf("%sthe table keeps %s of runs with another %s, which a changed record does not replace; "+
-			"to mend that, run all sources again with this one, the oldest first", warningPrefix, render.Plural(h.WithOtherKey, "row"), inCallersWords(spec, "key=", "`map.key`")))
+		text := fmt.Sprintf("the table keeps %s of runs with another %s, which a changed record does not replace", render.Plural(h.WithOtherKey, "row"), inCallersWords(spec, "key=", "`map.key`"))
+		warnings = append(warnings, finding.TableMixesKeys.New(to, text, "rows", fmt.Sprint(h.WithOtherKey)))
 	}
 	return warnings
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/gpulib"
 	"github.com/volley-batch/volley/internal/job/gpuname"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -16,7 +17,7 @@ const formatOfVisibleGPUs = 10
 
 // recordVisibleGPUs gives a local job the GPUs that this shell has chosen. They go with the job, since the worker of
 // another command may run its tasks.
-func recordVisibleGPUs(ctx context.Context, s *Submitter, spec *volleyv1.JobSpec) (warnings []string) {
+func recordVisibleGPUs(ctx context.Context, s *Submitter, spec *volleyv1.JobSpec) *volleyv1.Finding {
 	spec.VisibleGpus = nil
 	if s.Embedded != nil && spec.GetPlacement().GetPool() == "" && gpulib.AsksForGPUs(spec) {
 		spec.VisibleGpus = gpuname.ReadVisibleList(os.LookupEnv)
@@ -28,5 +29,5 @@ func recordVisibleGPUs(ctx context.Context, s *Submitter, spec *volleyv1.JobSpec
 	if info, err := s.Client.ServerInfo(ctx); err != nil || info.GetJobFormat() >= formatOfVisibleGPUs {
 		return nil // the submit reports an error
 	}
-	return []string{warningPrefix + "an older volley runs the jobs of this folder, and does not keep to CUDA_VISIBLE_DEVICES"}
+	return finding.OlderCluster.New("CUDA_VISIBLE_DEVICES", "an older volley runs the jobs of this folder, and does not keep to CUDA_VISIBLE_DEVICES")
 }

@@ -14,10 +14,18 @@ import (
 	"github.com/volley-batch/volley/internal/job/builtin"
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
+
+const olderClusterText = "a coordinator or all workers run an older volley"
+
+// olderClusterWarning says what a part of the job loses.
+func olderClusterWarning(subject, effect string) *volleyv1.Finding {
+	return finding.OlderCluster.New(subject, olderClusterText+": until their upgrade, "+effect)
+}
 
 // jobOf returns the name or id in a dependency, without an index.
 func jobOf(d *volleyv1.Dependency) string {
@@ -28,7 +36,7 @@ func jobOf(d *volleyv1.Dependency) string {
 // earlyReadWarnings names what a job reads at its submit, although a dependency that has not ended may yet write it:
 // copies of files, the points of a table, and the records of a map that is not deferred. before has the jobs that are
 // about to be submitted, by name.
-func earlyReadWarnings(ctx context.Context, c *client.Client, l *jobfile.Loaded, o Options, before map[string]*volleyv1.JobSpec) (warnings []string) {
+func earlyReadWarnings(ctx context.Context, c *client.Client, l *jobfile.Loaded, o Options, before map[string]*volleyv1.JobSpec) (warnings []*volleyv1.Finding) {
 	for _, d := range l.Spec.GetDependsOn() {
 		job := jobOf(d)
 		if job == "" {
@@ -50,8 +58,8 @@ func earlyReadWarnings(ctx context.Context, c *client.Client, l *jobfile.Loaded,
 		}
 		read = append(read, copiesWrittenBy(other, l)...)
 		if len(read) > 0 {
-			warnings = append(warnings, fmt.Sprintf("warning: %s reads %s now, before job %s has ended; if that job writes there, run this one after `volley wait %[3]s`",
-				render.Clean(l.Spec.GetName()), render.FirstNames(read), render.Clean(job)))
+			text := fmt.Sprintf("%s reads %s now, before job %s has ended", l.Spec.GetName(), render.FirstNames(read), job)
+			warnings = append(warnings, finding.InputReadEarly.New(read[0], text, "job", job))
 		} else if stale := staleReads(l, destinationsOf(other), o); len(stale) > 0 {
 			warnings = append(warnings, staleOutputWarning(l.Spec.GetName(), stale, job))
 		}
@@ -87,10 +95,10 @@ func copiesWrittenBy(other *volleyv1.JobSpec, l *jobfile.Loaded) (names []string
 }
 
 // UnknownQueueWarning warns of a queue without settings where others have some. One that has jobs is taken to be
-// meant, unless its name is nearly that of another. It returns "" for other queues, and if a call fails.
-func UnknownQueueWarning(ctx context.Context, c *client.Client, name string) string {
+// meant, unless its name is nearly that of another. It returns nil for other queues, and if a call fails.
+func UnknownQueueWarning(ctx context.Context, c *client.Client, name string) *volleyv1.Finding {
 	if name == "" || name == builtin.Queue {
-		return ""
+		return nil
 	}
 	queues, _ := c.Queues(ctx)
 	var withSettings []string
@@ -103,13 +111,13 @@ func UnknownQueueWarning(ctx context.Context, c *client.Client, name string) str
 	}
 	meant := sharding.NearestWord(name, withSettings)
 	if len(withSettings) == 0 || slices.Contains(withSettings, name) || hasJobs && meant == "" {
-		return ""
+		return nil
 	}
-	warning := "warning: queue " + render.Clean(name) + " is not set up, so it has tier 0"
+	remedy := ""
 	if meant != "" {
-		warning += "; did you mean " + render.Clean(meant) + "?"
+		remedy = "did you mean " + meant + "?"
 	}
-	return warning
+	return finding.UnknownQueue.NewWithRemedy(name, "queue "+name+" is not set up, so it has tier 0", remedy)
 }
 
 // hasOwnQuota reports whether a quota names the queue, which so is meant.

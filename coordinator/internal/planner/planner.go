@@ -179,6 +179,7 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, removed *rem
 	changes := differences(p.Spec, jobs[0], now.byRecord)
 	out.response.Reasons = append(out.response.Reasons, changes...)
 	out.response.NewInputs = jobs[0].verdict.NewInputs
+	out.response.ChangedPaths = jobs[0].verdict.ChangedPaths
 	if jobs[0].keptDone && !keepDone && len(p.Spec.GetProvenance().GetAcceptedJobs()) == 0 {
 		out.response.Reasons = append(out.response.Reasons, fmt.Sprintf("results that job %d took over with --keep-done came from an earlier program, and are not reused", jobs[0].ID))
 	}
@@ -203,6 +204,7 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, removed *rem
 	}
 	if now.takesFromTable && out.response.GetRecords().GetChanged() == 0 { // how the last job differs is of no account then
 		out.response.Reasons = slices.DeleteFunc(out.response.Reasons, func(reason string) bool { return slices.Contains(changes, reason) })
+		out.response.ChangedPaths = nil
 	}
 	if err := countDroppedRows(ctx, pl.maps.blobs, out, now); err != nil {
 		return nil, err

@@ -182,6 +182,7 @@ func settleRereads(p *plan, now *comparison, runs []*rereadRun) {
 	p.sources = sourcesWithout(p.sources, dropped)
 	for _, run := range runs {
 		if errors.Is(run.failure, errInCheckpoint) && !keepsAll {
+			p.response.ResumesForOutputs = true
 			p.addCheckpointSource(run.origin.Job, run.GetFirst(), run.origin.Index, 1)
 		}
 	}

@@ -16,6 +16,8 @@ type Verdict struct {
 	Same bool
 	// Changes say for users which paths and dependencies differ, and NewInputs which inputs the job lacked.
 	Changes, NewInputs []string
+	// ChangedPaths are the inputs and watched paths that Changes and Stale tell of.
+	ChangedPaths []string
 	// Stale has the changes that concern only some tasks of the new job.
 	Stale []StaleTasks
 	// OwnResultsOnly says that the results which the job has reused come from another state than its own.

@@ -124,6 +124,7 @@ func addChange(c *pathCase, v *Verdict) {
 		what = "is a new input"
 		v.NewInputs = append(v.NewInputs, c.name)
 	}
+	v.ChangedPaths = append(v.ChangedPaths, c.name)
 	reason := c.describe(c.name, what) + c.namePackages(c.name)
 	if decide(c.now, scopeRules, c) {
 		v.Changes = append(v.Changes, reason)

@@ -37,7 +37,7 @@ func TestWarningsOfAJob(t *testing.T) {
 	r := New()
 	r.SetWarnings(2, []*volleyv1.TaskWarning{{Job: 1, Text: "of a worker without its tasks"}})
 	r.SetWarnings(1, []*volleyv1.TaskWarning{{Job: 2, Text: "of another job"}, {Job: 1, Index: 1, Text: "idle"}, {Job: 1, Text: "idle"}})
-	if got := r.WarningsOf(st, st.Job(1)); len(got) != 1 || render.TaskWarning(got[0]) != "task 1:1 on a: idle" {
+	if got := r.WarningsOf(st, st.Job(1)); len(got) != 1 || got[0].GetTask()+" "+got[0].GetNode()+" "+got[0].GetText() != "1:1 a idle" {
 		t.Errorf("got %v", got)
 	}
 	r.ForgetWorker(1)

@@ -18,6 +18,8 @@ type History struct {
 	OfOtherProgram, WithOtherKey uint64
 	// OfOtherRecords would stay if the job added.
 	OfOtherRecords uint64
+	// HasRowsOfOtherSource says that some of those are of a run over another source, most of whose records the job lacks.
+	HasRowsOfOtherSource bool
 	// HasResurfacedRows says that readers find rows twice, or rows that a run has dropped.
 	HasResurfacedRows bool
 
@@ -33,6 +35,7 @@ func readHistory(ctx context.Context, o *Options, l *listing, runs []*run) (*His
 	published := indexFiles(l.listPublished())
 	known := rowSets{}
 	hasUnmatchedRecords := false
+	var ofOtherSources []*run
 	for _, r := range runs {
 		h.hasSameProgram = h.hasSameProgram || o.HasProgramOf(r.spec)
 		numbers, err := matchRecords(ctx, o, r, dataOf(o.Spec))
@@ -41,6 +44,9 @@ func readHistory(ctx context.Context, o *Options, l *listing, runs []*run) (*His
 		}
 		if err != nil {
 			return nil, err
+		}
+		if o.HasOtherSource != nil && o.HasOtherSource(r.spec) && 2*numbers.Len() < dataOf(r.spec).GetRecords() {
+			ofOtherSources = append(ofOtherSources, r)
 		}
 		isAllMatched := numbers.Len() == dataOf(r.spec).GetRecords()
 		r.eachHeldGroup(published, func(group inventory.ReceiptGroup, _ bool) {
@@ -67,6 +73,7 @@ func readHistory(ctx context.Context, o *Options, l *listing, runs []*run) (*His
 	keys := &keySet{options: o, spec: o.Spec}
 	staying, err := findStayingRows(ctx, runs, published, resurfaced, keys)
 	h.OfOtherRecords = staying.all.countRows()
+	h.HasRowsOfOtherSource = slices.ContainsFunc(ofOtherSources, func(r *run) bool { return staying.byRun[r] > 0 })
 	if !adds {
 		return h, err
 	}

@@ -57,6 +57,8 @@ type Options struct {
 	// Spec is that of the job, for Open and Inspect. HasProgramOf compares it with the spec of a TableRun.
 	Spec         *volleyv1.JobSpec
 	HasProgramOf func(described *volleyv1.JobSpec) bool
+	// HasOtherSource, unless nil, reports whether a run has read its records from elsewhere than Spec does.
+	HasOtherSource func(described *volleyv1.JobSpec) bool
 	// IsRenamedFrom reports whether Volley would have given the job another name with another path to the same table.
 	// It may be nil.
 	IsRenamedFrom func(jobName string) bool

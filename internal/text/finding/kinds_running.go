@@ -44,4 +44,91 @@ var (
 		Meaning:       "The command could not confirm that the machines of `--on` have ended, so they may still cost money.",
 		IsOutsideJobs: true,
 	})
+	FlagIgnored = define(topicRunning, &Kind{
+		Name:          "flag-ignored",
+		Severity:      Warning,
+		Meaning:       "A flag of the command has no effect on this job.",
+		IsOutsideJobs: true,
+	})
+	StdinNotRead = define(topicRunning, &Kind{
+		Name:      "stdin-not-read",
+		Severity:  Info,
+		Meaning:   "The command has data on its standard input, which the task does not get.",
+		Remedy:    "write `volley run --stdin -- …` if it should, or `< /dev/null`",
+		Separator: ": ",
+	})
+	UnknownQueue = define(topicRunning, &Kind{
+		Name:     "unknown-queue",
+		Severity: Warning,
+		Meaning:  "A queue has no settings, although others have some. Its name may be misspelled.",
+	})
+	DataNotSent = define(topicRunning, &Kind{
+		Name:     "data-not-sent",
+		Severity: Warning,
+		Meaning:  "Large data is not sent, although nodes may lack it.",
+	})
+	InputUsedInPlace = define(topicRunning, &Kind{
+		Name:     "input-used-in-place",
+		Severity: Info,
+		Meaning:  "An input cannot be sent, so nodes need it at the same path.",
+	})
+	ResultsInTaskFolder = define(topicRunning, &Kind{
+		Name:      "results-in-task-folder",
+		Severity:  Warning,
+		Meaning:   "A task submits a job whose results lie in the task's own folder, where no later task finds them.",
+		Remedy:    "name a place outside it, such as below $VOLLEY_SUBMIT_DIR",
+		Separator: ": ",
+	})
+	NeedlessRepeat = define(topicRunning, &Kind{
+		Name:     "needless-repeat",
+		Severity: Info,
+		Meaning:  "Tasks run again because of a file or folder that they may not depend on.",
+		Remedy:   "if tasks do not read it, name it in `reuse.ignore` or in .volleyignore",
+	})
+	FolderGainedRecords = define(topicRunning, &Kind{
+		Name:         "folder-gained-records",
+		Severity:     Info,
+		Meaning:      "All records of a map run again because a folder has changed, which may only have gained the files of new records.",
+		Remedy:       "--accept runs just those",
+		PythonRemedy: "accept=True runs just those",
+		Separator:    ", ",
+	})
+	FirstTasksFailed = define(topicRunning, &Kind{
+		Name:     "first-tasks-failed",
+		Severity: Warning,
+		Meaning:  "A job runs on, although all its tasks or records so far have failed in the same way.",
+		Remedy:   "`volley cancel --terminate <job>` stops the job; `maxFailures: 20` in the job file would do so by itself",
+	})
+	CompanionFailed = define(topicRunning, &Kind{
+		Name:     "companion-failed",
+		Severity: Warning,
+		Meaning:  "The task that works beside a job's own, such as the writer of its table, has failed while they run.",
+	})
+	MachineNotStarted = define(topicRunning, &Kind{
+		Name:     "machine-not-started",
+		Severity: Warning,
+		Meaning:  "A launch in the pool of `--on` has failed or was refused.",
+	})
+	NestedJobBudget = define(topicRunning, &Kind{
+		Name:     "nested-job-budget",
+		Severity: Info,
+		Meaning:  "A job's budget has seen no request. It does not cover the jobs that its tasks submit.",
+	})
+	PinnedResultsReplaced = define(topicRunning, &Kind{
+		Name:     "pinned-results-replaced",
+		Severity: Critical,
+		Meaning:  "`volley rerun` replaces the results of a pinned job.",
+	})
+	RerunPackagesChanged = define(topicRunning, &Kind{
+		Name:     "rerun-packages-changed",
+		Severity: Warning,
+		Meaning:  "`volley rerun` uses a Python environment that has changed since the job's submit.",
+	})
+	ImageTagMoved = define(topicRunning, &Kind{
+		Name:      "image-tag-moved",
+		Severity:  Warning,
+		Meaning:   "`volley rerun` keeps the job's image, whose name means another image now.",
+		Remedy:    "submit it again to use the new image",
+		Separator: ": ",
+	})
 )

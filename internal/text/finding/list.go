@@ -114,3 +114,21 @@ func KindsOf(list []*volleyv1.Finding) (names []string) {
 	slices.Sort(names)
 	return slices.Compact(names)
 }
+
+// IsGraver reports whether a comes before b because of its severity.
+func IsGraver(a, b *volleyv1.Finding) bool { return severityRank(a) > severityRank(b) }
+
+// Unite is GroupByKind for lists that may tell of the same tasks. Of equal findings, that of the first list counts.
+func Unite(lists ...[]*volleyv1.Finding) []*volleyv1.Finding {
+	var united []*volleyv1.Finding
+	isListed := map[Key]bool{}
+	for _, list := range lists {
+		for _, f := range mergeEqual(list) {
+			if !isListed[KeyOf(f)] {
+				isListed[KeyOf(f)] = true
+				united = append(united, f)
+			}
+		}
+	}
+	return GroupByKind(united)
+}

@@ -38,14 +38,6 @@ func GPUUse(g *volleyv1.GpuSummary) string {
 	return text
 }
 
-// TaskWarning is a worker's warning with the task that it is about.
-func TaskWarning(w *volleyv1.TaskWarning) string {
-	if w.GetTask() == "" { // it is about the whole job
-		return Clean(w.GetText())
-	}
-	return "task " + w.GetTask() + onNode(w.GetNode()) + ": " + Clean(w.GetText())
-}
-
 func onNode(name string) string {
 	if name == "" {
 		return ""

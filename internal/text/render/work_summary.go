@@ -28,13 +28,10 @@ func WorkCounts(c *volleyv1.WorkCounts) string {
 	return strings.Join(parts, ", ")
 }
 
-// SummaryLines returns a label and a text for the steps, tasks, records and GPUs of a summary, and for each of its warnings.
+// SummaryLines returns a label and a text for the steps, tasks, records and GPUs of a summary.
 func SummaryLines(s *volleyv1.WorkSummary) [][2]string {
 	lines := [][2]string{{"steps", WorkCounts(s.GetSteps())}, {"tasks", WorkCounts(s.GetTasks())}, {"records", WorkCounts(s.GetRecords())}}
 	lines = append(lines, [2]string{"GPUs", GPUUse(s.GetGpu())})
-	for _, warning := range SummaryWarnings(s) {
-		lines = append(lines, [2]string{"warning", warning})
-	}
 	return slices.DeleteFunc(lines, func(line [2]string) bool { return line[1] == "" })
 }
 

@@ -898,9 +898,13 @@ type PlanJobResponse struct {
 	// What `hints` says, as values.
 	Warnings []*Finding `protobuf:"bytes,1100,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// As in Job.
-	FoundKinds    []string `protobuf:"bytes,1101,rep,name=found_kinds,json=foundKinds,proto3" json:"found_kinds,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	FoundKinds []string `protobuf:"bytes,1101,rep,name=found_kinds,json=foundKinds,proto3" json:"found_kinds,omitempty"`
+	// The paths whose change since the previous job makes tasks run again.
+	ChangedPaths []string `protobuf:"bytes,1110,rep,name=changed_paths,json=changedPaths,proto3" json:"changed_paths,omitempty"`
+	// Some tasks run again only for added outputs, from their last checkpoints.
+	ResumesForOutputs bool `protobuf:"varint,1111,opt,name=resumes_for_outputs,json=resumesForOutputs,proto3" json:"resumes_for_outputs,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *PlanJobResponse) Reset() {
@@ -1134,6 +1138,20 @@ func (x *PlanJobResponse) GetFoundKinds() []string {
 		return x.FoundKinds
 	}
 	return nil
+}
+
+func (x *PlanJobResponse) GetChangedPaths() []string {
+	if x != nil {
+		return x.ChangedPaths
+	}
+	return nil
+}
+
+func (x *PlanJobResponse) GetResumesForOutputs() bool {
+	if x != nil {
+		return x.ResumesForOutputs
+	}
+	return false
 }
 
 // DeferredPlan says whether a deferred spec can be finished now.
@@ -3824,9 +3842,11 @@ type ExplainJobResponse struct {
 	// As in Job, for the job or the task. Not with `brief`.
 	Warnings []*Finding `protobuf:"bytes,1100,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// As in Job.
-	FoundKinds    []string `protobuf:"bytes,1101,rep,name=found_kinds,json=foundKinds,proto3" json:"found_kinds,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	FoundKinds []string `protobuf:"bytes,1101,rep,name=found_kinds,json=foundKinds,proto3" json:"found_kinds,omitempty"`
+	// With WAIT_TIER_LIMIT: tasks wait only for the job's own `concurrency`.
+	AtOwnConcurrency bool `protobuf:"varint,1110,opt,name=at_own_concurrency,json=atOwnConcurrency,proto3" json:"at_own_concurrency,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ExplainJobResponse) Reset() {
@@ -3983,6 +4003,13 @@ func (x *ExplainJobResponse) GetFoundKinds() []string {
 		return x.FoundKinds
 	}
 	return nil
+}
+
+func (x *ExplainJobResponse) GetAtOwnConcurrency() bool {
+	if x != nil {
+		return x.AtOwnConcurrency
+	}
+	return false
 }
 
 // MachineWait says that a pool starts machines for a job, or why not.
@@ -7003,7 +7030,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\n" +
 	"reads_only\x18\xe2\x04 \x01(\bR\treadsOnly\x12\x1e\n" +
 	"\n" +
-	"find_paths\x18\x8f\x06 \x03(\tR\tfindPaths\"\xaf\b\n" +
+	"find_paths\x18\x8f\x06 \x03(\tR\tfindPaths\"\x86\t\n" +
 	"\x0fPlanJobResponse\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
 	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x1d\n" +
@@ -7040,7 +7067,9 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\thas_edits\x18\xfe\b \x01(\bR\bhasEdits\x12/\n" +
 	"\bwarnings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingR\bwarnings\x12 \n" +
 	"\vfound_kinds\x18\xcd\b \x03(\tR\n" +
-	"foundKinds\"}\n" +
+	"foundKinds\x12$\n" +
+	"\rchanged_paths\x18\xd6\b \x03(\tR\fchangedPaths\x12/\n" +
+	"\x13resumes_for_outputs\x18\xd7\b \x01(\bR\x11resumesForOutputs\"}\n" +
 	"\fDeferredPlan\x124\n" +
 	"\n" +
 	"depends_on\x18\x01 \x03(\v2\x15.volley.v1.DependencyR\tdependsOn\x12&\n" +
@@ -7260,7 +7289,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x11ExplainJobRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05brief\x18\x02 \x01(\bR\x05brief\x12\x17\n" +
-	"\x06stacks\x18\xdc\v \x01(\bR\x06stacks\"\xa9\x06\n" +
+	"\x06stacks\x18\xdc\v \x01(\bR\x06stacks\"\xd8\x06\n" +
 	"\x12ExplainJobResponse\x12)\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\x12'\n" +
 	"\x04tier\x18\x02 \x01(\x0e2\x13.volley.v1.WaitTierR\x04tier\x12\x16\n" +
@@ -7282,7 +7311,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"node_facts\x18\xe4\x05 \x03(\v2\x13.volley.v1.NodeFactR\tnodeFacts\x12/\n" +
 	"\bwarnings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingR\bwarnings\x12 \n" +
 	"\vfound_kinds\x18\xcd\b \x03(\tR\n" +
-	"foundKinds\"d\n" +
+	"foundKinds\x12-\n" +
+	"\x12at_own_concurrency\x18\xd6\b \x01(\bR\x10atOwnConcurrency\"d\n" +
 	"\vMachineWait\x12\x12\n" +
 	"\x04pool\x18\x01 \x01(\tR\x04pool\x12-\n" +
 	"\x05cause\x18\x02 \x01(\x0e2\x17.volley.v1.MachineCauseR\x05cause\x12\x12\n" +

@@ -327,6 +327,34 @@ func WarningsOfPlan(plan *volleyv1.PlanJobResponse) (list []*volleyv1.Finding) {
 	return list
 }
 
+// NewInputsOfPlan returns PlanJobResponse.new_inputs, whatever the version of the coordinator. Some may be there twice.
+func NewInputsOfPlan(plan *volleyv1.PlanJobResponse) []string {
+	names := slices.Clone(plan.GetNewInputs())
+	for _, reason := range plan.GetReasons() {
+		if name, _, ok := strings.Cut(reason, " is a new input "); ok {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// ResumesForOutputs returns PlanJobResponse.resumes_for_outputs, whatever the version of the coordinator.
+func ResumesForOutputs(plan *volleyv1.PlanJobResponse) bool {
+	return plan.GetResumesForOutputs() || slices.ContainsFunc(plan.GetReasons(), func(reason string) bool {
+		return strings.HasPrefix(reason, "the added outputs need a resume from the last checkpoint")
+	})
+}
+
+// TakesUpgradeForChange reports whether a plan from before 0.5.0 has Volley's own Python package among its reasons.
+func TakesUpgradeForChange(reasons []string) bool {
+	return slices.ContainsFunc(reasons, func(reason string) bool { return strings.Contains(reason, "volley_batch") })
+}
+
+// IsAtOwnConcurrency returns ExplainJobResponse.at_own_concurrency, whatever the version of the coordinator.
+func IsAtOwnConcurrency(e *volleyv1.ExplainJobResponse) bool {
+	return e.GetAtOwnConcurrency() || strings.HasPrefix(e.GetRemedy(), "raise `concurrency`")
+}
+
 // SplitNotes divides the notes of RerunJob or MarkStep into those on progress, and warnings.
 func SplitNotes(notes []string, warnings []*volleyv1.Finding) (progress []string, _ []*volleyv1.Finding) {
 	if len(warnings) > 0 {

@@ -5,7 +5,10 @@ package terminal
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/text/caret"
 	"github.com/volley-batch/volley/internal/text/finding"
@@ -27,13 +30,38 @@ type Layout struct {
 	NameTask func(index uint64) string
 }
 
-// Lines returns the findings in their order, each with a final newline.
+// Lines returns the findings in their order, each with a final newline. Steps that have the same one share a line.
 func (l Layout) Lines(list []*volleyv1.Finding) string {
 	var lines strings.Builder
-	for _, f := range list {
+	for _, f := range mergeSteps(list) {
 		lines.WriteString(l.Indent + l.Format(f) + "\n")
 	}
 	return lines.String()
+}
+
+// mergeSteps joins the findings that differ only in their step, unless they count tasks.
+func mergeSteps(list []*volleyv1.Finding) (merged []*volleyv1.Finding) {
+	for _, f := range list {
+		i := slices.IndexFunc(merged, func(other *volleyv1.Finding) bool {
+			return isOfWholeStep(f) && isOfWholeStep(other) && proto.Equal(withoutStep(f), withoutStep(other))
+		})
+		if i < 0 {
+			merged = append(merged, proto.CloneOf(f))
+			continue
+		}
+		merged[i].Step += ", " + f.GetStep()
+		merged[i].Omitted += f.GetOmitted()
+	}
+	return merged
+}
+
+func isOfWholeStep(f *volleyv1.Finding) bool { return f.GetStep() != "" && f.GetTasks() == 0 }
+
+func withoutStep(f *volleyv1.Finding) *volleyv1.Finding {
+	f = proto.CloneOf(f)
+	f.Step = ""
+	f.Omitted = 0
+	return f
 }
 
 // Format returns one finding without a final newline.
@@ -77,6 +105,8 @@ func formatScope(f *volleyv1.Finding) (scope string) {
 	}
 	if f.GetTasks() > 0 {
 		scope += render.Plural(f.GetTasks(), "task") + ": "
+	} else if task, node := finding.Value(f, "task"), finding.Value(f, "node"); task != "" && node != "" {
+		scope += "task " + task + " on " + node + ": " // it still runs
 	}
 	return scope
 }

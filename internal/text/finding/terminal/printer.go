@@ -46,7 +46,7 @@ func (p *Printer) TakeNew(job string, list []*volleyv1.Finding) (unseen []*volle
 		p.shownByJob = map[string][]*volleyv1.Finding{}
 	}
 	for _, f := range finding.GroupByKind(list) {
-		if key := (keyInJob{job, finding.KeyOf(f)}); !p.isShown[key] {
+		if key := (keyInJob{job, finding.KeyOf(f)}); !p.isShown[key] && !p.isShown[keyInJob{"", key.key}] {
 			p.isShown[key] = true
 			p.shownByJob[job] = append(p.shownByJob[job], f)
 			unseen = append(unseen, f)

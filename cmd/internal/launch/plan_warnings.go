@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package launch
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
+	"github.com/volley-batch/volley/internal/text/spelling"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// guessNeedlessRepeat names a watched path whose change may not matter, unless the coordinator has its own doubts.
+func guessNeedlessRepeat(l *jobfile.Loaded, p *volleyv1.PlanJobResponse) *volleyv1.Finding {
+	if len(p.GetHints()) > 0 || p.GetChanged()+p.GetRecords().GetChanged() == 0 {
+		return nil
+	}
+	for _, watched := range l.Watched {
+		switch name := watched.Name; {
+		case !slices.Contains(p.GetChangedPaths(), name):
+		// A configuration may be shared with other jobs, and name their outputs.
+		case watched.Folder && strings.HasPrefix(watched.Why, "named in "):
+			return finding.NeedlessRepeat.NewWithRemedy(name, name+" is "+watched.Why, fmt.Sprintf("if tasks do not read it, add `reuse: {ignore: [%q]}`", name))
+		case p.GetRecords().GetNewRecords() > 0:
+			return finding.FolderGainedRecords.New(name, "if "+name+" has only gained the files of new records")
+		}
+	}
+	return nil
+}
+
+// warnOfIncidentalInput names a new file that makes tasks run again, although the job does not name it.
+func warnOfIncidentalInput(l *jobfile.Loaded, p *volleyv1.PlanJobResponse) *volleyv1.Finding {
+	if p.GetChanged() == 0 || p.GetFlow() != nil {
+		return nil
+	}
+	added := map[string]bool{}
+	for _, name := range legacy.NewInputsOfPlan(p) {
+		added[name] = true
+	}
+	for _, in := range l.Spec.GetInputs() {
+		if in.GetRole() == volleyv1.InputRole_INPUT_ROLE_EXTRA { // it counts because tasks have looked for it
+			delete(added, in.GetPath())
+		}
+	}
+	for _, in := range l.Inputs {
+		if in.Incidental && added[in.Name] {
+			return finding.NeedlessRepeat.NewWithRemedy(in.Name, "if tasks do not read "+in.Name+", name it in .volleyignore", "")
+		}
+	}
+	return nil
+}
+
+// warnOfUncomparedRules is for a coordinator that reuses results without knowing all that they depend on.
+func warnOfUncomparedRules(l *jobfile.Loaded, p *volleyv1.PlanJobResponse) *volleyv1.Finding {
+	hasNewRules := len(l.Watched) > 0 || len(l.Spec.GetDependsOn()) > 0 || l.Spec.GetProvenance().GetVersion() != ""
+	if !hasNewRules || p.GetKnowsProvenance() || p.GetReused()+p.GetRecords().GetReused() == 0 {
+		return nil
+	}
+	return finding.OlderCluster.New("reuse", "the coordinator runs an older volley, which does not compare watched paths, dependencies and reuse.version: "+
+		"use "+spelling.For(l.Spec).Option(spelling.Fresh)+" after a change")
+}
+
+// isAboutDependency reports whether a finding of a plan may be wrong once the job's dependencies are submitted.
+func isAboutDependency(f *volleyv1.Finding) bool {
+	kinds := []*finding.Kind{finding.DependencyOfOtherProject, finding.DependencyOutdated, finding.AcceptIgnored, finding.Unnamed}
+	return slices.Contains(kinds, finding.KindNamed(f.GetKind()))
+}

@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package finding
+
+// The kinds that a command finds when it looks at all tasks of a job.
+var (
+	MetricNotReported = define(topicReportedValues, &Kind{
+		Name:      "metric-not-reported",
+		Severity:  Warning,
+		Meaning:   "No task has reported the job's metric, so there is no ranking.",
+		Remedy:    "write it to results.json in the task's directory, or set `metric.pattern`",
+		Separator: ": ",
+	})
+	NoCheckpointSaved = define(topicTaskCheckpoints, &Kind{
+		Name:      "no-checkpoint-saved",
+		Severity:  Warning,
+		Meaning:   "A job has `checkpoint`, but its tasks have saved nothing there.",
+		Remedy:    "if the program saves elsewhere, set checkpoint.dir to that folder, or to `.`",
+		Separator: ": ",
+	})
+	CheckpointNotUsed = define(topicTaskCheckpoints, &Kind{
+		Name:         "checkpoint-not-used",
+		Severity:     Info,
+		Meaning:      "Tasks start from scratch, although an earlier job of the same name has checkpoints.",
+		Remedy:       "to continue from there, add --set checkpoint.from=<from>",
+		PythonRemedy: "to continue from there, set checkpoint.from to \"<from>\"",
+		Separator:    ": ",
+	})
+	FilesLostWithMachine = define(topicTaskFiles, &Kind{
+		Name:          "files-lost-with-machine",
+		Severity:      Critical,
+		Meaning:       "Tasks have left files on machines that their pool will end.",
+		Remedy:        "name them in `outputs` to keep them",
+		CommandRemedy: "name them in `--set 'outputs=[FILE]'` to keep them",
+		Separator:     ": ",
+	})
+	OutputsClash = define(topicTaskFiles, &Kind{
+		Name:     "outputs-clash",
+		Severity: Critical,
+		Meaning:  "Outputs of two tasks have the same place in `outputs.to`, which gets only the first.",
+		Remedy:   "`volley get --to DIR` fetches all",
+	})
+	LeftFilesIncomplete = define(topicTaskFiles, &Kind{
+		Name:          "left-files-incomplete",
+		Severity:      Warning,
+		Meaning:       "The files that `volley get --left` or `volley results --dirs` names are of a task that has not succeeded, or of only one of its processes.",
+		IsOutsideJobs: true,
+	})
+)
