@@ -38,7 +38,7 @@ func TestNotesHaveNoValuesOfALogin(t *testing.T) {
 			t.Errorf("a shell lacks %s", want)
 		}
 	}
-	if slices.Contains(note.Env, "OTHER=1") || !strings.HasSuffix(warnings.GetText(), ": TWICE\n") {
+	if slices.Contains(note.Env, "OTHER=1") || !strings.HasSuffix(warnings.GetText(), ": TWICE") {
 		t.Errorf("a shell has %v, and the warnings %q", note.Env, warnings.GetText())
 	}
 }
