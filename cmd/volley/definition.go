@@ -158,7 +158,7 @@ func definitionNote(d *volleyv1.Definition) string {
 	if d.GetSpec().GetAws().GetStartError() != "" {
 		return "cannot start"
 	}
-	if n := len(awsbatch.DefinitionWarnings(d)); n > 0 {
+	if n := len(awsbatch.DefinitionFindings(d)); n > 0 {
 		return render.Plural(n, "warning")
 	}
 	return ""
@@ -207,7 +207,9 @@ func newDefinitionShowCommand(a *app) *cobra.Command {
 		ValidArgsFunction: remoteCompleter(a, 1, offerDefinitions),
 	}
 	ask := func(ctx context.Context, s *session, args []string) (*volleyv1.Definition, error) {
-		return s.Definition(ctx, args[0])
+		d, err := s.Definition(ctx, args[0])
+		a.takeWarnings("", awsbatch.DefinitionFindings(d)) // for JSON; the table has them among its facts
+		return d, err
 	}
 	return showCommand(a, c, "table, json, yaml or name", ask, func(d *volleyv1.Definition, format render.Format) (err error) {
 		if format == render.FormatName {
@@ -261,9 +263,7 @@ func definitionFacts(d *volleyv1.Definition, style render.Style) *facts {
 	if ms := spec.GetSilenceTimeoutMs(); ms > 0 {
 		f.add("silence timeout", "%s", render.Duration(time.Duration(ms)*time.Millisecond))
 	}
-	for _, warning := range awsbatch.DefinitionWarnings(d) {
-		f.add("warning", "%s", render.Clean(warning))
-	}
+	f.addWarnings(awsbatch.DefinitionFindings(d))
 	f.add("cannot start", "%s", render.Clean(spec.GetAws().GetStartError()))
 	for _, text := range assignments(d.GetTags()) {
 		f.add("tag", "%s", text)

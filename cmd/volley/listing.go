@@ -55,13 +55,28 @@ func showCommand[T proto.Message](a *app, c *cobra.Command, formats string,
 			case err != nil:
 				return err
 			case format == render.FormatJSON, format == render.FormatYAML:
-				return render.One(a.out, format, render.Message(m))
+				return render.One(a.out, format, withCommandWarnings(a, render.Message(m)))
 			}
 			return printText(m, format)
 		})
 	}
 	a.outputFlag(c, "table", formats)
 	return c
+}
+
+// withCommandWarnings adds the member "warnings" if the command has found any, and the object has none of its own.
+func withCommandWarnings(a *app, o render.Object) render.Object {
+	if slices.ContainsFunc(o, func(f render.Field) bool { return f.Name == "warnings" }) {
+		return o
+	}
+	var list []any
+	for _, f := range a.warnings.Shown("") {
+		list = append(list, render.Message(f))
+	}
+	if len(list) == 0 {
+		return o
+	}
+	return append(o, render.Field{Name: "warnings", Value: list})
 }
 
 // sortedByName sorts rows by name; the coordinator returns them in order of creation.

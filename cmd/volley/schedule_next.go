@@ -84,7 +84,7 @@ func (p *schedulePreview) run(ctx context.Context, source string) error {
 			return usagef("--from: %w", err)
 		}
 	}
-	runs, remark, err := p.listRuns(timetable, from.Add(-time.Nanosecond))
+	runs, warning, err := p.listRuns(timetable, from.Add(-time.Nanosecond))
 	if err != nil {
 		return usagef("%s: %w", source, err)
 	}
@@ -95,8 +95,9 @@ func (p *schedulePreview) run(ctx context.Context, source string) error {
 		err = p.writeTable(runs, timetable)
 	}
 	p.showWarnings(checkYearAhead(source, spec, p.steps, from)...)
-	if remark != "" {
-		fmt.Fprintln(p.err, remark)
+	p.showWarnings(warning)
+	if warning == nil && len(runs) < p.count {
+		fmt.Fprintln(p.err, "no runs after these")
 	}
 	return err
 }
@@ -124,7 +125,7 @@ func (p *schedulePreview) loadTimetable(ctx context.Context, source string) (tim
 func (p *schedulePreview) loadSteps(file string, days *volleyv1.BusinessCalendar) {
 	steps, err := jobfile.LoadFlowRules(file)
 	if err != nil {
-		fmt.Fprintf(p.err, "warning: the steps are not shown: %v\n", err)
+		p.showWarnings(finding.CheckIncomplete.New(file, "the steps are not shown: "+err.Error()))
 	} else if steps != nil {
 		p.steps, steps.Calendar = steps, days
 	}
@@ -143,25 +144,22 @@ func (p *schedulePreview) listSteps(day calendar.Day, mark string) (all, conditi
 	return all, conditional
 }
 
-// listRuns returns at least one run. The remark says why there are fewer than asked for, or warns of the calendar's end.
-func (p *schedulePreview) listRuns(timetable *calendar.Timetable, after time.Time) (runs []calendar.Run, remark string, err error) {
-	warning, err := timetable.Check(after)
+// listRuns returns at least one run. The warning, which may be nil, is of the calendar's end.
+func (p *schedulePreview) listRuns(timetable *calendar.Timetable, after time.Time) (runs []calendar.Run, warning *volleyv1.Finding, err error) {
+	warning, err = timetable.Check(after)
 	if err != nil {
-		return nil, "", err
-	}
-	if warning != nil {
-		remark = finding.LabelledSentence(warning)
+		return nil, nil, err
 	}
 	for range p.count {
 		run, err := timetable.Next(after)
 		if errors.Is(err, calendar.ErrEnded) {
-			return runs, cmp.Or(remark, "no runs after these"), nil
+			return runs, warning, nil
 		} else if err != nil {
-			return runs, fmt.Sprintf("warning: no runs after these: %v", err), nil
+			return runs, finding.CalendarIncomplete.NewWithRemedy("", "no runs after these: "+err.Error(), ""), nil
 		}
 		runs, after = append(runs, run), run.Time
 	}
-	return runs, remark, nil
+	return runs, warning, nil
 }
 
 func (p *schedulePreview) writeTable(runs []calendar.Run, timetable *calendar.Timetable) error {

@@ -20,6 +20,8 @@ import (
 	"github.com/volley-batch/volley/internal/job/overrides"
 	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
+	"github.com/volley-batch/volley/internal/text/finding/terminal"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -103,6 +105,7 @@ func newScheduleShowCommand(a *app) *cobra.Command {
 		}
 		recent, _ = s.ScheduleRuns(ctx, &volleyv1.ListScheduleRunsRequest{Name: args[0], Limit: state.MaxHistoryLen}) // an older coordinator has none
 		completeCauses(ctx, s, latestCauses(recent.GetRuns())...)
+		a.takeWarnings("", checkCalendar(found.GetSchedule())) // for JSON; the table has them among its facts
 		warnOfMissingReceivers(ctx, a, s, found)
 		return found, warnIfSchedulesHeld(ctx, a, s)
 	}
@@ -160,12 +163,12 @@ func addCausesToHistory(s *volleyv1.ScheduleStatus, details []*volleyv1.Schedule
 // addWarningsToHistory puts the first warning of each run's job into the reason of its row.
 func addWarningsToHistory(s *volleyv1.ScheduleStatus, details []*volleyv1.ScheduleRunDetail) {
 	for _, detail := range details {
-		warnings := render.SummaryWarnings(detail.GetJob().GetSummary())
+		warnings := slices.DeleteFunc(legacy.WarningsOfJob(detail.GetJob(), nil), func(f *volleyv1.Finding) bool { return f.GetSeverity() == finding.Info })
 		row := state.FindRun(s, detail.GetRun())
 		if len(warnings) == 0 || row == nil || row.GetJob() != detail.GetRun().GetJob() {
 			continue
 		}
-		text := render.Plural(detail.GetJob().GetSummary().GetWarningCount(), "warning") + ": " + render.Truncate(warnings[0], 80)
+		text := render.Plural(len(warnings), "warning") + ": " + render.Truncate(terminal.FormatWithoutLabel(warnings[0], render.Style{}), 80)
 		row.Reason = strings.TrimPrefix(cmp.Or(row.GetReason(), describeAttempts(s, row))+"; "+text, "; ")
 	}
 }
@@ -235,8 +238,7 @@ func addNextRunFacts(f *facts, s *volleyv1.ScheduleStatus) {
 		return
 	}
 	f.add("when", "%s", render.Clean(timetable.String()))
-	warning, _ := timetable.Check(time.Now()) // the state says if it cannot fire
-	f.add("warning", "%s", render.Clean(finding.Sentence(warning)))
+	f.addWarnings(checkCalendar(s.GetSchedule()))
 	if s.GetSchedule().GetPaused() {
 		f.add("next", "none until `volley schedule resume %s`", s.GetSchedule().GetName())
 	}
@@ -305,4 +307,14 @@ func offerSchedules(ctx context.Context, s *session, args []string, prefix strin
 		}
 	}
 	return names, err
+}
+
+// checkCalendar warns if the holidays run out. If the schedule cannot fire at all, its state says so.
+func checkCalendar(schedule *volleyv1.Schedule) []*volleyv1.Finding {
+	timetable, err := calendar.Compile(schedule.GetTimetable())
+	if err != nil {
+		return nil
+	}
+	warning, _ := timetable.Check(time.Now())
+	return finding.ApplyRules(schedule.GetSpec().GetWarningRules(), finding.Append(nil, warning))
 }

@@ -16,6 +16,8 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/job/queuelimits"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/terminal"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -133,6 +135,12 @@ type facts struct {
 func (f *facts) add(name, format string, args ...any) {
 	if v := fmt.Sprintf(format, args...); v != "" {
 		f.rows = append(f.rows, [2]string{name, v})
+	}
+}
+
+func (f *facts) addWarnings(list []*volleyv1.Finding) {
+	for _, warning := range list {
+		f.add(finding.Label(warning), "%s", terminal.FormatWithoutLabel(warning, f.style))
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -52,7 +53,7 @@ func foldNodes(f *Finding, names []string) (isFolded bool) {
 		return false
 	}
 	f.Subject = ""
-	f.Detail = fmt.Sprintf("%s %s: %s", count, strings.TrimPrefix(f.Detail, "it is "), abbreviateNames(names))
+	f.Detail = fmt.Sprintf("%s %s: %s", count, legacy.StateOfNode(f.Detail), abbreviateNames(names))
 	return true
 }
 

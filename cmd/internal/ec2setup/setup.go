@@ -177,7 +177,7 @@ func (s *Setup) noteSpending(ctx context.Context, specs []*volleyv1.JobSpec) {
 
 func checkRestOfBudget(dollars float64, offers []*volleyv1.Offer, specs []*volleyv1.JobSpec) *volleyv1.Finding {
 	if checkBudget(&volleyv1.Scaling{BudgetPerDay: &dollars}, offers, specs) != nil {
-		return finding.DailyBudgetSpent.New("", "the rest pays for no instance, so the job will wait")
+		return finding.DailyBudgetSpent.New("", "the rest of the budget pays for no instance, so the job will wait")
 	}
 	return nil
 }

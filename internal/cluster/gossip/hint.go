@@ -2,9 +2,7 @@
 
 package gossip
 
-import (
-	"fmt"
-)
+import "fmt"
 
 const (
 	hintVersion = 1
@@ -124,7 +122,7 @@ func decodeHint(b []byte) (Hint, error) {
 		return nil
 	})
 	if err != nil {
-		return Hint{}, fmt.Errorf("hint: %w", err)
+		return Hint{}, fmt.Errorf("gossip hint: %w", err)
 	}
 	return h, nil
 }

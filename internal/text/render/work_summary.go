@@ -3,11 +3,9 @@
 package render
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -33,33 +31,6 @@ func SummaryLines(s *volleyv1.WorkSummary) [][2]string {
 	lines := [][2]string{{"steps", WorkCounts(s.GetSteps())}, {"tasks", WorkCounts(s.GetTasks())}, {"records", WorkCounts(s.GetRecords())}}
 	lines = append(lines, [2]string{"GPUs", GPUUse(s.GetGpu())})
 	return slices.DeleteFunc(lines, func(line [2]string) bool { return line[1] == "" })
-}
-
-// SummaryWarnings returns a line for each warning, and one with their total if the summary has only the first.
-// Of the tasks of a step that have skipped records for the same error, only the first has a line.
-func SummaryWarnings(s *volleyv1.WorkSummary) (lines []string) {
-	told := map[[3]string]bool{}
-	for _, w := range s.GetWarnings() {
-		if list, ok := why.ParseRecordList(w.GetText()); ok {
-			key := [3]string{w.GetStep(), list.Pattern(), list.Rest}
-			if told[key] {
-				continue
-			}
-			told[key] = true
-		}
-		line := w.GetText()
-		if w.GetCount() > 1 {
-			line = Plural(w.GetCount(), "task") + ": " + line
-		}
-		if w.GetStep() != "" {
-			line = "step " + w.GetStep() + ": " + line
-		}
-		lines = append(lines, Clean(line))
-	}
-	if s.GetWarningCount() > uint64(len(s.GetWarnings())) {
-		lines = append(lines, fmt.Sprintf("these are the first %d of %s", len(lines), Plural(s.GetWarningCount(), "warning")))
-	}
-	return lines
 }
 
 // StepsDone is how many steps of a flow have succeeded, without the skipped ones that Job.counts includes. For another

@@ -528,3 +528,26 @@ func EndingOfRecord(recordError string) string {
 	ending, _, _ := strings.Cut(recordError, ": ")
 	return ending
 }
+
+// WarningsOfPool returns PoolInfo.findings, whatever the version of the coordinator.
+func WarningsOfPool(info *volleyv1.PoolInfo) (list []*volleyv1.Finding) {
+	if len(info.GetFindings()) > 0 {
+		return info.GetFindings()
+	}
+	for _, line := range info.GetHostErrors() {
+		host, cause, _ := strings.Cut(line, ": ")
+		list = append(list, finding.HostUnusable.New(host, "cannot use "+line, "error", cause))
+	}
+	for _, sentence := range info.GetWarnings() {
+		list = append(list, finding.Unnamed.New("", sentence))
+	}
+	return list
+}
+
+// WarningsOfTrial returns TryPoolResponse.findings, whatever the version of the coordinator.
+func WarningsOfTrial(tried *volleyv1.TryPoolResponse) []*volleyv1.Finding {
+	return WarningsOfPool(&volleyv1.PoolInfo{Findings: tried.GetFindings(), Warnings: tried.GetWarnings()})
+}
+
+// StateOfNode returns what the text of a node's Problem says that it is, such as "lost". That message has no values.
+func StateOfNode(problemText string) string { return strings.TrimPrefix(problemText, "it is ") }

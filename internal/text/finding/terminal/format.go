@@ -19,6 +19,11 @@ import (
 // Format returns a finding without a final newline. One that has its line of the job file takes several lines.
 func Format(f *volleyv1.Finding, style render.Style) string { return Layout{Style: style}.Format(f) }
 
+// FormatWithoutLabel returns one line for a table, which has the label in a column of its own.
+func FormatWithoutLabel(f *volleyv1.Finding, style render.Style) string {
+	return render.Clean(formatScope(f)+finding.Sentence(f)) + style.Dim(formatKind(f))
+}
+
 // Layout says how findings are written. All fields are optional.
 type Layout struct {
 	Style render.Style
