@@ -31,7 +31,7 @@ func TestDiskFull(t *testing.T) {
 	set(defaultMinFree-1, -1)
 	touchFile(t, gate)
 	x.s.collect(x.led, true, "the first result", func() bool { return x.led.finished(lease) == 1 })
-	if r := x.led.results[lease][0]; !strings.Contains(r.reason, "WorkerDiskFull") || !finding.NodeDiskFull.IsIn(r.findings) {
+	if r := x.led.results[lease][0]; !strings.Contains(r.reason, "WorkerDiskFull") || !finding.DiskFullDuringTask.IsIn(r.findings) {
 		t.Errorf("%+v", r)
 	}
 	// The slot is idle, and would have taken the next task with the report.

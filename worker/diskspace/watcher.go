@@ -172,7 +172,7 @@ func (w *Watcher) WarnIfFull(failed bool) *volleyv1.Finding {
 		return nil
 	}
 	message := fmt.Sprintf("WorkerDiskFull: %d bytes were free on the worker's disk; output may be incomplete", left)
-	return finding.NodeDiskFull.New("", message, "cause", "unknown")
+	return finding.DiskFullDuringTask.New("", message, "cause", "unknown")
 }
 
 // Remark returns the sentence of WarnIfFull, or "".

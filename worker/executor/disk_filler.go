@@ -45,7 +45,7 @@ func freeFilledDisk(p *Processes, c *execution, r *Result) *volleyv1.Finding {
 	}
 	p.log.Warn("deleted the largest files of a failed attempt that has filled the disk", "job", c.task.JobID, "dir", c.attemptDir, "largest", largest)
 	message := fmt.Sprintf("it filled the node's disk, so its largest files were deleted, beginning with %q", largest)
-	return finding.NodeDiskFull.New(largest, message, "cause", "task")
+	return finding.DiskFullDuringTask.New(largest, message, "cause", "task")
 }
 
 // findKeptInodes returns the outputs and checkpoint files in dir. They go by inode, since links may lead to them.

@@ -85,7 +85,7 @@ func excuseFullDisk(t *Task, blame taskdisk.Blame, r *Result) {
 		return
 	}
 	r.Outcome = volleyv1.Outcome_OUTCOME_KILLED
-	r.prependRemark(finding.NodeDiskFull.New("", why.DiskFilledByOthers, "cause", "others"))
+	r.prependRemark(finding.DiskFullDuringTask.New("", why.DiskFilledByOthers, "cause", "others"))
 }
 
 // excuseStartOnFullDisk is for a task whose files could not be put in place. They are gone again, so if the disk is still

@@ -81,7 +81,7 @@ func checkOfKind(kind string) string {
 		return "certificate"
 	case finding.NodeStoreFailing, finding.CoordinatorStoreFailing:
 		return "store"
-	case finding.NodeDiskFullProblem:
+	case finding.NodeDiskFull:
 		return "disk"
 	case finding.NodeLost, finding.SpotNodeLost, finding.NodeDisconnected, finding.NoReadyNode, finding.NodeNameShared:
 		return "nodes"

@@ -52,7 +52,7 @@ func (n Node) IsGone() bool {
 // MayPersist reports whether a problem that is no longer found may be there all the same.
 func (f *Facts) MayPersist(kind, subject string) bool {
 	switch finding.KindNamed(kind) {
-	case finding.NodeDiskFullProblem, finding.NodeStoreFailing, finding.TransfersStalled: // only a session tells
+	case finding.NodeDiskFull, finding.NodeStoreFailing, finding.TransfersStalled: // only a session tells
 		return slices.ContainsFunc(f.Nodes, func(n Node) bool {
 			return n.GetName() == subject && n.GetState() == volleyv1.NodeState_NODE_STATE_DISCONNECTED
 		})

@@ -40,7 +40,7 @@ func Rules() []Rule {
 		{Kind: finding.NoLeader, find: ofCluster(describeNoLeader)},
 		{Kind: finding.NoMajority, find: ofCluster(describeNoMajority)},
 		{Kind: finding.GPUFailed, find: findFailedGPUs},
-		{Kind: finding.NodeDiskFullProblem, find: ofLiveNodes(describeFullNodeDisk)},
+		{Kind: finding.NodeDiskFull, find: ofLiveNodes(describeFullNodeDisk)},
 		{Kind: finding.CoordinatorDiskFull, find: ofCoordinators(describeFullCoordinatorDisk)},
 		{Kind: finding.NodeStoreFailing, find: ofLiveNodes(describeNodeStore)},
 		{Kind: finding.CoordinatorStoreFailing, find: ofCoordinators(describeCoordinatorStore)},

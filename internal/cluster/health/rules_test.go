@@ -137,7 +137,7 @@ func TestMayPersist(t *testing.T) {
 	unsure.Nodes[0].State = volleyv1.NodeState_NODE_STATE_DISCONNECTED
 	unsure.Coordinators[1].Unreachable = "refused"
 	unsure.Limits[0].Waiting = 1
-	for kind, subject := range map[string]string{finding.NodeDiskFullProblem.Name: "a", finding.CoordinatorStoreFailing.Name: "c2", finding.LimitExhausted.Name: "api"} {
+	for kind, subject := range map[string]string{finding.NodeDiskFull.Name: "a", finding.CoordinatorStoreFailing.Name: "c2", finding.LimitExhausted.Name: "api"} {
 		if !unsure.MayPersist(kind, subject) || unsure.MayPersist(kind, "b") || healthyFacts().MayPersist(kind, subject) {
 			t.Errorf("%s should persist only for %s, and only while that cannot tell", kind, subject)
 		}

@@ -35,7 +35,7 @@ var (
 		Remedy:        "repair it, restart its worker and run `volley gpu uncordon UUID`; until then, `volley gpu cordon UUID` takes it off this list",
 		IsOutsideJobs: true,
 	})
-	NodeDiskFullProblem = define(topicClusterProblems, &Kind{
+	NodeDiskFull = define(topicClusterProblems, &Kind{
 		Name:          "node-disk-full",
 		Severity:      Critical,
 		Meaning:       "A worker lacks space or inodes, or its disk has turned read-only, whether or not a task waits.",

@@ -38,8 +38,8 @@ var (
 		Severity: Warning,
 		Meaning:  "A worker could not store all that a task has printed.",
 	})
-	// NodeDiskFull has the value cause: "task", "others" or "unknown".
-	NodeDiskFull = define(topicTaskProcesses, &Kind{
+	// DiskFullDuringTask has the value cause: "task", "others" or "unknown".
+	DiskFullDuringTask = define(topicTaskProcesses, &Kind{
 		Name:     "disk-full-during-task",
 		Severity: Critical,
 		Meaning:  "A node's disk was full when a task ended, so its files may be incomplete or deleted.",

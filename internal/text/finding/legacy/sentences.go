@@ -48,7 +48,7 @@ var phrases = []struct {
 	{kind: finding.RankCheckpointsMissing, words: "lack those of other ranks"},
 	{kind: finding.NodeCheckpointsDiffer, words: "checkpoints have those of"},
 	{kind: finding.DiskLimitExceeded, beginning: "DiskLimitExceeded"},
-	{kind: finding.NodeDiskFull, beginning: "something else filled the node's disk"},
+	{kind: finding.DiskFullDuringTask, beginning: "something else filled the node's disk"},
 	{kind: finding.LoginVariablesDropped, beginning: droppedVariables},
 	{kind: finding.RecordsSkipped, beginning: "every record of this run failed and was skipped"},
 	{kind: finding.RecordsSkipped, words: " records of this run after failures"},
@@ -86,7 +86,7 @@ func readValues(kind *finding.Kind, sentence string) []string {
 	case finding.LoginVariablesDropped:
 		names, _, _ := strings.Cut(strings.TrimPrefix(sentence, droppedVariables), ";")
 		return []string{"names", strings.ReplaceAll(strings.TrimSuffix(names, " and more"), ", ", ",")}
-	case finding.NodeDiskFull:
+	case finding.DiskFullDuringTask:
 		return []string{"cause", "others"}
 	case finding.InputInDoubt, finding.CountsAsOutput, finding.ChangedWhileRunning:
 		_, path, _ := strings.Cut(sentence, ": [")
