@@ -44,6 +44,7 @@ var layers = []layer{
 	{folder: "internal/data/export", allow: []string{"proto", "internal", "internal/data/parquetpart"}, reason: "rows in, a file out; it makes no call"},
 	{folder: "internal/data/inventory", allow: []string{"proto", "sharding", "internal"}, reason: "the coordinator plans with it, and must not bring what opens a table"},
 	{folder: "internal/job/tablespec", allow: []string{"proto", "sharding", "internal"}, reason: "pure: a spec in, its description for a table's folder out"},
+	{folder: "internal/job/jobchecks", allow: []string{"proto", "sharding", "internal", "internal/job/tablespec"}, reason: "commands and the console find the same warnings"},
 	{folder: "internal/job/tpe", allow: []string{"proto", "sharding"}, reason: "pure: results in, points out"},
 	{folder: "internal/job/bestpoints", allow: []string{"proto", "sharding", "internal", "internal/job/tpe"}, reason: "pure: ranked results in, the points of a sweep out"},
 	{folder: "internal/job/wandb", allow: []string{"proto", "sharding"}, reason: "pure: a point in, what W&B's agent makes of it out"},

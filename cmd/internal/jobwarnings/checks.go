@@ -11,6 +11,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/download"
 	"github.com/volley-batch/volley/cmd/internal/pools"
 	"github.com/volley-batch/volley/coordinator/awsbatch"
+	"github.com/volley-batch/volley/internal/job/jobchecks"
 	"github.com/volley-batch/volley/internal/job/missedreads"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/finding/legacy"
@@ -91,14 +92,8 @@ func checkPool(ctx context.Context, s subject) []*volleyv1.Finding {
 	return legacy.WarningsOfPool(info)
 }
 
-// checkBudget adds a likely cause to the warnings of a job whose budget has seen no request.
-func checkBudget(_ context.Context, s subject) []*volleyv1.Finding {
-	b := s.job.GetBill()
-	isUnused := b.GetBudget() != nil && !b.GetStoppedAtBudget() && len(b.GetLimits()) == 0
-	if !isUnused || len(b.GetWarnings()) == 0 {
-		return nil
-	}
-	return finding.Append(nil, finding.NestedJobBudget.New("", "a job that a task submits, as with volley.map, has its own bill and needs its own budget"))
+func checkResults(ctx context.Context, s subject) []*volleyv1.Finding {
+	return jobchecks.Run(ctx, s.Client, s.job, s.spec, s.explanation)
 }
 
 func checkAWSSettings(_ context.Context, s subject) []*volleyv1.Finding {

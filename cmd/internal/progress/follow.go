@@ -492,7 +492,8 @@ func (f *Follower) checkLimitStall(ctx context.Context, job *volleyv1.Job, now t
 	ctx, cancel := context.WithTimeout(ctx, detailsInterval)
 	defer cancel()
 	f.stall.explanation = nil
-	if e, err := f.Client.Explain(ctx, client.Ref{ID: job.Id}); err == nil && e.Tier == volleyv1.WaitTier_WAIT_TIER_LIMIT && !slices.ContainsFunc(e.GetWaits(), isForSite) && !legacy.IsAtOwnConcurrency(e) {
+	e, _ := f.Client.Explain(ctx, client.Ref{ID: job.Id}) // the watch reports a lasting error
+	if e.GetTier() == volleyv1.WaitTier_WAIT_TIER_LIMIT && !slices.ContainsFunc(e.GetWaits(), isForSite) && !legacy.IsAtOwnConcurrency(e) {
 		f.stall.explanation, f.stall.every = e, stallCheckAfter
 	}
 }

@@ -106,7 +106,7 @@ func (s *Submitter) checkAgainstOtherJobs(ctx context.Context, j *Job) error {
 	return RefuseErrors(j.Findings)
 }
 
-// CheckEarly returns a WarningsError that Prepare would, as far as that is known without changing the job or its table.
+// CheckEarly returns a WarningsError that Prepare would, as far as that is known without changing the spec or a table.
 // It leaves other errors to Prepare.
 func (s *Submitter) CheckEarly(ctx context.Context, j *Job) error {
 	if !j.HasErrorRules() {
@@ -114,7 +114,11 @@ func (s *Submitter) CheckEarly(ctx context.Context, j *Job) error {
 	}
 	trial := j.copyForCheck()
 	_ = s.checkAgainstOtherJobs(ctx, trial)
-	return RefuseErrors(trial.Findings)
+	err := RefuseErrors(trial.Findings)
+	if err != nil {
+		j.Findings = trial.Findings
+	}
+	return err
 }
 
 // fitLoginEnv drops `loginEnv` for a cluster that cannot store it yet, whose workers ignore it anyway. That cluster

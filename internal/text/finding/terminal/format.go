@@ -110,8 +110,8 @@ func formatScope(f *volleyv1.Finding) (scope string) {
 	}
 	if f.GetTasks() > 0 {
 		scope += render.Plural(f.GetTasks(), "task") + ": "
-	} else if task, node := finding.Value(f, "task"), finding.Value(f, "node"); task != "" && node != "" {
-		scope += "task " + task + " on " + node + ": " // it still runs
+	} else if task := finding.Value(f, "task"); task != "" && finding.Value(f, "node") != "" {
+		scope += "task " + task + " on " + finding.Value(f, "node") + ": " // it still runs
 	}
 	return scope
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package jobwarnings
+package jobchecks
 
 import (
 	"context"
@@ -9,10 +9,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/data/results"
 	"github.com/volley-batch/volley/internal/job/tablespec"
 	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -21,18 +21,18 @@ func checkMetric(ctx context.Context, s subject) []*volleyv1.Finding {
 	if s.job.GetMetric().GetName() == "" || s.job.GetBest() != nil || s.job.GetCounts().GetSucceeded() == 0 {
 		return nil
 	}
-	if s.has(finding.MetricChangeNotApplied) { // lines may well match, and that says why they were not read
+	if legacy.FoundIn(s.job, s.explanation, finding.MetricChangeNotApplied) { // lines may well match, and that says why they were not read
 		return nil
 	}
 	ranksRecords := s.job.GetRecords().GetHasRows()
-	rank := s.Client.Best
+	rank := s.tasks.Best
 	if ranksRecords {
-		rank = s.Client.BestRecords
+		rank = s.tasks.BestRecords
 	}
 	if top, _, err := rank(ctx, s.job.GetId(), 1); err != nil || len(top) > 0 {
 		return nil
 	}
-	return finding.Append(nil, missingMetricWarning(s.job, s.spec, reportedMetrics(ctx, s.Client, s.job.GetId(), ranksRecords)))
+	return finding.Append(nil, missingMetricWarning(s.job, s.spec, reportedMetrics(ctx, s.tasks, s.job.GetId(), ranksRecords)))
 }
 
 // missingMetricWarning takes the names that the tasks did report.
@@ -60,7 +60,7 @@ func missingMetricWarning(job *volleyv1.Job, spec *volleyv1.JobSpec, reported []
 }
 
 // reportedMetrics lists the metric names that the job's first tasks reported.
-func reportedMetrics(ctx context.Context, c *client.Client, id string, records bool) []string {
+func reportedMetrics(ctx context.Context, c Tasks, id string, records bool) []string {
 	const tasks, most = 20, 8
 	var names []string
 	req := &volleyv1.ListResultsRequest{JobId: id, Limit: tasks, Records: records, States: []volleyv1.JobState{volleyv1.JobState_JOB_STATE_SUCCEEDED}}

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package jobwarnings
+package jobchecks
 
 import (
 	"cmp"
@@ -9,13 +9,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
-	"github.com/volley-batch/volley/worker/saver"
 )
+
+// defaultCheckpointDir is what an empty Checkpoint.dir means.
+const defaultCheckpointDir = "checkpoint"
 
 // checkCheckpoints says that a job's `checkpoint` has saved nothing, unless another finding says why.
 func checkCheckpoints(ctx context.Context, s subject) []*volleyv1.Finding {
@@ -23,7 +24,7 @@ func checkCheckpoints(ctx context.Context, s subject) []*volleyv1.Finding {
 	if checkpoint == nil || checkpoint.GetFrom() != "" || sharding.IsMultiNodeSweep(s.spec) {
 		return nil
 	}
-	tasks := listFirstTasks(ctx, s.Client, s.job.GetId())
+	tasks := listFirstTasks(ctx, s.tasks, s.job.GetId())
 	var attempts []*volleyv1.Attempt
 	for _, task := range tasks {
 		if isSaved(task) || task.GetReusedFrom() != "" {
@@ -35,18 +36,18 @@ func checkCheckpoints(ctx context.Context, s subject) []*volleyv1.Finding {
 		return nil
 	}
 	// A task that was resumed at its very end has nothing new to save.
-	if sources := checkpoint.GetSources(); len(sources) > 0 && slices.ContainsFunc(listFirstTasks(ctx, s.Client, sources[0].GetJobId()), isSaved) {
+	if sources := checkpoint.GetSources(); len(sources) > 0 && slices.ContainsFunc(listFirstTasks(ctx, s.tasks, sources[0].GetJobId()), isSaved) {
 		return nil
 	}
 	if checkpoint.GetWholeDir() {
 		return finding.Append(nil, finding.NoCheckpointSaved.NewWithRemedy(".", "no checkpoint was saved: the tasks have completed no file in their working directories", ""))
 	}
-	dir := path.Clean(cmp.Or(checkpoint.GetDir(), saver.DefaultDir))
+	dir := path.Clean(cmp.Or(checkpoint.GetDir(), defaultCheckpointDir))
 	return finding.Append(nil, finding.NoCheckpointSaved.New(dir, "no checkpoint was saved from "+dir+"/"))
 }
 
 // listFirstTasks keeps the check cheap. It returns none after an error.
-func listFirstTasks(ctx context.Context, c *client.Client, id string) (tasks []*volleyv1.Child) {
+func listFirstTasks(ctx context.Context, c Tasks, id string) (tasks []*volleyv1.Child) {
 	const most = 100
 	for task, err := range c.Children(ctx, &volleyv1.ListChildrenRequest{JobId: id, PageSize: most}) {
 		if err != nil {
