@@ -477,6 +477,9 @@ func (r *runner) printPlanLine(line string, plan *launch.Plan, forecast launch.F
 		printWarnings(r.app, r.messages, f)
 		showOthersBefore(plan.Warnings[i+1:])
 	}
+	if r.listsDetails() {
+		printEdition(r.messages, r.job.Loaded)
+	}
 }
 
 // printPlanObject is the JSON or YAML of a dry run.
@@ -489,7 +492,7 @@ func (r *runner) printPlanObject(plan *launch.Plan, forecast launch.Forecast) er
 	if c := l.Spec.GetContainer(); c != nil {
 		o = append(o, render.Field{Name: "container", Value: render.Message(c)})
 	}
-	return render.One(r.out, r.format, append(o, forecastFields(forecast)...))
+	return render.One(r.out, r.format, slices.Concat(o, forecastFields(forecast), editionFields(l)))
 }
 
 // printPlan says what will run, and why earlier results are not reused.

@@ -113,7 +113,8 @@ func (p *preparer) prepareJob(ctx context.Context, j *Job, env *workerEnv) (_ *P
 	if err := prep.parseCommand(spec); err != nil {
 		return nil, err
 	}
-	if prep.shellEnv, err = openShellEnv(ctx, j, p.cfg); err != nil {
+	prep.shellEnv, err = openShellEnv(ctx, j, p.cfg)
+	if err != nil {
 		return nil, err
 	}
 	if err := prepareSbatch(ctx, j, p.cfg, prep); err != nil {

@@ -63,12 +63,17 @@ type Submitter struct {
 	// knowsReads is set once the coordinator has said that it tracks reads.
 	knowsReads bool
 	localFacts localFacts
+	// sealedShell is the value of shellenv.Secret, once a job has needed it.
+	sealedShell string
 }
 
 // Prepare finishes a deferred job if it can, fits a job to an older cluster, and stores its image if that is a file or
 // directory. A definition is not fitted, and a dry run stores nothing. Jobs are prepared in the order of their
 // submits. It adds to Job.Findings, and returns a WarningsError before it sends data if one of them is an error.
 func (s *Submitter) Prepare(ctx context.Context, j *Job) error {
+	if err := fitDefaultsToCluster(ctx, s, j); err != nil {
+		return err
+	}
 	if !j.options.Register {
 		if err := fitEnvironments(ctx, s.Client, j); err != nil {
 			return err
@@ -85,6 +90,9 @@ func (s *Submitter) Prepare(ctx context.Context, j *Job) error {
 		}
 	}
 	for _, part := range j.withSteps() {
+		if err := addShellEnv(ctx, s, j, part); err != nil {
+			return err
+		}
 		warnings, err := s.prepareForNodes(ctx, part, j.options)
 		j.AddWarningsOf(part, warnings...)
 		if err != nil {

@@ -86,15 +86,8 @@ func TestEditionKeepsJobsValid(t *testing.T) {
 
 // optionsWithEdition takes the variables as NAME=VALUE with spaces between them.
 func optionsWithEdition(shell, edition string) Options {
-	o := Options{DefaultEdition: edition, environ: append(strings.Fields(shell), "HOME=/nowhere")}
-	o.Getenv = func(name string) (string, bool) {
-		for _, variable := range o.environ {
-			if value, ok := strings.CutPrefix(variable, name+"="); ok {
-				return value, true
-			}
-		}
-		return "", false
-	}
+	o := optionsWithShell(shell)
+	o.DefaultEdition = edition
 	return o
 }
 

@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package submit
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/job/builtin"
+	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/job/shellenv"
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// addShellEnv gives a job or a step the variables of this process, if it asks for them and goes to a .volley.
+func addShellEnv(ctx context.Context, s *Submitter, j *Job, part *jobfile.Loaded) error {
+	if !part.GetsShell || s.Embedded == nil {
+		return nil
+	}
+	if names := strings.Join(shellenv.ListCounted(part.Spec), ", "); names != "" && mayRunOnOtherMachines(ctx, s, part.Spec) {
+		j.AddWarningsOf(part, finding.ShellStaysHere.New("shellEnv", "only the tasks on this machine get "+names+" from your shell", "names", names))
+	}
+	if j.options.DryRun {
+		return nil
+	}
+	if s.sealedShell == "" {
+		sealed, err := shellenv.Seal(ctx, s.Embedded.Dir(), os.Environ())
+		if err != nil {
+			return fmt.Errorf("encrypt the variables of this shell: %w", err)
+		}
+		s.sealedShell = sealed
+	}
+	part.Spec.Secrets = append(part.Spec.Secrets, &volleyv1.Secret{Name: shellenv.Secret, Value: s.sealedShell})
+	return nil
+}
+
+// mayRunOnOtherMachines is for a job that names no pool: its queue may, or workers may have joined `volley dev`.
+// It leaves errors to the submit.
+func mayRunOnOtherMachines(ctx context.Context, s *Submitter, spec *volleyv1.JobSpec) bool {
+	if name := cmp.Or(spec.GetQueue(), builtin.Queue); name != builtin.Queue {
+		queues, _ := s.Client.Queues(ctx)
+		if slices.ContainsFunc(queues, func(q *volleyv1.QueueInfo) bool {
+			return q.GetQueue().GetName() == name && len(q.GetQueue().GetPools()) > 0
+		}) {
+			return true
+		}
+	}
+	if s.Embedded.KeepsTasksHere() {
+		return false
+	}
+	nodes, _ := s.Client.Nodes(ctx)
+	isLaunched := func(n *volleyv1.Node) bool { return strings.HasPrefix(n.GetPool(), builtin.RunPoolPrefix) }
+	return len(slices.DeleteFunc(nodes, isLaunched)) > 1
+}
