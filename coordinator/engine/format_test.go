@@ -63,7 +63,7 @@ func TestNewerFieldsWhileOlder(t *testing.T) {
 			}}}},
 			{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: 1, Origins: true, ShownReasons: true, Spec: &volleyv1.JobSpec{Name: "j", FreshAnswers: true, WantsNewLook: true}}}},
 			{Op: &journalv1.Entry_WorkerReport{WorkerReport: &journalv1.WorkerReport{NodeId: "n", Epoch: 1, Session: 1, Report: &volleyv1.Report{
-				Seq: 1, Leases: []*volleyv1.LeaseReport{{LeaseId: 1, Preempted: []uint64{0, 1}, PreemptedAgoMs: []uint64{5}}},
+				Seq: 1, Leases: []*volleyv1.LeaseReport{{LeaseId: 1, Preempted: []uint64{0, 1}, PreemptedAgoMs: []uint64{5}, ReasonFindings: []*volleyv1.ReasonFindings{{}}}},
 			}}}},
 			{Op: &journalv1.Entry_Cancel{Cancel: &journalv1.Cancel{Job: 1, User: "ann", KeepReasons: true}}},
 		} {

@@ -176,6 +176,13 @@
 // The task of a step follows the step's job (followJob in flow_jobs.go). The counts and warnings of the steps are added
 // up for the flow (Summarize in work_summary.go).
 //
+// # Findings
+//
+// A reason refers to the findings of its attempts in a bounded table of the job (findingTable in finding_table.go), and
+// reused results bring theirs along. A reason without any, as in a journal before format 11, is read when somebody asks,
+// so such a journal replays to the state that it always had. When a job's tasks have all succeeded, its rules may still
+// fail it (judgeWarnings in fatal_warning.go). The tasks keep their results.
+//
 // # Queued leases
 //
 // A job with one task may be granted to a worker that has no room, behind a like job of its owner, and an array behind

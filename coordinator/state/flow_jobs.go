@@ -103,8 +103,9 @@ func (fj *flowJobs) endTry(s *journalv1.StepRun, written *volleyv1.FlowStep, job
 		}
 	}
 	wasStoppedByUser := job.cancel && job.cancelReason != tooManyFailures(job)
+	mayTryAgain := !wasStoppedByUser && job.fatalWarning == nil // a try repeats only tasks that have failed
 	switch next := fj.step.now + written.GetRetryEveryMs(); {
-	case written.GetRetryEveryMs() > 0 && next <= job.Created+written.GetRetryForMs() && !wasStoppedByUser:
+	case written.GetRetryEveryMs() > 0 && next <= job.Created+written.GetRetryForMs() && mayTryAgain:
 		s.State, s.WaitsUntil, s.Reason = stepWaiting, next, fmt.Sprintf("waits for try %d, after %s", s.GetTries()+1, reason)
 	case s.GetTries() > 1:
 		fj.endStep(s, stepFailed, fmt.Sprintf("%s, in the last of %d tries", reason, s.GetTries()))

@@ -226,6 +226,9 @@ func (a args) submit() *journalv1.Submit {
 		op.Spec.Deferred = &volleyv1.Deferred{}
 	}
 	op.Tally = a.flag("tally")
+	if kinds, ok := a.get("errors"); ok {
+		op.Spec.WarningRules = &volleyv1.WarningRules{Error: strings.Split(kinds, ",")}
+	}
 	op.Origins, op.ReusesDetails = a.flag("details"), a.flag("details")
 	a.multiNode(op)
 	a.mapOfSubmit(op)
@@ -346,6 +349,7 @@ func (a args) report(s *script) *journalv1.WorkerReport {
 	exit, exited := a.get("exit")
 	if hasWhy {
 		lr.Reasons = []string{why}
+		lr.ReasonFindings = findingsOfLine(a)
 	}
 	for k := range n {
 		switch {

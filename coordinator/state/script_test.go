@@ -63,6 +63,8 @@ func (s *script) line(d *datadriven.TestData, line string) {
 		for _, g := range s.st.Job(a.num(0)).Remarks() {
 			fmt.Fprintf(&s.out, "tasks %v: %s\n", g.GetExamples(), g.GetReason())
 		}
+	case "findings":
+		printFindings(s, s.st.Job(a.num(0)))
 	case "records":
 		s.records(a.num(0))
 	case "leases":

@@ -4,7 +4,7 @@ package notify
 
 import (
 	"context"
-	"slices"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -75,7 +75,10 @@ func TestFailedStepIsToldOnceWhileItsFlowGoesOn(t *testing.T) {
 			l.putReceiver(newReceiver(name, on...))
 		}
 		spec := &volleyv1.JobSpec{Name: "f", Flow: &volleyv1.Flow{}, Notify: []*volleyv1.Notify{{To: "plain"}, {To: "tasks", Tasks: true}}}
-		spec.Warnings = slices.Repeat([]string{"stale input"}, 12)
+		spec.WarningRules = &volleyv1.WarningRules{Ignore: []string{"stale-0"}}
+		for i := range 13 {
+			spec.Findings = append(spec.Findings, &volleyv1.Finding{Kind: fmt.Sprint("stale-", i), Text: "stale input"})
+		}
 		run := &journalv1.FlowRun{}
 		for _, name := range []string{"pay", "probe", "fallback"} {
 			spec.Flow.Steps = append(spec.Flow.Steps, &volleyv1.FlowStep{Name: name})

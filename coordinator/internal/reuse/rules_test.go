@@ -11,6 +11,8 @@ import (
 	"github.com/volley-batch/volley/internal/job/nodefacts"
 	"github.com/volley-batch/volley/internal/job/reads"
 	"github.com/volley-batch/volley/internal/testing/ruletest"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -24,6 +26,9 @@ type row struct {
 	// jobs are the earlier ones, the newest first, and at the end the new one.
 	jobs []*Job
 }
+
+// kindsOfRules has what users are told of a decision.
+var kindsOfRules = map[string]*finding.Kind{"listed-litter-was-removed": finding.ListedFileRemoved, "work-of-the-same-day": finding.DayStaysDone}
 
 func TestRules(t *testing.T) {
 	t.Parallel()
@@ -40,6 +45,12 @@ func TestRules(t *testing.T) {
 				p.Outputs = FindOutputs(now, earlier)
 			}
 			verdicts := Compare(now, earlier)
+			if kind := kindsOfRules[r.rule]; kind != nil {
+				findingtest.WantKind(t, kind, verdicts[0].Warnings...)
+			}
+			if r.want == "y" {
+				findingtest.WantKind(t, finding.ChangeMayCount, verdicts[0].Warnings...)
+			}
 			var got strings.Builder
 			for _, v := range verdicts {
 				got.WriteString(letterOf(v))

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -134,4 +135,11 @@ func TestFittedTorchDoesNotDiffer(t *testing.T) {
 			t.Errorf("%+v: got %v", c, got)
 		}
 	}
+}
+
+func TestWarningOfSharedFolder(t *testing.T) {
+	t.Parallel()
+	spec := remoteSpec(&volleyv1.NodeFact{Kind: Path, Name: "d", Value: "here"})
+	spec.Inputs = []*volleyv1.Input{{Path: "d", External: "/shared/d", Directory: true, Size: 1}}
+	findingtest.WantKind(t, finding.SharedFolderDiffers, Warnings(spec, []*volleyv1.NodeFact{{Kind: Path, Name: "d", Value: "there", Differs: true}})...)
 }

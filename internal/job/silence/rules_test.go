@@ -5,6 +5,8 @@ package silence
 import (
 	"testing"
 
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -27,5 +29,13 @@ func TestUnusualSilence(t *testing.T) {
 		if got := UnusualFromMS(clock, c.meanTask*1000, c.limit*1000); got != c.want*1000 {
 			t.Errorf("%s: from %d ms, want %d s", c.name, got, c.want)
 		}
+	}
+}
+
+func TestWarning(t *testing.T) {
+	t.Parallel()
+	f := findingtest.WantKind(t, finding.TaskSilent, Warning(&volleyv1.Silence{Task: "7:2", SilentMs: 9000}))
+	if f.GetSubject() != "7:2" || Warning(nil) != nil {
+		t.Errorf("got %v", f)
 	}
 }
