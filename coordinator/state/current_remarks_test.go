@@ -6,13 +6,12 @@ import (
 	"testing"
 
 	"github.com/volley-batch/volley/internal/text/finding/legacy"
-	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 func TestCurrentPartOfRemark(t *testing.T) {
 	t.Parallel()
-	const crash = why.Restarted + "killed by SIGKILL"
+	const crash = "the warm program was started again: killed by SIGKILL"
 	const skipped = "skipped: d.csv:7 (bad)"
 	repaired := remarkRules{endings: map[string]bool{"exit code 1": true}}
 	failing := remarkRules{endings: repaired.endings, hasFailedRecords: true}
@@ -23,7 +22,7 @@ func TestCurrentPartOfRemark(t *testing.T) {
 	}{
 		"crash without a failure":      {remark: crash, want: crash},
 		"crash of an earlier run":      {isOfEarlierRun: true, remark: "a value is left out; " + crash, want: "a value is left out"},
-		"restart for a failed record":  {rules: failing, remark: why.Restarted + "exit code 1"},
+		"restart for a failed record":  {rules: failing, remark: "the warm program was started again: exit code 1"},
 		"crash beside a failure":       {rules: failing, remark: crash, want: crash},
 		"restart before a rerun":       {rules: repaired, remark: crash},
 		"record that is still skipped": {rules: failing, remark: skipped, want: skipped},

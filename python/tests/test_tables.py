@@ -244,7 +244,9 @@ def test_table_without_runs_as_of_release_0_4():
     forget_jobs()
     shutil.rmtree("labels")
     os.rename("labels-without-state", "labels")
-    assert "does not say which records 40 rows came from" in run_script("third", add=True)
+    printed = run_script("third", add=True)
+    assert "does not say which records 40 rows came from" in printed
+    assert "rows-of-unknown-records" in printed
     assert count_by_run() == {"third": 2}
     call_volley("table", "restore", "labels")
     assert count_by_run() == {"first": 40}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/text/failure"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	"github.com/volley-batch/volley/internal/text/render"
-	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -64,7 +64,7 @@ func untoldRows(r Report) []*failure.Group {
 
 // wasToldLast reports whether the error of a record is the only one that stands above the list of records.
 func wasToldLast(r Report, recordError string) bool {
-	_, words := why.SplitEnding(recordError)
+	_, words := legacy.SplitEnding(recordError)
 	switch rows := untoldRows(r); {
 	case words == "":
 		return false

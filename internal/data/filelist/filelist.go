@@ -31,9 +31,6 @@ const (
 	listEnd   = "\n\n"
 )
 
-// NotAdded begins the remark on a reused result that lacks the outputs which its job has added.
-const NotAdded = "the added outputs are not kept: "
-
 // Prepend returns a result with a list of files before it. result may be empty.
 func Prepend(files []*volleyv1.OutputFile, result []byte) []byte {
 	if len(files) == 0 {

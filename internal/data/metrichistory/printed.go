@@ -14,8 +14,6 @@ import (
 const (
 	PatternRemark = "metric.pattern: "
 	FilesRemark   = "metric files: "
-	// PatternNotApplied is for a reused result that keeps the values of an earlier pattern.
-	PatternNotApplied = PatternRemark + "its change is not applied: "
 )
 
 // PatternFinding warns of a problem with the values in a task's log.

@@ -24,7 +24,7 @@ func TestHeadlineBeginsWithTheError(t *testing.T) {
 		{exit: 3, stdout: "error: no rows\n", stderr: "loading\n", want: "error: no rows (exit code 3)"},
 		{exit: 137, stderr: "loading\n", want: "exit code 137 (SIGKILL)"},
 		{exit: 137, reason: why.OutOfMemory, stderr: "error: retrying\n", want: "out of memory, exit code 137 (SIGKILL)"},
-		{reason: "failed: a:4 (exit code 1: KeyError: 'x'); " + why.Restarted + "exit code 1", stderr: "error: later\n", want: "KeyError: 'x' (exit code 1)"},
+		{reason: "failed: a:4 (exit code 1: KeyError: 'x'); the warm program was started again: exit code 1", stderr: "error: later\n", want: "KeyError: 'x' (exit code 1)"},
 		{reason: "2 of 9 records failed: a:4 (timed out: loading), a:5 (other)", want: "timed out: loading"},
 		{reason: "failed: a:4 ()", want: "the record has failed"},
 		{exit: 1, reason: broken + ": KeyError: 'x'", want: "KeyError: 'x' (" + broken + ", exit code 1)"},

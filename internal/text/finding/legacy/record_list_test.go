@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package why
+package legacy
 
 import (
 	"testing"
@@ -9,7 +9,7 @@ import (
 )
 
 var recordLists = map[string]RecordList{
-	"failed: d.csv:4 (exit code 1: line 1 (char 0)); " + Restarted + "exit code 1": {Name: "d.csv:4", Error: "exit code 1: line 1 (char 0)", Count: 1},
+	"failed: d.csv:4 (exit code 1: line 1 (char 0)); " + restarted + "exit code 1": {Name: "d.csv:4", Error: "exit code 1: line 1 (char 0)", Count: 1},
 
 	"4 of 5 records failed: a (x), b (y) and 2 more; a remark": {Name: "a", Error: "x", Count: 4, Rest: "a remark"},
 	"before; 1 of 2 records failed: a (x); after":              {Name: "a", Error: "x", Count: 1, Rest: "before; after"},
