@@ -86,9 +86,9 @@ def test_frame_keeps_its_own_index(capfd):
     frame = pd.DataFrame({"word": WORDS}, index=pd.Index([9, 7, 5, 3, 1], dtype="int32"))
     run_copy(frame, "word", columns=["word"], keep=[], index_column="row")
     assert read_positions() == {"ant": 9, "cow": 5, "doe": 3, "elk": 1}
-    assert "labels of the source's index" in capfd.readouterr().err
+    assert "index-has-labels" in capfd.readouterr().err
     assert frame.index.name is None
-    with pytest.warns(UserWarning, match="has positions"):
+    with pytest.warns(UserWarning, match="index-has-positions"):
         volley.map_batches(lambda batch: {"out": batch["word"]}, pd.concat([frame[:1], frame[:1]]), to="out", index_column="row")
     assert sorted(pq.read_table("out")["row"].to_pylist()) == [0, 1]
 

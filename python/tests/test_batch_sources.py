@@ -36,7 +36,7 @@ def read_source(source, columns=None, batch=2):
         script = 'echo "$VOLLEY_SOCKET" > "$PIPE"; read end < "$PIPE"'
         os.mkfifo(pipe := Path(folder, "pipe"))
         stack.enter_context(mock.patch.dict(os.environ, PIPE=str(pipe)))
-        job = start({"name": "read", "run": script, "secrets": ["PIPE"], "map": keys, "concurrency": 1}, quiet=True)
+        job = start({"name": "read", "run": script, "secrets": ["PIPE"], "map": keys, "concurrency": 1})
         stack.callback(job.interrupt)
         os.environ["VOLLEY_SOCKET"] = pipe.read_text().strip()
         channel, reader, tables, ask = Channel(), BatchReader(), [], {"next": batch, "references": True}

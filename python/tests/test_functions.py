@@ -121,8 +121,9 @@ def test_sweep_composes_given_points() -> None:
 
 
 def test_misspelt_metric_is_explained():
-    with pytest.warns(UserWarning, match="have values: .*loss"):
+    with pytest.warns(UserWarning, match="have values: .*loss") as caught:
         assert volley.sweep(lambda x: {"loss": x}, {"x": [1]}, metric="min los").results().best() == []
+    assert "best-column-empty" in str(caught[0].message)
 
 
 def test_abandoned_jobs_are_reported(capfd):
@@ -134,6 +135,7 @@ volley.sweep(lambda x: signal.pause(), {"x": [1]})
 """)
     printed = capfd.readouterr().err
     assert "nothing reads its results" in printed and "call wait()" in printed
+    assert printed.count("job-not-awaited") == 2
 
 
 def test_task_can_pickle_what_the_script_defines():

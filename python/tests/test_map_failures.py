@@ -28,7 +28,7 @@ def test_table_that_is_not_written_raises():
     assert list(volley.map(abs, [-1], **options)) == [1]
     with pytest.raises(volley.JobFailed, match="labels"):
         list(zip([0, 1], volley.map(lambda n: 1 / n, [0, 1], **options), strict=False))
-    with pytest.warns(UserWarning, match="no table is written"):
+    with pytest.warns(UserWarning, match="no-items"):
         assert list(volley.map(abs, [], **options)) == []
 
 
@@ -43,6 +43,7 @@ def test_warnings_reach_the_script(capsys):
     assert line.startswith("warning: tasks looked in vain for vocabulary")
     list(volley.map(look, ["s3://b/k"]))
     assert "s3:// URLs, whose content is not watched" in capsys.readouterr().err
+    assert "item-urls-not-watched" in [finding.kind for finding in volley.job("look").warnings]
 
 
 KILLED_SCRIPT = """
@@ -163,8 +164,8 @@ class Model:
     [
         (len, "images/*.jpg", None, "characters"),
         (len, type("DatasetDict", (dict,), {})(test=[]), None, "items['test']"),
-        (functools.partial(Model, device="cpu"), [1], None, "partial of the class Model"),
-        (Model, ["a"], 32, "batch=32"),
+        (functools.partial(Model, device="cpu"), [1], None, "class-never-called"),
+        (Model, ["a"], 32, "function-expects-batches"),
         (lambda x: [len(one) for one in x], ["a"], 32, "batch=32"),
         (Model, [["a"]], 32, None),
         (lambda address: address, {"a": 1}, 32, None),

@@ -114,6 +114,7 @@ def test_change_is_sent_or_named(source, change, sent, named, monkeypatch, recwa
     finally:
         del sys.modules["tuned"]
     assert [str(warning.message).split(":")[0] for warning in recwarn] == [f"tasks do not see the changes to {named}"] * bool(named)
+    assert all("module-changes-not-sent" in str(warning.message) for warning in recwarn)
 
 
 def test_change_before_the_import_of_volley_is_named():
@@ -162,7 +163,7 @@ def test_environment_that_is_read_but_not_passed_is_named(monkeypatch):
 def test_random_state_is_not_copied_silently():
     for function in random.random, random.randint, numpy.random.rand:
         assert loads(dumps(function)) is function
-    with pytest.warns(UserWarning, match="`rng`"):
+    with pytest.warns(UserWarning, match="random-generator-copied"):
         find_settings([], {"rng": numpy.random.default_rng()})
 
 

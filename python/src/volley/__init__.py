@@ -8,8 +8,10 @@ from typing import TYPE_CHECKING
 # A module is imported when one of its names is used: a task that only reports metrics should start quickly.
 _MODULES = {
     "_batches.map_batches": "map_batches",
+    "_edition": "edition",
     "_errors": "VolleyError",
     "_executor": "Executor",
+    "_finding": "Finding",
     "_items": "Batch items",
     "_job": "Job JobFailed job run submit",
     "_limit": "Permit limit",
@@ -28,8 +30,10 @@ if not os.environ.get("VOLLEY_SOCKET"):  # from now on, so that the script's cha
 
 if TYPE_CHECKING:
     from ._batches.map_batches import map_batches as map_batches
+    from ._edition import edition as edition
     from ._errors import VolleyError as VolleyError
     from ._executor import Executor as Executor
+    from ._finding import Finding as Finding
     from ._items import Batch as Batch
     from ._items import items as items
     from ._job import Job as Job

@@ -19,6 +19,8 @@ from typing import Any
 
 from ._errors import VolleyError
 from ._progress import print_message
+from ._finding import Finding
+from ._warnings import WarningLog
 
 StrPath = str | os.PathLike[str]
 
@@ -41,10 +43,10 @@ def find_program() -> str:
     return os.path.abspath(program)
 
 
-def call(*args: str, input: bytes = b"", cwd: StrPath | None = None, quiet: bool = True) -> bytes:
-    """Run a command that may be repeated, and return its output."""
-    events = {name: value for event in Connection(["call", *args], input.decode(), cwd) for name, value in event.items()}
-    if not quiet:
+def call(*args: str, input: bytes = b"", cwd: StrPath | None = None, log: WarningLog | None = None) -> bytes:
+    """Run a command that may be repeated, and return its output. Its messages and warnings are shown only with a `log`."""
+    events = {name: value for event in Connection(["call", *args], input.decode(), cwd, log) for name, value in event.items()}
+    if log:
         print_message(events["stderr"])
     return binascii.a2b_base64(events["output"] or "")
 
@@ -52,7 +54,8 @@ def call(*args: str, input: bytes = b"", cwd: StrPath | None = None, quiet: bool
 class Connection:
     """A command that ends with this process at the latest. One thread must iterate over all its events; any may send."""
 
-    def __init__(self, args: Sequence[str], input: str = "", cwd: StrPath | None = None) -> None:
+    def __init__(self, args: Sequence[str], input: str = "", cwd: StrPath | None = None, log: WarningLog | None = None) -> None:
+        self._log = log
         self._send_lock = threading.Lock()
         with _fork_lock:
             # In a session of its own: terminals and Jupyter interrupt the whole process group.
@@ -62,13 +65,17 @@ class Connection:
             assert self._process.stdin and self._process.stdout
             self._requests, self._events = self._process.stdin, self._process.stdout
             _open_connections.add(self)
-        self.send(input)
+        self.send({"input": input, **log.to_request()} if log else input)
 
     def __iter__(self) -> Iterator[dict[str, Any]]:
         message = ""
         try:
             for line in self._events:
                 event = json.loads(line) if line.endswith(b"\n") else {}  # cut off by a kill
+                if "warnings" in event:
+                    event["warnings"] = [Finding(**fields) for fields in event["warnings"]]
+                    if self._log:
+                        self._log.show(event["warnings"])
                 if "error" in event:
                     message = event["error"]
                 else:
@@ -80,9 +87,14 @@ class Connection:
                 self._events.close()
             status = self._process.wait()
         if message or status not in _OUTCOMES:
-            error = VolleyError(message.strip() or f"the volley process has ended with status {status}")
-            error.status = status
-            raise error
+            raise self._make_error(message.strip() or f"the volley process has ended with status {status}", status)
+
+    def _make_error(self, message: str, status: int) -> VolleyError:
+        by_rule = self._log.list_errors() if self._log else []
+        error = VolleyError("\n".join([message, *map(str, by_rule)]))
+        error.status = status
+        error.warnings = self._log.list_shown() if self._log else []
+        return error
 
     def send(self, request: object) -> None:
         """Send a request, unless the command has ended: the iterator says why."""

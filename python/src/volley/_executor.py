@@ -29,7 +29,7 @@ import cloudpickle
 
 from ._connection import Connection
 from ._job import Job, start
-from ._pickling import RemoteError, Uses, dumps, dumps_for_node
+from ._pickling import RemoteError, Uses, dumps, dumps_for_node, loads
 from ._progress import print_message
 from ._project_paths import call_with_moved_paths
 from ._sending import Shipment, scratch_folder, to_job_keys
@@ -37,6 +37,8 @@ from ._settings import attach_settings, find_settings, follow_script
 from ._snapshots import reloads, watch_modules
 from ._sources import find_sources
 from ._worker import run_chunk, run_remote_call, unpack_outcome
+from ._finding import Finding
+from ._warnings import Rules, WarningLog
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -46,6 +48,7 @@ _IDLE_SECONDS = 5
 _POLL_SECONDS = 0.05
 _MAX_RESTARTS = 99
 _OUTCOME_FILE = "volley-outcome.pickle"
+_ADVICE_ON_FILES = 'Return their content, or set workdir to "." to write here'
 # These apply to a task, so each call needs its own.
 _NEEDS_OF_OWN_JOB = ("on", "image", "python", "timeout", "retries", "retry", "limits", "placement", "checkpoint")
 
@@ -65,6 +68,8 @@ class Executor(concurrent.futures.Executor):
         *,
         initializer: Callable[..., object] | None = None,
         initargs: Iterable[Any] = (),
+        warnings: Rules | None = None,
+        edition: int | None = None,
         **needs: Any,
     ) -> None:
         if max_workers is not None and max_workers <= 0:
@@ -73,7 +78,9 @@ class Executor(concurrent.futures.Executor):
         self._initializer = functools.partial(initializer, *initargs) if initializer else tuple
         watch_modules()
         uses = Uses(self._initializer)
-        self._initializer_data = dumps_for_node(attach_settings(self._initializer, find_settings(uses.modules, uses.variables)))
+        self._log = WarningLog(warnings, edition)
+        with self._log.collect():
+            self._initializer_data = dumps_for_node(attach_settings(self._initializer, find_settings(uses.modules, uses.variables)))
         self._initialized_modules = find_sources(uses.modules)  # calls leave these as the initializer has
         self._compared_modules: set[str] = set()  # their large values are compared only for the first call
         self._needs = {"name": "executor", **needs, "reuse": False}
@@ -90,6 +97,11 @@ class Executor(concurrent.futures.Executor):
         self._broken: BaseException | None = None
         _executors.add(self)
 
+    @property
+    def warnings(self) -> list[Finding]:
+        """Those of all its calls so far, the gravest first."""
+        return self._log.list_shown()
+
     def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         if self._pid != os.getpid():
             raise RuntimeError("cannot use the Executor of the parent process after a fork: make a new one")
@@ -98,7 +110,8 @@ class Executor(concurrent.futures.Executor):
         try:
             bound = functools.partial(fn, *args, **kwargs)
             uses = Uses(bound)
-            settings = find_settings(uses.modules, uses.variables, self._initialized_modules, uses.modules <= self._compared_modules)
+            with self._log.collect():
+                settings = find_settings(uses.modules, uses.variables, self._initialized_modules, uses.modules <= self._compared_modules)
             self._compared_modules |= uses.modules
             call = attach_settings(bound, settings, is_temporary=True)
             data = dumps(call) if self._is_warm else dumps_for_node(functools.partial(call_with_moved_paths, call, os.getcwdb()))
@@ -156,6 +169,7 @@ class Executor(concurrent.futures.Executor):
     def _to_broken_error(self) -> BrokenExecutor:
         error = BrokenExecutor(f"{type(self._broken).__name__}: {self._broken}")
         error.__cause__ = self._broken
+        vars(error)["warnings"] = self.warnings
         return error
 
     def _abort(self, cause: BaseException) -> None:
@@ -185,10 +199,11 @@ class Executor(concurrent.futures.Executor):
                     self._threads.remove(threading.current_thread())
                     return
             try:
-                if self._is_warm:
-                    self._run_warm_job()
-                else:
-                    self._run_next_call(self._run_as_job)
+                with self._log.collect():
+                    if self._is_warm:
+                        self._run_warm_job()
+                    else:
+                        self._run_next_call(self._run_as_job)
             except Exception as error:
                 self._abort(error)
 
@@ -218,7 +233,10 @@ class Executor(concurrent.futures.Executor):
             self._abort(error)
             raise self._to_broken_error() from error
         with scratch_folder() as folder:
-            return job.wait(check=True).outputs(to=folder)[0].read_bytes()
+            outcome, left_file = loads(job.wait(check=True).outputs(_OUTCOME_FILE, to=folder)[0].read_bytes())
+        if left_file and not self._log.edition:
+            self._log.warn("LEFT", left_file, f"a call wrote files such as {left_file}", remedy=_ADVICE_ON_FILES, is_late=True)
+        return bytes(outcome)
 
     def _start_warm_job(self, address: str) -> Job:
         keys = to_job_keys("executor", {"workdir": ".", **self._needs, "retries": _MAX_RESTARTS, "fresh": None, "version": None})

@@ -4,7 +4,6 @@
 from __future__ import annotations
 
 import os
-import re
 import sys
 import threading
 import time
@@ -17,11 +16,6 @@ from ._progress import Progress, parse_progress, print_message
 
 EventHandler = Callable[[dict[str, Any]], None]
 
-# What a script prints of the command's summary: warnings, the bill, the use of GPUs, and where the time of a model went.
-_SHOWN_LINES = re.compile(
-    r"(?m)^ {0,2}((?:warning: |bill(?: of \S+)?: |forecast: |hint: |GPUs: |time: reading |the model (?:waits|sets) ).*\n)"
-)
-
 
 class Follower:
     """Reads the events of a command in a thread, so that the job goes on while the script does something else.
@@ -30,9 +24,7 @@ class Follower:
     repeats and drops nothing is printed only with `shows_any_plan`.
     """
 
-    def __init__(
-        self, connection: Connection, *, quiet: bool = False, on_event: EventHandler | None = None, shows_any_plan: bool = False
-    ) -> None:
+    def __init__(self, connection: Connection, *, on_event: EventHandler | None = None, shows_any_plan: bool = False) -> None:
         self.connection = connection
         self.pid = os.getpid()
         self.latest: Progress | None = None
@@ -41,7 +33,8 @@ class Follower:
         self.has_exited = False
         self.own_failure = ""
         """What has gone wrong with the ended job, apart from its tasks and records."""
-        self._quiet, self._on_event = quiet, on_event
+        self._on_event = on_event
+        self._highlights: list[str] = []
         self._shows_any_plan = shows_any_plan
         self._error: Exception | None = None
         self._changed = threading.Condition()
@@ -66,23 +59,30 @@ class Follower:
             self._show_plan(Plan(**event["plan"]["fields"]), event["plan"]["isRoutine"])
         elif "stdout" in event:
             self.output += event["stdout"]
-            for line in () if self._quiet else _SHOWN_LINES.findall(event["stdout"]):
-                print_message(line)
+        elif "highlights" in event:
+            self._show_highlights(event["highlights"])
         elif "ownFailure" in event:
             self.own_failure = event["ownFailure"]
-        elif "stderr" in event and not self._quiet and not (self._on_event and event["stderr"].startswith("failed ")):
+        elif "taskFailure" in event and not self._on_event:
+            print_message(event["taskFailure"])
+        elif "stderr" in event:
             print_message(event["stderr"])
         if self._on_event:
             self._on_event(event)
 
     def unprinted_output(self) -> str:
         """Return the output without the lines that the script has printed already."""
-        return self.output if self._quiet else _SHOWN_LINES.sub("", self.output)
+        return "".join(line for line in self.output.splitlines(keepends=True) if line.strip() not in self._highlights)
+
+    def _show_highlights(self, lines: list[str]) -> None:
+        self._highlights += lines
+        for line in lines:
+            print_message(f"{line}\n")
 
     def _show_plan(self, plan: Plan, is_routine: bool) -> None:
         self.plan = plan
         self.output += plan.text
-        if not self._quiet and (self._shows_any_plan or not is_routine):
+        if self._shows_any_plan or not is_routine:
             print_message(f"{plan}\n")
 
     def watch(self, timeout: float | None = None) -> Iterator[Progress]:

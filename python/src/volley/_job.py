@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import contextlib
+import dataclasses
 import datetime
 import json
 import os
@@ -17,8 +18,10 @@ from ._connection import Connection, StrPath, call
 from ._errors import VolleyError
 from ._follower import EventHandler, Follower
 from ._plan import Plan, returns_plan_for_dry_run, to_reuse_flags
-from ._progress import Display, Progress, parse_progress, print_message
+from ._progress import Display, Progress, parse_progress
 from ._results import Results
+from ._finding import Finding, sort_gravest_first
+from ._warnings import Rules, WarningLog, collects_warnings, current_log
 
 JobSource = StrPath | Mapping[str, Any]
 
@@ -40,11 +43,12 @@ class JobFailed(VolleyError):
 class Job:
     """A job of `run`, `submit`, `sweep` or `job`. Threads may share it, and other processes may be given it."""
 
-    def __init__(self, seen: Progress, cwd: str, follower: Follower | None = None) -> None:
+    def __init__(self, seen: Progress, cwd: str, follower: Follower | None = None, log: WarningLog | None = None) -> None:
         self._seen = seen
         self._cwd = cwd  # leads to the same .volley after os.chdir
         self._follower = follower
-        self._warned_of: Follower | None = None
+        self._log = log or WarningLog()
+        self._is_checked = False
         self._lock = threading.Lock()
 
     def __reduce__(self) -> tuple[Any, ...]:
@@ -74,8 +78,16 @@ class Job:
 
     @property
     def summary(self) -> str:
-        """What the command that follows the job has printed: for `run`, the plan and the outcome."""
-        return self._follower.output if self._follower else ""
+        """What the command that follows the job has printed: for `run`, the plan, the outcome and the warnings."""
+        return self._summary_without_warnings() + "".join(f"{finding}\n" for finding in self._log.list_shown())
+
+    @property
+    def warnings(self) -> list[Finding]:
+        """All that is known to be wrong with the job so far, the gravest first, without what its rules ignore."""
+        events = Connection(["describe-warnings", self.id], cwd=self._cwd)
+        stored = [Finding(**fields) for event in events for fields in event.get("jobWarnings", ())]
+        stored_kinds = {finding.kind for finding in stored}
+        return sort_gravest_first(stored + [finding for finding in self._log.list_shown() if finding.kind not in stored_kinds])
 
     def watch(self, timeout: float | None = None) -> Iterator[Progress]:
         """Yield the progress as it changes, until the job has ended. Raise TimeoutError after `timeout` seconds."""
@@ -83,24 +95,29 @@ class Job:
             follower = self._own_follower()
             if follower is None or (follower.has_exited and not self._last_seen().ended):
                 self._seen = self._last_seen()
-                follower = None if self._seen.ended else Follower(Connection(["wait", self.id], cwd=self._cwd))
+                follower = None if self._seen.ended else Follower(Connection(["wait", self.id], cwd=self._cwd, log=self._log))
                 self._follower = follower
         with self._interrupt_on_ctrl_c():
             yield from follower.watch(timeout) if follower else [self._seen]
 
-    def wait(self, timeout: float | None = None, *, check: bool = False) -> Job:
-        """Show the progress until the job has ended. With `check`, raise JobFailed unless it has succeeded."""
+    def wait(self, timeout: float | None = None, *, check: bool | None = None) -> Job:
+        """Show the progress until the job has ended. With `check`, raise JobFailed unless it has succeeded.
+
+        Unless `check` is False, a warning that the job's rules make an error raises too, but only in the first wait.
+        """
         is_over = self._last_seen().ended and not self._running_follower()
         with self._interrupt_on_ctrl_c(), contextlib.closing(Display()) as display:
             for now in self.watch(timeout):
                 if not is_over:
                     display.update(now)
+        if check is None:
+            check = not self._is_checked and bool(self._log.list_errors())
         if check and self.state != "SUCCEEDED":
             raise self._make_error()
-        follower = self._follower
-        if follower and follower.own_failure and follower is not self._warned_of:
-            self._warned_of = follower
-            print_message(f"warning: job {self.id} ({self.name}) has failed: {follower.own_failure}\n")
+        self._is_checked = True
+        own_failure = self._follower.own_failure if self._follower else ""
+        if own_failure and not self._log.list_errors():
+            self._log.warn("job-failure-not-checked", self.id, f"job {self.id} ({self.name}) has failed: {own_failure}")
         return self
 
     def results(self, *, wait: bool = True, where: str | None = None) -> Results:
@@ -145,25 +162,34 @@ class Job:
         If a later job has continued the same day's run, this object stands for that job from now on.
         """
         if self._last_seen().ended:
-            self.wait()  # for the command to exit
-        answer = call("rerun", self.id, *_to_flags(all=not failed), cwd=self._cwd, quiet=False)
+            self.wait(check=False)  # for the command to exit
+        self._log = WarningLog(self._log.rules, self._log.edition)
+        self._is_checked = False
+        answer = call("rerun", self.id, *_to_flags(all=not failed), cwd=self._cwd, log=self._log)
         attempt = re.match(r"job (\d+):", answer.decode())
         self._seen, self._follower = _describe_job(attempt[1] if attempt else self.id, self._cwd), None
         return self
 
     def _make_error(self, message: str = "") -> JobFailed:
         """Return the exception for the failed job. Unless it is given, its message begins with the error."""
+        self._is_checked = True
         failure = None
+        findings = self._log.list_shown()
         verdict = f"job {self.id} ({self.name}) has failed"
         with contextlib.suppress(VolleyError):  # the job has failed even if nobody can say why
             failure = json.loads(call("why", self.id, "--output=json", cwd=self._cwd)).get("failure")
             if failure and not message:
                 message = f"{self._tell_failure()}\n{verdict}"
+            findings = self.warnings
         summary = self._follower.unprinted_output() if self._follower else ""
         error = JobFailed(message or _put_budget_stop_first(f"{verdict}\n{summary or self.why()}").rstrip())
         error.job = self
         error.failure = failure
+        error.warnings = findings
         return error
+
+    def _summary_without_warnings(self) -> str:
+        return self._follower.output if self._follower else ""
 
     def _tell_failure(self) -> str:
         _title, _, told = self.why().partition("\n")
@@ -200,6 +226,7 @@ class Job:
 
 
 @returns_plan_for_dry_run
+@collects_warnings
 def run(
     job: JobSource,
     *,
@@ -210,12 +237,14 @@ def run(
     dry_run: bool = False,
     keep_done: bool = False,
     accept: bool = False,
+    warnings: Rules | None = None,
+    edition: int | None = None,
 ) -> Job | Plan:
     """Run a job file, or a dict with its keys, and wait for it, as `volley run` does.
 
     `set` overrides keys, as in {"sweep.points": 64}. `fresh` reuses no earlier results. `on` is a pool, or machines
     such as "ssh:gpu1,gpu2". With `check`, a failure raises JobFailed. The job ends with the script.
-    `dry_run`, `keep_done` and `accept` are as for `sweep`.
+    `dry_run`, `keep_done`, `accept`, `warnings` and `edition` are as for `sweep`. The job's own `edition` wins.
     """
     flags = to_reuse_flags(keep_done, accept, {"fresh": fresh})
     if dry_run:
@@ -223,8 +252,18 @@ def run(
     return start(job, set=set, fresh=fresh, on=on, flags=flags).wait(check=check)
 
 
-def submit(job: JobSource, *, set: Mapping[str, Any] | None = None, reuse: bool = False, on: str | None = None) -> Job:
+@collects_warnings
+def submit(
+    job: JobSource,
+    *,
+    set: Mapping[str, Any] | None = None,
+    reuse: bool | None = None,
+    on: str | None = None,
+    warnings: Rules | None = None,
+    edition: int | None = None,
+) -> Job:
     """Submit a job and return at once. It goes on when the script ends. `on` is a pool, "ssh:HOST,HOST" or "slurm:LOGIN"."""
+    log = current_log()
     hosts, on = (on, None) if ":" in (on or "") else (None, on)
     try:
         if on:
@@ -233,11 +272,12 @@ def submit(job: JobSource, *, set: Mapping[str, Any] | None = None, reuse: bool 
         error.args = (f"{error}\nsubmit needs the name of a pool from `volley pool create`, ssh:HOST or slurm:LOGIN",)
         raise
     if on and {"remote": False} in list(Connection(["describe-target"])):
-        print_message(f"unless `volley dev` runs in this folder, the pool {on} starts machines only during wait() or `volley wait`\n")
-    args, text = _to_arguments(job, {**(set or {}), "placement.pool": on} if on else set)
-    flags = _to_flags(reuse=reuse, on=hosts, key=os.urandom(16).hex(), output="name")
-    submitted = call("submit", *flags, *args, input=text.encode(), quiet=False)
-    return Job(_describe_job(submitted.decode().strip(), os.getcwd()), os.getcwd())
+        text = f"unless `volley dev` runs in this folder, the pool {on} starts machines only during wait() or `volley wait`"
+        log.leave_to_command("pool-needs-wait", on, text)
+    args, text = _to_arguments(job, {**(set or {}), "placement.pool": on} if on else set, log.rules)
+    flags = _to_flags(reuse="false" if reuse is False else reuse, on=hosts, key=os.urandom(16).hex(), output="name")
+    submitted = call("submit", *flags, *args, input=text.encode(), log=log)
+    return Job(_describe_job(submitted.decode().strip(), os.getcwd()), os.getcwd(), log=log)
 
 
 def job(name: str | int) -> Job:
@@ -245,24 +285,26 @@ def job(name: str | int) -> Job:
     return Job(_describe_job(str(name), os.getcwd()), os.getcwd())
 
 
-def start(job: JobSource, *, cwd: StrPath | None = None, quiet: bool = False, on_event: EventHandler | None = None, **options: Any) -> Job:
+def start(job: JobSource, *, cwd: StrPath | None = None, on_event: EventHandler | None = None, **options: Any) -> Job:
     """Start a run with the `options` of `_connect_run`, and return once the job is submitted."""
     folder = os.path.abspath(cwd or os.getcwd())
-    follower = Follower(_connect_run(job, folder, **options), quiet=quiet, on_event=on_event)
+    log = current_log()
+    follower = Follower(_connect_run(job, folder, log, **options), on_event=on_event)
     with _close_on_ctrl_c(follower):
         for first in follower.watch():
-            return Job(first, folder, follower)
+            return Job(first, folder, follower, log)
     raise VolleyError("the volley process was interrupted")
 
 
 def preview(job: JobSource, *, flags: Sequence[str], **options: Any) -> Plan:
     """Print and return what `start` would do."""
-    follower = Follower(_connect_run(job, os.getcwd(), flags=[*flags, "--dry-run"], **options), shows_any_plan=True)
+    log = current_log()
+    follower = Follower(_connect_run(job, os.getcwd(), log, flags=[*flags, "--dry-run"], **options), shows_any_plan=True)
     with _close_on_ctrl_c(follower):
         list(follower.watch())
     if follower.plan is None:
         raise VolleyError("the volley process was interrupted")
-    return follower.plan
+    return dataclasses.replace(follower.plan, warnings=log.list_shown())
 
 
 @contextlib.contextmanager
@@ -277,6 +319,7 @@ def _close_on_ctrl_c(follower: Follower) -> Iterator[None]:
 def _connect_run(
     job: JobSource,
     folder: str,
+    log: WarningLog,
     *,
     set: Mapping[str, Any] | None = None,
     fresh: bool = False,
@@ -286,9 +329,9 @@ def _connect_run(
     version_parts: list[dict[str, str]] | None = None,
 ) -> Connection:
     """Start `volley run`, or an operation that takes its arguments."""
-    args, text = _to_arguments(job, set)
+    args, text = _to_arguments(job, set, log.rules)
     announcement = ["--version-parts"] if version_parts else []
-    connection = Connection([operation, *announcement, *_to_flags(fresh=fresh, on=on), *flags, *args], text, folder)
+    connection = Connection([operation, *announcement, *_to_flags(fresh=fresh, on=on), *flags, *args], text, folder, log)
     if version_parts:
         connection.send(version_parts)
     return connection
@@ -315,9 +358,10 @@ def _to_flags(**values: object) -> list[str]:
     return [f"--{name}={value}" for name, value in values.items() if value is not None and value is not False]
 
 
-def _to_arguments(job: JobSource, overrides: Mapping[str, Any] | None) -> tuple[list[str], str]:
+def _to_arguments(job: JobSource, overrides: Mapping[str, Any] | None, rules: Mapping[str, str]) -> tuple[list[str], str]:
     """Return the arguments and the standard input that give a job to a command."""
     flags = [f"--set={key}={_to_yaml(value)}" for key, value in (overrides or {}).items()]
+    flags += [f"--set=warnings.{kind}={action}" for kind, action in rules.items()]
     if isinstance(job, Mapping):
         return [*flags, "-"], _to_yaml(job, indent=1)  # an error quotes its line
     path = os.fspath(job)

@@ -10,7 +10,6 @@ import math
 import os
 import threading
 import time
-import warnings
 from concurrent.futures import Future
 from contextvars import ContextVar
 from typing import Any
@@ -99,7 +98,9 @@ class _Broker:
                 self.slots[reply["permit"]] = permit
             future.set_result(permit)
         elif "error" in reply and reply.get("id") != _REFUND_ID:
-            warnings.warn(f"volley.limit: {reply['error']}", stacklevel=1)
+            from ._warnings import current_log  # a task should start quickly
+
+            current_log().warn("permit-report-refused", "", f"volley.limit: {reply['error']}", stacklevel=1)
         elif lost := self.slots.get(reply.get("lost", 0)):
             lost.lost = True
 
@@ -168,7 +169,9 @@ class limit:
     def _request_permit(self) -> Future[Permit | None]:
         if in_task():
             return _get_broker().request_permit(self._request)
-        warnings.warn(f"the limit {self._name} is not kept outside a task", stacklevel=3)
+        from ._warnings import current_log  # a task should start quickly
+
+        current_log().warn("limit-outside-task", self._name, f"the limit {self._name} is not kept outside a task", stacklevel=3)
         granted: Future[Permit | None] = Future()
         granted.set_result(Permit(None, {}))
         return granted

@@ -8,7 +8,6 @@ import functools
 import json
 import queue
 import sys
-import warnings
 from collections.abc import Callable, Generator, Iterable, Iterator
 from typing import Any, Literal
 
@@ -18,18 +17,19 @@ from ._file_columns import FileColumns
 from ._foreign_arguments import refuse_foreign_arguments
 from ._item_table import ItemTable
 from ._job import Job
-from ._map_mistakes import list_mistakes, refuse_table
+from ._map_mistakes import refuse_table, warn_of_mistakes
 from ._pickling import Classes, decode_value
 from ._plan import Plan, returns_plan_for_dry_run, to_reuse_flags
 from ._progress import Display, print_message
 from ._sending import Shipment, name_function, scratch_folder
 from ._worker import is_async, serve_items, serve_items_concurrently, serve_under_limits
+from ._map_results import MapResults
+from ._warnings import Rules, collects_warnings, current_log
 
 _DEFAULT_BATCH, _DEFAULT_IN_FLIGHT = 256, 16
 # A task has several rounds of calls, so that few tasks are open at once.
 _ROUNDS_PER_TASK = 8
 _REDRAW_SECONDS = 0.1
-_ADVICE_ON_FILES = 'Name them in outputs to keep them, or set workdir to "." to write here'
 
 
 class ItemError(VolleyError):
@@ -40,6 +40,7 @@ class ItemError(VolleyError):
 
 
 @returns_plan_for_dry_run
+@collects_warnings
 def map(
     fn: Callable[..., Any],
     items: Iterable[Any],
@@ -52,14 +53,16 @@ def map(
     dry_run: bool = False,
     keep_done: bool = False,
     accept: bool = False,
+    warnings: Rules | None = None,
+    edition: int | None = None,
     **needs: Any,
-) -> Generator[Any, None, None] | Plan:
+) -> MapResults | Plan:
     """Start fn(item) for each item that is not done yet, and yield all results. Closing the iterator ends the job.
 
     A class with __call__ is made once in each process. `batch` is how many items a process takes at once, which an
     async function has in flight. With errors="return" a failed item yields an ItemError. `timeout` is for one item.
     `files` names the fields of the items that are paths or URLs, or is True if the items are: fn gets a path that it can open.
-    `dry_run`, `keep_done`, `accept` and `needs` are those of `sweep`.
+    `dry_run`, `keep_done`, `accept`, `warnings`, `edition` and `needs` are those of `sweep`.
     """
     if errors not in ("raise", "return"):
         raise ValueError(f'errors is {errors!r}: want "raise" or "return"')
@@ -67,16 +70,14 @@ def map(
         raise ValueError(f"batch is {batch!r}: want a whole number from 1")
     refuse_table(items)
     refuse_foreign_arguments(needs, "map")
-    for mistake in list_mistakes(fn, items, batch):
-        warnings.warn(mistake, stacklevel=2)
+    warn_of_mistakes(fn, items, batch)
     shipment = Shipment(fn)
     shipment.flags += to_reuse_flags(keep_done, accept, needs)
     needs["timeout"] = timeout
     if dry_run:
         return _preview_map(shipment, items, batch, files, needs)
     results = _run_map(shipment, items, batch, files, ordered, errors == "raise", needs)
-    next(results)
-    return results
+    return MapResults(results, next(results), current_log())
 
 
 def _preview_map(
@@ -85,9 +86,11 @@ def _preview_map(
     with scratch_folder() as folder:
         table = ItemTable(folder, items, shipment.survey, files)
         if table.count:
+            if files is None:
+                _warn_of_urls(shipment, table, needs)
             space, entry = _prepare_map(shipment, table, batch, needs)
             return shipment.preview("run-map", {"map": space}, needs, entry)
-    plan = Plan(needs.get("name") or name_function(shipment.function), text="no records\n")
+    plan = Plan(needs.get("name") or name_function(shipment.function), text="no records\n", warnings=current_log().list_shown())
     print_message(f"{plan}\n")
     return plan
 
@@ -115,33 +118,35 @@ def _run_map(
     raises: bool,
     needs: dict[str, Any],
 ) -> Generator[Any, None, None]:
-    """Yield None once the job is submitted, and then the results."""
+    """Yield the job once it is submitted, or None if there are no items, and then the results."""
     events: queue.SimpleQueue[dict[str, Any]] = queue.SimpleQueue()
     with scratch_folder() as folder:  # a large table is read in place
         table = ItemTable(folder, items, shipment.survey, files)
         if table.count == 0:
             if needs.get("results"):
-                warnings.warn("there are no items, so no table is written: results.to keeps what an earlier run has left", stacklevel=3)
+                text = "there are no items, so no table is written: results.to keeps what an earlier run has left"
+                current_log().warn("no-items", "items", text, stacklevel=3)
             yield None
             return
+        if files is None:
+            _warn_of_urls(shipment, table, needs)
         space, entry = _prepare_map(shipment, table, batch, needs)
         job = shipment.start("run-map", {"map": space}, needs, entry, events.put)
         is_read = False
         try:
-            if files is None:
-                _warn_of_urls(job, table, needs)
-            yield None
+            yield job
             is_read = True
             batches = _receive_outcomes(job, events, table.count, may_retry=bool(needs.get("retries") or needs.get("retry")))
-            classes, warns_of_files = shipment.survey.classes, not needs.get("outputs")
+            classes = shipment.survey.classes
+            warns_of_files = not needs.get("outputs") and not job._log.edition
             for index, outcome in _sort_outcomes(batches) if ordered else (pair for batch in batches for pair in batch.items()):
                 if type(outcome) is dict:
                     if "leftFile" in outcome and warns_of_files:
                         warns_of_files = False
-                        print_message(f"{job.name} wrote files such as {outcome['leftFile']}. {_ADVICE_ON_FILES}\n")
+                        job._log.warn("LEFT", outcome["leftFile"], f"{job.name} wrote files such as {outcome['leftFile']}")
                     yield outcome["value"] if "value" in outcome else decode_value("value", outcome, classes)
                 elif raises:
-                    raise _to_item_error(job, index, outcome, classes).error
+                    raise _with_warnings(_to_item_error(job, index, outcome, classes).error, job)
                 else:
                     yield _to_item_error(job, index, outcome, classes)
             list(job.watch())  # raises what the command has met last
@@ -150,28 +155,26 @@ def _run_map(
                 list(job.watch())
             raise
         finally:
-            if not is_read and job._running_follower():
-                print_message(f"job {job.id} ({job.name}) ends because nothing reads its results: use list(volley.map(...))\n")
+            is_dropped = not is_read and job._running_follower()
             job.interrupt()
+            if is_dropped:
+                text = f"job {job.id} ({job.name}) ends because nothing reads its results"
+                job._log.warn("job-not-awaited", job.id, text, remedy="use list(volley.map(...))")
 
 
-def _warn_of_urls(job: Job, table: ItemTable, needs: dict[str, Any]) -> None:
+def _warn_of_urls(shipment: Shipment, table: ItemTable, needs: dict[str, Any]) -> None:
     """An item may as well name what the function writes, or what only the nodes can read. So volley does not look unasked."""
     scheme = table.url.partition(":")[0]
     field = table.url_field
-    has_version = isinstance(needs.get("reuse"), dict) and "version" in needs["reuse"]
-    is_stale = bool(scheme) and job._last_seen().reused > 0 and not has_version
-    names_object = bool(field) and "." in table.url.rpartition("/")[2]
-    if not is_stale and not names_object:
-        return
-    advice = 'After a change, pass fresh=True or another reuse={"version": ...}'
+    text = f"{needs.get('name') or name_function(shipment.function)} has items with {scheme}:// URLs, whose content is not watched"
+    remedy = None
     if field:
-        advice = (
-            f"With files={field if field is True else json.dumps(field)}, the function gets a path to open, and a changed object runs alone"
-        )
-    print_message(
-        f"warning: {job.name} has items with {scheme}:// URLs, whose content is not watched. {advice}; files=[] ends this warning\n"
-    )
+        argument = field if field is True else json.dumps(field)
+        remedy = f"With files={argument}, the function gets a path to open, and a changed object runs alone; files=[] ends this warning"
+    has_version = isinstance(needs.get("reuse"), dict) and "version" in needs["reuse"]
+    names_object = bool(field) and "." in table.url.rpartition("/")[2]
+    if names_object or (scheme and not has_version):
+        current_log().leave_to_command("item-urls-not-watched", scheme, text, remedy=remedy, only_if_reused=not names_object)
 
 
 def _to_limits(given: Any) -> list[Any]:
@@ -214,7 +217,7 @@ def _receive_outcomes(job: Job, events: queue.SimpleQueue[dict[str, Any]], count
         display.update(job._last_seen())
     job._raise_own_failure()
     if job._last_seen().state != "SUCCEEDED" or not missing <= undecided.keys():
-        job.wait(check=not missing <= undecided.keys())
+        job.wait(check=bool(job._log.list_errors()) or not missing <= undecided.keys())
     yield {index: undecided[index] for index in sorted(missing)}
 
 
@@ -227,9 +230,17 @@ def _sort_outcomes(batches: Iterator[dict[int, Any]]) -> Iterator[tuple[int, Any
             turn += 1
 
 
+def _with_warnings(error: BaseException, job: Job) -> BaseException:
+    """Add `warnings` to the function's own exception, unless its class has a use for that name."""
+    if isinstance(error, VolleyError) or not hasattr(error, "warnings"):
+        vars(error)["warnings"] = job._log.list_shown()
+    return error
+
+
 def _to_item_error(job: Job, index: int, text: str, classes: Classes) -> ItemError:
     failure = Failure.parse(text)
     error = ItemError(f"item {index}: {failure.summary}")
     error.index = index
+    error.warnings = job._log.list_shown()
     error.error = error.__cause__ = failure.to_exception(f"item {index} of job {job.id}", classes)
     return error

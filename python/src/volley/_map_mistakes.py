@@ -8,10 +8,11 @@ import functools
 import inspect
 import itertools
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 from ._worker import is_async, is_callable_class
+from ._warnings import current_log
 
 
 def refuse_table(items: object) -> None:
@@ -22,24 +23,18 @@ def refuse_table(items: object) -> None:
         )
 
 
-def list_mistakes(function: Any, items: object, batch: int | None) -> Iterator[str]:
+def warn_of_mistakes(function: Any, items: object, batch: int | None) -> None:
+    warn = functools.partial(current_log().warn, stacklevel=3)
     if isinstance(items, str | bytes):
-        yield (
-            f"items is the text {items[:80]!r}, so each of its characters is an item: "
-            "give a list, as from glob.glob, or give a file or pattern to volley.map_batches"
-        )
+        warn("items-not-a-list", "items", f"items is the text {items[:80]!r}, so each of its characters is an item")
     if isinstance(items, Mapping) and any(kind.__name__.endswith("DatasetDict") for kind in type(items).__mro__):
-        yield (
-            f"items is a {type(items).__name__}, so the names of its splits are the items: "
-            f"choose one, as in items[{next(iter(items), 'train')!r}], which volley.map_batches takes too"
-        )
+        remedy = f"choose one, as in items[{next(iter(items), 'train')!r}], which volley.map_batches takes too"
+        warn("items-not-a-list", "items", f"items is a {type(items).__name__}, so the names of its splits are the items", remedy=remedy)
     if isinstance(function, functools.partial) and is_callable_class(function.func):
-        yield (
-            f"a partial of the class {function.func.__name__} makes an instance of each item, and never calls it: "
-            "give a subclass whose __init__ needs no arguments, or use volley.map_batches, which takes arguments for __init__"
-        )
+        name = function.func.__name__
+        warn("class-never-called", name, f"a partial of the class {name} makes an instance of each item, and never calls it")
     if batch and batch > 1 and callable(function) and not is_async(function) and _seems_to_want_batches(function, items):
-        yield f"with batch={batch} the function still gets one item at a time: volley.map_batches passes whole batches"
+        warn("function-expects-batches", "batch", f"with batch={batch} the function still gets one item at a time")
 
 
 def _seems_to_want_batches(function: Any, items: object) -> bool:

@@ -7,7 +7,6 @@ import contextlib
 import math
 import socket
 import time
-import warnings
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import Future
 from multiprocessing.connection import Client
@@ -68,7 +67,10 @@ def optimize(
                     try:
                         search.finish_trial(search.running.pop(number))
                     except catch as error:
-                        warnings.warn(f"a trial has failed: {error!r}", stacklevel=2)
+                        if executor._log.list_errors():  # it is no failure of the trial
+                            raise
+                        text = f"a trial has failed: {error!r}"
+                        executor._log.warn("trial-failed", type(error).__name__, text, stacklevel=2, is_late=True)
         except BaseException as error:
             for run in search.running.values():  # or a stored study would have them running for ever
                 _tell_state(study, run.trial, "FAIL")
@@ -140,7 +142,8 @@ class _Search:
 
     def _end_pruning(self, reason: str) -> None:
         if self._pruner != "NopPruner":
-            warnings.warn(f"the study's {self._pruner} stops no more trials: {reason}", stacklevel=1)
+            text = f"the study's {self._pruner} stops no more trials: {reason}"
+            self._executor._log.warn("pruner-unused", self._pruner, text, stacklevel=1)
         self._pruner = "NopPruner"
 
     def finish_trial(self, run: _Run) -> None:
@@ -160,7 +163,8 @@ class _Search:
         if run.told and not self._metric and not math.isnan(value) and value not in reported:  # as a loss beside an accuracy
             self._end_pruning("a trial returns another value than it reports; to prune by the reports, name them with metric=")
         elif not run.told and self._pruner != "NopPruner" and (reports or self._pruner != "MedianPruner"):  # the default
-            warnings.warn(f"the study's {self._pruner} needs volley.report(step, {self._metric or 'loss'}=...) in trials", stacklevel=3)
+            text = f"the study's {self._pruner} needs volley.report(step, {self._metric or 'loss'}=...) in trials"
+            self._executor._log.warn("pruner-unused", self._pruner, text, stacklevel=3)
 
 
 def _read_reports(job: Job) -> Iterable[dict[str, Any]]:

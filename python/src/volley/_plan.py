@@ -8,6 +8,8 @@ import html
 from collections.abc import Callable, Mapping
 from typing import Any, Literal, ParamSpec, Protocol, TypeVar, cast, overload
 
+from ._finding import Finding
+
 _Arguments = ParamSpec("_Arguments")
 _Result = TypeVar("_Result")
 _Result_co = TypeVar("_Result_co", covariant=True)
@@ -35,6 +37,8 @@ class Plan:
     """What has changed, such as "the function decode changed since job 3"."""
     text: str = ""
     """The lines that the call prints after the name."""
+    warnings: list[Finding] = dataclasses.field(default_factory=list)
+    """What is known to be wrong before the start, the gravest first."""
 
     def __repr__(self) -> str:
         return f"{self.name}: " + "\n  ".join(self.text.splitlines())

@@ -12,13 +12,13 @@ import mmap
 import os
 import tempfile
 import threading
-import warnings
 import weakref
 from collections.abc import Collection, Iterable, Sequence
 from pathlib import Path
 from typing import IO, Any, Literal
 
 from ._connection import StrPath, call
+from ._warnings import current_log
 
 Row = dict[str, Any]
 
@@ -104,7 +104,8 @@ class Results(list[Row]):
         best = Results([*self._command, f"--sort={by}", f"--limit={n}"], self._cwd, in_parts=self._in_parts)
         if not best and any(row.get("state") == "SUCCEEDED" for row in self):
             filled = [name for name in self[0] if any(row[name] is not None for row in self)]
-            warnings.warn(f"no row has a value for {by}; these columns have values: {', '.join(filled)}", stacklevel=2)
+            text = f"no row has a value for {by}; these columns have values: {', '.join(filled)}"
+            current_log().warn("best-column-empty", by, text, stacklevel=2)
         return best
 
     def metrics(self) -> Results:

@@ -17,7 +17,6 @@ import shlex
 import shutil
 import sys
 import threading
-import warnings
 import zipfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -41,6 +40,8 @@ from ._survey import Survey
 from ._task import in_task
 from ._version_parts import VersionParts
 from ._worker import EXIT_CANNOT_LOAD
+from ._warnings import current_log
+from ._warning_kinds import KINDS
 
 # Holds a function during its submit. Inputs must be in the project, and outside .volley.
 _FOLDER = ".volley-function"
@@ -48,6 +49,7 @@ _WARN_BYTES, _MAX_BYTES = 10_000_000, 64 << 20
 _VERSION = f"{sys.version_info.major}.{sys.version_info.minor}"
 # The name is that of provenance.PortableVersionPart in Go.
 _PORTABLE_VERSION = "the version in any folder"
+_ADVICE_ON_VARIABLES = KINDS["large-function"].remedy
 _OWN_KEYS = ("command", "run", "sweep", "map", "array", "steps", "schedule")
 
 # Any Python can run this as far as the comparison.
@@ -111,7 +113,7 @@ class Shipment:
         try:
             self._digest = self.survey.digest(function)
         except (TypeError, pickle.PicklingError) as error:
-            raise TypeError(f"{name_function(function)} cannot be sent: {error}{self._advise_on_variables()}") from error
+            raise TypeError(f"{name_function(function)} cannot be sent: {error}{self._name_variable()}. {_ADVICE_ON_VARIABLES}") from error
         self._class_count = len(self.survey.classes)
 
     def start(self, operation: str, own: dict[str, Any], needs: dict[str, Any], entry: object, on_event: EventHandler | None = None) -> Job:
@@ -136,7 +138,7 @@ class Shipment:
         settings = {} if operation == "run-calls" else find_settings(self.survey.modules, self.survey.variables)  # a call has its own
         settings_digest = self.survey.digest(settings) if settings else b""
         program = self.survey.program()
-        warn_of_environment(program, self.survey.modules, keys)
+        warn_of_environment(program, self.survey.modules, keys | {"on": on})
         env["PYTHONPATH"] = os.pathsep.join(filter(None, [*roots, env.get("PYTHONPATH")]))
         if workdir is not None:
             workdir = os.path.abspath(workdir)
@@ -185,13 +187,13 @@ class Shipment:
         parts = entry, self.function, self.survey.classes, workdir and os.fsencode(workdir)  # as bytes it is never moved
         data = dumps_for_node(attach_settings(parts, settings) if settings else parts)
         if len(data) >= _WARN_BYTES:
-            message = f"{name_function(self.function)} brings {len(data) / 1e6:.0f} MB along{self._advise_on_variables()}"
+            message = f"{name_function(self.function)} brings {len(data) / 1e6:.0f} MB along{self._name_variable()}"
             if len(data) > _MAX_BYTES:
-                raise VolleyError(f"{message}. The most is 64 MiB")
-            warnings.warn(message, stacklevel=6)
+                raise VolleyError(f"{message}. {_ADVICE_ON_VARIABLES}. The most is 64 MiB")
+            current_log().warn("large-function", name_function(self.function), message, stacklevel=6, bytes=str(len(data)))
         return data
 
-    def _advise_on_variables(self) -> str:
+    def _name_variable(self) -> str:
         """Name the variable that cannot be pickled, or else the largest."""
         sizes: dict[str, float] = {}
         for name, value in self.survey.variables.items():
@@ -199,8 +201,7 @@ class Shipment:
                 sizes[name] = float("inf")
                 with contextlib.suppress(Exception):
                     sizes[name] = len(dumps(value))
-        cause = f"; see its variable `{max(sizes, key=sizes.__getitem__)}`" if sizes else ""
-        return f"{cause}. Create or load that in the function, or in the __init__ of a class"
+        return f"; see its variable `{max(sizes, key=sizes.__getitem__)}`" if sizes else ""
 
 
 def _to_launch_script(python: str | None) -> str:

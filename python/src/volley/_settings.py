@@ -8,7 +8,6 @@ import functools
 import importlib
 import os
 import sys
-import warnings
 from collections.abc import Container, Iterable, Mapping
 from types import ModuleType
 from typing import Any
@@ -28,6 +27,7 @@ from ._snapshots import (
     snapshots,
 )
 from ._sources import Source, find_early_changes, find_sources
+from ._warnings import current_log
 
 _MAX_MODULE_BYTES = 10_000_000
 _TASK_ENVIRONMENT = dict(os.environ)
@@ -50,7 +50,8 @@ def find_settings(
     settings: dict[Place, Any] = {}
     for name, value in variables.items():
         if type(value).__name__ in ("Random", "RandomState", "Generator") and "random" in type(value).__module__:
-            warnings.warn(f"tasks get copies of `{name}`, which all draw the same numbers: create it in the function", stacklevel=2)
+            text = f"tasks get copies of `{name}`, which all draw the same numbers"
+            current_log().warn("random-generator-copied", name, text, stacklevel=2)
     copied = {id(value) for value in variables.values() if type(value) not in (*SCALARS, tuple, ModuleType) and not callable(value)}
     for name, source in find_sources(modules).items():
         if name in skipped:
@@ -81,14 +82,16 @@ def _drop_unsendable_changes(changes: dict[Place, Any]) -> dict[Place, Any]:
         else:
             kept[place] = value
             continue
-        warnings.warn(f"tasks do not see the changes to {place[0]}.{place[1]}: {reason}; make them in the task", stacklevel=3)
+        name = f"{place[0]}.{place[1]}"
+        current_log().warn("module-changes-not-sent", name, f"tasks do not see the changes to {name}: {reason}", stacklevel=3)
     return kept
 
 
 def _choose_sent_changes(changes: dict[Place, Any], source: Source, at_import: dict[str, Any]) -> dict[Place, Any]:
     """Return the changes to one module that tasks get, and name all others in a warning."""
     caches = [group for group in source.lazy if any(at_import.get(key) is None for key in group) and not group & source.settable]
-    reason = "the module sets that on first use, so each process makes its own; pass a setting as an argument"
+    reason = "the module sets that on first use, so each process makes its own"
+    remedy = "pass a setting as an argument"
     for dropped in set().union(*caches), set().union(*source.lazy):
         sent = {place: value for place, value in changes.items() if place[1] not in dropped}
         try:
@@ -97,9 +100,11 @@ def _choose_sent_changes(changes: dict[Place, Any], source: Source, at_import: d
             break
         except Exception as error:  # any other part of them might not make sense alone
             sent, reason = {}, str(error)
+            remedy = ""
     if len(sent) < len(changes):
         names = ", ".join(sorted({f"{place[0]}.{place[1]}" for place in changes.keys() - sent.keys()}))
-        warnings.warn(f"tasks do not see the changes to {names}: {reason}", stacklevel=3)
+        text = f"tasks do not see the changes to {names}: {reason}"
+        current_log().warn("module-changes-not-sent", names, text, remedy=remedy, stacklevel=3)
     return sent
 
 

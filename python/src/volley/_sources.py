@@ -11,12 +11,12 @@ import functools
 import os
 import re
 import sys
-import warnings
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from ._snapshots import first_watched_at, reloads, snapshots
+from ._warnings import current_log
 
 _READS_VARIABLE = r"""(?:(?:environ\[|environ\.get\(|getenv\()["']|oc\.env:)(\w+)"""
 # No underscore after the prefix: volley would find it in the runtime, and take every function to read its index and size.
@@ -39,8 +39,19 @@ def warn_of_environment(text: str, modules: Iterable[str], keys: Mapping[str, An
     given = re.findall(r"\w+", repr([keys.get("env"), keys.get("secrets")]))
     given += [name for pattern in re.findall(r"[\w*]+", repr(keys.get("passEnv"))) for name in fnmatch.filter(read, pattern)]
     missing = sorted({name for name in read if name in os.environ and name not in given and not re.fullmatch(_UNREPORTED, name)})
-    if missing:
-        warnings.warn(f"tasks do not get the script's environment: give passEnv={missing}, or secrets= for a key", stacklevel=2)
+    if missing and not _gets_script_environment(keys):
+        text = "tasks do not get the script's environment"
+        current_log().warn("script-variables-not-passed", ", ".join(missing), text, stacklevel=2, names=repr(missing))
+
+
+def _gets_script_environment(keys: Mapping[str, Any]) -> bool:
+    """With `shellEnv`, which the edition sets, tasks on this machine get the variables of the command."""
+    from ._connection import Connection  # tasks import this module too
+
+    by_edition = bool(current_log().edition) and not keys.get("image")
+    if keys.get("on") or keys.get("shellEnv", by_edition) is False:
+        return False
+    return {"remote": False} in list(Connection(["describe-target"]))
 
 
 def find_sources(modules: Iterable[str]) -> dict[str, Source]:
@@ -66,7 +77,8 @@ def find_early_changes(module: str, source: Source) -> set[str]:
         elif name in members and name not in source.imported and script.get(name) is members[name]:
             key = name
         if key and not source.set_by.get(key, {key}) <= source.literals.keys():
-            warnings.warn(f"tasks may miss what the script did with {module}.{key} before `import volley`: import it first", stacklevel=3)
+            text = f"tasks may miss what the script did with {module}.{key} before `import volley`"
+            current_log().warn("volley-imported-late", f"{module}.{key}", text, stacklevel=3)
     return changed
 
 

@@ -15,15 +15,16 @@ from typing import Any
 from ._job import Job, _to_yaml
 from ._pickling import is_plain
 from ._plan import Plan, returns_plan_for_dry_run, to_reuse_flags
-from ._progress import print_message
 from ._sending import Shipment, name_function
 from ._worker import is_callable_class, run_point
+from ._warnings import Rules, collects_warnings
 
 # A list of points, the path of a table, or {"job": a name, id or Job, "best": N}.
 GivenPoints = Sequence[Mapping[str, Any]] | str | os.PathLike[str] | Mapping[str, Any]
 
 
 @returns_plan_for_dry_run
+@collects_warnings
 def sweep(
     fn: Callable[..., Any],
     params: Mapping[str, Any] | Sequence[Mapping[str, Any]],
@@ -42,6 +43,8 @@ def sweep(
     dry_run: bool = False,
     keep_done: bool = False,
     accept: bool = False,
+    warnings: Rules | None = None,
+    edition: int | None = None,
     **needs: Any,
 ) -> Job | Plan:
     """Call fn(**point) for each point that is not done yet, and return at once. The job ends with the script, so wait for it.
@@ -54,6 +57,7 @@ def sweep(
     `per` names parameters, such as "dataset", each of whose values has its own ranking and its own comparisons for `stop`.
     With `fork`, trials are forked from a process that has imported their installed packages, where that is safe.
     `dry_run` only prints and returns the Plan. After an edit, `keep_done` keeps the finished results for this run, and `accept` for good.
+    `warnings` maps kinds of warnings to "ignore", "warn" or "error". `edition`, such as 2027, chooses the defaults.
     `needs` are cpu, memory, gpu, retries, on, fresh, version and python, and keys of a job file such as name and inputs.
     """
     shipment = Shipment(fn, may_fork=fork)
@@ -96,7 +100,7 @@ def sweep(
 
 def _report_unfinished(job: Job) -> None:
     if job._running_follower() and not job._last_seen().ended:
-        print_message(f"job {job.id} ({job.name}) ends unfinished with the script: call wait() or results() on a sweep\n")
+        job._log.warn("job-not-awaited", job.id, f"job {job.id} ({job.name}) ends unfinished with the script")
 
 
 def _write_given_points(given: GivenPoints | None) -> object:

@@ -230,16 +230,13 @@ def serve_calls(address: str) -> None:
 
 
 def run_remote_call(function: object, classes: Classes, *, initializer: bytes, call: bytes, output: str) -> None:
-    """Run one call of an Executor, and leave its outcome in a file."""
+    """Run one call of an Executor, and leave its outcome in a file, with the first other file that it has written."""
     path = Path(os.environ["VOLLEY_WORKDIR"], output)
     with _exit_unless_loaded():
         unpack_outcome(run_call(initializer, is_initializer=True), "the initializer")
     files = LeftFiles()
     outcome = run_call(call)
-    file = files.take_first()
-    if file:
-        print(f'a call wrote files such as {file}. Return their content, or set workdir to "." to write here', file=sys.stderr)
-    path.write_bytes(outcome)
+    path.write_bytes(dumps((outcome, files.take_first())))
 
 
 def run_trial(function: Any, params: dict[str, Any], number: int, address: str | None) -> tuple[Any, list[dict[str, Any]]]:

@@ -25,6 +25,9 @@ class VolleyLauncherConf:
     job: dict[str, Any] = field(default_factory=dict)
     # True: each run starts the script again, instead of getting its pickled task function.
     script: bool = False
+    # As in a job file. None: the edition that the script has asked for.
+    edition: int | None = None
+    warnings: dict[str, str] = field(default_factory=dict)
 
 
 ConfigStore.instance().store(group="hydra/launcher", name="volley", node=VolleyLauncherConf, provider="volley")

@@ -18,11 +18,13 @@ from hydra.core.utils import JobReturn, JobStatus, configure_log, filter_overrid
 
 import volley
 from volley._failure import Failure
+from volley._job import start
 from volley._pickling import dumps, loads
 from volley._sending import name_function
 from volley._settings import attach_settings, find_settings
 from volley._sources import parse_source, warn_of_environment
 from volley._survey import Survey
+from volley._warnings import WarningLog, to_rules_by_kind
 
 from . import VolleyLauncher
 from ._script import find_script, list_own_variables, list_script_classes, to_single_run_argv
@@ -49,11 +51,14 @@ def run_batch(launcher: VolleyLauncher, batch: Sequence[Sequence[str]], first_nu
         log.info("\t#%d : %s", number, " ".join(filter_overrides(overrides)))
     os.makedirs(hydra.sweep.dir, exist_ok=True)
     folder = Path(tempfile.mkdtemp(prefix=".launcher-", dir=hydra.sweep.dir)).absolute()
-    with open(folder / "batch", "wb") as file:  # volley would search a .pickle for files to watch
-        pickle.dump(sys.path, file)
-        file.write(_pickle_runs(launcher, runs))
-    job = volley.run(_describe_sweep(launcher, file.name, runs), fresh=True, check=False, on=launcher.settings.pool)
-    log.info("%s", job.summary.rstrip())
+    settings = launcher.settings
+    rules = to_rules_by_kind(settings.job.get("warnings")) | to_rules_by_kind(settings.warnings)
+    with WarningLog(rules, settings.job.get("edition", settings.edition)).collect():
+        with open(folder / "batch", "wb") as file:  # volley would search a .pickle for files to watch
+            pickle.dump(sys.path, file)
+            file.write(_pickle_runs(launcher, runs))
+        job = start(_describe_sweep(launcher, file.name, runs), fresh=True, on=settings.pool).wait()
+    log.info("%s", job._summary_without_warnings().rstrip())
     return [_read_return(folder / f"{number}.pickle", runs[number], f"{job.id}:{number - first_number}") for number in runs]
 
 
@@ -71,7 +76,7 @@ def _pickle_runs(launcher: VolleyLauncher, runs: dict[int, list[str]]) -> bytes:
         number: (to_single_run_argv([*launcher.config.hydra.overrides.hydra, *runs[number]], number), dumps(config, classes))
         for number, config in configs.items()
     }
-    job = launcher.settings.job
+    job = {**launcher.settings.job, "on": launcher.settings.pool}
     if script:
         given = {**job, "env": [job.get("env"), *script.environment, *list_own_variables()]}
         warn_of_environment(text + Path(script.file).read_text(errors="replace"), [*targets, *parse_source(script.file).imported], given)

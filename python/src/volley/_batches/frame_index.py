@@ -5,11 +5,10 @@ from __future__ import annotations
 
 import importlib.util
 import sys
-import warnings
 from typing import Any
 
-from .._progress import print_message
 from .libraries import is_instance
+from .._warnings import current_log
 
 
 def name_own_index(source: Any, name: str) -> Any | None:
@@ -23,12 +22,14 @@ def name_own_index(source: Any, name: str) -> Any | None:
     if index.equals(sys.modules["pandas"].RangeIndex(len(index))):
         return None
     if not index.is_unique or index.hasnans:
-        warnings.warn(f"the index of the source has repeated or missing labels, so {name!r} has positions, as for iloc", stacklevel=4)
+        text = f"the index of the source has repeated or missing labels, so {name!r} has positions, as for iloc"
+        current_log().warn("index-has-positions", name, text, remedy="", stacklevel=4)
         return None
     frame = source.to_frame() if source.ndim == 1 else source.copy(deep=False)
     if name in map(str, frame.columns):
         raise ValueError(f"index_column is {name!r}, but the source has such a column already: choose another name")
-    print_message(f"the column {name!r} has the labels of the source's index, as for loc, since they are not 0, 1, 2 …\n")
+    text = f"the column {name!r} has the labels of the source's index, as for loc, since they are not 0, 1, 2 …"
+    current_log().warn("index-has-labels", name, text)
     frame.index = (index if index.max() >= 1 << 63 else index.astype("int64")).rename(name)
     return frame
 
@@ -39,8 +40,5 @@ def _warn_of_stored_labels(source: Any, name: str) -> None:
     from .stored_index import has_own_labels
 
     if has_own_labels(source):
-        warnings.warn(
-            f"{name!r} has positions, and not the labels of the index that pandas has stored with the source: "
-            "call reset_index(drop=True) before you join, or pass the DataFrame",
-            stacklevel=5,
-        )
+        text = f"{name!r} has positions, and not the labels of the index that pandas has stored with the source"
+        current_log().warn("index-has-positions", name, text, stacklevel=5)

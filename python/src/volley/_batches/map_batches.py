@@ -10,7 +10,6 @@ import json
 import os
 import re
 import time
-import warnings
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Literal
 
@@ -29,6 +28,7 @@ from .function import BatchLoader, BatchOptions, unwrap_partial
 from .libraries import LIBRARIES, require_libraries
 from .serve import serve_batches
 from .source import to_map_keys
+from .._warnings import Rules, collects_warnings, current_log
 
 # How much of the failed records an error shows.
 _NAMED_RECORDS, _NAMED_FIELDS, _MAX_FIELD_LENGTH = 5, 3, 120
@@ -39,6 +39,7 @@ _REPEATED_SHARE = 0.25
 
 
 @returns_plan_for_dry_run
+@collects_warnings
 def map_batches(
     fn: Callable[..., Any],
     source: Any,
@@ -63,6 +64,8 @@ def map_batches(
     dry_run: bool = False,
     keep_done: bool = False,
     accept: bool = False,
+    warnings: Rules | None = None,
+    edition: int | None = None,
     **needs: Any,
 ) -> Job | Plan:
     """Call fn(batch) for the records of `source` that are not done yet, and return when the Parquet table at `to` is complete.
@@ -73,7 +76,8 @@ def map_batches(
     A class is made once in each process, with the arguments `init`. `prepare` turns a batch into what `fn` gets, ahead of
     it, in up to `threads` threads. An async function has `in_flight` batches at once. `explode` names returned columns
     that have a list for each record, whose entries become rows. If records have failed, JobFailed is raised once the others
-    are done; errors="skip" only warns. `timeout` is for one batch. `dry_run`, `keep_done`, `accept` and `needs` are those of `sweep`.
+    are done; errors="skip" only warns. `timeout` is for one batch.
+    `dry_run`, `keep_done`, `accept`, `warnings`, `edition` and `needs` are those of `sweep`.
 
     `prepare_each` is a `prepare` for one record, which it gets as a dict. `fn` gets its results stacked.
     `index_column` names a new, kept column with the position of each record. `key` names the columns by which a record
@@ -110,6 +114,7 @@ def map_batches(
         entry = functools.partial(serve_batches, options=options)
         if dry_run:
             return shipment.preview("run-batches", own, needs, entry)
+        current_log().expected_kinds.add("records-skipped")
         job = shipment.start("run-batches", own, needs, entry, on_event=lambda _: None)
         try:
             _follow_job(job, ends_if_broken=errors == "raise")
@@ -245,7 +250,7 @@ def _report_failures(job: Job, classes: Classes, prepared_at_once: int) -> None:
         lines.append("a bad record makes prepare= repeat its work for the whole batch; prepare_each= takes one record, and saves that")
     if progress.state == "SUCCEEDED":
         # Filters of warnings match the beginning, so the counts stay there.
-        warnings.warn("\n".join([lines[0], *_tell_errors(records), *lines[1:]]), stacklevel=3)
+        job._log.warn("records-skipped", "", "\n".join([lines[0], *_tell_errors(records), *lines[1:]]), remedy="", stacklevel=3)
         return
     error = job._make_error("\n".join([*_tell_errors(records), *lines]))
     raise error from Failure.parse(records[0]["error"]).to_exception(f"{_name_record(records[0])} of job {job.id}", classes)

@@ -7,7 +7,6 @@ import contextlib
 import functools
 import itertools
 import os
-import warnings
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
@@ -18,6 +17,7 @@ from .columns import copy_column, to_arrow, widen_table
 from .libraries import is_instance
 from .reader import is_encoded_media
 from .stored_index import add_range_index
+from .._warnings import current_log
 
 # A task decodes a row group from its start, so they are small.
 _GROUP_BYTES, _GROUP_ROWS = 8 << 20, 16384
@@ -185,7 +185,7 @@ def _read_hugging_face(dataset: Any, columns: Columns) -> Iterator[pa.Table]:
     from datasets.table import embed_table_storage
 
     if getattr(dataset, "format", {}).get("type") == "custom":
-        warnings.warn("the transform of the Dataset is not applied: pass it as prepare=", stacklevel=2)
+        current_log().warn("transform-not-applied", "source", "the transform of the Dataset is not applied", stacklevel=2)
     if dataset.features is None:  # a stream after map()
         yield from _read_items(dataset, columns)
         return

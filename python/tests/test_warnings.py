@@ -1,0 +1,263 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Warnings as values, their rules, and the edition."""
+
+import dataclasses
+import inspect
+import json
+import os
+import pickle
+import re
+import subprocess
+import sys
+import types
+import urllib.request
+import warnings
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import volley
+from volley._connection import find_program
+from volley._limit import _Broker
+from volley._warnings import WarningLog
+
+# The loader warns of the `false`, the planner of the job before it, and the worker of the metric.
+JOB = """name: warned
+run: echo {args} > "$VOLLEY_RESULTS_JSON"
+workdir: .
+sweep: {params: {rate: [1], cache: [false]}}
+"""
+KINDS_OF_JOB = {"false-not-passed", "PLANKIND", "WORKERKIND"}
+
+
+@pytest.fixture(autouse=True)
+def no_edition_afterwards() -> Iterator[None]:
+    choose = volley.edition
+    yield
+    volley.edition = choose
+    choose(None)
+
+
+def list_kinds(findings: Iterable[volley.Finding]) -> list[str]:
+    return [finding.kind for finding in findings]
+
+
+def list_printed_kinds(text: str) -> list[str]:
+    return re.findall(r"(?:warning|hint|error): .* \[([a-z-]+)\]", text)
+
+
+def run_command(*args: str) -> str:
+    return subprocess.run([find_program(), *args], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=True).stdout
+
+
+def read_console_page(path: str) -> str:
+    browser = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor())
+    with subprocess.Popen([find_program(), "console", "--print"], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as console:
+        try:
+            link = console.stdout.readline().strip()
+            browser.open(link).close()
+            with browser.open(f"{link.rpartition('/')[0]}/{path}") as page:
+                return page.read().decode()
+        finally:
+            console.terminate()
+
+
+@pytest.mark.parametrize("ignored", [None, *sorted(KINDS_OF_JOB)])
+def test_all_interfaces_show_the_same_kinds(ignored: str | None) -> None:
+    Path("job.yaml").write_text(JOB + (f"warnings: {{{ignored}: ignore}}\n" if ignored else ""))
+    run_command("run", "job.yaml")
+    run_command("run", "job.yaml", "--set", "sweep.params.rate=[2]")
+    printed = list_printed_kinds(run_command("run", "job.yaml", "--set", "sweep.params.rate=[1, 3]"))
+    assert sorted(printed) == sorted(KINDS_OF_JOB - {ignored})
+
+    shown = list_printed_kinds(run_command("show", "3"))
+    assert sorted(shown) == sorted(printed)
+    assert [finding["kind"] for finding in json.loads(run_command("show", "3", "-o", "json"))["job"]["warnings"]] == shown
+    assert list_kinds(volley.job(3).warnings) == shown
+    assert re.findall(r'data-kind="(.*?)"', read_console_page("jobs/3")) == shown
+
+
+@pytest.mark.parametrize("start", [volley.run, volley.submit])
+def test_script_sees_each_warning_once(start: Any, capsys: pytest.CaptureFixture[str]) -> None:
+    Path("job.yaml").write_text(JOB)
+    job = start("job.yaml").wait()
+    assert list_printed_kinds(capsys.readouterr().err) == ["false-not-passed", "WORKERKIND"]
+    assert job.warnings == volley.job(job.id).warnings == pickle.loads(pickle.dumps(job)).warnings
+    by_kind = {finding.kind: finding for finding in job.warnings}
+    assert by_kind["WORKERKIND"].tasks == 1
+    assert by_kind["false-not-passed"].position.startswith("job.yaml:")
+    with pytest.raises(dataclasses.FrozenInstanceError):
+        job.warnings[0].kind = "other"
+
+
+def test_rules_of_a_call_are_merged_with_those_of_the_file() -> None:
+    Path("job.yaml").write_text(JOB + "warnings: error\n")
+    with pytest.raises(volley.VolleyError, match="false-not-passed") as refused:
+        volley.run("job.yaml")
+    assert refused.value.status == 2
+    assert [(finding.kind, finding.severity) for finding in refused.value.warnings] == [("false-not-passed", "error")]
+    assert list_kinds(volley.run("job.yaml", warnings={"false-not-passed": "warn"}, dry_run=True).warnings) == ["false-not-passed"]
+
+    job = volley.submit("job.yaml", warnings={"false-not-passed": "ignore"})
+    with pytest.raises(volley.JobFailed, match="WORKERKIND") as failed:
+        job.results()
+    assert list_kinds(failed.value.warnings) == ["WORKERKIND"]
+    assert job.results()[0]["state"] == "SUCCEEDED"
+    with pytest.raises(volley.VolleyError, match='did you mean "false-not-passed"'):
+        volley.map(abs, [1], warnings={"false-not-pased": "ignore"})
+
+
+def test_own_warning_is_stored_with_the_job(capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.warns(UserWarning, match="items-not-a-list") as caught:
+        results = volley.map(int, "1x", name="digits")
+    assert [(warning.category, warning.filename) for warning in caught] == [(UserWarning, __file__)]
+    assert inspect.isgenerator(results)
+    assert next(results) == 1
+    with pytest.raises(ValueError, match="'x'") as failed:
+        next(results)
+    for findings in (results.warnings, failed.value.warnings, volley.job("digits").warnings):
+        assert list_kinds(findings).count("items-not-a-list") == 1
+    assert "items-not-a-list" not in capsys.readouterr().err
+    assert "items-not-a-list" in list_printed_kinds(run_command("show", "digits"))
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize(
+    ("kind", "rules", "edition", "severities"),
+    [
+        ("no-items", None, None, ["warning"]),
+        ("no-items", {"no-items": "ignore", "all": "error"}, None, []),
+        ("no-items", {"ignore": ["no-items"]}, None, []),
+        ("no-items", "error", None, ["error"]),
+        ("index-has-labels", "error", None, ["info"]),
+        ("index-has-labels", "warn", 2027, ["info"]),
+        ("index-has-labels", None, 2027, []),
+        ("index-has-labels", {"index-has-labels": "warn"}, 2027, ["info"]),
+        ("limit-outside-task", "ignore", None, ["warning"]),
+    ],
+)
+def test_own_warnings_obey_the_rules(kind: str, rules: Any, edition: int | None, severities: list[str]) -> None:
+    log = WarningLog(rules, edition)
+    raised = []
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always")
+        try:
+            log.warn(kind, "", "text", stacklevel=1)
+        except volley.VolleyError as error:
+            raised = error.warnings
+    assert [finding.severity for finding in log.list_shown()] == severities
+    assert raised == log.list_errors()
+    assert len(caught) + len(raised) == len(severities)
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("arguments", [{"warnings": False}, {"warnings": ["no-items"]}, {"warnings": {"all": "off"}}, {"edition": 2026}])
+def test_bad_rules_and_editions(arguments: dict[str, Any]) -> None:
+    with pytest.raises((TypeError, ValueError), match=r"^(warnings|edition)"):
+        volley.map(abs, [], **arguments)
+
+
+@pytest.mark.quick
+def test_edition_may_be_assigned() -> None:
+    assert WarningLog().edition is None
+    volley.edition = 2027
+    assert WarningLog().edition == 2027
+
+
+@pytest.mark.quick
+def test_limit_outside_a_task() -> None:
+    with pytest.warns(UserWarning, match="limit-outside-task"), volley.limit("api"):
+        pass
+
+
+def test_refused_report_of_a_permit() -> None:
+    with pytest.warns(UserWarning, match="permit-report-refused"):
+        _Broker._handle_reply(types.SimpleNamespace(_waiting={}), {"error": "no such permit"})
+
+
+def test_large_function() -> None:
+    weights = bytes(10_000_000)
+    with pytest.raises(volley.VolleyError, match="`weights`") as refused:
+        volley.map(lambda n: weights[n], [0], warnings={"large-function": "error"})
+    assert int(refused.value.warnings[0].values["bytes"]) > len(weights)
+    assert os.listdir() == []
+
+
+def test_late_import() -> None:
+    Path("config.py").write_text("options = dict(rate=1)\n")
+    script = "import config\nconfig.options['rate'] = 2\nimport volley\nvolley.Executor(initializer=lambda: config.options)"
+    Path("late.py").write_text(script)
+    assert "volley-imported-late" in subprocess.run([sys.executable, "late.py"], capture_output=True, text=True, check=True).stderr
+
+
+def test_transform_of_a_dataset(monkeypatch: pytest.MonkeyPatch) -> None:
+    from volley._batches.source_tables import _read_hugging_face
+
+    monkeypatch.setitem(sys.modules, "datasets.table", types.SimpleNamespace(embed_table_storage=None))
+    stream = type("Stream", (list,), {"format": {"type": "custom"}, "features": None})([{"n": 1}])
+    with pytest.warns(UserWarning, match="transform-not-applied"):
+        list(_read_hugging_face(stream, None))
+
+
+def test_caught_failure_of_a_trial() -> None:
+    import optuna
+
+    with pytest.warns(UserWarning, match="trial-failed"):
+        volley.optimize(optuna.create_study(), lambda: 1 / 0, {}, trials=1, workers=1, catch=(ZeroDivisionError,))
+    with pytest.raises(volley.VolleyError, match="pruner-unused"):
+        study = optuna.create_study(pruner=optuna.pruners.HyperbandPruner())
+        volley.optimize(study, lambda: 1, {}, trials=1, workers=1, catch=(Exception,), warnings="error")
+
+
+def test_submit_to_a_pool_of_the_folder() -> None:
+    run_command("pool", "create", "spare")
+    assert "pool-needs-wait" in list_kinds(volley.job(volley.submit({"run": "true"}, on="spare").id).warnings)
+
+
+def test_failure_that_no_task_shows() -> None:
+    blocks_outputs = f"touch a.txt; rm -rf {os.getcwd()}/out; touch {os.getcwd()}/out"
+    job = volley.run({"run": blocks_outputs, "outputs": {"files": ["a.txt"], "to": "out"}}, check=False)
+    assert "job-failure-not-checked" in list_kinds(job.warnings)
+
+
+def test_edition_of_the_job_wins() -> None:
+    volley.edition(2027)
+    with pytest.raises(volley.VolleyError, match="2030"):
+        volley.run({"edition": 2030, "run": "true"})
+    assert volley.run({"run": "false\necho on"}, check=False).state == "FAILED"
+
+
+@pytest.mark.filterwarnings("error::UserWarning")
+@pytest.mark.parametrize("way", ["map", "sweep", "batches", "warm executor", "executor"])
+def test_function_runs_as_by_hand_under_the_edition(way: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+    def write(name: str) -> None:
+        os.makedirs("out", exist_ok=True)
+        Path(f"out/{name}.txt").write_text(os.environ["GREETING"])
+
+    def write_batch(batch: Any) -> dict[str, list[int]]:
+        write(batch["name"][0])
+        return {"files": [1]}
+
+    volley.edition(2027)
+    for greeting in ("hello", "goodbye"):
+        monkeypatch.setenv("GREETING", greeting)
+        if way == "map":
+            list(volley.map(write, ["a"]))
+        elif way == "sweep":
+            volley.sweep(write, {"name": ["a"]}).wait()
+        elif way == "batches":
+            volley.map_batches(write_batch, [{"name": "a"}], to="table")
+        else:
+            with volley.Executor(1, timeout=None if way == "warm executor" else 600) as executor:
+                executor.submit(write, "a").result()
+        assert Path("out/a.txt").read_text() == greeting
+    assert set(os.listdir()) - {".volley", "table"} == {"out"}
+    assert list_printed_kinds(capsys.readouterr().err) == []
+
+
+def test_executor_leaves_the_keywords_of_a_call_to_its_function() -> None:
+    with volley.Executor(1, warnings={"all": "error"}) as executor:
+        assert executor.submit(dict, warnings=1, edition=2).result() == {"warnings": 1, "edition": 2}
+    assert executor.warnings == []
