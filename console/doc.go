@@ -22,5 +22,6 @@
 // A page is a function in routes.go and a file in templates. Links are relative to the console's root. Users' text
 // goes through the template functions text, clean or lines. English text goes through t, and is a key of a file in ja.
 // The coordinator's sentences go through reason, see ja/reasons.json. A list that is cut needs the template paged or shown.
+// Warnings go through the template warnings (listWarnings in warnings.go).
 // The content security policy forbids inline styles and scripts.
 package console

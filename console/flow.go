@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -28,6 +30,7 @@ type flowPage struct {
 	Steps         paged[*volleyv1.StepStatus]
 	Graph         flowGraph
 	AwaitedEvents paged[string]
+	Warnings []shownWarning
 	// Failures are those of the first steps that fail the flow.
 	Failures []*shownCause
 	// Start (Unix milliseconds) and Span cover the steps that were not kept from an earlier run.
@@ -46,6 +49,7 @@ func readFlow(r *request) (*page, error) {
 	}
 	header.Job.Summary = flow.GetJob().GetSummary() // which has the remarks on tasks too
 	p := flowPage{jobHeader: header, Flow: flow, Steps: cutPage(r, "page", flow.GetSteps(), stepsPerPage)}
+	p.Warnings = listWarnings(finding.InLanguage(finding.LanguageOf(header.Spec), legacy.WarningsOfJob(flow.GetJob(), nil)), jobIDsOfSteps(flow))
 	p.Graph = layOutSteps(p.Steps.Rows)
 	p.Failures = readStepFailures(header, flow.GetSteps())
 	var end int64

@@ -42,6 +42,7 @@ func templateFuncs(l *language) template.FuncMap {
 		"tokens":   bill.Tokens,
 		"requests": bill.Requests,
 		"hasBill":  bill.IsWorthShowing,
+		"warned":   hasWarnings,
 		"names":    render.FirstNames,
 		"spent":    timeSpent,
 		"units":    func(milli any) float64 { return toFloat(milli) / 1000 },

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/job/query"
 	"github.com/volley-batch/volley/internal/job/score"
@@ -36,6 +38,7 @@ var categoryNames = []string{"", "failed", "running", "cancelled", "waiting", "s
 type jobPage struct {
 	*jobHeader
 	Why *volleyv1.ExplainJobResponse
+	Warnings []shownWarning
 	// Failure is set for a failed job whose Failures do not tell the cause.
 	Failure *shownCause
 	HeatMap heatMap
@@ -55,7 +58,7 @@ func readJob(r *request) (*page, error) {
 		return nil, err
 	}
 	p := &jobPage{jobHeader: header, Category: strings.ToLower(r.Query("state"))}
-	for _, read := range []func() error{p.readTasks, p.readSamples, p.readBest} {
+	for _, read := range []func() error{p.readTasks, p.readSamples, p.readWarnings, p.readBest} {
 		if err := read(); err != nil {
 			return nil, err
 		}
@@ -101,7 +104,6 @@ func (p *jobPage) readSamples() (err error) {
 	if err != nil {
 		return err
 	}
-	p.Why.Remarks = slices.DeleteFunc(p.Why.Remarks, p.isInSummary)
 	if p.Job.GetFlow() {
 		return nil
 	}
@@ -120,8 +122,18 @@ func (p *jobPage) readSamples() (err error) {
 	return nil
 }
 
-func (p *jobPage) isInSummary(remark *volleyv1.FailureGroup) bool {
-	return slices.ContainsFunc(p.Job.GetSummary().GetWarnings(), func(w *volleyv1.JobWarning) bool { return w.GetText() == remark.GetReason() })
+func (p *jobPage) readWarnings() error {
+	list := legacy.WarningsOfJob(p.Job, p.Why)
+	jobIDs := map[string]string{"": p.Job.GetId()}
+	if p.Job.GetFlow() && len(list) > 0 {
+		flow, err := p.client.Flow(p.Context(), p.Job.GetId())
+		if err != nil {
+			return err
+		}
+		jobIDs = jobIDsOfSteps(flow)
+	}
+	p.Warnings = listWarnings(finding.InLanguage(finding.LanguageOf(p.Spec), list), jobIDs)
+	return nil
 }
 
 func (p *jobPage) readBest() (err error) {
@@ -179,8 +191,6 @@ func (p *jobPage) CauseJob() string {
 	id, _, _ := strings.Cut(p.Why.GetCause().GetJobId(), ":")
 	return id
 }
-
-func (p *jobPage) Remarks() []*volleyv1.FailureGroup { return firstRows(p.Why.GetRemarks(), 3) }
 
 func firstRows[T any](rows []T, most int) []T { return rows[:min(len(rows), most)] }
 

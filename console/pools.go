@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -37,6 +38,10 @@ func readPools(r *request) (*page, error) {
 type poolPage struct {
 	listPage[*volleyv1.Launch]
 	poolRow
+}
+
+func (p poolPage) ShownWarnings() []shownWarning {
+	return listWarnings(legacy.WarningsOfPool(p.PoolInfo), nil)
 }
 
 // CostOf returns what a launch has cost so far.

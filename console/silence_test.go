@@ -19,6 +19,6 @@ func TestPageOfSilentJob(t *testing.T) {
 	u := c.signIn(t, pki.Admin, "ann")
 	id := u.submit("run: sleep 1000\nsilenceTimeout: 3s\nretry: {attempts: 10}\n")
 	waittest.UntilContext(waittest.Context(t), t, "the note", func() bool {
-		return strings.Contains(u.get("jobs/"+id), "<code>volley why "+id+" --stacks</code>")
+		return strings.Contains(u.get("jobs/"+id), "volley why "+id+" --stacks")
 	})
 }

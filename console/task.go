@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/job/query"
 	"github.com/volley-batch/volley/internal/job/score"
@@ -29,6 +31,7 @@ type taskPage struct {
 	*request
 	Job  *volleyv1.Job
 	Task *volleyv1.Child
+	spec *volleyv1.JobSpec
 	Ref  client.Ref
 	Why  *volleyv1.ExplainJobResponse
 	// Attempt is the one whose log and usage are shown; nil: there is none.
@@ -71,7 +74,7 @@ func findTask(r *request) (*taskPage, error) {
 		return nil, &client.Error{Kind: client.Unauthenticated, Msg: why.Hidden(d.GetJob())}
 	}
 	attempts := d.GetChild().GetAttempts()
-	p := &taskPage{request: r, Job: d.GetJob(), Task: d.GetChild(), Ref: client.ChildRef(d.GetJob(), index), Attempts: lastRows(attempts)}
+	p := &taskPage{request: r, Job: d.GetJob(), Task: d.GetChild(), spec: d.GetSpec(), Ref: client.ChildRef(d.GetJob(), index), Attempts: lastRows(attempts)}
 	for _, a := range attempts {
 		if attempt == 0 || uint64(a.GetAttempt()) == attempt {
 			p.Attempt = a
@@ -185,7 +188,21 @@ func (p *taskPage) IsRunning(a *volleyv1.Attempt) bool {
 	return p.Task.GetState() == volleyv1.JobState_JOB_STATE_RUNNING && a == p.Attempts[len(p.Attempts)-1]
 }
 
+// Warnings are those of the attempt that is shown.
+func (p *taskPage) Warnings() []shownWarning {
+	list := legacy.WarningsOfAttempt(p.Attempt)
+	if p.Attempt != nil && p.IsRunning(p.Attempt) {
+		list = p.Why.GetWarnings()
+	}
+	return listWarnings(finding.InLanguage(finding.LanguageOf(p.spec), finding.ApplyRules(p.spec.GetWarningRules(), list)), nil)
+}
+
+// Outcome leaves out the reason of an attempt that has succeeded, which repeats its warnings.
 func (p *taskPage) Outcome(a *volleyv1.Attempt) string {
+	hasSucceeded := p.Task.GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED && a == lastAttemptOf(p.Task)
+	if hasSucceeded && len(legacy.WarningsOfAttempt(a)) > 0 {
+		return why.Full(a.ExitCode, "", a.GetStatusReason())
+	}
 	return why.Full(a.ExitCode, a.GetReason(), a.GetStatusReason())
 }
 
