@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/finding/legacy"
-	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -30,7 +30,7 @@ type flowPage struct {
 	Steps         paged[*volleyv1.StepStatus]
 	Graph         flowGraph
 	AwaitedEvents paged[string]
-	Warnings []shownWarning
+	Warnings      []shownWarning
 	// Failures are those of the first steps that fail the flow.
 	Failures []*shownCause
 	// Start (Unix milliseconds) and Span cover the steps that were not kept from an earlier run.

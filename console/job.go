@@ -11,12 +11,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/volley-batch/volley/internal/text/finding"
-	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/job/query"
 	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -37,7 +37,7 @@ var categoryNames = []string{"", "failed", "running", "cancelled", "waiting", "s
 
 type jobPage struct {
 	*jobHeader
-	Why *volleyv1.ExplainJobResponse
+	Why      *volleyv1.ExplainJobResponse
 	Warnings []shownWarning
 	// Failure is set for a failed job whose Failures do not tell the cause.
 	Failure *shownCause

@@ -10,11 +10,11 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/volley-batch/volley/internal/text/finding"
-	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/job/query"
 	"github.com/volley-batch/volley/internal/job/score"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	"github.com/volley-batch/volley/internal/text/plot"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"

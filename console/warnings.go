@@ -3,10 +3,8 @@
 package console
 
 import (
-	"fmt"
-
-	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -46,13 +44,7 @@ func (w shownWarning) Class() string {
 }
 
 // Place is a file and a line, or empty.
-func (w shownWarning) Place() string {
-	at := w.GetPosition()
-	if at.GetLine() == 0 {
-		return at.GetFile()
-	}
-	return fmt.Sprintf("%s:%d", at.GetFile(), at.GetLine())
-}
+func (w shownWarning) Place() string { return finding.FileAndLine(w.Finding) }
 
 // hasWarnings decides the badge in lists, which a hint does not earn.
 func hasWarnings(job *volleyv1.Job) bool {

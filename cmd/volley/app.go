@@ -308,7 +308,12 @@ func (a *app) note(line string) { fmt.Fprintln(a.err, line) }
 // takeWarnings is the way out of all findings. It returns those that the caller has to print, which are new to this
 // command. job is empty unless the command tells of several jobs, which may have equal findings.
 func (a *app) takeWarnings(job string, list []*volleyv1.Finding) []*volleyv1.Finding {
-	return a.warnings.TakeNew(job, list)
+	unseen := a.warnings.TakeNew(job, list)
+	if a.script != nil { // the package shows them
+		a.script.sendWarnings(unseen)
+		return nil
+	}
+	return unseen
 }
 
 // showWarnings prints those of the findings that are new to stderr.

@@ -36,7 +36,7 @@ func readJobWarnings(ctx context.Context, s *session, d *volleyv1.JobDetail) []*
 		},
 	}
 	e, _ := s.Explain(ctx, client.Ref{ID: d.GetJob().GetId()}) // the others are of use without it
-	return finding.InLanguage(languageOf(d.GetSpec()), reader.Read(ctx, d, e))
+	return finding.InLanguage(finding.LanguageOf(d.GetSpec()), reader.Read(ctx, d, e))
 }
 
 // completeWarnings gives a job that a watch has told of all its warnings. hasRestored says that this command has made
@@ -48,17 +48,6 @@ func completeWarnings(ctx context.Context, s *session, job *volleyv1.Job, hasRes
 	job.Warnings = slices.DeleteFunc(job.Warnings, func(f *volleyv1.Finding) bool {
 		return hasRestored && finding.OutputsNotCopied.Is(f) && !finding.IsError(f)
 	})
-}
-
-// languageOf says how the user has written a job.
-func languageOf(spec *volleyv1.JobSpec) finding.Language {
-	switch spec.GetProvenance().GetCaller() {
-	case volleyv1.JobCaller_JOB_CALLER_COMMAND:
-		return finding.Command
-	case volleyv1.JobCaller_JOB_CALLER_PYTHON, volleyv1.JobCaller_JOB_CALLER_PYTHON_FUNCTION:
-		return finding.Python
-	}
-	return finding.JobFile
 }
 
 // useLanguageOf spells remedies as flags if the job is made of flags.

@@ -21,7 +21,7 @@ const yesHelp = "with --on ec2: create what the account lacks and rent instances
 func newLauncher(a *app) launch.Launcher {
 	return launch.Launcher{Opener: opener(a), Input: a.in, Observer: launch.Observer{
 		OnWarnings:  a.showWarnings,
-		OnNote:      func(line string) { a.note(a.script.translate(line)) },
+		OnNote:      a.note,
 		OnSupersede: func(old launch.Superseded) { printSuperseded(a.err, old) },
 		OnLargeLayer: func(image string, bytes int64) {
 			fmt.Fprintf(a.err, "storing %s of the image %s\n", render.Bytes(bytes), render.Clean(image))

@@ -23,6 +23,7 @@ import (
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/internal/text/spelling"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -164,6 +165,7 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 		if err != nil {
 			return err
 		}
+		a.script.addWarningsOfPlan(r.job, plan)
 		if err := r.checkPlan(ctx, plan); err != nil {
 			return err
 		}
@@ -215,11 +217,7 @@ func newRunner(a *app, o runOptions, interrupt func()) (*runner, error) {
 	from.Reuse = !o.fresh && from.IsFile()
 	from.FreshAnswers = o.fresh
 	from.Reread = o.fresh
-	if a.script != nil {
-		from.RecordFiles = a.script.recordFiles
-		a.script.words.HasArguments = true
-		from.KeptColumns = a.script.keptColumns
-	}
+	a.script.completeSource(from)
 	useLanguageOf(a, from)
 	launcher := newLauncher(a)
 	launcher.Observer.OnSupersede = func(old launch.Superseded) { printSuperseded(r.messages, old) }
@@ -521,14 +519,11 @@ func (r *runner) printPlan(ctx context.Context, plan *launch.Plan) error {
 	if p.GetFlow() != nil {
 		return r.printFlowPlan(plan, forecast)
 	}
-	line := planText(plan, progress.Noun(l.Spec))
+	line := planText(plan, progress.Noun(l.Spec), spelling.For(l.Spec))
 	if p.GetDeferred() != nil {
 		line = sizeText(l.Spec, l.Size)
 	}
 	r.printPlanLine(line, plan, forecast)
-	if r.script != nil {
-		r.script.warnOfDoubleWork(p)
-	}
 	if r.listsDetails() {
 		printContainer(r.messages, r.style(r.messages), l.Spec)
 		printEnvironment(r.messages, l.Spec.GetEnvironment())
@@ -592,7 +587,7 @@ const maxReasons = 6
 
 // planText is "24 points: 20 done before, 3 new, 1 failed before; train.py
 // changed since job 4".
-func planText(p *launch.Plan, noun string) string {
+func planText(p *launch.Plan, noun string, words spelling.Words) string {
 	if p.CountsRecords {
 		noun = "record"
 	}
@@ -622,7 +617,7 @@ func planText(p *launch.Plan, noun string) string {
 	said := []string{text}
 	for i, reason := range p.Reasons {
 		if more := len(p.Reasons) - maxReasons; i == maxReasons && more > 1 {
-			said = append(said, fmt.Sprintf("and %d more changes (--dry-run -o json lists all)", more))
+			said = append(said, fmt.Sprintf("and %d more changes (%s lists all)", more, words.Option(spelling.FullPlan)))
 			break
 		}
 		said = append(said, render.Clean(reason))
@@ -665,6 +660,7 @@ func (r *runner) printInterrupted(job *volleyv1.Job) error {
 		if ranksNeverCommitted(context.Background(), r.session, r.job.Spec, job.Id) {
 			how = finding.Sentence(finding.RanksNeverCommitted.New("", progress.NeverCommittedText))
 		}
+		r.script.sendHighlights(progress.BillLines(job.GetBill()))
 		for _, line := range progress.BillLines(job.GetBill()) {
 			fmt.Fprintln(r.messages, line)
 		}
@@ -704,6 +700,7 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 	if job.GetFlow() {
 		flow, err := printFlow(ctx, r.app, r.session, r.messages, job.Id, r.takeWarnings("", job.GetWarnings()))
 		if err == nil {
+			r.script.sendHighlights(progress.Highlights(flow.GetJob(), flow.GetJob().GetSummary().GetGpu()))
 			printAgeingDate(r.messages, job, r.job.Spec)
 			_, err = fmt.Fprintf(r.messages, "\nnext: %s\n", nextFlowCommands(flow, r.job.Reuses() && r.options.from.Steps.IsZero()))
 		}

@@ -15,9 +15,11 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/launch"
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/cmd/internal/script"
+	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -27,13 +29,14 @@ const scriptName = "script"
 
 // scriptOperations are what scripts need beyond the commands.
 var scriptOperations = map[string]func(ctx context.Context, a *app, args []string) error{
-	"call":            callForScript,
-	"describe":        describeForScript,
-	"describe-target": describeTargetForScript,
-	"run-sweep":       functionRun{}.run,
-	"run-map":         functionRun{isMap: true, sendsRows: true}.run,
-	"run-batches":     functionRun{isMap: true}.run,
-	"run-calls":       functionRun{sendsOutput: true}.run,
+	"call":              callForScript,
+	"describe":          describeForScript,
+	"describe-target":   describeTargetForScript,
+	"describe-warnings": describeWarningsForScript,
+	"run-sweep":         functionRun{}.run,
+	"run-map":           functionRun{isMap: true, sendsRows: true}.run,
+	"run-batches":       functionRun{isMap: true}.run,
+	"run-calls":         functionRun{sendsOutput: true}.run,
 }
 
 // scriptLink is the script for which a command runs.
@@ -41,7 +44,7 @@ type scriptLink struct {
 	*script.Link
 	// onFollow, unless nil, is called when the command begins to follow a job, and finish before that ends.
 	onFollow func(ctx context.Context, s *session, id string) (finish func(ended bool))
-	words    script.Wording
+	caller   volleyv1.JobCaller
 	// versionParts are those of a function, or nil.
 	versionParts []*volleyv1.VersionPart
 	// mapsFunction says that the job is the map of a function. recordFiles is its jobfile.Options.RecordFiles.
@@ -59,44 +62,61 @@ func (l *scriptLink) forLaunch() *launch.Script {
 	return &launch.Script{MapsFunction: l.mapsFunction}
 }
 
-// translate puts a message into the script's terms. l may be nil.
-func (l *scriptLink) translate(message string) string {
+// completeSource adds what the script has said about its job. l may be nil.
+func (l *scriptLink) completeSource(from *launch.Source) {
 	if l == nil {
-		return message
+		return
 	}
-	return l.words.Translate(message)
+	from.RecordFiles = l.recordFiles
+	from.KeptColumns = l.keptColumns
+	from.DefaultEdition = l.Edition.String()
+	from.Caller = l.caller
+	from.CallerFindings = script.DecodeFindings(l.Findings)
 }
 
-// formatDiagnostic leaves out positions in the job of a function, which its user has never seen. l may be nil.
-func (l *scriptLink) formatDiagnostic(d jobfile.Diagnostic, colour bool) string {
-	d.Hint = l.translate(d.Hint)
-	if l == nil || !l.words.RunsFunction {
-		return d.Format(colour)
-	}
-	return strings.TrimSuffix(l.translate(d.Message)+"; "+d.Hint, "; ")
-}
-
-// formatError is formatDiagnostic for any error.
+// formatError leaves out positions in the job of a function, which its user has never seen.
 func (l *scriptLink) formatError(err error) string {
 	e, ok := errors.AsType[*jobfile.Error](err)
-	if !ok {
-		return l.translate(err.Error())
-	}
-	if !l.words.RunsFunction {
+	if !ok || l.caller != volleyv1.JobCaller_JOB_CALLER_PYTHON_FUNCTION {
 		return err.Error()
 	}
 	var lines []string
 	for _, d := range e.Diagnostics {
-		lines = append(lines, l.formatDiagnostic(d, false))
+		line := d.Message
+		if d.Hint != "" {
+			line += "; " + d.Hint
+		}
+		lines = append(lines, line)
 	}
 	return strings.Join(lines, "\n")
 }
 
-// warnOfDoubleWork tells of work that runs twice, which alone does not make a script print the plan.
-func (l *scriptLink) warnOfDoubleWork(p *volleyv1.PlanJobResponse) {
-	if n := p.GetRecords().GetInProgress(); n > 0 && !p.GetSameWork() {
-		l.Send("stderr", fmt.Sprintf("warning: job %s also runs %s of this map; if its script is gone, end it with `volley cancel --terminate %[1]s`\n",
-			p.GetLiveJobId(), render.Plural(n, "record")))
+// addWarningsOfPlan adds those that only a script gets. l may be nil.
+func (l *scriptLink) addWarningsOfPlan(job *submit.Job, plan *launch.Plan) {
+	if l == nil {
+		return
+	}
+	if plan.Reused > 0 {
+		job.AddWarnings(script.DecodeFindings(l.FindingsIfReused)...)
+	}
+	// The plan tells of work that runs twice, but that alone does not make a script print it.
+	if n := plan.Details.GetRecords().GetInProgress(); n > 0 && !plan.Details.GetSameWork() {
+		id := plan.Details.GetLiveJobId()
+		job.AddWarnings(finding.WorkRunsTwice.NewWithRemedy(id, fmt.Sprintf("job %s also runs %s of this map", id, render.Plural(n, "record")),
+			"if its script is gone, end it with `volley cancel --terminate "+id+"`"))
+	}
+}
+
+func (l *scriptLink) sendWarnings(list []*volleyv1.Finding) {
+	if len(list) > 0 {
+		l.Send("warnings", script.EncodeFindings(list))
+	}
+}
+
+// sendHighlights sends the lines of a summary that the script prints. l may be nil.
+func (l *scriptLink) sendHighlights(lines []string) {
+	if l != nil && len(lines) > 0 {
+		l.Send("highlights", lines)
 	}
 }
 
@@ -111,16 +131,13 @@ func (l *scriptLink) sendOwnFailure(job *volleyv1.Job, restoreErr error) {
 		reason = cmp.Or(reason, job.GetStatusReason(), "records are left undone")
 	}
 	if reason != "" {
-		l.Send("ownFailure", l.translate(render.Clean(reason)))
+		l.Send("ownFailure", render.Clean(reason))
 	}
 }
 
-// sendFinished tells that all rows are sent and all outputs restored. A script shows only the warnings of the summary,
-// so it is first told of files that nothing keeps.
+// sendFinished tells that all rows are sent and all outputs restored.
 func (l *scriptLink) sendFinished(r *progress.Report) {
-	if r.Files != "" && r.Outputs == "" { // the summary warns of files that get lost
-		l.Send("stderr", r.Job.GetName()+" wrote files in "+render.Clean(r.Files)+`. Name them in outputs to keep them, or set workdir to "." to write here`+"\n")
-	}
+	l.sendHighlights(progress.Highlights(r.Job, r.GPUs))
 	l.Send("finished", true)
 }
 
@@ -134,7 +151,8 @@ func executeForScript(ctx context.Context, a *app, args []string) int {
 		a.printError(a.err, exitUsage, err)
 		return exitUsage
 	}
-	a.script = &scriptLink{Link: link}
+	a.script = &scriptLink{Link: link, caller: volleyv1.JobCaller_JOB_CALLER_PYTHON}
+	a.warnings.Language = finding.Python
 	a.in, a.out, a.err = strings.NewReader(link.Input), link.Writer("stdout"), link.Writer("stderr")
 	operation := scriptOperations[args[0]]
 	if operation == nil {
@@ -162,6 +180,20 @@ func callForScript(ctx context.Context, a *app, args []string) error {
 	a.script.Send("stderr", messages.String())
 	a.script.Send("output", output.Bytes())
 	return err
+}
+
+// describeWarningsForScript sends "jobWarnings", the list that `volley show` has, for each id.
+func describeWarningsForScript(ctx context.Context, a *app, ids []string) error {
+	return a.withSession(ctx, func(s *session) error {
+		for _, id := range ids {
+			d, err := s.Job(ctx, client.Ref{ID: id})
+			if err != nil {
+				return err
+			}
+			a.script.Send("jobWarnings", script.EncodeFindings(readJobWarnings(ctx, s, d)))
+		}
+		return nil
+	})
 }
 
 // describeForScript sends the progress of jobs once.

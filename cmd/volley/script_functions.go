@@ -60,7 +60,7 @@ const versionPartsFlag = "--version-parts"
 const keptColumnsFlag = "--kept-columns="
 
 func (r functionRun) run(ctx context.Context, a *app, args []string) error {
-	a.script.words.RunsFunction = true
+	a.script.caller = volleyv1.JobCaller_JOB_CALLER_PYTHON_FUNCTION
 	a.script.mapsFunction = r.isMap
 	if i := slices.Index(args, versionPartsFlag); i >= 0 {
 		if err := json.Unmarshal(<-a.script.Requests, &a.script.versionParts); err != nil {

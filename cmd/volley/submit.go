@@ -88,6 +88,7 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 	}
 	o.from.Reuse = o.from.Reuse || !o.from.Steps.IsZero() // the other steps stay as they were
 	o.from.Key = o.key
+	a.script.completeSource(&o.from.Source)
 	useLanguageOf(a, &o.from.Source)
 	l := newLauncher(a).New(launch.Request{Source: &o.from.Source, Files: o.files, On: o.on, Yes: o.yes, Script: a.script.forLaunch()})
 	defer closeLaunch(ctx, a, l, &err)

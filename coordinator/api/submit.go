@@ -31,6 +31,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/builtin"
 	"github.com/volley-batch/volley/internal/job/inputtree"
 	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/spelling"
 	"github.com/volley-batch/volley/internal/text/why"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -273,7 +274,7 @@ func (s *submitter) prepareEntry(ctx context.Context, who request.Caller, req *v
 	if err := checkJobInputs(ctx, s.engine, s.blobs, op); err != nil {
 		return nil, err
 	}
-	if err := planner.CheckPairedMaps(ctx, s.engine, s.blobs, op.GetDependsOn()); err != nil {
+	if err := planner.CheckPairedMaps(ctx, s.engine, s.blobs, op.GetDependsOn(), spelling.For(spec)); err != nil {
 		return nil, request.ToStatus(err)
 	}
 	if d := spec.GetDeferred(); d != nil { // it is compared with earlier jobs when it is completed

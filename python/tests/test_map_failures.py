@@ -20,7 +20,7 @@ from processes import running, wait_until
 import volley
 from volley._connection import call, find_program
 from volley._failure import Failure
-from volley._map_mistakes import list_mistakes
+from volley._map_mistakes import warn_of_mistakes
 
 
 def test_table_that_is_not_written_raises():
@@ -172,8 +172,9 @@ class Model:
         (functools.partial(int, base=2), ["1"], 32, None),
     ],
 )
-def test_likely_mistakes(function, items, batch, message):
-    found = list(list_mistakes(function, items, batch))
+def test_likely_mistakes(function, items, batch, message, recwarn):
+    warn_of_mistakes(function, items, batch)
+    found = [str(warning.message) for warning in recwarn]
     assert [message in text and "map_batches" in text for text in found] == ([True] if message else [])
 
 

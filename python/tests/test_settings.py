@@ -152,12 +152,13 @@ volley.Executor(1, initializer=config.load)
 def test_environment_that_is_read_but_not_passed_is_named(monkeypatch):
     for name in "A", "B", "C", "HF_HOME":
         monkeypatch.setenv(name, "1")
-    with pytest.warns(UserWarning, match=r"passEnv=\['A', 'B'\]"):
+    with pytest.warns(UserWarning, match=r"passEnv=\['A', 'B'\]") as caught:
         warn_of_environment(
             "getenv('A') ${oc.env:B,1} environ['C'] environ.get('HOME') getenv('NOT_SET') getenv('HF_HOME')",
             [],
             {"secrets": ["C"], "passEnv": ["HF_*"]},
         )
+    assert "script-variables-not-passed" in str(caught[0].message)
 
 
 def test_random_state_is_not_copied_silently():

@@ -23,13 +23,13 @@ from volley._connection import find_program
 from volley._limit import _Broker
 from volley._warnings import WarningLog
 
-# The loader warns of the `false`, the planner of the job before it, and the worker of the metric.
+# The loader warns of the `false`, the planner of the job before it, and the worker of the results.
 JOB = """name: warned
 run: echo {args} > "$VOLLEY_RESULTS_JSON"
 workdir: .
 sweep: {params: {rate: [1], cache: [false]}}
 """
-KINDS_OF_JOB = {"false-not-passed", "PLANKIND", "WORKERKIND"}
+KINDS_OF_JOB = {"false-not-passed", "outputs-maybe-overwritten", "results-not-read"}
 
 
 @pytest.fixture(autouse=True)
@@ -57,8 +57,9 @@ def read_console_page(path: str) -> str:
     with subprocess.Popen([find_program(), "console", "--print"], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as console:
         try:
             link = console.stdout.readline().strip()
-            browser.open(link).close()
-            with browser.open(f"{link.rpartition('/')[0]}/{path}") as page:
+            with browser.open(link) as signed_in:
+                root = signed_in.url
+            with browser.open(root + path) as page:
                 return page.read().decode()
         finally:
             console.terminate()
@@ -83,10 +84,10 @@ def test_all_interfaces_show_the_same_kinds(ignored: str | None) -> None:
 def test_script_sees_each_warning_once(start: Any, capsys: pytest.CaptureFixture[str]) -> None:
     Path("job.yaml").write_text(JOB)
     job = start("job.yaml").wait()
-    assert list_printed_kinds(capsys.readouterr().err) == ["false-not-passed", "WORKERKIND"]
+    assert list_printed_kinds(capsys.readouterr().err) == ["false-not-passed", "results-not-read"]
     assert job.warnings == volley.job(job.id).warnings == pickle.loads(pickle.dumps(job)).warnings
     by_kind = {finding.kind: finding for finding in job.warnings}
-    assert by_kind["WORKERKIND"].tasks == 1
+    assert by_kind["results-not-read"].tasks == 1
     assert by_kind["false-not-passed"].position.startswith("job.yaml:")
     with pytest.raises(dataclasses.FrozenInstanceError):
         job.warnings[0].kind = "other"
@@ -101,9 +102,9 @@ def test_rules_of_a_call_are_merged_with_those_of_the_file() -> None:
     assert list_kinds(volley.run("job.yaml", warnings={"false-not-passed": "warn"}, dry_run=True).warnings) == ["false-not-passed"]
 
     job = volley.submit("job.yaml", warnings={"false-not-passed": "ignore"})
-    with pytest.raises(volley.JobFailed, match="WORKERKIND") as failed:
+    with pytest.raises(volley.JobFailed, match="results-not-read") as failed:
         job.results()
-    assert list_kinds(failed.value.warnings) == ["WORKERKIND"]
+    assert list_kinds(failed.value.warnings) == ["results-not-read"]
     assert job.results()[0]["state"] == "SUCCEEDED"
     with pytest.raises(volley.VolleyError, match='did you mean "false-not-passed"'):
         volley.map(abs, [1], warnings={"false-not-pased": "ignore"})

@@ -22,6 +22,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/embedded"
 	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/spelling"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -131,7 +132,8 @@ func (l *Launch) loadJob(ctx context.Context) error {
 	}
 	l.Jobs = append(l.Jobs, j)
 	if from.Accept && !j.Reuses() {
-		return usagef("--accept has no effect on a job that runs every time: a command, a definition, or a job file with `reuse: false`")
+		return usagef("%s has no effect on a job that runs every time: a command, a definition, or a job file with `reuse: false`",
+			spelling.For(j.Spec).Option(spelling.Accept))
 	}
 	return nil
 }

@@ -390,7 +390,7 @@ func (f *Follower) reportFailure(ctx context.Context, job *volleyv1.Job, index u
 		ref.Index = first.FirstRank()
 		kind = first.Ending()
 	}
-	f.View.Note(FailureNotice(f.Style, ref, kind, withoutTaskDirs(f.stderrTail(ctx, ref, attempt), f.WorkRoot, job.Id)))
+	noteFailure(f.View, FailureNotice(f.Style, ref, kind, withoutTaskDirs(f.stderrTail(ctx, ref, attempt), f.WorkRoot, job.Id)))
 }
 
 // findFirstError returns the error that came first in an attempt of a multi-node job, or nil.

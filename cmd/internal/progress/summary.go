@@ -173,6 +173,15 @@ func Summary(w io.Writer, r Report) error {
 	return Ranking(w, r)
 }
 
+// Highlights returns the lines of a summary that matter also to a script, which has the results itself: the use of GPUs,
+// where the time went, and the bill. gpus may be nil.
+func Highlights(j *volleyv1.Job, gpus *volleyv1.GpuSummary) (lines []string) {
+	if gpus != nil {
+		lines = append(lines, "GPUs: "+render.GPUUse(gpus))
+	}
+	return slices.Concat(lines, StageTimeLines(j), BillLines(j.GetBill()))
+}
+
 // failureParagraphs returns what a summary says of failures. It comes first, so that the error need not be looked for.
 func failureParagraphs(r Report) string {
 	var b strings.Builder

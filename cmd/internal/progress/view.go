@@ -242,6 +242,15 @@ func noteBesideLogs(view View, text string) {
 	view.Note(text)
 }
 
+// noteFailure is View.Note for a failed task. A view with the method NoteFailure tells these from other notes.
+func noteFailure(view View, text string) {
+	if v, ok := view.(interface{ NoteFailure(text string) }); ok {
+		v.NoteFailure(text)
+		return
+	}
+	view.Note(text)
+}
+
 // segment is a piece of a line with its colour.
 type segment struct {
 	text  string

@@ -11,8 +11,7 @@ import (
 
 // Link is the connection to a script. It is safe for concurrent use.
 type Link struct {
-	// Input is the standard input of the command.
-	Input string
+	Call
 	// Requests is closed when the script has ended. That is noticed only once all requests are received.
 	Requests <-chan json.RawMessage
 
@@ -23,8 +22,8 @@ type Link struct {
 // Open reads the first line of r, and calls onEnd after the last.
 func Open(r io.Reader, w io.Writer, onEnd func()) (*Link, error) {
 	requests, decoder := make(chan json.RawMessage), json.NewDecoder(r)
-	l := &Link{Requests: requests, events: w}
-	if err := decoder.Decode(&l.Input); err != nil {
+	call, err := decodeCall(decoder)
+	if err != nil {
 		return nil, fmt.Errorf("read the first line from the Python package: %w", err)
 	}
 	go func() {
@@ -38,7 +37,7 @@ func Open(r io.Reader, w io.Writer, onEnd func()) (*Link, error) {
 			requests <- request
 		}
 	}()
-	return l, nil
+	return &Link{Call: call, Requests: requests, events: w}, nil
 }
 
 // Send sends an event, whose value JSON must be able to encode. It is dropped if the script has gone.

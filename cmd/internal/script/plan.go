@@ -2,10 +2,7 @@
 
 package script
 
-import (
-	"slices"
-	"strings"
-)
+import "strings"
 
 // Plan is the event "plan", which comes before a job is submitted. It has the fields of Python's volley.Plan.
 type Plan struct {
@@ -20,35 +17,26 @@ type Plan struct {
 	Reasons     []string `json:"reasons"`
 	// Text has all lines that the command prints of the plan.
 	Text string `json:"text"`
+	// HasEdits is false if only lost results run again, which no argument can keep.
+	HasEdits bool `json:"-"`
 }
 
 // keepAdvice follows a plan that repeats finished work after an edit.
 const keepAdvice = "if the finished results are still right, keep_done=True keeps them for one run, and accept=True for good\n"
 
-// SendPlan sends a plan that is in the command's words. It tells the script whether the plan is worth printing.
-func (l *Link) SendPlan(p Plan, words Wording) {
+// SendPlan sends a plan, and tells the script whether it is worth printing.
+func (l *Link) SendPlan(p Plan) {
 	isRoutine := p.isRoutine()
-	if p.repeatsAfterEdit() {
+	if p.Changed > 0 && p.HasEdits {
 		p.Text += keepAdvice
 	}
-	p.Text = words.Translate(p.Text)
-	reasons := make([]string, len(p.Reasons))
-	for i, reason := range p.Reasons {
-		reasons[i] = words.Translate(reason)
+	if p.Reasons == nil {
+		p.Reasons = []string{}
 	}
-	p.Reasons = reasons
 	l.Send("plan", map[string]any{"fields": p, "isRoutine": isRoutine})
 }
 
-// isRoutine reports whether nothing runs a second time, and the text ends with its counts.
+// isRoutine reports whether nothing runs a second time or is dropped, and the plan is one line of counts.
 func (p Plan) isRoutine() bool {
-	return p.Changed+p.Failed == 0 && !strings.ContainsAny(strings.TrimSpace(p.Text), ";\n")
-}
-
-// repeatsAfterEdit is false for results that are lost, which no argument can keep.
-func (p Plan) repeatsAfterEdit() bool {
-	return p.Changed > 0 && slices.ContainsFunc(p.Reasons, func(reason string) bool {
-		isKeptAnyway := strings.Contains(reason, "--fresh") || strings.HasPrefix(reason, "accepted: ")
-		return !isKeptAnyway && (strings.Contains(reason, " since ") || strings.Contains(reason, "--keep-done"))
-	})
+	return p.Changed+p.Failed+p.DroppedRows == 0 && len(p.Reasons) == 0 && strings.Count(p.Text, "\n") <= 1
 }

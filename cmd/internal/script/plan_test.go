@@ -18,19 +18,18 @@ func TestSendPlan(t *testing.T) {
 		"first run":        {plan: Plan{New: 5, Text: "5 records\n"}, isRoutine: true},
 		"only new records": {plan: Plan{Done: 4, New: 1, Text: "5 records: 4 done before, 1 new\n"}, isRoutine: true},
 		"failed before":    {plan: Plan{Failed: 1, Text: "1 record: 1 failed or interrupted before\n"}},
-		"a further clause": {plan: Plan{New: 5, Text: "5 records: 5 new; anything about rows\n"}},
+		"dropped rows":     {plan: Plan{New: 5, DroppedRows: 1, Text: "5 records: 5 new; anything about rows\n"}},
 		"a further line":   {plan: Plan{New: 5, Text: "5 records\nanything about rows\n"}},
-		"edit":             {plan: Plan{Changed: 5, Reasons: []string{"the function f changed since job 1"}}, advises: true},
-		"kept only once":   {plan: Plan{Changed: 5, Reasons: []string{"results that job 2 took over with --keep-done came from an earlier program"}}, advises: true},
+		"edit":             {plan: Plan{Changed: 5, HasEdits: true, Reasons: []string{"the function f changed since job 1"}}, advises: true},
 		"edit that is kept": {
-			plan: Plan{Done: 5, Reasons: []string{"the function f changed since job 1"}, Text: "5 records: 5 done before; the function f changed since job 1\n"},
+			plan: Plan{Done: 5, HasEdits: true, Reasons: []string{"the function f changed since job 1"}, Text: "5 records: 5 done before; the function f changed since job 1\n"},
 		},
 		"lost rows": {plan: Plan{Changed: 5, Reasons: []string{"the rows of 5 are lost", "accepted: a.py changed since job 1", "resources changed since job 1: --fresh runs all again"}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var sent bytes.Buffer
-			(&Link{events: &sent}).SendPlan(c.plan, Wording{HasArguments: true})
+			(&Link{events: &sent}).SendPlan(c.plan)
 			var event struct {
 				Plan struct {
 					Fields    Plan `json:"fields"`
@@ -44,29 +43,6 @@ func TestSendPlan(t *testing.T) {
 			if event.Plan.IsRoutine != c.isRoutine || advises != c.advises || rest != c.plan.Text {
 				t.Errorf("got %s", &sent)
 			}
-			if bytes.Contains(sent.Bytes(), []byte("--")) {
-				t.Errorf("a flag is left in %s", &sent)
-			}
 		})
-	}
-}
-
-func TestTranslate(t *testing.T) {
-	t.Parallel()
-	const job = "the command changed since job 1: use --fresh"
-	for _, c := range []struct {
-		words         Wording
-		message, want string
-	}{
-		{Wording{}, job, job},
-		{Wording{HasArguments: true}, job, "the command changed since job 1: use fresh=True"},
-		{Wording{HasArguments: true, RunsFunction: true}, job, "the path of Python changed since job 1: use fresh=True"},
-		{Wording{HasArguments: true}, "--accept takes them; `--keep-done` runs the rest", "accept=True takes them; keep_done=True runs the rest"},
-		{Wording{HasArguments: true}, "3 more (--dry-run -o json lists all)", "3 more (dry_run=True lists all)"},
-		{Wording{HasArguments: true}, "`volley submit a --keep-done`, a--fresh, b/--fresh, --freshness", "`volley submit a --keep-done`, a--fresh, b/--fresh, --freshness"},
-	} {
-		if got := c.words.Translate(c.message); got != c.want {
-			t.Errorf("%+v: got %q, want %q", c.words, got, c.want)
-		}
 	}
 }

@@ -41,6 +41,9 @@ func (v *View) Update(s progress.State, now time.Time) {
 // Note sends the text as a message.
 func (v *View) Note(text string) { v.link.Send("stderr", text) }
 
+// NoteFailure sends the notice of a failed task, which a call that raises its exception does not print.
+func (v *View) NoteFailure(text string) { v.link.Send("taskFailure", text) }
+
 // Close does nothing.
 func (*View) Close() {}
 

@@ -53,6 +53,9 @@ type Options struct {
 	AskCoordinator func(ctx context.Context, ifNone error, ask func(*client.Client) error) error
 	// Key is the idempotency key. Default: a new one for each submit.
 	Key string
+	// Caller is set for a Python script, and CallerFindings are what its package has found about the job.
+	Caller         volleyv1.JobCaller
+	CallerFindings []*volleyv1.Finding
 }
 
 // Job is a loaded job on its way to a coordinator.
@@ -107,6 +110,9 @@ func (j *Job) AddUnstoredWarnings(list ...*volleyv1.Finding) {
 
 // AddWarningsOf is AddWarnings for the job or one of its steps.
 func (j *Job) AddWarningsOf(part *jobfile.Loaded, list ...*volleyv1.Finding) {
+	if j.options.Caller == volleyv1.JobCaller_JOB_CALLER_PYTHON_FUNCTION { // its user has never seen the job file
+		list = finding.WithoutPositions(list)
+	}
 	finding.AddToSpec(part.Spec, list...)
 	j.addUnstoredWarningsOf(part, list...)
 }
@@ -128,6 +134,7 @@ func (j *Job) addWarningsOfLoad() {
 		j.addUnstoredWarningsOf(part, part.Spec.GetFindings()...)
 		j.AddWarningsOf(part, slices.DeleteFunc(slices.Clone(part.Warnings), isCopyFromStep)...)
 	}
+	j.AddWarnings(j.options.CallerFindings...)
 	if run := j.options.Run; run != nil {
 		j.AddWarnings(run.warnings...)
 	}
@@ -271,6 +278,7 @@ func (l *Loader) Load(ctx context.Context, o Options) (_ *Job, err error) {
 		for _, part := range j.withSteps() {
 			l.projects.Describe(ctx, part.Spec)
 			part.Spec.Provenance.Accept = o.Accept && !o.Stored
+			part.Spec.Provenance.Caller = o.Caller
 		}
 	}
 	if o.Command != nil && o.Definition == nil && !o.Register {

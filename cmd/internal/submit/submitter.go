@@ -22,6 +22,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/internal/text/spelling"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/executor"
@@ -344,7 +345,7 @@ func (s *Submitter) fitToCluster(ctx context.Context, j *Job) error {
 	}
 	if data := j.Spec.GetSpace().GetMap().GetData(); data.GetWrittenNumbers() && !info.GetKnowsFormat8() {
 		data.WrittenNumbers = false
-		j.AddWarnings(olderClusterWarning("map", "tasks get the numbers of records in their shortest form, 1 for 1.0; after it, "+inCallersWords(j.Spec, "fresh=True", "--fresh")+" runs them again"))
+		j.AddWarnings(olderClusterWarning("map", "tasks get the numbers of records in their shortest form, 1 for 1.0; after it, "+spelling.For(j.Spec).Option(spelling.Fresh)+" runs them again"))
 	}
 	if j.Data == nil || info.GetKnowsRecords() {
 		return nil

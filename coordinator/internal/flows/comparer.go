@@ -25,6 +25,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/internal/text/spelling"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -92,7 +93,7 @@ func (c *comparer) continueEarlier(ctx context.Context, b *flow.Beginning, out *
 		if !c.keepsFacts || !c.isSameDay {
 			return
 		}
-		out.Reasons[0] += "; `--fresh` repeats the steps that have succeeded"
+		out.Reasons[0] += "; " + spelling.For(spec).QuotedOption(spelling.Fresh) + " repeats the steps that have succeeded"
 	}
 	out.SameWork = out.GetLiveJobId() != "" && hasSameRules(spec.GetFlow(), c.earlier.spec.GetFlow())
 	c.day, run.ValuesOf, b.Earlier = b.Day, c.values.newLookup(ctx), run

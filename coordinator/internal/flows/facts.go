@@ -12,6 +12,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/binding"
 	"github.com/volley-batch/volley/internal/job/flow"
 	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/internal/text/spelling"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -83,7 +84,8 @@ func describeRepeatedTasks(ctx context.Context, c *comparer, run *journalv1.Flow
 				continue
 			}
 			if edits := flow.FindEdits(step.GetSpec(), c.earlier.spec.GetFlow().GetSteps()[n].GetSpec()); len(edits) > 0 {
-				lines = append(lines, fmt.Sprintf("%s repeats its tasks that had succeeded: %s; `--keep-done` runs only the rest", step.GetName(), render.FirstNames(edits)))
+				lines = append(lines, fmt.Sprintf("%s repeats its tasks that had succeeded: %s; %s runs only the rest",
+					step.GetName(), render.FirstNames(edits), spelling.For(spec).QuotedOption(spelling.KeepDone)))
 			}
 		}
 	}))

@@ -16,6 +16,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/text/spelling"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -87,8 +88,8 @@ func (o *NamedCheckpoint) SourcesFor(p *points.Points) ([]*volleyv1.CheckpointSo
 	case !byParams && o.size != size && (!c.GetMatchIndex() || o.size < size):
 		return nil, request.Invalid("checkpoint.from: job %d has %d tasks, this one %d: name one of them, as in %d:0", o.job, o.size, size, o.job)
 	case len(o.sources) > maxSourceRuns:
-		return nil, request.Invalid("checkpoint.from: job %d has reused its results from more than %d ranges of tasks: run it with --fresh, or name one task, as in %d:0",
-			o.job, maxSourceRuns, o.job)
+		return nil, request.Invalid("checkpoint.from: job %d has reused its results from more than %d ranges of tasks: run it with %s, or name one task, as in %d:0",
+			o.job, maxSourceRuns, spelling.For(p.Spec).Option(spelling.Fresh), o.job)
 	case byParams && !proto.Equal(sweep, earlier):
 		return o.sourcesOfSamePoints(p)
 	}

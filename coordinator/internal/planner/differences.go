@@ -13,6 +13,7 @@ import (
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/job/queuelimits"
 	"github.com/volley-batch/volley/internal/job/shellenv"
+	"github.com/volley-batch/volley/internal/text/spelling"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -56,7 +57,7 @@ func differences(now *volleyv1.JobSpec, before *earlierJob, byRecord bool) (out 
 	}
 	since := fmt.Sprintf("since job %d", before.ID)
 	if !slices.Equal(now.GetCommand(), before.Spec.GetCommand()) || now.GetRun() != before.Spec.GetRun() {
-		out = append(out, "the command changed "+since)
+		out = append(out, spelling.For(now).Command()+" changed "+since)
 	}
 	if now.GetWorkdir() != reuse.WorkdirAfterMove(before.Spec, now) {
 		out = append(out, "the working directory changed "+since)
@@ -79,15 +80,15 @@ func differences(now *volleyv1.JobSpec, before *earlierJob, byRecord bool) (out 
 	for _, e := range sharding.IdentityEnv(now) {
 		switch v, ok := env[e.GetName()]; {
 		case !ok:
-			out = append(out, fmt.Sprintf("env %s is new %s", shellenv.NameForUsers(e.GetName()), since))
+			out = append(out, spelling.For(now).Variable(shellenv.NameForUsers(e.GetName()))+" is new "+since)
 		case v != e.GetValue():
-			out = append(out, fmt.Sprintf("env %s changed %s", shellenv.NameForUsers(e.GetName()), since))
+			out = append(out, spelling.For(now).Variable(shellenv.NameForUsers(e.GetName()))+" changed "+since)
 		}
 		delete(env, e.GetName())
 	}
 	for _, e := range sharding.IdentityEnv(before.Spec) {
 		if _, ok := env[e.GetName()]; ok {
-			out = append(out, fmt.Sprintf("env %s was removed %s", shellenv.NameForUsers(e.GetName()), since))
+			out = append(out, spelling.For(now).Variable(shellenv.NameForUsers(e.GetName()))+" was removed "+since)
 		}
 	}
 	out = append(out, before.verdict.Changes...)
@@ -114,6 +115,7 @@ func noteOlderChanges(p *volleyv1.PlanJobResponse, now *comparison, jobs []*earl
 	i := slices.IndexFunc(jobs, func(j *earlierJob) bool { return !j.verdict.Same })
 	if p.GetChanged() > 0 && len(p.GetReasons()) == 0 && i >= 0 {
 		p.Reasons = differences(now.Spec, jobs[i], now.byRecord)
+		p.HasEdits = len(p.GetReasons()) > 0
 	}
 }
 
@@ -132,7 +134,7 @@ func noteChangedResources(p *volleyv1.PlanJobResponse, now *volleyv1.JobSpec, be
 		!slices.EqualFunc(now.GetMultiNode().GetGroups(), was.GetMultiNode().GetGroups(), func(a, b *volleyv1.NodeGroup) bool {
 			return same(a.GetResources(), b.GetResources())
 		}) {
-		p.Reasons = append(p.Reasons, fmt.Sprintf("resources changed since job %d, but results are reused anyway: --fresh runs all again", before.ID))
+		p.Reasons = append(p.Reasons, fmt.Sprintf("resources changed since job %d, but results are reused anyway: %s runs all again", before.ID, spelling.For(now).Option(spelling.Fresh)))
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/text/spelling"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -41,7 +42,7 @@ func hasTaskDependents(st *state.State, who request.Caller, name string) bool {
 
 // CheckPairedMaps refuses an N_TO_N dependency on a map whose tasks were formed
 // anew from those of earlier jobs: task i would wait for other records than its own.
-func CheckPairedMaps(ctx context.Context, eng request.Engine, blobs dataset.Blobs, depends []*journalv1.Depend) error {
+func CheckPairedMaps(ctx context.Context, eng request.Engine, blobs dataset.Blobs, depends []*journalv1.Depend, words spelling.Words) error {
 	for n, d := range depends {
 		if d.GetType() != volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N {
 			continue
@@ -55,8 +56,8 @@ func CheckPairedMaps(ctx context.Context, eng request.Engine, blobs dataset.Blob
 			return fmt.Errorf("dependsOn[%d]: read the shards of job %d: %w", n, d.GetJob(), err)
 		}
 		if !plain {
-			return request.Invalid("dependsOn[%d]: N_TO_N pairs tasks by their index, and the map %s (job %d) has regrouped its records to reuse earlier results: run that map with --fresh, and then this job",
-				n, spec.GetName(), d.GetJob())
+			return request.Invalid("dependsOn[%d]: N_TO_N pairs tasks by their index, and the map %s (job %d) has regrouped its records to reuse earlier results: run that map with %s, and then this job",
+				n, spec.GetName(), d.GetJob(), words.Option(spelling.Fresh))
 		}
 	}
 	return nil

@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/text/spelling"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -209,7 +210,7 @@ func (mp *mapPlanner) carryWholeShards(ctx context.Context, out *plan, now *comp
 			return err
 		}
 		if err := jobresults.CheckRowsStored(ctx, mp.blobs, s.earlier, s.chunks); errors.Is(err, blob.ErrNotFound) {
-			return status.Errorf(codes.FailedPrecondition, "some rows of job %d are lost (%v): run this job with --fresh", j.ID, err)
+			return status.Errorf(codes.FailedPrecondition, "some rows of job %d are lost (%v): run this job with %s", j.ID, err, spelling.For(now.Spec).Option(spelling.Fresh))
 		} else if err != nil {
 			return err
 		}

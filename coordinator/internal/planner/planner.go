@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/stoprule"
 	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/spelling"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -178,10 +179,13 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, removed *rem
 	}
 	changes := differences(p.Spec, jobs[0], now.byRecord)
 	out.response.Reasons = append(out.response.Reasons, changes...)
+	out.response.HasEdits = len(changes) > 0
 	out.response.NewInputs = jobs[0].verdict.NewInputs
 	out.response.ChangedPaths = jobs[0].verdict.ChangedPaths
 	if jobs[0].keptDone && !keepDone && len(p.Spec.GetProvenance().GetAcceptedJobs()) == 0 {
-		out.response.Reasons = append(out.response.Reasons, fmt.Sprintf("results that job %d took over with --keep-done came from an earlier program, and are not reused", jobs[0].ID))
+		out.response.Reasons = append(out.response.Reasons, fmt.Sprintf("results that job %d took over with %s came from an earlier program, and are not reused",
+			jobs[0].ID, spelling.For(p.Spec).Option(spelling.KeepDone)))
+		out.response.HasEdits = true
 	}
 	if points.DataOf(p.Spec) == nil {
 		err := pl.planPoints(ctx, out, now, jobs)
@@ -667,7 +671,7 @@ func (pl *Planner) dropOverwritten(ctx context.Context, p *plan, now *comparison
 		}
 	}
 	if len(p.reuse) > 0 && oldestJob(p.reuse) < newest {
-		p.response.Reasons = append(p.response.Reasons, mayBeOverwritten(newest))
+		p.response.Reasons = append(p.response.Reasons, mayBeOverwritten(now.Spec, newest))
 	}
 	return nil
 }
@@ -691,8 +695,9 @@ func noteLaterWriter(p *plan, now *comparison, jobs []*earlierJob) {
 	}
 }
 
-func mayBeOverwritten(job uint64) string {
-	return fmt.Sprintf("job %d has since run another program with the same workdir or outputs, and may have overwritten the files of earlier results: --fresh runs all again", job)
+func mayBeOverwritten(now *volleyv1.JobSpec, job uint64) string {
+	return fmt.Sprintf("job %d has since run another program with the same workdir or outputs, and may have overwritten the files of earlier results: %s runs all again",
+		job, spelling.For(now).Option(spelling.Fresh))
 }
 
 // oldestJob returns the oldest job whose results are reused. reused must not be

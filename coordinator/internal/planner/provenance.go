@@ -15,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/spelling"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -211,7 +212,7 @@ func judgeAll(now *comparison, jobs []*earlierJob, facts []*reuse.Job, out *plan
 		return verdicts
 	}
 	if slices.ContainsFunc(p.GetUpstream(), (*volleyv1.Upstream).GetPending) {
-		out.response.Warnings = append(out.response.Warnings, finding.AcceptIgnored.New("", "--accept is ignored: a job that this one depends on has not succeeded yet"))
+		out.response.Warnings = append(out.response.Warnings, finding.AcceptIgnored.New("", spelling.For(now.Spec).Option(spelling.Accept)+" is ignored: a job that this one depends on has not succeeded yet"))
 		return verdicts
 	}
 	p.AcceptedJobs = reuse.JobsToAccept(facts, verdicts, func(j *reuse.Job) bool {

@@ -366,7 +366,7 @@ func (m *recordMatcher) reasonsToRunAgain() []string {
 		}
 	}
 	if slices.ContainsFunc(m.sources, func(s *recordSource) bool { return s.job != 0 && s.job < m.otherProgram }) {
-		reasons = append(reasons, mayBeOverwritten(m.otherProgram))
+		reasons = append(reasons, mayBeOverwritten(m.now.Spec, m.otherProgram))
 	}
 	return reasons
 }

@@ -153,6 +153,7 @@ func (r *runMatcher) explainRun(run *tableRun, out *plan) {
 	if !hasChanged || !run.isStandIn {
 		return
 	}
+	out.response.HasEdits = true
 	reasons := differences(r.now.Spec, run.job, true)
 	for _, tasks := range run.job.verdict.Stale {
 		reasons = append(reasons, tasks.Reason)

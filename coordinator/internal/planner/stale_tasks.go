@@ -32,6 +32,7 @@ func dropStale(ctx context.Context, eng request.Engine, p *plan, now *comparison
 			dropped[reason] += tasks.Len()
 			p.response.Reused -= tasks.Len()
 			p.response.Changed += tasks.Len()
+			p.response.HasEdits = true
 			p.explainAll(reason, tasks)
 		})
 		if err != nil {

@@ -24,6 +24,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/results"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/finding/legacy"
+	"github.com/volley-batch/volley/internal/text/spelling"
 	"github.com/volley-batch/volley/internal/text/why"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -249,7 +250,7 @@ func (t *taskRereader) readMetricFiles(ctx context.Context) {
 	}
 	if found.MainSeries() == nil {
 		if t.before.GetWorkdir() != "" || t.before.GetCheckpoint() != nil || len(t.files) > 0 {
-			t.addRemark(metrichistory.FilesFinding("those in a workdir, a checkpoint or the outputs are read only in a new run, with --fresh"))
+			t.addRemark(metrichistory.FilesFinding("those in a workdir, a checkpoint or the outputs are read only in a new run, with " + spelling.For(t.now.Spec).Option(spelling.Fresh)))
 		}
 		return
 	}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/destination"
 	"github.com/volley-batch/volley/internal/data/export"
+	"github.com/volley-batch/volley/internal/text/spelling"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -101,8 +102,8 @@ func (o *Options) checkMayContinue(jobName string, owner *Owner) error {
 	if o.Owner.isOtherUser(owner) {
 		difference = fmt.Sprintf("is of user %q", o.Owner.User)
 	}
-	return fmt.Errorf("%s, and this job %s: if it continues that one, --accept takes the table over with its rows; otherwise choose another folder in results.to",
-		table, difference)
+	return fmt.Errorf("%s, and this job %s: if it continues that one, %s takes the table over with its rows; otherwise choose another folder in results.to",
+		table, difference, spelling.For(o.Spec).Option(spelling.Accept))
 }
 
 func (o *Options) mayContinue(jobName string, owner *Owner) bool {

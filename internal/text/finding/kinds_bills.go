@@ -25,11 +25,12 @@ var (
 		Separator:     ": ",
 	})
 	ProxyUnused = define(topicBills, &Kind{
-		Name:      "proxy-unused",
-		Severity:  Critical,
-		Meaning:   "No request went through the proxy that the job asks for.",
-		Remedy:    "check the hosts in `proxy`, and that the client obeys $HTTPS_PROXY",
-		Separator: ": ",
+		Name:         "proxy-unused",
+		Severity:     Critical,
+		Meaning:      "No request went through the proxy that the job asks for.",
+		Remedy:       "check the hosts in `proxy`, and that the client obeys $HTTPS_PROXY",
+		PythonRemedy: "check the hosts in proxy=, and that the client obeys $HTTPS_PROXY",
+		Separator:    ": ",
 	})
 	ProxyNotTrusted = define(topicBills, &Kind{
 		Name:      "proxy-not-trusted",

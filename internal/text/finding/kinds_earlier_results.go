@@ -101,7 +101,7 @@ var (
 		Severity:     Info,
 		Meaning:      "An adaptive sweep has changed, but earlier jobs have drawn all its points.",
 		Remedy:       "raise sweep.points to search on, or use --fresh",
-		PythonRemedy: "raise sweep.points to search on, or use fresh=True",
+		PythonRemedy: "raise points= to search on, or use fresh=True",
 		Separator:    ": ",
 	})
 	CurvesOfOldMetric = define(topicEarlierResults, &Kind{

@@ -12,18 +12,19 @@ var (
 		Separator: ": ",
 	})
 	NoCheckpointSaved = define(topicTaskCheckpoints, &Kind{
-		Name:      "no-checkpoint-saved",
-		Severity:  Warning,
-		Meaning:   "A job has `checkpoint`, but its tasks have saved nothing there.",
-		Remedy:    "if the program saves elsewhere, set checkpoint.dir to that folder, or to `.`",
-		Separator: ": ",
+		Name:         "no-checkpoint-saved",
+		Severity:     Warning,
+		Meaning:      "A job has `checkpoint`, but its tasks have saved nothing there.",
+		Remedy:       "if the program saves elsewhere, set checkpoint.dir to that folder, or to `.`",
+		PythonRemedy: `save into volley.checkpoint_dir(), or name the folder of the saves in checkpoint={"dir": …}`,
+		Separator:    ": ",
 	})
 	CheckpointNotUsed = define(topicTaskCheckpoints, &Kind{
 		Name:         "checkpoint-not-used",
 		Severity:     Info,
 		Meaning:      "Tasks start from scratch, although an earlier job of the same name has checkpoints.",
 		Remedy:       "to continue from there, add --set checkpoint.from=<from>",
-		PythonRemedy: "to continue from there, set checkpoint.from to \"<from>\"",
+		PythonRemedy: `to continue from there, pass checkpoint={"from": "<from>"}`,
 		Separator:    ": ",
 	})
 	FilesLostWithMachine = define(topicTaskFiles, &Kind{
@@ -31,14 +32,16 @@ var (
 		Severity:      Critical,
 		Meaning:       "Tasks have left files on machines that their pool will end.",
 		Remedy:        "name them in `outputs` to keep them",
+		PythonRemedy:  "name them in outputs=, or call volley.edition(2027) first, to keep them",
 		CommandRemedy: "name them in `--set 'outputs=[FILE]'` to keep them",
 		Separator:     ": ",
 	})
 	OutputsClash = define(topicTaskFiles, &Kind{
-		Name:     "outputs-clash",
-		Severity: Critical,
-		Meaning:  "Outputs of two tasks have the same place in `outputs.to`, which gets only the first.",
-		Remedy:   "`volley get --to DIR` fetches all",
+		Name:         "outputs-clash",
+		Severity:     Critical,
+		Meaning:      "Outputs of two tasks have the same place in `outputs.to`, which gets only the first.",
+		Remedy:       "`volley get --to DIR` fetches all",
+		PythonRemedy: "job.outputs(to=DIR) fetches all",
 	})
 	LeftFilesIncomplete = define(topicTaskFiles, &Kind{
 		Name:          "left-files-incomplete",

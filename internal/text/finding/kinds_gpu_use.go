@@ -14,18 +14,20 @@ var (
 		Separator: ": ",
 	})
 	GPUHidden = define(topicGPUUse, &Kind{
-		Name:      "gpu-hidden",
-		Severity:  Warning,
-		Meaning:   "A program loads a GPU library, but sees no GPU because its job asks for none.",
-		Remedy:    "add `resources: {gpu: 1}` or `--set resources.gpu=1`, with 0 if the CPU is meant",
-		Separator: ": ",
+		Name:         "gpu-hidden",
+		Severity:     Warning,
+		Meaning:      "A program loads a GPU library, but sees no GPU because its job asks for none.",
+		Remedy:       "add `resources: {gpu: 1}` or `--set resources.gpu=1`, with 0 if the CPU is meant",
+		PythonRemedy: "pass gpu=1, or gpu=0 if the CPU is meant",
+		Separator:    ": ",
 	})
 	GPUBusy = define(topicGPUUse, &Kind{
-		Name:      "gpu-busy",
-		Severity:  Warning,
-		Meaning:   "Programs that are no tasks compute on a task's GPU.",
-		Remedy:    "`nvidia-smi` shows who, and a lower `concurrency` or CUDA_VISIBLE_DEVICES keeps tasks off it",
-		Separator: ": ",
+		Name:         "gpu-busy",
+		Severity:     Warning,
+		Meaning:      "Programs that are no tasks compute on a task's GPU.",
+		Remedy:       "`nvidia-smi` shows who, and a lower `concurrency` or CUDA_VISIBLE_DEVICES keeps tasks off it",
+		PythonRemedy: "`nvidia-smi` shows who, and a lower concurrency= or CUDA_VISIBLE_DEVICES keeps tasks off it",
+		Separator:    ": ",
 	})
 	GPUFault = define(topicGPUUse, &Kind{
 		Name:     "gpu-fault",

@@ -29,8 +29,8 @@ var (
 		Severity:      Critical,
 		Meaning:       "A folder that was taken to be shared had other files on a node than the submitter's.",
 		Remedy:        "with `sendData: true`, tasks get the submitter's files",
+		PythonRemedy:  "with sendData=True, tasks get the submitter's files",
 		CommandRemedy: "with `--set sendData=true`, tasks get the submitter's files",
-		PythonRemedy:  "with send_data=True, tasks get the submitter's files",
 		Separator:     ": ",
 	})
 	NodePackagesDiffer = define(topicNodes, &Kind{

@@ -7,16 +7,18 @@ const topicOtherJobs Topic = "Dependencies and earlier runs"
 // The kinds about what a job takes from other jobs, or continues.
 var (
 	InputReadEarly = define(topicOtherJobs, &Kind{
-		Name:     "input-read-early",
-		Severity: Warning,
-		Meaning:  "A job reads a file at its submit, although a dependency that has not ended may still write it.",
-		Remedy:   "if that job writes there, run this one after `volley wait <job>`",
+		Name:         "input-read-early",
+		Severity:     Warning,
+		Meaning:      "A job reads a file at its submit, although a dependency that has not ended may still write it.",
+		Remedy:       "if that job writes there, run this one after `volley wait <job>`",
+		PythonRemedy: "if that job writes there, call volley.job(<job>).wait() first",
 	})
 	StaleOutputRead = define(topicOtherJobs, &Kind{
-		Name:     "stale-output-read",
-		Severity: Critical,
-		Meaning:  "A job or step reads a file that an earlier one delivers, but gets the content from before this run.",
-		Remedy:   "for the new content, write `inputs: [{job: <job>, files: [FILE]}]` or `map: {over: {job: <job>}}`",
+		Name:         "stale-output-read",
+		Severity:     Critical,
+		Meaning:      "A job or step reads a file that an earlier one delivers, but gets the content from before this run.",
+		Remedy:       "for the new content, write `inputs: [{job: <job>, files: [FILE]}]` or `map: {over: {job: <job>}}`",
+		PythonRemedy: `for the new content, pass inputs=[{"job": "<job>", "files": [FILE]}]`,
 	})
 	StepDependencyMissing = define(topicOtherJobs, &Kind{
 		Name:     "step-dependency-missing",

@@ -57,10 +57,11 @@ var (
 		PythonRemedy:  "name what the tasks read in inputs=[…]",
 	})
 	LinkOutOfProject = define(topicProjectFiles, &Kind{
-		Name:     "link-out-of-project",
-		Severity: Warning,
-		Meaning:  "Tasks use a link that leads out of the project. Its target is not sent or not watched.",
-		Remedy:   "name the link in `inputs`",
+		Name:         "link-out-of-project",
+		Severity:     Warning,
+		Meaning:      "Tasks use a link that leads out of the project. Its target is not sent or not watched.",
+		Remedy:       "name the link in `inputs`",
+		PythonRemedy: "name the link in inputs=[…]",
 	})
 	OutsideFolderCopied = define(topicProjectFiles, &Kind{
 		Name:          "outside-folder-copied",

@@ -40,10 +40,11 @@ var (
 		Meaning:  "The job's metric is missing from the files of a task's logger, or is in doubt there.",
 	})
 	StopWithoutMetric = define(topicReportedValues, &Kind{
-		Name:      "stop-without-metric",
-		Severity:  Warning,
-		Meaning:   "A task has reported no metric while it ran, so `stop` could not end it early.",
-		Remedy:    "write it to VOLLEY_SOCKET, or set metric.pattern",
-		Separator: ": ",
+		Name:         "stop-without-metric",
+		Severity:     Warning,
+		Meaning:      "A task has reported no metric while it ran, so `stop` could not end it early.",
+		Remedy:       "write it to VOLLEY_SOCKET, or set metric.pattern",
+		PythonRemedy: "call volley.report(step, NAME=value) in the task",
+		Separator:    ": ",
 	})
 )

@@ -46,11 +46,12 @@ var (
 		Separator: ": ",
 	})
 	RowsMaybeShifted = define(topicTaskRows, &Kind{
-		Name:      "rows-maybe-shifted",
-		Severity:  Critical,
-		Meaning:   "A program was interrupted before the order of its rows could be checked, so rows may be on the wrong records.",
-		Remedy:    "run the job with --fresh",
-		Separator: ": ",
+		Name:         "rows-maybe-shifted",
+		Severity:     Critical,
+		Meaning:      "A program was interrupted before the order of its rows could be checked, so rows may be on the wrong records.",
+		Remedy:       "run the job with --fresh",
+		PythonRemedy: "run the job with fresh=True",
+		Separator:    ": ",
 	})
 	RowsNotFlushed = define(topicTaskRows, &Kind{
 		Name:     "rows-not-flushed",

@@ -7,10 +7,11 @@ const topicTaskSoftware Topic = "Images and environments"
 // The kinds about the image or the Python environment of a job.
 var (
 	ImageVariablesGuessed = define(topicTaskSoftware, &Kind{
-		Name:     "image-variables-guessed",
-		Severity: Warning,
-		Meaning:  "An image sets variables in a script, which Volley reads but does not run.",
-		Remedy:   "set them in `env`",
+		Name:         "image-variables-guessed",
+		Severity:     Warning,
+		Meaning:      "An image sets variables in a script, which Volley reads but does not run.",
+		Remedy:       "set them in `env`",
+		PythonRemedy: "set them in env={…}",
 	})
 	RegistryUnreachable = define(topicTaskSoftware, &Kind{
 		Name:     "registry-unreachable",

@@ -28,15 +28,17 @@ var (
 		Remedy:   "`volley get JOB --left` fetches it from its node",
 	})
 	OutputNotDelivered = define(topicWritten, &Kind{
-		Name:     "output-not-delivered",
-		Severity: Warning,
-		Meaning:  "An output is kept, but cannot be put into the project, for example because a link leads out of it.",
-		Remedy:   "`volley get <job> --to DIR` fetches it",
+		Name:         "output-not-delivered",
+		Severity:     Warning,
+		Meaning:      "An output is kept, but cannot be put into the project, for example because a link leads out of it.",
+		Remedy:       "`volley get <job> --to DIR` fetches it",
+		PythonRemedy: "volley.job(<job>).outputs(to=DIR) fetches it",
 	})
 	ReadBeforeDelivery = define(topicWritten, &Kind{
-		Name:     "read-before-delivery",
-		Severity: Critical,
-		Meaning:  "A job or step reads a file of the project that an earlier one may write, before the new content arrives there.",
-		Remedy:   "run it after `volley wait <writer>`, or write `inputs: [{job: <writer>, files: [FILE]}]`",
+		Name:         "read-before-delivery",
+		Severity:     Critical,
+		Meaning:      "A job or step reads a file of the project that an earlier one may write, before the new content arrives there.",
+		Remedy:       "run it after `volley wait <writer>`, or write `inputs: [{job: <writer>, files: [FILE]}]`",
+		PythonRemedy: "call volley.job(<writer>).wait() first",
 	})
 )

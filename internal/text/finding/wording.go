@@ -21,6 +21,17 @@ const (
 	Python
 )
 
+// LanguageOf says how the user has written a job.
+func LanguageOf(spec *volleyv1.JobSpec) Language {
+	switch spec.GetProvenance().GetCaller() {
+	case volleyv1.JobCaller_JOB_CALLER_COMMAND:
+		return Command
+	case volleyv1.JobCaller_JOB_CALLER_PYTHON, volleyv1.JobCaller_JOB_CALLER_PYTHON_FUNCTION:
+		return Python
+	}
+	return JobFile
+}
+
 // InLanguage returns the list with the remedies for that language, where the table has them.
 func InLanguage(language Language, list []*volleyv1.Finding) (translated []*volleyv1.Finding) {
 	for _, f := range list {

@@ -18,8 +18,8 @@ from pathlib import Path
 from typing import Any
 
 from ._errors import VolleyError
-from ._progress import print_message
 from ._finding import Finding
+from ._progress import print_message
 from ._warnings import WarningLog
 
 StrPath = str | os.PathLike[str]
@@ -90,8 +90,7 @@ class Connection:
             raise self._make_error(message.strip() or f"the volley process has ended with status {status}", status)
 
     def _make_error(self, message: str, status: int) -> VolleyError:
-        by_rule = self._log.list_errors() if self._log else []
-        error = VolleyError("\n".join([message, *map(str, by_rule)]))
+        error = VolleyError(message)
         error.status = status
         error.warnings = self._log.list_shown() if self._log else []
         return error

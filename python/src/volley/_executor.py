@@ -28,6 +28,7 @@ from typing import Any, NamedTuple, ParamSpec, TypeVar
 import cloudpickle
 
 from ._connection import Connection
+from ._finding import Finding
 from ._job import Job, start
 from ._pickling import RemoteError, Uses, dumps, dumps_for_node, loads
 from ._progress import print_message
@@ -36,9 +37,8 @@ from ._sending import Shipment, scratch_folder, to_job_keys
 from ._settings import attach_settings, find_settings, follow_script
 from ._snapshots import reloads, watch_modules
 from ._sources import find_sources
-from ._worker import run_chunk, run_remote_call, unpack_outcome
-from ._finding import Finding
 from ._warnings import Rules, WarningLog
+from ._worker import run_chunk, run_remote_call, unpack_outcome
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -235,7 +235,7 @@ class Executor(concurrent.futures.Executor):
         with scratch_folder() as folder:
             outcome, left_file = loads(job.wait(check=True).outputs(_OUTCOME_FILE, to=folder)[0].read_bytes())
         if left_file and not self._log.edition:
-            self._log.warn("LEFT", left_file, f"a call wrote files such as {left_file}", remedy=_ADVICE_ON_FILES, is_late=True)
+            self._log.warn("files-left-behind", left_file, f"a call wrote files such as {left_file}", remedy=_ADVICE_ON_FILES, is_late=True)
         return bytes(outcome)
 
     def _start_warm_job(self, address: str) -> Job:

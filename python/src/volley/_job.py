@@ -16,11 +16,11 @@ from typing import Any
 
 from ._connection import Connection, StrPath, call
 from ._errors import VolleyError
+from ._finding import Finding, sort_gravest_first
 from ._follower import EventHandler, Follower
 from ._plan import Plan, returns_plan_for_dry_run, to_reuse_flags
 from ._progress import Display, Progress, parse_progress
 from ._results import Results
-from ._finding import Finding, sort_gravest_first
 from ._warnings import Rules, WarningLog, collects_warnings, current_log
 
 JobSource = StrPath | Mapping[str, Any]

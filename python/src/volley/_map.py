@@ -18,13 +18,13 @@ from ._foreign_arguments import refuse_foreign_arguments
 from ._item_table import ItemTable
 from ._job import Job
 from ._map_mistakes import refuse_table, warn_of_mistakes
+from ._map_results import MapResults
 from ._pickling import Classes, decode_value
 from ._plan import Plan, returns_plan_for_dry_run, to_reuse_flags
 from ._progress import Display, print_message
 from ._sending import Shipment, name_function, scratch_folder
-from ._worker import is_async, serve_items, serve_items_concurrently, serve_under_limits
-from ._map_results import MapResults
 from ._warnings import Rules, collects_warnings, current_log
+from ._worker import is_async, serve_items, serve_items_concurrently, serve_under_limits
 
 _DEFAULT_BATCH, _DEFAULT_IN_FLIGHT = 256, 16
 # A task has several rounds of calls, so that few tasks are open at once.
@@ -143,7 +143,7 @@ def _run_map(
                 if type(outcome) is dict:
                     if "leftFile" in outcome and warns_of_files:
                         warns_of_files = False
-                        job._log.warn("LEFT", outcome["leftFile"], f"{job.name} wrote files such as {outcome['leftFile']}")
+                        job._log.warn("files-left-behind", outcome["leftFile"], f"{job.name} wrote files such as {outcome['leftFile']}")
                     yield outcome["value"] if "value" in outcome else decode_value("value", outcome, classes)
                 elif raises:
                     raise _with_warnings(_to_item_error(job, index, outcome, classes).error, job)

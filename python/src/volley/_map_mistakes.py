@@ -11,8 +11,8 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from ._worker import is_async, is_callable_class
 from ._warnings import current_log
+from ._worker import is_async, is_callable_class
 
 
 def refuse_table(items: object) -> None:

@@ -39,9 +39,9 @@ from ._sources import warn_of_environment
 from ._survey import Survey
 from ._task import in_task
 from ._version_parts import VersionParts
-from ._worker import EXIT_CANNOT_LOAD
-from ._warnings import current_log
 from ._warning_kinds import KINDS
+from ._warnings import current_log
+from ._worker import EXIT_CANNOT_LOAD
 
 # Holds a function during its submit. Inputs must be in the project, and outside .volley.
 _FOLDER = ".volley-function"

@@ -16,8 +16,8 @@ from ._job import Job, _to_yaml
 from ._pickling import is_plain
 from ._plan import Plan, returns_plan_for_dry_run, to_reuse_flags
 from ._sending import Shipment, name_function
-from ._worker import is_callable_class, run_point
 from ._warnings import Rules, collects_warnings
+from ._worker import is_callable_class, run_point
 
 # A list of points, the path of a table, or {"job": a name, id or Job, "best": N}.
 GivenPoints = Sequence[Mapping[str, Any]] | str | os.PathLike[str] | Mapping[str, Any]

@@ -7,8 +7,8 @@ import importlib.util
 import sys
 from typing import Any
 
-from .libraries import is_instance
 from .._warnings import current_log
+from .libraries import is_instance
 
 
 def name_own_index(source: Any, name: str) -> Any | None:

@@ -23,12 +23,12 @@ from .._pickling import Classes
 from .._plan import Plan, returns_plan_for_dry_run, to_reuse_flags
 from .._progress import Display
 from .._sending import Shipment, name_function, scratch_folder
+from .._warnings import Rules, collects_warnings, current_log
 from .._worker import is_callable_class
 from .function import BatchLoader, BatchOptions, unwrap_partial
 from .libraries import LIBRARIES, require_libraries
 from .serve import serve_batches
 from .source import to_map_keys
-from .._warnings import Rules, collects_warnings, current_log
 
 # How much of the failed records an error shows.
 _NAMED_RECORDS, _NAMED_FIELDS, _MAX_FIELD_LENGTH = 5, 3, 120

@@ -13,11 +13,11 @@ from typing import Any
 import pyarrow as pa
 import pyarrow.parquet as pq
 
+from .._warnings import current_log
 from .columns import copy_column, to_arrow, widen_table
 from .libraries import is_instance
 from .reader import is_encoded_media
 from .stored_index import add_range_index
-from .._warnings import current_log
 
 # A task decodes a row group from its start, so they are small.
 _GROUP_BYTES, _GROUP_ROWS = 8 << 20, 16384
