@@ -91,8 +91,7 @@ var fixedStatuses = []string{
 
 // publicStatus returns a status reason if it is one of Volley's own. Others may quote a user or a task.
 func publicStatus(reason string) string {
-	node := strings.TrimSuffix(strings.TrimPrefix(reason, "Host EC2 (instance "), ") terminated.")
-	if slices.Contains(fixedStatuses, reason) || reason == why.Host(node) {
+	if slices.Contains(fixedStatuses, reason) || why.IsHost(reason) {
 		return reason
 	}
 	return ""

@@ -19,7 +19,6 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/job/silence"
 	"github.com/volley-batch/volley/internal/text/render"
-	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -142,8 +141,7 @@ func (r stackReader) readKept(ctx context.Context, at attemptLocation) *volleyv1
 
 // pointToKeptStacks adds to an explanation that the job has had silent attempts.
 func pointToKeptStacks(out *volleyv1.ExplainJobResponse, j *state.Job, task *uint64) {
-	endedSilent := strings.Contains(out.GetReason(), why.Silent)
-	if state.HasSilentAttempts(j) && (task == nil || endedSilent) {
+	if state.HasSilentAttempts(j) && (task == nil || state.HasEndedSilent(j, *task)) {
 		out.Remedy = strings.TrimSuffix("`volley why "+j.IDString()+" --stacks` shows where silent attempts were when they were ended; "+out.GetRemedy(), "; ")
 	}
 }

@@ -264,7 +264,7 @@ func explainFailure(s *state.State, j *state.Job, task *uint64, what string, r *
 func explainStop(p *volleyv1.Job, what string, r *volleyv1.ExplainJobResponse) {
 	var failed uint64
 	for _, g := range r.Failures {
-		if g.GetStatusReason() != p.GetStatusReason() && !strings.HasPrefix(g.GetStatusReason(), "Host EC2 ") {
+		if g.GetStatusReason() != p.GetStatusReason() && !why.IsHost(g.GetStatusReason()) {
 			failed += g.GetCount()
 		}
 	}

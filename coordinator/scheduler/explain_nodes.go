@@ -10,6 +10,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/job/builtin"
 	"github.com/volley-batch/volley/internal/job/workerneed"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -42,6 +43,8 @@ type nodeSurvey struct {
 	withUnusable                     *state.Worker
 	// lost is a lost node that could hold a task.
 	lost *state.Worker
+	// These are set once the explanation names such nodes.
+	hasToldTooOld, hasToldRefusal bool
 }
 
 func surveyNodes(s *state.State, j *state.Job) (n nodeSurvey) {
@@ -125,10 +128,12 @@ func (n *nodeSurvey) explainNoFit(s *state.State, j *state.Job, what, waits stri
 	case n.matching == 0 && n.refusing > 0:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED
 		r.Reason = fmt.Sprintf("%s %s: %s", what, waits, n.refusalText())
+		n.hasToldRefusal = true
 		r.Remedy = cmp.Or(n.refusalRemedy, "fix that on the node and restart volley there, or use another node")
 	case n.matching == 0 && n.tooOld > 0:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED
 		r.Reason = fmt.Sprintf("%s %s for a newer worker: %s", what, waits, n.tooOldText())
+		n.hasToldTooOld = true
 		r.Remedy = "upgrade volley on the workers"
 	case n.matching == 0 && j.Place.String() == "":
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED
@@ -208,7 +213,7 @@ func formatUnusableDevices(w *state.Worker) string {
 		reason := d.Reason
 		if d.XID != 0 {
 			why += fmt.Sprintf(" with XID %d", d.XID)
-			reason = strings.TrimPrefix(reason, fmt.Sprintf("XID %d: ", d.XID)) // workers name it too
+			reason = legacy.WithoutXID(reason, d.XID)
 		}
 		if reason != "" {
 			why += ": " + reason
@@ -273,10 +278,11 @@ func (n *nodeSurvey) tooOldText() string {
 
 // explainTooOld adds the nodes that need an upgrade, unless the reason is about them already.
 func (n *nodeSurvey) explainTooOld(r *volleyv1.ExplainJobResponse) {
-	if n.tooOld == 0 || strings.Contains(r.Reason, n.tooOldText()) {
+	if n.tooOld == 0 || n.hasToldTooOld {
 		return
 	}
 	r.Reason += "; " + n.tooOldText()
+	n.hasToldTooOld = true
 	if r.Remedy != "" {
 		r.Remedy += ", or upgrade volley there"
 	}
@@ -307,10 +313,11 @@ func (n *nodeSurvey) refusalText() string {
 
 // explainRefusals adds the nodes that the job's image or account rules out, unless the reason is about them already.
 func (n *nodeSurvey) explainRefusals(r *volleyv1.ExplainJobResponse) {
-	if n.refusing == 0 || strings.Contains(r.Reason, n.refusal) {
+	if n.refusing == 0 || n.hasToldRefusal {
 		return
 	}
 	r.Reason += "; " + n.refusalText()
+	n.hasToldRefusal = true
 }
 
 // explainExcluded adds which nodes and devices the job cannot use.

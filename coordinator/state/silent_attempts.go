@@ -42,6 +42,12 @@ func HasSilentAttempts(j *Job) bool {
 	return false
 }
 
+// HasEndedSilent reports whether the job's silenceTimeout has ended the last attempt of task i.
+func HasEndedSilent(j *Job, i uint64) bool {
+	_, r := j.recordOf(i)
+	return why.IsSilent(j.reasons[r.reason].status)
+}
+
 // ListSilentAttempts returns, for each task that has one, the last attempt that the job's silenceTimeout has ended. If
 // there is any, it reads the records of all tasks.
 func ListSilentAttempts(j *Job) (list []AttemptRef) {

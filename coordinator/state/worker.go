@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -235,7 +236,7 @@ func (w *Worker) deviceFailure(i int) string {
 	reason := d.Reason
 	if d.XID != 0 {
 		fmt.Fprintf(&b, ": XID %d", d.XID)
-		reason = strings.TrimPrefix(reason, fmt.Sprintf("XID %d: ", d.XID)) // workers name it too
+		reason = legacy.WithoutXID(reason, d.XID)
 	}
 	if reason != "" && !d.Cordoned {
 		b.WriteString(": " + reason)

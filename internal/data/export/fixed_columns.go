@@ -147,7 +147,7 @@ func failureReason(c *volleyv1.Child) string {
 	}
 	if n := len(c.Attempts); n > 0 {
 		a := c.Attempts[n-1]
-		if strings.HasPrefix(a.Reason, why.Revoked) { // the status reason has the cause
+		if why.IsRevoked(a.Reason) { // the status reason has the cause
 			return why.Full(nil, a.Reason, a.StatusReason)
 		}
 		if a.Reason != "" || a.StatusReason != "" {

@@ -7,15 +7,14 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // stopPrefix is in stored jobs, and must not change.
-const stopPrefix = "Stopped at the run's budget of "
-
 // StopReason is the status reason of a job whose next permit needs more than is left of a bound of its budget.
 func StopReason(bound, needed *volleyv1.Budget) string {
-	reason := stopPrefix + BudgetText(bound)
+	reason := why.StoppedAtBudget + BudgetText(bound)
 	if needed.GetCostNanos() > 0 || needed.GetTokens() > 0 {
 		reason += ": the next request may need " + BudgetText(needed)
 	}
@@ -23,7 +22,7 @@ func StopReason(bound, needed *volleyv1.Budget) string {
 }
 
 // IsStopReason reports whether a status reason is from StopReason.
-func IsStopReason(reason string) bool { return strings.HasPrefix(reason, stopPrefix) }
+func IsStopReason(reason string) bool { return why.IsStoppedAtBudget(reason) }
 
 // ExceedsBudget reports whether a bill is above a bound of a budget, which may be nil.
 func ExceedsBudget(b *volleyv1.Bill, budget *volleyv1.Budget) bool {

@@ -36,7 +36,7 @@ func SetError(c *volleyv1.Cause, task *volleyv1.FailureGroup) {
 
 // hasExitedByItself is false for a process that Volley has ended for a reason that it knows.
 func hasExitedByItself(task *volleyv1.FailureGroup) bool {
-	return task.GetExitCode() != 0 && task.GetStatusReason() == why.Exited && !strings.HasPrefix(task.GetReason(), "OutOfMemoryError")
+	return task.GetExitCode() != 0 && task.GetStatusReason() == why.Exited && !why.IsOutOfMemory(task.GetReason())
 }
 
 // AddOutput completes a cause with the last TailBytes of its example's output, in which secrets must be masked. A line

@@ -77,7 +77,7 @@ func IsSecondary(j *volleyv1.Job, statusReason string) bool {
 }
 
 // IsStoppedRank reports whether a status reason is that of a rank that was stopped with its attempt.
-func IsStoppedRank(statusReason string) bool { return strings.HasPrefix(statusReason, "Stopped: ") }
+func IsStoppedRank(statusReason string) bool { return why.IsOfStoppedRank(statusReason) }
 
 // FirstRecordError returns the error of the first failed record that the reason of a task names. false: it
 // names none.

@@ -26,6 +26,26 @@ const (
 // Host is the status reason for a lost node; rules for "Host EC2*" match it.
 func Host(node string) string { return hostBefore + node + hostAfter }
 
+// IsHost reports whether a status reason is from Host.
+func IsHost(status string) bool {
+	return strings.HasPrefix(status, hostBefore) && strings.HasSuffix(status, hostAfter)
+}
+
+// IsOfStoppedRank reports whether a status reason is that of a rank that was stopped with its attempt.
+func IsOfStoppedRank(status string) bool { return strings.HasPrefix(status, "Stopped: ") }
+
+// IsOutOfMemory reports whether an attempt's detail says that it has run out of main or GPU memory.
+func IsOutOfMemory(detail string) bool { return strings.HasPrefix(detail, "OutOfMemoryError") }
+
+// IsRevoked reports whether an attempt's detail begins with Revoked.
+func IsRevoked(detail string) bool { return strings.HasPrefix(detail, Revoked) }
+
+// StoppedAtBudget begins the status reason of a job that its budget has stopped.
+const StoppedAtBudget = "Stopped at the run's budget of "
+
+// IsStoppedAtBudget reports whether a status reason begins with StoppedAtBudget.
+func IsStoppedAtBudget(status string) bool { return strings.HasPrefix(status, StoppedAtBudget) }
+
 // Plain is a status reason in plain words.
 func Plain(status string) string {
 	switch status {

@@ -3,6 +3,7 @@
 package legacy
 
 import (
+	"fmt"
 	"iter"
 	"slices"
 	"strconv"
@@ -196,6 +197,11 @@ func WithoutRevocation(reason string) string {
 		_, reason, _ = strings.Cut(reason, separator)
 	}
 	return reason
+}
+
+// WithoutXID returns a worker's reason for a failed GPU without the number of the error, which has a field of its own.
+func WithoutXID(reason string, xid uint32) string {
+	return strings.TrimPrefix(reason, fmt.Sprintf("XID %d: ", xid))
 }
 
 // ReadSpec returns a finding for each sentence in JobSpec.warnings and Map.warnings: the one in JobSpec.findings, if
