@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/text/failure"
-	"github.com/volley-batch/volley/internal/text/finding"
-	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -38,7 +36,7 @@ type flowPage struct {
 	Span  time.Duration
 }
 
-func readFlow(r *request) (*page, error) {
+func (s *Server) readFlow(r *request) (*page, error) {
 	header, err := readJobHeader(r, "flow")
 	if err != nil {
 		return nil, err
@@ -49,7 +47,7 @@ func readFlow(r *request) (*page, error) {
 	}
 	header.Job.Summary = flow.GetJob().GetSummary() // which has the remarks on tasks too
 	p := flowPage{jobHeader: header, Flow: flow, Steps: cutPage(r, "page", flow.GetSteps(), stepsPerPage)}
-	p.Warnings = listWarnings(finding.InLanguage(finding.LanguageOf(header.Spec), legacy.WarningsOfJob(flow.GetJob(), nil)), jobIDsOfSteps(flow))
+	p.Warnings = listWarnings(readJobWarnings(header, s.options.Warnings, nil), jobIDsOfSteps(flow))
 	p.Graph = layOutSteps(p.Steps.Rows)
 	p.Failures = readStepFailures(header, flow.GetSteps())
 	var end int64

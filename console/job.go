@@ -15,8 +15,6 @@ import (
 	"github.com/volley-batch/volley/internal/job/query"
 	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/text"
-	"github.com/volley-batch/volley/internal/text/finding"
-	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -52,16 +50,19 @@ type jobPage struct {
 	Timeline                         template.HTML
 }
 
-func readJob(r *request) (*page, error) {
+func (s *Server) readJob(r *request) (*page, error) {
 	header, err := readJobHeader(r, "")
 	if err != nil {
 		return nil, err
 	}
 	p := &jobPage{jobHeader: header, Category: strings.ToLower(r.Query("state"))}
-	for _, read := range []func() error{p.readTasks, p.readSamples, p.readWarnings, p.readBest} {
+	for _, read := range []func() error{p.readTasks, p.readSamples, p.readBest} {
 		if err := read(); err != nil {
 			return nil, err
 		}
+	}
+	if err := p.readWarnings(s.options.Warnings); err != nil {
+		return nil, err
 	}
 	if p.HasOwnCause() && !p.hasFailedByDependency() {
 		p.Failure = readCause(r, p.Why.GetFailure())
@@ -122,8 +123,8 @@ func (p *jobPage) readSamples() (err error) {
 	return nil
 }
 
-func (p *jobPage) readWarnings() error {
-	list := legacy.WarningsOfJob(p.Job, p.Why)
+func (p *jobPage) readWarnings(read WarningReader) error {
+	list := readJobWarnings(p.jobHeader, read, p.Why)
 	jobIDs := map[string]string{"": p.Job.GetId()}
 	if p.Job.GetFlow() && len(list) > 0 {
 		flow, err := p.client.Flow(p.Context(), p.Job.GetId())
@@ -132,7 +133,7 @@ func (p *jobPage) readWarnings() error {
 		}
 		jobIDs = jobIDsOfSteps(flow)
 	}
-	p.Warnings = listWarnings(finding.InLanguage(finding.LanguageOf(p.Spec), list), jobIDs)
+	p.Warnings = listWarnings(list, jobIDs)
 	return nil
 }
 

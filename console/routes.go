@@ -6,7 +6,7 @@ package console
 func (s *Server) addRoutes() {
 	// Jobs.
 	s.handlePage("jobs", readJobList)
-	s.handlePage("jobs/{job}", readJob)
+	s.handlePage("jobs/{job}", s.readJob)
 	s.handleAction("jobs/{job}/cancel", cancelJob)
 	s.handleAction("jobs/{job}/terminate", terminateJob)
 	s.handleAction("jobs/{job}/rerun", rerunJob)
@@ -36,7 +36,7 @@ func (s *Server) addRoutes() {
 	s.handleFile("usage.csv", writeUsageCSV)
 	s.handlePage("limits", readLimits)
 	s.handlePage("flows", readFlows)
-	s.handlePage("jobs/{job}/flow", readFlow)
+	s.handlePage("jobs/{job}/flow", s.readFlow)
 	s.handleAction("jobs/{job}/flow/rerun", rerunFromStep)
 	s.handleAction("jobs/{job}/flow/mark", markStep)
 	s.handleAction("jobs/{job}/flow/event", sendFlowEvent)

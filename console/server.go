@@ -42,6 +42,8 @@ type Options struct {
 	OnOldLink func()
 	// Checkpoints lists those of a task from their store, oldest first. If it is nil, pages name only the newest.
 	Checkpoints CheckpointLister
+	// Warnings completes those of a job. If it is nil, pages have those that the coordinator knows.
+	Warnings WarningReader
 }
 
 // A Server is the HTTP handler of a console.

@@ -3,10 +3,25 @@
 package console
 
 import (
+	"context"
+
+	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
+
+// A WarningReader returns all warnings of a job, also those that only the user's machine can find. The explanation may be nil.
+type WarningReader func(context.Context, *client.Client, *volleyv1.JobDetail, *volleyv1.ExplainJobResponse) []*volleyv1.Finding
+
+// readJobWarnings has the remedies in the language of the job. read and explanation may be nil.
+func readJobWarnings(h *jobHeader, read WarningReader, explanation *volleyv1.ExplainJobResponse) []*volleyv1.Finding {
+	list := legacy.WarningsOfJob(h.Job, explanation)
+	if read != nil {
+		list = read(h.Context(), h.client, &volleyv1.JobDetail{Job: h.Job, Spec: h.Spec}, explanation)
+	}
+	return finding.InLanguage(finding.LanguageOf(h.Spec), list)
+}
 
 // A shownWarning is a finding for the template "warnings", which is the console's one renderer of them.
 type shownWarning struct {

@@ -102,6 +102,7 @@ func listenForPages(ctx context.Context, flag, addr string) (net.Listener, error
 // startConsole returns the first link, and prints later ones.
 func startConsole(a *app, listener net.Listener, o console.Options) (link string, stop func()) {
 	o.Connect = withMaskedLogs(o.Connect)
+	o.Warnings = readWarningsForConsole
 	var server *console.Server
 	newLink := func() string { return "http://" + listener.Addr().String() + server.NewLink() }
 	o.OnOldLink = func() { a.printf("%s\n", newLink()) }

@@ -39,6 +39,19 @@ func readJobWarnings(ctx context.Context, s *session, d *volleyv1.JobDetail) []*
 	return finding.InLanguage(finding.LanguageOf(d.GetSpec()), reader.Read(ctx, d, e))
 }
 
+// readWarningsForConsole is readJobWarnings for a console, which has only a client.
+func readWarningsForConsole(ctx context.Context, c *client.Client, d *volleyv1.JobDetail, e *volleyv1.ExplainJobResponse) []*volleyv1.Finding {
+	reader := jobwarnings.Reader{
+		Client: c,
+		IsOwn: func(job *volleyv1.Job) bool {
+			me, err := c.WhoAmI(ctx)
+			return err == nil && (me.GetLocal() || isOwnJob(me.GetIdentity(), job))
+		},
+		HasFilesOnLaunch: func(*volleyv1.JobDetail) bool { return false }, // that would ask older workers at each refresh
+	}
+	return reader.Read(ctx, d, e)
+}
+
 // completeWarnings gives a job that a watch has told of all its warnings. hasRestored says that this command has made
 // the copies which nodes could not, or has said why not.
 func completeWarnings(ctx context.Context, s *session, job *volleyv1.Job, hasRestored bool) {

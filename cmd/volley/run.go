@@ -458,9 +458,9 @@ func (r *runner) checkPlan(ctx context.Context, plan *launch.Plan) error {
 // printPlanLine prints the counts of a plan, if there are any, with all warnings so far and the gravest first. Those of
 // the plan follow the line in its stream. The others go to stderr, as early as their order allows.
 func (r *runner) printPlanLine(line string, plan *launch.Plan, forecast launch.Forecast) {
-	isLineShown := r.messages != io.Discard && r.script == nil
+	isLineShown := r.messages != io.Discard
 	if i := slices.IndexFunc(r.job.Findings, finding.OtherRowsDropped.Is); i >= 0 && plan.DroppedRows > 0 && isLineShown {
-		r.takeWarnings("", r.job.Findings[i:i+1]) // the line ends with the same words
+		r.script.sendWarningsInPlan(r.warnings.TakeNew("", r.job.Findings[i:i+1])) // the line ends with the same words
 		line += " [" + finding.OtherRowsDropped.Name + "]"
 	}
 	showOthersBefore := func(next []*volleyv1.Finding) {

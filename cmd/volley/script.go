@@ -113,6 +113,13 @@ func (l *scriptLink) sendWarnings(list []*volleyv1.Finding) {
 	}
 }
 
+// sendWarningsInPlan is for those that the text of the plan has, so the script does not print them again. l may be nil.
+func (l *scriptLink) sendWarningsInPlan(list []*volleyv1.Finding) {
+	if l != nil {
+		l.Send("warningsInPlan", script.EncodeFindings(list))
+	}
+}
+
 // sendHighlights sends the lines of a summary that the script prints. l may be nil.
 func (l *scriptLink) sendHighlights(lines []string) {
 	if l != nil && len(lines) > 0 {

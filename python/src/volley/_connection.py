@@ -18,7 +18,6 @@ from pathlib import Path
 from typing import Any
 
 from ._errors import VolleyError
-from ._finding import Finding
 from ._progress import print_message
 from ._warnings import WarningLog
 
@@ -72,10 +71,8 @@ class Connection:
         try:
             for line in self._events:
                 event = json.loads(line) if line.endswith(b"\n") else {}  # cut off by a kill
-                if "warnings" in event:
-                    event["warnings"] = [Finding(**fields) for fields in event["warnings"]]
-                    if self._log:
-                        self._log.show(event["warnings"])
+                if self._log:
+                    self._log.take_event(event)
                 if "error" in event:
                     message = event["error"]
                 else:

@@ -110,13 +110,14 @@ class Job:
             for now in self.watch(timeout):
                 if not is_over:
                     display.update(now)
+        has_errors = bool(self._log.list_errors())  # some are found by the command, and leave the job SUCCEEDED
         if check is None:
-            check = not self._is_checked and bool(self._log.list_errors())
-        if check and self.state != "SUCCEEDED":
+            check = has_errors and not self._is_checked
+        if check and (has_errors or self.state != "SUCCEEDED"):
             raise self._make_error()
         self._is_checked = True
         own_failure = self._follower.own_failure if self._follower else ""
-        if own_failure and not self._log.list_errors():
+        if own_failure and not has_errors:
             self._log.warn("job-failure-not-checked", self.id, f"job {self.id} ({self.name}) has failed: {own_failure}")
         return self
 
@@ -176,6 +177,8 @@ class Job:
         failure = None
         findings = self._log.list_shown()
         verdict = f"job {self.id} ({self.name}) has failed"
+        if self._log.list_errors() and not self._last_seen().failed:
+            message = message or "\n".join([*map(str, self._log.list_errors()), verdict])
         with contextlib.suppress(VolleyError):  # the job has failed even if nobody can say why
             failure = json.loads(call("why", self.id, "--output=json", cwd=self._cwd)).get("failure")
             if failure and not message:
@@ -197,7 +200,7 @@ class Job:
 
     def _raise_own_failure(self) -> None:
         """Raise what no failed record of the ended job explains, such as a table that was not written."""
-        if self._follower and self._follower.own_failure:
+        if self._log.list_errors() or (self._follower and self._follower.own_failure):
             self.wait(check=True)
 
     def _task_name(self, index: int | None) -> str:

@@ -217,7 +217,7 @@ def _receive_outcomes(job: Job, events: queue.SimpleQueue[dict[str, Any]], count
         display.update(job._last_seen())
     job._raise_own_failure()
     if job._last_seen().state != "SUCCEEDED" or not missing <= undecided.keys():
-        job.wait(check=bool(job._log.list_errors()) or not missing <= undecided.keys())
+        job.wait(check=not missing <= undecided.keys())
     yield {index: undecided[index] for index in sorted(missing)}
 
 

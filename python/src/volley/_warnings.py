@@ -8,7 +8,7 @@ import functools
 import re
 import sys
 import warnings
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextvars import ContextVar
 from typing import Any, ParamSpec, TypeVar
 
@@ -60,14 +60,13 @@ class WarningLog:
     def list_errors(self) -> list[Finding]:
         return [finding for finding in self.list_shown() if finding.severity == "error"]
 
-    def show(self, findings: Iterable[Finding]) -> None:
-        """Print those that are new. The rules have been applied to them."""
-        for finding in sort_gravest_first(findings):
-            if finding.kind in self.expected_kinds and finding.severity != "error":
-                continue
-            is_new = self._add_shown(finding)
-            if is_new:
-                print_message(f"{finding}\n")
+    def take_event(self, event: dict[str, Any]) -> None:
+        """Show the findings in an event of a command, which has applied the rules and put the gravest first."""
+        for fields in event.get("warningsInPlan", ()):
+            self._add_shown(Finding(**fields))
+        for fields in event.get("warnings", ()):
+            if fields["kind"] not in self.expected_kinds or fields["severity"] == "error":
+                self._print_if_new(Finding(**fields))
 
     def warn(
         self, kind: str, subject: str, text: str, *, remedy: str | None = None, stacklevel: int = 0, is_late: bool = False, **values: str
@@ -91,7 +90,7 @@ class WarningLog:
             self._add_shown(finding)
             warnings.warn(_to_sentence(kind, text, finding.remedy), stacklevel=_add_own_frames(stacklevel))
         else:
-            self.show([finding])
+            self._print_if_new(finding)
 
     def leave_to_command(self, kind: str, subject: str, text: str, *, remedy: str | None = None, only_if_reused: bool = False) -> None:
         """Have the command report a finding. It knows the rules of a job file, and whether the plan reuses results."""
@@ -108,6 +107,11 @@ class WarningLog:
             "findings": [vars(finding) for finding in self._own.copy().values() if not KINDS[finding.kind].is_outside_jobs],
             "findingsIfReused": [vars(finding) for finding in self._own_if_reused],
         }
+
+    def _print_if_new(self, finding: Finding) -> None:
+        is_new = self._add_shown(finding)
+        if is_new:
+            print_message(f"{finding}\n")
 
     def _add_shown(self, finding: Finding) -> bool:
         """Return whether it is new. One step of a dict needs no lock, which a fork could copy while it is held."""
@@ -158,7 +162,7 @@ def to_rules_by_kind(rules: Any) -> dict[str, str]:
         return {"all": rules}
     if not isinstance(rules, Mapping):
         raise TypeError(f'warnings is {rules!r}: want "ignore", "warn", "error", or a dict such as {{"large-function": "ignore"}}')
-    by_kind = {}
+    by_kind: dict[str, str] = {}
     for key, value in rules.items():
         if key in _ACTIONS:
             by_kind.update(dict.fromkeys([value] if isinstance(value, str) else value, key))
