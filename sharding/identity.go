@@ -339,7 +339,7 @@ func TracksRecords(spec *volleyv1.JobSpec) bool {
 	if spec.GetSpace().GetMap().GetData() == nil || use.GetIndex() || use.GetSize() || use.GetFirst() || spec.GetCheckpoint() != nil {
 		return false
 	}
-	if spec.GetOutputs() != nil && !HasRecordOutputs(spec) {
+	if len(spec.GetOutputs().GetFiles()) > 0 && !HasRecordOutputs(spec) {
 		return false
 	}
 	for _, d := range spec.GetDependsOn() {

@@ -11,6 +11,17 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
+// KeepsFiles reports whether the results of a job may have outputs, named or not.
+func KeepsFiles(spec *volleyv1.JobSpec) bool {
+	return spec.GetOutputs() != nil || spec.GetKeepsWritten()
+}
+
+// LooksForWrittenFiles reports whether workers keep or name the files that tasks leave. A job with outputs has said
+// which matter.
+func LooksForWrittenFiles(spec *volleyv1.JobSpec) bool {
+	return spec.GetKeepsWritten() || (spec.GetOutputs() == nil && spec.GetProvenance().GetReportsLeftFiles())
+}
+
 // HasRecordOutputs reports whether a job has outputs that belong to its records and not to its tasks. That is so
 // in a map, unless it has shards and names no output after a field of a record.
 func HasRecordOutputs(spec *volleyv1.JobSpec) bool {

@@ -215,6 +215,9 @@ func buildReport(ctx context.Context, a *app, s *session, job *volleyv1.Job, spe
 // mayLeaveFiles reports whether a job has ended, and its tasks had directories of their own. A warm program may still
 // run, so its directory exists even if it leaves nothing there.
 func mayLeaveFiles(job *volleyv1.Job, spec *volleyv1.JobSpec) bool {
+	if spec.GetKeepsWritten() && job.GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED {
+		return false // only caches, and what a warning names
+	}
 	hasTaskDirs := spec.GetWorkdir() == "" && !spec.GetSpace().GetMap().GetServe()
 	return client.Terminal(job.GetState()) && !job.GetHidden() && hasTaskDirs
 }

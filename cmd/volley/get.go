@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
@@ -35,12 +36,17 @@ func (o getOptions) restoresTable(spec *volleyv1.JobSpec) bool {
 	return o.restore && !o.list && (spec.GetResults().GetWrittenByTasks() || companion.LeavesRowsToClient(spec))
 }
 
+func (o getOptions) restoresWritten(spec *volleyv1.JobSpec) bool {
+	return o.restore && !o.list && download.Delivers(spec)
+}
+
 func newGetCommand(a *app) *cobra.Command {
 	var o getOptions
 	c := &cobra.Command{
 		Use:   "get JOB[:INDEX] [FILE...]",
 		Short: "Fetch the outputs of a job: the files that belong to its results",
-		Long: `Fetch the files that the job file names under "outputs". No worker is needed.
+		Long: `Fetch the files that the job file names under "outputs", or with "edition" all
+that the tasks wrote. No worker is needed.
 FILE is a name, a folder or a glob; without one, all are fetched. In a map whose
 outputs belong to records, INDEX is the number of a record.
 
@@ -80,7 +86,7 @@ secrets are only named.`,
 	f.StringVar(&o.to, "to", "", "write into this `DIR`, or under an s3:// URL")
 	f.StringVar(&o.where, "where", "", "only the results for which this `expression` is true, as in volley results")
 	f.BoolVar(&o.list, "list", false, "list the files instead of fetching them")
-	f.BoolVar(&o.restore, "restore", false, "write what is missing or differs at the job's own outputs.to, and the table that its tasks wrote")
+	f.BoolVar(&o.restore, "restore", false, "write what is missing or differs in the project or at the job's own outputs.to, and the table that its tasks wrote")
 	f.BoolVar(&o.left, "left", false, "fetch the files that tasks have left in their directories, instead of outputs")
 	f.BoolVar(&o.source, "source", false, "write the files, packages and job file that repeat a result, instead of outputs")
 	for _, other := range []string{"where", "list", "restore", "left", "output"} {
@@ -109,6 +115,12 @@ func runGet(ctx context.Context, a *app, s *session, args []string, o getOptions
 	}
 	if o.left {
 		return getLeftFiles(ctx, a, s, selection, o, nil)
+	}
+	if spec := selection.Job.GetSpec(); o.restoresWritten(spec) {
+		if o.restoresTable(spec) {
+			err = restoreTable(ctx, a, s, selection.Job)
+		}
+		return errors.Join(err, restoreWritten(ctx, a, s, selection, format))
 	}
 	if spec := selection.Job.GetSpec(); o.restoresTable(spec) {
 		if err := restoreTable(ctx, a, s, selection.Job); err != nil || spec.GetOutputs().GetTo() == "" {
@@ -188,13 +200,17 @@ func selectOutputs(ctx context.Context, a *app, s *session, args []string, o get
 	}
 	switch {
 	case err != nil:
+	case o.restoresWritten(selection.Job.GetSpec()) && !job.GetReadOnly():
+		if ref.Child || o.best > 0 || o.where != "" {
+			err = usagef("--restore puts the files of the whole job into the project: for those of some tasks, use --to")
+		}
 	case job.GetFlow():
 		err = flowNeedsStep("get", selection.Job)
 	case o.restoresTable(selection.Job.GetSpec()):
 		if job.GetReadOnly() {
 			err = refusedf("--restore would write where another user has chosen: use `volley results %s --file FILE`", ref.ID)
 		}
-	case outputs == nil && !o.left:
+	case !sharding.KeepsFiles(selection.Job.GetSpec()) && !o.left:
 		err = &client.Error{Kind: client.NotFound, Msg: fmt.Sprintf("job %s keeps no files: name them under `outputs` in its job file", ref.ID)}
 	case ref.Child && o.best > 0:
 		err = usagef("--best chooses among all results: name the job without an index")

@@ -47,7 +47,7 @@ func restoreOutputs(ctx context.Context, a *app, s *session, job *volleyv1.Job, 
 		}
 	}
 	to := spec.GetOutputs().GetTo()
-	if to == "" || !hasResults(job) {
+	if to == "" || !hasResults(job) || download.Delivers(spec) {
 		return nil
 	}
 	var copied download.Totals

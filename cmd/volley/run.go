@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/download"
 	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/cmd/internal/launch"
 	"github.com/volley-batch/volley/cmd/internal/progress"
@@ -145,6 +146,8 @@ type runner struct {
 	// output prints the output of the tasks, unless it is nil. interrupt is for when it cannot.
 	output    *tasklog.Follower
 	interrupt func()
+	// delivery is set when the job has ended. It may be nil.
+	delivery *download.Report
 }
 
 func runJob(ctx context.Context, a *app, o runOptions) (err error) {
@@ -385,7 +388,8 @@ func (r *runner) followToEnd(ctx context.Context, started launch.Started) (resub
 		return false, errInterrupted
 	case mine && errors.Is(context.Cause(ctx), errInterrupted):
 		if job, err = r.terminateAndWait(id, f, launch.ReasonInterrupted, job); err == nil {
-			return false, r.printInterrupted(job)
+			deliveryErr := r.deliver(context.WithoutCancel(ctx), job)
+			return false, errors.Join(r.printInterrupted(job), deliveryErr)
 		}
 	}
 	if err != nil {
@@ -402,7 +406,7 @@ func (r *runner) followToEnd(ctx context.Context, started launch.Started) (resub
 	}
 	r.session.NeedNoWorker()
 	r.fetchCompletedSpec(ctx, id)
-	restoreErr := restoreOutputs(ctx, r.app, r.session, job, r.job.Spec)
+	restoreErr := errors.Join(restoreOutputs(ctx, r.app, r.session, job, r.job.Spec), r.deliver(ctx, job))
 	if r.script != nil {
 		r.script.sendOwnFailure(job, restoreErr)
 	}
@@ -417,6 +421,16 @@ func (r *runner) followToEnd(ctx context.Context, started launch.Started) (resub
 		return false, commandExitError(ctx, r.session, job)
 	}
 	return false, jobExitError(job)
+}
+
+// deliver puts the files of the ended job into the project. Where no summary follows, it says what a user would not expect.
+func (r *runner) deliver(ctx context.Context, job *volleyv1.Job) (err error) {
+	r.delivery, err = deliverWritten(ctx, r.app, r.session, job, r.job.Spec, download.Delivery{})
+	lacksSummary := r.script != nil || r.format == render.FormatName
+	if lacksSummary && !r.delivery.IsAsByHand() {
+		printDelivery(r.err, "", r.delivery)
+	}
+	return err
 }
 
 // fetchCompletedSpec replaces a deferred spec with the one that the job has run, and prints its warnings.
@@ -666,6 +680,7 @@ func (r *runner) printInterrupted(job *volleyv1.Job) error {
 		}
 		completeWarnings(context.Background(), r.session, job, false)
 		printWarnings(r.app, r.messages, job.GetWarnings()...)
+		printDelivery(r.messages, "", r.delivery)
 		fmt.Fprintf(r.messages, "interrupted: %s; %s\n", doneText(job), how)
 	} else if err := r.printResult(context.Background(), job); err != nil {
 		return err
@@ -684,7 +699,7 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 		_, err := fmt.Fprintln(r.out, job.Id)
 		return err
 	case render.FormatYAML, render.FormatJSON:
-		outcome, err := withSteps(ctx, r.session, job, append(r.outcome(ctx, job), warningsField(r.app, job.GetWarnings())))
+		outcome, err := withSteps(ctx, r.session, job, append(slices.Concat(r.outcome(ctx, job), r.delivery.Fields()), warningsField(r.app, job.GetWarnings())))
 		if err != nil {
 			return err
 		}
@@ -701,6 +716,7 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 		flow, err := printFlow(ctx, r.app, r.session, r.messages, job.Id, r.takeWarnings("", job.GetWarnings()))
 		if err == nil {
 			r.script.sendHighlights(progress.Highlights(flow.GetJob(), flow.GetJob().GetSummary().GetGpu()))
+			printDelivery(r.messages, "  ", r.delivery)
 			printAgeingDate(r.messages, job, r.job.Spec)
 			_, err = fmt.Fprintf(r.messages, "\nnext: %s\n", nextFlowCommands(flow, r.job.Reuses() && r.options.from.Steps.IsZero()))
 		}
@@ -709,6 +725,7 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 	report := buildReport(ctx, r.app, r.session, job, r.job.Spec)
 	report.Warnings = r.takeWarnings("", job.GetWarnings())
 	report.CutsWarnings = true
+	report.Written = r.delivery.Lines()
 	if r.script != nil {
 		r.script.sendFinished(&report)
 	}

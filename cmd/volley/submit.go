@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/volley-batch/volley/cmd/internal/download"
 	"github.com/volley-batch/volley/cmd/internal/launch"
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/cmd/internal/submit"
@@ -111,6 +112,9 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 	}
 	for _, j := range submitted {
 		err = cmp.Or(err, restoreOutputs(ctx, a, l.Session, j.Response.GetJob(), j.Spec))
+		if download.Delivers(j.Spec) {
+			err = cmp.Or(err, deliverEndedJobs(ctx, a, l.Session, j.Response.GetJob()))
+		}
 	}
 	if l.BuildsOnHosts() {
 		warnOfFailedStart(ctx, a, l.Session, submitted[0].Response.GetJobId())

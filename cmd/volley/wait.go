@@ -28,7 +28,8 @@ func newWaitCommand(a *app) *cobra.Command {
 
 If no process runs the tasks of .volley, this one runs them while it waits. Progress,
 warnings and a table of failures go to stderr. Ctrl-C stops waiting and does not cancel
-the jobs. For a job of "volley submit --on", it then writes results.to and outputs.to here.`,
+the jobs. For a job of "volley submit --on", it then writes results.to and outputs.to here.
+With "edition", it also puts the files that tasks wrote into the project.`,
 		Example:           "  volley wait 3 4",
 		Args:              cobra.MinimumNArgs(1),
 		ValidArgsFunction: completeJob(a, 0),
@@ -88,7 +89,7 @@ func reportAwaitedJobs(ctx context.Context, a *app, s *session, format render.Fo
 		}
 	}
 	others, err := deliverResults(ctx, a, s, jobs)
-	err = errors.Join(err, publishAwaitedTables(ctx, a, s, others))
+	err = errors.Join(err, publishAwaitedTables(ctx, a, s, others), deliverEndedJobs(ctx, a, s, jobs...))
 	callConcurrently(len(jobs), func(i int) error {
 		completeWarnings(ctx, s, jobs[i], !slices.Contains(others, jobs[i]))
 		return nil

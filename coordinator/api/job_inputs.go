@@ -10,6 +10,8 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // checkJobInputs lets a job take only the outputs of dependencies that the caller may read: to know a digest is no
@@ -26,7 +28,7 @@ func checkJobInputs(ctx context.Context, eng Engine, blobs *BlobService, op *jou
 	for _, in := range spec.GetJobInputs().GetSources() {
 		job, keepsFiles := op.GetDependsOn()[in.GetDependency()].GetJob(), false
 		if err := request.ViewWholeJobFor(ctx, eng, request.ReadJob, request.FormatID(job), func(_ *state.State, j *state.Job) {
-			keepsFiles = j.Spec.GetOutputs() != nil
+			keepsFiles = sharding.KeepsFiles(j.Spec)
 		}); err != nil {
 			return err
 		}
@@ -37,10 +39,34 @@ func checkJobInputs(ctx context.Context, eng Engine, blobs *BlobService, op *jou
 			return request.ToStatus(err)
 		}
 	}
+	steps, err := listWritingSteps(ctx, eng, spec)
+	if err != nil {
+		return err
+	}
 	for _, f := range jobspec.JobInputFiles(spec) {
+		for ; !outputs[string(f.GetDigest())] && len(steps) > 0; steps = steps[1:] {
+			if err := jobresults.AddFilesOfJob(ctx, eng, blobs, steps[0], outputs); err != nil {
+				return request.ToStatus(err)
+			}
+		}
 		if !outputs[string(f.GetDigest())] {
 			return request.Invalid("inputs: %q is not an output of the jobs that are named", request.Clip(f.GetName()))
 		}
 	}
 	return nil
+}
+
+// listWritingSteps returns the jobs in the flow of a step whose written files it may get without naming them.
+func listWritingSteps(ctx context.Context, eng Engine, spec *volleyv1.JobSpec) (jobs []uint64, _ error) {
+	if spec.GetStepOf() == nil {
+		return nil, nil
+	}
+	err := request.ViewJobByNumber(ctx, eng, spec.GetStepOf().GetJob(), func(st *state.State, flow *state.Job) {
+		for _, step := range flow.FlowRun().GetSteps() {
+			if j := st.Job(step.GetJob()); j != nil && j.Spec.GetKeepsWritten() && request.RightsOf(ctx).AccessTo(st, j) >= request.ReadJob {
+				jobs = append(jobs, j.ID)
+			}
+		}
+	})
+	return jobs, err
 }

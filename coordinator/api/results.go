@@ -126,6 +126,7 @@ func (l *resultLister) ListResults(req *volleyv1.ListResultsRequest, stream grpc
 		return request.Invalid("first_index does not go with the order by metric")
 	case !req.GetRecords():
 		r.next = req.GetFirstIndex()
+		r.onlyWithFiles = req.GetOnlyWithFiles()
 	case points.DataOf(r.points.Spec) == nil:
 		return request.Invalid("job %d has no records to list: it is not a map, or an older volley submitted it", r.job)
 	case r.dataErr != nil:
@@ -221,6 +222,8 @@ type rowReader struct {
 	// touched is set if only running or ended tasks are requested. Ranges in
 	// which no task has started are then skipped.
 	touched bool
+	// onlyWithFiles is that of the request.
+	onlyWithFiles bool
 	// hidden is set if the caller may not read the job.
 	hidden bool
 	next   uint64
@@ -250,6 +253,10 @@ func (r *rowReader) read(ctx context.Context, limit int) ([]*volleyv1.Child, err
 					break
 				}
 			}
+			if r.onlyWithFiles && !j.MayListFiles(r.next) {
+				r.next++
+				continue
+			}
 			if len(r.states) == 0 || slices.Contains(r.states, j.TaskState(st, r.next)) {
 				c := st.Task(j, r.next)
 				c.ScoreGroup = r.groups.groupOf(j, c.GetIndex())
@@ -268,8 +275,11 @@ func (r *rowReader) read(ctx context.Context, limit int) ([]*volleyv1.Child, err
 		}
 		return out, err
 	}
-	r.renderParams(out)
 	r.outputs.Fill(ctx, stored)
+	if r.onlyWithFiles {
+		out = slices.DeleteFunc(out, func(c *volleyv1.Child) bool { return len(c.GetFiles()) == 0 })
+	}
+	r.renderParams(out)
 	for c, t := range running {
 		r.latest.fill(c, t)
 	}

@@ -4,15 +4,17 @@ package state
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/volley-batch/volley/internal/data/filelist"
 	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // unitesOutputs reports whether the nodes of a job report parts of its outputs.
 func unitesOutputs(j *Job) bool {
-	return j.multiNode != nil && j.multiNode.spec.GetShareFiles() && j.Spec.GetOutputs() != nil
+	return j.multiNode != nil && j.multiNode.spec.GetShareFiles() && sharding.KeepsFiles(j.Spec)
 }
 
 // uniteNodeOutputs gives the main rank the outputs of all nodes, when an attempt has ended. If they make no result,
@@ -27,6 +29,8 @@ func uniteNodeOutputs(j *Job, now int64) {
 	files, conflict, err := filelist.UniteParts(parts)
 	main := uint64(multi.spec.GetMainNode()) * perNode
 	switch {
+	case len(j.Spec.GetOutputs().GetFiles()) == 0:
+		spreadWrittenFiles(j, parts, files, main)
 	case multi.Phase == MultiNodeEnding && (err != nil || absence != ""):
 	case err != nil:
 		failEndedRank(j, main, err.Error(), now)
@@ -46,6 +50,26 @@ func findingsOfUnion(absence, conflict string) (found []*volleyv1.Finding) {
 		found = append(found, finding.NodeOutputsDiffer.New("", conflict))
 	}
 	return found
+}
+
+// spreadWrittenFiles is for a job that names no outputs, so nothing fails or is dropped: the main rank gets the united
+// files, which are nil if there are too many, and each node keeps its other versions.
+func spreadWrittenFiles(j *Job, parts []*filelist.NodePart, united []*volleyv1.OutputFile, main uint64) {
+	add := func(rank uint64, files []*volleyv1.OutputFile) {
+		listed, result := filelist.Cut(heldOutputOf(j, rank))
+		c, k, _ := j.writableRecord(rank)
+		c.setOutput(k, filelist.Prepend(filelist.Join(listed, files), result))
+	}
+	add(main, united)
+	digests := map[string]string{}
+	for _, f := range united {
+		digests[f.GetName()] = string(f.GetDigest())
+	}
+	for _, part := range parts {
+		add(uint64(part.Node)*j.multiNode.RanksPerNode(), slices.DeleteFunc(part.Files, func(f *volleyv1.OutputFile) bool {
+			return digests[f.GetName()] == string(f.GetDigest()) || (united != nil && slices.Contains(part.Given, f.GetName()))
+		}))
+	}
 }
 
 // takeNodeParts removes the parts from the results of their ranks. absence is a remark if a node has none.

@@ -38,3 +38,10 @@ func SetResult(c *volleyv1.Child, reported []byte) {
 	c.Files, reported = filelist.Cut(reported)
 	c.Output = text.Valid(string(reported)) // a worker of an earlier version may have sent any bytes
 }
+
+// MayListFiles is false if the result of task i is known to have no outputs.
+func (j *Job) MayListFiles(i uint64) bool {
+	held := heldOutputOf(j, i)
+	_, isStored := j.StoredOutput(i)
+	return isStored || len(filelist.Skip(held)) < len(held)
+}

@@ -38,6 +38,9 @@ func (x *Adopted) NeedsSlot(spec *volleyv1.JobSpec) bool {
 	if spec.GetMultiNode().GetShareFiles() { // the owner of a nodeDir waits for its guests
 		return x.ownDir && x.Result == nil
 	}
+	if spec.GetKeepsWritten() && x.Result == nil {
+		return true
+	}
 	return (spec.GetCheckpoint() != nil && x.ownDir || spec.GetOutputs() != nil) && x.Result == nil || spec.GetSpace().GetMap().GetData() != nil
 }
 

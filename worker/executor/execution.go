@@ -51,6 +51,8 @@ type execution struct {
 	metricFiles  *metricfiles.Reader // nil: they are not read
 	workdirVisit *workdirVisit       // nil: it has its own directory, or was adopted
 
+	written writtenFiles
+
 	// homeDir is where attemptDir belongs, while that is a stable path; else empty.
 	homeDir    string
 	resumeArgs []string // to add to its command

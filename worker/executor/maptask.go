@@ -74,6 +74,7 @@ type mapTask struct {
 	reader    *dataset.Reader // the slot's
 	tracker   *records.Tracker
 	outputs   *taskOutputs // nil: the job has none
+	written   shardFiles
 	search    records.Search
 	postponer postponer
 	part      *shardPart // nil: the program is warm, or reports rows
@@ -240,6 +241,9 @@ func (m *mapTask) newTracker() error {
 	if task.Whole = !prep.tracksRecords && !task.Fused && !m.spec.GetServe() && records.Count(runs) > 1; task.Whole {
 		task.Done = nil
 	}
+	if prep.written.hasFiles.Load() { // those of the done records were in the directory of an earlier attempt
+		task.Done = nil
+	}
 	m.setTracker(records.NewTracker(task, m.slot.p.recordLogs.newPath(t), t.ReportRecords))
 	return nil
 }
@@ -262,6 +266,7 @@ func (m *mapTask) setTracker(tracker *records.Tracker) {
 func (m *mapTask) close(r *Result) {
 	m.outputs.checkRecords(r)
 	m.postponer.settle(r)
+	m.written.addToResult(m, r)
 	if r.succeeded() && m.tracker.Task().Whole {
 		m.tracker.ReportAll()
 	}
@@ -354,6 +359,7 @@ func (m *mapTask) runProcess(offsets []sharding.Run) records.Outcome {
 		t.Objects.NextProcess()
 	}
 
+	m.written.takeFrom(t.Spec, &r)
 	out := records.Outcome{Ending: m.endingOf(&r), Summary: m.rows, HasResult: r.hasOwnResult()}
 	alone := records.Count(offsets) == 1
 	if out.Ending == records.Failed {

@@ -190,6 +190,8 @@ type Prepared struct {
 	groups []*Prepared
 
 	dropped droppedVariables
+
+	written writtenHistory
 }
 
 type envTemplate struct {

@@ -3,6 +3,7 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -20,6 +21,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/internal/metricfiles"
 	"github.com/volley-batch/volley/worker/internal/outputfiles"
+	"github.com/volley-batch/volley/worker/stage"
 	"github.com/volley-batch/volley/worker/workdir"
 )
 
@@ -65,7 +67,12 @@ func (r *rereader) answer(ctx context.Context, of *volleyv1.LogRequest) ([]byte,
 	}
 	dir.Start = req.GetStartSubdir()
 	var err error
-	if answer.Files, err = r.saveOutputs(ctx, dir, req); err != nil {
+	if req.GetWritten() {
+		err = r.saveWritten(ctx, dir, req, answer)
+	} else {
+		answer.Files, err = r.saveOutputs(ctx, dir, req)
+	}
+	if err != nil {
 		answer = &volleyv1.RereadResponse{Failure: text.Valid(err.Error())}
 	}
 	return proto.Marshal(answer)
@@ -93,11 +100,31 @@ func (r *rereader) saveOutputs(ctx context.Context, dir *outputfiles.Dir, req *v
 	if req.GetCheckOnly() || len(listed) == 0 {
 		return listed, nil
 	}
-	saver := outputfiles.Saver{SkipMissing: true, IsLocal: r.isLocal, Log: slog.New(slog.DiscardHandler), Put: func(ctx context.Context, files []outputfiles.File) error {
+	return r.newSaver().Save(ctx, dir, paths)
+}
+
+// saveWritten answers RereadRequest.written.
+func (r *rereader) saveWritten(ctx context.Context, dir *outputfiles.Dir, req *volleyv1.RereadRequest, answer *volleyv1.RereadResponse) (err error) {
+	w := &outputfiles.Written{
+		Dir: &outputfiles.Dir{Top: dir.Top, User: dir.User}, Start: dir.Start, Changed: []string{"."},
+		IsUnchanged: stage.UnchangedByMark(dir.Top), Except: listOwnPaths(nil, dir.Start),
+	}
+	chosen, warning := outputfiles.ChooseWritten(w.List(outputfiles.MaxListed, nil), nil)
+	saver := r.newSaver()
+	if !req.GetCheckOnly() && len(chosen) > 0 {
+		chosen, err = saver.SaveWritten(ctx, w, chosen)
+	}
+	answer.KnowsWritten = true
+	answer.Files = chosen
+	answer.Findings = finding.Append(nil, cmp.Or(warning, saver.Warning()))
+	return err
+}
+
+func (r *rereader) newSaver() *outputfiles.Saver {
+	return &outputfiles.Saver{SkipMissing: true, IsLocal: r.isLocal, Log: slog.New(slog.DiscardHandler), Put: func(ctx context.Context, files []outputfiles.File) error {
 		if err := r.put(ctx, files); err != nil {
 			return errors.New(err.Error()) // without its status it is not tried again: a submit waits for it
 		}
 		return nil
 	}}
-	return saver.Save(ctx, dir, paths)
 }

@@ -225,6 +225,7 @@ func (s *Slot) cleanUpWarm(w *WarmProgram, report *selfreport.Report, awaitFiles
 	s.endRequests()
 	w.exec.stragglers = w.exit.Stragglers || w.waitErr != nil
 	awaitFiles()
+	w.written.close(s, &w.exec)
 	s.notes.end(s, &w.exec, w.failedAttempt != 0 || w.exit.ExitCode != 0, false)
 	s.leaveDir(&w.exec)
 	s.workdir.CloseGuests(&w.guests)
@@ -978,6 +979,13 @@ func (s *Slot) collectResult(c *execution, r *Result, checkpointWarnings []*voll
 	if recycled {
 		c.ownDir = false // the task left nothing, as most do
 	}
+	collectWritten(s, c, r)
+	collectBesideRecords(s, c, r)
+	if r.Abandoned {
+		s.workdir.Abandon()
+		c.ownDir = false // the next agent stores its files
+		return
+	}
 	c.rowsRecorded = c.mapTask != nil && c.mapTask.collectRows(r, !recycled, &merged)
 	removable := !recycled && s.readResultsFile(c, r, &merged)
 	if !recycled && c.ownDir && r.succeeded() {
@@ -994,6 +1002,7 @@ func (s *Slot) collectResult(c *execution, r *Result, checkpointWarnings []*voll
 	if s.outputs != nil && keepsOutputs(c.task, r) {
 		r.Output = s.outputs.prependList(r.Output)
 	}
+	r.Output = c.written.prependList(c.task, r)
 	s.saveResult(r)
 	if removable = removable && !merged.IsTruncated(); removable {
 		s.removeRecorded(c, filepath.Join(c.dir, c.resultsJSONName()))
@@ -1068,7 +1077,7 @@ func (s *Slot) saveResult(r *Result) {
 // leftOnly reports whether the task has left nothing but one file, and rows that are recorded. It assumes so if
 // the job names the files that matter.
 func (s *Slot) leftOnly(c *execution, name string) bool {
-	if s.outputs != nil {
+	if s.outputs != nil || c.written.dir != nil {
 		return true
 	}
 	names := [2]string{name, name}
@@ -1110,6 +1119,7 @@ func (s *Slot) leaveDir(c *execution) {
 	if err := s.workdir.Release(c.attemptDir, s.projectOf(c), c.stragglers); err != nil {
 		s.p.log.Warn("cannot reuse the files of a job; they are copied again for its next task", "job", c.task.JobID, "index", c.index, "error", err)
 	}
+	c.written.removeStored(c.attemptDir)
 }
 
 // unreadableFileRemark names an external file that the user of a failed task cannot read; empty: there is none.
@@ -1193,7 +1203,7 @@ func (s *Slot) newSaver(c *execution, dirName string) *saver.Saver {
 	task := saver.Task{
 		ClusterID: s.p.cfg.Agent.ClusterID(), JobID: t.JobID, Index: c.index, Attempt: t.Attempt, Lease: t.Lease, Spec: t.Spec,
 		WorkDir: c.attemptDir, StartSubdir: sharding.StartSubdir(t.Spec), Grace: Grace(t.Spec), KnownCheckpoint: t.KnownCheckpoint,
-		Outputs: s.outputs.forCheckpoints(c),
+		Outputs: withWrittenFiles(s, c, s.outputs.forCheckpoints(c)),
 		Signal:  t.signal,
 		RunHook: func(ctx context.Context, command string) error { return s.runHook(ctx, t, command) },
 	}
@@ -1407,6 +1417,9 @@ func (s *Slot) endSaving(c *execution, r *Result) []*volleyv1.Finding {
 	if sv == nil {
 		return nil
 	}
+	if c.task.Spec.GetKeepsWritten() && keepsOutputs(c.task, r) { // the last checkpoint removes its directory
+		collectWritten(s, c, r)
+	}
 	c.task.savesLast.Store(true)
 	if r.Abandoned && s.sock != nil {
 		s.sock.HandOverSaver()
@@ -1425,11 +1438,12 @@ func (s *Slot) endSaving(c *execution, r *Result) []*volleyv1.Finding {
 		MayStillRun: r.Abandoned || r.Lost && !s.awaitLostTask(r),
 
 		WorstRank:     c.worstRank,
-		OutputsStored: s.outputs != nil && len(s.outputs.files) > 0,
+		OutputsStored: len(c.written.files) > 0 || (s.outputs != nil && len(s.outputs.files) > 0),
 	})
 	r.Abandoned = r.Abandoned || sv.IsHandedOver()
 	c.foundOutputs = sv.HasRestoredOutputs()
 	s.outputs.removeRestoredLater(c, sv)
+	c.written.restored = sv.UntouchedOutputs()
 	s.answerRequeue(c, sv, r)
 	return warnings
 }
@@ -1499,7 +1513,7 @@ func (s *Slot) awaitAdopted(t *Task, x *Adopted, r *Result) {
 		_ = s.p.cfg.Agent.AwaitPrepared(s.p.outputsCtx, t) // by then the guests are adopted too; an error comes again below
 		awaitGuests(s, c, r)
 	}
-	if t.Spec.GetOutputs() != nil && keepsOutputs(t, r) {
+	if sharding.KeepsFiles(t.Spec) && keepsOutputs(t, r) {
 		s.saveAdoptedOutputs(c, r)
 		defer s.outputs.close(r)
 	}

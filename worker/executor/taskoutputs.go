@@ -59,9 +59,14 @@ type processDir struct {
 }
 
 func newTaskOutputs(s *Slot, t *Task) *taskOutputs {
-	if s.prep.outputs == nil || isGuestRank(t) {
+	if s.prep.outputs == nil || len(t.Spec.GetOutputs().GetFiles()) == 0 || isGuestRank(t) {
 		return nil
 	}
+	return startTaskOutputs(s, t)
+}
+
+// startTaskOutputs is newTaskOutputs for any job. close or cancel must follow.
+func startTaskOutputs(s *Slot, t *Task) *taskOutputs {
 	o := &taskOutputs{slot: s, task: t, templates: s.prep.outputs}
 	o.saver = outputfiles.Saver{Put: t.uploads.watchPut(s.p.cfg.Agent.putOutputs), IsLocal: s.p.cfg.LocalBlobs != nil, Stopped: t.Stopped(), Grace: Grace(t.Spec), CheckTo: o.checkTo, Log: s.p.log.With("job", t.JobID, "index", t.Index)}
 	o.ctx, o.cancel = context.WithCancel(t.job.withCredentials(outputfiles.WithJob(s.p.outputsCtx, t.Job)))
@@ -109,17 +114,17 @@ func (o *taskOutputs) addProcess(c *execution, offsets []sharding.Run) {
 	if offsets != nil {
 		dir.offsets = sharding.NewSet(offsets...)
 	}
-	dir.User = sync.OnceValue(func() outputfiles.User { return o.userOf(dir.Dir) })
+	dir.User = sync.OnceValue(func() outputfiles.User { return userOfSlot(o.slot, o.task.job, dir.Dir) })
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.dirs = append(o.dirs, dir)
 }
 
-func (o *taskOutputs) userOf(dir *outputfiles.Dir) outputfiles.User {
-	if o.slot.sock == nil {
-		return userOfJob(o.slot.p, o.task.job, dir, "")
+func userOfSlot(s *Slot, j *Job, dir *outputfiles.Dir) outputfiles.User {
+	if s.sock == nil {
+		return userOfJob(s.p, j, dir, "")
 	}
-	return userOfJob(o.slot.p, o.task.job, dir, o.slot.sock.Path)
+	return userOfJob(s.p, j, dir, s.sock.Path)
 }
 
 // userOfJob is taskUser where the job is known, and with it the groups of its account.

@@ -54,6 +54,8 @@ type WarmProgram struct {
 	dismiss   sync.Once
 	dismissed chan struct{}
 	gone      chan struct{}
+
+	written warmFiles
 }
 
 func newWarmProgram(t *Task) *WarmProgram {

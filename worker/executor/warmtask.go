@@ -59,6 +59,7 @@ func (t *warmTask) beginOn(w *WarmProgram) {
 	task.MarkStarted()
 	task.answers.Store(&s.answers)
 	t.outputs.addProcess(&w.exec, nil)
+	w.written.begin(t.mapTask)
 	w.session.Begin(t.queue)
 }
 
@@ -118,6 +119,10 @@ func (t *warmTask) judge(r *Result, notes *warmNotes) {
 // close reports the last answers, and removes the outputs that are saved.
 func (t *warmTask) close(r *Result) {
 	t.slot.answers.EndTasks(t.task.indexes())
+	if w := t.slot.warm; w != nil {
+		w.written.collect(&w.exec, t.mapTask, r)
+	}
+	r.addFinding(t.total.findings...) // about the files of programs that have ended
 	t.mapTask.close(r)
 	t.outputs.close(r)
 }

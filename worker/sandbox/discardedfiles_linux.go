@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/volley-batch/volley/internal/data/litter"
 )
 
 // Bounds of the search for discarded files. What lies beyond them gets no remark.
@@ -22,14 +24,13 @@ const (
 )
 
 var (
-	// systemDirs, and directories with toolDirNames or toolDirMarks, hold caches and installations, which
+	// systemDirs, and directories with toolDirNames or litter.CacheMarks, hold caches and installations, which
 	// nobody misses. The names are without a version at their end.
 	systemDirs   = []string{"/bin", "/boot", "/etc", "/lib", "/lib32", "/lib64", "/nix", "/run", "/sbin", "/tmp", "/usr", "/var"}
 	toolDirNames = []string{
 		"__pycache__", "site-packages", "dist-packages", "node_modules", "nltk_data", "cache", "venv",
 		"conda", "anaconda", "miniconda", "miniforge", "mambaforge", "micromamba",
 	}
-	toolDirMarks = []string{"conda-meta", "pyvenv.cfg", "CACHEDIR.TAG"}
 	// resultsFiles are those that the worker reads in a task's own directory.
 	resultsFiles = []string{"results.json", "results.jsonl"}
 )
@@ -45,7 +46,7 @@ func discardedFilesRemark(upper *os.File, startDir string) string {
 	var dirs []string
 	for i := 0; i < min(len(queue), maxSearchedDirs); i++ {
 		dir, entries := queue[i], listUpperDir(upper, queue[i])
-		if dir != "/" && dir != startDir && slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return slices.Contains(toolDirMarks, e.Name()) }) {
+		if dir != "/" && dir != startDir && slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return slices.Contains(litter.CacheMarks, e.Name()) }) {
 			continue
 		}
 		for _, e := range entries {

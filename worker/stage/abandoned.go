@@ -25,6 +25,25 @@ func markTree(dir string, made int64) {
 	_ = unix.Setxattr(dir, treeAttribute, fmt.Appendf(nil, "%d %d", made, markOf(processStart)), 0)
 }
 
+func readTreeMark(dir string) (seconds, mark int64, isTree bool) {
+	var b [32]byte
+	n, err := unix.Getxattr(dir, treeAttribute, b[:])
+	if err != nil {
+		return 0, 0, false
+	}
+	fields, _ := fmt.Sscan(string(b[:n]), &seconds, &mark)
+	return seconds, mark, fields > 0
+}
+
+// UnchangedByMark returns Project.IsUnchanged for a directory whose project is not known, as after a restart of the worker.
+func UnchangedByMark(dir string) func(top *os.Root, path string) bool {
+	seconds, mark, isTree := readTreeMark(dir)
+	return func(top *os.Root, path string) bool {
+		info, err := top.Lstat(path)
+		return isTree && err == nil && isFileTime(info.ModTime(), time.Unix(seconds, 0), time.Duration(mark))
+	}
+}
+
 // StripAbandoned is Strip for a working directory that a killed worker process has left. It recognises
 // the project's files by the mark in their modification times, and removes the directory too if the task
 // has left nothing in it.
@@ -32,13 +51,8 @@ func StripAbandoned(dir string) {
 	if info, err := os.Lstat(dir); err != nil || !info.IsDir() {
 		return
 	}
-	var b [32]byte
-	n, err := unix.Getxattr(dir, treeAttribute, b[:])
-	if err != nil {
-		return // not the directory of a tree
-	}
-	var seconds, mark int64
-	if fields, _ := fmt.Sscan(string(b[:n]), &seconds, &mark); fields == 0 {
+	seconds, mark, isTree := readTreeMark(dir)
+	if !isTree {
 		return
 	}
 	if seconds == 0 {

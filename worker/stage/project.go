@@ -356,6 +356,11 @@ func (p *Project) strip(at *dirOpener) {
 	}
 }
 
+// IsUnchanged reports whether a path in a copy of the project is as it was put there. p may be nil.
+func (p *Project) IsUnchanged(top *os.Root, path string) bool {
+	return p.Has(path) && p.entries[p.index[path]].isUnchanged(top, path)
+}
+
 func (e *entry) isUnchanged(root *os.Root, name string) bool {
 	info, err := root.Lstat(name)
 	if err != nil {

@@ -121,6 +121,24 @@ func (t *Tree) ChangedPaths() ([]string, error) {
 	return c.byTask, err
 }
 
+// TouchedPaths lists the files and folders that a task which still runs may have created or changed. None is below another.
+func (t *Tree) TouchedPaths() (paths []string) {
+	t.mayHaveChanged()
+	if t.watch == nil || t.missedEvents {
+		return []string{"."}
+	}
+	for path := range t.touched {
+		isCovered := path == "."
+		for dir := filepath.Dir(path); dir != "." && !isCovered; dir = filepath.Dir(dir) {
+			_, isCovered = t.touched[dir]
+		}
+		if !isCovered {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
 // mayHaveChanged reports whether anything may have changed since the last look.
 func (t *Tree) mayHaveChanged() bool {
 	if t.watch == nil {

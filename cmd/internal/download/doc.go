@@ -8,4 +8,6 @@
 //
 // From a coordinator on this machine, files are copied straight from its store, and verified by their checksums (see
 // package blobsum). Otherwise they come through the API, and are verified by their SHA-256.
+//
+// [Deliver] is for a job with outputs.written. It finds the job's project and chooses the files for package delivery.
 package download

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/data/destination"
@@ -64,6 +65,9 @@ func (s Selection) List(ctx context.Context, c *client.Client) (results []*volle
 	req.WithScoreStep = s.Where != nil
 	matched, taken := make([]bool, len(s.Names)), map[string]uint64{} // by destination, the index
 	rows := c.Results(ctx, req)
+	if s.Job.GetSpec().GetKeepsWritten() && s.Best == 0 && s.Where == nil {
+		rows = listResultsWithFiles(ctx, c, s.Job)
+	}
 	ranks := score.NewRankCounter(s.Job.GetJob().GetMetric())
 	if s.Where != nil {
 		rows = s.Where(rows)
@@ -81,6 +85,9 @@ func (s Selection) List(ctx context.Context, c *client.Client) (results []*volle
 		}
 		lastGroup = row.GetScoreGroup()
 		if s.Index != nil && row.GetIndex() > *s.Index {
+			if s.Job.GetSpec().GetKeepsWritten() {
+				continue // its tasks may follow its records
+			}
 			break
 		}
 		if rank := ranks.Next(row); s.Best > 0 && rank > s.Best {
@@ -96,7 +103,7 @@ func (s Selection) List(ctx context.Context, c *client.Client) (results []*volle
 			case !isSelected || f.Destination == "":
 			case !isTaken:
 				result.Files, taken[f.Destination] = append(result.Files, f), row.GetIndex()
-			case !s.IsOneResult(): // else they are ranks, and the first counts
+			case !s.IsOneResult() && other != row.GetIndex(): // else they are ranks, and the first counts
 				s.OnClash(f.Destination, other, row.GetIndex())
 			}
 		}
@@ -122,15 +129,19 @@ func (s Selection) markMatches(file string, matched []bool) bool {
 }
 
 func (s Selection) destinationOf(index uint64, f *volleyv1.OutputFile) (string, error) {
+	name := f.GetName()
+	for s.Job.GetSpec().GetKeepsWritten() && strings.HasPrefix(name, "../") { // it stays in the folder that was asked for
+		name = name[len("../"):]
+	}
 	switch {
-	case !filepath.IsLocal(f.GetName()):
+	case !filepath.IsLocal(name):
 		return "", fmt.Errorf("the output %q has no valid name", f.GetName())
 	case s.Folder == "" && s.Relocate != nil:
 		return s.Relocate(f.GetDestination()), nil
 	case s.Folder == "":
 		return f.GetDestination(), nil
 	case s.IsOneResult():
-		return destination.Join(s.Folder, f.GetName()), nil
+		return destination.Join(s.Folder, name), nil
 	}
-	return destination.Join(s.Folder, path.Join(strconv.FormatUint(index, 10), f.GetName())), nil
+	return destination.Join(s.Folder, path.Join(strconv.FormatUint(index, 10), name)), nil
 }

@@ -30,18 +30,29 @@ type Source struct {
 
 // writeFile writes an output to its Destination, and its bytes also to progress.
 func (s Source) writeFile(ctx context.Context, f *volleyv1.OutputFile, progress io.Writer) error {
+	return s.writeFileAt(ctx, f, f.GetDestination(), progress, func() error { return nil })
+}
+
+// writeFileAt is writeFile for any place. It calls beforeRename when the content is complete.
+func (s Source) writeFileAt(ctx context.Context, f *volleyv1.OutputFile, where string, progress io.Writer, beforeRename func() error) error {
 	options := destination.Options{Mode: fs.FileMode(f.GetMode()).Perm(), Digest: f.GetDigest(), NoSync: f.GetSize() < smallBytes}
 	if s.CopyLocal != nil {
-		err := destination.Write(ctx, f.GetDestination(), options, func(w io.Writer) error {
-			return s.CopyLocal(io.MultiWriter(contextWriter{ctx}, w, progress), f.GetDigest())
+		err := destination.Write(ctx, where, options, func(w io.Writer) error {
+			if err := s.CopyLocal(io.MultiWriter(contextWriter{ctx}, w, progress), f.GetDigest()); err != nil {
+				return err
+			}
+			return beforeRename()
 		})
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
 		// The coordinator may have it elsewhere. If it is damaged, the coordinator removes it, so that it is made again.
 	}
-	return destination.Write(ctx, f.GetDestination(), options, func(w io.Writer) error {
-		return s.ReadOutput(ctx, s.Job, f.GetDigest(), io.MultiWriter(w, progress))
+	return destination.Write(ctx, where, options, func(w io.Writer) error {
+		if err := s.ReadOutput(ctx, s.Job, f.GetDigest(), io.MultiWriter(w, progress)); err != nil {
+			return err
+		}
+		return beforeRename()
 	})
 }
 

@@ -145,6 +145,7 @@ func runUntilIdle(ctx context.Context, s *Session, options WorkerOptions) error 
 		if !s.RunsTasks() {
 			return nil
 		}
+		pruneStartedJobs(ctx, s) // so that the files of one job do not wait for the others
 		runs, waits := s.instance().Busy()
 		if runs {
 			lastRun = time.Now()

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/download"
 )
 
 // startedDir has an empty file for each job that runs although no command follows it, named by its id. Whichever
@@ -27,7 +28,7 @@ func IsStarted(dir, id string) bool {
 	return err == nil
 }
 
-// pruneStartedJobs forgets the started jobs that have ended, and returns the others.
+// pruneStartedJobs delivers and forgets the started jobs that have ended, and returns the others.
 func pruneStartedJobs(ctx context.Context, s *Session) (unfinished []string) {
 	dir := filepath.Join(s.Dir(), startedDir)
 	marks, _ := os.ReadDir(dir) // most folders have none
@@ -36,6 +37,9 @@ func pruneStartedJobs(ctx context.Context, s *Session) (unfinished []string) {
 		switch {
 		case err != nil && client.Kind(err) != client.NotFound:
 		case err != nil || client.Terminal(d.GetJob().GetState()):
+			if download.Delivers(d.GetSpec()) {
+				_, _ = s.Deliver(ctx, d.GetJob(), download.Delivery{}) // `volley wait` tries again, and says what is wrong
+			}
 			_ = os.Remove(filepath.Join(dir, mark.Name()))
 		default:
 			unfinished = append(unfinished, mark.Name())

@@ -28,6 +28,8 @@ type Report struct {
 	Noun string
 	// Outputs says where the outputs are, or how to get them; empty: there are none.
 	Outputs string
+	// Written are lines about the files that tasks wrote.
+	Written []string
 	// Failures, most first.
 	Failures []*volleyv1.FailureGroup
 	// Told is a cause that was printed before, whose row the table of failures leaves out. It may be nil.
@@ -147,6 +149,9 @@ func Summary(w io.Writer, r Report) error {
 	}
 	if r.Outputs != "" {
 		fmt.Fprintf(&b, "  outputs: %s\n", render.Clean(r.Outputs))
+	}
+	for _, line := range r.Written {
+		fmt.Fprintf(&b, "  %s\n", line)
 	}
 	for _, in := range r.Inputs {
 		if in.GetChosen() != "" {

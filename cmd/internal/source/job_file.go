@@ -458,7 +458,14 @@ func (w *jobFileWriter) addFiles(names []string, data []Data) {
 	}
 	w.root.set("inputs", textsNode(topEntries(names), keepText))
 	w.root.set("checksums", checksums.Node)
-	w.root.set("outputs", textsNode(w.spec.GetOutputs().GetFiles(), w.rewriteTemplate))
+	outputs := textsNode(w.spec.GetOutputs().GetFiles(), w.rewriteTemplate)
+	if w.spec.GetKeepsWritten() {
+		all := newMapping()
+		all.set("files", outputs)
+		all.setIfTrue("written", true)
+		outputs = all.Node
+	}
+	w.root.set("outputs", outputs)
 }
 
 // topEntries returns the first element of each name after its leading "..". `inputs: [.]` would heed the project's

@@ -98,6 +98,7 @@ func (t *Task) takeJobThatRan(ctx context.Context, c *client.Client) error {
 	spec := inputtree.ShallowCopy(earlier.GetSpec())
 	spec.Metric = proto.CloneOf(t.Spec.GetMetric())
 	spec.Outputs = t.Spec.GetOutputs()
+	spec.KeepsWritten = t.Spec.GetKeepsWritten()
 	t.Job = earlier.GetJob()
 	t.Spec = spec
 	t.Index = t.Child.GetReusedIndex()

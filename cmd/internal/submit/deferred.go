@@ -86,6 +86,9 @@ func Complete(ctx context.Context, c *client.Client, id string) error {
 	if err != nil || spec.GetDeferred() == nil {
 		return err
 	}
+	if err := deliverBeforeRecords(ctx, c, d); err != nil {
+		return err
+	}
 	j := &Job{Loaded: &jobfile.Loaded{Spec: spec}, submission: client.Submission{Spec: spec, FilesStored: true, CompletesJob: id}}
 	defer j.Close()
 	m := spec.GetSpace().GetMap()

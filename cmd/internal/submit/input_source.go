@@ -46,7 +46,7 @@ func readInputSource(ctx context.Context, c *client.Client, in *volleyv1.JobInpu
 	s := &inputSource{JobInput: in, job: d.GetJob()}
 	req := &volleyv1.ListResultsRequest{JobId: jobID, Records: sharding.HasRecordOutputs(d.GetSpec())}
 	switch isBest := in.GetOf() == volleyv1.InputChoice_INPUT_CHOICE_BEST && !isTask; {
-	case d.GetSpec().GetOutputs() == nil && !s.job.GetHidden():
+	case !sharding.KeepsFiles(d.GetSpec()) && !s.job.GetHidden():
 		return nil, s.errorf("keeps no files: give it `outputs: [%s]`", strings.Join(in.GetFiles(), ", "))
 	case !isTask && !client.Terminal(s.job.GetState()):
 		return nil, s.errorf("is being run again: repeat this one when it has ended")

@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/volley-batch/volley/client"
@@ -17,6 +18,10 @@ import (
 // itself; if that is so for all, it is an error.
 func chooseInputs(ctx context.Context, c *client.Client, spec *volleyv1.JobSpec, dependencies []*volleyv1.Dependency) error {
 	inputs := spec.GetJobInputs()
+	if passed := inputs.GetCommon(); len(passed) > 0 {
+		inputs.Common = nil
+		defer addPassedFiles(inputs, passed)
+	}
 	for _, in := range inputs.GetSources() {
 		source, err := readInputSource(ctx, c, in, dependencies[in.GetDependency()].GetJobId())
 		if err != nil {
@@ -41,6 +46,17 @@ func chooseInputs(ctx context.Context, c *client.Client, spec *volleyv1.JobSpec,
 		}
 	}
 	return nil
+}
+
+// addPassedFiles adds what earlier steps have written, at the paths that `inputs` has left free.
+func addPassedFiles(inputs *volleyv1.JobInputs, passed []*volleyv1.OutputFile) {
+	isTaken := map[string]bool{}
+	for _, task := range append([]*volleyv1.TaskInputs{{Files: inputs.GetCommon()}}, inputs.GetTasks()...) {
+		for _, f := range task.GetFiles() {
+			isTaken[f.GetName()] = true
+		}
+	}
+	inputs.Common = append(inputs.Common, slices.DeleteFunc(passed, func(f *volleyv1.OutputFile) bool { return isTaken[f.GetName()] })...)
 }
 
 func addTaskInputs(inputs *volleyv1.JobInputs, source *inputSource, paired []*volleyv1.Child) (lastErr error) {

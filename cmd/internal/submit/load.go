@@ -279,6 +279,7 @@ func (l *Loader) Load(ctx context.Context, o Options) (_ *Job, err error) {
 			l.projects.Describe(ctx, part.Spec)
 			part.Spec.Provenance.Accept = o.Accept && !o.Stored
 			part.Spec.Provenance.Caller = o.Caller
+			part.Spec.Provenance.ReportsLeftFiles = true
 		}
 	}
 	if o.Command != nil && o.Definition == nil && !o.Register {

@@ -57,6 +57,10 @@ func dropNewDefaultsOf(spec *volleyv1.JobSpec, defaults []jobfile.EditionSetting
 	if rules := spec.GetWarningRules(); rules != nil {
 		rules.Error = slices.DeleteFunc(rules.Error, func(kind string) bool { return isDefault("warnings." + kind) })
 	}
+	if spec.GetKeepsWritten() && isDefault("outputs.written") && spec.GetOutputs() == nil {
+		spec.KeepsWritten = false
+		warnings = append(warnings, olderClusterWarning("outputs.written", "what tasks write stays in their directories"))
+	}
 	if spec.GetAutoLoginEnv() {
 		spec.AutoLoginEnv = false
 		spec.LoginEnv = strings.HasPrefix(spec.GetPlacement().GetPool(), builtin.RunPoolPrefix)

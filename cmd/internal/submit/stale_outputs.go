@@ -31,7 +31,7 @@ func warnOfStaleOutputs(j *Job) {
 		written[i] = destinationsOf(step.GetSpec())
 	}
 	for i, step := range j.Steps {
-		for _, earlier := range stepsBefore(graph, i) {
+		for _, earlier := range graph.StepsBefore(i) {
 			if read := staleReads(step, written[earlier], j.options); len(read) > 0 {
 				j.AddWarningsOf(step, staleOutputWarning("it", read, graph.Names[earlier]))
 				break
@@ -42,19 +42,6 @@ func warnOfStaleOutputs(j *Job) {
 
 func staleOutputWarning(reader string, read []string, writer string) *volleyv1.Finding {
 	return finding.StaleOutputRead.New(read[0], fmt.Sprintf("%s gets %s from before this run, not from %s", reader, render.FirstNames(read), writer), "job", writer)
-}
-
-// stepsBefore returns the steps that a step follows, directly or not, the nearest first.
-func stepsBefore(graph *flow.Graph, step int) []int {
-	steps, isSeen := []int{step}, make([]bool, len(graph.Names))
-	for next := 0; next < len(steps); next++ {
-		for _, earlier := range graph.Predecessors(steps[next]) {
-			if !isSeen[earlier] {
-				steps, isSeen[earlier] = append(steps, earlier), true
-			}
-		}
-	}
-	return steps[1:]
 }
 
 // destinationsOf returns globs for the files in a job's outputs.to and results.to.

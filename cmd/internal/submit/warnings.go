@@ -46,6 +46,7 @@ func earlyReadWarnings(ctx context.Context, c *client.Client, l *jobfile.Loaded,
 		if other == nil {
 			found, err := c.Job(ctx, client.Ref{ID: job}) // the submit reports an error
 			if err != nil || client.Terminal(found.GetJob().GetState()) {
+				warnings = finding.Append(warnings, warnOfUndelivered(ctx, c, found, l))
 				continue
 			}
 			other = found.GetSpec()
@@ -76,6 +77,9 @@ func copiesWrittenBy(other *volleyv1.JobSpec, l *jobfile.Loaded) (names []string
 	var places []string
 	if dir := other.GetWorkdir(); dir != "" {
 		places = append(places, dir)
+	}
+	if other.GetKeepsWritten() {
+		places = append(places, provenance.AbsolutePath(other, "."))
 	}
 	for _, w := range other.GetProvenance().GetWatched() {
 		if !w.GetAlwaysInput() && (w.GetMayWrite() || !reads[w.GetPath()]) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // claimTime is how long an upload waits for its submit. A slower client uploads again.
@@ -147,7 +148,7 @@ func (c *Claims) beginSweep(st *state.State) (untrackedSince time.Time) {
 	for _, w := range st.Workers() {
 		for _, lease := range w.Leases() {
 			j := st.Job(st.Lease(lease).Job)
-			if j == nil || j.ID > c.lastUntracked || j.Spec.GetOutputs() == nil && !j.Spec.GetResults().GetWrittenByTasks() {
+			if j == nil || j.ID > c.lastUntracked || !storesFiles(j) {
 				continue
 			}
 			if at := time.UnixMilli(j.Created).Add(-jobresults.ClockMargin); untrackedSince.IsZero() || at.Before(untrackedSince) {
@@ -198,4 +199,8 @@ func (c *Claims) endSweep(removed []string) {
 		}
 	}
 	c.claimed = nil
+}
+
+func storesFiles(j *state.Job) bool {
+	return sharding.KeepsFiles(j.Spec) || j.Spec.GetResults().GetWrittenByTasks()
 }

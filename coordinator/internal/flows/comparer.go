@@ -46,7 +46,8 @@ type comparer struct {
 
 	hasFoundChange bool
 	// err voids the comparison.
-	err error
+	err     error
+	written writtenFiles
 }
 
 // continueEarlier enters the run that the flow continues, if there is one, in its beginning and its plan.
@@ -218,6 +219,9 @@ func (c *comparer) compareStep(ctx context.Context, step *volleyv1.FlowStep, out
 	if hasSucceeded && (!planner.WriteSameTable(now, was) || now.GetOutputs().GetTo() != was.GetOutputs().GetTo()) {
 		doubt = "its results go elsewhere"
 	}
+	if hasSucceeded && now.GetKeepsWritten() && !was.GetKeepsWritten() {
+		doubt = "what it writes is kept now"
+	}
 	c.hasFoundChange = c.hasFoundChange || change != ""
 	difference := flow.Difference{Reason: cmp.Or(change, doubt), IsEdited: isEdited}
 	if change == "" && doubt != "" && hasSucceeded {
@@ -284,6 +288,12 @@ func (c *comparer) askPlanner(ctx context.Context, n int, written *volleyv1.JobS
 	spec, err := c.earlier.bindStep(n, written, c.day, outcome.GetSeries())
 	if err != nil {
 		return "it takes other values from the steps before it", ""
+	}
+	if c.written == nil {
+		c.written = writtenFiles{}
+	}
+	if err := c.written.passToStep(ctx, c.Config, c.earlier, spec); err != nil {
+		return "the files of the steps before it cannot be listed", ""
 	}
 	plan, err := c.Submitter.PlanJob(ctx, &volleyv1.PlanJobRequest{Spec: spec, KeepDone: c.req.GetKeepDone()})
 	if mayPass(err) {

@@ -65,6 +65,7 @@ type Driver struct {
 
 // flowCache is what the passes over one flow share.
 type flowCache struct {
+	written writtenFiles
 	// spec is what graph was compiled from. A repair may replace it.
 	spec   *volleyv1.JobSpec
 	graph  *flow.Graph
@@ -135,7 +136,7 @@ func (d *Driver) viewFlow(ctx context.Context, id uint64) (v *View, cache *flowC
 			return
 		}
 		if d.caches[id] == nil || d.caches[id].spec != j.Spec {
-			d.caches[id] = &flowCache{spec: j.Spec, values: newValueReader(d.config), refusalReasons: map[int]string{}}
+			d.caches[id] = &flowCache{spec: j.Spec, values: newValueReader(d.config), written: writtenFiles{}, refusalReasons: map[int]string{}}
 		}
 		v, cache = NewView(st, j), d.caches[id]
 	})
@@ -216,6 +217,9 @@ func (d *Driver) startSteps(ctx context.Context, v *View, cache *flowCache, star
 			continue
 		}
 		req, err := v.submitRequest(start)
+		if err == nil {
+			err = cache.written.passToStep(ctx, d.config, v, req.GetSpec())
+		}
 		if refusals[n] = cmp.Or(cache.values.err, err); refusals[n] != nil {
 			continue
 		}

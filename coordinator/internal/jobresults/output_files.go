@@ -39,6 +39,10 @@ func MayHaveFiles(j *state.Job) bool {
 	if j.HasUnpublishedParts() || j.Spec.GetResults().GetWrittenByTasks() && !j.TasksEnded() {
 		return true
 	}
+	return j.Spec.GetKeepsWritten() || mayHaveNamedOutputs(j)
+}
+
+func mayHaveNamedOutputs(j *state.Job) bool {
 	return j.Spec.GetOutputs() != nil || j.KeptDone || len(j.Spec.GetProvenance().GetAcceptedJobs()) > 0
 }
 
@@ -142,6 +146,9 @@ func EachFileByOwner(ctx context.Context, eng request.Engine, blobs dataset.Blob
 	var earlier []*volleyv1.EarlierRows
 	var chunks []state.RowChunk
 	if err := viewLocalJob(ctx, eng, job, func(j *state.Job) {
+		if j.Spec.GetKeepsWritten() && !mayHaveNamedOutputs(j) {
+			return // its rows list none, and may be gigabytes
+		}
 		if points.DataOf(j.Spec) != nil && !j.Spec.GetResults().GetWrittenByTasks() { // receipts list no outputs
 			earlier, chunks = j.EarlierRows(), j.RowChunks()
 		}

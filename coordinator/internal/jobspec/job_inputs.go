@@ -8,6 +8,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 const maxJobInputFiles = 100_000
@@ -54,21 +55,21 @@ func CheckJobInputs(spec *volleyv1.JobSpec, size uint64) error {
 	case files > maxJobInputFiles:
 		return request.Invalid("inputs: %d files of other jobs, at most %d are allowed", files, maxJobInputFiles)
 	}
-	common, err := checkInputNames(inputs.GetCommon(), nil)
+	common, err := checkInputNames(inputs.GetCommon(), sharding.StartSubdir(spec), nil)
 	for _, task := range inputs.GetTasks() {
 		if err == nil {
-			_, err = checkInputNames(task.GetFiles(), common)
+			_, err = checkInputNames(task.GetFiles(), "", common)
 		}
 	}
 	return err
 }
 
 // checkInputNames returns the names of files, which must differ from each other and from those that are taken.
-func checkInputNames(files []*volleyv1.OutputFile, taken map[string]bool) (map[string]bool, error) {
+func checkInputNames(files []*volleyv1.OutputFile, startSubdir string, taken map[string]bool) (map[string]bool, error) {
 	names := map[string]bool{}
 	for _, f := range files {
 		switch name := f.GetName(); {
-		case !filepath.IsLocal(name):
+		case filepath.IsAbs(name), !filepath.IsLocal(filepath.Join(startSubdir, name)):
 			return nil, request.Invalid("inputs: %q is not below the directory of a task", request.Clip(name))
 		case names[name] || taken[name]:
 			return nil, request.Invalid("inputs: two files would be called %q: tell them apart with `to`, as in \"models/{index}\"", request.Clip(name))

@@ -35,6 +35,7 @@ type outputChecker struct {
 	engine   request.Engine
 	blobs    dataset.Blobs
 	findLost FindLostFunc
+	left     *leftFiles
 	// mayBeFused is as in recordMatcher.
 	mayBeFused bool
 	// table is set if the tasks write the table, whose rows then count like outputs. Those of joinedJob, which does
@@ -43,6 +44,8 @@ type outputChecker struct {
 	joinedJob string
 	// hasLostRows says that some job's rows were not in the table.
 	hasLostRows bool
+	// lacksWritten says that leftFiles has found incomplete results.
+	lacksWritten bool
 
 	// isLost has the digests that were searched for. Jobs that reuse results share most of them.
 	isLost map[string]bool
@@ -58,7 +61,7 @@ func (c *outputChecker) findOwnersOfLost(ctx context.Context, j *earlierJob) (ta
 		return nil, nil, err
 	}
 	c.hasLostRows = c.hasLostRows || !records.Empty()
-	if !j.mayHaveFiles {
+	if !j.mayHaveFiles && !c.left.now.Spec.GetKeepsWritten() {
 		return tasks, records, nil
 	}
 	if c.spent > 2*outputPatience {
@@ -66,8 +69,10 @@ func (c *outputChecker) findOwnersOfLost(ctx context.Context, j *earlierJob) (ta
 		return tasks, records, nil
 	}
 	var unknown [][]byte
+	hasFiles := false
 	collectIn := func(owners *sharding.Set) jobresults.FileVisitor {
 		return func(owner uint64, f *volleyv1.OutputFile) {
+			hasFiles = true
 			switch isLost, ok := c.isLost[string(f.GetDigest())]; {
 			case isLost:
 				owners.Add(owner)
@@ -85,6 +90,12 @@ func (c *outputChecker) findOwnersOfLost(ctx context.Context, j *earlierJob) (ta
 	}
 	// The state refuses the results of a removed job by itself.
 	c.isIncomplete = c.isIncomplete || err != nil && !errors.Is(err, jobresults.ErrJobRemoved)
+	incomplete, err := c.left.findIncomplete(ctx, j, hasFiles)
+	if err != nil {
+		return nil, nil, err
+	}
+	c.lacksWritten = c.lacksWritten || !incomplete.Empty()
+	tasks.Union(incomplete)
 	switch {
 	case tasks.Empty():
 	case sharding.TasksAreRanks(j.Spec):
@@ -114,6 +125,9 @@ func (c *outputChecker) searchFor(ctx context.Context, digests [][]byte) [][]byt
 func (c *outputChecker) lostReason() string {
 	if c.hasLostRows {
 		return lostRowsReason
+	}
+	if c.lacksWritten {
+		return "the files that %d of them wrote were not kept"
 	}
 	return lostOutputsReason
 }

@@ -149,6 +149,7 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, removed *rem
 	}
 	now.outputs = &outputChecker{
 		engine: pl.engine, blobs: pl.maps.blobs, findLost: pl.findLost, mayBeFused: slices.ContainsFunc(jobs, hasTarget), isLost: map[string]bool{},
+		left: &leftFiles{planner: pl, now: now, takeable: map[uint64]*sharding.Set{}},
 	}
 	if now.outputs.table, err = readInventory(p.Spec); err != nil {
 		return nil, err
@@ -193,6 +194,9 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, removed *rem
 			releaseSlot() // other plans need not wait for nodes
 			err = rereadResults(ctx, pl, out, now, forSubmit)
 		}
+		if err == nil {
+			err = now.outputs.left.addToPlan(ctx, out, forSubmit)
+		}
 		noteOlderChanges(out.response, now, jobs)
 		noteChangedResources(out.response, p.Spec, jobs[0])
 		return out, err
@@ -215,6 +219,10 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, removed *rem
 	}
 	noteOlderChanges(out.response, now, jobs)
 	noteChangedResources(out.response, p.Spec, jobs[0])
+	if now.outputs.left.listBytes > 0 {
+		releaseSlot()
+		return out, now.outputs.left.addToPlan(ctx, out, forSubmit)
+	}
 	if cacheable && !forSubmit {
 		pl.last.put(key, out)
 	}

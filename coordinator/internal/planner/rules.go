@@ -149,6 +149,9 @@ func (c joinCase) keepsOtherResults() bool {
 	now := c.now.Spec
 	live := c.live.Spec
 	hasOtherTable := !WriteSameTable(live, now) || live.GetResults().GetAdds() != now.GetResults().GetAdds()
+	if now.GetKeepsWritten() && !live.GetKeepsWritten() {
+		return true
+	}
 	return hasOtherTable || reuse.HasOtherPattern(now, live) || reuse.AddsOutputs(now, live)
 }
 

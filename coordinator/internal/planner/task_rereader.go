@@ -126,10 +126,16 @@ func (t *taskRereader) reread(ctx context.Context) error {
 	if outputsErr != nil {
 		t.addRemark(finding.AddedOutputsNotKept.New("", "the added outputs are not kept: "+outputsErr.Error()))
 	}
-	result := &journalv1.RereadResult{Remark: t.reason, Findings: t.findings}
-	if !needsReread(spec, t.before) && !t.hasNewSeries && result.Remark == t.lastAttempt().GetReason() {
+	if !needsReread(spec, t.before) && !t.hasNewSeries && t.reason == t.lastAttempt().GetReason() {
 		return nil
 	}
+	t.enterResult()
+	return cmp.Or(metricErr, outputsErr)
+}
+
+func (t *taskRereader) enterResult() {
+	spec := t.now.Spec
+	result := &journalv1.RereadResult{Remark: t.reason, Findings: t.findings}
 	if !t.values.Empty() {
 		result.Output = t.values.Append(nil)
 	}
@@ -140,7 +146,6 @@ func (t *taskRereader) reread(ctx context.Context) error {
 	all.Continue(t.series)
 	t.reuse.Reread, t.reuse.Metric = result, []float64{jobresults.ScoreOf(spec.GetMetric(), result.Output, all.MainSeries())}
 	result.Output = filelist.Prepend(t.files, result.Output)
-	return cmp.Or(metricErr, outputsErr)
 }
 
 func (t *taskRereader) addRemark(f *volleyv1.Finding) {
@@ -373,7 +378,7 @@ func (t *taskRereader) addOutputs(ctx context.Context) error {
 		return errors.New("the result would have too many outputs")
 	}
 	t.files = files
-	t.dropRemarks(finding.OutputsMatchNothing)
+	t.dropRemarks(finding.FilesLeftBehind, finding.OutputsMatchNothing)
 	if len(t.attempts) > 1 && t.before.GetCheckpoint() != nil {
 		t.addRemark(finding.AddedOutputsPartial.New("", "the added outputs are only those that its last attempt has left"))
 	}

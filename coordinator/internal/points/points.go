@@ -269,6 +269,9 @@ func (p *Points) SetDestinations(job string, c *volleyv1.Child) {
 		v.Point, _ = p.Records.Point(v.Index)
 	default:
 		v.First = p.Place(v.Index).First
+		if p.Spec.GetKeepsWritten() && p.Records != nil {
+			v.Point, _ = p.Records.Point(v.First)
+		}
 	}
 	if paths, err := p.outputs.Expand(v); err == nil {
 		for _, f := range c.GetFiles() {

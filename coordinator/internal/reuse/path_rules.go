@@ -21,12 +21,28 @@ type leftOutCase struct {
 var leftOutRules = Rules[leftOutCase, bool]{
 	// What the job has made is none of its inputs: see outputRules.
 	{"output", func(c leftOutCase) bool { return c.now.hasOutput(c.path) }, true},
+	// All that was there has been replaced by files of the job's own, which the client leaves out.
+	{"delivered", leftOutCase.hasOnlyDeliveredFiles, true},
 	// An upgrade of Volley changes no result.
 	{"file-of-volley", func(c leftOutCase) bool { return c.own.Has(c.path) }, true},
 	// reuse.ignore says so.
 	{"ignored", func(c leftOutCase) bool { return provenance.Ignores(c.now.Spec.GetProvenance().GetIgnore(), c.path) }, true},
 	// Tasks may read any other path.
 	{"may-count", nil, false},
+}
+
+func (c leftOutCase) hasOnlyDeliveredFiles() bool {
+	return c.now.hasDeliveredTo(c.path) && len(c.now.recordedPath(c.path).GetDigest()) == 0
+}
+
+func (j *Job) hasDeliveredTo(path string) bool {
+	_, found := slices.BinarySearch(j.Spec.GetProvenance().GetDelivered(), path)
+	return found
+}
+
+// differsOnlyByDelivery is for a place of results that also has other files, none of them newer than the earlier job.
+func (c *pathCase) differsOnlyByDelivery() bool {
+	return c.now.hasDeliveredTo(c.name) && c.is.GetMayWrite() && c.is.GetChangedAt() <= c.job.Created
 }
 
 // pathCase is a watched path or a named input of one of two jobs.
@@ -63,7 +79,7 @@ func compareNamedPaths(p *pair, v *Verdict) {
 			continue
 		}
 		c := newPathCase(p, name)
-		if isAcceptedChange(p.now, p.job, c.is.GetChangedAt()) {
+		if isAcceptedChange(p.now, p.job, c.is.GetChangedAt()) || c.differsOnlyByDelivery() {
 			continue
 		}
 		if decide(p.now, reusedResultRules, c) {

@@ -188,7 +188,7 @@ func compareExtraFiles(p *pair, v *Verdict) {
 	hasLitterHint := false
 	for _, file := range p.inputs.Changes {
 		isExtraInBoth := isExtra(cmp.Or(file.Is, file.Was)) && !inputdiff.IsNamed(file.Was)
-		if !isExtraInBoth || bytes.Equal(file.Is.GetDigest(), file.Was.GetDigest()) {
+		if !isExtraInBoth || (fileCase{p, file}).hasSameIdentity() {
 			continue
 		}
 		outcome := decide(p.now, extraFileRules, fileCase{p, file})

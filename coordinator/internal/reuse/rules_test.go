@@ -154,6 +154,7 @@ func pathRows() []row {
 		{"still-an-output", "++", jobs(withOutput(reused(ran(2, 200, made()))), first(missing()), last(folder("b", 112, 250)))},
 
 		{"output", "+", jobs(first(missing()), last(folder("a", 112, 150)))},
+		{"delivered", "+", jobs(first(old()), withProvenance(last(missing()), func(p *volleyv1.Provenance) { p.Delivered = []string{"/data"} }))},
 		{"file-of-volley", "+", jobs(first(renamed(old(), "/bin/volley")), last(renamed(edited(150), "/bin/volley")))},
 		{"ignored", "+", jobs(first(old()), ignoring(last(edited(150)), "/data"))},
 		{"may-count", "-", jobs(first(old()), last(edited(150)))},

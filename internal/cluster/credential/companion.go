@@ -19,6 +19,7 @@ const companionKey = "companion-lease"
 var companionMethods = []string{
 	volleyv1.ClusterService_GetServerInfo_FullMethodName,
 	volleyv1.JobService_DescribeJobs_FullMethodName,
+	volleyv1.FlowService_GetFlow_FullMethodName,
 	volleyv1.JobService_ListResults_FullMethodName,
 	volleyv1.JobService_SubmitJob_FullMethodName, // only to complete the job that it serves
 	volleyv1.PartService_FollowParts_FullMethodName,

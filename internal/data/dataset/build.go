@@ -59,6 +59,8 @@ type BuildOptions struct {
 	SendCopies bool
 	// JobDir is the job's folder, at which paths in cells may start. Empty: it is the folder that Build gets.
 	JobDir string
+	// IsOutput says which local files the job has written itself. A glob or folder leaves them out. It may be nil.
+	IsOutput func(path string) bool
 
 	// CopyBytes is the size of all files of a table up to which they are copied to blobs. Default: 64 MiB.
 	CopyBytes int64
@@ -272,6 +274,12 @@ func (b *builder) addIndexColumn() error {
 // list finds the files. pattern is false if `over` is the name of one.
 func (b *builder) list() (pattern bool, err error) {
 	found, err := listFiles(b.ctx, b.at.dir, b.m)
+	if b.o.IsOutput != nil && found.bucketURL == "" {
+		others := slices.DeleteFunc(slices.Clone(found.files), func(f listedFile) bool { return b.o.IsOutput(b.at.path(f)) })
+		if len(others) > 0 { // else the job asks for these very files
+			found.files = others
+		}
+	}
 	b.at.bucketURL, b.mapFormat, b.isFolder = found.bucketURL, found.format, found.isFolder
 	for _, f := range found.files {
 		b.found.add(f)

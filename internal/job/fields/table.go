@@ -640,6 +640,7 @@ var table = []message{
 		{"accepted_jobs", 8, nobody, 0, ""},
 		{"outputs", 8, nobody, 0, ""},
 		{"delivered", 11, nobody, 0, ""},
+		{"reports_left_files", 6, nobody, incidental, ""},
 		{"upstream", 8, nobody, 0, ""},
 		{"records_are_final", 8, nobody, 0, ""},
 		{"records_changed_at", 8, nobody, 0, ""},

@@ -236,6 +236,9 @@ func (c *checker) checkDependencies(i int) error {
 		if err := c.requireOutcome(i, n, needed, "the results of "+c.Names[n]); err != nil {
 			return err
 		}
+		if c.steps[n].Spec.GetKeepsWritten() {
+			continue
+		}
 		declared := c.steps[n].Spec.GetOutputs().GetFiles()
 		for _, in := range spec.GetJobInputs().GetSources() {
 			for _, name := range in.GetFiles() {

@@ -82,6 +82,7 @@ func ReadRecords(ctx context.Context, l *Loaded, rowsFile string) (warnings []*v
 	if rowsFile != "" {
 		dir, read.Over, read.Format, options.Temporary = filepath.Dir(rowsFile), filepath.Base(rowsFile), volleyv1.MapFormat_MAP_FORMAT_JSONL, true
 	}
+	options.IsOutput = newOwnFileFilter(spec, nil)
 	built, err := dataset.Build(ctx, dir, read, options)
 	if err != nil {
 		if ctx.Err() != nil {

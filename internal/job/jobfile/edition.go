@@ -24,6 +24,7 @@ type editionRow struct {
 
 // editionRows is all that the edition means: no other code asks for it. The rows of a released edition never change.
 var editionRows = append([]editionRow{
+	{"outputs.written", "true", canKeepWritten, "what a task writes is its output"},
 	{"shellEnv", "true", runsWithoutImage, "on this machine, tasks get the variables of your shell"},
 	{"loginEnv", "auto", runsWithoutImage, "on your hosts, tasks get the variables of your login"},
 	{"multiNode.shareFiles", "true", canShareFiles, "the ranks share their files"},

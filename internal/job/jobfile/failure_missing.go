@@ -90,6 +90,9 @@ func fileOfOtherStepHint(spec *volleyv1.JobSpec, output string) string {
 	if spec.GetStepOf() == nil || spec.GetWorkdir() != "" || !slices.ContainsFunc(missingRE.FindAllString(output, -1), isAboutFile) {
 		return ""
 	}
+	if spec.GetKeepsWritten() {
+		return "a step gets the files of the steps that it comes `after`, unless they name their own `outputs` or several tasks wrote the path; for those, write `inputs: [{job: STEP, files: [FILE]}]`"
+	}
 	return "each step has its own directory: to share files, write `workdir: .` at the top; or give the step that writes one `outputs: [FILE]`, and this one `inputs: [{job: STEP, files: [FILE]}]`"
 }
 

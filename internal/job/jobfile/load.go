@@ -131,6 +131,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	onSlurm := newSbatchLoader(ctx, l)
 	l.size = l.doc.size
 	base, ok := l.resolveWorkdir(root)
+	spec.KeepsWritten = spec.KeepsWritten && spec.Workdir == "" // there the files are in place already
 	if err := verifyChecksums(ctx, l.report, l.o, root, l.dir); err != nil {
 		return nil, err
 	}
@@ -215,6 +216,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 		}
 		out.Inputs = append(out.Inputs, InputFile{Path: it.abs, Name: it.input.Path, External: it.input.External != "", CanBeSent: it.canBeSent(), Why: it.why, Incidental: it.incidental})
 	}
+	l.programs.outputs.setDeliveredPaths(spec)
 	applyDayRules(l.report.late, out, l.o.Cache)
 	return out, nil
 }
@@ -308,6 +310,7 @@ func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error
 		options.Send = !options.SendCopies && l.Spec.GetDeferred().GetRecords() == nil
 	}
 	options.Temporary = m.GetCopy() && (l.o.Remote || l.o.SendData)
+	options.IsOutput = newOwnFileFilter(l.Spec, l.report.late)
 	options.Kept = keptColumnsOf(l.Spec, l.o)
 	built, err := dataset.Build(ctx, l.dir, m, options)
 	if err != nil {
@@ -398,6 +401,7 @@ func (l *loader) loadInputs(ctx context.Context, root *node, base string) ([]*in
 			return nil, err
 		}
 	}
+	addSavesOfUser(programs, root)
 	list, err := inputs.finish(ctx, l.Spec)
 	configs.completeSpec()
 	if err != nil || l.report.failed() {
@@ -427,6 +431,7 @@ func (l *loader) loadInputs(ctx context.Context, root *node, base string) ([]*in
 			}
 			l.report.errorf(it.at, it.path, "", "input %s: %s", it.label(), errorReason(err))
 		}
+		it.input = dir.outputs.withOriginalIdentity(it.abs, it.input)
 	}
 	list = slices.DeleteFunc(list, func(it *inputItem) bool { return it.isLitter && it.input == nil })
 	if proto.Size(&d.placeUse) > 0 {

@@ -72,7 +72,7 @@ func warnOfWholeShards(r *report, spec *volleyv1.JobSpec, root *node) {
 	if use := sharding.DescribePlaceUse(sharding.PlaceUseOf(spec)); use != "" {
 		why = fmt.Sprintf("the job or its program reads %s, and may name files after that", use)
 		hint = "name files after the records, and remove {index}, {size}, {first}, VOLLEY_INDEX and VOLLEY_SIZE from the job and its program"
-	} else if spec.GetOutputs() != nil && !sharding.HasRecordOutputs(spec) {
+	} else if len(spec.GetOutputs().GetFiles()) > 0 && !sharding.HasRecordOutputs(spec) {
 		why, hint = "its outputs belong to a shard", "name them after a field of the record"
 	} else if spec.GetCheckpoint() != nil {
 		why, hint = "a checkpoint belongs to a shard", "remove `checkpoint`, and report a row for each finished record"

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/data/delivery"
 	"github.com/volley-batch/volley/internal/job/outputpaths"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -22,11 +23,13 @@ type outputFilter struct {
 	globs []string
 	// fromJobs are the globs of what tasks get from other jobs.
 	fromJobs []string
+	// delivered has the files that earlier jobs of this name have put into the project. It may be nil.
+	delivered *delivery.Ledger
 }
 
 // newOutputFilter checks the outputs of a job whose points or records are known. data may be nil.
 func newOutputFilter(ctx context.Context, r *report, spec *volleyv1.JobSpec, root *node, data *mapData, base string) outputFilter {
-	f := outputFilter{base: base, fromJobs: jobInputGlobs(spec, base)}
+	f := outputFilter{base: base, fromJobs: jobInputGlobs(spec, base), delivered: readLedger(spec, r.late)}
 	if spec.GetOutputs() == nil || r.failed() {
 		return f
 	}
@@ -49,6 +52,9 @@ func newOutputFilter(ctx context.Context, r *report, spec *volleyv1.JobSpec, roo
 
 // isOutput reports whether a task or record writes exactly this file, or gets it from another job.
 func (f outputFilter) isOutput(abs string) bool {
+	if f.delivered.IsOutput(abs) {
+		return true
+	}
 	return provenance.Ignores(f.fromJobs, abs) || f.claims != nil && (f.claims.Has(abs) || f.claims.Has(strings.TrimPrefix(abs, f.base+"/")))
 }
 

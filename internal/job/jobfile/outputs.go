@@ -6,7 +6,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-var outputFields = []field[*volleyv1.Outputs]{
+var outputFields = []field[jobSpec]{
 	{
 		key: "files", typ: "list of paths", example: `files: [model.pt, "plots/*.png"]`, read: readOutputFiles,
 		doc: "Files, folders and globs below the directory in which the task starts. One without wildcards must exist when the task ends.",
@@ -14,25 +14,47 @@ var outputFields = []field[*volleyv1.Outputs]{
 	{
 		key: "to", typ: "path | URL", example: `to: "runs/{index}"`,
 		doc:  "A folder, relative to the job file, or an `s3://` URL that they are also copied to. If there is one file, and this has its extension, it is the file's new name.",
-		read: func(d *decoder, n *node, path string, o *volleyv1.Outputs) { o.To, _ = d.text(n, path) },
+		read: func(d *decoder, n *node, path string, s jobSpec) { s.Outputs.To, _ = d.text(n, path) },
+	},
+	{
+		key: "written", typ: "true | false", def: "false", example: "written: true",
+		doc:  "Every file that a task creates or changes in its copy of the project is an output. One that has a single version also appears in the project.",
+		read: func(d *decoder, n *node, path string, s jobSpec) { s.KeepsWritten = d.boolean(n, path) },
 	},
 }
 
 func readOutputs(d *decoder, n *node, path string, s jobSpec) {
 	s.Outputs = &volleyv1.Outputs{}
 	if n.kind != kindMap {
-		readOutputFiles(d, n, path, s.Outputs)
-		return
+		readOutputFiles(d, n, path, s)
+	} else {
+		readFields(d, n, path, outputFields, s)
 	}
-	readFields(d, n, path, outputFields, s.Outputs)
-	requireKeys(d, n, path, outputFields, "files")
+	needsNoFiles := s.KeepsWritten || (n.get("written") != nil && n.get("to") == nil)
+	if n.kind == kindMap && !needsNoFiles {
+		requireKeys(d, n, path, outputFields, "files")
+	}
+	if len(s.Outputs.Files) == 0 && s.Outputs.To == "" {
+		s.Outputs = nil
+	}
 }
 
-func readOutputFiles(d *decoder, n *node, path string, o *volleyv1.Outputs) {
+// canKeepWritten is false for a job that names its own outputs, and for one whose tasks work in no copy.
+func canKeepWritten(job *node) bool {
+	return job.get("workdir") == nil && job.get("outputs").get("files") == nil
+}
+
+// asksForOutputs is false if the key has nothing but `written`, which a workdir fulfils too.
+func asksForOutputs(job *node) bool {
+	n := job.get("outputs")
+	return n != nil && (n.kind != kindMap || n.firstOf("files", "to") != nil)
+}
+
+func readOutputFiles(d *decoder, n *node, path string, s jobSpec) {
 	items, _ := d.list(n, path, "paths")
 	for i, item := range items {
 		text, _ := d.text(item, indexPath(path, i))
-		o.Files = append(o.Files, text)
+		s.Outputs.Files = append(s.Outputs.Files, text)
 	}
 }
 

@@ -80,6 +80,7 @@ func (t *readTracker) completeSpec(ctx context.Context) {
 	}
 	if !t.inPlace {
 		t.addExtraFiles(ctx)
+		t.outputs.setDeliveredPaths(spec)
 	}
 	tracking.States = t.observeUsedPaths()
 }

@@ -101,7 +101,8 @@ func (s *sbatchLoader) warn(f *volleyv1.Finding) {
 // implyWorkdir starts tasks where sbatch would, unless the job makes use of a directory for each task.
 func (s *sbatchLoader) implyWorkdir() {
 	root := s.doc.root
-	if s.pool.IsElsewhere || root.firstOf("workdir", "inputs", "outputs", "checkpoint", "metric", "map") != nil || strings.Contains(s.text, "results.json") {
+	needsCopy := asksForOutputs(root) || root.firstOf("workdir", "inputs", "checkpoint", "metric", "map") != nil
+	if s.pool.IsElsewhere || needsCopy || strings.Contains(s.text, "results.json") {
 		return
 	}
 	dir := "."

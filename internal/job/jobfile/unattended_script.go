@@ -49,6 +49,9 @@ func warnOfUnattendedScript(r *report, spec jobSpec, root *node) {
 	if !r.late.isScheduled || spec.GetWorkdir() != "" || spec.GetCheckpoint() != nil || changesFolderRE.MatchString(run.text) {
 		return
 	}
+	if spec.GetKeepsWritten() {
+		return
+	}
 	for n := range syntax.Preorder(script) {
 		redirect, ok := n.(*syntax.Redirect)
 		if ok && isLostRedirect(spec, run.text, redirect) {

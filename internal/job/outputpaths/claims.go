@@ -34,7 +34,7 @@ type Claims struct {
 // of a map. The error begins with its field.
 func Claim(ctx context.Context, spec *volleyv1.JobSpec, set *dataset.Set) (*Claims, error) {
 	t, err := Parse(spec)
-	if t == nil {
+	if t == nil || len(t.files) == 0 {
 		return nil, err
 	}
 	results, err := newResultList(ctx, spec, set)

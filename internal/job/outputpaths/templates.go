@@ -44,7 +44,7 @@ func Parse(spec *volleyv1.JobSpec) (*Templates, error) {
 	if o == nil {
 		return nil, nil
 	}
-	if n := len(o.GetFiles()); n == 0 || n > maxNames {
+	if n := len(o.GetFiles()); (n == 0 && !spec.GetKeepsWritten()) || n > maxNames {
 		return nil, fmt.Errorf("outputs has %d files: name 1 to %d files, folders or globs", n, maxNames)
 	}
 	t := &Templates{OfRecords: sharding.HasRecordOutputs(spec)}
@@ -124,7 +124,8 @@ func (t *Templates) parseTo(to, submitDir string, builtins []string) (err error)
 	if !destination.IsURL(to) && !path.IsAbs(to) {
 		t.root = path.Join(submitDir, t.root)
 	}
-	if only := t.files[0].String(); len(t.files) == 1 && !isGlob(only) {
+	if len(t.files) == 1 && !isGlob(t.files[0].String()) {
+		only := t.files[0].String()
 		hasSameExtension := path.Ext(only) != "" && path.Ext(only) == path.Ext(to)
 		t.renames = hasSameExtension || strings.HasSuffix(to, "{relpath}") || strings.HasSuffix(to, "{file}")
 	}

@@ -417,6 +417,18 @@ func (l *AccessLog) linkOutAbove(path string) (link string) {
 	return link
 }
 
+// Saves returns the files of the project that programs read if they exist, and write. Files leaves them out.
+func (l *AccessLog) Saves() (paths []string) {
+	for path := range l.opened {
+		_, isWritten := l.written[path]
+		isState := l.createdIfMissing[path] || (isWritten && l.tested[path])
+		if isState && l.inside(path) && isFile(path) {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
 // isEarlierOutput reports whether a file is the output of an earlier run: the
 // programs write it without needing it first. A file that the same function
 // reads first is an input that they modify. One whose existence they test is

@@ -87,3 +87,15 @@ func HasParentIn(set map[string]bool, name string) bool {
 	}
 	return set[name]
 }
+
+// FindMatch returns the first of some sorted absolute paths that a file, folder or glob stands for, or "".
+func FindMatch(pattern string, paths []string) string {
+	fixed := pattern[:strings.IndexAny(pattern+"*", "*?[")]
+	first, _ := slices.BinarySearch(paths, fixed)
+	for i := first; i < len(paths) && strings.HasPrefix(paths[i], fixed); i++ {
+		if Ignores([]string{pattern}, paths[i]) {
+			return paths[i]
+		}
+	}
+	return ""
+}

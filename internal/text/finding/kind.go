@@ -40,6 +40,8 @@ type Kind struct {
 	Edition2027 Action
 	// IsOutsideJobs: it is about a cluster or a command, so no job's rules apply to it.
 	IsOutsideJobs bool
+	// IsOnePerJob: its subject is only an example, so a list shows one finding for each job or step.
+	IsOnePerJob bool
 	// Topic is set by define.
 	Topic Topic
 }

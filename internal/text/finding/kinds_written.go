@@ -19,6 +19,7 @@ var (
 		Remedy:        deliverRemedy,
 		CommandRemedy: deliverByFlagRemedy,
 		PythonRemedy:  deliverInCodeRemedy,
+		IsOnePerJob:   true,
 		Edition2027:   Ignore, // the job has turned outputs.written off
 	})
 	WrittenFileNotKept = define(topicWritten, &Kind{

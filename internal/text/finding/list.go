@@ -26,6 +26,9 @@ type Key struct {
 
 // KeyOf leaves out the step of a finding about a line, since the steps of a flow share its defaults.
 func KeyOf(f *volleyv1.Finding) Key {
+	if kind := KindNamed(f.GetKind()); kind != nil && kind.IsOnePerJob {
+		return Key{kind: kind.Name, step: f.GetStep()}
+	}
 	key := Key{kind: f.GetKind(), subject: f.GetSubject(), text: f.GetText(), file: f.GetPosition().GetFile(), line: f.GetPosition().GetLine()}
 	if key.line == 0 {
 		key.step = f.GetStep()
@@ -80,6 +83,8 @@ func mergeEqual(list []*volleyv1.Finding) (merged []*volleyv1.Finding) {
 		}
 		if severityRank(f) > severityRank(first) {
 			first.Severity = f.GetSeverity()
+			first.Subject = f.GetSubject()
+			first.Text = f.GetText()
 		}
 		first.Tasks += f.GetTasks()
 		examples := slices.Compact(slices.Sorted(slices.Values(slices.Concat(first.GetExamples(), f.GetExamples()))))

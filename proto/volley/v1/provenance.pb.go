@@ -7,11 +7,12 @@
 package volleyv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -137,6 +138,9 @@ type Provenance struct {
 	// Paths that earlier jobs of this name have recorded, and in which they have
 	// then delivered files. The client leaves those files out, which is no change.
 	Delivered []string `protobuf:"bytes,1150,rep,name=delivered,proto3" json:"delivered,omitempty"`
+	// Unless the job has outputs, each task that leaves files in its directory gets
+	// a finding. An older program may skip it: then nobody knows which have.
+	ReportsLeftFiles bool `protobuf:"varint,1151,opt,name=reports_left_files,json=reportsLeftFiles,proto3" json:"reports_left_files,omitempty"`
 	// Only for the wording of messages, so an older program may skip it.
 	Caller        JobCaller `protobuf:"varint,1101,opt,name=caller,proto3,enum=volley.v1.JobCaller" json:"caller,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -318,6 +322,13 @@ func (x *Provenance) GetDelivered() []string {
 		return x.Delivered
 	}
 	return nil
+}
+
+func (x *Provenance) GetReportsLeftFiles() bool {
+	if x != nil {
+		return x.ReportsLeftFiles
+	}
+	return false
 }
 
 func (x *Provenance) GetCaller() JobCaller {
@@ -660,7 +671,7 @@ var File_volley_v1_provenance_proto protoreflect.FileDescriptor
 
 const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\n" +
-	"\x1avolley/v1/provenance.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x19volley/v1/node_fact.proto\x1a\x15volley/v1/reads.proto\"\xb7\a\n" +
+	"\x1avolley/v1/provenance.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x19volley/v1/node_fact.proto\x1a\x15volley/v1/reads.proto\"\xe6\a\n" +
 	"\n" +
 	"Provenance\x12\x1e\n" +
 	"\aproject\x18\x01 \x03(\tB\x04\x80\xd3\x18\bR\aproject\x12\x1c\n" +
@@ -690,6 +701,7 @@ const file_volley_v1_provenance_proto_rawDesc = "" +
 	"node_check\x18\xe4\x05 \x01(\v2\x14.volley.v1.NodeCheckB\x04\x80\xd3\x18\tR\tnodeCheck\x12<\n" +
 	"\rversion_parts\x18\xcc\b \x03(\v2\x16.volley.v1.VersionPartR\fversionParts\x12#\n" +
 	"\tdelivered\x18\xfe\b \x03(\tB\x04\x80\xd3\x18\vR\tdelivered\x12-\n" +
+	"\x12reports_left_files\x18\xff\b \x01(\bR\x10reportsLeftFiles\x12-\n" +
 	"\x06caller\x18\xcd\b \x01(\x0e2\x14.volley.v1.JobCallerR\x06caller\"9\n" +
 	"\vVersionPart\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
@@ -739,18 +751,21 @@ func file_volley_v1_provenance_proto_rawDescGZIP() []byte {
 	return file_volley_v1_provenance_proto_rawDescData
 }
 
-var file_volley_v1_provenance_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_volley_v1_provenance_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
-var file_volley_v1_provenance_proto_goTypes = []any{
-	(JobCaller)(0),       // 0: volley.v1.JobCaller
-	(*Provenance)(nil),   // 1: volley.v1.Provenance
-	(*VersionPart)(nil),  // 2: volley.v1.VersionPart
-	(*WatchedPath)(nil),  // 3: volley.v1.WatchedPath
-	(*Upstream)(nil),     // 4: volley.v1.Upstream
-	(*NamedJob)(nil),     // 5: volley.v1.NamedJob
-	(*ReadTracking)(nil), // 6: volley.v1.ReadTracking
-	(*NodeCheck)(nil),    // 7: volley.v1.NodeCheck
-}
+var (
+	file_volley_v1_provenance_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+	file_volley_v1_provenance_proto_msgTypes  = make([]protoimpl.MessageInfo, 5)
+	file_volley_v1_provenance_proto_goTypes   = []any{
+		JobCaller(0),         // 0: volley.v1.JobCaller
+		(*Provenance)(nil),   // 1: volley.v1.Provenance
+		(*VersionPart)(nil),  // 2: volley.v1.VersionPart
+		(*WatchedPath)(nil),  // 3: volley.v1.WatchedPath
+		(*Upstream)(nil),     // 4: volley.v1.Upstream
+		(*NamedJob)(nil),     // 5: volley.v1.NamedJob
+		(*ReadTracking)(nil), // 6: volley.v1.ReadTracking
+		(*NodeCheck)(nil),    // 7: volley.v1.NodeCheck
+	}
+)
+
 var file_volley_v1_provenance_proto_depIdxs = []int32{
 	3, // 0: volley.v1.Provenance.watched:type_name -> volley.v1.WatchedPath
 	4, // 1: volley.v1.Provenance.upstream:type_name -> volley.v1.Upstream

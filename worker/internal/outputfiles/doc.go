@@ -17,6 +17,9 @@
 // The limits of a result are checked before any file is read. [ListSoFar] finds the outputs of a running task, for its
 // checkpoints.
 //
+// [Written] finds the outputs of a job that names none: what a task has created or changed, without caches. Whatever is
+// wrong with such a file is a warning, and never fails its task.
+//
 // A [Part] of a table that tasks write goes to the table's folder, and to the coordinator only from a node that cannot
 // write there. Once it is staged ([Part.Stage]), only its receipt is journaled, so bulk rows stay out of the
 // coordinator: see internal/data/rows/receipt.go. A companion task then moves the part into the table (updateTable in

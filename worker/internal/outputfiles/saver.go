@@ -104,10 +104,7 @@ func (s *Saver) saveSome(ctx context.Context, dir *Dir, paths outputpaths.Paths,
 		return nil, filelist.ErrTooMany
 	}
 	if err := runForEach(ctx, groupSources(sources), func(ctx context.Context, group []*source) error {
-		if group[0].GetSize() < smallBytes {
-			return s.storeSmall(ctx, root, user, group)
-		}
-		return useFile(root, user, group[0], func(f *os.File) error { return nameOutput(group[0], s.storeLarge(ctx, f, group[0])) })
+		return s.storeSources(ctx, root, user, group)
 	}); err != nil {
 		return nil, err
 	}
@@ -201,6 +198,14 @@ func (s *Saver) newReader(ctx context.Context, src *source, workBytes int64) *so
 		isTooSlow := s.Grace > 0 && secondsLeft > s.Grace.Seconds()
 		return ctx.Err() != nil || (isTooSlow && s.isStopped())
 	})
+}
+
+// storeSources stores one result of groupSources.
+func (s *Saver) storeSources(ctx context.Context, root tree, user User, group []*source) error {
+	if group[0].GetSize() < smallBytes {
+		return s.storeSmall(ctx, root, user, group)
+	}
+	return useFile(root, user, group[0], func(f *os.File) error { return nameOutput(group[0], s.storeLarge(ctx, f, group[0])) })
 }
 
 // storeSmall stores a group from memory, so that it needs no open files.

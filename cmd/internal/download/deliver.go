@@ -1,0 +1,129 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package download
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/data/delivery"
+	"github.com/volley-batch/volley/internal/data/destination"
+	"github.com/volley-batch/volley/internal/job/provenance"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// outcomeOfCall is the output in which the Python package returns the value of a function.
+const outcomeOfCall = "volley-outcome.pickle"
+
+// Delivery says how Deliver reaches a job and its project.
+type Delivery struct {
+	Client *client.Client
+	// StateDir is the .volley that has the job; empty: a cluster does.
+	StateDir string
+	// CopyLocal is that of Source.
+	CopyLocal func(w io.Writer, digest []byte) error
+	// Restores is that of delivery.Request.
+	Restores bool
+	// Names are as in Selection.
+	Names []string
+}
+
+// Delivers reports whether Deliver has anything to do for a job or flow.
+func Delivers(spec *volleyv1.JobSpec) bool {
+	if slices.ContainsFunc(spec.GetFlow().GetSteps(), func(step *volleyv1.FlowStep) bool { return Delivers(step.GetSpec()) }) {
+		return true
+	}
+	to := cmp.Or(spec.GetOutputs().GetTo(), ".")
+	return spec.GetKeepsWritten() && filepath.IsLocal(to) && !destination.IsURL(to)
+}
+
+// Deliver puts what the succeeded tasks of a job have written into its project. A step stands for its whole flow. The
+// report is nil if there is nothing to say.
+func Deliver(ctx context.Context, d Delivery, id string) (*Report, error) {
+	job, err := d.Client.Job(ctx, client.Ref{ID: id})
+	if of := job.GetSpec().GetStepOf(); of != nil {
+		return Deliver(ctx, d, strconv.FormatUint(of.GetJob(), 10))
+	}
+	if err != nil || !Delivers(job.GetSpec()) || job.GetJob().GetReadOnly() {
+		return nil, err
+	}
+	files, err := readWrittenFiles(ctx, d.Client, job)
+	if err != nil {
+		return nil, err
+	}
+	single, shared := files.versions.Split()
+	report := &Report{job: id}
+	project := findProject(ctx, job.GetSpec(), d.StateDir)
+	if project.dir == "" {
+		return report.withoutDelivery(len(files.versions), "its project is not here"), nil
+	}
+	req := delivery.Request{Dir: project.dir, Job: job.GetJob(), Watched: files.listWatched(single), Restores: d.Restores}
+	for _, path := range single {
+		if f := files.describe(path, d, project); len(d.Names) == 0 || provenance.Ignores(d.Names, f.GetName()) {
+			req.Files = append(req.Files, f)
+		}
+	}
+	outcome, err := delivery.Deliver(ctx, req)
+	if errors.Is(err, delivery.ErrSuperseded) {
+		return report.withoutDelivery(len(files.versions), err.Error()), nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if job.GetJob().GetState() != volleyv1.JobState_JOB_STATE_SUCCEEDED || len(d.Names) > 0 {
+		outcome.Outdated = nil // the other tasks would write them
+	}
+	for _, path := range shared {
+		report.addShared(project.locate(path), files.writerOf(path).GetJob().GetId())
+	}
+	return report, report.addOutcome(req, outcome)
+}
+
+// ListUndelivered returns the sorted paths that a job, which may be nil, has written, unless it was delivered.
+func ListUndelivered(ctx context.Context, c *client.Client, job *volleyv1.JobDetail) []string {
+	spec := job.GetSpec()
+	if !Delivers(spec) || spec.GetStepOf() != nil || delivery.ReadLedger(spec.GetSubmitDir(), spec.GetName()).HasJob(job.GetJob().GetCreatedAt()) {
+		return nil
+	}
+	files, err := readWrittenFiles(ctx, c, job)
+	if err != nil {
+		return nil // it is only for a warning
+	}
+	single, _ := files.versions.Split()
+	return single
+}
+
+// projectPlace is the folder of a job file: where it was at the submit, and where it is now.
+type projectPlace struct{ submitDir, dir string }
+
+// findProject leaves dir empty if the job comes from a folder that is not here, even if one has the same path.
+func findProject(ctx context.Context, spec *volleyv1.JobSpec, stateDir string) projectPlace {
+	if stateDir != "" {
+		dir := provenance.SubmitDirBeside(spec, stateDir)
+		if _, err := os.Stat(dir); err == nil {
+			return projectPlace{spec.GetSubmitDir(), dir}
+		}
+	}
+	current, _ := os.Getwd() // it may have been removed
+	for _, dir := range []string{spec.GetSubmitDir(), current} {
+		here := &volleyv1.JobSpec{SubmitDir: dir}
+		new(provenance.Projects).Describe(ctx, here)
+		if slices.ContainsFunc(here.GetProvenance().GetFolder(), func(mark string) bool { return slices.Contains(spec.GetProvenance().GetFolder(), mark) }) {
+			return projectPlace{spec.GetSubmitDir(), dir}
+		}
+	}
+	return projectPlace{}
+}
+
+// locate returns where a path from the time of the submit is now.
+func (p projectPlace) locate(path string) string {
+	rel, _ := filepath.Rel(p.submitDir, path) // both are absolute
+	return filepath.Join(p.dir, rel)
+}

@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package delivery puts the files that tasks have written into the user's project, and remembers which files it has put
+// there. docs/outputs.md says what users may expect.
+//
+// # The way of a file
+//
+// With JobSpec.keeps_written, a worker stores the new and changed files of a task's copy of the project as outputs of that
+// task (package outputfiles). Later steps of a flow get them from the coordinator (package flows). A command lists them when
+// the job has ended, and gives those with only one version to [Deliver] (package download).
+//
+// # The ledger
+//
+// A [Ledger] has the digests of what the jobs of one name and folder have delivered. It lies in the nearest .volley and has
+// only relative paths, so it moves with the project. If it is lost, every file counts as the user's, which is the safe side.
+//
+// The loader of job files asks it about each file. One that is as it was delivered is left out. The exception is a file that
+// tasks got and have rewritten, as `sed -i` does. They still need it, so it is sent, under the identity that it had before.
+//
+// # Invariants
+//
+//   - Nothing is deleted. A file is replaced by one rename, and is set aside before that unless the job alone has made it.
+//   - The ledger names a content before the project has it. So after a kill no delivered file is taken for the user's.
+//   - Nothing is written outside the project, or into .git and .volley, whatever names and links there are.
+//   - The deliveries of one .volley take turns.
+package delivery

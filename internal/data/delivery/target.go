@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package delivery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"github.com/volley-batch/volley/internal/data/destination"
+	"github.com/volley-batch/volley/internal/sys/atomicfile"
+)
+
+// ErrNoPlace is wrapped by the error of a file that the project has no place for. It continues a sentence about the file.
+var ErrNoPlace = errors.New("is not put into the project")
+
+var (
+	errOutside   = fmt.Errorf("%w: its path or a link leads out of it", ErrNoPlace)
+	errProtected = fmt.Errorf("%w: it would lie among the files of git or Volley", ErrNoPlace)
+	errNoFile    = fmt.Errorf("%w: a folder, a file or a broken link is in its way", ErrNoPlace)
+)
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+// resolveTarget returns the path, without links, at which a file may be written.
+func resolveTarget(root, path string) (string, error) {
+	if err := checkInside(root, path); err != nil {
+		return "", err
+	}
+	existing := path
+	for !exists(existing) {
+		existing = filepath.Dir(existing)
+	}
+	resolvedRoot, rootErr := filepath.EvalSymlinks(root)
+	resolved, err := filepath.EvalSymlinks(existing)
+	if rootErr != nil || err != nil {
+		return "", cmp.Or(rootErr, errNoFile)
+	}
+	target := filepath.Join(resolved, strings.TrimPrefix(path, existing))
+	if info, err := os.Lstat(target); errors.Is(err, syscall.ENOTDIR) || (err == nil && !info.Mode().IsRegular()) {
+		return "", errNoFile
+	}
+	return target, checkInside(resolvedRoot, target)
+}
+
+func checkInside(root, path string) error {
+	name, err := filepath.Rel(root, path)
+	if err != nil || !filepath.IsLocal(name) {
+		return errOutside
+	}
+	for element := range strings.SplitSeq(name, "/") {
+		if strings.EqualFold(element, ".git") || strings.EqualFold(element, stateDirName) { // macOS ignores case
+			return errProtected
+		}
+	}
+	return nil
+}
+
+// setAside gives a file, if there is one, a durable second name: aside, with a number if that is taken. It is a hard link
+// where possible, which also keeps what a program that has the file open writes later.
+func setAside(ctx context.Context, file, aside string) error {
+	info, err := os.Lstat(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err := cmp.Or(err, os.MkdirAll(filepath.Dir(aside), 0o700)); err != nil {
+		return err
+	}
+	free := aside
+	for n := 2; exists(free); n++ {
+		free = aside + "." + strconv.Itoa(n)
+	}
+	if err := os.Link(file, free); err == nil {
+		return atomicfile.SyncPath(filepath.Dir(free))
+	}
+	content, err := os.Open(file)
+	if err != nil {
+		return err
+	}
+	defer content.Close()
+	return destination.Write(ctx, free, destination.Options{Mode: info.Mode().Perm()}, func(w io.Writer) error {
+		_, err := io.Copy(w, content)
+		return err
+	})
+}
+
+// listFiles returns those below dir that can be listed.
+func listFiles(dir string) (files []string) {
+	_ = filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
+		if err == nil && !e.IsDir() {
+			files = append(files, path)
+		}
+		return nil
+	})
+	return files
+}
