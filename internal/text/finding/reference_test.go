@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package finding
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+var update = flag.Bool("update", false, "rewrite docs/warning-kinds.md")
+
+const referencePage = "../../../docs/warning-kinds.md"
+
+const referenceHead = `# Kinds of warnings
+
+<!-- Generated from internal/text/finding: go test ./internal/text/finding -update -->
+
+Each [warning](warnings.md) ends with its kind in brackets. Look that name up here. The severity *critical* means that a result or money may be lost,
+and *info* marks a hint. The tables also say what [the edition](edition.md) does with a kind. The remedies are those for a job file, and a warning often has a more exact one.
+`
+
+var placeholderRE = regexp.MustCompile(`<([a-z_]+)>`)
+
+func formatReference() string {
+	byTopic := map[Topic][]*Kind{}
+	for _, kind := range Kinds() {
+		byTopic[kind.Topic] = append(byTopic[kind.Topic], kind)
+	}
+	var page strings.Builder
+	page.WriteString(referenceHead)
+	for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
+		fmt.Fprintf(&page, "\n## %s\n\n| kind | severity | meaning | remedy |\n|---|---|---|---|\n", topic)
+		for _, kind := range byTopic[topic] {
+			fmt.Fprintf(&page, "| `%s` | %s | %s | %s |\n", kind.Name, describeSeverity(kind), formatCell(kind.Meaning), formatCell(kind.Remedy))
+		}
+	}
+	return page.String()
+}
+
+func describeSeverity(kind *Kind) string {
+	switch {
+	case kind.IsOutsideJobs:
+		return kind.Severity + ", not about a job"
+	case kind.Edition2027 == Ignore:
+		return kind.Severity + ", ignored by the edition"
+	case kind.Edition2027 == Fail:
+		return kind.Severity + ", an error in the edition"
+	}
+	return kind.Severity
+}
+
+func formatCell(text string) string {
+	text = placeholderRE.ReplaceAllStringFunc(text, func(name string) string { return strings.ToUpper(strings.Trim(name, "<>")) })
+	return strings.ReplaceAll(text, "|", `\|`)
+}
+
+func TestReferencePage(t *testing.T) {
+	t.Parallel()
+	want := formatReference()
+	if *update {
+		if err := os.WriteFile(referencePage, []byte(want), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	got, err := os.ReadFile(referencePage)
+	if diff := cmp.Diff(want, string(got)); err != nil || diff != "" {
+		t.Errorf("the page differs from the table; run this test with -update: %v\n%s", err, diff)
+	}
+}
+
+func TestRowsAreWellFormed(t *testing.T) {
+	t.Parallel()
+	nameRE := regexp.MustCompile(`^[a-z0-9]+(-[a-z0-9]+)*$`)
+	for _, kind := range Kinds() {
+		for rule, holds := range map[string]bool{
+			"its name is in kebab case":     nameRE.MatchString(kind.Name) && kind.Name != AllKinds,
+			"it has a severity":             slices.Contains([]string{Info, Warning, Critical}, kind.Severity),
+			"its meaning is a sentence":     strings.HasSuffix(kind.Meaning, "."),
+			"the edition reaches only jobs": kind.Edition2027 == "" || !kind.IsOutsideJobs,
+			"only what is critical fails":   kind.Edition2027 != Fail || kind.Severity == Critical,
+		} {
+			if !holds {
+				t.Errorf("%s: want that %s", kind.Name, rule)
+			}
+		}
+	}
+}

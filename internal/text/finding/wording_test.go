@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package finding
+
+import (
+	"cmp"
+	"testing"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+func TestValuesInARemedyStayText(t *testing.T) {
+	t.Parallel()
+	kind := Kind{Remedy: "move <subject> to <folder> with a < b"}
+	if got, want := Sentence(kind.New("<folder>", "lost", "folder", "<subject>")), "lost; move <folder> to <subject> with a < b"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestRemedyIsInTheCallersLanguage(t *testing.T) {
+	t.Parallel()
+	for _, kind := range Kinds() {
+		list := []*volleyv1.Finding{kind.NewWithRemedy("<subject>", "text", "its own")}
+		for language, remedy := range map[Language]string{JobFile: "", Command: kind.CommandRemedy, Python: kind.PythonRemedy} {
+			if got, want := InLanguage(language, list)[0].GetRemedy(), cmp.Or(remedy, "its own"); got != want {
+				t.Errorf("%s in language %d: got %q, want %q", kind.Name, language, got, want)
+			}
+		}
+	}
+}
