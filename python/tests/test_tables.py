@@ -95,7 +95,8 @@ def test_without_its_jobs_a_table_still_knows_its_function():
     assert "1 done before, 40 changed" in run_script("preview", dry_run=True)
     run_script("accepted", accept=True)
     forget_jobs()
-    assert "records" not in run_script("nothing")
+    said = run_script("nothing")
+    assert "records" not in said and "rows-outlive-job" in said
     assert count_by_run() == {"first": 40, "kept": 1}
 
 

@@ -28,12 +28,24 @@ var labelWriters = map[string]string{
 	olderSentencesFile:                          "it reads those marks",
 	"internal/text/caret/message.go":            "it renders errors and warnings about a line",
 	"internal/job/envbuild/installer_output.go": "it reads what pip and uv print",
+	"internal/text/failure/last_line.go":        "it reads what tasks print",
 }
 
 // sentenceReaders are the files that may search in reasons and warnings, each with its reason.
 var sentenceReaders = map[string]string{
-	olderSentencesFile:           "older versions have sent and stored only sentences",
-	"coordinator/state/retry.go": "users' retry rules match reasons",
+	olderSentencesFile:                "older versions have sent and stored only sentences",
+	"internal/text/why/why.go":        "it has the fixed reasons of failures, which users' retry rules match",
+	"console/reasons.go":              "it translates reasons, and shows in English what it does not know",
+	"coordinator/api/failure.go":      "it shortens the remedy of a failure, which decides nothing",
+	"internal/text/render/wait.go":    "it looks at a path",
+	"worker/executor/start_errors.go": "the words are the system's",
+
+	"coordinator/awsbatch/job_view.go":                   "the words are AWS's",
+	"coordinator/awsbatch/time_limit_actions.go":         "the words are AWS's",
+	"worker/executor/awsjob.go":                          "the words are AWS's",
+	"coordinator/internal/provider/kubernetes/status.go": "the words are Kubernetes's",
+	"coordinator/internal/provider/pilot/pilot.go":       "the words are Slurm's",
+	"coordinator/internal/provider/pilot/slurm.go":       "the words are Slurm's",
 }
 
 var (
@@ -42,7 +54,7 @@ var (
 	// sentenceNameRE matches the names of the variables, fields and getters that hold Volley's own sentences.
 	sentenceNameRE = regexp.MustCompile(`(?i)(reason|remark|warning|hint|remedy|detail)s?(\(\)|\[\w+\])?$|\bSentence\(`)
 	// searchNameRE matches the functions of strings and regexp that look into their first argument.
-	searchNameRE = regexp.MustCompile(`^(Contains|HasPrefix|HasSuffix|(Last)?Index|Cut(Prefix|Suffix)?|Trim(Prefix|Suffix)|Split\w*|MatchString|Find(All)?String\w*)$`)
+	searchNameRE = regexp.MustCompile(`^(Contains|HasPrefix|HasSuffix|(Last)?Index|Cut(Prefix|Suffix)?|Trim(Prefix|Suffix)|Split(After)?(N|Seq)?|MatchString|Find(All)?String\w*)$`)
 )
 
 // isProduct says whether a file is part of what users run.
@@ -101,8 +113,8 @@ func checkPythonLabels(tree fs.FS) (bad []string, _ error) {
 
 var (
 	kindRowRE = regexp.MustCompile(`(\w+) += define\(\w+, &Kind\{\s*Name: +"([^"]+)"`)
-	// kindUseRE matches finding.Name, "a-name" and [a-name.
-	kindUseRE = regexp.MustCompile(`finding\.(\w+)|["\[]([a-z0-9]+(?:-[a-z0-9]+)+)`)
+	// kindUseRE matches finding.Name, and a-name in quotes, in brackets or in a list.
+	kindUseRE = regexp.MustCompile(`finding\.(\w+)|(?:["\[]|, )([a-z0-9]+(?:-[a-z0-9]+)+)`)
 )
 
 // checkKindsAreTested finds the kinds that no test names. Those of the table and its renderer make their findings by

@@ -199,6 +199,7 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, removed *rem
 		}
 		noteOlderChanges(out.response, now, jobs)
 		noteChangedResources(out.response, p.Spec, jobs[0])
+		noteReuseInTask(out.response, now)
 		return out, err
 	}
 	key, cacheable := planKeyOf(now, jobs)
@@ -223,6 +224,7 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, removed *rem
 		releaseSlot()
 		return out, now.outputs.left.addToPlan(ctx, out, forSubmit)
 	}
+	noteReuseInTask(out.response, now)
 	if cacheable && !forSubmit {
 		pl.last.put(key, out)
 	}
@@ -293,6 +295,13 @@ func (pl *Planner) planPoints(ctx context.Context, out *plan, now *comparison, j
 	return pl.dropOverwritten(ctx, out, now, before)
 }
 
+// noteReuseInTask is for a job that runs in order to see how things are now, and leaves that work to a job that its task submits.
+func noteReuseInTask(plan *volleyv1.PlanJobResponse, now *comparison) {
+	if now.outerRunsEachTime && plan.GetTotal() > 0 && plan.GetReused() == plan.GetTotal() {
+		plan.Warnings = append(plan.Warnings, finding.InnerJobReused.New("", "all results are reused, although the job whose task submits this one runs each time"))
+	}
+}
+
 // listEarlierJobs returns the caller's jobs of the same name and project, newest first, and says
 // in the plan which of them is live. It completes now, and the provenance in its spec.
 func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *plan) (jobs []*earlierJob, err error) {
@@ -306,7 +315,9 @@ func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 		attempts, isOnlySource := findOwnAttempts(st, now.Spec)
 		now.takesOnlyOwnAttempts = isOnlySource
 		homes := request.HomesOf(st, who)
-		now.freshRun = homes.HomeOf(now.Spec).FreshRun
+		home := homes.HomeOf(now.Spec)
+		now.freshRun = home.FreshRun
+		now.outerRunsEachTime = home.WantsNewLook
 		for _, id := range comparableJobs(st, who, now.Spec.GetName()) {
 			j := st.Job(id)
 			if !sourceRules.Decide(sourceCase{now.Spec, id, j.Spec, isOnlySource && !attempts[id], id < now.freshRun}).Then {

@@ -140,7 +140,7 @@ func (c *comparer) judge(j *Job) (v Verdict) {
 	compareSettings(p, &v)
 	c.nodes.compareNodes(j, &v)
 	if v.Same && j.HasResults {
-		v.Warnings = append(v.Warnings, v.assumptions...)
+		v.Warnings = slices.Concat(v.Warnings, v.assumptions, warnOfPackageData(p))
 	}
 	v = decide(c.now, overrideRules, p)(p, v)
 	for _, id := range j.Spec.GetProvenance().GetAcceptedJobs() {

@@ -63,6 +63,37 @@ var (
 		Severity: Info,
 		Meaning:  "A file has changed that the unfinished tasks of an earlier job may yet read.",
 	})
+	InstalledFileChanged = define(topicEarlierResults, &Kind{
+		Name:         "installed-file-changed",
+		Severity:     Critical,
+		Meaning:      "A data file that came with a package changed while a job ran. It counts as the tasks' own writing, so the results are reused.",
+		Remedy:       "if you have changed it yourself, use --fresh",
+		PythonRemedy: "if you have changed it yourself, use fresh=True",
+	})
+	EnvironmentDataChanged = define(topicEarlierResults, &Kind{
+		Name:         "environment-data-changed",
+		Severity:     Info,
+		Meaning:      "Another data file in the project's environment, usually a library's cache, changed while a job ran. The results are reused.",
+		Remedy:       "if you have changed it yourself, use --fresh",
+		PythonRemedy: "if you have changed it yourself, use fresh=True",
+		Edition2027:  Ignore,
+	})
+	RowsOutliveJob = define(topicEarlierResults, &Kind{
+		Name:         "rows-outlive-job",
+		Severity:     Info,
+		Meaning:      "Rows of a table are reused although their job is gone, as after deleting `.volley`.",
+		Remedy:       "to compute them again, use --fresh",
+		PythonRemedy: "to compute them again, use fresh=True",
+		Edition2027:  Ignore,
+	})
+	InnerJobReused = define(topicEarlierResults, &Kind{
+		Name:         "inner-job-reused",
+		Severity:     Info,
+		Meaning:      "A job that is meant to run each time has submitted another, all of whose results are reused.",
+		Remedy:       "to run it each time too, give it `reuse: false`",
+		PythonRemedy: "to run it each time too, use fresh=True",
+		Edition2027:  Ignore,
+	})
 	PackagesNotCompared = define(topicEarlierResults, &Kind{
 		Name:         "packages-not-compared",
 		Severity:     Warning,
