@@ -129,7 +129,7 @@ func userOfSlot(s *Slot, j *Job, dir *outputfiles.Dir) outputfiles.User {
 
 // userOfJob is taskUser where the job is known, and with it the groups of its account.
 func userOfJob(p *Processes, j *Job, dir *outputfiles.Dir, socket string) outputfiles.User {
-	if j.accountName == "" || !p.cfg.tasksHaveOtherUser() {
+	if j == nil || j.accountName == "" || !p.cfg.tasksHaveOtherUser() {
 		return taskUser(p, dir, socket)
 	}
 	r := p.cfg.owners.ownerOf(j).rights

@@ -87,6 +87,8 @@ type warmFiles struct {
 	byPath   map[string]warmFile
 	// open are the tasks that have begun on the program, and have not got their files yet.
 	open []*mapTask
+	// ofJob stands for the tasks when all have ended, since their memory is reused.
+	ofJob *Task
 }
 
 type warmFile struct {
@@ -112,14 +114,15 @@ func (f *warmFiles) collect(c *execution, m *mapTask, r *Result) {
 		return
 	}
 	if !m.task.Spec.GetKeepsWritten() {
-		noteLeftFiles(m.slot, c, r)
+		noteLeftFiles(m.slot, c, m.task, r)
 		return
 	}
 	if f.byPath == nil {
 		f.byPath = map[string]warmFile{}
+		f.ofJob = &Task{Spec: m.task.Spec, job: m.task.job}
 	}
 	f.searches++
-	w := newWritten(m.slot, c)
+	w := newWritten(m.slot, c, m.task)
 	count := 0
 	found := w.List(math.MaxInt, func(file outputfiles.WrittenFile) bool {
 		if stamp := statcache.StampOf(file.Info); f.byPath[file.Path].stamp != stamp {
@@ -153,7 +156,7 @@ func (f *warmFiles) close(s *Slot, c *execution) {
 	if len(f.byPath) == 0 {
 		return
 	}
-	w := newWritten(s, c)
+	w := newWritten(s, c, f.ofJob)
 	for _, file := range w.List(math.MaxInt, nil) {
 		if known := f.byPath[file.Path]; known.isStored && file.Info != nil && known.stamp == statcache.StampOf(file.Info) {
 			c.written.removeLater(w, []*volleyv1.OutputFile{{Name: file.Name}})

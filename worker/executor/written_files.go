@@ -64,11 +64,11 @@ func listOwnPaths(spec *volleyv1.JobSpec, start string) []string {
 	return own
 }
 
-// newWritten describes the copy in which a process has worked.
-func newWritten(s *Slot, c *execution) *outputfiles.Written {
+// newWritten describes the copy in which a process has worked for t. The execution of a warm program has no whole task.
+func newWritten(s *Slot, c *execution, t *Task) *outputfiles.Written {
 	w := &outputfiles.Written{Dir: &outputfiles.Dir{Top: c.attemptDir}, Start: s.prep.startSubdir, Changed: []string{"."}, IsUnchanged: s.projectOf(c).IsUnchanged}
-	w.Dir.User = sync.OnceValue(func() outputfiles.User { return userOfJob(s.p, c.task.job, w.Dir, "") })
-	w.Except = listOwnPaths(c.task.Spec, w.Start)
+	w.Dir.User = sync.OnceValue(func() outputfiles.User { return userOfJob(s.p, t.job, w.Dir, "") })
+	w.Except = listOwnPaths(t.Spec, w.Start)
 	if c.recordsPath != "" {
 		w.Except = append(w.Except, path.Join(w.Start, filepath.Base(c.recordsPath)))
 	}
@@ -90,7 +90,7 @@ func collectWritten(s *Slot, c *execution, r *Result) {
 	}
 	c.written.isSearched = true
 	if !t.Spec.GetKeepsWritten() {
-		noteLeftFiles(s, c, r)
+		noteLeftFiles(s, c, t, r)
 		return
 	}
 	// The records that a shard has done before a failure are not run again.
@@ -102,7 +102,7 @@ func collectWritten(s *Slot, c *execution, r *Result) {
 	if s.outputs != nil {
 		listed = s.outputs.files
 	}
-	w := newWritten(s, c)
+	w := newWritten(s, c, t)
 	c.written.files = saveWritten(s, t, w, w.List(outputfiles.MaxListed, nil), listed, r)
 	if r.succeeded() && t.MultiNode == nil { // other ranks may still read them
 		c.written.removeLater(w, c.written.files)
@@ -233,17 +233,17 @@ func withWrittenFiles(s *Slot, c *execution, named *saver.Outputs) *saver.Output
 }
 
 // noteLeftFiles adds a finding to a success whose files nothing keeps.
-func noteLeftFiles(s *Slot, c *execution, r *Result) {
-	if !keepsOutputs(c.task, r) {
+func noteLeftFiles(s *Slot, c *execution, t *Task, r *Result) {
+	if !keepsOutputs(t, r) {
 		return
 	}
 	known := &s.prep.written.leftBehind
-	files := newWritten(s, c).List(maxLookedAt, nil)
+	files := newWritten(s, c, t).List(maxLookedAt, nil)
 	if len(files) == 0 {
 		return
 	}
 	if known.Load().GetSeverity() != finding.Warning {
-		i := slices.IndexFunc(files, func(f outputfiles.WrittenFile) bool { return isPlaceOfProject(c.task.Spec, s.projectOf(c), f) })
+		i := slices.IndexFunc(files, func(f outputfiles.WrittenFile) bool { return isPlaceOfProject(t.Spec, s.projectOf(c), f) })
 		name := strings.ToValidUTF8(files[max(i, 0)].Name, "?")
 		found := finding.FilesLeftBehind.New(name, name+" was written in a task's copy of the project, and has not reached the project itself")
 		if i >= 0 {
