@@ -200,7 +200,7 @@ func (p *taskPage) Warnings() []shownWarning {
 // Outcome leaves out the reason of an attempt that has succeeded, which repeats its warnings.
 func (p *taskPage) Outcome(a *volleyv1.Attempt) string {
 	hasSucceeded := p.Task.GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED && a == lastAttemptOf(p.Task)
-	if hasSucceeded && len(legacy.WarningsOfAttempt(a)) > 0 {
+	if hasSucceeded && len(a.GetFoundKinds())+len(legacy.WarningsOfAttempt(a)) > 0 {
 		return why.Full(a.ExitCode, "", a.GetStatusReason())
 	}
 	return why.Full(a.ExitCode, a.GetReason(), a.GetStatusReason())
