@@ -391,9 +391,12 @@ def test_written_files_are_named_also_when_reused(capsys):
     assert "wrote" not in capsys.readouterr().err
     for _ in range(2):
         list(volley.map(write, [0, 1]))
-        assert Path(re.search(r"such as (\S+)", capsys.readouterr().err)[1]).read_text() == "kept"
-    volley.sweep(write, {"n": [1]}, name="points").wait()
-    assert list(Path(re.search(r"wrote files in (\S+)\.", capsys.readouterr().err)[1]).rglob("1.txt"))
+        printed = capsys.readouterr().err
+        assert printed.count("[files-left-behind]") == 1
+        assert Path(re.search(r"such as (\S+)", printed)[1]).read_text() == "kept"
+    job = volley.sweep(write, {"n": [1]}, name="points").wait()
+    assert re.search(r"1\.txt .*outputs=.*files-left-behind", capsys.readouterr().err)
+    assert list(Path(re.search(r"files in (\S+)", job.summary)[1]).rglob("1.txt"))
     assert os.listdir() == [".volley"]
 
 

@@ -9,6 +9,7 @@ import pickle
 import re
 import subprocess
 import sys
+import time
 import types
 import urllib.request
 import warnings
@@ -213,13 +214,13 @@ def test_caught_failure_of_a_trial() -> None:
 
 
 def test_submit_to_a_pool_of_the_folder() -> None:
-    run_command("pool", "create", "spare")
+    run_command("pool", "create", "spare", "command", "--start=true", "--list=true", "--end=true", "--join=127.0.0.1")
     assert "pool-needs-wait" in list_kinds(volley.job(volley.submit({"run": "true"}, on="spare").id).warnings)
 
 
 def test_failure_that_no_task_shows() -> None:
-    blocks_outputs = f"touch a.txt; rm -rf {os.getcwd()}/out; touch {os.getcwd()}/out"
-    job = volley.run({"run": blocks_outputs, "outputs": {"files": ["a.txt"], "to": "out"}}, check=False)
+    blocks_table = f"rm -rf {os.getcwd()}/rows; touch {os.getcwd()}/rows"
+    job = volley.run({"run": blocks_table, "array": 2, "results": {"to": "rows"}}, check=False)
     assert "job-failure-not-checked" in list_kinds(job.warnings)
 
 
@@ -256,6 +257,23 @@ def test_function_runs_as_by_hand_under_the_edition(way: str, monkeypatch: pytes
         assert Path("out/a.txt").read_text() == greeting
     assert set(os.listdir()) - {".volley", "table"} == {"out"}
     assert list_printed_kinds(capsys.readouterr().err) == []
+
+
+def test_calls_deliver_their_files_in_any_order() -> None:
+    def write_after_second() -> None:
+        Path(os.fsdecode(project), "started").touch()
+        while not Path(os.fsdecode(project), "second.txt").exists():
+            time.sleep(0.2)
+        Path("first.txt").touch()
+
+    project = os.getcwdb()
+    with volley.Executor(2, timeout=600, cpu=0.1, edition=2027) as executor:
+        first = executor.submit(write_after_second)
+        while not Path("started").exists() and not first.done():
+            time.sleep(0.2)
+        executor.submit(lambda: Path("second.txt").touch()).result()
+        first.result()
+    assert Path("first.txt").exists()
 
 
 def test_executor_leaves_the_keywords_of_a_call_to_its_function() -> None:

@@ -28,6 +28,7 @@ from typing import Any, NamedTuple, ParamSpec, TypeVar
 import cloudpickle
 
 from ._connection import Connection
+from ._connection import call as call_command
 from ._finding import Finding
 from ._job import Job, start
 from ._pickling import RemoteError, Uses, dumps, dumps_for_node, loads
@@ -225,8 +226,10 @@ class Executor(concurrent.futures.Executor):
     def _run_as_job(self, call: _Call) -> bytes:
         assert call.shipment
         entry = functools.partial(run_remote_call, initializer=self._initializer_data, call=call.data, output=_OUTCOME_FILE)
+        delivers_files = bool(self._log.edition) and not self._needs.get("workdir")  # the edition leaves named outputs as they are
+        outputs = {"files": [_OUTCOME_FILE], "written": True} if delivers_files else [_OUTCOME_FILE]
         try:
-            job = self._track_job(call.shipment.start("run-calls", {"outputs": [_OUTCOME_FILE]}, self._needs, entry, _Printer()))
+            job = self._track_job(call.shipment.start("run-calls", {"outputs": outputs}, self._needs, entry, _Printer()))
             self._job_of_call[call.future] = job
             list(job.watch())
         except Exception as error:  # the other calls would fare no better
@@ -234,7 +237,9 @@ class Executor(concurrent.futures.Executor):
             raise self._to_broken_error() from error
         with scratch_folder() as folder:
             outcome, left_file = loads(job.wait(check=True).outputs(_OUTCOME_FILE, to=folder)[0].read_bytes())
-        if left_file and not self._log.edition:
+        if delivers_files:  # a run does not if a later call has ended first
+            call_command("get", job.id, "--restore", cwd=job._cwd)
+        elif left_file:
             self._log.warn("files-left-behind", left_file, f"a call wrote files such as {left_file}", remedy=_ADVICE_ON_FILES, is_late=True)
         return bytes(outcome)
 

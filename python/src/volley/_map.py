@@ -120,7 +120,7 @@ def _run_map(
 ) -> Generator[Any, None, None]:
     """Yield the job once it is submitted, or None if there are no items, and then the results."""
     events: queue.SimpleQueue[dict[str, Any]] = queue.SimpleQueue()
-    with scratch_folder() as folder:  # a large table is read in place
+    with current_log().prefer_own("files-left-behind"), scratch_folder() as folder:  # a large table is read in place
         table = ItemTable(folder, items, shipment.survey, files)
         if table.count == 0:
             if needs.get("results"):

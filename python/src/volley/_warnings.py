@@ -36,8 +36,7 @@ class WarningLog:
     def __init__(self, rules: Any = None, edition: object = None) -> None:
         self.rules = to_rules_by_kind(rules)
         self.edition = choose_edition(edition)
-        self.expected_kinds: set[str] = set()
-        """The kinds that the call reports in its own words. The command's findings of these are not shown."""
+        self._held_by_kind: dict[str, list[Finding]] = {}
         self._shown: dict[tuple[str, ...], Finding] = {}
         self._own: dict[tuple[str, ...], Finding] = {}
         self._own_if_reused: list[Finding] = []
@@ -65,8 +64,24 @@ class WarningLog:
         for fields in event.get("warningsInPlan", ()):
             self._add_shown(Finding(**fields))
         for fields in event.get("warnings", ()):
-            if fields["kind"] not in self.expected_kinds or fields["severity"] == "error":
-                self._print_if_new(Finding(**fields))
+            finding = Finding(**fields)
+            held = self._held_by_kind.get(finding.kind)
+            if held is None or finding.severity == "error":
+                self._print_if_new(finding)
+            else:
+                held.append(finding)
+
+    @contextlib.contextmanager
+    def prefer_own(self, kind: str) -> Iterator[None]:
+        """Hold back the command's findings of a kind of which the call can say more. Show them at the end if it has not."""
+        self._held_by_kind[kind] = []
+        try:
+            yield
+        finally:
+            held = self._held_by_kind.pop(kind)
+            if all(finding.kind != kind for finding in self.list_shown()):
+                for finding in held:
+                    self._print_if_new(finding)
 
     def warn(
         self, kind: str, subject: str, text: str, *, remedy: str | None = None, stacklevel: int = 0, is_late: bool = False, **values: str

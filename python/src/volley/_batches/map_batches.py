@@ -104,7 +104,7 @@ def map_batches(
     shipment.flags.append(f"--kept-columns={json.dumps(kept)}")
     shipment.options = _list_row_options(needs.get("reuse"), options)
     shipment.survey.modules.update(LIBRARIES, ["pandas"] if format == "pandas" else [])
-    with scratch_folder() as folder:
+    with scratch_folder() as folder, current_log().prefer_own("records-skipped"):
         read = None if options.columns is None else list(dict.fromkeys(options.columns + (options.keep or [])))
         read = _add_index_column(read, index_column)
         space = to_map_keys(source, read, folder, files, key=_to_key(key), keep=options.keep, index_column=index_column)
@@ -114,7 +114,6 @@ def map_batches(
         entry = functools.partial(serve_batches, options=options)
         if dry_run:
             return shipment.preview("run-batches", own, needs, entry)
-        current_log().expected_kinds.add("records-skipped")
         job = shipment.start("run-batches", own, needs, entry, on_event=lambda _: None)
         try:
             _follow_job(job, ends_if_broken=errors == "raise")
