@@ -432,7 +432,7 @@ func TestUnreadableFileStopsCopies(t *testing.T) {
 	t.Parallel()
 	dir := write(t, t.TempDir(), files{"a.jpg": "a"})
 	must(t, os.Symlink("gone", filepath.Join(dir, "b.jpg")))
-	built, err := Build(t.Context(), dir, &volleyv1.Map{Over: "*.jpg"}, BuildOptions{SendCopies: true})
+	built, err := Build(t.Context(), dir, &volleyv1.Map{Over: "*.jpg", OnError: volleyv1.OnError_ON_ERROR_SKIP}, BuildOptions{SendCopies: true})
 	must(t, err)
 	defer built.Close()
 	findingtest.WantKind(t, finding.RecordFileUnreadable, built.Warnings()...)

@@ -155,10 +155,10 @@ func (s namedFileSearch) isInput(file string) bool {
 	return s.inputs.items[file] != nil || s.inputs.inWatchedDirectory(file)
 }
 
-// isRecordData is false for an input that may well count for the whole job, such as a script or its settings.
+// isRecordData is false for an output, and for an input that may well count for the whole job, such as a script or its settings.
 func (s namedFileSearch) isRecordData(file string) bool {
 	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
 		return false
 	}
-	return !s.isInput(file) || hasMediaEnding(file)
+	return !s.inputs.outputs.isOutput(file) && (!s.isInput(file) || hasMediaEnding(file))
 }

@@ -5,6 +5,7 @@ package jobfile
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
@@ -58,10 +59,10 @@ func TestKindsOfWarnings(t *testing.T) {
 		{kind: finding.LauncherConflict, job: "run: torchrun --standalone a.py\nmultiNode: {nodes: 2}"},
 		{kind: finding.RankVariableIgnored, job: "run: a\nmultiNode: {nodes: 2}\nenv: {MASTER_ADDR: a}"},
 		{kind: finding.ParameterUnused, job: "run: a\nsweep: {params: {a: [1]}}"},
-		{kind: finding.ParametersCoupled, job: "run: a {a} {A}\nsweep: {params: {a: [1], A: [2]}}"},
+		{kind: finding.ParametersCoupled, job: "run: a\nsweep: {config: c.yaml, params: {a: [2]}}", files: files{"c.yaml": "a: &x 1\nb: *x\n"}},
 		{kind: finding.RangeMisread, job: "program: a.py\nmethod: random\nparameters: {a: {distribution: log_uniform, min: 0.001, max: 1}}"},
 		{kind: finding.WandbKeyDiffers, job: "program: a.py\nmethod: random\nparameters: {a: {min: 0.1, max: 0.9}}"},
-		{kind: finding.DoubtfulCondition, job: "run: a {a}\nsweep: {params: {a: [b, c]}, exclude: ['a == \"d\"']}"},
+		{kind: finding.DoubtfulCondition, job: "run: a {a}\nsweep: {params: {a: [b, c]}, exclude: 'a == \"d\"'}"},
 		{kind: finding.FewerDistinctPoints, job: "run: a {a}\nsweep: {sampler: random, points: 9, params: {a: [1, 2]}}"},
 		{kind: finding.FileLeftOut, job: "run: a\ninputs: [d]", files: files{"d/a": "", "d/b -> gone": ""}},
 		{kind: finding.FolderNotCopied, job: "run: ls d/", files: files{"d/a": "", "d/b": "", "d/c": ""}, o: Options{SnapshotFiles: 2}},
@@ -73,7 +74,7 @@ func TestKindsOfWarnings(t *testing.T) {
 		{kind: finding.PathNotInImage, job: "command: [.venv/bin/python]" + inImage, files: files{".venv/pyvenv.cfg": "", ".venv/bin/python*": ""}, o: withImage},
 		{kind: finding.TableInOneObject, job: mapOver("t.json"), files: files{"t.json": `{"columns":["id"],"index":[0],"data":[[1]]}`}},
 		{kind: finding.PartitionNotPassed, job: mapOver("'d/*/*', format: csv"), files: files{"d/year=2024/t.csv": "shop\nnorth\n"}},
-		{kind: finding.KeyNotUnique, job: mapOver("t.csv, key: id") + "results: {to: out}", files: files{"t.csv": "id,v\n1,2\n1,3\n"}},
+		{kind: finding.KeyNotUnique, job: "run: a\nmap: {over: t.csv, key: id, serve: true}\nresults: {to: out, writer: tasks}", files: files{"t.csv": "id,v\n1,2\n1,3\n"}},
 		{kind: finding.RowsNotJoinable, job: mapOver("t.csv"), files: files{"t.csv": "id,v\n1,2\n1,3\n"}, o: Options{KeptColumns: &dataset.KeptColumns{Names: []string{"id"}}}},
 		{kind: finding.ColumnFilesMissing, job: mapOver("t.csv, files: f"), files: files{"t.csv": "id,f\n1,a.jpg\n2,b.jpg\n", "a.jpg": ""}},
 		{kind: finding.LFSPointer, job: mapOver("'*.jpg'"), files: files{"a.jpg": fmt.Sprintf("%-130s", table.LFSPointer)}},
@@ -90,7 +91,12 @@ func TestKindsOfWarnings(t *testing.T) {
 	} {
 		t.Run(tt.kind.Name, func(t *testing.T) {
 			t.Parallel()
-			l := loadIn(t, tree(t, tt.files), tt.job, tt.o)
+			content := files{"job.yaml": tt.job}
+			maps.Copy(content, tt.files)
+			l, err := Load(t.Context(), filepath.Join(tree(t, content), "job.yaml"), tt.o)
+			if err != nil {
+				t.Fatal(err)
+			}
 			defer l.Close()
 			if w := findingtest.WantKind(t, tt.kind, l.Warnings...); w.GetPosition() == nil {
 				t.Errorf("%v has no position", w)
@@ -163,6 +169,14 @@ func TestFileColumnIsCertainOrNot(t *testing.T) {
 	}
 }
 
+func TestColumnOfOutputsGetsNoWarning(t *testing.T) {
+	t.Parallel()
+	dir := tree(t, files{"t.csv": "id,f\n1,a.jpg", "a.jpg": ""})
+	if got := loadIn(t, dir, "run: date > {f}\nmap: {over: t.csv}\noutputs: {files: ['{f}'], to: .}", Options{}).Warnings; len(got) > 0 {
+		t.Errorf("got %v", got)
+	}
+}
+
 func TestWarningsCanBeStored(t *testing.T) {
 	t.Parallel()
 	const job = "run: a\nsecrets: [TOKEN]\nreuse: {watch: [gone/made-up-value]}"
@@ -204,8 +218,8 @@ func TestWarningOfTemporaryCredentials(t *testing.T) {
 
 func TestWarningOfMissingConda(t *testing.T) {
 	t.Parallel()
-	dir := tree(t, files{"environment.yml": "dependencies: [python=3.12, samtools]\n"})
-	l := loadIn(t, dir, "run: a\nenvironment: environment.yml", optionsWithShell("PATH="+dir))
+	dir := tree(t, files{"environment.json": `{"recipe": {"packages": {"conda": ["samtools"]}}}`, "requirements.txt": ""})
+	l := loadIn(t, dir, "run: a\nenvironment: environment.json", optionsWithShell("PATH="+dir))
 	hasConda := pyenv.FindConda(map[string]string{"PATH": dir}) != "" // in /opt
 	if finding.CondaMissing.IsIn(l.Warnings) == hasConda {
 		t.Errorf("conda: %t, warnings: %v", hasConda, l.Warnings)
