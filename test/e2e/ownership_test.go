@@ -138,10 +138,10 @@ run: |
 
 	// Settings for names that nobody has are made, with a warning.
 	for line, want := range map[string]string{
-		"quota set speech --cpus 1":           "no user speech is known yet; did you mean @speech?",
-		"share set @visoin --weight 2":        "no group visoin is known yet; did you mean @vision?",
-		"queue set urgent --users ann,zoltan": "no user zoltan is known yet",
-		"cluster set --reclaim default":       "no node is in pool default yet; '*' means all nodes, also those without a pool, and '' none",
+		"quota set speech --cpus 1":           "no user speech is known yet; did you mean @speech? [name-not-known]",
+		"share set @visoin --weight 2":        "no group visoin is known yet; did you mean @vision? [name-not-known]",
+		"queue set urgent --users ann,zoltan": "no user zoltan is known yet [name-not-known]",
+		"cluster set --reclaim default":       "no node is in pool default yet; '*' means all nodes, also those without a pool, and '' none [name-not-known]",
 	} {
 		if got := as("oli", line, 0); strings.Count(got, "warning") != 1 || !strings.Contains(got, "warning: "+want+"\n") {
 			t.Errorf("volley %s: want %q in\n%s", line, want, got)
