@@ -163,6 +163,7 @@ func TestReuseAgainstOracle(t *testing.T) {
 				rt.Fatalf("not every task that runs has a reason: %v", got)
 			}
 			got.Reasons, got.PreviousJobId, got.RunReasons, got.KnowsProvenance = nil, "", nil, false
+			got.HasEdits = false
 			if !proto.Equal(got, want) {
 				rt.Fatalf("plan is %v, want %v", got, want)
 			}

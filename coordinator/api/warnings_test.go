@@ -173,3 +173,16 @@ func TestRepairWarnsOfEditThatItLeavesOut(t *testing.T) {
 	wantStatus(t, err, codes.OK)
 	findingtest.WantKind(t, finding.EditNotApplied, plan.GetWarnings()...)
 }
+
+func TestStricterRuleRefusesAStepThatIsDone(t *testing.T) {
+	t.Parallel()
+	l := newFlowLab(t)
+	l.setResult("load", workertest.Result{Reason: "no output was kept"})
+	l.continueFlow(l.parseFlow("load", "report | load"))
+	l.wantRun("SUCCEEDED load report")
+	strict := l.parseFlow(`load |  | spec {warning_rules {error: "all"}}`, "report | load", "ship | load")
+	_, err := l.SubmitJob(l.Ctx, &volleyv1.SubmitJobRequest{Spec: strict, Reuse: true})
+	wantStatus(t, err, codes.InvalidArgument, "steps.load: no output was kept")
+	l.continueFlow(l.parseFlow("load", "report | load", "ship | load"))
+	l.wantRun("SUCCEEDED ship")
+}

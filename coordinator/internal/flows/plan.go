@@ -13,6 +13,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/job/calendar"
 	"github.com/volley-batch/volley/internal/job/flow"
+	"github.com/volley-batch/volley/internal/text/finding"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -59,6 +60,9 @@ func Plan(ctx context.Context, c Config, req *volleyv1.SubmitJobRequest) (*journ
 	if err := cmp.Or(comparison.err, comparison.values.err); err != nil {
 		return nil, nil, request.ToStatus(err)
 	}
+	if err := c.Engine.View(ctx, func(st *state.State) { out.Warnings = append(out.Warnings, findErrorsOfKeptSteps(st, spec, run)...) }); err != nil {
+		return nil, nil, request.ToStatus(err)
+	}
 	spec.Flow.Day, run.KeepDone = beginning.Day.String(), req.GetKeepDone()
 	setFlowTime(spec, comparison.earlier, graph.Calendar.SameTimeOn(beginning.Day, time.Now()))
 	out.SameWork = out.SameWork && !comparison.hasFoundChange
@@ -76,4 +80,25 @@ func Plan(ctx context.Context, c Config, req *volleyv1.SubmitJobRequest) (*journ
 		}
 	}
 	return run, out, previewRepair(spec, comparison.earlier, out)
+}
+
+// findErrorsOfKeptSteps returns the findings in kept results that the rules of their steps now make errors. They refuse
+// the flow: failing such a step would repeat those after it, once the rule is relaxed.
+func findErrorsOfKeptSteps(st *state.State, spec *volleyv1.JobSpec, run *journalv1.FlowRun) (found []*volleyv1.Finding) {
+	for i, outcome := range run.GetSteps() {
+		step := spec.GetFlow().GetSteps()[i]
+		rules := step.GetSpec().GetWarningRules()
+		job := st.Job(outcome.GetJob())
+		keepsResults := job != nil && outcome.GetState() == flow.Succeeded && outcome.GetMark() == nil
+		if !keepsResults || len(rules.GetError()) == 0 {
+			continue
+		}
+		for _, f := range state.FindingsOfTasks(job, true).Current {
+			if finding.ActionFor(rules, f) == finding.Fail {
+				f.Step = step.GetName()
+				found = append(found, f)
+			}
+		}
+	}
+	return found
 }
