@@ -44,6 +44,9 @@ func (r Reader) Read(ctx context.Context, d *volleyv1.JobDetail, e *volleyv1.Exp
 	if d.GetJob().GetHidden() {
 		return known
 	}
+	if len(d.GetJob().GetFoundKinds())+len(e.GetFoundKinds()) == 0 { // an older coordinator applies no rules
+		known = finding.ApplyRules(d.GetSpec().GetWarningRules(), known)
+	}
 	return finding.Unite(known, r.runChecks(ctx, d, e), r.findErrorsOfSteps(ctx, d))
 }
 
