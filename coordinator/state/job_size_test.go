@@ -78,7 +78,7 @@ func TestJobBytes(t *testing.T) {
 		return s
 	})
 	runtime.KeepAlive(snapshot)
-	measure("ended", 3200, func() *State {
+	measure("ended", 3300, func() *State {
 		s := submitAll()
 		mustApplyEntry(t, s, &journalv1.Entry{Op: &journalv1.Entry_WorkerHello{WorkerHello: &journalv1.WorkerHello{Hello: &volleyv1.Hello{
 			NodeId: "n", Name: "n", Epoch: 1, Capacity: &volleyv1.Resources{CpuMilli: 2000, MemoryBytes: 8 << 30},

@@ -11,7 +11,6 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// stopPrefix is in stored jobs, and must not change.
 // StopReason is the status reason of a job whose next permit needs more than is left of a bound of its budget.
 func StopReason(bound, needed *volleyv1.Budget) string {
 	reason := why.StoppedAtBudget + BudgetText(bound)
