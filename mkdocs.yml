@@ -110,6 +110,8 @@ nav:
   - Reference:
       - Job file: jobfile.md
       - The edition: edition.md
+      - Warnings: warnings.md
+      - Kinds of warnings: warning-kinds.md
       - Commands: commands.md
       - Python package: python.md
       - Metric files: metric-files.md

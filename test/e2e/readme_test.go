@@ -30,6 +30,7 @@ func TestDocuments(t *testing.T) {
 		{"docs/steering.md", 2, 4},
 		{"docs/metric-files.md", 1, 2},
 		{"docs/jobfile.md", 4, 6},
+		{"docs/warnings.md", 2, 2},
 		{"docs/edition.md", 1, 3},
 		{"docs/maps.md", 4, 8},
 		{"docs/results.md", 1, 4},

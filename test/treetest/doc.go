@@ -3,7 +3,7 @@
 // Package treetest holds tests about the source tree itself: import layers,
 // package documentation, licence lines, linked modules, links between
 // documents and to code, the length of ARCHITECTURE.md, file sizes, sleeping or
-// unisolated tests, and examples that nobody runs.
+// unisolated tests, warnings that are no values, and examples that nobody runs.
 //
 // They are tests and not a linter's configuration so that `go test ./...` is
 // the only command to know, and so that each rule carries its reason in the
