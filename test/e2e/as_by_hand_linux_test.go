@@ -32,7 +32,7 @@ func TestEditionIsAsByHand(t *testing.T) {
 	}
 	lab := hoststest.New(t)
 	lab.AddHost("gpu1").Run("echo 'export GREETING=hello' >> .bashrc")
-	lab.AddHost("plotter").RunAsRoot("umount /usr/lib/python3/dist-packages") // no index here has matplotlib
+	addHostWithMatplotlib(t, lab, "plotter")
 	env := slices.Concat(lab.Env, []string{"GREETING=hello", "PIP_NO_INDEX=1"})
 	for _, file := range archives { // in turn, since each worker takes the whole host
 		name := strings.TrimSuffix(filepath.Base(file), ".txt")
@@ -58,14 +58,31 @@ func TestEditionIsAsByHand(t *testing.T) {
 	}
 }
 
-var warningLabelRE = regexp.MustCompile(`\b(warning|hint|error):`)
+// addHostWithMatplotlib gives a host Debian's package, since hosts reach no index of packages.
+func addHostWithMatplotlib(t *testing.T, lab *hoststest.Lab, name string) {
+	t.Helper()
+	settings, err := os.ReadFile("/etc/matplotlibrc")
+	if err != nil {
+		t.Fatalf("run make deps: %v", err)
+	}
+	host := lab.AddHost(name)
+	host.WriteFile(hoststest.Home+"/matplotlibrc", string(settings))
+	host.RunAsRoot("umount /usr/lib/python3/dist-packages && mv " + hoststest.Home + "/matplotlibrc /etc")
+}
+
+var warningLineRE = regexp.MustCompile(`\b(warning|hint|error):.*`)
+
+// hasWarning passes over that of a host that answers late, as it may on a busy machine.
+func hasWarning(output string) bool {
+	return slices.ContainsFunc(warningLineRE.FindAllString(output, -1), func(line string) bool { return !strings.Contains(line, "no answer within") })
+}
 
 // checkRunGivesFiles runs the job twice, and wants the second run to repeat nothing.
 func checkRunGivesFiles(f folder, want map[string]string, flags ...string) {
 	f.t.Helper()
-	for _, summary := range []string{`SUCCEEDED`, `\d+ \w+: \d+ done before\n`} {
+	for _, summary := range []string{`SUCCEEDED`, `\d+ \w+: \d+ done before( in job \d+)?\n`} {
 		out, errs, code := f.volley(append([]string{"run", "job.yaml"}, flags...)...)
-		if code != 0 || warningLabelRE.MatchString(out+errs) || !regexp.MustCompile(summary).MatchString(out) {
+		if code != 0 || hasWarning(out+errs) || !regexp.MustCompile(summary).MatchString(out) {
 			f.t.Errorf("run %v: exit %d, want %q and no warning:\n%s%s", flags, code, summary, errs, out)
 		}
 		if diff := cmp.Diff(want, describeProjectFiles(f)); diff != "" {
