@@ -12,7 +12,8 @@ import (
 func TestValuesInARemedyStayText(t *testing.T) {
 	t.Parallel()
 	kind := Kind{Remedy: "move <subject> to <folder> with a < b"}
-	if got, want := Sentence(kind.New("<folder>", "lost", "folder", "<subject>")), "lost; move <folder> to <subject> with a < b"; got != want {
+	const want = "lost; move <folder> to <subject> with a < b"
+	if got := Sentence(kind.New("<folder>", "lost", "folder", "<subject>")); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -22,7 +23,8 @@ func TestRemedyIsInTheCallersLanguage(t *testing.T) {
 	for _, kind := range Kinds() {
 		list := []*volleyv1.Finding{kind.NewWithRemedy("<subject>", "text", "its own")}
 		for language, remedy := range map[Language]string{JobFile: "", Command: kind.CommandRemedy, Python: kind.PythonRemedy} {
-			if got, want := InLanguage(language, list)[0].GetRemedy(), cmp.Or(remedy, "its own"); got != want {
+			want := cmp.Or(remedy, "its own")
+			if got := InLanguage(language, list)[0].GetRemedy(); got != want {
 				t.Errorf("%s in language %d: got %q, want %q", kind.Name, language, got, want)
 			}
 		}
