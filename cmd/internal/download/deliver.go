@@ -5,7 +5,6 @@ package download
 import (
 	"cmp"
 	"context"
-	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -71,9 +70,6 @@ func Deliver(ctx context.Context, d Delivery, id string) (*Report, error) {
 		}
 	}
 	outcome, err := delivery.Deliver(ctx, req)
-	if errors.Is(err, delivery.ErrSuperseded) {
-		return report.withoutDelivery(len(files.versions), err.Error()), nil
-	}
 	if err != nil {
 		return nil, err
 	}

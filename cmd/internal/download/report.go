@@ -22,7 +22,7 @@ const maxReportedPaths = 1000
 // Report says what has become of the files that tasks wrote. Its methods accept nil.
 type Report struct {
 	job string
-	// whyNot says why no file was delivered, although there are some.
+	// whyNot says why files were not delivered, although nothing is wrong with them.
 	whyNot string
 	// These paths are absolute. outdated are in the project, and could be taken for results of this job.
 	delivered, shared, outdated, setAside []string
@@ -54,6 +54,8 @@ func (r *Report) addOutcome(req delivery.Request, outcome delivery.Outcome) (fai
 		switch f := req.Files[i]; {
 		case err == nil:
 			r.delivered = append(r.delivered, f.Path)
+		case errors.Is(err, delivery.ErrSuperseded):
+			r.whyNot = err.Error()
 		case errors.Is(err, delivery.ErrNoPlace):
 			r.warnings = append(r.warnings, finding.OutputNotDelivered.New(f.GetName(), fmt.Sprintf("%s %v", f.GetName(), err), "job", f.Writer))
 		case failure == nil:
@@ -91,7 +93,7 @@ func (r *Report) Lines() (lines []string) {
 		}
 	}
 	if r.whyNot != "" {
-		lines = append(lines, fmt.Sprintf("outputs: %s; `volley get %s` fetches those of this one", r.whyNot, r.job))
+		lines = append(lines, fmt.Sprintf("outputs: %s; `volley get %s` fetches those of this job", r.whyNot, r.job))
 	}
 	add("wrote %s", current, r.delivered)
 	add("several tasks wrote %s: `volley get %s` fetches each version", current, r.shared, r.sharingJob)

@@ -27,8 +27,8 @@ const (
 	lockPause   = 50 * time.Millisecond
 )
 
-// ErrSuperseded says that the project has the files of a later job of the same name.
-var ErrSuperseded = errors.New("a later job has delivered its files")
+// ErrSuperseded is the error of a path that a later job of the same name has delivered.
+var ErrSuperseded = errors.New("a later job has written some of the same files")
 
 // File is an output on its way into the project.
 type File struct {
@@ -84,24 +84,29 @@ func Deliver(ctx context.Context, req Request) (out Outcome, _ error) {
 	}
 	defer lock.Release() //nolint:errcheck // it also ends with the process
 	l.read()
-	if l.stored.CreatedAt > req.Job.GetCreatedAt() && !req.Restores {
-		return out, ErrSuperseded
-	}
 	out.AsideDir = filepath.Join(l.stateDir, asideName, filepath.Base(req.Job.GetName()+"-"+req.Job.GetId()))
 	d := &deliverer{ledger: l, asideDir: out.AsideDir}
 	before := maps.Clone(l.stored.Files)
-	for _, f := range req.Files {
-		l.stored.Files[l.keyOf(f.Path)] = announce(f, before[l.keyOf(f.Path)])
+	createdAt := req.Job.GetCreatedAt()
+	out.Errors = make([]error, len(req.Files))
+	for i, f := range req.Files {
+		if old := before[l.keyOf(f.Path)]; old != nil && old.CreatedAt > createdAt && !req.Restores {
+			out.Errors[i] = ErrSuperseded
+		} else {
+			l.stored.Files[l.keyOf(f.Path)] = announce(f, old, createdAt)
+		}
 	}
-	l.stored.CreatedAt = req.Job.GetCreatedAt()
+	l.stored.CreatedAt = max(l.stored.CreatedAt, createdAt)
 	l.stored.Watched = slices.Compact(slices.Sorted(slices.Values(slices.Concat(l.stored.Watched, req.Watched))))
 	if err := l.write(); err != nil {
 		return out, err
 	}
-	out.Errors = make([]error, len(req.Files))
 	var group errgroup.Group
 	group.SetLimit(filesAtOnce)
 	for i, f := range req.Files {
+		if out.Errors[i] != nil {
+			continue
+		}
 		group.Go(func() error {
 			out.Errors[i] = d.deliverFile(ctx, f, before[l.keyOf(f.Path)])
 			return nil
@@ -136,8 +141,8 @@ func awaitLock(ctx context.Context, dir string) (*dirlock.Lock, error) {
 }
 
 // announce returns the entry that holds while a file is being replaced. old may be nil.
-func announce(f File, old *entry) *entry {
-	e := &entry{Versions: []version{{f.GetSize(), f.GetDigest()}}, Writer: f.Writer, Original: f.Original}
+func announce(f File, old *entry, createdAt int64) *entry {
+	e := &entry{Versions: []version{{f.GetSize(), f.GetDigest()}}, Writer: f.Writer, CreatedAt: createdAt, Original: f.Original}
 	if old == nil {
 		e.Existed = exists(f.Path)
 		return e

@@ -166,12 +166,15 @@ func TestDeliveriesTakeTurnsAndTheLatestJobStays(t *testing.T) {
 	for job := range int64(4) {
 		commands.Go(func() {
 			out, err := Deliver(t.Context(), p.request(job, p.file("a", fmt.Sprint(job))))
-			if len(out.SetAside) > 0 || (err != nil && !errors.Is(err, ErrSuperseded)) {
+			if len(out.SetAside) > 0 || err != nil {
 				t.Errorf("job %d: %+v, %v", job, out, err)
 			}
 		})
 	}
 	commands.Wait()
+	if out := p.deliver(1, p.file("a", "1"), p.file("b", "")); !errors.Is(out.Errors[0], ErrSuperseded) || out.Errors[1] != nil {
+		t.Errorf("an earlier job with a path of its own: %+v", out)
+	}
 	moved := project{t, p.dir + "-moved"}
 	p.must(os.Rename(p.dir, moved.dir))
 	if got := readAll(moved.deliver(4).Outdated...); got != "3" {

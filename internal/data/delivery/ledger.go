@@ -42,7 +42,7 @@ type Ledger struct {
 }
 
 type storedLedger struct {
-	// CreatedAt is that of the last job that was delivered, in Unix milliseconds.
+	// CreatedAt is that of the newest job that was delivered, in Unix milliseconds.
 	CreatedAt int64             `json:"createdAt"`
 	Files     map[string]*entry `json:"files"`
 	// Watched is for Provenance.delivered.
@@ -54,6 +54,8 @@ type entry struct {
 	Versions []version `json:"versions"`
 	// Writer is the name of the job or step.
 	Writer string `json:"writer"`
+	// CreatedAt is that of the job or flow, in Unix milliseconds.
+	CreatedAt int64 `json:"createdAt"`
 	// Existed says that the project had the path before its first delivery.
 	Existed bool `json:"existed,omitempty"`
 	// Original is File.Original.

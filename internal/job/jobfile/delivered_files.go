@@ -3,6 +3,7 @@
 package jobfile
 
 import (
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -57,16 +58,17 @@ func (f outputFilter) setDeliveredPaths(spec *volleyv1.JobSpec) {
 	spec.Provenance.Delivered = slices.DeleteFunc(slices.Clone(f.delivered.Watched()), func(name string) bool { return isInput[name] })
 }
 
-// addSavesOfUser lets a single task go on from the save of a run by hand, which it would otherwise replace. Its own save is
-// no input, and the points of a sweep must not all continue one training.
+// addSavesOfUser lets a single task go on from the save or the log of a run by hand, which it would otherwise replace. Its
+// own save is no input, and the points of a sweep must not all continue one training. A large file would not be a copy.
 func addSavesOfUser(programs *programInputs, root *node) {
 	if spec := programs.spec; !spec.GetKeepsWritten() || spec.GetSpace() != nil || spec.GetCheckpoint() != nil {
 		return
 	}
-	programs.inputs.why = "a save that its program reads"
+	programs.inputs.why = "continued by its program"
 	for _, log := range programs.logs {
-		for _, abs := range log.Saves() {
-			if programs.outputs.delivered.OriginalOf(abs) == nil && !programs.isIgnored(abs, false, false) {
+		saves := slices.DeleteFunc(log.Saves(), func(abs string) bool { return programs.outputs.delivered.OriginalOf(abs) != nil })
+		for _, abs := range append(saves, log.Updated()...) {
+			if info, err := os.Stat(abs); err == nil && info.Size() <= programs.o.FileBytes && !programs.isIgnored(abs, false, false) {
 				programs.inputs.addFile(abs, root, "", false)
 			}
 		}

@@ -61,6 +61,8 @@ type AccessLog struct {
 	// are the files that their own guard writes.
 	guards           map[string]tokenRange
 	createdIfMissing map[string]bool
+	// updated are the paths that programs append to, or open for reading and writing.
+	updated []string
 
 	// needsRepoRoot says that programs look for the top of the git repository,
 	// usesWorkTree that they ask git about its files.
@@ -415,6 +417,11 @@ func (l *AccessLog) linkOutAbove(path string) (link string) {
 		}
 	}
 	return link
+}
+
+// Updated returns the files of the project whose content programs keep when they write them.
+func (l *AccessLog) Updated() []string {
+	return slices.DeleteFunc(slices.Clone(l.updated), func(path string) bool { return !l.inside(path) || !isFile(path) })
 }
 
 // Saves returns the files of the project that programs read if they exist, and write. Files leaves them out.

@@ -292,6 +292,11 @@ func (c *pyCallScanner) scanOpenCall(args []pyRange, begin, open int, method boo
 	if strings.ContainsAny(modeOf(c.file, args, at), "wax+") || hasWriteFlag(c.file, args) {
 		how = writes
 	}
+	if how == writes && strings.ContainsAny(modeOf(c.file, args, at), "ar") {
+		for _, path := range paths {
+			c.Log.updated = append(c.Log.updated, c.abs(path))
+		}
+	}
 	c.noteAccess(paths, how, why)
 	if len(paths) == 0 && at == 1 && len(args) > 0 {
 		c.notePartialArg(args[0], how, why)

@@ -342,6 +342,7 @@ func (sh *shellScanner) scanRedirects(list []*syntax.Redirect) {
 				sh.Log.addData(sh.abs(name), sh.readReason())
 			}
 		case syntax.AppOut, syntax.AppAll:
+			sh.Log.updated = append(sh.Log.updated, sh.abs(name))
 			if sh.InPlace { // otherwise each task appends to its own copy
 				sh.Log.noteWrite(sh.abs(name))
 			} else {
