@@ -16,10 +16,9 @@ func KeepsFiles(spec *volleyv1.JobSpec) bool {
 	return spec.GetOutputs() != nil || spec.GetKeepsWritten()
 }
 
-// LooksForWrittenFiles reports whether workers keep or name the files that tasks leave. A job with outputs has said
-// which matter.
+// LooksForWrittenFiles reports whether workers keep or name the files that tasks leave.
 func LooksForWrittenFiles(spec *volleyv1.JobSpec) bool {
-	return spec.GetKeepsWritten() || (spec.GetOutputs() == nil && spec.GetProvenance().GetReportsLeftFiles())
+	return spec.GetKeepsWritten() || spec.GetProvenance().GetReportsLeftFiles()
 }
 
 // HasRecordOutputs reports whether a job has outputs that belong to its records and not to its tasks. That is so

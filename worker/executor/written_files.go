@@ -238,14 +238,22 @@ func noteLeftFiles(s *Slot, c *execution, t *Task, r *Result) {
 		return
 	}
 	known := &s.prep.written.leftBehind
-	files := newWritten(s, c, t).List(maxLookedAt, nil)
+	kind := finding.FilesLeftBehind
+	var named []string
+	if s.prep.outputs != nil {
+		kind = finding.FileNotInOutputs
+		for _, name := range s.prep.outputs.Globs().Names {
+			named = append(named, "/"+name.Path)
+		}
+	}
+	files := newWritten(s, c, t).List(maxLookedAt, func(f outputfiles.WrittenFile) bool { return !provenance.Ignores(named, "/"+f.Name) })
 	if len(files) == 0 {
 		return
 	}
 	if known.Load().GetSeverity() != finding.Warning {
 		i := slices.IndexFunc(files, func(f outputfiles.WrittenFile) bool { return isPlaceOfProject(t.Spec, s.projectOf(c), f) })
 		name := strings.ToValidUTF8(files[max(i, 0)].Name, "?")
-		found := finding.FilesLeftBehind.New(name, name+" was written in a task's copy of the project, and has not reached the project itself")
+		found := kind.New(name, name+" was written in a task's copy of the project, and has not reached the project itself")
 		if i >= 0 {
 			found.Severity = finding.Warning
 			known.Store(found)

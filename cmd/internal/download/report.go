@@ -25,8 +25,8 @@ type Report struct {
 	// whyNot says why files were not delivered, although nothing is wrong with them.
 	whyNot string
 	// These paths are absolute. outdated are in the project, and could be taken for results of this job.
-	delivered, shared, outdated, setAside []string
-	asideDir                              string
+	written, unchanged, shared, outdated, setAside []string
+	asideDir                                       string
 	// sharingJob is the job or step that has the first of shared.
 	sharingJob string
 	warnings   []*volleyv1.Finding
@@ -52,8 +52,10 @@ func (r *Report) addShared(path, job string) {
 func (r *Report) addOutcome(req delivery.Request, outcome delivery.Outcome) (failure error) {
 	for i, err := range outcome.Errors {
 		switch f := req.Files[i]; {
+		case outcome.WasThere[i]:
+			r.unchanged = append(r.unchanged, f.Path)
 		case err == nil:
-			r.delivered = append(r.delivered, f.Path)
+			r.written = append(r.written, f.Path)
 		case errors.Is(err, delivery.ErrSuperseded):
 			r.whyNot = err.Error()
 		case errors.Is(err, delivery.ErrNoPlace):
@@ -95,7 +97,8 @@ func (r *Report) Lines() (lines []string) {
 	if r.whyNot != "" {
 		lines = append(lines, fmt.Sprintf("outputs: %s; `volley get %s` fetches those of this job", r.whyNot, r.job))
 	}
-	add("wrote %s", current, r.delivered)
+	add("wrote %s", current, r.written)
+	add("up to date: %s", current, r.unchanged)
 	add("several tasks wrote %s: `volley get %s` fetches each version", current, r.shared, r.sharingJob)
 	add("in the project, but not from this run: %s", current, r.outdated)
 	add("set aside the earlier %s in %s", r.asideDir, r.setAside, relativeTo(current, r.asideDir)[0])
@@ -116,7 +119,7 @@ func (r *Report) Fields() render.Object {
 		}
 		written = append(written, render.Field{Name: name, Value: list}, render.Field{Name: name + "Count", Value: uint64(len(paths))})
 	}
-	add("delivered", r.delivered)
+	add("delivered", slices.Concat(r.written, r.unchanged))
 	add("shared", r.shared)
 	add("outdated", r.outdated)
 	add("setAside", r.setAside)

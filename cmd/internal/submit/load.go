@@ -279,7 +279,8 @@ func (l *Loader) Load(ctx context.Context, o Options) (_ *Job, err error) {
 			l.projects.Describe(ctx, part.Spec)
 			part.Spec.Provenance.Accept = o.Accept && !o.Stored
 			part.Spec.Provenance.Caller = o.Caller
-			part.Spec.Provenance.ReportsLeftFiles = true
+			// Whoever names outputs has said which files matter, but an edition promises all.
+			part.Spec.Provenance.ReportsLeftFiles = part.Spec.GetOutputs() == nil || len(part.EditionSettings) > 0
 		}
 	}
 	if o.Command != nil && o.Definition == nil && !o.Register {

@@ -59,6 +59,9 @@ func dropNewDefaultsOf(spec *volleyv1.JobSpec, defaults []jobfile.EditionSetting
 	}
 	if spec.GetKeepsWritten() && isDefault("outputs.written") && spec.GetOutputs() == nil {
 		spec.KeepsWritten = false
+		if p := spec.GetProvenance(); p != nil {
+			p.Delivered = nil
+		}
 		warnings = append(warnings, olderClusterWarning("outputs.written", "what tasks write stays in their directories"))
 	}
 	if spec.GetAutoLoginEnv() {

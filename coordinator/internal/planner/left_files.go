@@ -15,6 +15,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/filelist"
 	"github.com/volley-batch/volley/internal/text/finding"
@@ -65,6 +66,10 @@ func sharesProcesses(spec *volleyv1.JobSpec) bool {
 	return m.GetServe() || sharding.HasManyRecords(m.GetShard())
 }
 
+func namesLeftFile(f *volleyv1.Finding) bool {
+	return finding.FilesLeftBehind.Is(f) || finding.FileNotInOutputs.Is(f)
+}
+
 // listSuspects returns the done tasks that are known to have left files, and with those the ones of which nobody knows.
 func (l *leftFiles) listSuspects(ctx context.Context, j *earlierJob) (certain, possible *sharding.Set, err error) {
 	certain = new(sharding.Set)
@@ -75,10 +80,10 @@ func (l *leftFiles) listSuspects(ctx context.Context, j *earlierJob) (certain, p
 			spec = st.Job(origin.Job).Spec
 		}
 		switch {
-		case finding.FilesLeftBehind.IsIn(state.StoredFindings(job, task)):
+		case slices.ContainsFunc(state.StoredFindings(job, task), namesLeftFile):
 			certain.Add(task)
 			possible.Add(task)
-		case !sharding.LooksForWrittenFiles(spec):
+		case !sharding.LooksForWrittenFiles(spec), reuse.AddsOutputs(job.Spec, spec): // added outputs take the finding away
 			possible.Add(task)
 		}
 	}
@@ -208,6 +213,6 @@ func (t *taskRereader) addWritten(ctx context.Context) error {
 	listed, values := filelist.Cut(result.GetOutput())
 	files, _ := filelist.JoinWithinLimits(listed, answer.GetFiles()) // the node has warned if its own are too many
 	result.Output = filelist.Prepend(files, values)
-	result.Findings = append(slices.DeleteFunc(result.Findings, finding.FilesLeftBehind.Is), answer.GetFindings()...)
+	result.Findings = append(slices.DeleteFunc(result.Findings, namesLeftFile), answer.GetFindings()...)
 	return nil
 }

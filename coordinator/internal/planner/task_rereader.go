@@ -378,7 +378,7 @@ func (t *taskRereader) addOutputs(ctx context.Context) error {
 		return errors.New("the result would have too many outputs")
 	}
 	t.files = files
-	t.dropRemarks(finding.FilesLeftBehind, finding.OutputsMatchNothing)
+	t.dropRemarks(finding.FilesLeftBehind, finding.FileNotInOutputs, finding.OutputsMatchNothing)
 	if len(t.attempts) > 1 && t.before.GetCheckpoint() != nil {
 		t.addRemark(finding.AddedOutputsPartial.New("", "the added outputs are only those that its last attempt has left"))
 	}

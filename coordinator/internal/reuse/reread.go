@@ -32,7 +32,7 @@ func adoptRereadSettings(earlier, now *volleyv1.JobSpec) {
 		return
 	}
 	earlier.Metric = now.GetMetric()
-	if !AddsOutputs(earlier, now) {
+	if !AddsOutputs(earlier, now) || now.GetKeepsWritten() { // then it keeps those that it no longer names too
 		earlier.Outputs = now.GetOutputs()
 	}
 }

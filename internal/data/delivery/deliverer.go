@@ -59,6 +59,8 @@ type Request struct {
 type Outcome struct {
 	// Errors has an element for each of Request.Files; nil: the project has that file now.
 	Errors []error
+	// WasThere says for each of them that the project had its content already.
+	WasThere []bool
 	// Outdated are the files of earlier deliveries that are still there, and not part of this one.
 	Outdated []string
 	// SetAside are the files in AsideDir, which has what any command has replaced for this job.
@@ -88,6 +90,7 @@ func Deliver(ctx context.Context, req Request) (out Outcome, _ error) {
 	d := &deliverer{ledger: l, asideDir: out.AsideDir}
 	before := maps.Clone(l.stored.Files)
 	createdAt := req.Job.GetCreatedAt()
+	out.WasThere = make([]bool, len(req.Files))
 	out.Errors = make([]error, len(req.Files))
 	for i, f := range req.Files {
 		if old := before[l.keyOf(f.Path)]; old != nil && old.CreatedAt > createdAt && !req.Restores {
@@ -108,7 +111,7 @@ func Deliver(ctx context.Context, req Request) (out Outcome, _ error) {
 			continue
 		}
 		group.Go(func() error {
-			out.Errors[i] = d.deliverFile(ctx, f, before[l.keyOf(f.Path)])
+			out.WasThere[i], out.Errors[i] = d.deliverFile(ctx, f, before[l.keyOf(f.Path)])
 			return nil
 		})
 	}
@@ -163,14 +166,15 @@ func announce(f File, old *entry, createdAt int64) *entry {
 }
 
 // deliverFile may be called concurrently for different files. old may be nil.
-func (d *deliverer) deliverFile(ctx context.Context, f File, old *entry) error {
+func (d *deliverer) deliverFile(ctx context.Context, f File, old *entry) (wasThere bool, _ error) {
 	target, err := resolveTarget(f.Root, f.Path)
 	if err != nil || ctx.Err() != nil {
-		return cmp.Or(err, ctx.Err())
+		return false, cmp.Or(err, ctx.Err())
 	}
 	e := d.ledger.stored.Files[d.ledger.keyOf(f.Path)]
 	wanted := &entry{Versions: e.Versions[:1], Stamp: e.Stamp}
-	if wanted.matches(target) {
+	wasThere = wanted.matches(target)
+	if wasThere {
 		err = addExecuteBits(target, fs.FileMode(f.GetMode()))
 	} else {
 		// A download may take long, so the file is judged at the last moment.
@@ -183,13 +187,13 @@ func (d *deliverer) deliverFile(ctx context.Context, f File, old *entry) error {
 		})
 	}
 	if err != nil {
-		return err
+		return false, err
 	}
 	e.Versions = wanted.Versions
 	if info, err := os.Stat(target); err == nil && info.Size() >= stampedBytes {
 		e.Stamp = statcache.StampOf(info)
 	}
-	return nil
+	return wasThere, nil
 }
 
 // addExecuteBits is for a task that has only run chmod +x. Other bits depend on the umask of its node.

@@ -639,7 +639,7 @@ var table = []message{
 		{"accept", 8, nobody, 0, ""},
 		{"accepted_jobs", 8, nobody, 0, ""},
 		{"outputs", 8, nobody, 0, ""},
-		{"delivered", 11, nobody, 0, ""},
+		{"delivered", 11, nobody, incidental, ""},
 		{"reports_left_files", 6, nobody, incidental, ""},
 		{"upstream", 8, nobody, 0, ""},
 		{"records_are_final", 8, nobody, 0, ""},

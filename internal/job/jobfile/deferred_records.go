@@ -118,7 +118,7 @@ func ReadRecords(ctx context.Context, l *Loaded, rowsFile string) (warnings []*v
 	if r.failed() {
 		return nil, r.error()
 	}
-	data := &mapData{built: built}
+	data := &mapData{built: built, isOutput: options.IsOutput}
 	if data.set, err = dataset.Open(ctx, spec, built); err != nil {
 		return nil, err
 	}

@@ -48,7 +48,7 @@ func (f outputFilter) withOriginalIdentity(abs string, in *volleyv1.Input) *voll
 
 // setDeliveredPaths fills in Provenance.delivered, without the files that are inputs now. It is repeated when inputs were added.
 func (f outputFilter) setDeliveredPaths(spec *volleyv1.JobSpec) {
-	if spec.Provenance == nil || len(f.delivered.Watched()) == 0 {
+	if spec.Provenance == nil || !spec.GetKeepsWritten() || len(f.delivered.Watched()) == 0 {
 		return
 	}
 	isInput := map[string]bool{}

@@ -326,6 +326,9 @@ func (l *Loaded) UnsentData() []*LargeData {
 	all := slices.DeleteFunc(slices.Clone(l.largeInputs), func(d *LargeData) bool { return d.items[0].input.GetBundle() != 0 })
 	if m := l.Spec.GetSpace().GetMap(); l.Data != nil && m.GetData().GetSharedPath() != "" {
 		all = append(all, &LargeData{Name: nameLargeRecords(m), Path: m.GetData().GetSharedPath(), spec: l.Spec, records: l.Data, wantsAll: l.SendPolicy == SendAlways})
+		if l.recorder != nil { // a worker has only the spec
+			all[len(all)-1].isOutput = newOwnFileFilter(l.Spec, l.recorder.report.late)
+		}
 	}
 	return all
 }

@@ -49,6 +49,8 @@ type LargeData struct {
 	records *dataset.Built
 	project *projectDir
 	items   []*inputItem
+	// isOutput is that of dataset.BuildOptions, for records.
+	isOutput func(abs string) bool
 	// wantsAll is SendAlways. It also sends the files beside the records if no program is seen to read them.
 	wantsAll bool
 	// prefersNodeFolder is that of the input, after Cut.
@@ -148,7 +150,7 @@ func (d *LargeData) cutRecords(ctx context.Context, o bundle.Options) (*bundle.I
 		return nil, err
 	}
 	sidecars := d.records.Sidecars
-	namesakes, err := findNamesakes(ctx, set)
+	namesakes, err := findNamesakes(ctx, set, d.isOutput)
 	switch {
 	case err != nil:
 		return nil, err
@@ -162,8 +164,8 @@ func (d *LargeData) cutRecords(ctx context.Context, o bundle.Options) (*bundle.I
 }
 
 // findNamesakes returns the files such as a.txt or a.jpg.json beside the record a.jpg: a library may look for them.
-func findNamesakes(ctx context.Context, set *dataset.Set) (paths []string, _ error) {
-	others, err := filesBesideRecords(ctx, set)
+func findNamesakes(ctx context.Context, set *dataset.Set, isOutput func(string) bool) (paths []string, _ error) {
+	others, err := filesBesideRecords(ctx, set, isOutput)
 	if len(others) == 0 {
 		return nil, err
 	}

@@ -323,7 +323,8 @@ func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error
 	warnOfTable(l.report, root, "map.over", built.Warnings())
 	warnOfMissingFiles(l.report, root, built.MissingFiles)
 	warnOfAmbiguity(l.report, root, built.Ambiguity, l.o.KeptColumns != nil)
-	l.data, l.size = &mapData{built: built}, m.GetData().GetTasks()
+	l.data = &mapData{built: built, isOutput: options.IsOutput}
+	l.size = m.GetData().GetTasks()
 	dataset.AddRelativeColumns(l.Spec)
 	sc := specScope(l.Spec)
 	sc.guessedTable = !hasMapFormat(root) && m.GetFormat() != volleyv1.MapFormat_MAP_FORMAT_FILES

@@ -19,6 +19,8 @@ import (
 type mapData struct {
 	built *dataset.Built
 	set   *dataset.Set
+	// isOutput is that of dataset.BuildOptions.
+	isOutput func(abs string) bool
 }
 
 // dataSet returns nil if d is.

@@ -153,7 +153,7 @@ func (w *watcher) watchSidecars(ctx context.Context, endings []string) error {
 		return nil
 	}
 	set := w.data.set
-	others, err := filesBesideRecords(ctx, set)
+	others, err := filesBesideRecords(ctx, set, w.data.isOutput)
 	if err != nil || len(others) == 0 {
 		return err
 	}
@@ -183,8 +183,8 @@ func (w *watcher) watchSidecars(ctx context.Context, endings []string) error {
 	return w.data.built.AddToIdentities(ctx, marks)
 }
 
-// filesBesideRecords returns what else is in the directories of a map over local files.
-func filesBesideRecords(ctx context.Context, set *dataset.Set) (map[string]bool, error) {
+// filesBesideRecords returns what else is in the directories of a map over local files. isOutput may be nil.
+func filesBesideRecords(ctx context.Context, set *dataset.Set, isOutput func(string) bool) (map[string]bool, error) {
 	others, listed := map[string]bool{}, map[string]bool{}
 	for i := range set.Records() {
 		record, _ := set.File(i)
@@ -198,8 +198,8 @@ func filesBesideRecords(ctx context.Context, set *dataset.Set) (map[string]bool,
 			listed[dir] = true
 			entries, _ := os.ReadDir(dir) // it was read a moment ago
 			for _, e := range entries {
-				if !litter.Is(e.Name()) {
-					others[filepath.Join(dir, e.Name())] = true
+				if path := filepath.Join(dir, e.Name()); !litter.Is(e.Name()) && (isOutput == nil || !isOutput(path)) {
+					others[path] = true
 				}
 			}
 		}

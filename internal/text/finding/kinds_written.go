@@ -22,6 +22,13 @@ var (
 		IsOnePerJob:   true,
 		Edition2027:   Ignore, // the job has turned outputs.written off
 	})
+	FileNotInOutputs = define(topicWritten, &Kind{
+		Name:        "file-not-in-outputs",
+		Severity:    Info,
+		Meaning:     "A job with an edition names its outputs, and its tasks wrote other files too. It is a warning if the project has that path or its folder.",
+		Remedy:      "name it in `outputs` too, or remove `outputs` to get all files",
+		IsOnePerJob: true,
+	})
 	WrittenFileNotKept = define(topicWritten, &Kind{
 		Name:     "written-file-not-kept",
 		Severity: Critical,

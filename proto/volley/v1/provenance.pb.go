@@ -138,8 +138,8 @@ type Provenance struct {
 	// Paths that earlier jobs of this name have recorded, and in which they have
 	// then delivered files. The client leaves those files out, which is no change.
 	Delivered []string `protobuf:"bytes,1150,rep,name=delivered,proto3" json:"delivered,omitempty"`
-	// Unless the job has outputs, each task that leaves files in its directory gets
-	// a finding. An older program may skip it: then nobody knows which have.
+	// Each task that leaves other files than outputs in its directory gets a
+	// finding. An older program may skip it: then nobody knows which have.
 	ReportsLeftFiles bool `protobuf:"varint,1151,opt,name=reports_left_files,json=reportsLeftFiles,proto3" json:"reports_left_files,omitempty"`
 	// Only for the wording of messages, so an older program may skip it.
 	Caller        JobCaller `protobuf:"varint,1101,opt,name=caller,proto3,enum=volley.v1.JobCaller" json:"caller,omitempty"`
