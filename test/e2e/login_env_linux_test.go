@@ -40,6 +40,15 @@ func TestTasksGetTheVariablesOfTheLogin(t *testing.T) {
 	}
 	u.wantOutput("not given to tasks: CORPUS, HF_HOME;", "why", "1")
 
+	// The edition gives the login too, and repeats only the tasks that name one of its variables.
+	for _, step := range []struct{ run, want string }{{"echo $CORPUS", "tasks get CORPUS of your login"}, {"echo plain", "1 done before"}} {
+		file := u.write("small.yaml", "run: "+step.run)
+		u.mustRun("run", file, "--on", on)
+		if out := u.mustRun("run", file, "--on", on, "--set", "edition=2027"); !strings.Contains(out, step.want) || strings.Contains(out, "warning") {
+			t.Errorf("%s: want %q and no warning:\n%s", step.run, step.want, out)
+		}
+	}
+
 	// The note of a failure has no value of the login, and its shell has them all the same.
 	u.run(nil, "run", u.write("broken.yaml", "run: touch left; exit 1\nloginEnv: true\noutputs: [left]\n"), "--on", on)
 	waittest.Until(t, "the end of the worker", func() bool { return strings.Contains(u.mustRun("show", "broken"), "any that it left are on") })

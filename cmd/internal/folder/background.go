@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/volley-batch/volley/embedded"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	"github.com/volley-batch/volley/worker/runner"
 )
@@ -34,6 +35,10 @@ const (
 	// It stays while a flow has not ended.
 	idleFor  = time.Second
 	stuckFor = time.Minute
+	// startTimeout bounds a command's wait for the worker of the process.
+	startTimeout = 10 * time.Second
+	// deliverEvery is how often the process looks for started jobs that have ended.
+	deliverEvery = time.Second
 )
 
 // backgroundOrder says whether and how a session starts the background process when it has closed.
@@ -79,7 +84,7 @@ func startBackground(dir string, options WorkerOptions) error {
 	}
 	cmd := exec.Command(program, BackgroundCommand, "--dir", dir,
 		"--cpus", strconv.FormatInt(options.CPUMilli, 10), "--fake-gpus", fakeGPUs,
-		"--max-output", strconv.FormatInt(options.MaxOutput, 10))
+		"--max-output", strconv.FormatInt(options.MaxOutput, 10), "--at-once="+strconv.FormatBool(options.startsAtOnce))
 	cmd.Dir = "/" // do not keep a directory from being unmounted
 	cmd.Stdout = out
 	cmd.Stderr = out
@@ -88,7 +93,25 @@ func startBackground(dir string, options WorkerOptions) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
+	if options.startsAtOnce {
+		return awaitWorker(cmd, dir)
+	}
 	return cmd.Process.Release()
+}
+
+// awaitWorker returns when the background process takes tasks or has exited, so that the next command finds the job
+// under way. A process that is slower goes on by itself.
+func awaitWorker(process *exec.Cmd, dir string) error {
+	exited := make(chan error, 1)
+	go func() { exited <- process.Wait() }()
+	for began := time.Now(); len(embedded.TaskParents(dir)) == 0 && time.Since(began) < startTimeout; {
+		select {
+		case err := <-exited:
+			return err
+		case <-time.After(5 * time.Millisecond):
+		}
+	}
+	return nil
 }
 
 // ParseBackgroundArgs reads the arguments that follow BackgroundCommand. The options lack their Devices.
@@ -98,13 +121,18 @@ func ParseBackgroundArgs(args []string) (dir string, options WorkerOptions, err 
 	f.Int64Var(&options.CPUMilli, "cpus", 0, "thousandths of CPUs of the worker; 0: all")
 	f.StringVar(&options.FakeGPUs, "fake-gpus", "", "file that describes simulated GPUs")
 	f.Int64Var(&options.MaxOutput, "max-output", 0, "bytes that are kept of a stream of a task; 0: as usual")
+	f.BoolVar(&options.startsAtOnce, "at-once", false, "leave no other command time to take the folder first")
 	err = f.Parse(args)
 	return dir, options, err
 }
 
 // RunInBackground runs the tasks of the opener's Dir, unless another process does, until none are left.
 func RunInBackground(ctx context.Context, o *Opener, options WorkerOptions) (err error) {
-	if clock.Sleep(ctx, handoverDelay) != nil {
+	delay := handoverDelay
+	if options.startsAtOnce {
+		delay = 0
+	}
+	if clock.Sleep(ctx, delay) != nil {
 		return nil //nolint:nilerr // an interrupt is its ordinary end
 	}
 	if _, err := os.Stat(o.Dir); err != nil {
@@ -129,11 +157,15 @@ func runUntilIdle(ctx context.Context, s *Session, options WorkerOptions) error 
 	started := pruneStartedJobs(ctx, s)
 	tick := time.NewTicker(idleFor / 4)
 	defer tick.Stop()
+	deliveries := time.NewTicker(deliverEvery)
+	defer deliveries.Stop()
 	lastRun := time.Now()
 	lastWork := lastRun // of a task that runs or waits
 	for {
 		select {
 		case <-tick.C:
+		case <-deliveries.C:
+			pruneStartedJobs(ctx, s) // so that the files of one job do not wait for the others
 		case <-ctx.Done():
 			return nil // closing the session stops and requeues the running tasks
 		case err := <-s.Failed():
@@ -145,7 +177,6 @@ func runUntilIdle(ctx context.Context, s *Session, options WorkerOptions) error 
 		if !s.RunsTasks() {
 			return nil
 		}
-		pruneStartedJobs(ctx, s) // so that the files of one job do not wait for the others
 		runs, waits := s.instance().Busy()
 		if runs {
 			lastRun = time.Now()

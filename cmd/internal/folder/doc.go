@@ -29,6 +29,8 @@
 // background process that ends with them. A task inherits its niceness, CPUs and umask from the process that starts
 // it, so [Session.WarnOfInheritedSettings] tells the user where those are not her own.
 //
+// A job of [Session.StartJob] belongs to no command: whoever has run the tasks leaves a background process for it.
+//
 // # Blocking
 //
 // Open and any call may wait for an owner that is starting or stopping, and for ssh. A Session is safe for concurrent

@@ -10,6 +10,7 @@ import (
 	"io"
 	"iter"
 	"os"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -359,6 +360,7 @@ func (s *Session) HandOver(ctx context.Context, own []string, onWait func()) {
 func (s *Session) ContinueOnClose(ids ...string) {
 	if len(ids) > 0 && s.LacksWorker() {
 		s.background = &backgroundOrder{isNeeded: true, announced: ids}
+		s.background.options.startsAtOnce = slices.ContainsFunc(ids, func(id string) bool { return IsStarted(s.Dir(), id) })
 	}
 }
 

@@ -25,6 +25,9 @@ type WorkerOptions struct {
 	Devices worker.OpenDevices
 	// FakeGPUs is the file that Devices reads, if it reads one.
 	FakeGPUs string
+
+	// startsAtOnce is for a background process: it skips the handoverDelay, and the command waits for its worker.
+	startsAtOnce bool
 }
 
 // Worker is the worker of this process.

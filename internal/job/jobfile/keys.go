@@ -21,10 +21,6 @@ const maxOutput = 2 << 30
 // reference.
 var jobFields = []field[jobSpec]{
 	{
-		key: "edition", typ: "year", example: "edition: 2027", read: readEdition,
-		doc: "With 2027, tasks run as your command does by hand. It changes the defaults of several keys: see docs/edition.md.",
-	},
-	{
 		key: "name", typ: "word", def: "name of the file",
 		doc:     "1 to 128 letters, digits, '-', '_' and '.', beginning with a letter or digit. Letters may be of any script, up to 200 bytes: `name: 月次締め`. If the name of the file has letters beyond ASCII, a digest takes their place: обучение.yaml is job-xe25a4d9f.",
 		example: "name: digits-sweep",
@@ -42,6 +38,10 @@ var jobFields = []field[jobSpec]{
 	{
 		key: "run", typ: "text", doc: "A script for /bin/sh, or for the program named in its first line: `#!/bin/bash -e`, `#!/usr/bin/env python3`. In shell scripts `{name}` is replaced by the parameter of that name, quoted so that its value cannot run as code. In scripts for other programs braces are left alone: read VOLLEY_PARAM_NAME there.",
 		example: "run: sort big.txt | head", read: readRun,
+	},
+	{
+		key: "edition", typ: "year", example: "edition: 2027", read: readEdition,
+		doc: "With 2027, tasks run as your command does by hand. It changes the defaults of several keys: see docs/edition.md.",
 	},
 	{
 		key: "errexit", typ: "true | false", def: "false", doc: "A shell script in `run` stops at a command that fails, as after `set -e`.", example: "errexit: true",
@@ -79,7 +79,7 @@ var jobFields = []field[jobSpec]{
 		doc: "On this machine, tasks without an image get the variables of your shell. Those that the command or its programs name count for reuse, and so do those in the list. See docs/edition.md.",
 	},
 	{
-		key: "loginEnv", typ: "true | false | auto", def: "false, with a warning that names the variables that matter", example: "loginEnv: true",
+		key: "loginEnv", typ: "true | false | auto", def: "false, with a warning about the variables that matter", example: "loginEnv: true",
 		doc: "On your own SSH hosts, Slurm or PBS, tasks get the variables of your login there, as `ssh HOST COMMAND` does. It has no effect on this machine, on a cluster's workers or in an image. Adding `true` runs finished tasks again; `auto` does so only if the programs name one of the variables. See docs/environments.md.",
 		read: func(d *decoder, n *node, path string, s jobSpec) {
 			if n.text == "auto" {

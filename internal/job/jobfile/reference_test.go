@@ -137,7 +137,7 @@ func TestReferenceExamples(t *testing.T) {
 					more = ", at: 2:00"
 				}
 				src = fmt.Sprintf("%sschedule: {%s%s}\n", prog, r.example, more)
-			case "reuse", "budget":
+			case "reuse", "budget", "submit":
 				src = fmt.Sprintf("%s%s: {%s}\n", prog, s.path, r.example)
 			case "map.shard":
 				src = fmt.Sprintf("%smap: {over: a.txt, shard: {%s}}\n", prog, r.example)
