@@ -138,6 +138,7 @@ func (e *exporter) planEntries(ctx context.Context) error {
 	w.addCheckpoint()
 	w.root.set("resources", resourcesNode(spec.GetResources()))
 	w.addFiles(e.inputNames, e.Data)
+	w.addWarningRules()
 	e.Secrets = w.secrets
 	e.secretValues = w.secretValues
 	e.Warnings = append(e.Warnings, w.warnings...)

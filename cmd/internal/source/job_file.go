@@ -69,7 +69,6 @@ func newJobFileWriter(t *Task) (*jobFileWriter, error) {
 			w.fixed[p.alias] = v.String() // such as 1e-4 or True in a table
 		}
 	}
-	w.addWarningRules()
 	return w, err
 }
 

@@ -68,8 +68,9 @@ func dropNewDefaultsOf(spec *volleyv1.JobSpec, defaults []jobfile.EditionSetting
 		spec.AutoLoginEnv = false
 		spec.LoginEnv = strings.HasPrefix(spec.GetPlacement().GetPool(), builtin.RunPoolPrefix)
 	}
-	if names := shellenv.ListCounted(spec); len(names) > 0 {
-		spec.Env = slices.DeleteFunc(spec.Env, func(v *volleyv1.EnvVar) bool { return shellenv.IsDigest(v.GetName()) })
+	names := shellenv.ListCounted(spec)
+	spec.Env = slices.DeleteFunc(spec.Env, func(v *volleyv1.EnvVar) bool { return shellenv.IsDigest(v.GetName()) })
+	if len(names) > 0 {
 		warnings = append(warnings, olderClusterWarning("shellEnv", "tasks do not get "+strings.Join(names, ", ")+" from your shell"))
 	}
 	if format < formatOfSharedFiles && isDefault("multiNode.shareFiles") {

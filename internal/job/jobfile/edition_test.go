@@ -11,7 +11,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/volley-batch/volley/internal/job/shellenv"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -170,7 +169,7 @@ func TestDefinitionKeepsItsEdition(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := []any{l.Spec.GetRun(), formatRules(l.Spec), l.GetsShell, l.Submit.Start, len(shellenv.ListCounted(d.GetSpec())), len(shellenv.ListCounted(l.Spec))}
+	got := []any{l.Spec.GetRun(), formatRules(l.Spec), l.GetsShell, l.Submit.Start, len(d.GetSpec().GetEnv()), len(l.Spec.GetEnv())}
 	if want := []any{"set -e; a $LR; b", "[unnamed] [] [all]", true, true, 0, 1}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}

@@ -64,7 +64,7 @@ func countWholeShell(o Options, spec jobSpec) {
 		value, _ := o.Getenv(name)
 		digests.WriteString(shellenv.NewDigest(name, value).GetValue())
 	}
-	spec.Env = append(spec.Env, shellenv.NewDigest("ALL_VARIABLES", digests.String()))
+	spec.Env = append(spec.Env, shellenv.NewDigest(shellenv.WholeShell, digests.String()))
 }
 
 func listCountableVariables(o Options, spec jobSpec) []string {

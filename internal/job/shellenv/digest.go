@@ -14,7 +14,11 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-const digestPrefix = "VOLLEY_DIGEST_OF_"
+const (
+	digestPrefix = "VOLLEY_DIGEST_OF_"
+	// WholeShell is the name for one digest of all variables, where it is not known which ones tasks read.
+	WholeShell = "ALL_VARIABLES"
+)
 
 // ofSessionRE matches what differs between two terminals of one user.
 var ofSessionRE = lazyregexp.New(`^((SSH|TMUX|TERM|XDG_SESSION|DBUS|VSCODE|ITERM|KITTY|KONSOLE|GNOME|WEZTERM|ALACRITTY|ZELLIJ|WT|JPY|GPG|SUDO)_\w+|` +
@@ -42,10 +46,10 @@ func IsDigest(name string) bool { return strings.HasPrefix(name, digestPrefix) }
 // NameForUsers returns the variable that a digest stands for, and any other name as it is.
 func NameForUsers(name string) string { return strings.TrimPrefix(name, digestPrefix) }
 
-// ListCounted returns the names of the variables of which a job has digests.
+// ListCounted returns the names of the single variables of which a job has digests.
 func ListCounted(spec *volleyv1.JobSpec) (names []string) {
 	for _, v := range spec.GetEnv() {
-		if IsDigest(v.GetName()) {
+		if IsDigest(v.GetName()) && NameForUsers(v.GetName()) != WholeShell {
 			names = append(names, NameForUsers(v.GetName()))
 		}
 	}
