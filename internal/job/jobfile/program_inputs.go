@@ -139,6 +139,9 @@ func (pi *programInputs) dropWritableDirectories(ctx context.Context, all []proj
 func (pi *programInputs) scanProgram(ctx context.Context, root, above *node) *project.Finder {
 	command, run := root.get("command"), root.get("run")
 	f := pi.newFinder()
+	if wantsShellEnv(cmp.Or(above, root)) && canGetShell(pi.o, pi.spec) {
+		setShellPaths(f, pi.o, pi.spec)
+	}
 	for _, top := range []*node{above, root} {
 		for _, n := range listItems(top.get("passEnv")) {
 			value, _ := pi.o.Getenv(n.text)

@@ -3,11 +3,15 @@
 package jobfile
 
 import (
+	"os"
+	"path"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/volley-batch/volley/internal/job/project"
 	"github.com/volley-batch/volley/internal/job/sbatch"
 	"github.com/volley-batch/volley/internal/job/shellenv"
 	"github.com/volley-batch/volley/internal/text/secretvar"
@@ -49,8 +53,9 @@ func countShellVariables(o Options, spec jobSpec, root *node, texts []programTex
 	for _, name := range names {
 		value, _ := o.Getenv(name)
 		isListed := slices.ContainsFunc(root.get("shellEnv").items, func(n *node) bool { return n.text == name })
-		isSettingOfLibrary := libraries[name] != "" && !secretvar.IsSecret(name, value)
-		if isListed || isSettingOfLibrary || namesVariable(texts, name) {
+		isSettingOfLibrary := libraries[name] != "" && secretvar.WithoutSecrets(name, value) != ""
+		isSetting := isSettingOfLibrary || isSettingOfInterpreter(texts, name)
+		if isListed || isSetting || namesVariable(texts, name) {
 			spec.Env = append(spec.Env, shellenv.NewDigest(name, value))
 		}
 	}
@@ -73,13 +78,65 @@ func listCountableVariables(o Options, spec jobSpec) []string {
 	})
 }
 
-// namesVariable finds more than a warning should, since a variable that is missed here leaves a stale result: also one
-// that the code sets elsewhere, `printenv NAME`, $((NAME + 1)), and $NAME in a configuration or in a program's shell line.
+// namesVariable finds more than a warning should, since a variable that is missed here leaves a stale result.
 func namesVariable(texts []programText, name string) bool {
 	if reader, _ := findVariableUse(name, texts); reader != "" {
 		return true
 	}
-	return slices.ContainsFunc(texts, func(t programText) bool {
-		return strings.Contains(t.text, name) && regexp.MustCompile(`(\$[{(]*|\$\(\(.*\b|\b(printenv|env *\|) .*\b)`+regexp.QuoteMeta(name)+`\b`).MatchString(t.text)
-	})
+	return slices.ContainsFunc(texts, func(t programText) bool { return hasVariableName(t, name) || hasVariablePrefix(t, name) })
+}
+
+// hasVariableName looks for the name after a dollar sign, in arithmetic, or later in a line that has "env".
+func hasVariableName(t programText, name string) bool {
+	return strings.Contains(t.text, name) && regexp.MustCompile(`(\$[{(]*|\(\(.*\b|(?i:env).*\b)`+regexp.QuoteMeta(name)+`\b`).MatchString(t.text)
+}
+
+// hasVariablePrefix finds "APP_" for APP_RATE, with which a program selects its settings.
+func hasVariablePrefix(t programText, name string) bool {
+	for i, letter := range name {
+		if letter != '_' || i == 0 || !strings.Contains(t.text, name[:i+1]) {
+			continue
+		}
+		if regexp.MustCompile(`["'^!]` + regexp.QuoteMeta(name[:i+1]) + `\W`).MatchString(t.text) {
+			return true
+		}
+	}
+	return false
+}
+
+// interpreterSettings are the variables that choose a program's code or change its results, although it does not name them.
+var interpreterSettings = []struct{ program, extension, variables string }{
+	{"python", ".py", "PYTHONPATH PYTHONHASHSEED PYTHONOPTIMIZE"},
+	{"perl", ".pl", "PERL5LIB PERLLIB"},
+	{"node", ".js", "NODE_PATH"},
+	{"ruby", ".rb", "RUBYLIB"},
+	{"Rscript", ".R", "R_LIBS R_LIBS_USER"},
+	{"julia", ".jl", "JULIA_PROJECT JULIA_LOAD_PATH"},
+	{"java", ".java", "CLASSPATH"},
+}
+
+func isSettingOfInterpreter(texts []programText, name string) bool {
+	for _, row := range interpreterSettings {
+		if slices.Contains(strings.Fields(row.variables), name) {
+			return slices.ContainsFunc(texts, func(t programText) bool {
+				return path.Ext(t.name) == row.extension || (t.isScript() && strings.Contains(t.text, row.program))
+			})
+		}
+	}
+	return false
+}
+
+// setShellPaths tells the finder of the shell's variables that lead into the project, as PYTHONPATH=src does. It gets no
+// other value, since what it finds is stored in the clear.
+func setShellPaths(f *project.Finder, o Options, spec jobSpec) {
+	isInProject := func(name string) bool {
+		_, err := os.Stat(filepath.Join(f.Base, name))
+		return filepath.IsLocal(name) && err == nil
+	}
+	for _, name := range listCountableVariables(o, spec) {
+		value, _ := o.Getenv(name)
+		if !secretvar.IsSecret(name, value) && slices.ContainsFunc(filepath.SplitList(value), isInProject) {
+			f.SetVariable(name, value)
+		}
+	}
 }

@@ -31,12 +31,9 @@ func CanCount(name string) bool {
 }
 
 // NewDigest returns the entry of JobSpec.env by which a variable counts for reuse. Of a secret it only says that it is
-// set, so a new one runs nothing again, and nobody can test a guess.
+// set, so a new one runs nothing again, and nobody can test a guess. A URL counts without its credentials.
 func NewDigest(name, value string) *volleyv1.EnvVar {
-	if secretvar.IsSecret(name, value) {
-		value = ""
-	}
-	sum := sha256.Sum256([]byte(name + "=" + value))
+	sum := sha256.Sum256([]byte(name + "=" + secretvar.WithoutSecrets(name, value)))
 	return &volleyv1.EnvVar{Name: digestPrefix + name, Value: hex.EncodeToString(sum[:8])}
 }
 

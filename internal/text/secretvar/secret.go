@@ -5,7 +5,7 @@ package secretvar
 import "github.com/volley-batch/volley/internal/text/lazyregexp"
 
 // namePattern finds words of a name, in any case: MAX_TOKENS has none. The Python package has a copy, which a test compares.
-const namePattern = releasedNamePattern + `|(JWT|NETRC|BEARER|CREDS|_PW)(_|\d|$)|^(DB|PG|SSH|SMTP)?PASS$|^(PAT|DSN)$`
+const namePattern = shellNamePattern
 
 var nameRE = lazyregexp.New(`(?i)` + namePattern)
 
