@@ -135,7 +135,7 @@ volley.sweep(lambda x: signal.pause(), {"x": [1]})
 """)
     printed = capfd.readouterr().err
     assert "nothing reads its results" in printed and "call wait()" in printed
-    assert printed.count("job-not-awaited") == 2
+    assert printed.count("job-not-awaited") == 3
 
 
 def test_task_can_pickle_what_the_script_defines():
