@@ -28,7 +28,6 @@ from typing import Any, NamedTuple, ParamSpec, TypeVar
 import cloudpickle
 
 from ._connection import Connection
-from ._connection import call as call_command
 from ._finding import Finding
 from ._job import Job, start
 from ._pickling import RemoteError, Uses, dumps, dumps_for_node, loads
@@ -237,9 +236,7 @@ class Executor(concurrent.futures.Executor):
             raise self._to_broken_error() from error
         with scratch_folder() as folder:
             outcome, left_file = loads(job.wait(check=True).outputs(_OUTCOME_FILE, to=folder)[0].read_bytes())
-        if delivers_files:  # a run does not if a later call has ended first
-            call_command("get", job.id, "--restore", cwd=job._cwd)
-        elif left_file:
+        if left_file and not delivers_files:
             self._log.warn("files-left-behind", left_file, f"a call wrote files such as {left_file}", remedy=_ADVICE_ON_FILES, is_late=True)
         return bytes(outcome)
 
