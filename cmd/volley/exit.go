@@ -11,6 +11,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/folder"
+	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/internal/aws/awsquery"
 )
@@ -128,6 +129,9 @@ func usagef(format string, args ...any) error {
 func exitStatus(ctx context.Context, err error) int {
 	if e, ok := errors.AsType[*commandExit](err); ok {
 		return e.status
+	}
+	if _, ok := errors.AsType[*submit.WarningsError](err); ok { // also while the folder is being opened
+		return exitUsage
 	}
 	switch {
 	case err == nil:

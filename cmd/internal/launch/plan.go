@@ -75,12 +75,16 @@ func NewPlan(j *submit.Job, details *volleyv1.PlanJobResponse) *Plan {
 		p.Failed = records.GetFailed()
 	}
 	if p.DroppedRows > 0 {
-		p.DroppedRowsText = submit.DroppedRowsText(j, p.DroppedRows)
+		dropped := submit.DroppedRowsWarning(j, p.DroppedRows)
+		p.DroppedRowsText = finding.Sentence(dropped)
+		if finding.ActionFor(j.Spec.GetWarningRules(), dropped) == finding.Fail { // otherwise it is a part of the plan
+			p.AddWarnings(j, dropped)
+		}
 	}
 	if p.CountsRecords && p.Changed > 0 && len(p.Reasons) == 0 {
 		p.Reasons = []string{"the program or its data differed when they were done"}
 	}
-	p.Warnings = finding.ApplyRules(j.Spec.GetWarningRules(), legacy.WarningsOfPlan(details))
+	p.Warnings = append(p.Warnings, finding.ApplyRules(j.Spec.GetWarningRules(), legacy.WarningsOfPlan(details))...)
 	p.AddWarnings(j, guessNeedlessRepeat(j.Loaded, details), warnOfIncidentalInput(j.Loaded, details), warnOfUncomparedRules(j.Loaded, details))
 	return p
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// DroppedRowsText tells of PlanJobResponse.dropped_rows.
-func DroppedRowsText(j *Job, rows uint64) string {
-	return finding.Sentence(dropWarning(finding.RowsDropped, j.Spec, rows, j))
+// DroppedRowsWarning tells of PlanJobResponse.dropped_rows.
+func DroppedRowsWarning(j *Job, rows uint64) *volleyv1.Finding {
+	return dropWarning(finding.RowsDropped, j.Spec, rows, j)
 }
 
 func dropWarning(kind *finding.Kind, spec *volleyv1.JobSpec, rows uint64, j *Job) *volleyv1.Finding {
@@ -29,11 +29,15 @@ func dropWarning(kind *finding.Kind, spec *volleyv1.JobSpec, rows uint64, j *Job
 	lifetime := DescribeLifetime(rows, j.keptRows, fmt.Sprintf("for %d days", tablefolder.AsideDays))
 	text := fmt.Sprintf("%s of the table will be dropped%s and set aside %s", render.Plural(rows, "row"), which, lifetime)
 	to := spec.GetResults().GetTo()
-	remedy := RestoreCommand(to) + " undoes that"
-	if j.hasRowsOfOtherRecords && !spec.GetResults().GetAdds() {
-		remedy += ", and " + inCallersWords(spec, "add=True", "`add: true` under `results`") + " keeps the rows of other records"
+	remedies := []string{RestoreCommand(to) + " undoes that"}
+	if finding.ActionFor(spec.GetWarningRules(), kind.New(to, text)) == finding.Fail {
+		text = render.Plural(rows, "row") + " of the table would be dropped"
+		remedies = nil
 	}
-	return kind.NewWithRemedy(to, text, remedy, "rows", fmt.Sprint(rows), "restore", RestoreCommand(to))
+	if j.hasRowsOfOtherRecords && !spec.GetResults().GetAdds() {
+		remedies = append(remedies, inCallersWords(spec, "add=True", "`add: true` under `results`")+" keeps the rows of other records")
+	}
+	return kind.NewWithRemedy(to, text, strings.Join(remedies, ", and "), "rows", fmt.Sprint(rows), "restore", RestoreCommand(to))
 }
 
 // DescribeLifetime says how long rows stay set aside, of which keptRows never expire. expiry says it for the others.

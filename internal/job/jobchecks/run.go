@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -40,7 +41,9 @@ func Run(ctx context.Context, tasks Tasks, job *volleyv1.Job, spec *volleyv1.Job
 func checkBudget(s subject) []*volleyv1.Finding {
 	b := s.job.GetBill()
 	isUnused := b.GetBudget() != nil && !b.GetStoppedAtBudget() && len(b.GetLimits()) == 0
-	if !isUnused || len(b.GetWarnings()) == 0 {
+	shown := legacy.WarningsOfJob(s.job, s.explanation)
+	isWarnedOf := finding.BudgetUnused.IsIn(shown) || finding.ProxyUnused.IsIn(shown)
+	if !isUnused || !isWarnedOf {
 		return nil
 	}
 	return finding.Append(nil, finding.NestedJobBudget.New("", "a job that a task submits, as with volley.map, has its own bill and needs its own budget"))

@@ -120,7 +120,9 @@ func TestListingJSON(t *testing.T) {
         "cpuMs": 0,
         "workdir": "",
         "noWorkdir": "",
-        "address": ""
+        "address": "",
+        "warnings": [],
+        "foundKinds": []
       }
     ],
     "params": "{broken",
