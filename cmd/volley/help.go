@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -35,6 +36,10 @@ func helpCommand() *cobra.Command {
 			at := cmd.Root()
 			for i, name := range args {
 				next := findSubcommand(at, name)
+				if kind := finding.KindNamed(name); next == nil && kind != nil {
+					printKind(cmd.OutOrStdout(), kind)
+					return nil
+				}
 				if next == nil {
 					return &usageError{command: "volley", err: fmt.Errorf("there is no help on %q%s", strings.Join(args[:i+1], " "), suggestCommand(at, name))}
 				}

@@ -94,7 +94,7 @@ func newRootCommand(a *app, args ...string) *cobra.Command {
 		root.AddCommand(entry.build(a))
 	}
 	a.output = "table" // all commands share it, and each has stored its own default
-	root.AddCommand(jobfileTopic(), newKubernetesSecretCommand(a))
+	root.AddCommand(jobfileTopic(), warningsTopic(), newKubernetesSecretCommand(a))
 	root.SetHelpCommand(helpCommand())
 	root.SuggestionsMinimumDistance = 2
 	return root

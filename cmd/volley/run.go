@@ -60,6 +60,10 @@ database. --dry-run lists the inputs, and says why each task runs.
 does the same work (the same points, command and inputs), run follows that job, and
 runs the rest itself if the other command is interrupted.
 
+Tasks of a job file work in copies of the project. With "edition: 2027" in the file, what they
+write is their output and appears in the project, and on this machine they get your shell's
+variables. "volley help warnings" says how to ignore a warning, or make it an error.
+
 A file with steps is a flow. Running it again continues with the steps that failed or
 changed, and those that follow them; --from, --only and --skip choose otherwise.
 

@@ -191,8 +191,12 @@ func printSubmitted(a *app, s *session, format render.Format, jobs []*submit.Job
 		a.showWarnings(j.Findings...)
 	}
 	switch {
+	case len(jobs) == 1 && jobs[0].Response.GetJob().GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED:
+		fmt.Fprintf(a.err, "job %s has nothing left to run\n", ids[0])
 	case !s.IsLocal() && s.Location().Host != "":
 		fmt.Fprintf(a.err, "the coordinator runs on %s, so this machine may leave; `volley wait %s` follows the job\n", s.Location().Host, ids[0])
+	case !s.IsLocal() && download.Delivers(jobs[0].Spec):
+		fmt.Fprintf(a.err, "`volley wait %s` puts the files that its tasks write into the project\n", ids[0])
 	case !s.LacksWorker() || s.ContinuesOnClose():
 	case len(ids) == 1:
 		fmt.Fprintf(a.err, "no worker runs in %s: `volley wait %s` runs it\n", s.Dir(), ids[0])

@@ -201,7 +201,7 @@ func failureParagraphs(r Report) string {
 	}
 	// The table of failures says more than the reason of the whole job.
 	if j := r.Job; j.State == volleyv1.JobState_JOB_STATE_FAILED && j.StatusReason != "" && len(r.Failures) == 0 {
-		fmt.Fprintf(&b, "  %s\n", render.Clean(why.Plain(j.StatusReason)))
+		fmt.Fprintf(&b, "  %s\n", render.Clean(describeFailedJob(j)))
 	} else if j.CompanionError != "" && !slices.ContainsFunc(r.Failures, func(g *volleyv1.FailureGroup) bool { return g.GetStatusReason() == j.CompanionError }) {
 		fmt.Fprintf(&b, "  %s\n", render.Clean(j.CompanionError))
 	}
@@ -549,4 +549,14 @@ func Noun(spec *volleyv1.JobSpec) string {
 		return "record"
 	}
 	return "task"
+}
+
+// describeFailedJob does not repeat a warning that has failed the job, since the list of warnings has it.
+func describeFailedJob(j *volleyv1.Job) string {
+	i := slices.IndexFunc(j.GetWarnings(), finding.IsError)
+	hasOtherCause := j.GetCounts().GetFailed() > 0 || j.GetCancelled() || j.GetCompanionError() != ""
+	if i < 0 || hasOtherCause {
+		return why.Plain(j.GetStatusReason())
+	}
+	return "the job makes a warning an error, and `warnings: {" + j.GetWarnings()[i].GetKind() + ": warn}` allows it"
 }
