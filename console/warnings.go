@@ -6,6 +6,7 @@ import (
 	"context"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/job/jobchecks"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -16,9 +17,11 @@ type WarningReader func(context.Context, *client.Client, *volleyv1.JobDetail, *v
 
 // readJobWarnings has the remedies in the language of the job. read and explanation may be nil.
 func readJobWarnings(h *jobHeader, read WarningReader, explanation *volleyv1.ExplainJobResponse) []*volleyv1.Finding {
-	list := legacy.WarningsOfJob(h.Job, explanation)
+	var list []*volleyv1.Finding
 	if read != nil {
 		list = read(h.Context(), h.client, &volleyv1.JobDetail{Job: h.Job, Spec: h.Spec}, explanation)
+	} else {
+		list = finding.Unite(legacy.WarningsOfJob(h.Job, explanation), jobchecks.Run(h.Context(), h.client, h.Job, h.Spec, explanation))
 	}
 	return finding.InLanguage(finding.LanguageOf(h.Spec), list)
 }
