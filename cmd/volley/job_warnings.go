@@ -111,7 +111,7 @@ func warningsField(a *app, list []*volleyv1.Finding) render.Field {
 func reportRefusal(a *app, refusal *submit.WarningsError) error {
 	a.showWarnings(refusal.Errors...)
 	if a.script != nil { // the text of an exception has to stand alone
-		return errors.New(render.Clean(finding.Sentence(finding.InLanguage(finding.Python, refusal.Errors)[0])) + "; " + refusal.HowToGoOn(finding.Python))
+		return errors.New(render.Clean(finding.Sentence(finding.InLanguage(a.warnings.Language, refusal.Errors)[0])) + "; " + refusal.HowToGoOn(finding.Python))
 	}
 	text := "the job is refused; " + refusal.HowToGoOn(a.warnings.Language)
 	if format, _ := a.format(); format == render.FormatJSON || format == render.FormatYAML {

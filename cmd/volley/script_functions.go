@@ -22,6 +22,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/text"
 	"github.com/volley-batch/volley/internal/text/failure"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -61,6 +62,7 @@ const keptColumnsFlag = "--kept-columns="
 
 func (r functionRun) run(ctx context.Context, a *app, args []string) error {
 	a.script.caller = volleyv1.JobCaller_JOB_CALLER_PYTHON_FUNCTION
+	a.warnings.Language = finding.PythonFunction
 	a.script.mapsFunction = r.isMap
 	if i := slices.Index(args, versionPartsFlag); i >= 0 {
 		if err := json.Unmarshal(<-a.script.Requests, &a.script.versionParts); err != nil {

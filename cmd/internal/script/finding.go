@@ -27,10 +27,10 @@ type Finding struct {
 	Message  string            `json:"message"`
 }
 
-// EncodeFindings returns findings for the script, with their remedies for Python. The list is never nil.
+// EncodeFindings returns findings for the script. The list is never nil.
 func EncodeFindings(list []*volleyv1.Finding) []Finding {
 	encoded := []Finding{}
-	for _, f := range finding.InLanguage(finding.Python, list) {
+	for _, f := range list {
 		values := map[string]string{}
 		for _, v := range f.GetValues() {
 			values[v.GetName()] = v.GetValue()

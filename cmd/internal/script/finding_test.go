@@ -47,7 +47,7 @@ func TestPythonHasTheKindsOfTheTable(t *testing.T) {
 	for _, k := range finding.Kinds() {
 		if k.Topic == finding.TopicPython || slices.Contains(sharedWithWorkers, k) {
 			fmt.Fprintf(&rows, "    %q: Kind(%q, %q, %s, %q, %q),\n", k.Name, k.Severity, cmp.Or(k.Edition2027, finding.Warn),
-				booleans[k.IsOutsideJobs], cmp.Or(k.Separator, "; "), cmp.Or(k.PythonRemedy, k.Remedy))
+				booleans[k.IsOutsideJobs], cmp.Or(k.Separator, "; "), cmp.Or(k.FunctionRemedy, k.PythonRemedy, k.Remedy))
 		}
 	}
 	want := pythonKindsHeader + rows.String() + "}\n"

@@ -37,7 +37,7 @@ func TestRemediesNameThePath(t *testing.T) {
 		{&volleyv1.PathUse{Path: "/sets/a", Uses: reads.Crowded, Stamp: 1}, finding.TooManyReads, `{watch: [/sets/a]}`, `{"watch": ["/sets/a"]}`},
 	} {
 		list := Warnings(spec, &volleyv1.Reads{Paths: []*volleyv1.PathUse{tt.use}})
-		for language, want := range map[finding.Language]string{finding.JobFile: tt.inYAML, finding.Python: tt.inPython} {
+		for language, want := range map[finding.Language]string{finding.JobFile: tt.inYAML, finding.PythonFunction: tt.inPython} {
 			got := findingtest.WantKind(t, tt.kind, finding.InLanguage(language, list)...).GetRemedy()
 			if !strings.Contains(got, want) {
 				t.Errorf("got %s, want %s", got, want)

@@ -21,9 +21,6 @@ const (
 	Error = "error"
 )
 
-// Topic is a heading of the reference.
-type Topic string
-
 // Kind is a row of the table.
 type Kind struct {
 	// Name is what the key `warnings` and JSON call it.
@@ -31,9 +28,11 @@ type Kind struct {
 	Severity string
 	// Meaning is for the reference: one or two whole sentences.
 	Meaning string
-	// Remedy is for a job file, and for callers that have none of their own. In all three, <subject> and <NAME> stand for
+	// Remedy is for a job file, and for callers that have none of their own. In all remedies, <subject> and <NAME> stand for
 	// the finding's subject and values.
 	Remedy, CommandRemedy, PythonRemedy string
+	// FunctionRemedy replaces PythonRemedy for calls such as volley.map. Unlike volley.run, they take keys of a job as arguments.
+	FunctionRemedy string
 	// Separator stands between text and remedy. Empty: "; ".
 	Separator string
 	// Edition2027 is the rule that `edition: 2027` gives it. Empty: none.

@@ -2,8 +2,6 @@
 
 package finding
 
-const topicAdministration Topic = "Administration"
-
 // The kinds of the commands that manage a folder or a cluster.
 var (
 	CheckIncomplete = define(topicAdministration, &Kind{
@@ -17,12 +15,13 @@ var (
 		Name:          "name-not-known",
 		Severity:      Warning,
 		Meaning:       "A setting names a user or a group that has no login, or a pool that has no node. The name may be misspelled.",
+		Remedy:        "check its spelling",
 		IsOutsideJobs: true,
 	})
 	JobOfOtherProject = define(topicAdministration, &Kind{
 		Name:          "job-of-other-project",
 		Severity:      Warning,
-		Meaning:       "A name means a job from another folder, although this folder has an older job of that name.",
+		Meaning:       "A name means a job from another folder, although this folder has an older job of that name. Give the id of the job that you mean.",
 		IsOutsideJobs: true,
 	})
 	KeptJobsFillDisk = define(topicAdministration, &Kind{
@@ -65,7 +64,7 @@ var (
 	ReceiverMissing = define(topicAdministration, &Kind{
 		Name:          "receiver-missing",
 		Severity:      Warning,
-		Meaning:       "A schedule names a receiver that does not exist, so its messages are lost.",
+		Meaning:       "A schedule names a receiver that does not exist, so its messages are lost. Add the receiver, or correct its name.",
 		IsOutsideJobs: true,
 	})
 	DayRunsTwice = define(topicAdministration, &Kind{

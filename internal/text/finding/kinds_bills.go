@@ -2,35 +2,33 @@
 
 package finding
 
-const topicBills Topic = "Requests and bills"
-
 // The kinds that come from a job's bill. Their subject is the name of a limit.
 var (
 	BudgetUnused = define(topicBills, &Kind{
-		Name:          "budget-unused",
-		Severity:      Critical,
-		Meaning:       "The job has a budget, but its tasks have used no limit, so nothing was counted.",
-		Remedy:        "name the API's host in `proxy`",
-		CommandRemedy: "name the API's host with `--set 'proxy={HOST: LIMIT}'`",
-		PythonRemedy:  "name the API's host in proxy=",
-		Separator:     ": ",
+		Name:           "budget-unused",
+		Severity:       Critical,
+		Meaning:        "The job has a budget, but its tasks have used no limit, so nothing was counted.",
+		Remedy:         "name the API's host in `proxy`",
+		CommandRemedy:  "name the API's host with `--set 'proxy={HOST: LIMIT}'`",
+		FunctionRemedy: "name the API's host in proxy=",
+		Separator:      ": ",
 	})
 	HTTPSEscapedLimit = define(topicBills, &Kind{
-		Name:          "https-escaped-limit",
-		Severity:      Critical,
-		Meaning:       "The proxy could count only HTTPS connections, and not the requests in them.",
-		Remedy:        "name the host in the job, as in `proxy: {HOST: <subject>}`",
-		CommandRemedy: "name the host, as in `--set 'proxy={HOST: <subject>}'`",
-		PythonRemedy:  "name the host, as in proxy={HOST: \"<subject>\"}",
-		Separator:     ": ",
+		Name:           "https-escaped-limit",
+		Severity:       Critical,
+		Meaning:        "The proxy could count only HTTPS connections, and not the requests in them.",
+		Remedy:         "name the host in the job, as in `proxy: {HOST: <subject>}`",
+		CommandRemedy:  "name the host, as in `--set 'proxy={HOST: <subject>}'`",
+		FunctionRemedy: "name the host, as in proxy={HOST: \"<subject>\"}",
+		Separator:      ": ",
 	})
 	ProxyUnused = define(topicBills, &Kind{
-		Name:         "proxy-unused",
-		Severity:     Critical,
-		Meaning:      "No request went through the proxy that the job asks for.",
-		Remedy:       "check the hosts in `proxy`, and that the client obeys $HTTPS_PROXY",
-		PythonRemedy: "check the hosts in proxy=, and that the client obeys $HTTPS_PROXY",
-		Separator:    ": ",
+		Name:           "proxy-unused",
+		Severity:       Critical,
+		Meaning:        "No request went through the proxy that the job asks for.",
+		Remedy:         "check the hosts in `proxy`, and that the client obeys $HTTPS_PROXY",
+		FunctionRemedy: "check the hosts in proxy=, and that the client obeys $HTTPS_PROXY",
+		Separator:      ": ",
 	})
 	ProxyNotTrusted = define(topicBills, &Kind{
 		Name:      "proxy-not-trusted",

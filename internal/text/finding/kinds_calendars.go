@@ -2,44 +2,43 @@
 
 package finding
 
-const topicCalendars Topic = "Days and calendars"
-
 // The kinds about the days and times of schedules and flows.
 var (
-	DoubtfulHolidays = define(topicCalendars, &Kind{
+	DoubtfulHolidays = define(topicDependencies, &Kind{
 		Name:     "doubtful-holidays",
 		Severity: Warning,
-		Meaning:  "A holiday file has rows, columns or events whose meaning Volley had to guess.",
+		Meaning:  "A holiday file has rows, columns or events whose meaning Volley had to guess. Check the days that the warning names.",
 	})
-	WorkdayStaysClosed = define(topicCalendars, &Kind{
+	WorkdayStaysClosed = define(topicDependencies, &Kind{
 		Name:     "workday-stays-closed",
 		Severity: Warning,
 		Meaning:  "One calendar marks a day as a workday, and another as a holiday.",
 		Remedy:   "to open them, list them in `workdays`",
 	})
-	CalendarIncomplete = define(topicCalendars, &Kind{
+	CalendarIncomplete = define(topicDependencies, &Kind{
 		Name:     "calendar-incomplete",
 		Severity: Warning,
 		Meaning:  "A calendar has no holidays for some of the days to come.",
 		Remedy:   "add later ones and create the schedule again",
 	})
-	DaysLeftOut = define(topicCalendars, &Kind{
+	DaysLeftOut = define(topicDependencies, &Kind{
 		Name:     "days-left-out",
 		Severity: Warning,
 		Meaning:  "In the year ahead, a schedule or a step does not run on some days that it names.",
 		Remedy:   "change its `days` or `closed`",
 	})
-	StepTimePassed = define(topicCalendars, &Kind{
+	StepTimePassed = define(topicDependencies, &Kind{
 		Name:     "step-time-passed",
 		Severity: Warning,
 		Meaning:  "A step's `notBefore` or `late` is over when its flow starts.",
+		Remedy:   `for a time of the next day, add 24 hours, as in "26:00"`,
 	})
-	TimeZoneUnknown = define(topicCalendars, &Kind{
+	TimeZoneUnknown = define(topicDependencies, &Kind{
 		Name:     "time-zone-unknown",
 		Severity: Warning,
-		Meaning:  "The time zone of this machine is not known, so the days and times of a flow are in UTC.",
+		Meaning:  "The time zone of this machine is not known, so the days and times of a flow are in UTC. Set the variable TZ to name it.",
 	})
-	RecordsRunOnce = define(topicCalendars, &Kind{
+	RecordsRunOnce = define(topicDependencies, &Kind{
 		Name:     "records-run-once",
 		Severity: Warning,
 		Meaning:  "A scheduled map reads the day, but a record that an earlier day has done does not run again.",

@@ -2,8 +2,6 @@
 
 package finding
 
-const topicClusterProblems Topic = "Problems of a cluster"
-
 // Remedies that several kinds have.
 const (
 	clockRemedy    = "run chrony or systemd-timesyncd on both machines"

@@ -2,8 +2,6 @@
 
 package finding
 
-const topicDependencies Topic = "Dependencies and daily runs"
-
 // The kinds about the jobs that a job depends on, and about the runs of a day.
 var (
 	DependencyOutdated = define(topicDependencies, &Kind{
@@ -16,7 +14,7 @@ var (
 	DependencyOfOtherProject = define(topicDependencies, &Kind{
 		Name:     "dependency-of-other-project",
 		Severity: Info,
-		Meaning:  "The name of a dependency means a job of another project.",
+		Meaning:  "The name of a dependency means a job of another project. If that is wrong, give the id of the job that you mean.",
 	})
 	DependencyOfOtherRun = define(topicDependencies, &Kind{
 		Name:     "dependency-of-other-run",
@@ -55,12 +53,12 @@ var (
 	RunsBesideSameDay = define(topicDependencies, &Kind{
 		Name:     "runs-beside-same-day",
 		Severity: Warning,
-		Meaning:  "A flow with other settings or steps runs beside one for the same day that has not ended.",
+		Meaning:  "A flow with other settings or steps runs beside one for the same day that has not ended. Cancel one of them if both write the same files.",
 	})
 	EditNotApplied = define(topicDependencies, &Kind{
 		Name:     "edit-not-applied",
 		Severity: Info,
-		Meaning:  "The repair of a running flow leaves out the edits of steps that have started.",
+		Meaning:  "The repair of a running flow leaves out the edits of steps that have started. Run it again when they have ended.",
 	})
 	RecordsMissing = define(topicDependencies, &Kind{
 		Name:      "records-missing",

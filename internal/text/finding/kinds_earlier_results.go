@@ -2,33 +2,31 @@
 
 package finding
 
-const topicEarlierResults Topic = "Earlier results"
-
 // The kinds that come from comparing a job with earlier ones.
 var (
 	InputInDoubt = define(topicEarlierResults, &Kind{
-		Name:          "input-in-doubt",
-		Severity:      Critical,
-		Meaning:       "A file has changed that was opened while the earlier job ran, perhaps by its tasks. The results are reused.",
-		Remedy:        "if tasks read it, add `reuse: {watch: [<quoted_path>]}`",
-		CommandRemedy: "if tasks read it, add `--set 'reuse.watch=[<quoted_path>]'`",
-		PythonRemedy:  "if tasks read it, pass reuse={\"watch\": [<quoted_path>]}",
+		Name:           "input-in-doubt",
+		Severity:       Critical,
+		Meaning:        "A file has changed that was opened while the earlier job ran, perhaps by its tasks. The results are reused.",
+		Remedy:         "if tasks read it, add `reuse: {watch: [<quoted_path>]}`",
+		CommandRemedy:  "if tasks read it, add `--set 'reuse.watch=[<quoted_path>]'`",
+		FunctionRemedy: "if tasks read it, pass reuse={\"watch\": [<quoted_path>]}",
 	})
 	CountsAsOutput = define(topicEarlierResults, &Kind{
-		Name:          "counts-as-output",
-		Severity:      Info,
-		Meaning:       "A path is taken for an output of the job, so a change to it repeats nothing.",
-		Remedy:        "if tasks read it, add `reuse: {watch: [<quoted_path>]}`",
-		CommandRemedy: "if tasks read it, add `--set 'reuse.watch=[<quoted_path>]'`",
-		PythonRemedy:  "if tasks read it, pass reuse={\"watch\": [<quoted_path>]}",
+		Name:           "counts-as-output",
+		Severity:       Info,
+		Meaning:        "A path is taken for an output of the job, so a change to it repeats nothing.",
+		Remedy:         "if tasks read it, add `reuse: {watch: [<quoted_path>]}`",
+		CommandRemedy:  "if tasks read it, add `--set 'reuse.watch=[<quoted_path>]'`",
+		FunctionRemedy: "if tasks read it, pass reuse={\"watch\": [<quoted_path>]}",
 	})
 	ChangedWhileRunning = define(topicEarlierResults, &Kind{
-		Name:          "changed-while-running",
-		Severity:      Info,
-		Meaning:       "A path changed while the earlier job ran. If the job writes it, every run repeats all tasks.",
-		Remedy:        "if the job itself writes it, add `reuse: {ignore: [<quoted_path>]}`",
-		CommandRemedy: "if the job itself writes it, add `--set 'reuse.ignore=[<quoted_path>]'`",
-		PythonRemedy:  "if the job itself writes it, pass reuse={\"ignore\": [<quoted_path>]}",
+		Name:           "changed-while-running",
+		Severity:       Info,
+		Meaning:        "A path changed while the earlier job ran. If the job writes it, every run repeats all tasks.",
+		Remedy:         "if the job itself writes it, add `reuse: {ignore: [<quoted_path>]}`",
+		CommandRemedy:  "if the job itself writes it, add `--set 'reuse.ignore=[<quoted_path>]'`",
+		FunctionRemedy: "if the job itself writes it, pass reuse={\"ignore\": [<quoted_path>]}",
 	})
 	WrittenFileGone = define(topicEarlierResults, &Kind{
 		Name:         "written-file-gone",
@@ -59,9 +57,10 @@ var (
 		PythonRemedy: "if tasks took it for data, use fresh=True",
 	})
 	ChangeMayCount = define(topicEarlierResults, &Kind{
-		Name:     "change-may-count",
-		Severity: Info,
-		Meaning:  "A file has changed that the unfinished tasks of an earlier job may yet read.",
+		Name:        "change-may-count",
+		Severity:    Info,
+		Meaning:     "A file has changed that the unfinished tasks of an earlier job may yet read.",
+		Edition2027: Ignore,
 	})
 	InstalledFileChanged = define(topicEarlierResults, &Kind{
 		Name:         "installed-file-changed",
@@ -125,15 +124,16 @@ var (
 	AcceptIgnored = define(topicEarlierResults, &Kind{
 		Name:     "accept-ignored",
 		Severity: Info,
-		Meaning:  "Changes cannot be accepted while a job that this one depends on has not succeeded.",
+		Meaning:  "Changes cannot be accepted while a job that this one depends on has not succeeded. Accept them when it has.",
 	})
 	NoPointsLeft = define(topicEarlierResults, &Kind{
-		Name:         "no-points-left",
-		Severity:     Info,
-		Meaning:      "An adaptive sweep has changed, but earlier jobs have drawn all its points.",
-		Remedy:       "raise sweep.points to search on, or use --fresh",
-		PythonRemedy: "raise points= to search on, or use fresh=True",
-		Separator:    ": ",
+		Name:           "no-points-left",
+		Severity:       Info,
+		Meaning:        "An adaptive sweep has changed, but earlier jobs have drawn all its points.",
+		Remedy:         "raise sweep.points to search on, or use --fresh",
+		FunctionRemedy: "raise points= to search on, or use fresh=True",
+		PythonRemedy:   "raise sweep.points to search on, or use fresh=True",
+		Separator:      ": ",
 	})
 	CurvesOfOldMetric = define(topicEarlierResults, &Kind{
 		Name:      "curves-of-old-metric",
@@ -145,22 +145,22 @@ var (
 	MetricChangeNotApplied = define(topicEarlierResults, &Kind{
 		Name:     "metric-change-not-applied",
 		Severity: Critical,
-		Meaning:  "A reused result keeps the values of the earlier metric, because its log could not be read again.",
+		Meaning:  "A reused result keeps the values of the earlier metric, because its log could not be read again. `--fresh` computes it again.",
 	})
 	AddedOutputsNotKept = define(topicEarlierResults, &Kind{
 		Name:     "added-outputs-not-kept",
 		Severity: Critical,
-		Meaning:  "A reused result lacks the files that were added to `outputs` after it had run.",
+		Meaning:  "A reused result lacks the files that were added to `outputs` after it had run. `--fresh` computes it again.",
 	})
 	AddedOutputsPartial = define(topicEarlierResults, &Kind{
 		Name:     "added-outputs-partial",
 		Severity: Warning,
-		Meaning:  "Of the files that were added to `outputs`, a reused result has only those that its last attempt has left.",
+		Meaning:  "Of the files that were added to `outputs`, a reused result has only those that its last attempt has left. `--fresh` computes it again.",
 	})
 	RowsOfUnknownRecords = define(topicEarlierResults, &Kind{
 		Name:     "rows-of-unknown-records",
 		Severity: Critical,
-		Meaning:  "A table does not say which records some of its rows came from, so they are set aside.",
+		Meaning:  "A table does not say which records some of its rows came from, so they are set aside. `volley table restore` brings them back.",
 	})
 	TableStillWritten = define(topicEarlierResults, &Kind{
 		Name:      "table-still-written",

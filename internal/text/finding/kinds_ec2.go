@@ -2,37 +2,35 @@
 
 package finding
 
-const topicEC2 Topic = "EC2"
-
 // The kinds about instances and the account that they run in.
 var (
-	InstancesMaybeUnreachable = define(topicEC2, &Kind{
+	InstancesMaybeUnreachable = define(topicAWS, &Kind{
 		Name:          "instances-maybe-unreachable",
 		Severity:      Warning,
 		Meaning:       "The addresses or subnets may keep the instances, the coordinator and this machine from reaching each other.",
 		Separator:     ": ",
 		IsOutsideJobs: true,
 	})
-	SlowInstanceNetwork = define(topicEC2, &Kind{
+	SlowInstanceNetwork = define(topicAWS, &Kind{
 		Name:          "slow-instance-network",
 		Severity:      Warning,
 		Meaning:       "Instances of a multi-node job lack EFA or a placement group.",
 		Separator:     ": ",
 		IsOutsideJobs: true,
 	})
-	CoordinatorInstanceOutdated = define(topicEC2, &Kind{
+	CoordinatorInstanceOutdated = define(topicAWS, &Kind{
 		Name:          "coordinator-instance-outdated",
 		Severity:      Warning,
 		Meaning:       "The coordinator instance exists already, and keeps its earlier network, profile or tags.",
 		IsOutsideJobs: true,
 	})
-	SpendingUnknown = define(topicEC2, &Kind{
+	SpendingUnknown = define(topicAWS, &Kind{
 		Name:          "spending-unknown",
 		Severity:      Critical,
 		Meaning:       "The record of what your other runs have spent cannot be reached, so together they may exceed the budget.",
 		IsOutsideJobs: true,
 	})
-	DailyBudgetSpent = define(topicEC2, &Kind{
+	DailyBudgetSpent = define(topicAWS, &Kind{
 		Name:          "daily-budget-spent",
 		Severity:      Warning,
 		Meaning:       "What is left of the day's budget pays for no instance.",
@@ -40,7 +38,7 @@ var (
 		Separator:     ": ",
 		IsOutsideJobs: true,
 	})
-	OnlySpotInstances = define(topicEC2, &Kind{
+	OnlySpotInstances = define(topicAWS, &Kind{
 		Name:          "only-spot-instances",
 		Severity:      Warning,
 		Meaning:       "On-demand prices cannot be read, so only Spot instances start.",
@@ -48,22 +46,22 @@ var (
 		Separator:     ": ",
 		IsOutsideJobs: true,
 	})
-	CheaperGPUsExcluded = define(topicEC2, &Kind{
-		Name:          "cheaper-gpus-excluded",
-		Severity:      Info,
-		Meaning:       "The job asks for 24 GiB of GPU memory, which is slightly more than GPUs with 24 GB have.",
-		Remedy:        "write `memory: 24GB` if they are enough",
-		Separator:     ": ",
-		CommandRemedy: "give `--set resources.gpu.memory=24GB` if they are enough",
-		PythonRemedy:  "ask for \"24GB\" if they are enough",
+	CheaperGPUsExcluded = define(topicAWS, &Kind{
+		Name:           "cheaper-gpus-excluded",
+		Severity:       Info,
+		Meaning:        "The job asks for 24 GiB of GPU memory, which is slightly more than GPUs with 24 GB have.",
+		Remedy:         "write `memory: 24GB` if they are enough",
+		Separator:      ": ",
+		CommandRemedy:  "give `--set resources.gpu.memory=24GB` if they are enough",
+		FunctionRemedy: "ask for \"24GB\" if they are enough",
 	})
-	BucketNotAccessible = define(topicEC2, &Kind{
+	BucketNotAccessible = define(topicAWS, &Kind{
 		Name:      "bucket-not-accessible",
 		Severity:  Warning,
-		Meaning:   "A bucket that the job names does not exist, or the instances may have no right to use it.",
+		Meaning:   "A bucket that the job names does not exist, or the instances may have no right to use it. Check its name and its policy.",
 		Separator: ": ",
 	})
-	InstancesLackConda = define(topicEC2, &Kind{
+	InstancesLackConda = define(topicAWS, &Kind{
 		Name:      "instances-lack-conda",
 		Severity:  Warning,
 		Meaning:   "The job's environment needs conda, which the instances may lack.",

@@ -2,8 +2,6 @@
 
 package finding
 
-const topicJobFiles Topic = "Job files"
-
 // The kinds about the text of a job file, and its script.
 var (
 	LookalikeCharacter = define(topicJobFiles, &Kind{
@@ -61,20 +59,20 @@ var (
 		Remedy:   "write the path as tasks see it",
 	})
 	VariablesNotSent = define(topicJobFiles, &Kind{
-		Name:          "variables-not-sent",
-		Severity:      Warning,
-		Meaning:       "The program seems to read variables of your shell that tasks do not get.",
-		Remedy:        "name them in `passEnv`, or in `secrets`",
-		CommandRemedy: "add --env NAME, or --secret NAME for a token or a key",
-		PythonRemedy:  `add passEnv=["NAME"], or secrets=["NAME"] for a token or a key`,
+		Name:           "variables-not-sent",
+		Severity:       Warning,
+		Meaning:        "The program seems to read variables of your shell that tasks do not get.",
+		Remedy:         "name them in `passEnv`, or in `secrets`",
+		CommandRemedy:  "add --env NAME, or --secret NAME for a token or a key",
+		FunctionRemedy: `add passEnv=["NAME"], or secrets=["NAME"] for a token or a key`,
 	})
 	VariablesSentAsSecrets = define(topicJobFiles, &Kind{
-		Name:          "variables-sent-as-secrets",
-		Severity:      Warning,
-		Meaning:       "A pattern in `passEnv` matches variables that look like secrets, so their values do not count for reuse.",
-		Remedy:        "confirm that with `secrets: [<names>]`, or write the whole name in passEnv if a variable is no secret",
-		CommandRemedy: "confirm that with --secret NAME, or write --env NAME if a variable is no secret",
-		PythonRemedy:  `confirm that with secrets=["NAME"], or write the whole name in passEnv if a variable is no secret`,
+		Name:           "variables-sent-as-secrets",
+		Severity:       Warning,
+		Meaning:        "A pattern in `passEnv` matches variables that look like secrets, so their values do not count for reuse.",
+		Remedy:         "confirm that with `secrets: [<names>]`, or write the whole name in passEnv if a variable is no secret",
+		CommandRemedy:  "confirm that with --secret NAME, or write --env NAME if a variable is no secret",
+		FunctionRemedy: `confirm that with secrets=["NAME"], or write the whole name in passEnv if a variable is no secret`,
 	})
 	CredentialsExpire = define(topicJobFiles, &Kind{
 		Name:     "credentials-expire",

@@ -2,14 +2,12 @@
 
 package finding
 
-const topicNodes Topic = "Nodes"
-
 // The kinds about the nodes on which tasks run.
 var (
 	HostFailsOften = define(topicNodes, &Kind{
 		Name:     "host-fails-often",
 		Severity: Warning,
-		Meaning:  "Attempts fail far more often on one host than on the others.",
+		Meaning:  "Attempts fail far more often on one host than on the others. Check that host, or take it out with `volley node drain`.",
 	})
 	TaskSilent = define(topicNodes, &Kind{
 		Name:     "task-silent",
@@ -25,22 +23,22 @@ var (
 		Separator: ": ",
 	})
 	SharedFolderDiffers = define(topicNodes, &Kind{
-		Name:          "shared-folder-differs",
-		Severity:      Critical,
-		Meaning:       "A folder that was taken to be shared had other files on a node than the submitter's.",
-		Remedy:        "with `sendData: true`, tasks get the submitter's files",
-		PythonRemedy:  "with sendData=True, tasks get the submitter's files",
-		CommandRemedy: "with `--set sendData=true`, tasks get the submitter's files",
-		Separator:     ": ",
+		Name:           "shared-folder-differs",
+		Severity:       Critical,
+		Meaning:        "A folder that was taken to be shared had other files on a node than the submitter's.",
+		Remedy:         "with `sendData: true`, tasks get the submitter's files",
+		FunctionRemedy: "with sendData=True, tasks get the submitter's files",
+		CommandRemedy:  "with `--set sendData=true`, tasks get the submitter's files",
+		Separator:      ": ",
 	})
 	NodePackagesDiffer = define(topicNodes, &Kind{
-		Name:          "node-packages-differ",
-		Severity:      Warning,
-		Meaning:       "A node had other versions of Python or its packages than the submitter has.",
-		Remedy:        "the key `environment` makes nodes install the versions that you name",
-		CommandRemedy: "`--set environment=FILE` makes nodes install the versions that you name",
-		PythonRemedy:  "environment= makes nodes install the versions that you name",
-		Separator:     ": ",
+		Name:           "node-packages-differ",
+		Severity:       Warning,
+		Meaning:        "A node had other versions of Python or its packages than the submitter has.",
+		Remedy:         "the key `environment` makes nodes install the versions that you name",
+		CommandRemedy:  "`--set environment=FILE` makes nodes install the versions that you name",
+		FunctionRemedy: "environment= makes nodes install the versions that you name",
+		Separator:      ": ",
 	})
 	GPUListNotKept = define(topicNodes, &Kind{
 		Name:      "gpu-list-not-kept",

@@ -2,61 +2,59 @@
 
 package finding
 
-const topicParameters Topic = "Parameters"
-
 // The kinds about the parameters and points of a sweep.
 var (
-	FalseNotPassed = define(topicParameters, &Kind{
+	FalseNotPassed = define(topicJobFiles, &Kind{
 		Name:        "false-not-passed",
 		Severity:    Critical,
 		Meaning:     "`{args}` passes nothing for `false`, and the option is on by default or is not found in the job's code.",
 		Remedy:      "{<placeholder>:negatable} passes --no-<option>, and {<placeholder>:explicit} passes --<option>=False; write null in place of false to leave the option out",
 		Edition2027: Fail,
 	})
-	FalseLeftToDefault = define(topicParameters, &Kind{
+	FalseLeftToDefault = define(topicJobFiles, &Kind{
 		Name:     "false-left-to-default",
 		Severity: Warning,
 		Meaning:  "`{args}` passes nothing for `false`. The job's code has the option, but Volley cannot tell its default.",
 		Remedy:   "{<placeholder>:negatable} passes --no-<option>, and {<placeholder>:explicit} passes --<option>=False; write null in place of false to leave the option out",
 	})
-	ParameterUnused = define(topicParameters, &Kind{
+	ParameterUnused = define(topicJobFiles, &Kind{
 		Name:     "parameter-unused",
 		Severity: Warning,
 		Meaning:  "A parameter does not seem to reach the program, so several points may do the same.",
 		Remedy:   "write its placeholder where the value is needed",
 	})
-	ParametersCoupled = define(topicParameters, &Kind{
+	ParametersCoupled = define(topicJobFiles, &Kind{
 		Name:     "parameters-coupled",
 		Severity: Warning,
 		Meaning:  "Setting one parameter also sets another key or variable.",
 		Remedy:   "give each a name and a value of its own",
 	})
-	RangeMisread = define(topicParameters, &Kind{
+	RangeMisread = define(topicJobFiles, &Kind{
 		Name:     "range-misread",
 		Severity: Warning,
 		Meaning:  "The values of a range may not be what its bounds suggest.",
 		Remedy:   "look at them with `volley run --dry-run`",
 	})
-	ListNotExpanded = define(topicParameters, &Kind{
+	ListNotExpanded = define(topicJobFiles, &Kind{
 		Name:     "list-not-expanded",
 		Severity: Warning,
 		Meaning:  "A parameter is the list that an earlier step has reported, and one task gets all of it.",
 		Remedy:   "for a task for each item, write {each: <quoted_list>}",
 	})
-	DoubtfulCondition = define(topicParameters, &Kind{
+	DoubtfulCondition = define(topicJobFiles, &Kind{
 		Name:     "doubtful-condition",
 		Severity: Warning,
-		Meaning:  "A condition in `when` or `exclude` never holds, or leaves out a start point.",
+		Meaning:  "A condition in `when` or `exclude` never holds, or leaves out a start point. Check the points with `volley run --dry-run`.",
 	})
-	FewerDistinctPoints = define(topicParameters, &Kind{
-		Name:         "fewer-distinct-points",
-		Severity:     Warning,
-		Meaning:      "The sweep asks for more points than there are, so each runs once.",
-		Remedy:       "ask for fewer, or write `sampler: grid` without `points`, to run them all",
-		PythonRemedy: `ask for fewer, or write sampler="grid" without points=, to run them all`,
-		Edition2027:  Ignore,
+	FewerDistinctPoints = define(topicJobFiles, &Kind{
+		Name:           "fewer-distinct-points",
+		Severity:       Warning,
+		Meaning:        "The sweep asks for more points than there are, so each runs once.",
+		Remedy:         "ask for fewer, or write `sampler: grid` without `points`, to run them all",
+		FunctionRemedy: `ask for fewer, or write sampler="grid" without points=, to run them all`,
+		Edition2027:    Ignore,
 	})
-	WandbKeyDiffers = define(topicParameters, &Kind{
+	WandbKeyDiffers = define(topicJobFiles, &Kind{
 		Name:     "wandb-key-differs",
 		Severity: Warning,
 		Meaning:  "A key of a W&B sweep file is ignored, or has another effect in Volley.",

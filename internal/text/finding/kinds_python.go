@@ -2,9 +2,6 @@
 
 package finding
 
-// TopicPython has the kinds that only scripts meet, so their Remedy is for Python. The package has a generated copy of these rows.
-const TopicPython Topic = "Python"
-
 // The kinds of the Python package.
 var (
 	RandomGeneratorCopied = define(TopicPython, &Kind{
@@ -119,7 +116,7 @@ var (
 	PrunerUnused = define(TopicPython, &Kind{
 		Name:     "pruner-unused",
 		Severity: Warning,
-		Meaning:  "The pruner of an Optuna study gets no values by which it could stop trials.",
+		Meaning:  "The pruner of an Optuna study gets no values by which it could stop trials. Call `volley.report` in the trials.",
 	})
 	BestColumnEmpty = define(TopicPython, &Kind{
 		Name:          "best-column-empty",

@@ -2,49 +2,47 @@
 
 package finding
 
-const topicReportedValues Topic = "Results and metrics"
-
 // The kinds about what a task reports.
 var (
-	ResultsNotRead = define(topicReportedValues, &Kind{
+	ResultsNotRead = define(topicResults, &Kind{
 		Name:      "results-not-read",
 		Severity:  Critical,
 		Meaning:   "A task has written results or rows that cannot be parsed, or to a place from which they are not read.",
 		Remedy:    "write to the file $VOLLEY_RESULTS_JSON",
 		Separator: ": ",
 	})
-	ValueNotKept = define(topicReportedValues, &Kind{
+	ValueNotKept = define(topicResults, &Kind{
 		Name:     "value-not-kept",
 		Severity: Warning,
 		Meaning:  "A reported value is too large, is no valid JSON, or is replaced by a later one.",
 		Remedy:   "write large values to a separate file",
 	})
-	ValueNotFinite = define(topicReportedValues, &Kind{
+	ValueNotFinite = define(topicResults, &Kind{
 		Name:     "value-not-finite",
 		Severity: Warning,
 		Meaning:  "A result or a row has NaN or an infinite number, which is left out.",
 	})
-	MetricNotNumber = define(topicReportedValues, &Kind{
+	MetricNotNumber = define(topicResults, &Kind{
 		Name:     "metric-not-number",
 		Severity: Warning,
-		Meaning:  "What a task has reported as the job's metric is no number, so the task is not ranked.",
+		Meaning:  "What a task has reported as the job's metric is no number, so the task is not ranked. Report a single number under that name.",
 	})
-	MetricPatternFailed = define(topicReportedValues, &Kind{
+	MetricPatternFailed = define(topicResults, &Kind{
 		Name:     "metric-pattern-failed",
 		Severity: Warning,
-		Meaning:  "Some values that `metric.pattern` should find in a log cannot be read.",
+		Meaning:  "Some values that `metric.pattern` should find in a log cannot be read. Compare the pattern with `volley logs`.",
 	})
-	MetricFilesUnclear = define(topicReportedValues, &Kind{
+	MetricFilesUnclear = define(topicResults, &Kind{
 		Name:     "metric-files-unclear",
 		Severity: Warning,
 		Meaning:  "The job's metric is missing from the files of a task's logger, or is in doubt there.",
 	})
-	StopWithoutMetric = define(topicReportedValues, &Kind{
-		Name:         "stop-without-metric",
-		Severity:     Warning,
-		Meaning:      "A task has reported no metric while it ran, so `stop` could not end it early.",
-		Remedy:       "write it to VOLLEY_SOCKET, or set metric.pattern",
-		PythonRemedy: "call volley.report(step, NAME=value) in the task",
-		Separator:    ": ",
+	StopWithoutMetric = define(topicResults, &Kind{
+		Name:           "stop-without-metric",
+		Severity:       Warning,
+		Meaning:        "A task has reported no metric while it ran, so `stop` could not end it early.",
+		Remedy:         "write it to VOLLEY_SOCKET, or set metric.pattern",
+		FunctionRemedy: "call volley.report(step, NAME=value) in the task",
+		Separator:      ": ",
 	})
 )

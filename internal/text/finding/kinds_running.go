@@ -2,8 +2,6 @@
 
 package finding
 
-const topicRunning Topic = "Starting and following jobs"
-
 // The kinds that a command finds while it starts, joins, follows or repeats a job.
 var (
 	WorkRunsTwice = define(topicRunning, &Kind{
@@ -41,7 +39,7 @@ var (
 	MachinesNotEnded = define(topicRunning, &Kind{
 		Name:          "machines-not-ended",
 		Severity:      Critical,
-		Meaning:       "The command could not confirm that the machines of `--on` have ended, so they may still cost money.",
+		Meaning:       "The command could not confirm that the machines of `--on` have ended, so they may still cost money. Check that with their provider.",
 		IsOutsideJobs: true,
 	})
 	FlagIgnored = define(topicRunning, &Kind{
@@ -61,11 +59,12 @@ var (
 		Name:     "unknown-queue",
 		Severity: Warning,
 		Meaning:  "A queue has no settings, although others have some. Its name may be misspelled.",
+		Remedy:   "check its spelling with `volley queue ls`",
 	})
 	DataNotSent = define(topicRunning, &Kind{
 		Name:     "data-not-sent",
 		Severity: Warning,
-		Meaning:  "Large data is not sent, although nodes may lack it.",
+		Meaning:  "Large data is not sent, although nodes may lack it. Put it at the same path on the nodes.",
 	})
 	InputUsedInPlace = define(topicRunning, &Kind{
 		Name:     "input-used-in-place",
@@ -94,15 +93,16 @@ var (
 		Separator:    ", ",
 	})
 	FirstTasksFailed = define(topicRunning, &Kind{
-		Name:     "first-tasks-failed",
-		Severity: Warning,
-		Meaning:  "A job runs on, although all its tasks or records so far have failed in the same way.",
-		Remedy:   "`volley cancel --terminate <job>` stops the job; `maxFailures: 20` in the job file would do so by itself",
+		Name:           "first-tasks-failed",
+		Severity:       Warning,
+		Meaning:        "A job runs on, although all its tasks or records so far have failed in the same way.",
+		Remedy:         "`volley cancel --terminate <job>` stops the job; `maxFailures: 20` in the job file would do so by itself",
+		FunctionRemedy: "`volley cancel --terminate <job>` stops the job; maxFailures=20 would do so by itself",
 	})
 	CompanionFailed = define(topicRunning, &Kind{
 		Name:     "companion-failed",
 		Severity: Warning,
-		Meaning:  "The task that works beside a job's own, such as the writer of its table, has failed while they run.",
+		Meaning:  "The task that works beside a job's own, such as the writer of its table, has failed while they run. Remove the cause, and use `volley rerun` when the job has ended.",
 	})
 	MachineNotStarted = define(topicRunning, &Kind{
 		Name:     "machine-not-started",
@@ -117,7 +117,7 @@ var (
 	PinnedResultsReplaced = define(topicRunning, &Kind{
 		Name:     "pinned-results-replaced",
 		Severity: Critical,
-		Meaning:  "`volley rerun` replaces the results of a pinned job.",
+		Meaning:  "`volley rerun` replaces the results of a pinned job. To keep them, repeat a task from `volley get --source` instead.",
 	})
 	RerunPackagesChanged = define(topicRunning, &Kind{
 		Name:     "rerun-packages-changed",

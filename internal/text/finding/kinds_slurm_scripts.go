@@ -2,30 +2,28 @@
 
 package finding
 
-const topicSlurmScripts Topic = "Slurm scripts"
-
 // The kinds about scripts that were written for sbatch.
 var (
-	SbatchImplied = define(topicSlurmScripts, &Kind{
+	SbatchImplied = define(topicJobFiles, &Kind{
 		Name:        "sbatch-implied",
 		Severity:    Warning,
 		Meaning:     "A script with #SBATCH lines runs as it does under sbatch.",
 		Remedy:      "with `sbatch: false`, or --set sbatch=false, the script runs as it does outside of Slurm",
 		Edition2027: Ignore,
 	})
-	SbatchOptionIgnored = define(topicSlurmScripts, &Kind{
+	SbatchOptionIgnored = define(topicJobFiles, &Kind{
 		Name:     "sbatch-option-ignored",
 		Severity: Warning,
 		Meaning:  "Some #SBATCH lines of the script have no effect.",
 		Remedy:   "docs/slurm.md says what takes their place",
 	})
-	SrunWithoutAllocation = define(topicSlurmScripts, &Kind{
+	SrunWithoutAllocation = define(topicJobFiles, &Kind{
 		Name:     "srun-without-allocation",
 		Severity: Warning,
 		Meaning:  "The job calls srun, but its tasks have no allocation for that.",
 		Remedy:   "with `sbatch: true`, or --set sbatch=true, it runs in that of the task",
 	})
-	SlurmJobIDShared = define(topicSlurmScripts, &Kind{
+	SlurmJobIDShared = define(topicJobFiles, &Kind{
 		Name:     "slurm-job-id-shared",
 		Severity: Warning,
 		Meaning:  "The script reads SLURM_JOB_ID, which is the same for all tasks in one allocation.",

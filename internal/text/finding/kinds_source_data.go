@@ -2,89 +2,91 @@
 
 package finding
 
-const topicSourceData Topic = "Tables and records"
-
 // The kinds about how a table or the records of a map are read.
 var (
-	DoubtfulHeader = define(topicSourceData, &Kind{
-		Name:     "doubtful-header",
-		Severity: Warning,
-		Meaning:  "The row that is read as the header looks like a record or a title.",
-		Remedy:   "if it is a record, write `header: false`; if not, `header: true`",
+	DoubtfulHeader = define(topicRecords, &Kind{
+		Name:           "doubtful-header",
+		Severity:       Warning,
+		Meaning:        "The row that is read as the header looks like a record or a title.",
+		Remedy:         "if it is a record, write `header: false`; if not, `header: true`",
+		FunctionRemedy: `give the source as {"over": FILE, "header": False} if it is a record, with "skip": LINES if it is a title, or else with "header": True`,
 	})
-	RowNotData = define(topicSourceData, &Kind{
-		Name:     "row-not-data",
-		Severity: Warning,
-		Meaning:  "A row that runs as a record looks like units, totals or a repeated header.",
-		Remedy:   "remove it from the file; if it is a record, write `header: true`",
+	RowNotData = define(topicRecords, &Kind{
+		Name:           "row-not-data",
+		Severity:       Warning,
+		Meaning:        "A row that runs as a record looks like units, totals or a repeated header.",
+		Remedy:         "remove it from the file; if it is a record, write `header: true`",
+		FunctionRemedy: `remove it from the file; if it is a record, give the source as {"over": FILE, "header": True}`,
 	})
-	ResultsAsSource = define(topicSourceData, &Kind{
+	ResultsAsSource = define(topicRecords, &Kind{
 		Name:     "results-as-source",
 		Severity: Warning,
 		Meaning:  "The table was written by `volley results` for people, and has columns or escapes that are no data.",
 		Remedy:   "write the file with `volley results --data-only`; if tasks need such columns, write `header: true`",
 	})
-	CellMisread = define(topicSourceData, &Kind{
+	CellMisread = define(topicRecords, &Kind{
 		Name:     "cell-misread",
 		Severity: Warning,
 		Meaning:  "Cells have decimal commas, separators of thousands or leading spaces, so tasks may get other values than were meant.",
 		Remedy:   "save the table as a workbook, or with numbers such as 1200.5; if it is read right, set `delimiter`",
 	})
-	DoubtfulTableFormat = define(topicSourceData, &Kind{
-		Name:     "doubtful-table-format",
-		Severity: Warning,
-		Meaning:  "The file looks like another format than it is read as.",
-		Remedy:   "name its `format`",
+	DoubtfulTableFormat = define(topicRecords, &Kind{
+		Name:           "doubtful-table-format",
+		Severity:       Warning,
+		Meaning:        "The file looks like another format than it is read as.",
+		Remedy:         "name its `format`",
+		FunctionRemedy: `name its format, with a source such as {"over": FILE, "format": "tsv"}`,
 	})
-	TableInOneObject = define(topicSourceData, &Kind{
+	TableInOneObject = define(topicRecords, &Kind{
 		Name:     "table-in-one-object",
 		Severity: Warning,
 		Meaning:  "A JSON file seems to hold a whole table in one object, but is read as one record.",
 		Remedy:   "write a list of objects; if it is one record, write `format: jsonl`",
 	})
-	SheetMisread = define(topicSourceData, &Kind{
+	SheetMisread = define(topicRecords, &Kind{
 		Name:     "sheet-misread",
 		Severity: Warning,
 		Meaning:  "A workbook has further sheets, hidden rows, errors, or numbers that are stored as text.",
 		Remedy:   "name the one that you mean with `sheet`",
 	})
-	FormulaNotComputed = define(topicSourceData, &Kind{
+	FormulaNotComputed = define(topicRecords, &Kind{
 		Name:     "formula-not-computed",
 		Severity: Critical,
 		Meaning:  "The program that wrote a workbook has left its formulas to Excel, so tasks get 0.",
 		Remedy:   "open the workbook in Excel or LibreOffice, and save it",
 	})
-	ColumnTypeLost = define(topicSourceData, &Kind{
+	ColumnTypeLost = define(topicRecords, &Kind{
 		Name:     "column-type-lost",
 		Severity: Warning,
 		Meaning:  "Tasks get the durations, periods or decimals of a Parquet file as plain numbers or as text.",
 		Remedy:   "store the column as a number or as text",
 	})
-	SamplesMisread = define(topicSourceData, &Kind{
+	SamplesMisread = define(topicRecords, &Kind{
 		Name:     "samples-misread",
 		Severity: Warning,
 		Meaning:  "The members of a WebDataset shard do not make the samples that were probably meant.",
 		Remedy:   "pack the shard again",
 	})
-	PartitionNotPassed = define(topicSourceData, &Kind{
-		Name:     "partition-not-passed",
-		Severity: Warning,
-		Meaning:  "Tasks do not get a value that is only in the names of a table's directories.",
-		Remedy:   "if tasks need it, write `partitions: true`; if not, `partitions: false`",
+	PartitionNotPassed = define(topicRecords, &Kind{
+		Name:           "partition-not-passed",
+		Severity:       Warning,
+		Meaning:        "Tasks do not get a value that is only in the names of a table's directories.",
+		Remedy:         "if tasks need it, write `partitions: true`; if not, `partitions: false`",
+		FunctionRemedy: `if tasks need it, give the source as {"over": FOLDER, "partitions": True}; if not, with False`,
 	})
-	KeyNotUnique = define(topicSourceData, &Kind{
+	KeyNotUnique = define(topicRecords, &Kind{
 		Name:     "key-not-unique",
 		Severity: Warning,
 		Meaning:  "Some records have the same `key`, or no value in it.",
 		Remedy:   "add a column to the key, or choose another key",
 	})
-	RowsNotJoinable = define(topicSourceData, &Kind{
+	RowsNotJoinable = define(topicRecords, &Kind{
 		Name:     "rows-not-joinable",
 		Severity: Warning,
 		Meaning:  "The kept columns do not tell which record a row of the results belongs to.",
 		Remedy:   "add `indexColumn: row` to `map`, for the position of each record",
 	})
-	FileColumnUndeclared = define(topicSourceData, &Kind{
+	FileColumnUndeclared = define(topicRecords, &Kind{
 		Name:        "file-column-undeclared",
 		Severity:    Critical,
 		Meaning:     "A column names files that are neither in `map.files` nor inputs, so tasks lack them or a changed file keeps its old result.",
@@ -92,54 +94,56 @@ var (
 		Separator:   ": ",
 		Edition2027: Fail,
 	})
-	PossibleFileColumn = define(topicSourceData, &Kind{
+	PossibleFileColumn = define(topicRecords, &Kind{
 		Name:      "possible-file-column",
 		Severity:  Warning,
 		Meaning:   "A column that is not in `map.files` has URLs, or paths that tasks may read or write.",
 		Remedy:    "name the column in `files`, or write `files: []`",
 		Separator: ": ",
 	})
-	ColumnFilesMissing = define(topicSourceData, &Kind{
+	ColumnFilesMissing = define(topicRecords, &Kind{
 		Name:     "column-files-missing",
 		Severity: Warning,
 		Meaning:  "Some files that a column of `map.files` names cannot be found, so their records fail.",
+		Remedy:   "correct the paths, or name the folder at which they start in `map.files`",
 	})
-	LFSPointer = define(topicSourceData, &Kind{
+	LFSPointer = define(topicRecords, &Kind{
 		Name:        "lfs-pointer",
 		Severity:    Critical,
 		Meaning:     "A file of the map is a pointer of Git LFS, and not the data.",
 		Remedy:      "fetch them with `git lfs pull`",
 		Edition2027: Fail,
 	})
-	LitterLeftOut = define(topicSourceData, &Kind{
+	LitterLeftOut = define(topicRecords, &Kind{
 		Name:        "litter-left-out",
 		Severity:    Warning,
 		Meaning:     "Files of editors and file managers match the map's pattern, and are no records.",
 		Remedy:      "to map over them, name them in the pattern",
 		Edition2027: Ignore,
 	})
-	RecordFileUnreadable = define(topicSourceData, &Kind{
+	RecordFileUnreadable = define(topicRecords, &Kind{
 		Name:     "record-file-unreadable",
 		Severity: Warning,
-		Meaning:  "A file of the map cannot be read on this machine, so none of them is sent.",
+		Meaning:  "A file of the map cannot be read on this machine, so none of them is sent. Correct its permissions, or leave it out of the pattern.",
 	})
-	SidecarsNotSent = define(topicSourceData, &Kind{
-		Name:         "sidecars-not-sent",
-		Severity:     Warning,
-		Meaning:      "Files that are named like the records, such as their labels, are not sent to the nodes.",
-		Remedy:       "if tasks read them, write `sendData: true`",
-		PythonRemedy: "if tasks read them, write sendData=True",
-		Separator:    ": ",
+	SidecarsNotSent = define(topicRecords, &Kind{
+		Name:           "sidecars-not-sent",
+		Severity:       Warning,
+		Meaning:        "Files that are named like the records, such as their labels, are not sent to the nodes.",
+		Remedy:         "if tasks read them, write `sendData: true`",
+		FunctionRemedy: "if tasks read them, write sendData=True",
+		Separator:      ": ",
 	})
-	WholeShardFails = define(topicSourceData, &Kind{
+	WholeShardFails = define(topicRecords, &Kind{
 		Name:     "whole-shard-fails",
 		Severity: Warning,
 		Meaning:  "The map has `onError`, but its shards fail and run again as a whole.",
 		Remedy:   "remove `shard`",
 	})
-	MapWouldFail = define(topicSourceData, &Kind{
+	MapWouldFail = define(topicRecords, &Kind{
 		Name:     "map-would-fail",
 		Severity: Warning,
 		Meaning:  "A stored map would fail with the records that are there now.",
+		Remedy:   "correct the records or the job file before it runs",
 	})
 )

@@ -2,23 +2,21 @@
 
 package finding
 
-const topicTaskProcesses Topic = "Tasks and their nodes"
-
 // The kinds about a task's processes, variables and disk.
 var (
-	InputChanged = define(topicTaskProcesses, &Kind{
+	InputChanged = define(topicRunning, &Kind{
 		Name:     "input-changed",
 		Severity: Critical,
 		Meaning:  "An input has changed after the submit, and a task may have read the new content. Its result is not reused.",
 	})
-	ProcessesLeftRunning = define(topicTaskProcesses, &Kind{
-		Name:         "processes-left-running",
-		Severity:     Warning,
-		Meaning:      "A task has ended while another of its processes still had its log open, and that one was killed.",
-		Remedy:       "if they had work to finish, end the script with `wait`",
-		PythonRemedy: "if they had work to finish, wait for them before the function returns",
+	ProcessesLeftRunning = define(topicRunning, &Kind{
+		Name:           "processes-left-running",
+		Severity:       Warning,
+		Meaning:        "A task has ended while another of its processes still had its log open, and that one was killed.",
+		Remedy:         "if they had work to finish, end the script with `wait`",
+		FunctionRemedy: "if they had work to finish, wait for them before the function returns",
 	})
-	ParameterNotExported = define(topicTaskProcesses, &Kind{
+	ParameterNotExported = define(topicRunning, &Kind{
 		Name:      "parameter-not-exported",
 		Severity:  Warning,
 		Meaning:   "A parameter is too large for an environment variable, or has a zero byte.",
@@ -26,27 +24,28 @@ var (
 		Separator: ": ",
 	})
 	// LoginVariablesDropped has the value names, with commas between them.
-	LoginVariablesDropped = define(topicTaskProcesses, &Kind{
-		Name:         "login-variables-dropped",
-		Severity:     Warning,
-		Meaning:      "Your login on a host sets variables that the job may need and does not get.",
-		Remedy:       "write `loginEnv: true` or add `--set loginEnv=true` to pass them on (false ends this warning)",
-		PythonRemedy: "pass loginEnv=True to pass them on (False ends this warning)",
+	LoginVariablesDropped = define(topicRunning, &Kind{
+		Name:           "login-variables-dropped",
+		Severity:       Warning,
+		Meaning:        "Your login on a host sets variables that the job may need and does not get.",
+		Remedy:         "write `loginEnv: true` or add `--set loginEnv=true` to pass them on (false ends this warning)",
+		FunctionRemedy: "pass loginEnv=True to pass them on (False ends this warning)",
+		PythonRemedy:   "write `loginEnv: true` or add set={\"loginEnv\": True} to pass them on (false ends this warning)",
 	})
-	LogIncomplete = define(topicTaskProcesses, &Kind{
+	LogIncomplete = define(topicRunning, &Kind{
 		Name:     "log-incomplete",
 		Severity: Warning,
 		Meaning:  "A worker could not store all that a task has printed.",
 	})
 	// DiskFullDuringTask has the value cause: "task", "others" or "unknown".
-	DiskFullDuringTask = define(topicTaskProcesses, &Kind{
+	DiskFullDuringTask = define(topicRunning, &Kind{
 		Name:     "disk-full-during-task",
 		Severity: Critical,
-		Meaning:  "A node's disk was full when a task ended, so its files may be incomplete or deleted.",
+		Meaning:  "A node's disk was full when a task ended, so its files may be incomplete or deleted. Free some space there, and run the task again.",
 	})
-	DiskLimitExceeded = define(topicTaskProcesses, &Kind{
+	DiskLimitExceeded = define(topicRunning, &Kind{
 		Name:     "disk-limit-exceeded",
 		Severity: Warning,
-		Meaning:  "A task was killed because it had written more than `resources.disk`.",
+		Meaning:  "A task was killed because it had written more than `resources.disk`. Raise that limit, or write less.",
 	})
 )

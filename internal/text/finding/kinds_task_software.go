@@ -2,29 +2,27 @@
 
 package finding
 
-const topicTaskSoftware Topic = "Images and environments"
-
 // The kinds about the image or the Python environment of a job.
 var (
-	ImageVariablesGuessed = define(topicTaskSoftware, &Kind{
-		Name:         "image-variables-guessed",
-		Severity:     Warning,
-		Meaning:      "An image sets variables in a script, which Volley reads but does not run.",
-		Remedy:       "set them in `env`",
-		PythonRemedy: "set them in env={…}",
+	ImageVariablesGuessed = define(topicInputs, &Kind{
+		Name:           "image-variables-guessed",
+		Severity:       Warning,
+		Meaning:        "An image sets variables in a script, which Volley reads but does not run.",
+		Remedy:         "set them in `env`",
+		FunctionRemedy: "set them in env={…}",
 	})
-	RegistryUnreachable = define(topicTaskSoftware, &Kind{
+	RegistryUnreachable = define(topicInputs, &Kind{
 		Name:     "registry-unreachable",
 		Severity: Warning,
 		Meaning:  "The registry cannot be reached, so the job uses the digest that this folder resolved last.",
 	})
-	PathNotInImage = define(topicTaskSoftware, &Kind{
+	PathNotInImage = define(topicInputs, &Kind{
 		Name:     "path-not-in-image",
 		Severity: Warning,
 		Meaning:  "The job names a path of yours that tasks in its image do not see.",
 		Remedy:   "add it to `image.mounts`",
 	})
-	CondaMissing = define(topicTaskSoftware, &Kind{
+	CondaMissing = define(topicInputs, &Kind{
 		Name:     "conda-missing",
 		Severity: Warning,
 		Meaning:  "The environment has conda packages, and this machine has no conda.",

@@ -2,8 +2,6 @@
 
 package finding
 
-const topicWritten Topic = "Files that tasks write"
-
 const (
 	deliverRemedy       = "to get such files, add `edition: 2027` or `outputs: {written: true}` to the job file"
 	deliverByFlagRemedy = "to get such files, add --set outputs.written=true"
@@ -13,14 +11,14 @@ const (
 // The kinds about the files that tasks write into their copy of the project.
 var (
 	FilesLeftBehind = define(topicWritten, &Kind{
-		Name:          "files-left-behind",
-		Severity:      Info,
-		Meaning:       "Tasks wrote files into their copy of the project, and the job keeps none. It is a warning if the project has that path or its folder.",
-		Remedy:        deliverRemedy,
-		CommandRemedy: deliverByFlagRemedy,
-		PythonRemedy:  deliverInCodeRemedy,
-		IsOnePerJob:   true,
-		Edition2027:   Ignore, // the job has turned outputs.written off
+		Name:           "files-left-behind",
+		Severity:       Info,
+		Meaning:        "Tasks wrote files into their copy of the project, and the job keeps none. It is a warning if the project has that path or its folder.",
+		Remedy:         deliverRemedy,
+		CommandRemedy:  deliverByFlagRemedy,
+		FunctionRemedy: deliverInCodeRemedy,
+		IsOnePerJob:    true,
+		Edition2027:    Ignore, // the job has turned outputs.written off
 	})
 	FileNotInOutputs = define(topicWritten, &Kind{
 		Name:        "file-not-in-outputs",

@@ -3,6 +3,7 @@
 package finding
 
 import (
+	"cmp"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -18,7 +19,9 @@ type Language int
 const (
 	JobFile Language = iota
 	Command
+	// Python is for a script that runs a job file, or a dict with its keys.
 	Python
+	PythonFunction
 )
 
 // LanguageOf says how the user has written a job.
@@ -26,8 +29,10 @@ func LanguageOf(spec *volleyv1.JobSpec) Language {
 	switch spec.GetProvenance().GetCaller() {
 	case volleyv1.JobCaller_JOB_CALLER_COMMAND:
 		return Command
-	case volleyv1.JobCaller_JOB_CALLER_PYTHON, volleyv1.JobCaller_JOB_CALLER_PYTHON_FUNCTION:
+	case volleyv1.JobCaller_JOB_CALLER_PYTHON:
 		return Python
+	case volleyv1.JobCaller_JOB_CALLER_PYTHON_FUNCTION:
+		return PythonFunction
 	}
 	return JobFile
 }
@@ -51,6 +56,8 @@ func ownRemedy(kind *Kind, language Language) string {
 		return ""
 	case language == Command:
 		return kind.CommandRemedy
+	case language == PythonFunction:
+		return cmp.Or(kind.FunctionRemedy, kind.PythonRemedy)
 	}
 	return kind.PythonRemedy
 }

@@ -22,7 +22,9 @@ func TestRemedyIsInTheCallersLanguage(t *testing.T) {
 	t.Parallel()
 	for _, kind := range Kinds() {
 		list := []*volleyv1.Finding{kind.NewWithRemedy("<subject>", "text", "its own")}
-		for language, remedy := range map[Language]string{JobFile: "", Command: kind.CommandRemedy, Python: kind.PythonRemedy} {
+		for language, remedy := range map[Language]string{
+			JobFile: "", Command: kind.CommandRemedy, Python: kind.PythonRemedy, PythonFunction: cmp.Or(kind.FunctionRemedy, kind.PythonRemedy),
+		} {
 			want := cmp.Or(remedy, "its own")
 			if got := InLanguage(language, list)[0].GetRemedy(); got != want {
 				t.Errorf("%s in language %d: got %q, want %q", kind.Name, language, got, want)
