@@ -676,7 +676,11 @@ func (r *runner) printInterrupted(job *volleyv1.Job) error {
 			how = fmt.Sprintf("`volley rerun %s && volley wait %s` resumes it", job.Id, job.Id)
 		}
 		if ranksNeverCommitted(context.Background(), r.session, r.job.Spec, job.Id) {
-			how = finding.Sentence(finding.RanksNeverCommitted.New("", progress.NeverCommittedText))
+			warning := finding.RanksNeverCommitted.New("", progress.NeverCommittedText)
+			how = finding.Sentence(warning) + " [" + warning.GetKind() + "]"
+			if r.script == nil { // a script does not print that line
+				r.warnings.TakeNew("", []*volleyv1.Finding{warning})
+			}
 		}
 		r.script.sendHighlights(progress.BillLines(job.GetBill()))
 		for _, line := range progress.BillLines(job.GetBill()) {

@@ -5,6 +5,8 @@ package jobwarnings
 import (
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/volley-batch/volley/coordinator/internal/taskwaits"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/job/loginenv"
@@ -104,7 +106,7 @@ func (c Collector) addRun(l *List, step string, j *state.Job) {
 		l.Add(step, state.WarnOfFailingHosts(c.State, j)...)
 		l.reads = append(l.reads, stepReads{step, j.Spec, state.ReadsOf(j)})
 	} else {
-		l.Add(step, j.FatalWarning())
+		addTaskFindings(l, step, state.TaskFindings{Current: finding.Append(nil, j.FatalWarning())})
 	}
 	for _, w := range c.LiveWarnings(j) {
 		l.Add(step, w.GetFinding())
@@ -114,17 +116,15 @@ func (c Collector) addRun(l *List, step string, j *state.Job) {
 	}
 }
 
-// addTaskFindings shows only the first of the tasks that have skipped records for the same error.
+// addTaskFindings makes the tasks that have skipped records the examples of their job's finding, if the list has that.
 func addTaskFindings(l *List, step string, found state.TaskFindings) {
 	l.unshown = append(l.unshown, found.Others...)
-	isTold := map[string]bool{}
+	ofJob := slices.IndexFunc(l.found, func(f *volleyv1.Finding) bool { return finding.RecordsSkipped.Is(f) && f.GetStep() == step })
 	for _, f := range found.Current {
-		if finding.RecordsSkipped.Is(f) {
-			pattern := legacy.RecordList{Name: f.GetSubject(), Error: finding.Value(f, "error")}.Pattern()
-			if isTold[pattern] {
-				continue
-			}
-			isTold[pattern] = true
+		if ofJob >= 0 && finding.RecordsSkipped.Is(f) {
+			examples := f.GetExamples()
+			f = proto.CloneOf(l.found[ofJob]) // Fields merges equal findings
+			f.Examples = examples
 		}
 		l.Add(step, f)
 	}

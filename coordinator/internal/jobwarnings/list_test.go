@@ -27,11 +27,14 @@ func TestEachStepHasItsOwnRules(t *testing.T) {
 	}
 }
 
-func TestSkippedRecordsAreShownOncePerError(t *testing.T) {
+func TestSkippedRecordsAreShownOncePerStep(t *testing.T) {
 	t.Parallel()
 	list := NewList(nil)
-	addTaskFindings(list, "", state.TaskFindings{Current: legacy.ReadRemarks("skipped: d:1 (no 7); skipped: d:2 (no 8); skipped: d:3 (timeout)")})
-	if warnings, _ := list.Fields(); len(warnings) != 2 {
+	list.Add("counted", finding.RecordsSkipped.New("", "skipped 1 of 2"))
+	for _, step := range []string{"counted", "other"} {
+		addTaskFindings(list, step, state.TaskFindings{Current: legacy.ReadRemarks("skipped: d:1 (timeout)")})
+	}
+	if warnings, _ := list.Fields(); len(warnings) != 2 || warnings[1].GetStep() != "other" {
 		t.Errorf("got %v", warnings)
 	}
 }
