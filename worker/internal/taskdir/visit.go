@@ -36,8 +36,6 @@ func Visit(request string) (status int, _ error) {
 	return runShell(r)
 }
 
-func tellUser(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }
-
 func warnUser(list ...*volleyv1.Finding) {
 	new(terminal.Printer).Print(os.Stderr, render.Style{}, list...)
 }
