@@ -84,6 +84,9 @@ func runRerun(ctx context.Context, a *app, name string, req *volleyv1.RerunJobRe
 		}
 		printRunNotes(a, answer.GetNotes(), answer.GetWarnings())
 		ref.ID = cmp.Or(answer.GetJobId(), ref.ID)
+		if a.script != nil {
+			a.script.Send("rerunJob", ref.ID)
+		}
 		n, all := answer.GetChildren(), !req.GetFailedOnly()
 		var job *volleyv1.Job // nil: the details that it would add are not printed
 		skips := false

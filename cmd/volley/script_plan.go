@@ -33,6 +33,7 @@ func showPlan(ctx context.Context, r *runner, plan *launch.Plan) error {
 	event := script.Plan{
 		Name: r.job.Spec.GetName(), Total: plan.Total, Done: plan.Reused, InProgress: plan.InProgress, New: plan.New, Changed: plan.Changed,
 		Failed: plan.Failed, DroppedRows: plan.DroppedRows, Reasons: plan.Reasons, Text: text.String(), HasEdits: plan.Details.GetHasEdits(),
+		Hints: plan.Warnings,
 	}
 	if plan.Details == nil {
 		countWithoutReuse(&event, r.job.Spec)

@@ -86,11 +86,7 @@ func fillCheapWarnings(p *volleyv1.Job, collector jobwarnings.Collector, j *stat
 // presentPlanWarnings fills the released hints of a plan from its findings, and applies the job's rules to those.
 func presentPlanWarnings(plan *volleyv1.PlanJobResponse, spec *volleyv1.JobSpec) {
 	for _, f := range plan.GetWarnings() {
-		if f.GetSeverity() == finding.Info {
-			plan.Hints = append(plan.Hints, finding.Sentence(f))
-		} else {
-			plan.Hints = append(plan.Hints, finding.LabelledSentence(f))
-		}
+		plan.Hints = append(plan.Hints, finding.PlanHint(f))
 	}
 	list := jobwarnings.NewList(spec)
 	list.Add("", plan.GetWarnings()...)

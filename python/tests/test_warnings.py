@@ -13,6 +13,7 @@ import time
 import types
 import urllib.request
 import warnings
+import weakref
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
@@ -109,6 +110,38 @@ def test_rules_of_a_call_are_merged_with_those_of_the_file() -> None:
     assert job.results()[0]["state"] == "SUCCEEDED"
     with pytest.raises(volley.VolleyError, match='did you mean "false-not-passed"'):
         volley.map(abs, [1], warnings={"false-not-pased": "ignore"})
+
+
+def test_text_of_a_plan_has_its_hints(capsys: pytest.CaptureFixture[str]) -> None:
+    Path("job.yaml").write_text(JOB)
+    run_command("run", "job.yaml")
+    run_command("run", "job.yaml", "--set", "sweep.params.rate=[2]")
+    hint = "if their files have the same names, use fresh=True"
+    assert f"{hint}\n" in volley.run("job.yaml", set={"sweep.params.rate": [1, 3]}, dry_run=True).text
+    assert capsys.readouterr().err.count(hint) == 1
+
+
+@pytest.mark.parametrize("end", ["close", "throw", "drop"])
+def test_results_of_a_map_work_as_a_generator(end: str) -> None:
+    def delegate(inner: Iterator[int]) -> Any:
+        yield from inner
+
+    results = volley.map(lambda seconds: time.sleep(seconds) or seconds, [0, 0.0, 3600], batch=1, name="endless")
+    reference = weakref.ref(results)
+    assert iter(results) is results
+    assert results.send(None) == 0
+    assert inspect.getgeneratorstate(results) == inspect.GEN_SUSPENDED
+    if end == "close":
+        outer = delegate(results)
+        assert next(outer) == 0
+        outer.close()
+    elif end == "throw":
+        with pytest.raises(KeyError):
+            results.throw(KeyError())
+    else:
+        del results
+        assert reference() is None
+    assert volley.job("endless").progress.ended
 
 
 def test_own_warning_is_stored_with_the_job(capsys: pytest.CaptureFixture[str]) -> None:

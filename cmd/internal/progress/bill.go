@@ -11,8 +11,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// BillLines say what a job has used, and what all of its work would use. The Python package finds them
-// by their first words.
+// BillLines say what a job has used, and what all of its work would use.
 func BillLines(b *volleyv1.JobBill) (lines []string) {
 	if bill.IsWorthShowing(b) {
 		total := "bill: " + bill.DetailedText(b.GetTotal())

@@ -2,7 +2,13 @@
 
 package script
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
 
 // Plan is the event "plan", which comes before a job is submitted. It has the fields of Python's volley.Plan.
 type Plan struct {
@@ -19,21 +25,29 @@ type Plan struct {
 	Text string `json:"text"`
 	// HasEdits is false if only lost results run again, which no argument can keep.
 	HasEdits bool `json:"-"`
+	// Hints are the findings of the plan, which SendPlan adds to Text.
+	Hints []*volleyv1.Finding `json:"-"`
 }
 
 // keepAdvice follows a plan that repeats finished work after an edit.
 const keepAdvice = "if the finished results are still right, keep_done=True keeps them for one run, and accept=True for good\n"
 
-// SendPlan sends a plan, and tells the script whether it is worth printing.
+// SendPlan sends a plan, and tells the script whether it is worth printing. The script prints
+// "textWithoutHints", since it shows the hints as warnings.
 func (l *Link) SendPlan(p Plan) {
 	isRoutine := p.isRoutine()
+	textWithoutHints := p.Text
+	for _, f := range finding.InLanguage(finding.Python, p.Hints) {
+		p.Text += render.Clean(finding.PlanHint(f)) + "\n"
+	}
 	if p.Changed > 0 && p.HasEdits {
 		p.Text += keepAdvice
+		textWithoutHints += keepAdvice
 	}
 	if p.Reasons == nil {
 		p.Reasons = []string{}
 	}
-	l.Send("plan", map[string]any{"fields": p, "isRoutine": isRoutine})
+	l.Send("plan", map[string]any{"fields": p, "isRoutine": isRoutine, "textWithoutHints": textWithoutHints})
 }
 
 // isRoutine reports whether nothing runs a second time or is dropped, and the plan is one line of counts.

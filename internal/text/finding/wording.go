@@ -111,3 +111,11 @@ func Label(f *volleyv1.Finding) string {
 
 // LabelledSentence is for the released text fields that have warnings among other lines, and mark them.
 func LabelledSentence(f *volleyv1.Finding) string { return "warning: " + Sentence(f) }
+
+// PlanHint returns a finding as the released hints of a plan have it.
+func PlanHint(f *volleyv1.Finding) string {
+	if f.GetSeverity() == Info {
+		return Sentence(f)
+	}
+	return LabelledSentence(f)
+}

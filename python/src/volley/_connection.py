@@ -44,10 +44,15 @@ def find_program() -> str:
 
 def call(*args: str, input: bytes = b"", cwd: StrPath | None = None, log: WarningLog | None = None) -> bytes:
     """Run a command that may be repeated, and return its output. Its messages and warnings are shown only with a `log`."""
+    return binascii.a2b_base64(call_for_events(*args, input=input, cwd=cwd, log=log)["output"] or "")
+
+
+def call_for_events(*args: str, input: bytes = b"", cwd: StrPath | None = None, log: WarningLog | None = None) -> dict[str, Any]:
+    """Run a command as `call` does, and return its last event of each name."""
     events = {name: value for event in Connection(["call", *args], input.decode(), cwd, log) for name, value in event.items()}
     if log:
         print_message(events["stderr"])
-    return binascii.a2b_base64(events["output"] or "")
+    return events
 
 
 class Connection:

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import os
 import sys
 import threading
@@ -56,7 +57,8 @@ class Follower:
                 self.latest = parse_progress(event["progress"])
                 self._changed.notify_all()
         elif "plan" in event:
-            self._show_plan(Plan(**event["plan"]["fields"]), event["plan"]["isRoutine"])
+            self.plan = Plan(**event["plan"]["fields"])
+            self._show_plan(dataclasses.replace(self.plan, text=event["plan"]["textWithoutHints"]), event["plan"]["isRoutine"])
         elif "stdout" in event:
             self.output += event["stdout"]
         elif "highlights" in event:
@@ -80,7 +82,6 @@ class Follower:
             print_message(f"{line}\n")
 
     def _show_plan(self, plan: Plan, is_routine: bool) -> None:
-        self.plan = plan
         self.output += plan.text
         if self._shows_any_plan or not is_routine:
             print_message(f"{plan}\n")

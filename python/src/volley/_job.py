@@ -14,7 +14,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from ._connection import Connection, StrPath, call
+from ._connection import Connection, StrPath, call, call_for_events
 from ._errors import VolleyError
 from ._finding import Finding, sort_gravest_first
 from ._follower import EventHandler, Follower
@@ -166,15 +166,16 @@ class Job:
             self.wait(check=False)  # for the command to exit
         self._log = WarningLog(self._log.rules, self._log.edition)
         self._is_checked = False
-        answer = call("rerun", self.id, *_to_flags(all=not failed), cwd=self._cwd, log=self._log)
-        attempt = re.match(r"job (\d+):", answer.decode())
-        self._seen, self._follower = _describe_job(attempt[1] if attempt else self.id, self._cwd), None
+        events = call_for_events("rerun", self.id, *_to_flags(all=not failed), cwd=self._cwd, log=self._log)
+        self._seen = _describe_job(events["rerunJob"], self._cwd)
+        self._follower = None
         return self
 
     def _make_error(self, message: str = "") -> JobFailed:
         """Return the exception for the failed job. Unless it is given, its message begins with the error."""
         self._is_checked = True
         failure = None
+        budget_stop = ""
         findings = self._log.list_shown()
         verdict = f"job {self.id} ({self.name}) has failed"
         if self._log.list_errors() and not self._last_seen().failed:
@@ -183,9 +184,11 @@ class Job:
             failure = json.loads(call("why", self.id, "--output=json", cwd=self._cwd)).get("failure")
             if failure and not message:
                 message = f"{self._tell_failure()}\n{verdict}"
+            if not message:
+                budget_stop = _read_budget_stop(self.id, self._cwd)
             findings = self.warnings
         summary = self._follower.unprinted_output() if self._follower else ""
-        error = JobFailed(message or _put_budget_stop_first(f"{verdict}\n{summary or self.why()}").rstrip())
+        error = JobFailed(message or _put_line_first(budget_stop, f"{verdict}\n{summary or self.why()}").rstrip())
         error.job = self
         error.failure = failure
         error.warnings = findings
@@ -340,10 +343,14 @@ def _connect_run(
     return connection
 
 
-def _put_budget_stop_first(text: str) -> str:
-    """Move the line that tells of a stop at the budget to the top. A summary has it after the bill."""
-    stop = re.search(r"^(?: *|job \d+: )(Stopped at the run's budget of .*)\n?", text, re.MULTILINE)
-    return f"{stop[1]}\n{text.replace(stop[0], '', 1)}" if stop else text
+def _read_budget_stop(job: str, cwd: str) -> str:
+    """Return the reason of a job that has stopped at its budget, or else ""."""
+    fields = json.loads(call("show", job, "--output=json", cwd=cwd))["job"]
+    return str(fields["statusReason"]) if (fields.get("bill") or {}).get("stoppedAtBudget") else ""
+
+
+def _put_line_first(first: str, text: str) -> str:
+    return "\n".join([first, *(line for line in text.split("\n") if line.strip() != first)]) if first else text
 
 
 def _describe_job(name: str, cwd: str) -> Progress:

@@ -36,7 +36,7 @@ class Plan:
     reasons: list[str] = dataclasses.field(default_factory=list)
     """What has changed, such as "the function decode changed since job 3"."""
     text: str = ""
-    """The lines that the call prints after the name."""
+    """The lines that the call prints after the name, and the hints about earlier results."""
     warnings: list[Finding] = dataclasses.field(default_factory=list)
     """What is known to be wrong before the start, the gravest first."""
 
