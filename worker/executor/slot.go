@@ -1037,6 +1037,9 @@ func (s *Slot) readResultsFile(c *execution, r *Result, m *selfreport.Report) (r
 		}
 		return m.MergeNamedFile(c.dir, c.resultsJSONName())
 	}
+	if isPlainResultsFile(c) {
+		return false
+	}
 	m.OfSeveralRecords = c.mapTask != nil && records.Count(c.runs) > 1
 	// A million points must not leave a million directories that hold nothing else.
 	return m.MergeFile(c.dir, c.staleResults) && c.ownDir && s.leftOnly(c, selfreport.FileName)

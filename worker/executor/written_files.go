@@ -44,10 +44,14 @@ type writtenHistory struct {
 	hasFiles           atomic.Bool
 }
 
-// warnOfUnkept adds the job's first such warning to r, unless warning is nil.
+// warnOfUnkept adds the job's known warning of that severity to r, unless warning is nil.
 func (h *writtenHistory) warnOfUnkept(r *Result, warning *volleyv1.Finding) {
 	if warning != nil {
-		h.unkept.CompareAndSwap(nil, warning)
+		if known := h.unkept.Load(); known.GetSeverity() != warning.GetSeverity() {
+			h.unkept.Store(warning)
+			r.addFinding(warning)
+			return
+		}
 		r.addFinding(h.unkept.Load())
 	}
 }
@@ -64,11 +68,30 @@ func listOwnPaths(spec *volleyv1.JobSpec, start string) []string {
 	return own
 }
 
+// keepsResultsFile reports whether results.json is a written file too. In a sweep or a flow, one task's would pass for that of all.
+func keepsResultsFile(spec *volleyv1.JobSpec) bool {
+	isAlone := spec.GetSpace() == nil && spec.GetStepOf() == nil && spec.GetMultiNode() == nil
+	return spec.GetKeepsWritten() && isAlone && spec.GetProvenance().GetCaller() != volleyv1.JobCaller_JOB_CALLER_PYTHON_FUNCTION
+}
+
+// isPlainResultsFile reports whether results.json is kept, has no values, and is not expected to have any.
+func isPlainResultsFile(c *execution) bool {
+	if !keepsResultsFile(c.task.Spec) || c.task.Spec.GetMetric() != nil {
+		return false
+	}
+	trial := selfreport.Report{Rights: c.rights}
+	trial.MergeFile(c.dir, c.staleResults)
+	return len(trial.Finish("").Output) == 0
+}
+
 // newWritten describes the copy in which a process has worked for t. The execution of a warm program has no whole task.
 func newWritten(s *Slot, c *execution, t *Task) *outputfiles.Written {
 	w := &outputfiles.Written{Dir: &outputfiles.Dir{Top: c.attemptDir}, Start: s.prep.startSubdir, Changed: []string{"."}, IsUnchanged: s.projectOf(c).IsUnchanged}
 	w.Dir.User = sync.OnceValue(func() outputfiles.User { return userOfJob(s.p, t.job, w.Dir, "") })
 	w.Except = listOwnPaths(t.Spec, w.Start)
+	if keepsResultsFile(t.Spec) {
+		w.Except = slices.DeleteFunc(w.Except, func(own string) bool { return path.Base(own) == selfreport.FileName })
+	}
 	if c.recordsPath != "" {
 		w.Except = append(w.Except, path.Join(w.Start, filepath.Base(c.recordsPath)))
 	}
@@ -157,7 +180,7 @@ func saveWritten(s *Slot, t *Task, w *outputfiles.Written, found []outputfiles.W
 	} else if err != nil {
 		warning = outputfiles.WarnOfUnkept(found[0].Name, "the task was stopped while they were being saved")
 	}
-	s.prep.written.warnOfUnkept(r, cmp.Or(warning, o.saver.Warning()))
+	s.prep.written.warnOfUnkept(r, cmp.Or(o.saver.Warning(), warning))
 	return files
 }
 

@@ -30,6 +30,8 @@ type Delivery struct {
 	CopyLocal func(w io.Writer, digest []byte) error
 	// Restores is that of delivery.Request.
 	Restores bool
+	// Owner, unless it is empty, is the only user whose jobs are delivered: a job chooses where its files go.
+	Owner string
 	// Names are as in Selection.
 	Names []string
 }
@@ -53,6 +55,9 @@ func Deliver(ctx context.Context, d Delivery, id string) (*Report, error) {
 	if err != nil || !Delivers(job.GetSpec()) || job.GetJob().GetReadOnly() {
 		return nil, err
 	}
+	if d.Owner != "" && d.Owner != job.GetJob().GetUser() {
+		return nil, nil //nolint:nilnil // there is nothing to say
+	}
 	files, err := readWrittenFiles(ctx, d.Client, job)
 	if err != nil {
 		return nil, err
@@ -73,8 +78,8 @@ func Deliver(ctx context.Context, d Delivery, id string) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	if job.GetJob().GetState() != volleyv1.JobState_JOB_STATE_SUCCEEDED || len(d.Names) > 0 {
-		outcome.Outdated = nil // the other tasks would write them
+	if len(d.Names) > 0 {
+		outcome.Outdated = nil // the job may have them too
 	}
 	for _, path := range shared {
 		report.addShared(project.locate(path), files.writerOf(path).GetJob().GetId())
@@ -107,7 +112,14 @@ func findProject(ctx context.Context, spec *volleyv1.JobSpec, stateDir string) p
 			return projectPlace{spec.GetSubmitDir(), dir}
 		}
 	}
-	current, _ := os.Getwd() // it may have been removed
+	current, _ := os.Getwd()                                                    // it may have been removed
+	if dir := spec.GetSubmitDir(); len(spec.GetProvenance().GetFolder()) == 0 { // the job of a definition has no marks
+		_, err := os.Stat(dir)
+		isHere := dir == current || (stateDir != "" && provenance.IsWithin(dir, filepath.Dir(stateDir)))
+		if isHere && err == nil {
+			return projectPlace{dir, dir}
+		}
+	}
 	for _, dir := range []string{spec.GetSubmitDir(), current} {
 		here := &volleyv1.JobSpec{SubmitDir: dir}
 		new(provenance.Projects).Describe(ctx, here)

@@ -11,7 +11,6 @@ import (
 	"slices"
 
 	"github.com/volley-batch/volley/internal/data/delivery"
-	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -25,10 +24,12 @@ type Report struct {
 	// whyNot says why files were not delivered, although nothing is wrong with them.
 	whyNot string
 	// These paths are absolute. outdated are in the project, and could be taken for results of this job.
-	written, unchanged, shared, outdated, setAside []string
-	asideDir                                       string
+	written, renewed, unchanged, edited, shared, outdated, setAside []string
+	asideDir                                                        string
 	// sharingJob is the job or step that has the first of shared.
 	sharingJob string
+	// earlierJob is that of delivery.Outcome.
+	earlierJob string
 	warnings   []*volleyv1.Finding
 }
 
@@ -48,22 +49,29 @@ func (r *Report) addShared(path, job string) {
 	}
 }
 
-// addOutcome returns the first error that another try may mend. The others become warnings.
+// addOutcome returns the first error that another try may mend.
 func (r *Report) addOutcome(req delivery.Request, outcome delivery.Outcome) (failure error) {
-	for i, err := range outcome.Errors {
-		switch f := req.Files[i]; {
-		case outcome.WasThere[i]:
-			r.unchanged = append(r.unchanged, f.Path)
-		case err == nil:
+	for i, f := range req.Files {
+		switch outcome.Statuses[i] {
+		case delivery.Renewed:
+			r.renewed = append(r.renewed, f.Path)
 			r.written = append(r.written, f.Path)
-		case errors.Is(err, delivery.ErrSuperseded):
-			r.whyNot = err.Error()
-		case errors.Is(err, delivery.ErrNoPlace):
-			r.warnings = append(r.warnings, finding.OutputNotDelivered.New(f.GetName(), fmt.Sprintf("%s %v", f.GetName(), err), "job", f.Writer))
-		case failure == nil:
-			failure = fmt.Errorf("copy the output %q: %w", f.GetName(), err)
+		case delivery.Written:
+			r.written = append(r.written, f.Path)
+		case delivery.Unchanged:
+			r.unchanged = append(r.unchanged, f.Path)
+		case delivery.Edited:
+			r.edited = append(r.edited, f.Path)
+		case delivery.Superseded:
+			r.whyNot = "a later job has written some of the same files"
+		case delivery.Failed:
+			if err := outcome.Errors[i]; failure == nil && !errors.Is(err, delivery.ErrNoPlace) {
+				failure = fmt.Errorf("copy the output %q: %w", f.GetName(), err)
+			}
 		}
 	}
+	r.warnings = outcome.Warnings
+	r.earlierJob = outcome.EarlierJob
 	r.outdated = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.outdated, outcome.Outdated))))
 	r.setAside = outcome.SetAside
 	r.asideDir = outcome.AsideDir
@@ -98,6 +106,8 @@ func (r *Report) Lines() (lines []string) {
 		lines = append(lines, fmt.Sprintf("outputs: %s; `volley get %s` fetches those of this job", r.whyNot, r.job))
 	}
 	add("wrote %s", current, r.written)
+	add("made anew, not continued: %s; `volley get %s --to DIR` fetches what was there", current, r.renewed, r.earlierJob)
+	add("edited since, and left alone: %s", current, r.edited)
 	add("up to date: %s", current, r.unchanged)
 	add("several tasks wrote %s: `volley get %s` fetches each version", current, r.shared, r.sharingJob)
 	add("in the project, but not from this run: %s", current, r.outdated)
@@ -120,6 +130,7 @@ func (r *Report) Fields() render.Object {
 		written = append(written, render.Field{Name: name, Value: list}, render.Field{Name: name + "Count", Value: uint64(len(paths))})
 	}
 	add("delivered", slices.Concat(r.written, r.unchanged))
+	add("edited", r.edited)
 	add("shared", r.shared)
 	add("outdated", r.outdated)
 	add("setAside", r.setAside)

@@ -116,7 +116,7 @@ func (w *writtenFiles) describe(path string, d Delivery, project projectPlace) d
 	writer := w.writerOf(path).GetJob()
 	source := Source{Job: writer.GetId(), ReadOutput: d.Client.ReadOutput, CopyLocal: d.CopyLocal}
 	return delivery.File{
-		OutputFile: v.File, Path: project.locate(path), Root: project.locate(w.roots[v.Writer]), Writer: writer.GetName(),
+		OutputFile: v.File, Path: project.locate(path), Root: project.locate(w.roots[v.Writer]), Writer: writer.GetName(), Job: writer.GetId(),
 		Original: sharding.InputIdentity(w.inputs[path]),
 		Write: func(ctx context.Context, where string, beforeRename func() error) error {
 			return source.writeFileAt(ctx, v.File, where, io.Discard, beforeRename)

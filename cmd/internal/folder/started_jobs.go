@@ -38,7 +38,10 @@ func pruneStartedJobs(ctx context.Context, s *Session) (unfinished []string) {
 		case err != nil && client.Kind(err) != client.NotFound:
 		case err != nil || client.Terminal(d.GetJob().GetState()):
 			if download.Delivers(d.GetSpec()) {
-				_, _ = s.Deliver(ctx, d.GetJob(), download.Delivery{}) // `volley wait` tries again, and says what is wrong
+				deliverUnattended(ctx, s, d.GetJob())
+			}
+			if ctx.Err() != nil {
+				continue // the next process completes the delivery
 			}
 			_ = os.Remove(filepath.Join(dir, mark.Name()))
 		default:

@@ -11,6 +11,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/download"
 	"github.com/volley-batch/volley/cmd/internal/pools"
 	"github.com/volley-batch/volley/coordinator/awsbatch"
+	"github.com/volley-batch/volley/internal/data/delivery"
 	"github.com/volley-batch/volley/internal/job/jobchecks"
 	"github.com/volley-batch/volley/internal/job/missedreads"
 	"github.com/volley-batch/volley/internal/text/finding"
@@ -98,4 +99,12 @@ func checkResults(ctx context.Context, s subject) []*volleyv1.Finding {
 
 func checkAWSSettings(_ context.Context, s subject) []*volleyv1.Finding {
 	return awsbatch.JobFindings(s.spec)
+}
+
+// checkDelivery names the files that could not be put into the project, if that is on this machine.
+func checkDelivery(_ context.Context, s subject) []*volleyv1.Finding {
+	if !download.Delivers(s.spec) {
+		return nil
+	}
+	return delivery.ReadLedger(s.spec.GetSubmitDir(), s.job.GetName()).Warnings(s.job)
 }

@@ -34,7 +34,7 @@ type subject struct {
 func (s subject) has(kind *finding.Kind) bool { return legacy.FoundIn(s.job, s.explanation, kind) }
 
 var checks = []func(context.Context, subject) []*volleyv1.Finding{
-	checkTable, checkResults, checkReads, checkRepeatedRecords, checkLeftFiles, checkOutputs, checkPool, checkAWSSettings,
+	checkTable, checkResults, checkReads, checkRepeatedRecords, checkLeftFiles, checkDelivery, checkOutputs, checkPool, checkAWSSettings,
 }
 
 // Read returns the warnings of a job after its rules, the gravest first. d must be from a call for this job alone, and e

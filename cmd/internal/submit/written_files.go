@@ -48,7 +48,7 @@ func deliverBeforeRecords(ctx context.Context, c *client.Client, d *volleyv1.Job
 		}
 	}
 	for _, id := range writers {
-		if _, err := download.Deliver(ctx, download.Delivery{Client: c}, id); err != nil && client.Kind(err) != client.NotFound {
+		if _, err := download.Deliver(ctx, download.Delivery{Client: c, Owner: d.GetJob().GetUser()}, id); err != nil && client.Kind(err) != client.NotFound {
 			return err
 		}
 	}

@@ -69,6 +69,8 @@ type Job struct {
 
 	// onRule tells a test which rules have decided about this job, as the new one.
 	onRule func(name string)
+	// deliveredInputs is set by getsDelivered.
+	deliveredInputs map[string]bool
 }
 
 // OtherSteps are the jobs that have run for the other steps of a job's flow, in any of its runs. They only explain

@@ -32,7 +32,7 @@ var leftOutRules = Rules[leftOutCase, bool]{
 }
 
 func (c leftOutCase) hasOnlyDeliveredFiles() bool {
-	return c.now.hasDeliveredTo(c.path) && len(c.now.recordedPath(c.path).GetDigest()) == 0
+	return c.now.hasDeliveredTo(c.path) && !c.now.getsDelivered(c.path) && len(c.now.recordedPath(c.path).GetDigest()) == 0
 }
 
 func (j *Job) hasDeliveredTo(path string) bool {
@@ -40,8 +40,30 @@ func (j *Job) hasDeliveredTo(path string) bool {
 	return found
 }
 
+// getsDelivered reports whether tasks get a file as the last job has left it.
+func (j *Job) getsDelivered(path string) bool {
+	if !j.hasDeliveredTo(path) {
+		return false
+	}
+	if j.deliveredInputs == nil {
+		j.deliveredInputs = map[string]bool{}
+		for _, in := range j.Spec.GetInputs() {
+			j.deliveredInputs[sharding.InputName(in)] = !in.GetDirectory()
+		}
+	}
+	return j.deliveredInputs[path]
+}
+
+// isRewrittenByJob reports whether an input is the earlier job's own result. For older jobs it is a changed input.
+func (p *pair) isRewrittenByJob(path string) bool {
+	return p.job == p.comparer.earlier[0] && p.now.getsDelivered(path)
+}
+
 // differsOnlyByDelivery is for a place of results that also has other files, none of them newer than the earlier job.
 func (c *pathCase) differsOnlyByDelivery() bool {
+	if c.now.getsDelivered(c.name) {
+		return c.isRewrittenByJob(c.name)
+	}
 	return c.now.hasDeliveredTo(c.name) && c.is.GetMayWrite() && c.is.GetChangedAt() <= c.job.Created
 }
 
@@ -169,7 +191,7 @@ var formerPathRules = Rules[*pathCase, bool]{
 func compareFormerPaths(p *pair, v *Verdict) {
 	var gone []string
 	compare := func(name string) {
-		if p.isJudgedElsewhere(name) || !mayBeNoticed(p, name) {
+		if p.isJudgedElsewhere(name) || p.isRewrittenByJob(name) || !mayBeNoticed(p, name) {
 			return
 		}
 		if decide(p.now, formerPathRules, newPathCase(p, name)) {

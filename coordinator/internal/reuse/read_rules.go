@@ -192,7 +192,7 @@ func compareExtraFiles(p *pair, v *Verdict) {
 			continue
 		}
 		outcome := decide(p.now, extraFileRules, fileCase{p, file})
-		if outcome == extraIsNoChange || p.isJudgedElsewhere(file.Name) {
+		if outcome == extraIsNoChange || p.isJudgedElsewhere(file.Name) || p.isRewrittenByJob(file.Name) {
 			continue
 		}
 		if outcome == extraIsWorthAHint {

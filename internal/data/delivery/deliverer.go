@@ -27,16 +27,30 @@ const (
 	lockPause   = 50 * time.Millisecond
 )
 
-// ErrSuperseded is the error of a path that a later job of the same name has delivered.
-var ErrSuperseded = errors.New("a later job has written some of the same files")
+// Status is what has become of a file.
+type Status int
+
+// The values of Status.
+const (
+	Failed Status = iota
+	Written
+	// Renewed: it has taken the place of an earlier job's version, which its task did not get.
+	Renewed
+	// Unchanged: the project had this content already.
+	Unchanged
+	// Edited: the user has changed it since this very job delivered it, so it stays.
+	Edited
+	// Superseded: a later job of the same name has delivered the path.
+	Superseded
+)
 
 // File is an output on its way into the project.
 type File struct {
 	*volleyv1.OutputFile
 	// Path is absolute. Root is the folder of which the task had a copy, and which Path must not lead out of.
 	Path, Root string
-	// Writer is the name of the job or step.
-	Writer string
+	// Writer and Job are the name and the id of the job or step.
+	Writer, Job string
 	// Original is the identity of the input that tasks got at this path; nil: they got none.
 	Original []byte
 	// Write replaces the file at a path with the content. It calls beforeRename when only the rename is left.
@@ -51,16 +65,18 @@ type Request struct {
 	Files []File
 	// Watched are the paths in the job's provenance that change by this delivery.
 	Watched []string
-	// Restores delivers even after a later job.
+	// Restores delivers even after a later job, or an edit.
 	Restores bool
 }
 
 // Outcome says what Deliver has done. Its paths are absolute.
 type Outcome struct {
-	// Errors has an element for each of Request.Files; nil: the project has that file now.
-	Errors []error
-	// WasThere says for each of them that the project had its content already.
-	WasThere []bool
+	// Statuses and Errors have an element for each of Request.Files. Only one that has Failed has an error.
+	Statuses []Status
+	Errors   []error
+	Warnings []*volleyv1.Finding
+	// EarlierJob has the old version of a file that is Renewed.
+	EarlierJob string
 	// Outdated are the files of earlier deliveries that are still there, and not part of this one.
 	Outdated []string
 	// SetAside are the files in AsideDir, which has what any command has replaced for this job.
@@ -72,6 +88,9 @@ type Outcome struct {
 type deliverer struct {
 	ledger   *Ledger
 	asideDir string
+	restores bool
+	// began becomes the time of all written files, so that make finds none older than another.
+	began time.Time
 }
 
 // Deliver puts the files into the project. It may be repeated, and then changes only what is missing or differs.
@@ -87,16 +106,16 @@ func Deliver(ctx context.Context, req Request) (out Outcome, _ error) {
 	defer lock.Release() //nolint:errcheck // it also ends with the process
 	l.read()
 	out.AsideDir = filepath.Join(l.stateDir, asideName, filepath.Base(req.Job.GetName()+"-"+req.Job.GetId()))
-	d := &deliverer{ledger: l, asideDir: out.AsideDir}
+	d := &deliverer{ledger: l, asideDir: out.AsideDir, restores: req.Restores, began: time.Now()}
 	before := maps.Clone(l.stored.Files)
 	createdAt := req.Job.GetCreatedAt()
-	out.WasThere = make([]bool, len(req.Files))
+	out.Statuses = make([]Status, len(req.Files))
 	out.Errors = make([]error, len(req.Files))
 	for i, f := range req.Files {
 		if old := before[l.keyOf(f.Path)]; old != nil && old.CreatedAt > createdAt && !req.Restores {
-			out.Errors[i] = ErrSuperseded
+			out.Statuses[i] = Superseded
 		} else {
-			l.stored.Files[l.keyOf(f.Path)] = announce(f, old, createdAt)
+			l.stored.Files[l.keyOf(f.Path)] = announce(f, old, req.Job)
 		}
 	}
 	l.stored.CreatedAt = max(l.stored.CreatedAt, createdAt)
@@ -107,15 +126,23 @@ func Deliver(ctx context.Context, req Request) (out Outcome, _ error) {
 	var group errgroup.Group
 	group.SetLimit(filesAtOnce)
 	for i, f := range req.Files {
-		if out.Errors[i] != nil {
+		if out.Statuses[i] == Superseded {
 			continue
 		}
 		group.Go(func() error {
-			out.WasThere[i], out.Errors[i] = d.deliverFile(ctx, f, before[l.keyOf(f.Path)])
+			out.Statuses[i], out.Errors[i] = d.deliverFile(ctx, f, before[l.keyOf(f.Path)])
 			return nil
 		})
 	}
 	_ = group.Wait() // each file has its own error
+	for i, f := range req.Files {
+		if out.Statuses[i] == Renewed {
+			out.EarlierJob = before[l.keyOf(f.Path)].Job
+		} else if out.Errors[i] != nil {
+			l.stored.Files[l.keyOf(f.Path)].Failure = out.Errors[i].Error()
+		}
+	}
+	out.Warnings = l.Warnings(req.Job)
 	for _, key := range slices.Sorted(maps.Keys(before)) {
 		if abs := filepath.Join(l.dir, key); l.stored.Files[key] == before[key] && l.IsOutput(abs) {
 			out.Outdated = append(out.Outdated, abs)
@@ -144,8 +171,8 @@ func awaitLock(ctx context.Context, dir string) (*dirlock.Lock, error) {
 }
 
 // announce returns the entry that holds while a file is being replaced. old may be nil.
-func announce(f File, old *entry, createdAt int64) *entry {
-	e := &entry{Versions: []version{{f.GetSize(), f.GetDigest()}}, Writer: f.Writer, CreatedAt: createdAt, Original: f.Original}
+func announce(f File, old *entry, job *volleyv1.Job) *entry {
+	e := &entry{Versions: []version{{f.GetSize(), f.GetDigest()}}, Writer: f.Writer, CreatedAt: job.GetCreatedAt(), Job: f.Job, IsPending: true, Original: f.Original}
 	if old == nil {
 		e.Existed = exists(f.Path)
 		return e
@@ -158,6 +185,7 @@ func announce(f File, old *entry, createdAt int64) *entry {
 	}
 	if len(e.Versions) == 1 {
 		e.Stamp = old.Stamp
+		e.IsPending = old.IsPending || old.CreatedAt != e.CreatedAt
 	}
 	if len(e.Versions) == 1 && f.Original == nil { // the file was deleted, and its result is reused
 		e.Original = old.Original
@@ -166,34 +194,55 @@ func announce(f File, old *entry, createdAt int64) *entry {
 }
 
 // deliverFile may be called concurrently for different files. old may be nil.
-func (d *deliverer) deliverFile(ctx context.Context, f File, old *entry) (wasThere bool, _ error) {
+func (d *deliverer) deliverFile(ctx context.Context, f File, old *entry) (status Status, _ error) {
 	target, err := resolveTarget(f.Root, f.Path)
 	if err != nil || ctx.Err() != nil {
-		return false, cmp.Or(err, ctx.Err())
+		return Failed, cmp.Or(err, ctx.Err())
 	}
 	e := d.ledger.stored.Files[d.ledger.keyOf(f.Path)]
 	wanted := &entry{Versions: e.Versions[:1], Stamp: e.Stamp}
-	wasThere = wanted.matches(target)
-	if wasThere {
+	switch {
+	case wanted.matches(target):
+		status = Unchanged
 		err = addExecuteBits(target, fs.FileMode(f.GetMode()))
-	} else {
-		// A download may take long, so the file is judged at the last moment.
-		err = f.Write(ctx, target, func() error {
-			if old.matches(target) && old.Original == nil {
-				return nil
-			}
-			name, _ := filepath.Rel(f.Root, f.Path) // resolveTarget has checked it
-			return setAside(ctx, target, filepath.Join(d.asideDir, name))
-		})
+	case !e.IsPending && !d.restores && exists(target):
+		return Edited, nil
+	default:
+		status, err = d.replaceFile(ctx, f, target, old)
 	}
 	if err != nil {
-		return false, err
+		return Failed, err
 	}
 	e.Versions = wanted.Versions
+	e.IsPending = false
 	if info, err := os.Stat(target); err == nil && info.Size() >= stampedBytes {
 		e.Stamp = statcache.StampOf(info)
 	}
-	return wasThere, nil
+	return status, nil
+}
+
+func (d *deliverer) replaceFile(ctx context.Context, f File, target string, old *entry) (Status, error) {
+	if info, err := os.Stat(target); err == nil && info.Mode()&0o077 == 0 { // a private file stays so
+		f.Mode &^= 0o077
+	}
+	status := Written
+	// A download may take long, so the file is judged at the last moment.
+	err := f.Write(ctx, target, func() error {
+		switch isOwn := old.matches(target); {
+		case isOwn && bytes.Equal(old.Versions[0].Digest, f.Original): // the task has continued it
+			return nil
+		case isOwn && old.Original == nil:
+			status = Renewed
+			return nil
+		}
+		root, _ := filepath.EvalSymlinks(f.Root) // resolveTarget has checked both
+		name, _ := filepath.Rel(root, target)
+		return setAside(ctx, target, filepath.Join(d.asideDir, name))
+	})
+	if err == nil {
+		_ = os.Chtimes(target, d.began, d.began) // some file systems refuse
+	}
+	return status, err
 }
 
 // addExecuteBits is for a task that has only run chmod +x. Other bits depend on the umask of its node.

@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 
@@ -116,7 +117,10 @@ func TestEditDuringADownloadIsSetAside(t *testing.T) {
 	}
 	p.deliver(2, f)
 	p.write("a", "again")
-	if got := readAll(p.deliver(2, p.file("a", "new")).SetAside...); got != "editagain" {
+	if out := p.deliver(2, p.file("a", "new")); out.Statuses[0] != Edited || readAll(p.path("a")) != "again" {
+		t.Errorf("a repeated delivery has reverted an edit: %+v", out)
+	}
+	if got := readAll(p.deliver(2, p.file("a", "of a rerun")).SetAside...); got != "editagain" {
 		t.Errorf("set aside %q", got)
 	}
 }
@@ -157,6 +161,11 @@ func TestNothingIsWrittenOutsideTheProject(t *testing.T) {
 		}
 	}
 	p.must(p.deliver(1, p.file("here/x", "new")).Errors[0])
+	p.must(os.Symlink("file", p.path("best")))
+	p.deliver(1, p.file("best", "new"))
+	if got := readAll(p.path("file"), p.path("best")); got != "minenew" {
+		t.Errorf("a link and its old target have %q", got)
+	}
 }
 
 func TestDeliveriesTakeTurnsAndTheLatestJobStays(t *testing.T) {
@@ -172,7 +181,7 @@ func TestDeliveriesTakeTurnsAndTheLatestJobStays(t *testing.T) {
 		})
 	}
 	commands.Wait()
-	if out := p.deliver(1, p.file("a", "1"), p.file("b", "")); !errors.Is(out.Errors[0], ErrSuperseded) || out.Errors[1] != nil {
+	if out := p.deliver(1, p.file("a", "1"), p.file("b", "")); !slices.Equal(out.Statuses, []Status{Superseded, Written}) {
 		t.Errorf("an earlier job with a path of its own: %+v", out)
 	}
 	moved := project{t, p.dir + "-moved"}

@@ -15,11 +15,13 @@
 // only relative paths, so it moves with the project. If it is lost, every file counts as the user's, which is the safe side.
 //
 // The loader of job files asks it about each file. One that is as it was delivered is left out. The exception is a file that
-// tasks got and have rewritten, as `sed -i` does. They still need it, so it is sent, under the identity that it had before.
+// tasks got and have rewritten, as `sed -i` does, or that they append to. They still need it, so it is sent. Provenance.delivered
+// then says that its change does not count against the last job, and only against that one.
 //
 // # Invariants
 //
-//   - Nothing is deleted. A file is replaced by one rename, and is set aside before that unless the job alone has made it.
+//   - Nothing is deleted. A file is replaced by one rename, and is set aside before that unless the job alone has made it,
+//     or has delivered and then continued it.
 //   - The ledger names a content before the project has it. So after a kill no delivered file is taken for the user's.
 //   - Nothing is written outside the project, or into .git and .volley, whatever names and links there are.
 //   - The deliveries of one .volley take turns.

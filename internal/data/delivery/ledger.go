@@ -20,6 +20,8 @@ import (
 	"github.com/volley-batch/volley/internal/data/destination"
 	"github.com/volley-batch/volley/internal/sys/atomicfile"
 	"github.com/volley-batch/volley/internal/sys/statcache"
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const (
@@ -56,6 +58,11 @@ type entry struct {
 	Writer string `json:"writer"`
 	// CreatedAt is that of the job or flow, in Unix milliseconds.
 	CreatedAt int64 `json:"createdAt"`
+	// Job is its id.
+	Job string `json:"job"`
+	// IsPending says that the project may not have the file yet. Failure is why, if that is known.
+	IsPending bool   `json:"isPending,omitempty"`
+	Failure   string `json:"failure,omitempty"`
 	// Existed says that the project had the path before its first delivery.
 	Existed bool `json:"existed,omitempty"`
 	// Original is File.Original.
@@ -162,6 +169,22 @@ func (l *Ledger) IsOutput(abs string) bool {
 func (l *Ledger) IsMadeBy(writer, abs string) bool {
 	e := l.findUnchanged(abs)
 	return e != nil && e.Writer == writer && !e.Existed
+}
+
+// IsOfLastJob reports whether a file is as the newest job has delivered it.
+func (l *Ledger) IsOfLastJob(abs string) bool {
+	e := l.findUnchanged(abs)
+	return e != nil && e.CreatedAt == l.stored.CreatedAt && !e.IsPending
+}
+
+// Warnings names the files of a job whose last delivery has failed.
+func (l *Ledger) Warnings(job *volleyv1.Job) (warnings []*volleyv1.Finding) {
+	for _, name := range slices.Sorted(maps.Keys(l.stored.Files)) {
+		if e := l.stored.Files[name]; e.Failure != "" && e.CreatedAt == job.GetCreatedAt() {
+			warnings = append(warnings, finding.OutputNotDelivered.New(name, name+" is not put into the project: "+e.Failure, "job", e.Writer))
+		}
+	}
+	return warnings
 }
 
 // OriginalOf returns File.Original for a file that is as it was delivered, and else nil.

@@ -19,13 +19,13 @@ import (
 	"github.com/volley-batch/volley/internal/sys/atomicfile"
 )
 
-// ErrNoPlace is wrapped by the error of a file that the project has no place for. It continues a sentence about the file.
-var ErrNoPlace = errors.New("is not put into the project")
+// ErrNoPlace is wrapped by the error of a file that the project has no place for.
+var ErrNoPlace = errors.New("it has no place there")
 
 var (
-	errOutside   = fmt.Errorf("%w: its path or a link leads out of it", ErrNoPlace)
-	errProtected = fmt.Errorf("%w: it would lie among the files of git or Volley", ErrNoPlace)
-	errNoFile    = fmt.Errorf("%w: a folder, a file or a broken link is in its way", ErrNoPlace)
+	errOutside   = fmt.Errorf("%w, since its path or a link leads outside", ErrNoPlace)
+	errProtected = fmt.Errorf("%w, since it would lie among the files of git or Volley", ErrNoPlace)
+	errNoFile    = fmt.Errorf("%w, since a folder, a file or a broken link is in its way", ErrNoPlace)
 )
 
 func exists(path string) bool {
@@ -33,8 +33,20 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// resolveTarget returns the path, without links, at which a file may be written.
+// resolveTarget returns the path at which a file may be written, with no link above it. A link at the path itself is replaced:
+// a task that writes through a link of its copy has the link's target among its files.
 func resolveTarget(root, path string) (string, error) {
+	target, err := followLinks(root, path)
+	if _, notLink := os.Readlink(path); err != nil || notLink != nil {
+		return target, err
+	}
+	dir, dirErr := filepath.EvalSymlinks(filepath.Dir(path))
+	resolvedRoot, rootErr := filepath.EvalSymlinks(root)
+	target = filepath.Join(dir, filepath.Base(path))
+	return target, cmp.Or(dirErr, rootErr, checkInside(resolvedRoot, target))
+}
+
+func followLinks(root, path string) (string, error) {
 	if err := checkInside(root, path); err != nil {
 		return "", err
 	}

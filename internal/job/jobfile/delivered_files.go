@@ -3,14 +3,15 @@
 package jobfile
 
 import (
+	"maps"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/volley-batch/volley/internal/data/delivery"
+	"github.com/volley-batch/volley/internal/job/provenance"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -22,7 +23,7 @@ func readLedger(spec *volleyv1.JobSpec, late *lateNames) *delivery.Ledger {
 		return nil
 	}
 	name := spec.GetName()
-	if spec.GetStepOf() != nil || (late != nil && len(late.steps) > 0) {
+	if isStep(spec, late) {
 		name = strings.TrimSuffix(name, path.Ext(name))
 	}
 	return delivery.ReadLedger(spec.GetSubmitDir(), name)
@@ -37,41 +38,62 @@ func newOwnFileFilter(spec *volleyv1.JobSpec, late *lateNames) func(abs string) 
 	return func(abs string) bool { return ledger.IsMadeBy(spec.GetName(), abs) }
 }
 
-// withOriginalIdentity returns the input of a file. If the job itself has rewritten that, it counts as it did before.
-func (f outputFilter) withOriginalIdentity(abs string, in *volleyv1.Input) *volleyv1.Input {
-	if original := f.delivered.OriginalOf(abs); original != nil && in != nil {
-		in = proto.CloneOf(in) // the steps of a flow share it
-		in.Identity = original
-	}
-	return in
-}
-
-// setDeliveredPaths fills in Provenance.delivered, without the files that are inputs now. It is repeated when inputs were added.
-func (f outputFilter) setDeliveredPaths(spec *volleyv1.JobSpec) {
-	if spec.Provenance == nil || !spec.GetKeepsWritten() || len(f.delivered.Watched()) == 0 {
+// setDeliveredPaths fills in Provenance.delivered. Of the inputs it has those that are as the last job has left them. It
+// is repeated when inputs were added.
+func (f outputFilter) setDeliveredPaths(spec *volleyv1.JobSpec, late *lateNames) {
+	mayGetDelivered := spec.GetKeepsWritten() || isStep(spec, late)
+	if spec.Provenance == nil || !mayGetDelivered || f.delivered.IsEmpty() {
 		return
 	}
-	isInput := map[string]bool{}
+	names := map[string]bool{}
+	for _, name := range f.delivered.Watched() {
+		names[name] = true
+	}
 	for _, in := range spec.GetInputs() {
-		isInput[sharding.InputName(in)] = !sharding.IsEmptyDir(in)
+		if name := sharding.InputName(in); f.delivered.IsOfLastJob(provenance.AbsolutePath(spec, name)) {
+			names[name] = true
+		} else if !sharding.IsEmptyDir(in) {
+			delete(names, name)
+		}
 	}
-	spec.Provenance.Delivered = slices.DeleteFunc(slices.Clone(f.delivered.Watched()), func(name string) bool { return isInput[name] })
+	spec.Provenance.Delivered = slices.Sorted(maps.Keys(names))
 }
 
-// addSavesOfUser lets a single task go on from the save or the log of a run by hand, which it would otherwise replace. Its
-// own save is no input, and the points of a sweep must not all continue one training. A large file would not be a copy.
-func addSavesOfUser(programs *programInputs, root *node) {
-	if spec := programs.spec; !spec.GetKeepsWritten() || spec.GetSpace() != nil || spec.GetCheckpoint() != nil {
+func isStep(spec *volleyv1.JobSpec, late *lateNames) bool {
+	return spec.GetStepOf() != nil || (late != nil && len(late.steps) > 0)
+}
+
+// addContinuedFiles gives a job of one task the files that it would otherwise replace instead of continuing them. Several
+// tasks would each make their own version.
+func addContinuedFiles(programs *programInputs, root *node, size uint64) {
+	spec := programs.spec
+	if !spec.GetKeepsWritten() || size != 1 {
 		return
 	}
+	add := func(abs string) {
+		if info, err := os.Stat(abs); err == nil && info.Size() <= programs.o.FileBytes { // a large file would not be a copy
+			programs.inputs.declared = abs // even if the job has delivered it
+			programs.inputs.addFile(abs, root, "", false)
+		}
+	}
+	ledger := programs.outputs.delivered
 	programs.inputs.why = "continued by its program"
 	for _, log := range programs.logs {
-		saves := slices.DeleteFunc(log.Saves(), func(abs string) bool { return programs.outputs.delivered.OriginalOf(abs) != nil })
-		for _, abs := range append(saves, log.Updated()...) {
-			if info, err := os.Stat(abs); err == nil && info.Size() <= programs.o.FileBytes && !programs.isIgnored(abs, false, false) {
-				programs.inputs.addFile(abs, root, "", false)
+		for _, abs := range log.Updated() {
+			isOwnLog := ledger.IsOutput(abs) && !log.IsRead(abs) // one that it reads is a save
+			isWorkers := filepath.Base(abs) == "results.jsonl" && programs.isMap
+			if !isWorkers && (isOwnLog || !programs.isIgnored(abs, false, false)) {
+				add(abs)
+			}
+		}
+		// Only the save of a run by hand, and not for a point, whose parameters may be others.
+		for _, abs := range log.Saves() {
+			isUsers := ledger.OriginalOf(abs) == nil && !programs.isIgnored(abs, false, false)
+			if isUsers && spec.GetSpace() == nil && spec.GetCheckpoint() == nil {
+				add(abs)
 			}
 		}
 	}
 	programs.inputs.why = ""
+	programs.inputs.declared = ""
 }

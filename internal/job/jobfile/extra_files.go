@@ -226,7 +226,7 @@ func (f *extraFinder) add(ctx context.Context, file *extraFile, why string) {
 	if file.input == nil || f.secrets.find(ctx, file.abs, file.info) != "" {
 		return
 	}
-	input := f.outputs.withOriginalIdentity(file.abs, file.input)
+	input := file.input
 	if f.recordFiles.covers(file.abs) {
 		input = proto.CloneOf(input)
 		input.OfRecord = true

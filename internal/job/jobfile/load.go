@@ -216,7 +216,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 		}
 		out.Inputs = append(out.Inputs, InputFile{Path: it.abs, Name: it.input.Path, External: it.input.External != "", CanBeSent: it.canBeSent(), Why: it.why, Incidental: it.incidental})
 	}
-	l.programs.outputs.setDeliveredPaths(spec)
+	l.programs.outputs.setDeliveredPaths(spec, l.report.late)
 	applyDayRules(l.report.late, out, l.o.Cache)
 	return out, nil
 }
@@ -402,7 +402,7 @@ func (l *loader) loadInputs(ctx context.Context, root *node, base string) ([]*in
 			return nil, err
 		}
 	}
-	addSavesOfUser(programs, root)
+	addContinuedFiles(programs, root, l.size)
 	list, err := inputs.finish(ctx, l.Spec)
 	configs.completeSpec()
 	if err != nil || l.report.failed() {
@@ -432,7 +432,6 @@ func (l *loader) loadInputs(ctx context.Context, root *node, base string) ([]*in
 			}
 			l.report.errorf(it.at, it.path, "", "input %s: %s", it.label(), errorReason(err))
 		}
-		it.input = dir.outputs.withOriginalIdentity(it.abs, it.input)
 	}
 	list = slices.DeleteFunc(list, func(it *inputItem) bool { return it.isLitter && it.input == nil })
 	if proto.Size(&d.placeUse) > 0 {

@@ -80,7 +80,7 @@ func (t *readTracker) completeSpec(ctx context.Context) {
 	}
 	if !t.inPlace {
 		t.addExtraFiles(ctx)
-		t.outputs.setDeliveredPaths(spec)
+		t.outputs.setDeliveredPaths(spec, t.report.late)
 	}
 	tracking.States = t.observeUsedPaths()
 }

@@ -424,6 +424,9 @@ func (l *AccessLog) Updated() []string {
 	return slices.DeleteFunc(slices.Clone(l.updated), func(path string) bool { return !l.inside(path) || !isFile(path) })
 }
 
+// IsRead reports whether programs are seen to read a file.
+func (l *AccessLog) IsRead(path string) bool { return l.opened[path] != nil }
+
 // Saves returns the files of the project that programs read if they exist, and write. Files leaves them out.
 func (l *AccessLog) Saves() (paths []string) {
 	for path := range l.opened {

@@ -465,6 +465,9 @@ func (sh *shellScanner) scanCall(c *syntax.CallExpr) {
 				}
 				sh.Log.noteWrite(sh.abs(w))
 			case words[0] == "tee" || words[0] == "rm" || words[0] == "touch":
+				if words[0] == "tee" && slices.Contains(words, "-a") {
+					sh.Log.updated = append(sh.Log.updated, sh.abs(w))
+				}
 				sh.Log.noteWrite(sh.abs(w))
 			case words[0] == "test" || words[0] == "[":
 				if strings.Contains(w, "/") || isDir(sh.abs(w)) {

@@ -45,7 +45,8 @@ type Written struct {
 	Except []string
 }
 
-// WrittenFile is a regular file, or a link to one in the same copy. Info is nil for a folder that cannot be read whole.
+// WrittenFile is a regular file, or a link. Info is that of its target if that is a file in the same copy. It is nil
+// for a folder that cannot be read whole.
 type WrittenFile struct {
 	Path, Name string
 	Info       fs.FileInfo
@@ -80,10 +81,12 @@ func (w *Written) List(most int, wants func(WrittenFile) bool) (files []WrittenF
 				continue
 			}
 			if err == nil && info.Mode()&fs.ModeSymlink != 0 {
-				info, err = tree{root: top, paths: w.Dir.startPaths()}.Stat(f.Path)
+				if target, err := (tree{root: top, paths: w.Dir.startPaths()}).Stat(f.Path); err == nil && target.Mode().IsRegular() {
+					info = target
+				}
 			}
 			f.Info = info
-			isWritten := err == nil && info.Mode().IsRegular() && !w.IsUnchanged(top, f.Path)
+			isWritten := err == nil && info.Mode().Type()&^fs.ModeSymlink == 0 && !w.IsUnchanged(top, f.Path)
 			if isWritten && (wants == nil || wants(f)) {
 				files = append(files, f)
 			}
@@ -132,11 +135,18 @@ func ChooseWritten(found []WrittenFile, listed []*volleyv1.OutputFile) (chosen [
 		isListed[f.GetName()] = true
 	}
 	var size int64
+	var ofLink *volleyv1.Finding
 	for _, f := range found {
 		switch {
 		case isListed[f.Name]:
 		case f.Info == nil:
 			warning = cmp.Or(warning, WarnOfUnkept(f.Name, "the folder cannot be read whole"))
+		case !f.Info.Mode().IsRegular():
+			if ofLink == nil && !strings.Contains("/"+f.Name, "/wandb/") { // it makes several in each run
+				ofLink = WarnOfUnkept(f.Name, "it is a link that leads to no file of the task")
+				ofLink.Severity = finding.Info
+				ofLink.Remedy = "if you need the link, make it yourself, or write `workdir: .`"
+			}
 		case !utf8.ValidString(f.Name):
 			warning = cmp.Or(warning, WarnOfUnkept(f.Name, "its name is not UTF-8"))
 		case size+f.Info.Size() > maxWrittenBytes:
@@ -149,7 +159,7 @@ func ChooseWritten(found []WrittenFile, listed []*volleyv1.OutputFile) (chosen [
 	if _, leftOut := filelist.JoinWithinLimits(listed, chosen); len(leftOut) > 0 {
 		return chosen[:len(chosen)-len(leftOut)], WarnOfTooMany(leftOut[0].GetName())
 	}
-	return chosen, warning
+	return chosen, cmp.Or(warning, ofLink)
 }
 
 // SaveWritten stores a result of ChooseWritten. What cannot be stored is left out with a warning, so the only error is
