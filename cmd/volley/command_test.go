@@ -21,6 +21,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/launch"
+	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/sys/dirlock/dirlocktest"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -162,7 +163,7 @@ func TestPlanText(t *testing.T) {
 		"6 points: 2 done before, 4 being done by job 6":                                                 {Total: 6, Reused: 2, InProgress: 4, PreviousJobId: "6", LiveJobId: "6", SameWork: true},
 		"1 point: 1 done before": {Total: 1, Reused: 1, PreviousJobId: "1"},
 	} {
-		if got := planText(launch.NewPlan(nil, p), "point", spelling.Words{}); got != want {
+		if got := planText(launch.NewPlan(&submit.Job{Loaded: &jobfile.Loaded{}}, p), "point", spelling.Words{}); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -57,6 +57,7 @@ var layers = []layer{
 	{folder: "internal/job/flow", allow: []string{"proto", "sharding", "internal", "internal/job/inputdiff", "internal/job/binding", "internal/job/project"}, reason: "pure: the rules of flows, for job files and the coordinator"},
 	{folder: "internal/data/dataset/remote", allow: []string{"sharding", "internal"}, reason: "it knows buckets and objects, and no job"},
 	{folder: "internal/data/destination", allow: []string{"internal", "internal/data/dataset/remote"}, reason: "it writes files, and knows no job"},
+	{folder: "internal/data/delivery", allow: []string{"proto", "internal", "internal/data/destination"}, reason: "it is given the files for a project, and knows no client"},
 	{
 		folder: "internal/data/dataset", allow: []string{"internal/data/parquetpart", "proto", "sharding", "internal", "internal/data/dataset/remote"},
 		reason: "the records of a map are the same for client, coordinator and worker; it knows none of them",
@@ -75,7 +76,7 @@ var layers = []layer{
 		reason: "commands and the embedded coordinator compare what tasks have missed with the project",
 	},
 	{
-		folder: "internal/job/jobfile", allow: []string{"internal/job/missedreads", "internal/job/launcher", "internal/job/bestpoints", "internal/data/export", "internal/job/configfile", "internal/job/wandb", "internal/job/tpe", "proto", "internal/data/inventory", "sharding", "internal", "internal/job/resumeargs", "internal/job/flow", "internal/job/binding", "internal/job/outputpaths", "internal/job/definition", "internal/job/project", "internal/job/pyenv", "internal/data/destination", "internal/data/tablefolder", "internal/data/dataset", "internal/data/dataset/remote"},
+		folder: "internal/job/jobfile", allow: []string{"internal/job/missedreads", "internal/job/launcher", "internal/job/bestpoints", "internal/data/export", "internal/job/configfile", "internal/job/wandb", "internal/job/tpe", "proto", "internal/data/delivery", "internal/data/inventory", "sharding", "internal", "internal/job/resumeargs", "internal/job/flow", "internal/job/binding", "internal/job/outputpaths", "internal/job/definition", "internal/job/project", "internal/job/pyenv", "internal/data/destination", "internal/data/tablefolder", "internal/data/dataset", "internal/data/dataset/remote"},
 		reason: "the job file becomes a JobSpec; what happens to it then is the coordinator's business",
 	},
 	{folder: "internal/job/query", allow: []string{"internal/data/export", "proto", "sharding", "internal"}, reason: "results in, results out; it makes no call"},
@@ -202,6 +203,10 @@ var layers = []layer{
 	},
 	{folder: "coordinator/internal/notify/channel", allow: []string{"proto", "internal"}, reason: "it sends one message, and knows no job"},
 	{
+		folder: "coordinator/internal/jobwarnings", allow: []string{"proto", "internal", "internal/job/missedreads", "coordinator/state", "coordinator/internal/taskwaits"},
+		reason: "responses and notifications have the same warnings",
+	},
+	{
 		folder: "coordinator/internal/notify",
 		allow: []string{
 			"coordinator/internal/jobwarnings", "proto", "internal", "coordinator/state", "coordinator/engine", "coordinator/auth",
@@ -257,10 +262,6 @@ var layers = []layer{
 		reason: "it only reads the state",
 	},
 	{
-		folder: "coordinator/internal/jobwarnings", allow: []string{"proto", "internal", "internal/job/missedreads", "coordinator/state", "coordinator/internal/taskwaits"},
-		reason: "responses and notifications have the same warnings",
-	},
-	{
 		folder: "coordinator/internal/flows",
 		allow: []string{
 			"proto", "sharding", "internal", "internal/job/binding", "internal/job/flow", "coordinator/state", "coordinator/internal/reconcile", "coordinator/internal/planner",
@@ -281,7 +282,7 @@ var layers = []layer{
 	{
 		folder: "coordinator/internal/filesweep",
 		allow: []string{
-			"proto", "coordinator/state", "coordinator/blob", "coordinator/internal/request", "coordinator/internal/jobresults",
+			"proto", "sharding", "coordinator/state", "coordinator/blob", "coordinator/internal/request", "coordinator/internal/jobresults",
 			"internal", "coordinator/internal/reconcile",
 		},
 		reason: "it removes files; which of them the state refers to, it is told",
@@ -341,7 +342,7 @@ var layers = []layer{
 	},
 	{folder: "worker/internal/outputfiles", allow: []string{"proto", "internal/data/chunkstream", "internal", "internal/data/destination", "internal/data/dataset/remote", "internal/data/tablefolder", "internal/job/outputpaths"}, reason: "it saves files, and knows no process"},
 	{
-		folder: "worker/saver", allow: []string{"proto", "internal", "internal/job/resumeargs", "internal/job/outputpaths", "worker/internal/outputfiles", "worker/checkpoint"},
+		folder: "worker/saver", allow: []string{"proto", "worker/stage", "internal", "internal/job/resumeargs", "internal/job/outputpaths", "worker/internal/outputfiles", "worker/checkpoint"},
 		reason: "it decides when a directory is saved, and knows no slot, process or session",
 	},
 	{
@@ -494,13 +495,18 @@ var layers = []layer{
 		reason: "it completes a pool, and knows no command or terminal",
 	},
 	{
+		folder: "cmd/internal/download",
+		allow:  []string{"proto", "sharding", "internal", "internal/data/destination", "internal/data/delivery", "internal/job/outputpaths", "internal/job/flow", "client"},
+		reason: "commands and the background process of a folder fetch outputs alike",
+	},
+	{
 		folder: "cmd/internal/submit",
-		allow:  []string{"internal/job/tablespec", "internal/job/bestpoints", "proto", "internal/data/tablefolder", "cmd/internal/companion", "sharding", "internal", "internal/data/dataset", "internal/data/partrows", "internal/job/binding", "internal/job/flow", "internal/job/outputpaths", "internal/job/jobfile", "internal/job/project", "embedded", "client", "coordinator/blob", "worker/executor", "worker/sandbox", "coordinator/state"},
+		allow:  []string{"internal/job/tablespec", "internal/job/bestpoints", "proto", "cmd/internal/download", "internal/data/tablefolder", "cmd/internal/companion", "sharding", "internal", "internal/data/dataset", "internal/data/partrows", "internal/job/binding", "internal/job/flow", "internal/job/outputpaths", "internal/job/jobfile", "internal/job/project", "embedded", "client", "coordinator/blob", "worker/executor", "worker/sandbox", "coordinator/state"},
 		reason: "the way from a job file to a job is the same for every caller, and knows no command or terminal",
 	},
 	{
 		folder: "cmd/internal/folder",
-		allow:  []string{"proto", "internal", "client", "worker", "worker/logs", "worker/runner", "embedded", "console", "cmd/internal/pools", "cmd/internal/detached"},
+		allow:  []string{"proto", "cmd/internal/download", "internal", "client", "worker", "worker/logs", "worker/runner", "embedded", "console", "cmd/internal/pools", "cmd/internal/detached"},
 		reason: "it alone knows who has .volley; it knows no job file, command or terminal",
 	},
 	{
@@ -514,7 +520,7 @@ var layers = []layer{
 	},
 	{
 		folder: "cmd", allow: []string{
-			"proto", "sharding", "internal/...", "console", "bench/load", "cmd/internal/folder", "cmd/internal/launch",
+			"proto", "sharding", "internal/...", "console", "bench/load", "cmd/internal/download", "cmd/internal/folder", "cmd/internal/launch",
 			"cmd/internal/keptspace", "cmd/internal/hostspace", "cmd/internal/packagediff",
 			"cmd/internal/ratespec", "cmd/internal/tasklog", "cmd/internal/taskshell", "cmd/internal/progress", "cmd/internal/taskclient", "cmd/internal/doctor", "cmd/internal/submit",
 			"client", "coordinator/...", "worker/...", "cmd/internal/companion", "cmd/internal/pools", "cmd/internal/script", "cmd/internal/detached", "cmd/internal/ec2setup",

@@ -34,6 +34,7 @@ var labelWriters = map[string]string{
 // sentenceReaders are the files that may search in reasons and warnings, each with its reason.
 var sentenceReaders = map[string]string{
 	olderSentencesFile:                "older versions have sent and stored only sentences",
+	"coordinator/state/retry.go":      "users' retry rules match reasons",
 	"internal/text/why/why.go":        "it has the fixed reasons of failures, which users' retry rules match",
 	"console/reasons.go":              "it translates reasons, and shows in English what it does not know",
 	"coordinator/api/failure.go":      "it shortens the remedy of a failure, which decides nothing",

@@ -6,7 +6,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/volley-batch/volley/internal/job/silence"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -32,6 +32,6 @@ func (w *silenceWarner) isNews(s *volleyv1.Silence, now time.Time) bool {
 func (w *silenceWarner) warnOfJob(ctx context.Context, f *Follower, job *volleyv1.Job, now time.Time) {
 	if s := job.GetSilence(); w.isNews(s, now) && !f.Stopping {
 		*w = silenceWarner{s, now}
-		f.showWarnings(ctx, job, silence.Warning(s))
+		f.showWarnings(ctx, job, finding.OfSilence(s))
 	}
 }

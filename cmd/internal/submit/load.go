@@ -279,8 +279,10 @@ func (l *Loader) Load(ctx context.Context, o Options) (_ *Job, err error) {
 			l.projects.Describe(ctx, part.Spec)
 			part.Spec.Provenance.Accept = o.Accept && !o.Stored
 			part.Spec.Provenance.Caller = o.Caller
-			// Whoever names outputs has said which files matter, but an edition promises all.
-			part.Spec.Provenance.ReportsLeftFiles = part.Spec.GetOutputs() == nil || len(part.EditionSettings) > 0
+			// Whoever names outputs has said which files matter, and hears of the others only by a rule.
+			rules := part.Spec.GetWarningRules()
+			asksForOthers := slices.Contains(slices.Concat(rules.GetWarn(), rules.GetError()), finding.FileNotInOutputs.Name)
+			part.Spec.Provenance.ReportsLeftFiles = part.Spec.GetOutputs() == nil || asksForOthers
 		}
 	}
 	if o.Command != nil && o.Definition == nil && !o.Register {

@@ -15,7 +15,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// The formats from which a cluster knows multiNode.shareFiles, and shellEnv, `loginEnv: auto` and warnings that are errors.
+// The formats from which a cluster knows multiNode.shareFiles, and shellEnv, `loginEnv: auto` and `warnings`.
 const (
 	formatOfSharedFiles = 10
 	formatOfShellEnv    = 11
@@ -55,7 +55,12 @@ func dropNewDefaultsOf(spec *volleyv1.JobSpec, defaults []jobfile.EditionSetting
 		return slices.ContainsFunc(defaults, func(s jobfile.EditionSetting) bool { return s.Key == key })
 	}
 	if rules := spec.GetWarningRules(); rules != nil {
-		rules.Error = slices.DeleteFunc(rules.Error, func(kind string) bool { return isDefault("warnings." + kind) })
+		for _, kinds := range []*[]string{&rules.Ignore, &rules.Warn, &rules.Error} {
+			*kinds = slices.DeleteFunc(*kinds, func(kind string) bool { return isDefault("warnings." + kind) })
+		}
+		if proto.Size(rules) == 0 {
+			spec.WarningRules = nil
+		}
 	}
 	if spec.GetKeepsWritten() && isDefault("outputs.written") && spec.GetOutputs() == nil {
 		spec.KeepsWritten = false

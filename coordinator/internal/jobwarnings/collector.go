@@ -11,7 +11,6 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/job/loginenv"
 	"github.com/volley-batch/volley/internal/job/nodefacts"
-	"github.com/volley-batch/volley/internal/job/silence"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -112,7 +111,7 @@ func (c Collector) addRun(l *List, step string, j *state.Job) {
 		l.Add(step, w.GetFinding())
 	}
 	if c.Waits != nil {
-		l.Add(step, silence.Warning(c.Waits.Silences.DescribeUnusual(c.State, j)))
+		l.Add(step, finding.OfSilence(c.Waits.Silences.DescribeUnusual(c.State, j)))
 	}
 }
 

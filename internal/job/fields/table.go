@@ -90,7 +90,7 @@ var table = []message{
 		{"wants_new_look", 11, nobody, incidental, ""},
 		{"warnings", 9, nobody, incidental, ""},
 		{"findings", 11, nobody, incidental, ""},
-		{"warning_rules", 11, nobody, 0, "warnings"},
+		{"warning_rules", 11, coordinator, 0, "warnings"},
 	}},
 	{"Finding", []row{
 		{"kind", 11, nobody, 0, ""},
@@ -119,7 +119,7 @@ var table = []message{
 	{"WarningRules", []row{
 		{"ignore", 11, nobody, 0, ""},
 		{"warn", 11, nobody, 0, ""},
-		{"error", 11, coordinator, 0, ""},
+		{"error", 11, nobody, 0, ""},
 	}},
 	{"EnvVar", []row{
 		{"name", 6, nobody, public | identity, ""},

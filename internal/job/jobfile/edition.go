@@ -34,7 +34,11 @@ var editionRows = append([]editionRow{
 }, listWarningRows()...)
 
 func listWarningRows() (rows []editionRow) {
-	reasons := map[finding.Action]string{finding.Ignore: "there is nothing to do about it", finding.Fail: "a result would be wrong or lost"}
+	reasons := map[finding.Action]string{
+		finding.Ignore: "there is nothing to do about it",
+		finding.Warn:   "by hand, it would be otherwise",
+		finding.Fail:   "a result would be wrong or lost",
+	}
 	for _, kind := range finding.Kinds() {
 		if kind.Edition2027 != "" && !kind.IsOutsideJobs {
 			rows = append(rows, editionRow{"warnings." + kind.Name, string(kind.Edition2027), lacksRuleForAllKinds, reasons[kind.Edition2027]})

@@ -34,8 +34,8 @@ func TestUnusualSilence(t *testing.T) {
 
 func TestWarning(t *testing.T) {
 	t.Parallel()
-	f := findingtest.WantKind(t, finding.TaskSilent, Warning(&volleyv1.Silence{Task: "7:2", SilentMs: 9000}))
-	if f.GetSubject() != "7:2" || Warning(nil) != nil {
+	f := findingtest.WantKind(t, finding.TaskSilent, finding.OfSilence(&volleyv1.Silence{Task: "7:2", SilentMs: 9000}))
+	if f.GetSubject() != "7:2" || finding.OfSilence(nil) != nil {
 		t.Errorf("got %v", f)
 	}
 }

@@ -23,8 +23,9 @@ var (
 	FileNotInOutputs = define(topicWritten, &Kind{
 		Name:        "file-not-in-outputs",
 		Severity:    Info,
-		Meaning:     "A job with an edition names its outputs, and its tasks wrote other files too. It is a warning if the project has that path or its folder.",
+		Meaning:     "A job names its outputs, and its tasks wrote other files too. This kind is off unless the edition or `warnings` names it.",
 		Remedy:      "name it in `outputs` too, or remove `outputs` to get all files",
+		Edition2027: Warn,
 		IsOnePerJob: true,
 	})
 	WrittenFileNotKept = define(topicWritten, &Kind{

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/volley-batch/volley/internal/job/silence"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -262,7 +261,7 @@ func WarningsOfJob(job *volleyv1.Job, explanation *volleyv1.ExplainJobResponse) 
 	for _, sentence := range job.GetBill().GetHints() {
 		list = append(list, readHint(sentence))
 	}
-	return finding.GroupByKind(append(list, silence.Warning(job.GetSilence())))
+	return finding.GroupByKind(append(list, finding.OfSilence(job.GetSilence())))
 }
 
 // readGroup reads the remarks on some tasks or, without a count, one sentence about the job.
