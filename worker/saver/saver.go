@@ -995,8 +995,18 @@ func (s *Saver) FinishWithFindings(end End) (warnings []*volleyv1.Finding) {
 	return warnings
 }
 
-// FinishAsRank is Stop and Finish for the last rank of a node, after the one that has started the Saver has failed.
-func (s *Saver) FinishAsRank(rank uint64, end End) []*volleyv1.Finding {
+// FinishAsRank is FinishAsRankWithFindings, after which Warning returns what that has found.
+//
+// Deprecated: Use FinishAsRankWithFindings.
+func (s *Saver) FinishAsRank(rank uint64, end End) {
+	warnings := s.FinishAsRankWithFindings(rank, end)
+	if s.node != nil {
+		s.node.warning.Store(cmp.Or(warnings...))
+	}
+}
+
+// FinishAsRankWithFindings is Stop and Finish for the last rank of a node, after the one that has started the Saver has failed.
+func (s *Saver) FinishAsRankWithFindings(rank uint64, end End) []*volleyv1.Finding {
 	s.Stop()
 	s.reportsAs = rank
 	warnings := s.FinishWithFindings(end)
