@@ -105,11 +105,20 @@ def test_rules_of_a_call_are_merged_with_those_of_the_file() -> None:
 
     job = volley.submit("job.yaml", warnings={"false-not-passed": "ignore"})
     with pytest.raises(volley.JobFailed, match="results-not-read") as failed:
-        job.results()
+        job.wait(check=True)
     assert list_kinds(failed.value.warnings) == ["results-not-read"]
     assert job.results()[0]["state"] == "SUCCEEDED"
     with pytest.raises(volley.VolleyError, match='did you mean "false-not-passed"'):
         volley.map(abs, [1], warnings={"false-not-pased": "ignore"})
+
+
+def test_submit_reuses_under_the_edition_unless_told_not_to():
+    job = {"name": "stamp", "edition": 2027, "run": "echo $$ > stamp"}
+    stamps = []
+    for keywords in {}, {}, {"reuse": False}:
+        volley.submit(job, **keywords).wait(check=True)
+        stamps.append(Path("stamp").read_text())
+    assert stamps[0] == stamps[1] != stamps[2]
 
 
 def test_text_of_a_plan_has_its_hints(capsys: pytest.CaptureFixture[str]) -> None:

@@ -6,13 +6,14 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import datetime
+import functools
 import json
 import os
 import re
 import threading
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, ParamSpec
 
 from ._connection import Connection, StrPath, call, call_for_events
 from ._errors import VolleyError
@@ -24,6 +25,7 @@ from ._results import Results
 from ._warnings import Rules, WarningLog, collects_warnings, current_log
 
 JobSource = StrPath | Mapping[str, Any]
+_Arguments = ParamSpec("_Arguments")
 
 # A larger table that tasks have written is turned into JSON only if its results are used as a list.
 _MAX_EAGER_RECORDS = 100
@@ -48,7 +50,6 @@ class Job:
         self._cwd = cwd  # leads to the same .volley after os.chdir
         self._follower = follower
         self._log = log or WarningLog()
-        self._is_checked = False
         self._lock = threading.Lock()
 
     def __reduce__(self) -> tuple[Any, ...]:
@@ -100,10 +101,10 @@ class Job:
         with self._interrupt_on_ctrl_c():
             yield from follower.watch(timeout) if follower else [self._seen]
 
-    def wait(self, timeout: float | None = None, *, check: bool | None = None) -> Job:
+    def wait(self, timeout: float | None = None, *, check: bool = False) -> Job:
         """Show the progress until the job has ended. With `check`, raise JobFailed unless it has succeeded.
 
-        Unless `check` is False, a warning that the job's rules make an error raises too, but only in the first wait.
+        A warning that the job's rules make an error counts as a failure.
         """
         is_over = self._last_seen().ended and not self._running_follower()
         with self._interrupt_on_ctrl_c(), contextlib.closing(Display()) as display:
@@ -111,11 +112,8 @@ class Job:
                 if not is_over:
                     display.update(now)
         has_errors = bool(self._log.list_errors())  # some are found by the command, and leave the job SUCCEEDED
-        if check is None:
-            check = has_errors and not self._is_checked
         if check and (has_errors or self.state != "SUCCEEDED"):
             raise self._make_error()
-        self._is_checked = True
         own_failure = self._follower.own_failure if self._follower else ""
         if own_failure and not has_errors:
             self._log.warn("job-failure-not-checked", self.id, f"job {self.id} ({self.name}) has failed: {own_failure}")
@@ -163,9 +161,8 @@ class Job:
         If a later job has continued the same day's run, this object stands for that job from now on.
         """
         if self._last_seen().ended:
-            self.wait(check=False)  # for the command to exit
+            self.wait()  # for the command to exit
         self._log = WarningLog(self._log.rules, self._log.edition)
-        self._is_checked = False
         events = call_for_events("rerun", self.id, *_to_flags(all=not failed), cwd=self._cwd, log=self._log)
         self._seen = _describe_job(events["rerunJob"], self._cwd)
         self._follower = None
@@ -173,7 +170,6 @@ class Job:
 
     def _make_error(self, message: str = "") -> JobFailed:
         """Return the exception for the failed job. Unless it is given, its message begins with the error."""
-        self._is_checked = True
         failure = None
         budget_stop = ""
         findings = self._log.list_shown()
@@ -258,12 +254,25 @@ def run(
     return start(job, set=set, fresh=fresh, on=on, flags=flags).wait(check=check)
 
 
+def _lets_reuse_false_win(function: Callable[_Arguments, Job]) -> Callable[_Arguments, Job]:
+    """Make a `reuse=False` that the caller has written override the job's `submit.reuse`, as the default does not."""
+
+    @functools.wraps(function)
+    def call_with_setting(*args: _Arguments.args, **keywords: _Arguments.kwargs) -> Job:
+        if keywords.get("reuse") is False:
+            keywords["reuse"] = "false"  # it becomes --reuse=false
+        return function(*args, **keywords)
+
+    return call_with_setting
+
+
+@_lets_reuse_false_win
 @collects_warnings
 def submit(
     job: JobSource,
     *,
     set: Mapping[str, Any] | None = None,
-    reuse: bool | None = None,
+    reuse: bool = False,
     on: str | None = None,
     warnings: Rules | None = None,
     edition: int | None = None,
@@ -281,7 +290,7 @@ def submit(
         text = f"unless `volley dev` runs in this folder, the pool {on} starts machines only during wait() or `volley wait`"
         log.leave_to_command("pool-needs-wait", on, text)
     args, text = _to_arguments(job, {**(set or {}), "placement.pool": on} if on else set, log.rules)
-    flags = _to_flags(reuse="false" if reuse is False else reuse, on=hosts, key=os.urandom(16).hex(), output="name")
+    flags = _to_flags(reuse=reuse, on=hosts, key=os.urandom(16).hex(), output="name")
     submitted = call("submit", *flags, *args, input=text.encode(), log=log)
     return Job(_describe_job(submitted.decode().strip(), os.getcwd()), os.getcwd(), log=log)
 
