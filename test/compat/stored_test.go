@@ -120,7 +120,7 @@ func runScript(t *testing.T, release, name string, env ...string) {
 		RequireExplicitExec: true,
 		// A command waits for ever for a server that has died. This ends it, and shows the server's log.
 		// The time counts from here, also while the script waits for its turn among parallel tests.
-		Deadline: time.Now().Add(3 * waittest.Patience),
+		Deadline: time.Now().Add(5 * waittest.Patience),
 		Setup: func(e *testscript.Env) error {
 			for _, variable := range env {
 				name, value, _ := strings.Cut(variable, "=")

@@ -33,7 +33,7 @@ func TestEditionIsAsByHand(t *testing.T) {
 	lab := hoststest.New(t)
 	lab.AddHost("gpu1").Run("echo 'export GREETING=hello' >> .bashrc")
 	addHostWithMatplotlib(t, lab, "plotter")
-	env := slices.Concat(lab.Env, []string{"GREETING=hello", "PIP_NO_INDEX=1"})
+	env := []string{"GREETING=hello"} // on the host, the login has it
 	for _, file := range archives { // in turn, since each worker takes the whole host
 		name := strings.TrimSuffix(filepath.Base(file), ".txt")
 		host := "gpu1"
@@ -53,7 +53,7 @@ func TestEditionIsAsByHand(t *testing.T) {
 				t.Fatal("the program changes nothing by hand")
 			}
 			checkRunGivesFiles(newGitProject(t, archive, env), want)
-			checkRunGivesFiles(newGitProject(t, archive, env), want, "--on", "ssh:"+host+" --worker-arg=--notices=none")
+			checkRunGivesFiles(newGitProject(t, archive, lab.Env), want, "--on", "ssh:"+host+" --worker-arg=--notices=none")
 		})
 	}
 }
