@@ -25,6 +25,8 @@ import (
 const (
 	filesAtOnce = 16
 	lockPause   = 50 * time.Millisecond
+	// fileClockLag is how far the times of new files may be behind the clock: two ticks of a slow kernel.
+	fileClockLag = 20 * time.Millisecond
 )
 
 // Status is what has become of a file.
@@ -106,6 +108,8 @@ func Deliver(ctx context.Context, req Request) (out Outcome, _ error) {
 	defer lock.Release() //nolint:errcheck // it also ends with the process
 	l.read()
 	out.AsideDir = filepath.Join(l.stateDir, asideName, filepath.Base(req.Job.GetName()+"-"+req.Job.GetId()))
+	// The rules of reuse take a file that is dated within the job for one that its tasks have written in place.
+	time.Sleep(min(fileClockLag, time.Until(time.UnixMilli(req.Job.GetStoppedAt()).Add(fileClockLag))))
 	d := &deliverer{ledger: l, asideDir: out.AsideDir, restores: req.Restores, began: time.Now()}
 	before := maps.Clone(l.stored.Files)
 	createdAt := req.Job.GetCreatedAt()
