@@ -131,7 +131,7 @@ func TestHelpIsComplete(t *testing.T) {
 				t.Errorf("%s: EXIT STATUS is empty", sub.CommandPath())
 			}
 		}
-		if c.Name() == "jobfile" {
+		if c.IsAdditionalHelpTopicCommand() {
 			continue
 		}
 		n++
