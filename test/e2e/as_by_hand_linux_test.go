@@ -34,7 +34,7 @@ func TestEditionIsAsByHand(t *testing.T) {
 	lab.AddHost("gpu1").Run("echo 'export GREETING=hello' >> .bashrc")
 	addHostWithMatplotlib(t, lab, "plotter")
 	env := []string{"GREETING=hello"} // on the host, the login has it
-	for _, file := range archives { // in turn, since each worker takes the whole host
+	for _, file := range archives {   // in turn, since each worker takes the whole host
 		name := strings.TrimSuffix(filepath.Base(file), ".txt")
 		host := "gpu1"
 		if name == "plot" {

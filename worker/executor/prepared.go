@@ -191,7 +191,7 @@ type Prepared struct {
 
 	dropped droppedVariables
 
-	written writtenHistory
+	written *writtenHistory
 }
 
 type envTemplate struct {

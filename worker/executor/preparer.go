@@ -89,6 +89,7 @@ func (p *preparer) prepareJob(ctx context.Context, j *Job, env *workerEnv) (_ *P
 		return nil, err
 	}
 	prep := &Prepared{
+		written: new(writtenHistory),
 		owner:   *owner,
 		timeout: time.Duration(spec.GetTimeoutMs()) * time.Millisecond,
 		grace:   time.Duration(spec.GetGraceMs()) * time.Millisecond,

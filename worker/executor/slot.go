@@ -1531,7 +1531,7 @@ func (s *Slot) awaitAdopted(t *Task, x *Adopted, r *Result) {
 	}
 	if err := s.prepareForJob(t); err != nil {
 		s.p.log.Warn("job of an adopted task cannot be prepared", "job", t.JobID, "error", err)
-		s.prep = &Prepared{}
+		s.prep = &Prepared{written: new(writtenHistory)}
 		s.command.prep = s.prep
 	}
 	s.collectResult(c, r, saved)
