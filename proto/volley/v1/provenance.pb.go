@@ -7,12 +7,11 @@
 package volleyv1
 
 import (
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -751,21 +750,18 @@ func file_volley_v1_provenance_proto_rawDescGZIP() []byte {
 	return file_volley_v1_provenance_proto_rawDescData
 }
 
-var (
-	file_volley_v1_provenance_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-	file_volley_v1_provenance_proto_msgTypes  = make([]protoimpl.MessageInfo, 5)
-	file_volley_v1_provenance_proto_goTypes   = []any{
-		JobCaller(0),         // 0: volley.v1.JobCaller
-		(*Provenance)(nil),   // 1: volley.v1.Provenance
-		(*VersionPart)(nil),  // 2: volley.v1.VersionPart
-		(*WatchedPath)(nil),  // 3: volley.v1.WatchedPath
-		(*Upstream)(nil),     // 4: volley.v1.Upstream
-		(*NamedJob)(nil),     // 5: volley.v1.NamedJob
-		(*ReadTracking)(nil), // 6: volley.v1.ReadTracking
-		(*NodeCheck)(nil),    // 7: volley.v1.NodeCheck
-	}
-)
-
+var file_volley_v1_provenance_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_volley_v1_provenance_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_volley_v1_provenance_proto_goTypes = []any{
+	(JobCaller)(0),       // 0: volley.v1.JobCaller
+	(*Provenance)(nil),   // 1: volley.v1.Provenance
+	(*VersionPart)(nil),  // 2: volley.v1.VersionPart
+	(*WatchedPath)(nil),  // 3: volley.v1.WatchedPath
+	(*Upstream)(nil),     // 4: volley.v1.Upstream
+	(*NamedJob)(nil),     // 5: volley.v1.NamedJob
+	(*ReadTracking)(nil), // 6: volley.v1.ReadTracking
+	(*NodeCheck)(nil),    // 7: volley.v1.NodeCheck
+}
 var file_volley_v1_provenance_proto_depIdxs = []int32{
 	3, // 0: volley.v1.Provenance.watched:type_name -> volley.v1.WatchedPath
 	4, // 1: volley.v1.Provenance.upstream:type_name -> volley.v1.Upstream

@@ -7,12 +7,11 @@
 package volleyv1
 
 import (
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -314,18 +313,15 @@ func file_volley_v1_reread_proto_rawDescGZIP() []byte {
 	return file_volley_v1_reread_proto_rawDescData
 }
 
-var (
-	file_volley_v1_reread_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
-	file_volley_v1_reread_proto_goTypes  = []any{
-		(*RereadRequest)(nil),  // 0: volley.v1.RereadRequest
-		(*RereadOutput)(nil),   // 1: volley.v1.RereadOutput
-		(*RereadResponse)(nil), // 2: volley.v1.RereadResponse
-		(*Metric)(nil),         // 3: volley.v1.Metric
-		(*OutputFile)(nil),     // 4: volley.v1.OutputFile
-		(*Finding)(nil),        // 5: volley.v1.Finding
-	}
-)
-
+var file_volley_v1_reread_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_volley_v1_reread_proto_goTypes = []any{
+	(*RereadRequest)(nil),  // 0: volley.v1.RereadRequest
+	(*RereadOutput)(nil),   // 1: volley.v1.RereadOutput
+	(*RereadResponse)(nil), // 2: volley.v1.RereadResponse
+	(*Metric)(nil),         // 3: volley.v1.Metric
+	(*OutputFile)(nil),     // 4: volley.v1.OutputFile
+	(*Finding)(nil),        // 5: volley.v1.Finding
+}
 var file_volley_v1_reread_proto_depIdxs = []int32{
 	3, // 0: volley.v1.RereadRequest.metric:type_name -> volley.v1.Metric
 	1, // 1: volley.v1.RereadRequest.outputs:type_name -> volley.v1.RereadOutput
