@@ -111,6 +111,8 @@ class Job:
             for now in self.watch(timeout):
                 if not is_over:
                     display.update(now)
+        if self._follower is None:
+            self._await_written_files()
         has_errors = bool(self._log.list_errors())  # some are found by the command, and leave the job SUCCEEDED
         if check and (has_errors or self.state != "SUCCEEDED"):
             raise self._make_error()
@@ -189,6 +191,12 @@ class Job:
         error.failure = failure
         error.warnings = findings
         return error
+
+    def _await_written_files(self) -> None:
+        """Wait for the files of a job that ended before anybody followed it. A background process may still be delivering them."""
+        with contextlib.suppress(VolleyError):  # the command also fails if the job has
+            if b'"keepsWritten": true' in call("show", self.id, "--output=json", cwd=self._cwd):
+                call("wait", self.id, cwd=self._cwd, log=self._log)
 
     def _summary_without_warnings(self) -> str:
         return self._follower.output if self._follower else ""
