@@ -164,6 +164,7 @@ func TestReuseAgainstOracle(t *testing.T) {
 			}
 			got.Reasons, got.PreviousJobId, got.RunReasons, got.KnowsProvenance = nil, "", nil, false
 			got.HasEdits = false
+			got.ChangedPaths = nil
 			if !proto.Equal(got, want) {
 				rt.Fatalf("plan is %v, want %v", got, want)
 			}

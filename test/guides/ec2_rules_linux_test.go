@@ -101,7 +101,7 @@ func TestEC2WithoutIAM(t *testing.T) {
 
 	second := newLaptop()
 	parts := "--max 1 --coordinator-profile ml-coordinator --ami " + mototest.ImageID + " --ami-user ec2-user --subnets " + subnet
-	wantOutput(second, "volley submit sweep.yaml --set name=waiting"+fmt.Sprintf(on, parts+" --budget 600.1"), "have spent.*the job will wait.*subnets are private")
+	wantOutput(second, "volley submit sweep.yaml --set name=waiting"+fmt.Sprintf(on, parts+" --budget 600.1"), "the job will wait.*subnets are private.*have spent")
 	waittest.Until(t, "the coordinator instance counts the first laptop's runs", func() bool {
 		return strings.Contains(second.run("volley why waiting"), "your other runs have spent")
 	})
