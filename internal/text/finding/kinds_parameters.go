@@ -35,6 +35,12 @@ var (
 		Meaning:  "The values of a range may not be what its bounds suggest.",
 		Remedy:   "look at them with `volley run --dry-run`",
 	})
+	ValueNotSwept = define(topicJobFiles, &Kind{
+		Name:     "value-not-swept",
+		Severity: Warning,
+		Meaning:  "A parameter has one value, whose text spells a list or a range, such as `adam,sgd` or `1..5`.",
+		Remedy:   "write <spelling> to sweep it, or <as_text> if it is one value",
+	})
 	ListNotExpanded = define(topicJobFiles, &Kind{
 		Name:     "list-not-expanded",
 		Severity: Warning,
