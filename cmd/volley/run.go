@@ -747,22 +747,6 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 	return err
 }
 
-// nextCommands suggests commands that show more about an ended job.
-func nextCommands(r progress.Report) []string {
-	var list []string
-	switch {
-	case r.Job.Array:
-		list = []string{"volley results " + r.Job.Id + " -o csv"}
-	// There is output only if a process has run.
-	case r.Job.GetCounts().GetSucceeded() > 0, len(r.Failures) > 0 && r.Failures[0].ExitCode != nil:
-		list = []string{"volley logs " + r.Job.Id}
-	}
-	if r.Job.GetCounts().GetFailed() > 0 || len(list) == 0 {
-		list = append(list, "volley show "+r.Job.Id)
-	}
-	return list
-}
-
 // outcome is the object that -o json prints.
 func (r *runner) outcome(ctx context.Context, j *volleyv1.Job) render.Object {
 	if len(j.GetMetric().GetPer()) > 0 { // a watch does not tell the best of each value
