@@ -23,10 +23,15 @@ const (
 // task has its own. A checkpoint directory and a permit belong to one task.
 func FuseTarget(spec *volleyv1.JobSpec) time.Duration {
 	ms := spec.GetSpace().GetMap().GetShard().GetTargetMs()
-	if ms <= 0 || spec.GetCheckpoint() != nil || len(spec.GetLimits()) > 0 {
+	if ms <= 0 || spec.GetCheckpoint() != nil || StartsWithPermit(spec) {
 		return 0
 	}
 	return time.Duration(ms) * time.Millisecond
+}
+
+// StartsWithPermit reports whether each task of a job waits for a permit before it starts.
+func StartsWithPermit(spec *volleyv1.JobSpec) bool {
+	return len(spec.GetLimits()) > 0 || spec.GetStartRate() != nil
 }
 
 // Fuser finds how many successive records a process needs to run for a target duration. It takes a process

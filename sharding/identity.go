@@ -188,17 +188,28 @@ func appendEnv(b []byte, list []*volleyv1.EnvVar) []byte {
 	return b
 }
 
-// RanksForReuse returns the multi_node of a job, without share_files where that changes no result: each rank is alone on
-// its node, and there are neither named outputs nor checkpoints to unite.
-func RanksForReuse(spec *volleyv1.JobSpec) *volleyv1.MultiNode {
+// RanksForReuse returns the multi_node of a job for a comparison with that of another. If either has auto_share_files, it
+// takes the other's share_files where that changes no result: each rank is alone on its node, and there are neither named
+// outputs nor checkpoints to unite.
+func RanksForReuse(spec, other *volleyv1.JobSpec) *volleyv1.MultiNode {
 	m := spec.GetMultiNode()
-	hasFilesToShare := RanksPerNode(m) > 1 || len(spec.GetOutputs().GetFiles()) > 0 || spec.GetCheckpoint() != nil
-	if !m.GetShareFiles() || hasFilesToShare {
+	isAuto := m.GetAutoShareFiles() || other.GetMultiNode().GetAutoShareFiles()
+	isIndifferent := isAuto && !hasFilesToShare(spec) && !hasFilesToShare(other)
+	if m == nil || !isIndifferent {
 		return m
 	}
 	m = proto.CloneOf(m)
-	m.ShareFiles = false
+	m.ShareFiles = other.GetMultiNode().GetShareFiles()
 	return m
+}
+
+func hasFilesToShare(spec *volleyv1.JobSpec) bool {
+	return RanksPerNode(spec.GetMultiNode()) > 1 || len(spec.GetOutputs().GetFiles()) > 0 || spec.GetCheckpoint() != nil
+}
+
+// HaveSameRanks reports whether the multi_node of two jobs differs in nothing that counts for reuse.
+func HaveSameRanks(a, b *volleyv1.JobSpec) bool {
+	return JobIdentity(&volleyv1.JobSpec{MultiNode: RanksForReuse(a, b)}) == JobIdentity(&volleyv1.JobSpec{MultiNode: b.GetMultiNode()})
 }
 
 // appendRanks encodes what the ranks of a multi-node job can observe: their

@@ -104,7 +104,7 @@ func differences(now *volleyv1.JobSpec, before *earlierJob, byRecord bool) (out 
 	if before.OtherStopRule && before.counts.GetStopped() > 0 {
 		out = append(out, "stop or its metric changed "+since+": the tasks that were stopped early run again, from their checkpoints if they have any")
 	}
-	if multiNodeIdentity(now) != multiNodeIdentity(before.Spec) {
+	if !sharding.HaveSameRanks(now, before.Spec) {
 		out = append(out, "multiNode changed "+since)
 	}
 	return out
@@ -136,10 +136,4 @@ func noteChangedResources(p *volleyv1.PlanJobResponse, now *volleyv1.JobSpec, be
 		}) {
 		p.Reasons = append(p.Reasons, fmt.Sprintf("resources changed since job %d, but results are reused anyway: %s runs all again", before.ID, spelling.For(now).Option(spelling.Fresh)))
 	}
-}
-
-// multiNodeIdentity is the part of a job's identity that comes from multiNode.
-// Settings that do not affect the work are not in it.
-func multiNodeIdentity(spec *volleyv1.JobSpec) sharding.ID {
-	return sharding.JobIdentity(&volleyv1.JobSpec{MultiNode: sharding.RanksForReuse(spec)})
 }

@@ -27,7 +27,7 @@ func commandIdentity(spec, now *volleyv1.JobSpec) sharding.ID {
 	if ComparesLoginByUse(spec, now) {
 		rest.LoginEnv = now.GetLoginEnv()
 	}
-	rest.MultiNode = sharding.RanksForReuse(spec)
+	rest.MultiNode = sharding.RanksForReuse(spec, now)
 	adoptRereadSettings(rest, now)
 	return sharding.JobIdentity(rest)
 }

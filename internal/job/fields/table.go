@@ -54,6 +54,7 @@ var table = []message{
 		{"estimate_ms", 6, nobody, public, "estimate"},
 		{"deadline", 8, coordinator, 0, "deadline"},
 		{"limits", 6, nobody, public, "limits"},
+		{"start_rate", 11, both, public, "rate"},
 		{"proxy", 10, both, 0, "proxy"},
 		{"checkpoint", 6, nobody, public | identity, "checkpoint"},
 		{"secrets", 7, worker, public, "secrets"},
@@ -340,6 +341,7 @@ var table = []message{
 		{"name", 6, nobody, identity, "metric.name"},
 		{"goal", 6, nobody, 0, "metric.goal"},
 		{"pattern", 8, both, identity, "metric.pattern"},
+		{"printed", 11, both, 0, "metric.printed"},
 		{"score", 9, both, 0, "metric.score"},
 		{"mean_of_last", 9, nobody, 0, "metric.score"},
 		{"over", 9, coordinator, 0, "metric.over"},
@@ -443,6 +445,7 @@ var table = []message{
 		{"share_workers", 6, nobody, public, ""},
 		{"hold_ms", 6, nobody, public, ""},
 		{"share_files", 10, both, public | identity, "multiNode.shareFiles"},
+		{"auto_share_files", 11, nobody, incidental, ""},
 	}},
 	{"NodeGroup", []row{
 		{"first", 6, nobody, public | identity, ""},
@@ -469,6 +472,10 @@ var table = []message{
 		{"key", 6, nobody, 0, ""},
 		{"spacing_ms", 6, nobody, 0, ""},
 		{"quantity", 7, nobody, public, ""},
+	}},
+	{"StartRate", []row{
+		{"starts", 11, nobody, public, ""},
+		{"window_ms", 11, nobody, public, ""},
 	}},
 	{"ProxiedHost", []row{
 		{"host", 10, nobody, 0, ""},

@@ -33,7 +33,7 @@ func FindEdits(now, was *volleyv1.JobSpec) (edits []string) {
 		}
 	}
 	is, before := templatesOf(now, was), templatesOf(was, now)
-	note(EditedCommand, is.command == before.command && identifyRanks(now) == identifyRanks(was))
+	note(EditedCommand, is.command == before.command && sharding.HaveSameRanks(now, was))
 	note("its outputs changed", is.outputs == before.outputs)
 	names := maps.Clone(is.env)
 	maps.Copy(names, before.env)
@@ -43,7 +43,7 @@ func FindEdits(now, was *volleyv1.JobSpec) (edits []string) {
 	note("workdir changed", now.GetWorkdir() == was.GetWorkdir() || workdirInProject(now) == workdirInProject(was))
 	note("the image changed", now.GetContainer().GetImage().GetName() == was.GetContainer().GetImage().GetName())
 	note("reuse.version changed", now.GetProvenance().GetVersion() == was.GetProvenance().GetVersion())
-	note("its metric changed", proto.Equal(now.GetMetric(), was.GetMetric()))
+	note("its metric changed", proto.Equal(metricAsWritten(now), metricAsWritten(was)))
 	for _, in := range ChangedInputs(now, was) {
 		note(EditOfFile(sharding.InputName(in)), !isCode(in))
 	}
@@ -81,8 +81,13 @@ func isCode(in *volleyv1.Input) bool {
 	}
 }
 
-func identifyRanks(spec *volleyv1.JobSpec) sharding.ID {
-	return sharding.JobIdentity(&volleyv1.JobSpec{MultiNode: sharding.RanksForReuse(spec)})
+// metricAsWritten leaves out `printed`, since adding the edition is no edit of a step.
+func metricAsWritten(spec *volleyv1.JobSpec) *volleyv1.Metric {
+	m := proto.CloneOf(spec.GetMetric())
+	if m != nil {
+		m.Printed = false
+	}
+	return m
 }
 
 func workdirInProject(spec *volleyv1.JobSpec) string {

@@ -37,6 +37,11 @@ var (
 		Severity: Warning,
 		Meaning:  "The job's metric is missing from the files of a task's logger, or is in doubt there.",
 	})
+	PrintedMetricUnclear = define(topicResults, &Kind{
+		Name:     "printed-metric-unclear",
+		Severity: Warning,
+		Meaning:  "A task has printed the job's metric in a way that could be misread, so the task is not ranked.",
+	})
 	StopWithoutMetric = define(topicResults, &Kind{
 		Name:           "stop-without-metric",
 		Severity:       Warning,

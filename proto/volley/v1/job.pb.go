@@ -817,6 +817,9 @@ type JobSpec struct {
 	// A task needs a permit under all of these limits, at most 8, to start, and
 	// holds it until it ends. Exclusive with `multi_node`.
 	Limits []*LimitUse `protobuf:"bytes,22,rep,name=limits,proto3" json:"limits,omitempty"`
+	// Not part of the identity of a point. Exclusive with `multi_node`. Unset:
+	// tasks start as soon as there is room.
+	StartRate *StartRate `protobuf:"bytes,1160,opt,name=start_rate,json=startRate,proto3" json:"start_rate,omitempty"`
 	// The requests of tasks to these hosts, at most 64, go through the worker's
 	// proxy, which ends TLS and takes a permit for each. Not part of the identity
 	// of a point.
@@ -1263,6 +1266,13 @@ func (x *JobSpec) GetLimits() []*LimitUse {
 	return nil
 }
 
+func (x *JobSpec) GetStartRate() *StartRate {
+	if x != nil {
+		return x.StartRate
+	}
+	return nil
+}
+
 func (x *JobSpec) GetProxy() []*ProxiedHost {
 	if x != nil {
 		return x.Proxy
@@ -1529,6 +1539,62 @@ func (x *JobSpec) GetKeepsWritten() bool {
 	return false
 }
 
+// StartRate bounds the attempts of one job that start in any interval of the
+// window's length, on all nodes together. They are spread evenly.
+type StartRate struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 1 to 10^12.
+	Starts uint64 `protobuf:"varint,1,opt,name=starts,proto3" json:"starts,omitempty"`
+	// Milliseconds: 100 to 366 days.
+	WindowMs      int64 `protobuf:"varint,2,opt,name=window_ms,json=windowMs,proto3" json:"window_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StartRate) Reset() {
+	*x = StartRate{}
+	mi := &file_volley_v1_job_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StartRate) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StartRate) ProtoMessage() {}
+
+func (x *StartRate) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StartRate.ProtoReflect.Descriptor instead.
+func (*StartRate) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *StartRate) GetStarts() uint64 {
+	if x != nil {
+		return x.Starts
+	}
+	return 0
+}
+
+func (x *StartRate) GetWindowMs() int64 {
+	if x != nil {
+		return x.WindowMs
+	}
+	return 0
+}
+
 // Flow is several jobs with conditions between them.
 type Flow struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1558,7 +1624,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_volley_v1_job_proto_msgTypes[1]
+	mi := &file_volley_v1_job_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1570,7 +1636,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[1]
+	mi := &file_volley_v1_job_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1583,7 +1649,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{1}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Flow) GetSteps() []*FlowStep {
@@ -1682,7 +1748,7 @@ type FlowStep struct {
 
 func (x *FlowStep) Reset() {
 	*x = FlowStep{}
-	mi := &file_volley_v1_job_proto_msgTypes[2]
+	mi := &file_volley_v1_job_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1694,7 +1760,7 @@ func (x *FlowStep) String() string {
 func (*FlowStep) ProtoMessage() {}
 
 func (x *FlowStep) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[2]
+	mi := &file_volley_v1_job_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1707,7 +1773,7 @@ func (x *FlowStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowStep.ProtoReflect.Descriptor instead.
 func (*FlowStep) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{2}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *FlowStep) GetName() string {
@@ -1824,7 +1890,7 @@ type StepOf struct {
 
 func (x *StepOf) Reset() {
 	*x = StepOf{}
-	mi := &file_volley_v1_job_proto_msgTypes[3]
+	mi := &file_volley_v1_job_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1836,7 +1902,7 @@ func (x *StepOf) String() string {
 func (*StepOf) ProtoMessage() {}
 
 func (x *StepOf) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[3]
+	mi := &file_volley_v1_job_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1849,7 +1915,7 @@ func (x *StepOf) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepOf.ProtoReflect.Descriptor instead.
 func (*StepOf) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{3}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *StepOf) GetJob() uint64 {
@@ -1894,7 +1960,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_volley_v1_job_proto_msgTypes[4]
+	mi := &file_volley_v1_job_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1906,7 +1972,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[4]
+	mi := &file_volley_v1_job_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1919,7 +1985,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{4}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Origin) GetDefinition() string {
@@ -1968,7 +2034,7 @@ type AwsJob struct {
 
 func (x *AwsJob) Reset() {
 	*x = AwsJob{}
-	mi := &file_volley_v1_job_proto_msgTypes[5]
+	mi := &file_volley_v1_job_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1980,7 +2046,7 @@ func (x *AwsJob) String() string {
 func (*AwsJob) ProtoMessage() {}
 
 func (x *AwsJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[5]
+	mi := &file_volley_v1_job_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1993,7 +2059,7 @@ func (x *AwsJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwsJob.ProtoReflect.Descriptor instead.
 func (*AwsJob) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{5}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *AwsJob) GetIdPrefix() string {
@@ -2066,7 +2132,7 @@ type Ulimit struct {
 
 func (x *Ulimit) Reset() {
 	*x = Ulimit{}
-	mi := &file_volley_v1_job_proto_msgTypes[6]
+	mi := &file_volley_v1_job_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2078,7 +2144,7 @@ func (x *Ulimit) String() string {
 func (*Ulimit) ProtoMessage() {}
 
 func (x *Ulimit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[6]
+	mi := &file_volley_v1_job_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2091,7 +2157,7 @@ func (x *Ulimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ulimit.ProtoReflect.Descriptor instead.
 func (*Ulimit) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{6}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Ulimit) GetName() string {
@@ -2131,7 +2197,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_volley_v1_job_proto_msgTypes[7]
+	mi := &file_volley_v1_job_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2143,7 +2209,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[7]
+	mi := &file_volley_v1_job_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2156,7 +2222,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{7}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Secret) GetName() string {
@@ -2197,7 +2263,7 @@ type PlaceUse struct {
 
 func (x *PlaceUse) Reset() {
 	*x = PlaceUse{}
-	mi := &file_volley_v1_job_proto_msgTypes[8]
+	mi := &file_volley_v1_job_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2209,7 +2275,7 @@ func (x *PlaceUse) String() string {
 func (*PlaceUse) ProtoMessage() {}
 
 func (x *PlaceUse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[8]
+	mi := &file_volley_v1_job_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2222,7 +2288,7 @@ func (x *PlaceUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceUse.ProtoReflect.Descriptor instead.
 func (*PlaceUse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{8}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PlaceUse) GetIndex() bool {
@@ -2304,7 +2370,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_volley_v1_job_proto_msgTypes[9]
+	mi := &file_volley_v1_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2316,7 +2382,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[9]
+	mi := &file_volley_v1_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2329,7 +2395,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{9}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Checkpoint) GetDir() string {
@@ -2475,7 +2541,7 @@ type CheckpointSource struct {
 
 func (x *CheckpointSource) Reset() {
 	*x = CheckpointSource{}
-	mi := &file_volley_v1_job_proto_msgTypes[10]
+	mi := &file_volley_v1_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2487,7 +2553,7 @@ func (x *CheckpointSource) String() string {
 func (*CheckpointSource) ProtoMessage() {}
 
 func (x *CheckpointSource) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[10]
+	mi := &file_volley_v1_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2500,7 +2566,7 @@ func (x *CheckpointSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointSource.ProtoReflect.Descriptor instead.
 func (*CheckpointSource) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{10}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CheckpointSource) GetFirst() uint64 {
@@ -2569,7 +2635,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_volley_v1_job_proto_msgTypes[11]
+	mi := &file_volley_v1_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2581,7 +2647,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[11]
+	mi := &file_volley_v1_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2594,7 +2660,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{11}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Placement) GetPool() string {
@@ -2656,14 +2722,17 @@ type MultiNode struct {
 	// checkpoints are the union of what all nodes wrote. The first rank of the
 	// main node lists all outputs. Part of the identity of a result. Not with
 	// JobSpec.workdir, Checkpoint.own_ranks or Checkpoint.rank0_saves.
-	ShareFiles    bool `protobuf:"varint,10,opt,name=share_files,json=shareFiles,proto3" json:"share_files,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ShareFiles bool `protobuf:"varint,10,opt,name=share_files,json=shareFiles,proto3" json:"share_files,omitempty"`
+	// With `share_files`: the results of a job without it count too, if sharing
+	// cannot change them. An older coordinator may ignore it.
+	AutoShareFiles bool `protobuf:"varint,11,opt,name=auto_share_files,json=autoShareFiles,proto3" json:"auto_share_files,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *MultiNode) Reset() {
 	*x = MultiNode{}
-	mi := &file_volley_v1_job_proto_msgTypes[12]
+	mi := &file_volley_v1_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2675,7 +2744,7 @@ func (x *MultiNode) String() string {
 func (*MultiNode) ProtoMessage() {}
 
 func (x *MultiNode) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[12]
+	mi := &file_volley_v1_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2688,7 +2757,7 @@ func (x *MultiNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MultiNode.ProtoReflect.Descriptor instead.
 func (*MultiNode) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{12}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *MultiNode) GetNodes() uint32 {
@@ -2761,6 +2830,13 @@ func (x *MultiNode) GetShareFiles() bool {
 	return false
 }
 
+func (x *MultiNode) GetAutoShareFiles() bool {
+	if x != nil {
+		return x.AutoShareFiles
+	}
+	return false
+}
+
 // SweepPoint marks a point job: the multi-node job that the coordinator makes for
 // one task of a sweep with `multi_node`. It is not listed, and is rerun and
 // deleted with its sweep. Needs Hello.knows_format8.
@@ -2779,7 +2855,7 @@ type SweepPoint struct {
 
 func (x *SweepPoint) Reset() {
 	*x = SweepPoint{}
-	mi := &file_volley_v1_job_proto_msgTypes[13]
+	mi := &file_volley_v1_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2791,7 +2867,7 @@ func (x *SweepPoint) String() string {
 func (*SweepPoint) ProtoMessage() {}
 
 func (x *SweepPoint) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[13]
+	mi := &file_volley_v1_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2804,7 +2880,7 @@ func (x *SweepPoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SweepPoint.ProtoReflect.Descriptor instead.
 func (*SweepPoint) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{13}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SweepPoint) GetJob() uint64 {
@@ -2857,7 +2933,7 @@ type NodeGroup struct {
 
 func (x *NodeGroup) Reset() {
 	*x = NodeGroup{}
-	mi := &file_volley_v1_job_proto_msgTypes[14]
+	mi := &file_volley_v1_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2869,7 +2945,7 @@ func (x *NodeGroup) String() string {
 func (*NodeGroup) ProtoMessage() {}
 
 func (x *NodeGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[14]
+	mi := &file_volley_v1_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2882,7 +2958,7 @@ func (x *NodeGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeGroup.ProtoReflect.Descriptor instead.
 func (*NodeGroup) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{14}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *NodeGroup) GetFirst() uint32 {
@@ -2949,7 +3025,7 @@ type ProxiedHost struct {
 
 func (x *ProxiedHost) Reset() {
 	*x = ProxiedHost{}
-	mi := &file_volley_v1_job_proto_msgTypes[15]
+	mi := &file_volley_v1_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2961,7 +3037,7 @@ func (x *ProxiedHost) String() string {
 func (*ProxiedHost) ProtoMessage() {}
 
 func (x *ProxiedHost) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[15]
+	mi := &file_volley_v1_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2974,7 +3050,7 @@ func (x *ProxiedHost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxiedHost.ProtoReflect.Descriptor instead.
 func (*ProxiedHost) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{15}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ProxiedHost) GetHost() string {
@@ -3001,7 +3077,7 @@ type EnvVar struct {
 
 func (x *EnvVar) Reset() {
 	*x = EnvVar{}
-	mi := &file_volley_v1_job_proto_msgTypes[16]
+	mi := &file_volley_v1_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3013,7 +3089,7 @@ func (x *EnvVar) String() string {
 func (*EnvVar) ProtoMessage() {}
 
 func (x *EnvVar) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[16]
+	mi := &file_volley_v1_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3026,7 +3102,7 @@ func (x *EnvVar) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnvVar.ProtoReflect.Descriptor instead.
 func (*EnvVar) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{16}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *EnvVar) GetName() string {
@@ -3053,7 +3129,7 @@ type Label struct {
 
 func (x *Label) Reset() {
 	*x = Label{}
-	mi := &file_volley_v1_job_proto_msgTypes[17]
+	mi := &file_volley_v1_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3065,7 +3141,7 @@ func (x *Label) String() string {
 func (*Label) ProtoMessage() {}
 
 func (x *Label) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[17]
+	mi := &file_volley_v1_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3078,7 +3154,7 @@ func (x *Label) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Label.ProtoReflect.Descriptor instead.
 func (*Label) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{17}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Label) GetKey() string {
@@ -3110,7 +3186,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_volley_v1_job_proto_msgTypes[18]
+	mi := &file_volley_v1_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3122,7 +3198,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[18]
+	mi := &file_volley_v1_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3135,7 +3211,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{18}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Space) GetKind() isSpace_Kind {
@@ -3228,7 +3304,7 @@ type Sweep struct {
 
 func (x *Sweep) Reset() {
 	*x = Sweep{}
-	mi := &file_volley_v1_job_proto_msgTypes[19]
+	mi := &file_volley_v1_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3240,7 +3316,7 @@ func (x *Sweep) String() string {
 func (*Sweep) ProtoMessage() {}
 
 func (x *Sweep) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[19]
+	mi := &file_volley_v1_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3253,7 +3329,7 @@ func (x *Sweep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sweep.ProtoReflect.Descriptor instead.
 func (*Sweep) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Sweep) GetSampler() Sampler {
@@ -3340,7 +3416,7 @@ type ConfigFile struct {
 
 func (x *ConfigFile) Reset() {
 	*x = ConfigFile{}
-	mi := &file_volley_v1_job_proto_msgTypes[20]
+	mi := &file_volley_v1_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3352,7 +3428,7 @@ func (x *ConfigFile) String() string {
 func (*ConfigFile) ProtoMessage() {}
 
 func (x *ConfigFile) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[20]
+	mi := &file_volley_v1_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3365,7 +3441,7 @@ func (x *ConfigFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigFile.ProtoReflect.Descriptor instead.
 func (*ConfigFile) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ConfigFile) GetPath() string {
@@ -3395,7 +3471,7 @@ type WandbAgent struct {
 
 func (x *WandbAgent) Reset() {
 	*x = WandbAgent{}
-	mi := &file_volley_v1_job_proto_msgTypes[21]
+	mi := &file_volley_v1_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3407,7 +3483,7 @@ func (x *WandbAgent) String() string {
 func (*WandbAgent) ProtoMessage() {}
 
 func (x *WandbAgent) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[21]
+	mi := &file_volley_v1_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3420,7 +3496,7 @@ func (x *WandbAgent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WandbAgent.ProtoReflect.Descriptor instead.
 func (*WandbAgent) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *WandbAgent) GetGroups() []string {
@@ -3446,7 +3522,7 @@ type Table struct {
 
 func (x *Table) Reset() {
 	*x = Table{}
-	mi := &file_volley_v1_job_proto_msgTypes[22]
+	mi := &file_volley_v1_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3458,7 +3534,7 @@ func (x *Table) String() string {
 func (*Table) ProtoMessage() {}
 
 func (x *Table) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[22]
+	mi := &file_volley_v1_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3471,7 +3547,7 @@ func (x *Table) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Table.ProtoReflect.Descriptor instead.
 func (*Table) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Table) GetColumns() []string {
@@ -3520,7 +3596,7 @@ type Value struct {
 
 func (x *Value) Reset() {
 	*x = Value{}
-	mi := &file_volley_v1_job_proto_msgTypes[23]
+	mi := &file_volley_v1_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3532,7 +3608,7 @@ func (x *Value) String() string {
 func (*Value) ProtoMessage() {}
 
 func (x *Value) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[23]
+	mi := &file_volley_v1_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3545,7 +3621,7 @@ func (x *Value) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Value.ProtoReflect.Descriptor instead.
 func (*Value) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Value) GetKind() isValue_Kind {
@@ -3664,7 +3740,7 @@ type Param struct {
 
 func (x *Param) Reset() {
 	*x = Param{}
-	mi := &file_volley_v1_job_proto_msgTypes[24]
+	mi := &file_volley_v1_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3676,7 +3752,7 @@ func (x *Param) String() string {
 func (*Param) ProtoMessage() {}
 
 func (x *Param) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[24]
+	mi := &file_volley_v1_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3689,7 +3765,7 @@ func (x *Param) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Param.ProtoReflect.Descriptor instead.
 func (*Param) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Param) GetName() string {
@@ -3800,7 +3876,7 @@ type Choices struct {
 
 func (x *Choices) Reset() {
 	*x = Choices{}
-	mi := &file_volley_v1_job_proto_msgTypes[25]
+	mi := &file_volley_v1_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3812,7 +3888,7 @@ func (x *Choices) String() string {
 func (*Choices) ProtoMessage() {}
 
 func (x *Choices) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[25]
+	mi := &file_volley_v1_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3825,7 +3901,7 @@ func (x *Choices) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Choices.ProtoReflect.Descriptor instead.
 func (*Choices) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Choices) GetValues() []*Value {
@@ -3870,7 +3946,7 @@ type FloatRange struct {
 
 func (x *FloatRange) Reset() {
 	*x = FloatRange{}
-	mi := &file_volley_v1_job_proto_msgTypes[26]
+	mi := &file_volley_v1_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3882,7 +3958,7 @@ func (x *FloatRange) String() string {
 func (*FloatRange) ProtoMessage() {}
 
 func (x *FloatRange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[26]
+	mi := &file_volley_v1_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3895,7 +3971,7 @@ func (x *FloatRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FloatRange.ProtoReflect.Descriptor instead.
 func (*FloatRange) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FloatRange) GetMin() float64 {
@@ -3957,7 +4033,7 @@ type IntRange struct {
 
 func (x *IntRange) Reset() {
 	*x = IntRange{}
-	mi := &file_volley_v1_job_proto_msgTypes[27]
+	mi := &file_volley_v1_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3969,7 +4045,7 @@ func (x *IntRange) String() string {
 func (*IntRange) ProtoMessage() {}
 
 func (x *IntRange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[27]
+	mi := &file_volley_v1_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3982,7 +4058,7 @@ func (x *IntRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IntRange.ProtoReflect.Descriptor instead.
 func (*IntRange) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *IntRange) GetMin() int64 {
@@ -4090,7 +4166,7 @@ type Map struct {
 
 func (x *Map) Reset() {
 	*x = Map{}
-	mi := &file_volley_v1_job_proto_msgTypes[28]
+	mi := &file_volley_v1_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4102,7 +4178,7 @@ func (x *Map) String() string {
 func (*Map) ProtoMessage() {}
 
 func (x *Map) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[28]
+	mi := &file_volley_v1_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4115,7 +4191,7 @@ func (x *Map) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Map.ProtoReflect.Descriptor instead.
 func (*Map) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Map) GetOver() string {
@@ -4348,7 +4424,7 @@ type DataSet struct {
 
 func (x *DataSet) Reset() {
 	*x = DataSet{}
-	mi := &file_volley_v1_job_proto_msgTypes[29]
+	mi := &file_volley_v1_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4360,7 +4436,7 @@ func (x *DataSet) String() string {
 func (*DataSet) ProtoMessage() {}
 
 func (x *DataSet) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[29]
+	mi := &file_volley_v1_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4373,7 +4449,7 @@ func (x *DataSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataSet.ProtoReflect.Descriptor instead.
 func (*DataSet) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DataSet) GetRecords() uint64 {
@@ -4508,7 +4584,7 @@ type IdentityPiece struct {
 
 func (x *IdentityPiece) Reset() {
 	*x = IdentityPiece{}
-	mi := &file_volley_v1_job_proto_msgTypes[30]
+	mi := &file_volley_v1_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4520,7 +4596,7 @@ func (x *IdentityPiece) String() string {
 func (*IdentityPiece) ProtoMessage() {}
 
 func (x *IdentityPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[30]
+	mi := &file_volley_v1_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4533,7 +4609,7 @@ func (x *IdentityPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentityPiece.ProtoReflect.Descriptor instead.
 func (*IdentityPiece) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *IdentityPiece) GetDigest() []byte {
@@ -4565,7 +4641,7 @@ type EarlierRows struct {
 
 func (x *EarlierRows) Reset() {
 	*x = EarlierRows{}
-	mi := &file_volley_v1_job_proto_msgTypes[31]
+	mi := &file_volley_v1_job_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4577,7 +4653,7 @@ func (x *EarlierRows) String() string {
 func (*EarlierRows) ProtoMessage() {}
 
 func (x *EarlierRows) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[31]
+	mi := &file_volley_v1_job_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4590,7 +4666,7 @@ func (x *EarlierRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierRows.ProtoReflect.Descriptor instead.
 func (*EarlierRows) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *EarlierRows) GetJob() uint64 {
@@ -4629,7 +4705,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_volley_v1_job_proto_msgTypes[32]
+	mi := &file_volley_v1_job_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4641,7 +4717,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[32]
+	mi := &file_volley_v1_job_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4654,7 +4730,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Shard) GetBy() isShard_By {
@@ -4741,7 +4817,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4753,7 +4829,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4766,7 +4842,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Resources) GetCpuMilli() int64 {
@@ -4851,7 +4927,7 @@ type GpuRequest struct {
 
 func (x *GpuRequest) Reset() {
 	*x = GpuRequest{}
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4863,7 +4939,7 @@ func (x *GpuRequest) String() string {
 func (*GpuRequest) ProtoMessage() {}
 
 func (x *GpuRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4876,7 +4952,7 @@ func (x *GpuRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuRequest.ProtoReflect.Descriptor instead.
 func (*GpuRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *GpuRequest) GetShareMilli() uint32 {
@@ -4933,7 +5009,7 @@ type Retry struct {
 
 func (x *Retry) Reset() {
 	*x = Retry{}
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4945,7 +5021,7 @@ func (x *Retry) String() string {
 func (*Retry) ProtoMessage() {}
 
 func (x *Retry) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4958,7 +5034,7 @@ func (x *Retry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retry.ProtoReflect.Descriptor instead.
 func (*Retry) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Retry) GetAttempts() int32 {
@@ -4988,7 +5064,7 @@ type Deadline struct {
 
 func (x *Deadline) Reset() {
 	*x = Deadline{}
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5000,7 +5076,7 @@ func (x *Deadline) String() string {
 func (*Deadline) ProtoMessage() {}
 
 func (x *Deadline) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5013,7 +5089,7 @@ func (x *Deadline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deadline.ProtoReflect.Descriptor instead.
 func (*Deadline) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Deadline) GetAfterMs() int64 {
@@ -5044,7 +5120,7 @@ type MaxFailures struct {
 
 func (x *MaxFailures) Reset() {
 	*x = MaxFailures{}
-	mi := &file_volley_v1_job_proto_msgTypes[37]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5056,7 +5132,7 @@ func (x *MaxFailures) String() string {
 func (*MaxFailures) ProtoMessage() {}
 
 func (x *MaxFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[37]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5069,7 +5145,7 @@ func (x *MaxFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaxFailures.ProtoReflect.Descriptor instead.
 func (*MaxFailures) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *MaxFailures) GetCount() uint64 {
@@ -5100,7 +5176,7 @@ type RetryRule struct {
 
 func (x *RetryRule) Reset() {
 	*x = RetryRule{}
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5112,7 +5188,7 @@ func (x *RetryRule) String() string {
 func (*RetryRule) ProtoMessage() {}
 
 func (x *RetryRule) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5125,7 +5201,7 @@ func (x *RetryRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRule.ProtoReflect.Descriptor instead.
 func (*RetryRule) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RetryRule) GetOnExitCode() string {
@@ -5171,7 +5247,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5183,7 +5259,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5196,7 +5272,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Dependency) GetJobId() string {
@@ -5243,7 +5319,7 @@ type Deferred struct {
 
 func (x *Deferred) Reset() {
 	*x = Deferred{}
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5255,7 +5331,7 @@ func (x *Deferred) String() string {
 func (*Deferred) ProtoMessage() {}
 
 func (x *Deferred) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5268,7 +5344,7 @@ func (x *Deferred) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deferred.ProtoReflect.Descriptor instead.
 func (*Deferred) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Deferred) GetReuse() bool {
@@ -5340,7 +5416,7 @@ type DeferredRecords struct {
 
 func (x *DeferredRecords) Reset() {
 	*x = DeferredRecords{}
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5352,7 +5428,7 @@ func (x *DeferredRecords) String() string {
 func (*DeferredRecords) ProtoMessage() {}
 
 func (x *DeferredRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5365,7 +5441,7 @@ func (x *DeferredRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeferredRecords.ProtoReflect.Descriptor instead.
 func (*DeferredRecords) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DeferredRecords) GetFormat() MapFormat {
@@ -5479,7 +5555,7 @@ type LateValues struct {
 
 func (x *LateValues) Reset() {
 	*x = LateValues{}
-	mi := &file_volley_v1_job_proto_msgTypes[42]
+	mi := &file_volley_v1_job_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5491,7 +5567,7 @@ func (x *LateValues) String() string {
 func (*LateValues) ProtoMessage() {}
 
 func (x *LateValues) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[42]
+	mi := &file_volley_v1_job_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5504,7 +5580,7 @@ func (x *LateValues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LateValues.ProtoReflect.Descriptor instead.
 func (*LateValues) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *LateValues) GetSteps() []string {
@@ -5531,6 +5607,10 @@ type Metric struct {
 	// a name is the metric, the group "step" the step, and other named groups are
 	// other metrics. If set, it and `name` are part of the identity of a point.
 	Pattern string `protobuf:"bytes,130,opt,name=pattern,proto3" json:"pattern,omitempty"`
+	// If a task reports the metric in no other way, it is found by its name in what
+	// the task prints, as in "loss=0.3". Not with `pattern`, and not for maps. Not
+	// part of the identity of a point.
+	Printed bool `protobuf:"varint,1160,opt,name=printed,proto3" json:"printed,omitempty"`
 	// Which of a task's values is its score. Needs Hello.knows_format9.
 	Score Score `protobuf:"varint,520,opt,name=score,proto3,enum=volley.v1.Score" json:"score,omitempty"`
 	// With SCORE_MEAN: how many values, 1 to 100.
@@ -5547,7 +5627,7 @@ type Metric struct {
 
 func (x *Metric) Reset() {
 	*x = Metric{}
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5559,7 +5639,7 @@ func (x *Metric) String() string {
 func (*Metric) ProtoMessage() {}
 
 func (x *Metric) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5572,7 +5652,7 @@ func (x *Metric) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Metric.ProtoReflect.Descriptor instead.
 func (*Metric) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Metric) GetName() string {
@@ -5594,6 +5674,13 @@ func (x *Metric) GetPattern() string {
 		return x.Pattern
 	}
 	return ""
+}
+
+func (x *Metric) GetPrinted() bool {
+	if x != nil {
+		return x.Printed
+	}
+	return false
 }
 
 func (x *Metric) GetScore() Score {
@@ -5675,7 +5762,7 @@ type Input struct {
 
 func (x *Input) Reset() {
 	*x = Input{}
-	mi := &file_volley_v1_job_proto_msgTypes[44]
+	mi := &file_volley_v1_job_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5687,7 +5774,7 @@ func (x *Input) String() string {
 func (*Input) ProtoMessage() {}
 
 func (x *Input) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[44]
+	mi := &file_volley_v1_job_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5700,7 +5787,7 @@ func (x *Input) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Input.ProtoReflect.Descriptor instead.
 func (*Input) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Input) GetPath() string {
@@ -5822,7 +5909,7 @@ type InputNode struct {
 
 func (x *InputNode) Reset() {
 	*x = InputNode{}
-	mi := &file_volley_v1_job_proto_msgTypes[45]
+	mi := &file_volley_v1_job_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5834,7 +5921,7 @@ func (x *InputNode) String() string {
 func (*InputNode) ProtoMessage() {}
 
 func (x *InputNode) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[45]
+	mi := &file_volley_v1_job_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5847,7 +5934,7 @@ func (x *InputNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputNode.ProtoReflect.Descriptor instead.
 func (*InputNode) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{45}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *InputNode) GetInputs() []*Input {
@@ -5878,7 +5965,7 @@ type Bundle struct {
 
 func (x *Bundle) Reset() {
 	*x = Bundle{}
-	mi := &file_volley_v1_job_proto_msgTypes[46]
+	mi := &file_volley_v1_job_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5890,7 +5977,7 @@ func (x *Bundle) String() string {
 func (*Bundle) ProtoMessage() {}
 
 func (x *Bundle) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[46]
+	mi := &file_volley_v1_job_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5903,7 +5990,7 @@ func (x *Bundle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bundle.ProtoReflect.Descriptor instead.
 func (*Bundle) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{46}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Bundle) GetIndex() []byte {
@@ -5936,7 +6023,7 @@ type BundleIndex struct {
 
 func (x *BundleIndex) Reset() {
 	*x = BundleIndex{}
-	mi := &file_volley_v1_job_proto_msgTypes[47]
+	mi := &file_volley_v1_job_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5948,7 +6035,7 @@ func (x *BundleIndex) String() string {
 func (*BundleIndex) ProtoMessage() {}
 
 func (x *BundleIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[47]
+	mi := &file_volley_v1_job_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5961,7 +6048,7 @@ func (x *BundleIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BundleIndex.ProtoReflect.Descriptor instead.
 func (*BundleIndex) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{47}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *BundleIndex) GetRoot() []byte {
@@ -6012,7 +6099,7 @@ type ProjectLayout struct {
 
 func (x *ProjectLayout) Reset() {
 	*x = ProjectLayout{}
-	mi := &file_volley_v1_job_proto_msgTypes[48]
+	mi := &file_volley_v1_job_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6024,7 +6111,7 @@ func (x *ProjectLayout) String() string {
 func (*ProjectLayout) ProtoMessage() {}
 
 func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[48]
+	mi := &file_volley_v1_job_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6037,7 +6124,7 @@ func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectLayout.ProtoReflect.Descriptor instead.
 func (*ProjectLayout) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{48}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ProjectLayout) GetStartDir() string {
@@ -6082,7 +6169,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_volley_v1_job_proto_msgTypes[49]
+	mi := &file_volley_v1_job_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6094,7 +6181,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[49]
+	mi := &file_volley_v1_job_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6107,7 +6194,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{49}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Counts) GetSubmitted() uint64 {
@@ -6184,7 +6271,7 @@ type Successor struct {
 
 func (x *Successor) Reset() {
 	*x = Successor{}
-	mi := &file_volley_v1_job_proto_msgTypes[50]
+	mi := &file_volley_v1_job_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6196,7 +6283,7 @@ func (x *Successor) String() string {
 func (*Successor) ProtoMessage() {}
 
 func (x *Successor) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[50]
+	mi := &file_volley_v1_job_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6209,7 +6296,7 @@ func (x *Successor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Successor.ProtoReflect.Descriptor instead.
 func (*Successor) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{50}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Successor) GetJobId() string {
@@ -6358,7 +6445,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_volley_v1_job_proto_msgTypes[51]
+	mi := &file_volley_v1_job_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6370,7 +6457,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[51]
+	mi := &file_volley_v1_job_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6383,7 +6470,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{51}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Job) GetId() string {
@@ -6822,7 +6909,7 @@ type RecordCounts struct {
 
 func (x *RecordCounts) Reset() {
 	*x = RecordCounts{}
-	mi := &file_volley_v1_job_proto_msgTypes[52]
+	mi := &file_volley_v1_job_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6834,7 +6921,7 @@ func (x *RecordCounts) String() string {
 func (*RecordCounts) ProtoMessage() {}
 
 func (x *RecordCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[52]
+	mi := &file_volley_v1_job_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6847,7 +6934,7 @@ func (x *RecordCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordCounts.ProtoReflect.Descriptor instead.
 func (*RecordCounts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{52}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RecordCounts) GetTotal() uint64 {
@@ -6922,7 +7009,7 @@ type Money struct {
 
 func (x *Money) Reset() {
 	*x = Money{}
-	mi := &file_volley_v1_job_proto_msgTypes[53]
+	mi := &file_volley_v1_job_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6934,7 +7021,7 @@ func (x *Money) String() string {
 func (*Money) ProtoMessage() {}
 
 func (x *Money) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[53]
+	mi := &file_volley_v1_job_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6947,7 +7034,7 @@ func (x *Money) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Money.ProtoReflect.Descriptor instead.
 func (*Money) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{53}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Money) GetTotal() float64 {
@@ -7006,7 +7093,7 @@ type Interruptions struct {
 
 func (x *Interruptions) Reset() {
 	*x = Interruptions{}
-	mi := &file_volley_v1_job_proto_msgTypes[54]
+	mi := &file_volley_v1_job_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7018,7 +7105,7 @@ func (x *Interruptions) String() string {
 func (*Interruptions) ProtoMessage() {}
 
 func (x *Interruptions) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[54]
+	mi := &file_volley_v1_job_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7031,7 +7118,7 @@ func (x *Interruptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Interruptions.ProtoReflect.Descriptor instead.
 func (*Interruptions) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{54}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Interruptions) GetCount() uint64 {
@@ -7074,7 +7161,7 @@ type Best struct {
 
 func (x *Best) Reset() {
 	*x = Best{}
-	mi := &file_volley_v1_job_proto_msgTypes[55]
+	mi := &file_volley_v1_job_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7086,7 +7173,7 @@ func (x *Best) String() string {
 func (*Best) ProtoMessage() {}
 
 func (x *Best) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[55]
+	mi := &file_volley_v1_job_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7099,7 +7186,7 @@ func (x *Best) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Best.ProtoReflect.Descriptor instead.
 func (*Best) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{55}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Best) GetIndex() uint64 {
@@ -7160,7 +7247,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_volley_v1_job_proto_msgTypes[56]
+	mi := &file_volley_v1_job_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7172,7 +7259,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[56]
+	mi := &file_volley_v1_job_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7185,7 +7272,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{56}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Attempt) GetAttempt() uint32 {
@@ -7329,7 +7416,7 @@ type GpuUsage struct {
 
 func (x *GpuUsage) Reset() {
 	*x = GpuUsage{}
-	mi := &file_volley_v1_job_proto_msgTypes[57]
+	mi := &file_volley_v1_job_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7341,7 +7428,7 @@ func (x *GpuUsage) String() string {
 func (*GpuUsage) ProtoMessage() {}
 
 func (x *GpuUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[57]
+	mi := &file_volley_v1_job_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7354,7 +7441,7 @@ func (x *GpuUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuUsage.ProtoReflect.Descriptor instead.
 func (*GpuUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{57}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *GpuUsage) GetDevices() []string {
@@ -7494,7 +7581,7 @@ type Child struct {
 
 func (x *Child) Reset() {
 	*x = Child{}
-	mi := &file_volley_v1_job_proto_msgTypes[58]
+	mi := &file_volley_v1_job_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7506,7 +7593,7 @@ func (x *Child) String() string {
 func (*Child) ProtoMessage() {}
 
 func (x *Child) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[58]
+	mi := &file_volley_v1_job_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7519,7 +7606,7 @@ func (x *Child) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Child.ProtoReflect.Descriptor instead.
 func (*Child) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{58}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Child) GetIndex() uint64 {
@@ -7697,7 +7784,7 @@ type Saved struct {
 
 func (x *Saved) Reset() {
 	*x = Saved{}
-	mi := &file_volley_v1_job_proto_msgTypes[59]
+	mi := &file_volley_v1_job_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7709,7 +7796,7 @@ func (x *Saved) String() string {
 func (*Saved) ProtoMessage() {}
 
 func (x *Saved) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[59]
+	mi := &file_volley_v1_job_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7722,7 +7809,7 @@ func (x *Saved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saved.ProtoReflect.Descriptor instead.
 func (*Saved) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{59}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Saved) GetNumber() uint64 {
@@ -7764,7 +7851,7 @@ type Saving struct {
 
 func (x *Saving) Reset() {
 	*x = Saving{}
-	mi := &file_volley_v1_job_proto_msgTypes[60]
+	mi := &file_volley_v1_job_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7776,7 +7863,7 @@ func (x *Saving) String() string {
 func (*Saving) ProtoMessage() {}
 
 func (x *Saving) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[60]
+	mi := &file_volley_v1_job_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7789,7 +7876,7 @@ func (x *Saving) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saving.ProtoReflect.Descriptor instead.
 func (*Saving) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{60}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Saving) GetSavedAt() int64 {
@@ -7835,7 +7922,7 @@ type Overrides struct {
 
 func (x *Overrides) Reset() {
 	*x = Overrides{}
-	mi := &file_volley_v1_job_proto_msgTypes[61]
+	mi := &file_volley_v1_job_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7847,7 +7934,7 @@ func (x *Overrides) String() string {
 func (*Overrides) ProtoMessage() {}
 
 func (x *Overrides) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[61]
+	mi := &file_volley_v1_job_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7860,7 +7947,7 @@ func (x *Overrides) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overrides.ProtoReflect.Descriptor instead.
 func (*Overrides) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{61}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Overrides) GetParams() []string {
@@ -7909,7 +7996,7 @@ type RunLink struct {
 
 func (x *RunLink) Reset() {
 	*x = RunLink{}
-	mi := &file_volley_v1_job_proto_msgTypes[62]
+	mi := &file_volley_v1_job_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7921,7 +8008,7 @@ func (x *RunLink) String() string {
 func (*RunLink) ProtoMessage() {}
 
 func (x *RunLink) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[62]
+	mi := &file_volley_v1_job_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7934,7 +8021,7 @@ func (x *RunLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunLink.ProtoReflect.Descriptor instead.
 func (*RunLink) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{62}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *RunLink) GetAttemptOf() *Firing {
@@ -7982,7 +8069,7 @@ type BundleIndex_File struct {
 
 func (x *BundleIndex_File) Reset() {
 	*x = BundleIndex_File{}
-	mi := &file_volley_v1_job_proto_msgTypes[63]
+	mi := &file_volley_v1_job_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7994,7 +8081,7 @@ func (x *BundleIndex_File) String() string {
 func (*BundleIndex_File) ProtoMessage() {}
 
 func (x *BundleIndex_File) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[63]
+	mi := &file_volley_v1_job_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8007,7 +8094,7 @@ func (x *BundleIndex_File) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BundleIndex_File.ProtoReflect.Descriptor instead.
 func (*BundleIndex_File) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{47, 0}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{48, 0}
 }
 
 func (x *BundleIndex_File) GetPath() []byte {
@@ -8063,7 +8150,7 @@ type BundleIndex_Chunk struct {
 
 func (x *BundleIndex_Chunk) Reset() {
 	*x = BundleIndex_Chunk{}
-	mi := &file_volley_v1_job_proto_msgTypes[64]
+	mi := &file_volley_v1_job_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8075,7 +8162,7 @@ func (x *BundleIndex_Chunk) String() string {
 func (*BundleIndex_Chunk) ProtoMessage() {}
 
 func (x *BundleIndex_Chunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[64]
+	mi := &file_volley_v1_job_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8088,7 +8175,7 @@ func (x *BundleIndex_Chunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BundleIndex_Chunk.ProtoReflect.Descriptor instead.
 func (*BundleIndex_Chunk) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{47, 1}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{48, 1}
 }
 
 func (x *BundleIndex_Chunk) GetDigest() []byte {
@@ -8109,7 +8196,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x14volley/v1/bill.proto\x1a\x18volley/v1/calendar.proto\x1a\x15volley/v1/cause.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xab\x1d\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x14volley/v1/bill.proto\x1a\x18volley/v1/calendar.proto\x1a\x15volley/v1/cause.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xe7\x1d\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\vdescription\x18\xa2\a \x01(\tB\x04\x80\xd3\x18\tR\vdescription\x123\n" +
@@ -8170,7 +8257,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\vestimate_ms\x18\x15 \x01(\x03R\n" +
 	"estimateMs\x126\n" +
 	"\bdeadline\x18\x98\x02 \x01(\v2\x13.volley.v1.DeadlineB\x04\x80\xd3\x18\bR\bdeadline\x12+\n" +
-	"\x06limits\x18\x16 \x03(\v2\x13.volley.v1.LimitUseR\x06limits\x123\n" +
+	"\x06limits\x18\x16 \x03(\v2\x13.volley.v1.LimitUseR\x06limits\x12:\n" +
+	"\n" +
+	"start_rate\x18\x88\t \x01(\v2\x14.volley.v1.StartRateB\x04\x80\xd3\x18\vR\tstartRate\x123\n" +
 	"\x05proxy\x18\xe5\x05 \x03(\v2\x16.volley.v1.ProxiedHostB\x04\x80\xd3\x18\n" +
 	"R\x05proxy\x125\n" +
 	"\n" +
@@ -8222,7 +8311,10 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\bfindings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingB\x04\x80\xd3\x18\vR\bfindings\x12C\n" +
 	"\rwarning_rules\x18\xcd\b \x01(\v2\x17.volley.v1.WarningRulesB\x04\x80\xd3\x18\vR\fwarningRules\x12*\n" +
 	"\rkeeps_written\x18\xfe\b \x01(\bB\x04\x80\xd3\x18\vR\fkeepsWrittenB\x0f\n" +
-	"\r_visible_gpus\"\xd7\x02\n" +
+	"\r_visible_gpus\"L\n" +
+	"\tStartRate\x12\x1c\n" +
+	"\x06starts\x18\x01 \x01(\x04B\x04\x80\xd3\x18\vR\x06starts\x12!\n" +
+	"\twindow_ms\x18\x02 \x01(\x03B\x04\x80\xd3\x18\vR\bwindowMs\"\xd7\x02\n" +
 	"\x04Flow\x12/\n" +
 	"\x05steps\x18\x01 \x03(\v2\x13.volley.v1.FlowStepB\x04\x80\xd3\x18\bR\x05steps\x12=\n" +
 	"\bcalendar\x18\x02 \x01(\v2\x1b.volley.v1.BusinessCalendarB\x04\x80\xd3\x18\bR\bcalendar\x12$\n" +
@@ -8326,7 +8418,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x04pool\x18\x01 \x01(\tR\x04pool\x12\x12\n" +
 	"\x04zone\x18\x02 \x01(\tR\x04zone\x12(\n" +
 	"\x06labels\x18\x03 \x03(\v2\x10.volley.v1.LabelR\x06labels\x128\n" +
-	"\bstrategy\x18\x04 \x01(\x0e2\x1c.volley.v1.PlacementStrategyR\bstrategy\"\xd7\x02\n" +
+	"\bstrategy\x18\x04 \x01(\x0e2\x1c.volley.v1.PlacementStrategyR\bstrategy\"\x87\x03\n" +
 	"\tMultiNode\x12\x14\n" +
 	"\x05nodes\x18\x01 \x01(\rR\x05nodes\x12\x1b\n" +
 	"\tmin_nodes\x18\x02 \x01(\rR\bminNodes\x12$\n" +
@@ -8340,7 +8432,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\vshare_files\x18\n" +
 	" \x01(\bB\x04\x80\xd3\x18\n" +
 	"R\n" +
-	"shareFiles\"\x95\x01\n" +
+	"shareFiles\x12.\n" +
+	"\x10auto_share_files\x18\v \x01(\bB\x04\x80\xd3\x18\vR\x0eautoShareFiles\"\x95\x01\n" +
 	"\n" +
 	"SweepPoint\x12\x16\n" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\bR\x03job\x12\x1a\n" +
@@ -8586,11 +8679,12 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"LateValues\x12\x1a\n" +
 	"\x05steps\x18\x01 \x03(\tB\x04\x80\xd3\x18\bR\x05steps\x12.\n" +
-	"\x06values\x18\x02 \x03(\v2\x10.volley.v1.LabelB\x04\x80\xd3\x18\bR\x06values\"\xee\x01\n" +
+	"\x06values\x18\x02 \x03(\v2\x10.volley.v1.LabelB\x04\x80\xd3\x18\bR\x06values\"\x8f\x02\n" +
 	"\x06Metric\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\x04goal\x18\x02 \x01(\x0e2\x0f.volley.v1.GoalR\x04goal\x12\x1f\n" +
-	"\apattern\x18\x82\x01 \x01(\tB\x04\x80\xd3\x18\bR\apattern\x12-\n" +
+	"\apattern\x18\x82\x01 \x01(\tB\x04\x80\xd3\x18\bR\apattern\x12\x1f\n" +
+	"\aprinted\x18\x88\t \x01(\bB\x04\x80\xd3\x18\vR\aprinted\x12-\n" +
 	"\x05score\x18\x88\x04 \x01(\x0e2\x10.volley.v1.ScoreB\x04\x80\xd3\x18\tR\x05score\x12'\n" +
 	"\fmean_of_last\x18\x89\x04 \x01(\rB\x04\x80\xd3\x18\tR\n" +
 	"meanOfLast\x12\x19\n" +
@@ -8941,7 +9035,7 @@ func file_volley_v1_job_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
-var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
+var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 66)
 var file_volley_v1_job_proto_goTypes = []any{
 	(JobState)(0),             // 0: volley.v1.JobState
 	(PlacementStrategy)(0),    // 1: volley.v1.PlacementStrategy
@@ -8955,247 +9049,249 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(Goal)(0),                 // 9: volley.v1.Goal
 	(StoreTrouble)(0),         // 10: volley.v1.StoreTrouble
 	(*JobSpec)(nil),           // 11: volley.v1.JobSpec
-	(*Flow)(nil),              // 12: volley.v1.Flow
-	(*FlowStep)(nil),          // 13: volley.v1.FlowStep
-	(*StepOf)(nil),            // 14: volley.v1.StepOf
-	(*Origin)(nil),            // 15: volley.v1.Origin
-	(*AwsJob)(nil),            // 16: volley.v1.AwsJob
-	(*Ulimit)(nil),            // 17: volley.v1.Ulimit
-	(*Secret)(nil),            // 18: volley.v1.Secret
-	(*PlaceUse)(nil),          // 19: volley.v1.PlaceUse
-	(*Checkpoint)(nil),        // 20: volley.v1.Checkpoint
-	(*CheckpointSource)(nil),  // 21: volley.v1.CheckpointSource
-	(*Placement)(nil),         // 22: volley.v1.Placement
-	(*MultiNode)(nil),         // 23: volley.v1.MultiNode
-	(*SweepPoint)(nil),        // 24: volley.v1.SweepPoint
-	(*NodeGroup)(nil),         // 25: volley.v1.NodeGroup
-	(*ProxiedHost)(nil),       // 26: volley.v1.ProxiedHost
-	(*EnvVar)(nil),            // 27: volley.v1.EnvVar
-	(*Label)(nil),             // 28: volley.v1.Label
-	(*Space)(nil),             // 29: volley.v1.Space
-	(*Sweep)(nil),             // 30: volley.v1.Sweep
-	(*ConfigFile)(nil),        // 31: volley.v1.ConfigFile
-	(*WandbAgent)(nil),        // 32: volley.v1.WandbAgent
-	(*Table)(nil),             // 33: volley.v1.Table
-	(*Value)(nil),             // 34: volley.v1.Value
-	(*Param)(nil),             // 35: volley.v1.Param
-	(*Choices)(nil),           // 36: volley.v1.Choices
-	(*FloatRange)(nil),        // 37: volley.v1.FloatRange
-	(*IntRange)(nil),          // 38: volley.v1.IntRange
-	(*Map)(nil),               // 39: volley.v1.Map
-	(*DataSet)(nil),           // 40: volley.v1.DataSet
-	(*IdentityPiece)(nil),     // 41: volley.v1.IdentityPiece
-	(*EarlierRows)(nil),       // 42: volley.v1.EarlierRows
-	(*Shard)(nil),             // 43: volley.v1.Shard
-	(*Resources)(nil),         // 44: volley.v1.Resources
-	(*GpuRequest)(nil),        // 45: volley.v1.GpuRequest
-	(*Retry)(nil),             // 46: volley.v1.Retry
-	(*Deadline)(nil),          // 47: volley.v1.Deadline
-	(*MaxFailures)(nil),       // 48: volley.v1.MaxFailures
-	(*RetryRule)(nil),         // 49: volley.v1.RetryRule
-	(*Dependency)(nil),        // 50: volley.v1.Dependency
-	(*Deferred)(nil),          // 51: volley.v1.Deferred
-	(*DeferredRecords)(nil),   // 52: volley.v1.DeferredRecords
-	(*LateValues)(nil),        // 53: volley.v1.LateValues
-	(*Metric)(nil),            // 54: volley.v1.Metric
-	(*Input)(nil),             // 55: volley.v1.Input
-	(*InputNode)(nil),         // 56: volley.v1.InputNode
-	(*Bundle)(nil),            // 57: volley.v1.Bundle
-	(*BundleIndex)(nil),       // 58: volley.v1.BundleIndex
-	(*ProjectLayout)(nil),     // 59: volley.v1.ProjectLayout
-	(*Counts)(nil),            // 60: volley.v1.Counts
-	(*Successor)(nil),         // 61: volley.v1.Successor
-	(*Job)(nil),               // 62: volley.v1.Job
-	(*RecordCounts)(nil),      // 63: volley.v1.RecordCounts
-	(*Money)(nil),             // 64: volley.v1.Money
-	(*Interruptions)(nil),     // 65: volley.v1.Interruptions
-	(*Best)(nil),              // 66: volley.v1.Best
-	(*Attempt)(nil),           // 67: volley.v1.Attempt
-	(*GpuUsage)(nil),          // 68: volley.v1.GpuUsage
-	(*Child)(nil),             // 69: volley.v1.Child
-	(*Saved)(nil),             // 70: volley.v1.Saved
-	(*Saving)(nil),            // 71: volley.v1.Saving
-	(*Overrides)(nil),         // 72: volley.v1.Overrides
-	(*RunLink)(nil),           // 73: volley.v1.RunLink
-	(*BundleIndex_File)(nil),  // 74: volley.v1.BundleIndex.File
-	(*BundleIndex_Chunk)(nil), // 75: volley.v1.BundleIndex.Chunk
-	(*Budget)(nil),            // 76: volley.v1.Budget
-	(*ResultTable)(nil),       // 77: volley.v1.ResultTable
-	(*Companion)(nil),         // 78: volley.v1.Companion
-	(*Sbatch)(nil),            // 79: volley.v1.Sbatch
-	(*JobInputs)(nil),         // 80: volley.v1.JobInputs
-	(*Outputs)(nil),           // 81: volley.v1.Outputs
-	(*LimitUse)(nil),          // 82: volley.v1.LimitUse
-	(*Container)(nil),         // 83: volley.v1.Container
-	(*Environment)(nil),       // 84: volley.v1.Environment
-	(*SourceRecord)(nil),      // 85: volley.v1.SourceRecord
-	(*Tag)(nil),               // 86: volley.v1.Tag
-	(*Provenance)(nil),        // 87: volley.v1.Provenance
-	(*StopRule)(nil),          // 88: volley.v1.StopRule
-	(*Firing)(nil),            // 89: volley.v1.Firing
-	(*Notify)(nil),            // 90: volley.v1.Notify
-	(*NamedJob)(nil),          // 91: volley.v1.NamedJob
-	(*Finding)(nil),           // 92: volley.v1.Finding
-	(*WarningRules)(nil),      // 93: volley.v1.WarningRules
-	(*BusinessCalendar)(nil),  // 94: volley.v1.BusinessCalendar
-	(*Submitter)(nil),         // 95: volley.v1.Submitter
-	(*Grow)(nil),              // 96: volley.v1.Grow
-	(*NodeProbe)(nil),         // 97: volley.v1.NodeProbe
-	(Score)(0),                // 98: volley.v1.Score
-	(InputRole)(0),            // 99: volley.v1.InputRole
-	(*Cause)(nil),             // 100: volley.v1.Cause
-	(*WorkSummary)(nil),       // 101: volley.v1.WorkSummary
-	(*StageTimes)(nil),        // 102: volley.v1.StageTimes
-	(*TaskWarning)(nil),       // 103: volley.v1.TaskWarning
-	(*JobBill)(nil),           // 104: volley.v1.JobBill
-	(*ImageWait)(nil),         // 105: volley.v1.ImageWait
-	(*Wait)(nil),              // 106: volley.v1.Wait
-	(*Silence)(nil),           // 107: volley.v1.Silence
-	(*OutputFile)(nil),        // 108: volley.v1.OutputFile
-	(*ScoreGroup)(nil),        // 109: volley.v1.ScoreGroup
-	(*ScoreStep)(nil),         // 110: volley.v1.ScoreStep
-	(*EarlyStop)(nil),         // 111: volley.v1.EarlyStop
-	(*PartRows)(nil),          // 112: volley.v1.PartRows
+	(*StartRate)(nil),         // 12: volley.v1.StartRate
+	(*Flow)(nil),              // 13: volley.v1.Flow
+	(*FlowStep)(nil),          // 14: volley.v1.FlowStep
+	(*StepOf)(nil),            // 15: volley.v1.StepOf
+	(*Origin)(nil),            // 16: volley.v1.Origin
+	(*AwsJob)(nil),            // 17: volley.v1.AwsJob
+	(*Ulimit)(nil),            // 18: volley.v1.Ulimit
+	(*Secret)(nil),            // 19: volley.v1.Secret
+	(*PlaceUse)(nil),          // 20: volley.v1.PlaceUse
+	(*Checkpoint)(nil),        // 21: volley.v1.Checkpoint
+	(*CheckpointSource)(nil),  // 22: volley.v1.CheckpointSource
+	(*Placement)(nil),         // 23: volley.v1.Placement
+	(*MultiNode)(nil),         // 24: volley.v1.MultiNode
+	(*SweepPoint)(nil),        // 25: volley.v1.SweepPoint
+	(*NodeGroup)(nil),         // 26: volley.v1.NodeGroup
+	(*ProxiedHost)(nil),       // 27: volley.v1.ProxiedHost
+	(*EnvVar)(nil),            // 28: volley.v1.EnvVar
+	(*Label)(nil),             // 29: volley.v1.Label
+	(*Space)(nil),             // 30: volley.v1.Space
+	(*Sweep)(nil),             // 31: volley.v1.Sweep
+	(*ConfigFile)(nil),        // 32: volley.v1.ConfigFile
+	(*WandbAgent)(nil),        // 33: volley.v1.WandbAgent
+	(*Table)(nil),             // 34: volley.v1.Table
+	(*Value)(nil),             // 35: volley.v1.Value
+	(*Param)(nil),             // 36: volley.v1.Param
+	(*Choices)(nil),           // 37: volley.v1.Choices
+	(*FloatRange)(nil),        // 38: volley.v1.FloatRange
+	(*IntRange)(nil),          // 39: volley.v1.IntRange
+	(*Map)(nil),               // 40: volley.v1.Map
+	(*DataSet)(nil),           // 41: volley.v1.DataSet
+	(*IdentityPiece)(nil),     // 42: volley.v1.IdentityPiece
+	(*EarlierRows)(nil),       // 43: volley.v1.EarlierRows
+	(*Shard)(nil),             // 44: volley.v1.Shard
+	(*Resources)(nil),         // 45: volley.v1.Resources
+	(*GpuRequest)(nil),        // 46: volley.v1.GpuRequest
+	(*Retry)(nil),             // 47: volley.v1.Retry
+	(*Deadline)(nil),          // 48: volley.v1.Deadline
+	(*MaxFailures)(nil),       // 49: volley.v1.MaxFailures
+	(*RetryRule)(nil),         // 50: volley.v1.RetryRule
+	(*Dependency)(nil),        // 51: volley.v1.Dependency
+	(*Deferred)(nil),          // 52: volley.v1.Deferred
+	(*DeferredRecords)(nil),   // 53: volley.v1.DeferredRecords
+	(*LateValues)(nil),        // 54: volley.v1.LateValues
+	(*Metric)(nil),            // 55: volley.v1.Metric
+	(*Input)(nil),             // 56: volley.v1.Input
+	(*InputNode)(nil),         // 57: volley.v1.InputNode
+	(*Bundle)(nil),            // 58: volley.v1.Bundle
+	(*BundleIndex)(nil),       // 59: volley.v1.BundleIndex
+	(*ProjectLayout)(nil),     // 60: volley.v1.ProjectLayout
+	(*Counts)(nil),            // 61: volley.v1.Counts
+	(*Successor)(nil),         // 62: volley.v1.Successor
+	(*Job)(nil),               // 63: volley.v1.Job
+	(*RecordCounts)(nil),      // 64: volley.v1.RecordCounts
+	(*Money)(nil),             // 65: volley.v1.Money
+	(*Interruptions)(nil),     // 66: volley.v1.Interruptions
+	(*Best)(nil),              // 67: volley.v1.Best
+	(*Attempt)(nil),           // 68: volley.v1.Attempt
+	(*GpuUsage)(nil),          // 69: volley.v1.GpuUsage
+	(*Child)(nil),             // 70: volley.v1.Child
+	(*Saved)(nil),             // 71: volley.v1.Saved
+	(*Saving)(nil),            // 72: volley.v1.Saving
+	(*Overrides)(nil),         // 73: volley.v1.Overrides
+	(*RunLink)(nil),           // 74: volley.v1.RunLink
+	(*BundleIndex_File)(nil),  // 75: volley.v1.BundleIndex.File
+	(*BundleIndex_Chunk)(nil), // 76: volley.v1.BundleIndex.Chunk
+	(*Budget)(nil),            // 77: volley.v1.Budget
+	(*ResultTable)(nil),       // 78: volley.v1.ResultTable
+	(*Companion)(nil),         // 79: volley.v1.Companion
+	(*Sbatch)(nil),            // 80: volley.v1.Sbatch
+	(*JobInputs)(nil),         // 81: volley.v1.JobInputs
+	(*Outputs)(nil),           // 82: volley.v1.Outputs
+	(*LimitUse)(nil),          // 83: volley.v1.LimitUse
+	(*Container)(nil),         // 84: volley.v1.Container
+	(*Environment)(nil),       // 85: volley.v1.Environment
+	(*SourceRecord)(nil),      // 86: volley.v1.SourceRecord
+	(*Tag)(nil),               // 87: volley.v1.Tag
+	(*Provenance)(nil),        // 88: volley.v1.Provenance
+	(*StopRule)(nil),          // 89: volley.v1.StopRule
+	(*Firing)(nil),            // 90: volley.v1.Firing
+	(*Notify)(nil),            // 91: volley.v1.Notify
+	(*NamedJob)(nil),          // 92: volley.v1.NamedJob
+	(*Finding)(nil),           // 93: volley.v1.Finding
+	(*WarningRules)(nil),      // 94: volley.v1.WarningRules
+	(*BusinessCalendar)(nil),  // 95: volley.v1.BusinessCalendar
+	(*Submitter)(nil),         // 96: volley.v1.Submitter
+	(*Grow)(nil),              // 97: volley.v1.Grow
+	(*NodeProbe)(nil),         // 98: volley.v1.NodeProbe
+	(Score)(0),                // 99: volley.v1.Score
+	(InputRole)(0),            // 100: volley.v1.InputRole
+	(*Cause)(nil),             // 101: volley.v1.Cause
+	(*WorkSummary)(nil),       // 102: volley.v1.WorkSummary
+	(*StageTimes)(nil),        // 103: volley.v1.StageTimes
+	(*TaskWarning)(nil),       // 104: volley.v1.TaskWarning
+	(*JobBill)(nil),           // 105: volley.v1.JobBill
+	(*ImageWait)(nil),         // 106: volley.v1.ImageWait
+	(*Wait)(nil),              // 107: volley.v1.Wait
+	(*Silence)(nil),           // 108: volley.v1.Silence
+	(*OutputFile)(nil),        // 109: volley.v1.OutputFile
+	(*ScoreGroup)(nil),        // 110: volley.v1.ScoreGroup
+	(*ScoreStep)(nil),         // 111: volley.v1.ScoreStep
+	(*EarlyStop)(nil),         // 112: volley.v1.EarlyStop
+	(*PartRows)(nil),          // 113: volley.v1.PartRows
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
-	27,  // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
-	29,  // 1: volley.v1.JobSpec.space:type_name -> volley.v1.Space
-	44,  // 2: volley.v1.JobSpec.resources:type_name -> volley.v1.Resources
-	46,  // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
-	48,  // 4: volley.v1.JobSpec.max_failures:type_name -> volley.v1.MaxFailures
-	76,  // 5: volley.v1.JobSpec.budget:type_name -> volley.v1.Budget
-	50,  // 6: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
-	51,  // 7: volley.v1.JobSpec.deferred:type_name -> volley.v1.Deferred
-	54,  // 8: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
-	77,  // 9: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
-	78,  // 10: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
-	79,  // 11: volley.v1.JobSpec.sbatch:type_name -> volley.v1.Sbatch
-	59,  // 12: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
-	55,  // 13: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
-	80,  // 14: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
-	81,  // 15: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
-	28,  // 16: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
-	22,  // 17: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
-	23,  // 18: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
-	24,  // 19: volley.v1.JobSpec.sweep_point:type_name -> volley.v1.SweepPoint
-	47,  // 20: volley.v1.JobSpec.deadline:type_name -> volley.v1.Deadline
-	82,  // 21: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
-	26,  // 22: volley.v1.JobSpec.proxy:type_name -> volley.v1.ProxiedHost
-	20,  // 23: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
-	18,  // 24: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
-	19,  // 25: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
-	83,  // 26: volley.v1.JobSpec.container:type_name -> volley.v1.Container
-	84,  // 27: volley.v1.JobSpec.environment:type_name -> volley.v1.Environment
-	85,  // 28: volley.v1.JobSpec.source_record:type_name -> volley.v1.SourceRecord
-	15,  // 29: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
-	86,  // 30: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
-	16,  // 31: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
-	87,  // 32: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
-	88,  // 33: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
-	57,  // 34: volley.v1.JobSpec.bundles:type_name -> volley.v1.Bundle
-	12,  // 35: volley.v1.JobSpec.flow:type_name -> volley.v1.Flow
-	14,  // 36: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
-	72,  // 37: volley.v1.JobSpec.overrides:type_name -> volley.v1.Overrides
-	73,  // 38: volley.v1.JobSpec.run_link:type_name -> volley.v1.RunLink
-	89,  // 39: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
-	90,  // 40: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
-	91,  // 41: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
-	92,  // 42: volley.v1.JobSpec.findings:type_name -> volley.v1.Finding
-	93,  // 43: volley.v1.JobSpec.warning_rules:type_name -> volley.v1.WarningRules
-	13,  // 44: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
-	94,  // 45: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
-	95,  // 46: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
-	11,  // 47: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
-	28,  // 48: volley.v1.Origin.parameters:type_name -> volley.v1.Label
-	28,  // 49: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
-	17,  // 50: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
-	21,  // 51: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
-	28,  // 52: volley.v1.Placement.labels:type_name -> volley.v1.Label
-	1,   // 53: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
-	2,   // 54: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
-	25,  // 55: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
-	30,  // 56: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
-	27,  // 57: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	44,  // 58: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
-	30,  // 59: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
-	39,  // 60: volley.v1.Space.map:type_name -> volley.v1.Map
-	3,   // 61: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
-	35,  // 62: volley.v1.Sweep.params:type_name -> volley.v1.Param
-	33,  // 63: volley.v1.Sweep.table:type_name -> volley.v1.Table
-	32,  // 64: volley.v1.Sweep.wandb:type_name -> volley.v1.WandbAgent
-	33,  // 65: volley.v1.Sweep.start_points:type_name -> volley.v1.Table
-	31,  // 66: volley.v1.Sweep.config_files:type_name -> volley.v1.ConfigFile
-	34,  // 67: volley.v1.Table.cells:type_name -> volley.v1.Value
-	36,  // 68: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	37,  // 69: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	38,  // 70: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	34,  // 71: volley.v1.Choices.values:type_name -> volley.v1.Value
-	4,   // 72: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
-	4,   // 73: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
-	5,   // 74: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	43,  // 75: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	40,  // 76: volley.v1.Map.data:type_name -> volley.v1.DataSet
-	6,   // 77: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	96,  // 78: volley.v1.Map.grow:type_name -> volley.v1.Grow
-	41,  // 79: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	41,  // 80: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	42,  // 81: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	57,  // 82: volley.v1.DataSet.bundle:type_name -> volley.v1.Bundle
-	41,  // 83: volley.v1.DataSet.keys:type_name -> volley.v1.IdentityPiece
-	45,  // 84: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	49,  // 85: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,   // 86: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,   // 87: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	52,  // 88: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
-	97,  // 89: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
-	5,   // 90: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
-	53,  // 91: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
-	28,  // 92: volley.v1.LateValues.values:type_name -> volley.v1.Label
-	9,   // 93: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	98,  // 94: volley.v1.Metric.score:type_name -> volley.v1.Score
-	99,  // 95: volley.v1.Input.role:type_name -> volley.v1.InputRole
-	55,  // 96: volley.v1.InputNode.inputs:type_name -> volley.v1.Input
-	74,  // 97: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
-	75,  // 98: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
-	0,   // 99: volley.v1.Successor.state:type_name -> volley.v1.JobState
-	0,   // 100: volley.v1.Job.state:type_name -> volley.v1.JobState
-	100, // 101: volley.v1.Job.failure:type_name -> volley.v1.Cause
-	60,  // 102: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	101, // 103: volley.v1.Job.summary:type_name -> volley.v1.WorkSummary
-	28,  // 104: volley.v1.Job.labels:type_name -> volley.v1.Label
-	66,  // 105: volley.v1.Job.best:type_name -> volley.v1.Best
-	66,  // 106: volley.v1.Job.best_per_value:type_name -> volley.v1.Best
-	54,  // 107: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	102, // 108: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
-	103, // 109: volley.v1.Job.task_warnings:type_name -> volley.v1.TaskWarning
-	65,  // 110: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	64,  // 111: volley.v1.Job.cost:type_name -> volley.v1.Money
-	104, // 112: volley.v1.Job.bill:type_name -> volley.v1.JobBill
-	63,  // 113: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	105, // 114: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	86,  // 115: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	61,  // 116: volley.v1.Job.successor:type_name -> volley.v1.Successor
-	106, // 117: volley.v1.Job.waits:type_name -> volley.v1.Wait
-	107, // 118: volley.v1.Job.silence:type_name -> volley.v1.Silence
-	92,  // 119: volley.v1.Job.warnings:type_name -> volley.v1.Finding
-	68,  // 120: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	92,  // 121: volley.v1.Attempt.warnings:type_name -> volley.v1.Finding
-	0,   // 122: volley.v1.Child.state:type_name -> volley.v1.JobState
-	67,  // 123: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	108, // 124: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	109, // 125: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
-	110, // 126: volley.v1.Child.score_step:type_name -> volley.v1.ScoreStep
-	71,  // 127: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	70,  // 128: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	111, // 129: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	112, // 130: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
-	10,  // 131: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	89,  // 132: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
-	133, // [133:133] is the sub-list for method output_type
-	133, // [133:133] is the sub-list for method input_type
-	133, // [133:133] is the sub-list for extension type_name
-	133, // [133:133] is the sub-list for extension extendee
-	0,   // [0:133] is the sub-list for field type_name
+	28,  // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
+	30,  // 1: volley.v1.JobSpec.space:type_name -> volley.v1.Space
+	45,  // 2: volley.v1.JobSpec.resources:type_name -> volley.v1.Resources
+	47,  // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
+	49,  // 4: volley.v1.JobSpec.max_failures:type_name -> volley.v1.MaxFailures
+	77,  // 5: volley.v1.JobSpec.budget:type_name -> volley.v1.Budget
+	51,  // 6: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
+	52,  // 7: volley.v1.JobSpec.deferred:type_name -> volley.v1.Deferred
+	55,  // 8: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
+	78,  // 9: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
+	79,  // 10: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
+	80,  // 11: volley.v1.JobSpec.sbatch:type_name -> volley.v1.Sbatch
+	60,  // 12: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
+	56,  // 13: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
+	81,  // 14: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
+	82,  // 15: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
+	29,  // 16: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
+	23,  // 17: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
+	24,  // 18: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
+	25,  // 19: volley.v1.JobSpec.sweep_point:type_name -> volley.v1.SweepPoint
+	48,  // 20: volley.v1.JobSpec.deadline:type_name -> volley.v1.Deadline
+	83,  // 21: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
+	12,  // 22: volley.v1.JobSpec.start_rate:type_name -> volley.v1.StartRate
+	27,  // 23: volley.v1.JobSpec.proxy:type_name -> volley.v1.ProxiedHost
+	21,  // 24: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
+	19,  // 25: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
+	20,  // 26: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
+	84,  // 27: volley.v1.JobSpec.container:type_name -> volley.v1.Container
+	85,  // 28: volley.v1.JobSpec.environment:type_name -> volley.v1.Environment
+	86,  // 29: volley.v1.JobSpec.source_record:type_name -> volley.v1.SourceRecord
+	16,  // 30: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
+	87,  // 31: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
+	17,  // 32: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
+	88,  // 33: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
+	89,  // 34: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
+	58,  // 35: volley.v1.JobSpec.bundles:type_name -> volley.v1.Bundle
+	13,  // 36: volley.v1.JobSpec.flow:type_name -> volley.v1.Flow
+	15,  // 37: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
+	73,  // 38: volley.v1.JobSpec.overrides:type_name -> volley.v1.Overrides
+	74,  // 39: volley.v1.JobSpec.run_link:type_name -> volley.v1.RunLink
+	90,  // 40: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
+	91,  // 41: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
+	92,  // 42: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
+	93,  // 43: volley.v1.JobSpec.findings:type_name -> volley.v1.Finding
+	94,  // 44: volley.v1.JobSpec.warning_rules:type_name -> volley.v1.WarningRules
+	14,  // 45: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
+	95,  // 46: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
+	96,  // 47: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
+	11,  // 48: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
+	29,  // 49: volley.v1.Origin.parameters:type_name -> volley.v1.Label
+	29,  // 50: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
+	18,  // 51: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
+	22,  // 52: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
+	29,  // 53: volley.v1.Placement.labels:type_name -> volley.v1.Label
+	1,   // 54: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
+	2,   // 55: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
+	26,  // 56: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
+	31,  // 57: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
+	28,  // 58: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
+	45,  // 59: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	31,  // 60: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
+	40,  // 61: volley.v1.Space.map:type_name -> volley.v1.Map
+	3,   // 62: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
+	36,  // 63: volley.v1.Sweep.params:type_name -> volley.v1.Param
+	34,  // 64: volley.v1.Sweep.table:type_name -> volley.v1.Table
+	33,  // 65: volley.v1.Sweep.wandb:type_name -> volley.v1.WandbAgent
+	34,  // 66: volley.v1.Sweep.start_points:type_name -> volley.v1.Table
+	32,  // 67: volley.v1.Sweep.config_files:type_name -> volley.v1.ConfigFile
+	35,  // 68: volley.v1.Table.cells:type_name -> volley.v1.Value
+	37,  // 69: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	38,  // 70: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	39,  // 71: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	35,  // 72: volley.v1.Choices.values:type_name -> volley.v1.Value
+	4,   // 73: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
+	4,   // 74: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
+	5,   // 75: volley.v1.Map.format:type_name -> volley.v1.MapFormat
+	44,  // 76: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	41,  // 77: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,   // 78: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	97,  // 79: volley.v1.Map.grow:type_name -> volley.v1.Grow
+	42,  // 80: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	42,  // 81: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	43,  // 82: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	58,  // 83: volley.v1.DataSet.bundle:type_name -> volley.v1.Bundle
+	42,  // 84: volley.v1.DataSet.keys:type_name -> volley.v1.IdentityPiece
+	46,  // 85: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	50,  // 86: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,   // 87: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,   // 88: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	53,  // 89: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
+	98,  // 90: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
+	5,   // 91: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
+	54,  // 92: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
+	29,  // 93: volley.v1.LateValues.values:type_name -> volley.v1.Label
+	9,   // 94: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	99,  // 95: volley.v1.Metric.score:type_name -> volley.v1.Score
+	100, // 96: volley.v1.Input.role:type_name -> volley.v1.InputRole
+	56,  // 97: volley.v1.InputNode.inputs:type_name -> volley.v1.Input
+	75,  // 98: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
+	76,  // 99: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
+	0,   // 100: volley.v1.Successor.state:type_name -> volley.v1.JobState
+	0,   // 101: volley.v1.Job.state:type_name -> volley.v1.JobState
+	101, // 102: volley.v1.Job.failure:type_name -> volley.v1.Cause
+	61,  // 103: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	102, // 104: volley.v1.Job.summary:type_name -> volley.v1.WorkSummary
+	29,  // 105: volley.v1.Job.labels:type_name -> volley.v1.Label
+	67,  // 106: volley.v1.Job.best:type_name -> volley.v1.Best
+	67,  // 107: volley.v1.Job.best_per_value:type_name -> volley.v1.Best
+	55,  // 108: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	103, // 109: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
+	104, // 110: volley.v1.Job.task_warnings:type_name -> volley.v1.TaskWarning
+	66,  // 111: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	65,  // 112: volley.v1.Job.cost:type_name -> volley.v1.Money
+	105, // 113: volley.v1.Job.bill:type_name -> volley.v1.JobBill
+	64,  // 114: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	106, // 115: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	87,  // 116: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	62,  // 117: volley.v1.Job.successor:type_name -> volley.v1.Successor
+	107, // 118: volley.v1.Job.waits:type_name -> volley.v1.Wait
+	108, // 119: volley.v1.Job.silence:type_name -> volley.v1.Silence
+	93,  // 120: volley.v1.Job.warnings:type_name -> volley.v1.Finding
+	69,  // 121: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	93,  // 122: volley.v1.Attempt.warnings:type_name -> volley.v1.Finding
+	0,   // 123: volley.v1.Child.state:type_name -> volley.v1.JobState
+	68,  // 124: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	109, // 125: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	110, // 126: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
+	111, // 127: volley.v1.Child.score_step:type_name -> volley.v1.ScoreStep
+	72,  // 128: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	71,  // 129: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	112, // 130: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	113, // 131: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
+	10,  // 132: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	90,  // 133: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
+	134, // [134:134] is the sub-list for method output_type
+	134, // [134:134] is the sub-list for method input_type
+	134, // [134:134] is the sub-list for extension type_name
+	134, // [134:134] is the sub-list for extension extendee
+	0,   // [0:134] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -9229,42 +9325,42 @@ func file_volley_v1_job_proto_init() {
 	file_volley_v1_tag_proto_init()
 	file_volley_v1_wait_proto_init()
 	file_volley_v1_job_proto_msgTypes[0].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[18].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[19].OneofWrappers = []any{
 		(*Space_Array)(nil),
 		(*Space_Sweep)(nil),
 		(*Space_Map)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[23].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[24].OneofWrappers = []any{
 		(*Value_StringValue)(nil),
 		(*Value_IntValue)(nil),
 		(*Value_DoubleValue)(nil),
 		(*Value_BoolValue)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[24].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[25].OneofWrappers = []any{
 		(*Param_Choices)(nil),
 		(*Param_FloatRange)(nil),
 		(*Param_IntRange)(nil),
 		(*Param_Repeat)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[28].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[32].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[29].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[33].OneofWrappers = []any{
 		(*Shard_Rows)(nil),
 		(*Shard_Bytes)(nil),
 		(*Shard_TargetMs)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[41].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[55].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[42].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[56].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[57].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[58].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[60].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[59].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[61].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_job_proto_rawDesc), len(file_volley_v1_job_proto_rawDesc)),
 			NumEnums:      11,
-			NumMessages:   65,
+			NumMessages:   66,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -35,6 +35,7 @@ var phrases = []struct {
 	{kind: finding.MetricChangeNotApplied, beginning: "metric.pattern: its change is not applied: "},
 	{kind: finding.MetricPatternFailed, beginning: "metric.pattern: "},
 	{kind: finding.MetricFilesUnclear, beginning: "metric files: "},
+	{kind: finding.PrintedMetricUnclear, beginning: "printed metric: "},
 	{kind: finding.StopWithoutMetric, beginning: "stop needs the metric"},
 	{kind: finding.OutputsMatchNothing, beginning: "no output was kept"},
 	{kind: finding.OutputsNotCopied, beginning: "the node has left the copy to outputs.to for "},
