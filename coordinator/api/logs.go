@@ -178,7 +178,7 @@ func (s *logService) ReadJobLogs(req *volleyv1.ReadJobLogsRequest, stream grpc.S
 		}}
 	}
 	r := &jobLogs{
-		engine: s.engine, fetcher: s.fetcher, states: req.GetStates(), next: req.GetFirstIndex(), end: req.GetEndIndex(), send: stream.Send,
+		engine: s.engine, fetcher: s.fetcher, states: req.GetStates(), next: req.GetFirstIndex(), end: req.GetEndIndex(), send: stream.Send, reportsMissing: req.GetReportMissing(),
 		each: &volleyv1.ReadLogsRequest{JobId: req.GetJobId(), Attempt: req.GetAttempt(), Streams: req.GetStreams(), TailBytes: req.GetTailBytes()},
 	}
 	if err := checkLogs(r.each); err != nil {

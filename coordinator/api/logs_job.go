@@ -38,6 +38,8 @@ type jobLogs struct {
 	more bool
 	// end is the first index that is not wanted; 0: all are.
 	end uint64
+	// reportsMissing is ReadJobLogsRequest.report_missing.
+	reportsMissing bool
 
 	send func(*volleyv1.ReadJobLogsResponse) error
 	// logs are buffered for sending and hold bytes of text. failed is the error
@@ -122,12 +124,17 @@ func (r *jobLogs) readPage(ctx context.Context, tasks []loggedTask) error {
 			return request.ToStatus(ctx.Err())
 		case r.failed != nil:
 			return r.failed
-		case err != nil && (t.deleted || st.Code() != codes.NotFound):
+		case err != nil && r.isReported(t, st.Code()):
 			r.add(&volleyv1.TaskLog{Index: t.index, Attempt: t.at.attempt, ErrorCode: int32(st.Code()), Error: st.Message()})
 		}
 	}
 	r.flush()
 	return r.failed
+}
+
+// isReported reports whether the client is told that reading a task has failed with this code.
+func (r *jobLogs) isReported(t loggedTask, code codes.Code) bool {
+	return code != codes.NotFound || t.deleted || r.reportsMissing
 }
 
 func (r *jobLogs) add(l *volleyv1.TaskLog) {

@@ -3289,7 +3289,10 @@ type ReadJobLogsRequest struct {
 	// Tasks from this one on are left out; 0: none are.
 	EndIndex uint64 `protobuf:"varint,7,opt,name=end_index,json=endIndex,proto3" json:"end_index,omitempty"`
 	// As in ReadLogsRequest.
-	MaskSecrets   bool `protobuf:"varint,8,opt,name=mask_secrets,json=maskSecrets,proto3" json:"mask_secrets,omitempty"`
+	MaskSecrets bool `protobuf:"varint,8,opt,name=mask_secrets,json=maskSecrets,proto3" json:"mask_secrets,omitempty"`
+	// Reports NOT_FOUND for every attempt of which its node has no output, also if
+	// its process never ran. Older coordinators ignore it.
+	ReportMissing bool `protobuf:"varint,9,opt,name=report_missing,json=reportMissing,proto3" json:"report_missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3380,6 +3383,13 @@ func (x *ReadJobLogsRequest) GetMaskSecrets() bool {
 	return false
 }
 
+func (x *ReadJobLogsRequest) GetReportMissing() bool {
+	if x != nil {
+		return x.ReportMissing
+	}
+	return false
+}
+
 type ReadJobLogsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Logs          []*TaskLog             `protobuf:"bytes,1,rep,name=logs,proto3" json:"logs,omitempty"`
@@ -3433,7 +3443,7 @@ type TaskLog struct {
 	Data    []byte                 `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`
 	// Why the task's output, or the rest of it, cannot be read: the gRPC code and
 	// message that ReadLogs would return. NOT_FOUND is reported only for results
-	// reused from another job. Other tasks still follow.
+	// reused from another job, or with `report_missing`. Other tasks still follow.
 	ErrorCode     int32  `protobuf:"varint,5,opt,name=error_code,json=errorCode,proto3" json:"error_code,omitempty"`
 	Error         string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -7245,7 +7255,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x18\n" +
 	"\aattempt\x18\x04 \x01(\rR\aattempt\x12\x1a\n" +
 	"\bposition\x18\x05 \x01(\x03R\bposition\x12/\n" +
-	"\aexcerpt\x18\x06 \x01(\v2\x15.volley.v1.LogExcerptR\aexcerpt\"\xa2\x02\n" +
+	"\aexcerpt\x18\x06 \x01(\v2\x15.volley.v1.LogExcerptR\aexcerpt\"\xc9\x02\n" +
 	"\x12ReadJobLogsRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12+\n" +
 	"\x06states\x18\x02 \x03(\x0e2\x13.volley.v1.JobStateR\x06states\x12\x18\n" +
@@ -7256,7 +7266,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\vfirst_index\x18\x06 \x01(\x04R\n" +
 	"firstIndex\x12\x1b\n" +
 	"\tend_index\x18\a \x01(\x04R\bendIndex\x12!\n" +
-	"\fmask_secrets\x18\b \x01(\bR\vmaskSecrets\"=\n" +
+	"\fmask_secrets\x18\b \x01(\bR\vmaskSecrets\x12%\n" +
+	"\x0ereport_missing\x18\t \x01(\bR\rreportMissing\"=\n" +
 	"\x13ReadJobLogsResponse\x12&\n" +
 	"\x04logs\x18\x01 \x03(\v2\x12.volley.v1.TaskLogR\x04logs\"\xb0\x01\n" +
 	"\aTaskLog\x12\x14\n" +
