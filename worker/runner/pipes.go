@@ -10,6 +10,9 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const (
@@ -253,6 +256,17 @@ func (p *pipes) finish() string {
 		return ""
 	}
 	return fmt.Sprintf("%d bytes were not stored: %v", lost, why)
+}
+
+// describeCut returns nil unless a stream was longer than Spec.MaxOutput.
+func (p *pipes) describeCut() *volleyv1.Finding {
+	for i := range p.streams {
+		if f := &p.streams[i].file; f.dropped > 0 {
+			text := fmt.Sprintf("the log is longer than %d bytes, so its middle is left out", f.limit)
+			return finding.LogIncomplete.NewWithRemedy("maxOutput", text, "raise `maxOutput`, or write to a file")
+		}
+	}
+	return nil
 }
 
 // copyOnce copies one read of stream i. 0 bytes: there is nothing now, or the stream has ended.

@@ -170,6 +170,10 @@ func (r *Result) addRemark(f *volleyv1.Finding) {
 		r.Reason += "; "
 	}
 	r.Reason += finding.Sentence(f)
+	r.addFinding(f)
+}
+
+func (r *Result) addFinding(f *volleyv1.Finding) {
 	r.Findings = &volleyv1.ReasonFindings{Findings: append(r.Findings.GetFindings(), f)}
 }
 

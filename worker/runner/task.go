@@ -242,6 +242,9 @@ func (t *Task) wait() Result {
 		if loss := t.pipes.finish(); loss != "" {
 			res.addRemark(finding.LogIncomplete.New("", "output lost: "+loss))
 		}
+		if cut := t.pipes.describeCut(); cut != nil {
+			res.addFinding(cut) // not in the reason, which retry rules match
+		}
 	}
 	var group cgroupEnd
 	groupIsKept := t.standby.keep(t.group, sentKill || res.Stragglers)
