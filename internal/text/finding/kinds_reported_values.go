@@ -40,7 +40,7 @@ var (
 	PrintedMetricUnclear = define(topicResults, &Kind{
 		Name:     "printed-metric-unclear",
 		Severity: Warning,
-		Meaning:  "A task has printed the job's metric in a way that could be misread, so the task is not ranked.",
+		Meaning:  "A task has printed the job's metric in a way that could be misread. Name the value more exactly, or set `metric.pattern`.",
 	})
 	StopWithoutMetric = define(topicResults, &Kind{
 		Name:           "stop-without-metric",
