@@ -658,6 +658,8 @@ var table = []message{
 		{"node_check", 9, nobody, 0, ""},
 		{"version_parts", 6, nobody, 0, ""},
 		{"caller", 6, nobody, 0, ""},
+		{"job_file", 6, nobody, incidental, ""},
+		{"starts_at_submit", 6, nobody, incidental, ""},
 	}},
 	{"VersionPart", []row{
 		{"name", 6, nobody, 0, ""},

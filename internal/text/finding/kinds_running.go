@@ -119,6 +119,11 @@ var (
 		Severity: Critical,
 		Meaning:  "`volley rerun` replaces the results of a pinned job. To keep them, repeat a task from `volley get --source` instead.",
 	})
+	RerunFilesChanged = define(topicRunning, &Kind{
+		Name:     "rerun-files-changed",
+		Severity: Warning,
+		Meaning:  "`volley rerun` uses the files as they were at the job's submit, and some have changed since. `volley run` uses the new ones.",
+	})
 	RerunPackagesChanged = define(topicRunning, &Kind{
 		Name:     "rerun-packages-changed",
 		Severity: Warning,

@@ -141,9 +141,15 @@ type Provenance struct {
 	// finding. An older program may skip it: then nobody knows which have.
 	ReportsLeftFiles bool `protobuf:"varint,1151,opt,name=reports_left_files,json=reportsLeftFiles,proto3" json:"reports_left_files,omitempty"`
 	// Only for the wording of messages, so an older program may skip it.
-	Caller        JobCaller `protobuf:"varint,1101,opt,name=caller,proto3,enum=volley.v1.JobCaller" json:"caller,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Caller JobCaller `protobuf:"varint,1101,opt,name=caller,proto3,enum=volley.v1.JobCaller" json:"caller,omitempty"`
+	// The name of the job file in JobSpec.submit_dir. Empty: the job has none, or it
+	// is not known. Only shown, so an older program may skip it.
+	JobFile string `protobuf:"bytes,1160,opt,name=job_file,json=jobFile,proto3" json:"job_file,omitempty"`
+	// The key `submit.start`, for clients that rerun the job in a .volley. An older
+	// program may skip it: then the job waits for a command that runs tasks.
+	StartsAtSubmit bool `protobuf:"varint,1161,opt,name=starts_at_submit,json=startsAtSubmit,proto3" json:"starts_at_submit,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Provenance) Reset() {
@@ -335,6 +341,20 @@ func (x *Provenance) GetCaller() JobCaller {
 		return x.Caller
 	}
 	return JobCaller_JOB_CALLER_UNSPECIFIED
+}
+
+func (x *Provenance) GetJobFile() string {
+	if x != nil {
+		return x.JobFile
+	}
+	return ""
+}
+
+func (x *Provenance) GetStartsAtSubmit() bool {
+	if x != nil {
+		return x.StartsAtSubmit
+	}
+	return false
 }
 
 // VersionPart is something that a Python function uses.
@@ -670,7 +690,7 @@ var File_volley_v1_provenance_proto protoreflect.FileDescriptor
 
 const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\n" +
-	"\x1avolley/v1/provenance.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x19volley/v1/node_fact.proto\x1a\x15volley/v1/reads.proto\"\xe6\a\n" +
+	"\x1avolley/v1/provenance.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x19volley/v1/node_fact.proto\x1a\x15volley/v1/reads.proto\"\xad\b\n" +
 	"\n" +
 	"Provenance\x12\x1e\n" +
 	"\aproject\x18\x01 \x03(\tB\x04\x80\xd3\x18\bR\aproject\x12\x1c\n" +
@@ -701,7 +721,9 @@ const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\rversion_parts\x18\xcc\b \x03(\v2\x16.volley.v1.VersionPartR\fversionParts\x12#\n" +
 	"\tdelivered\x18\xfe\b \x03(\tB\x04\x80\xd3\x18\vR\tdelivered\x12-\n" +
 	"\x12reports_left_files\x18\xff\b \x01(\bR\x10reportsLeftFiles\x12-\n" +
-	"\x06caller\x18\xcd\b \x01(\x0e2\x14.volley.v1.JobCallerR\x06caller\"9\n" +
+	"\x06caller\x18\xcd\b \x01(\x0e2\x14.volley.v1.JobCallerR\x06caller\x12\x1a\n" +
+	"\bjob_file\x18\x88\t \x01(\tR\ajobFile\x12)\n" +
+	"\x10starts_at_submit\x18\x89\t \x01(\bR\x0estartsAtSubmit\"9\n" +
 	"\vVersionPart\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\"\xa4\x03\n" +
