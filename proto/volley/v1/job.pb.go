@@ -4151,6 +4151,10 @@ type Map struct {
 	// The columns whose cells name a file, an object in S3 or an HTTP URL. That is
 	// data of the cell's record.
 	FileColumns []string `protobuf:"bytes,1100,rep,name=file_columns,json=fileColumns,proto3" json:"file_columns,omitempty"`
+	// A task with one record and a directory of its own finds the record's files
+	// there, at the paths that they have in the project. Not part of the identity
+	// of a record.
+	PlacesFiles bool `protobuf:"varint,1160,opt,name=places_files,json=placesFiles,proto3" json:"places_files,omitempty"`
 	// The columns that tell which record of an earlier run a record replaces, see
 	// DataSet.keys. Empty: the name of a file or sample, or all cells of a row.
 	KeyColumns []string `protobuf:"bytes,1101,rep,name=key_columns,json=keyColumns,proto3" json:"key_columns,omitempty"`
@@ -4346,6 +4350,13 @@ func (x *Map) GetFileColumns() []string {
 		return x.FileColumns
 	}
 	return nil
+}
+
+func (x *Map) GetPlacesFiles() bool {
+	if x != nil {
+		return x.PlacesFiles
+	}
+	return false
 }
 
 func (x *Map) GetKeyColumns() []string {
@@ -8530,7 +8541,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x03max\x18\x02 \x01(\x03R\x03max\x12\x12\n" +
 	"\x04step\x18\x03 \x01(\x03R\x04step\x12&\n" +
 	"\x05scale\x18\x04 \x01(\x0e2\x10.volley.v1.ScaleR\x05scale\x12\x14\n" +
-	"\x05steps\x18\x05 \x01(\x04R\x05steps\"\xac\a\n" +
+	"\x05steps\x18\x05 \x01(\x04R\x05steps\"\xd6\a\n" +
 	"\x03Map\x12\x12\n" +
 	"\x04over\x18\x01 \x01(\tR\x04over\x12 \n" +
 	"\bwarnings\x18n \x03(\tB\x04\x80\xd3\x18\bR\bwarnings\x12,\n" +
@@ -8557,7 +8568,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"overHasDay\x12(\n" +
 	"\fkeep_removed\x18\xd4\x06 \x01(\bB\x04\x80\xd3\x18\tR\vkeepRemoved\x12(\n" +
 	"\ffile_columns\x18\xcc\b \x03(\tB\x04\x80\xd3\x18\n" +
-	"R\vfileColumns\x12&\n" +
+	"R\vfileColumns\x12(\n" +
+	"\fplaces_files\x18\x88\t \x01(\bB\x04\x80\xd3\x18\vR\vplacesFiles\x12&\n" +
 	"\vkey_columns\x18\xcd\b \x03(\tB\x04\x80\xd3\x18\n" +
 	"R\n" +
 	"keyColumns\x12(\n" +

@@ -142,6 +142,9 @@ type Provenance struct {
 	ReportsLeftFiles bool `protobuf:"varint,1151,opt,name=reports_left_files,json=reportsLeftFiles,proto3" json:"reports_left_files,omitempty"`
 	// Only for the wording of messages, so an older program may skip it.
 	Caller JobCaller `protobuf:"varint,1101,opt,name=caller,proto3,enum=volley.v1.JobCaller" json:"caller,omitempty"`
+	// Volley has named the job after its script, so a job of that name with
+	// another command is unrelated to it. An older program may skip it.
+	NamedAfterScript bool `protobuf:"varint,1170,opt,name=named_after_script,json=namedAfterScript,proto3" json:"named_after_script,omitempty"`
 	// The name of the job file in JobSpec.submit_dir. Empty: the job has none, or it
 	// is not known. Only shown, so an older program may skip it.
 	JobFile string `protobuf:"bytes,1160,opt,name=job_file,json=jobFile,proto3" json:"job_file,omitempty"`
@@ -341,6 +344,13 @@ func (x *Provenance) GetCaller() JobCaller {
 		return x.Caller
 	}
 	return JobCaller_JOB_CALLER_UNSPECIFIED
+}
+
+func (x *Provenance) GetNamedAfterScript() bool {
+	if x != nil {
+		return x.NamedAfterScript
+	}
+	return false
 }
 
 func (x *Provenance) GetJobFile() string {
@@ -690,7 +700,7 @@ var File_volley_v1_provenance_proto protoreflect.FileDescriptor
 
 const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\n" +
-	"\x1avolley/v1/provenance.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x19volley/v1/node_fact.proto\x1a\x15volley/v1/reads.proto\"\xad\b\n" +
+	"\x1avolley/v1/provenance.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x19volley/v1/node_fact.proto\x1a\x15volley/v1/reads.proto\"\xdc\b\n" +
 	"\n" +
 	"Provenance\x12\x1e\n" +
 	"\aproject\x18\x01 \x03(\tB\x04\x80\xd3\x18\bR\aproject\x12\x1c\n" +
@@ -721,7 +731,8 @@ const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\rversion_parts\x18\xcc\b \x03(\v2\x16.volley.v1.VersionPartR\fversionParts\x12#\n" +
 	"\tdelivered\x18\xfe\b \x03(\tB\x04\x80\xd3\x18\vR\tdelivered\x12-\n" +
 	"\x12reports_left_files\x18\xff\b \x01(\bR\x10reportsLeftFiles\x12-\n" +
-	"\x06caller\x18\xcd\b \x01(\x0e2\x14.volley.v1.JobCallerR\x06caller\x12\x1a\n" +
+	"\x06caller\x18\xcd\b \x01(\x0e2\x14.volley.v1.JobCallerR\x06caller\x12-\n" +
+	"\x12named_after_script\x18\x92\t \x01(\bR\x10namedAfterScript\x12\x1a\n" +
 	"\bjob_file\x18\x88\t \x01(\tR\ajobFile\x12)\n" +
 	"\x10starts_at_submit\x18\x89\t \x01(\bR\x0estartsAtSubmit\"9\n" +
 	"\vVersionPart\x12\x12\n" +
