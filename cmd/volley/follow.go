@@ -45,6 +45,8 @@ type followOptions struct {
 	stop func(*volleyv1.Job) bool
 	// output prints the output of the tasks, unless it is nil.
 	output *tasklog.Follower
+	// ordered takes the place of output, unless it is nil.
+	ordered *orderedOutput
 	// takeWarnings is as in progress.Follower.
 	takeWarnings func([]*volleyv1.Finding) []*volleyv1.Finding
 	// script is that of the app.
@@ -128,9 +130,12 @@ func followUntilStuck(ctx context.Context, s *session, id string, f followOption
 		})
 	}
 	printed := func(bool) {}
-	if f.output != nil {
+	switch {
+	case f.ordered != nil:
+		printed = f.ordered.start(ctx)
+	case f.output != nil:
 		printed = f.output.Start(ctx, s.Client, id)
-	} else if f.script != nil && f.script.onFollow != nil {
+	case f.script != nil && f.script.onFollow != nil:
 		printed = f.script.onFollow(ctx, s, id)
 	}
 	job, err := p.Follow(ctx, id)

@@ -42,6 +42,8 @@ type runOptions struct {
 	keep      keepOptions
 	on        string
 	yes       bool
+	// logsInOrder makes logs print each task whole and unchanged, in the order of the tasks.
+	logsInOrder bool
 }
 
 func newRunCommand(a *app) *cobra.Command {
@@ -361,7 +363,7 @@ func terminatedByOwnCommand(j *volleyv1.Job) bool {
 func (r *runner) followToEnd(ctx context.Context, started launch.Started) (resubmit bool, err error) {
 	id := started.JobID
 	mine := started.IsOwn()
-	f := followOptions{output: r.output, script: r.script}
+	f := followOptions{output: r.output, ordered: newOrderedOutput(r, started), script: r.script}
 	f.takeWarnings = func(list []*volleyv1.Finding) []*volleyv1.Finding { return r.takeWarnings("", list) }
 	if mine {
 		f.pool = r.launch.Pool()
@@ -393,7 +395,10 @@ func (r *runner) followToEnd(ctx context.Context, started launch.Started) (resub
 	case mine && errors.Is(context.Cause(ctx), errInterrupted):
 		if job, err = r.terminateAndWait(id, f, launch.ReasonInterrupted, job); err == nil {
 			deliveryErr := r.deliver(context.WithoutCancel(ctx), job)
-			return false, errors.Join(r.printInterrupted(job), deliveryErr)
+			if err := f.ordered.finish(context.WithoutCancel(ctx)); err != nil {
+				return false, cmp.Or(deliveryErr, err)
+			}
+			return false, cmp.Or(errors.Join(r.printInterrupted(job), deliveryErr), f.ordered.checkIsWhole())
 		}
 	}
 	if err != nil {
@@ -408,6 +413,9 @@ func (r *runner) followToEnd(ctx context.Context, started launch.Started) (resub
 		r.beginOutput()
 		return true, nil
 	}
+	if err := f.ordered.finish(ctx); err != nil {
+		return false, cmp.Or(r.deliver(context.WithoutCancel(ctx), job), err)
+	}
 	r.session.NeedNoWorker()
 	r.fetchCompletedSpec(ctx, id)
 	restoreErr := errors.Join(restoreOutputs(ctx, r.app, r.session, job, r.job.Spec), r.deliver(ctx, job))
@@ -418,7 +426,7 @@ func (r *runner) followToEnd(ctx context.Context, started launch.Started) (resub
 	if r.options.keep.givenAge() == 0 { // with it all jobs age, for as long as this command runs
 		warnOfKeptSpace(ctx, r.app, r.session)
 	}
-	if err := errors.Join(r.printResult(ctx, job), restoreErr); err != nil {
+	if err := errors.Join(r.printResult(ctx, job), restoreErr, f.ordered.checkIsWhole()); err != nil {
 		return false, err
 	}
 	if !r.options.from.IsFile() && !r.job.Array && !job.MultiNode {

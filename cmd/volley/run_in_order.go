@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"context"
+	"errors"
+
+	"github.com/volley-batch/volley/cmd/internal/launch"
+	"github.com/volley-batch/volley/cmd/internal/tasklog"
+)
+
+// orderedOutput prints the tasks of one job for runOptions.logsInOrder. Its methods do nothing for nil.
+type orderedOutput struct {
+	printer *tasklog.OrderedPrinter
+	jobID   string
+	// isHeldBack is set if the run may go on with another job, which would print the same records again.
+	isHeldBack bool
+}
+
+// newOrderedOutput returns nil unless the run prints in order.
+func newOrderedOutput(r *runner, started launch.Started) *orderedOutput {
+	if !r.options.logsInOrder || r.output == nil {
+		return nil
+	}
+	return &orderedOutput{
+		printer: tasklog.NewOrderedPrinter(r.session, r.out, r.err, r.interrupt),
+		jobID:   started.JobID, isHeldBack: !started.IsOwn() || started.HadFailures,
+	}
+}
+
+// start is as tasklog.OrderedPrinter.Start.
+func (o *orderedOutput) start(ctx context.Context) (stop func(hasEnded bool)) {
+	if o == nil || o.isHeldBack {
+		return func(bool) {}
+	}
+	return o.printer.Start(ctx, o.jobID)
+}
+
+// finish prints what was held back of the ended job, and returns the error of a write that has failed.
+func (o *orderedOutput) finish(ctx context.Context) error {
+	if o == nil {
+		return nil
+	}
+	if o.isHeldBack {
+		o.printer.Start(ctx, o.jobID)(true)
+	}
+	err := o.printer.WriteError()
+	if isClosedStdout(err) {
+		return &reportedError{errors.Join(err, errInterrupted)}
+	}
+	return err
+}
+
+// checkIsWhole returns an error if output was cut or lost. It follows finish.
+func (o *orderedOutput) checkIsWhole() error {
+	if o == nil {
+		return nil
+	}
+	return o.printer.ReadError()
+}
