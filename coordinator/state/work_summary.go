@@ -53,6 +53,7 @@ type summaryBuilder struct{ *volleyv1.WorkSummary }
 
 func (s summaryBuilder) addSteps(st *State, flow *Job) {
 	s.Steps = &volleyv1.WorkCounts{Total: flow.Size}
+	var singles *volleyv1.WorkCounts
 	for i, step := range flow.flow.Steps {
 		switch {
 		case step.GetState() == stepSkipped:
@@ -70,7 +71,28 @@ func (s summaryBuilder) addSteps(st *State, flow *Job) {
 			s.addCountsOf(job, step.GetKept())
 			s.addWarningsOf(flow.Spec.GetFlow().GetSteps()[i].GetName(), job)
 		}
+		if job != nil && !job.Array && !job.IsDeferred() {
+			singles = addWorkCounts(singles, countAsOneTask(job), step.GetKept())
+		}
 	}
+	if s.Tasks != nil { // without an array they would only repeat the steps
+		s.Tasks = addWorkCounts(singles, s.Tasks, false)
+	}
+}
+
+// countAsOneTask counts a job that is no array. The ranks of a multi-node job make one result.
+func countAsOneTask(j *Job) *volleyv1.WorkCounts {
+	c := &volleyv1.WorkCounts{Total: 1}
+	switch {
+	case !j.terminal, countStoppedAtBudget(j) > 0:
+	case !j.HasAllResults():
+		c.Failed = 1
+	case j.skipped > 0:
+		c.Reused = 1
+	default:
+		c.Run = 1
+	}
+	return c
 }
 
 // addCountsOf adds the records of a map, or the tasks of another array. isKept: the job is of an earlier run.
