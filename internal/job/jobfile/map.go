@@ -19,6 +19,10 @@ var mapFields = []field[*volleyv1.Map]{
 		doc:     "The data set: a table (.csv, .tsv, .jsonl, .json, .parquet, .xlsx, or lines of text; also with .gz or .zst), a folder of Parquet, or a glob of files (`**` crosses directories, `{jpg,png}` is either, `{00..99}` each number). Relative to the job file, or `s3://bucket/…`. `{list: FILE}`: one of these in each line. `{job: NAME}`: the [rows of that job](pipelines.md), when it has succeeded.",
 		example: "over: data/*.jpg",
 		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
+			if isLoneDash(n) {
+				d.errorf(n, path, "pipe the lines into `volley map -- COMMAND`, or save them in a file and name that", "%s cannot be standard input", path)
+				return
+			}
 			if n.get("list") != nil {
 				readFields(d, n, path, overListFields, m)
 				return
@@ -267,4 +271,9 @@ func readMap(d *decoder, n *node, path string, s jobSpec) {
 	if m.GetBatch() > 0 && !m.GetServe() {
 		d.errorf(n.get("batch"), keyPath(path, "batch"), "add `serve: true`, or write `shard: {rows: N}`", "map.batch is for warm programs")
 	}
+}
+
+// isLoneDash reports whether a value is an unquoted `-`, which YAML reads as a list with one empty item.
+func isLoneDash(n *node) bool {
+	return len(n.items) == 1 && n.items[0].kind == kindNull && n.items[0].text == ""
 }

@@ -298,6 +298,7 @@ var reservedNames = []string{"index", "attempt", "job", "size", "records", "firs
 
 // readChoices reads a list of values, or one value.
 func readChoices(d *decoder, n *node, path string, p *volleyv1.Param) {
+	warnOfLoneValue(&d.report, n, p.GetName())
 	items := []*node{n}
 	if n.kind == kindList {
 		items = n.items

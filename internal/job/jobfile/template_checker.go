@@ -37,6 +37,7 @@ func newTemplateChecker(r *report, spec *volleyv1.JobSpec, sc scope) *templateCh
 // columns or have formats, it translates them, in root and in the spec.
 func (c *templateChecker) checkAll(root *node) {
 	checkOutputTemplates(c.report, c.spec, c.scope, root)
+	warnOfEmptyBraces(c.report, c.scope, root)
 	c.checkMapping(root, "")
 	for i, g := range listItems(root.get("multiNode").get("groups")) {
 		c.checkMapping(g, indexPath("multiNode.groups", i))
