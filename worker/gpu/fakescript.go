@@ -24,6 +24,7 @@ import (
 	"golang.org/x/text/transform"
 
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/syntaxerror"
 )
 
 // Bounds of a script.
@@ -348,6 +349,7 @@ func withPosition(err error) error {
 		p := at.GetToken().Position
 		// Strip the library's own position prefix.
 		text := strings.TrimPrefix(at.FormatError(false, true), fmt.Sprintf("[%d:%d] ", p.Line, p.Column))
+		text = strings.Replace(text, at.GetMessage(), syntaxerror.ExplainYAML("", err).Sentence(), 1)
 		return fmt.Errorf("line %d, column %d: %s", p.Line, p.Column, strings.TrimRight(text, "\n"))
 	}
 	return err

@@ -19,6 +19,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/internal/text/syntaxerror"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -205,7 +206,10 @@ func readPod(path string) (string, error) {
 		return "", errors.New("want one YAML document, with a pod")
 	}
 	pod, err := yaml.YAMLToJSON([]byte(text))
-	return string(pod), err
+	if err != nil {
+		return "", syntaxerror.ExplainYAML(text, err)
+	}
+	return string(pod), nil
 }
 
 func parseMarket(text string) (volleyv1.Market, error) {

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/cluster/pki"
+	"github.com/volley-batch/volley/internal/text/syntaxerror"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -109,7 +110,7 @@ func Parse(data []byte, name string) (*Fairshare, error) {
 		SchedulingPolicies []schedulingPolicy `json:"schedulingPolicies"`
 	}
 	if err := json.Unmarshal(data, &file); err != nil {
-		return nil, explainJSON(err)
+		return nil, explainJSON(data, err)
 	}
 	policies := file.SchedulingPolicies
 	if policies == nil {
@@ -142,7 +143,7 @@ func parseFairshare(p schedulingPolicy) (f *Fairshare, err error) {
 		dec := json.NewDecoder(bytes.NewReader(p.FairsharePolicy))
 		dec.DisallowUnknownFields()
 		if err := dec.Decode(&f); err != nil {
-			return nil, explainJSON(err)
+			return nil, explainJSON(p.FairsharePolicy, err)
 		}
 	}
 	if f == nil {
@@ -152,9 +153,9 @@ func parseFairshare(p schedulingPolicy) (f *Fairshare, err error) {
 }
 
 // explainJSON rewords an error of the decoder, which speaks of Go's types.
-func explainJSON(err error) error {
+func explainJSON(data []byte, err error) error {
 	if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		return fmt.Errorf("%s cannot be a JSON %s", cmp.Or(e.Field, "a scheduling policy"), e.Value)
 	}
-	return fmt.Errorf("it is no scheduling policy in JSON: %s", strings.TrimPrefix(err.Error(), "json: "))
+	return fmt.Errorf("it is no scheduling policy in JSON: %w", syntaxerror.ExplainJSON(string(data), err))
 }

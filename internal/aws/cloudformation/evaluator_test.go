@@ -234,7 +234,8 @@ func TestSyntax(t *testing.T) {
 		{"Resources:\n  A: {}", `t.yaml:2: the resource "A" has no Type`},
 		{"Parameters: {A: {}}\nResources: {A: {Type: T}}", `t.yaml:2: "A" is the name of a parameter and of a resource`},
 		{"Resources: {}\n---\na: b", "t.yaml:2: a second document begins here"},
-		{"Resources:\n  A:\n    Type: a: b", "t.yaml:3: invalid YAML: mapping values are not allowed"},
+		{"Resources:\n  A:\n    Type: a: b", "t.yaml:3: invalid YAML: a `: ` inside a value"},
+		{"Resources:\n\tA:\n    Type: a", "t.yaml:2: invalid YAML: a tab in the indentation"},
 		{"{\n\"Resources\": {\n\"A\" {}}}", "t.yaml:3: invalid JSON"},
 		{"Resources: \xff", "t.yaml: invalid YAML"},
 	} {

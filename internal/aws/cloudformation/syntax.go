@@ -9,12 +9,13 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
+
+	"github.com/volley-batch/volley/internal/text/syntaxerror"
 )
 
 const (
@@ -43,7 +44,8 @@ func parseDocument(data []byte) (*Value, error) {
 	if v, err := parseYAML(data); err == nil {
 		return v, nil
 	}
-	return nil, errorAt(1+bytes.Count(data[:max(syntax.Offset-1, 0)], []byte("\n")), "invalid JSON: %v", syntax)
+	mistake := syntaxerror.ExplainJSON(string(data), syntax)
+	return nil, errorAt(mistake.Line, "invalid JSON: %s", mistake.Sentence())
 }
 
 // jsonReader reads JSON that is known to be valid, and notes lines.
@@ -110,7 +112,8 @@ func parseYAML(data []byte) (*Value, error) {
 		if err := decoder.Decode(&document); errors.Is(err, io.EOF) {
 			break
 		} else if err != nil {
-			return nil, yamlError(err)
+			mistake := syntaxerror.ExplainYAML(string(data), err)
+			return nil, errorAt(mistake.Line, "invalid YAML: %s", mistake.Sentence())
 		}
 		if len(document.Content) == 0 || document.Content[0].Tag == "!!null" {
 			continue
@@ -125,16 +128,6 @@ func parseYAML(data []byte) (*Value, error) {
 	}
 	c := yamlConverter{anchors: map[*yaml.Node]*Value{}}
 	return c.convertNode(root, 0)
-}
-
-// yamlError takes the line out of the library's text, "yaml: line 3: …".
-func yamlError(err error) error {
-	message := strings.TrimPrefix(err.Error(), "yaml: ")
-	place, rest, _ := strings.Cut(message, ": ")
-	if line, err := strconv.Atoi(strings.TrimPrefix(place, "line ")); err == nil {
-		return errorAt(line, "invalid YAML: %.200s", rest)
-	}
-	return errorAt(0, "invalid YAML: %.200s", message)
 }
 
 type yamlConverter struct {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/aws/awsid"
+	"github.com/volley-batch/volley/internal/text/syntaxerror"
 )
 
 // The detail-types of the events of AWS Batch.
@@ -154,7 +155,7 @@ func (r *Rule) SubmitRequest(id string, at time.Time) ([]byte, error) {
 		if json.Valid([]byte(input)) {
 			err = errors.New(`want one such as {"Parameters": {"name": "value"}}`)
 		}
-		return nil, fmt.Errorf("its input %.200q is no JSON object: %w", input, err)
+		return nil, fmt.Errorf("its input %.200q is no JSON object: %w", input, syntaxerror.ExplainJSON(input, err))
 	}
 	if !IsSubmitJob(r.Target.ARN) {
 		// These overrule the input: their small letters come later in the JSON.

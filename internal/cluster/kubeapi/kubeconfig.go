@@ -15,6 +15,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/volley-batch/volley/internal/text/syntaxerror"
 )
 
 type kubeconfig struct {
@@ -97,7 +99,7 @@ func (k *kubeconfig) appendFile(path string) error {
 	}
 	var file kubeconfig
 	if err := yaml.Unmarshal(data, &file); err != nil {
-		return err
+		return syntaxerror.ExplainYAML(string(data), err)
 	}
 	resolvePaths := func(names ...*string) {
 		for _, name := range names {

@@ -13,6 +13,8 @@ import (
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
+
+	"github.com/volley-batch/volley/internal/text/syntaxerror"
 )
 
 // maxTraceBytes holds a year of samples taken every ten seconds.
@@ -42,7 +44,7 @@ func ParseTrace(name string, r io.Reader) (Trace, error) {
 		Data []*float64 `json:"data"`
 	}
 	if err := json.Unmarshal(text, &file); err != nil {
-		return Trace{}, fmt.Errorf(`want JSON such as {"metadata": {"gap_seconds": 195}, "data": [0, 1, 1]}: %w`, err)
+		return Trace{}, fmt.Errorf(`want JSON such as {"metadata": {"gap_seconds": 195}, "data": [0, 1, 1]}: %w`, syntaxerror.ExplainJSON(string(text), err))
 	}
 	if gap := file.Metadata.GapSeconds; gap < 1 || gap > 3600 {
 		return Trace{}, errors.New("metadata.gap_seconds: want the time between two samples, from 1 to 3600")

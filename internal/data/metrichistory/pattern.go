@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/syntaxerror"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -48,7 +49,7 @@ func CheckPattern(spec *volleyv1.JobSpec) error {
 		return errors.New("metric.pattern cannot tell which record of a map a line is about: report rows instead")
 	}
 	if _, err := CompilePattern(spec.GetMetric()); err != nil {
-		return fmt.Errorf("metric.pattern: %w", err)
+		return fmt.Errorf("metric.pattern: %w", syntaxerror.ExplainRegexp(err))
 	}
 	return nil
 }

@@ -4,12 +4,11 @@ package configfile
 
 import (
 	"encoding/json"
-	"errors"
-	"fmt"
 	"strconv"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/syntaxerror"
 )
 
 // stringOrExtension matches strings, and what programs commonly read beyond JSON: comments, and Python's NaN and Infinity.
@@ -31,8 +30,8 @@ func maskExtensions(text string) string {
 func parseJSON(text string) ([]*node, error) {
 	masked := maskExtensions(text)
 	err := json.Unmarshal([]byte(masked), new(json.RawMessage))
-	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		return nil, fmt.Errorf("line %d: %w", 1+strings.Count(text[:max(syntax.Offset-1, 0)], "\n"), err)
+	if err != nil {
+		return nil, syntaxerror.ExplainJSON(text, err)
 	}
 	decoder := json.NewDecoder(strings.NewReader(masked))
 	decoder.UseNumber()

@@ -3,12 +3,12 @@
 package configfile
 
 import (
-	"errors"
-	"fmt"
 	"strconv"
 
 	"github.com/pelletier/go-toml/v2"
 	"github.com/pelletier/go-toml/v2/unstable"
+
+	"github.com/volley-batch/volley/internal/text/syntaxerror"
 )
 
 // tomlReader makes nodes of the expressions of a valid file.
@@ -24,12 +24,8 @@ type tomlChild struct {
 
 func parseTOML(text string) ([]*node, error) {
 	err := toml.Unmarshal([]byte(text), new(map[string]any)) // the parser alone accepts a key twice
-	if syntax, ok := errors.AsType[*toml.DecodeError](err); ok {
-		line, _ := syntax.Position()
-		return nil, fmt.Errorf("line %d: %w", line, err)
-	}
 	if err != nil {
-		return nil, err
+		return nil, syntaxerror.ExplainTOML(text, err)
 	}
 	r := tomlReader{text: text, children: map[tomlChild]*node{}}
 	root := &node{kind: kindMapping}

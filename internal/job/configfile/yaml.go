@@ -10,6 +10,8 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/volley-batch/volley/internal/text/syntaxerror"
 )
 
 // yamlReader makes nodes of those of the library, which say only where a value begins.
@@ -30,7 +32,7 @@ func parseYAML(text string) (documents []*node, _ error) {
 			return documents, nil
 		}
 		if err != nil {
-			return nil, errors.New(strings.TrimPrefix(err.Error(), "yaml: "))
+			return nil, syntaxerror.ExplainYAML(text, err)
 		}
 		for _, root := range document.Content {
 			documents = append(documents, r.readNode(root))

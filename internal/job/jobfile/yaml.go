@@ -13,6 +13,7 @@ import (
 	"github.com/goccy/go-yaml/token"
 
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/syntaxerror"
 )
 
 const (
@@ -180,7 +181,8 @@ func syntaxError(src *source, toks token.Tokens, err error) Diagnostic {
 	case strings.Contains(msg, "value is not allowed in this context") && strings.ContainsAny(tok.Value, "]}"):
 		return src.diag(line, col, 1, "", fmt.Sprintf("unmatched `%s`", strings.TrimSpace(tok.Value)), "remove it, or quote the value that it belongs to")
 	}
-	return src.diag(line, col, 1, "", "invalid YAML: "+firstLine(msg), "")
+	mistake := syntaxerror.ExplainYAML("", err) // parse looks for lookalikes itself
+	return src.diag(line, col, 1, "", "invalid YAML: "+firstLine(mistake.Problem), mistake.Hint)
 }
 
 func firstLine(s string) string {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/environment"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/syntaxerror"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -111,7 +112,7 @@ func (d *Describer) readCondaFile(dir, text string) error {
 		Variables    map[string]string
 	}
 	if err := yaml.Unmarshal([]byte(text), &file); err != nil {
-		return errors.New(yaml.FormatError(err, false, false))
+		return syntaxerror.ExplainYAML(text, err)
 	}
 	lists, forPip := d.recipe.Packages, []string{}
 	for _, item := range file.Dependencies {
