@@ -5,11 +5,11 @@ from __future__ import annotations
 
 import base64
 import contextlib
-import traceback
 from typing import NamedTuple
 
 from ._brief_exception import dump_briefly
 from ._pickling import Classes, RemoteError, RemoteTraceback, dumps, loads
+from ._tracebacks import drop_last_error, format_trace
 
 # The parts of a record's error, of which a worker keeps 4 KiB.
 _MAX_SUMMARY_BYTES, _MAX_TRACE_BYTES, _MAX_EXCEPTION_BYTES = 500, 2400, 800
@@ -55,13 +55,5 @@ class Failure(NamedTuple):
             error = loads(self.exception, classes)
         except Exception:
             error = RemoteError(self.summary)
-        error.__cause__ = RemoteTraceback(f"in {place}\n{self.trace}".rstrip())
+        error.__cause__ = RemoteTraceback(f"in {place}\n{drop_last_error(self.trace, error)}".rstrip())
         return error
-
-
-def format_trace(error: BaseException) -> str:
-    """Return a traceback that begins in the user's code."""
-    frames = error.__traceback__
-    while frames and str(frames.tb_frame.f_globals.get("__package__")).partition(".")[0] == __package__:
-        frames = frames.tb_next
-    return "".join(traceback.format_exception(type(error), error, frames)).rstrip()

@@ -10,7 +10,6 @@ import json
 import os
 import sys
 import threading
-import traceback
 from collections.abc import AsyncIterator, Iterable, Iterator, Mapping
 from concurrent.futures import Future
 from typing import TYPE_CHECKING, Any
@@ -19,6 +18,7 @@ from ._answer_watch import AnswerWatch, list_program_threads
 from ._errors import VolleyError
 from ._packed_floats import to_packed_json
 from ._task import Channel, in_task, to_json
+from ._tracebacks import format_trace
 
 if TYPE_CHECKING:
     from ._batches.item_parts import ItemParts
@@ -77,7 +77,7 @@ class Batch(list[dict[str, Any]]):
             self._source.split_batch(self, _describe_error(error))
             self._note_answer()
         else:
-            traceback.print_exception(error)
+            print(format_trace(error), file=sys.stderr)
             self.fail(error)
         return True
 

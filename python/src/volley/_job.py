@@ -22,6 +22,7 @@ from ._follower import EventHandler, Follower
 from ._plan import Plan, returns_plan_for_dry_run, to_reuse_flags
 from ._progress import Display, Progress, parse_progress
 from ._results import Results
+from ._tracebacks import drop_own_frames
 from ._warnings import Rules, WarningLog, collects_warnings, current_log
 
 JobSource = StrPath | Mapping[str, Any]
@@ -115,7 +116,11 @@ class Job:
             self._await_written_files()
         has_errors = bool(self._log.list_errors())  # some are found by the command, and leave the job SUCCEEDED
         if check and (has_errors or self.state != "SUCCEEDED"):
-            raise self._make_error()
+            try:
+                raise self._make_error()
+            except JobFailed as error:
+                drop_own_frames(error)
+                raise
         own_failure = self._follower.own_failure if self._follower else ""
         if own_failure and not has_errors:
             self._log.warn("job-failure-not-checked", self.id, f"job {self.id} ({self.name}) has failed: {own_failure}")
@@ -259,7 +264,8 @@ def run(
     flags = to_reuse_flags(keep_done, accept, {"fresh": fresh})
     if dry_run:
         return preview(job, set=set, fresh=fresh, on=on, flags=flags)
-    return start(job, set=set, fresh=fresh, on=on, flags=flags).wait(check=check)
+    on_event = (lambda _: None) if check else None  # the exception tells the failure
+    return start(job, set=set, fresh=fresh, on=on, flags=flags, on_event=on_event).wait(check=check)
 
 
 def _lets_reuse_false_win(function: Callable[_Arguments, Job]) -> Callable[_Arguments, Job]:

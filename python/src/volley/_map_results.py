@@ -9,6 +9,7 @@ from typing import Any
 
 from ._finding import Finding
 from ._job import Job
+from ._tracebacks import drop_own_frames
 from ._warnings import WarningLog
 
 
@@ -26,7 +27,11 @@ class MapResults(Generator[Any, None, None]):
         return self._job.warnings if self._job else self._log.list_shown()
 
     def __next__(self) -> Any:
-        return next(self._results)
+        try:
+            return next(self._results)
+        except Exception as error:
+            drop_own_frames(error)
+            raise
 
     def send(self, value: None) -> Any:
         return self._results.send(value)

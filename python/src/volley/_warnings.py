@@ -16,6 +16,7 @@ from ._edition import choose_edition
 from ._errors import VolleyError
 from ._finding import Finding, sort_gravest_first
 from ._progress import print_message
+from ._tracebacks import drop_own_frames
 from ._warning_kinds import KINDS
 
 # An action for all kinds, the action of each kind, or the kinds of each action.
@@ -159,12 +160,16 @@ def current_log() -> WarningLog:
 
 
 def collects_warnings(function: Callable[_Arguments, _Result]) -> Callable[_Arguments, _Result]:
-    """Give each call a log, with its keyword arguments `warnings` and `edition`."""
+    """Give each call a log, with its keyword arguments `warnings` and `edition`. Its failures get no frames of ours."""
 
     @functools.wraps(function)
     def call_with_log(*args: _Arguments.args, **keywords: _Arguments.kwargs) -> _Result:
-        with WarningLog(keywords.get("warnings"), keywords.get("edition")).collect():
-            return function(*args, **keywords)
+        try:
+            with WarningLog(keywords.get("warnings"), keywords.get("edition")).collect():
+                return function(*args, **keywords)
+        except Exception as error:
+            drop_own_frames(error)
+            raise
 
     return call_with_log
 

@@ -18,11 +18,12 @@ from typing import Any, NoReturn
 
 from . import _task
 from ._errors import VolleyError
-from ._failure import Failure, format_trace
+from ._failure import Failure
 from ._left_files import LeftFiles
 from ._pickling import CallUnpickler, Classes, TaskUnpickler, decode_value, dumps, loads, to_pickled_row, to_plain_json
 from ._project_paths import is_exported
 from ._task import Channel, Stopped, to_json
+from ._tracebacks import format_trace
 
 # EX_CONFIG. The command that follows the job then terminates it, with the task's last line as the reason.
 EXIT_CANNOT_LOAD = 78

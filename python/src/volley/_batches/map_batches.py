@@ -23,6 +23,7 @@ from .._pickling import Classes
 from .._plan import Plan, returns_plan_for_dry_run, to_reuse_flags
 from .._progress import Display
 from .._sending import Shipment, name_function, scratch_folder
+from .._tracebacks import hide_quoted_cause
 from .._warnings import Rules, collects_warnings, current_log
 from .._worker import is_callable_class
 from .function import BatchLoader, BatchOptions, unwrap_partial
@@ -252,6 +253,7 @@ def _report_failures(job: Job, classes: Classes, prepared_at_once: int) -> None:
         job._log.warn("records-skipped", "", "\n".join([lines[0], *_tell_errors(records), *lines[1:]]), remedy="", stacklevel=3)
         return
     error = job._make_error("\n".join([*_tell_errors(records), *lines]))
+    hide_quoted_cause(error)
     raise error from Failure.parse(records[0]["error"]).to_exception(f"{_name_record(records[0])} of job {job.id}", classes)
 
 

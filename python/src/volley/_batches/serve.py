@@ -6,8 +6,8 @@ from __future__ import annotations
 import importlib
 
 from .._exit import UnusableResult, exit_process
-from .._failure import format_trace
 from .._pickling import Classes
+from .._tracebacks import format_trace
 from .._worker import _exit_unless_loaded
 from .function import BatchLoader, BatchOptions
 from .libraries import require_libraries

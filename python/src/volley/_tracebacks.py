@@ -1,0 +1,65 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tracebacks that show the user's code, and each error once."""
+
+from __future__ import annotations
+
+import functools
+import os
+import sys
+import traceback
+from types import TracebackType
+
+from ._errors import VolleyError
+
+_OWN_FOLDER = os.path.dirname(__file__) + os.sep
+
+
+def format_trace(error: BaseException) -> str:
+    """Return the traceback of an error and its causes, without the frames of this package."""
+    whole = traceback.TracebackException.from_exception(error)
+    links = [whole]
+    while links:
+        link = links.pop()
+        link.stack[:] = [frame for frame in link.stack if not frame.filename.startswith(_OWN_FOLDER)]
+        links += filter(None, [link.__cause__, link.__context__])
+    return "".join(whole.format()).rstrip()
+
+
+def drop_last_error(trace: str, error: BaseException) -> str:
+    """Return a traceback without its last lines, if Python prints the same for `error`."""
+    return trace.removesuffix("".join(traceback.format_exception_only(error)).rstrip()).rstrip()
+
+
+def drop_own_frames(error: BaseException) -> None:
+    """Take this package's frames out of a failure that it reports. Call it before a bare `raise`, which adds none.
+
+    Other exceptions keep theirs, since they may be defects of the package.
+    """
+    from ._pickling import RemoteTraceback
+
+    if isinstance(error, VolleyError) or isinstance(error.__cause__, RemoteTraceback):
+        frames = error.__traceback__
+        while frames and frames.tb_frame.f_code.co_filename.startswith(_OWN_FOLDER):
+            frames = frames.tb_next
+        error.__traceback__ = frames
+
+
+def hide_quoted_cause(error: VolleyError) -> None:
+    """If the script ends with this error, whose message quotes its cause, have only the place of that cause printed.
+
+    Python prints each `__cause__`, and a script that catches the error must still find it there.
+    """
+    vars(error)["_quotes_cause"] = True
+    _wrap_excepthook()
+
+
+@functools.cache
+def _wrap_excepthook() -> None:
+    print_error = sys.excepthook
+
+    def print_without_quoted_cause(kind: type[BaseException], error: BaseException, frames: TracebackType | None) -> None:
+        if vars(error).pop("_quotes_cause", False) and error.__cause__:
+            error.__cause__ = error.__cause__.__cause__
+        print_error(kind, error, frames)
+
+    sys.excepthook = print_without_quoted_cause
