@@ -52,6 +52,8 @@ type app struct {
 	signals signalHandler
 	// warnings knows which findings this command has shown.
 	warnings terminal.Printer
+	// shownErrors has the errors of tasks that a summary need not repeat.
+	shownErrors progress.ShownErrors
 }
 
 // newApp returns an app with the streams and the environment of this process.

@@ -47,6 +47,8 @@ type followOptions struct {
 	output *tasklog.Follower
 	// ordered takes the place of output, unless it is nil.
 	ordered *orderedOutput
+	// shown is as in progress.Follower.
+	shown *progress.ShownErrors
 	// takeWarnings is as in progress.Follower.
 	takeWarnings func([]*volleyv1.Finding) []*volleyv1.Finding
 	// script is that of the app.
@@ -118,6 +120,7 @@ func followUntilStuck(ctx context.Context, s *session, id string, f followOption
 		view = f.view()
 	}
 	p := progress.Follower{Client: s.Client, View: view, Style: f.style, Stopping: f.stopping, StopWhen: f.stop, Pool: f.pool, WorkRoot: s.WorkRoot()}
+	p.Shown = f.shown
 	p.OnlyNode = func() bool { return f.pool != "" || s.OnlyNode() }
 	if f.view != nil {
 		p.TakeWarnings = f.takeWarnings

@@ -365,6 +365,7 @@ func (r *runner) followToEnd(ctx context.Context, started launch.Started) (resub
 	mine := started.IsOwn()
 	f := followOptions{output: r.output, ordered: newOrderedOutput(r, started), script: r.script}
 	f.takeWarnings = func(list []*volleyv1.Finding) []*volleyv1.Finding { return r.takeWarnings("", list) }
+	f.shown = &r.shownErrors
 	if mine {
 		f.pool = r.launch.Pool()
 	}
@@ -741,6 +742,10 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 	report := buildReport(ctx, r.app, r.session, job, r.job.Spec)
 	report.Warnings = r.takeWarnings("", job.GetWarnings())
 	report.CutsWarnings = true
+	report.Shown = &r.shownErrors
+	if r.output != nil && r.script == nil {
+		r.shownErrors.AddLogs(job)
+	}
 	report.Written = r.delivery.Lines()
 	if r.script != nil {
 		r.script.sendFinished(&report)

@@ -57,7 +57,7 @@ func runWait(ctx context.Context, a *app, names []string) (err error) {
 	if err != nil {
 		return err
 	}
-	f := followOptions{script: a.script}
+	f := followOptions{script: a.script, shown: &a.shownErrors}
 	if a.terminal(a.err) || format == render.FormatTable || format == render.FormatWide {
 		f.view, f.style = liveView(a, a.err), a.errStyle()
 	}
@@ -136,7 +136,7 @@ func printFailuresOf(ctx context.Context, a *app, s *session, jobs []*volleyv1.J
 		if jobErr != nil || explainErr != nil {
 			continue // the job has ended either way
 		}
-		r := progress.Report{Job: j, Style: a.errStyle()}
+		r := progress.Report{Job: j, Shown: &a.shownErrors, Style: a.errStyle()}
 		addFailures(ctx, a, s, &r, d.GetSpec(), e)
 		if err := progress.Failures(a.err, r); err != nil {
 			return err

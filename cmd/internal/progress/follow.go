@@ -11,6 +11,7 @@ import (
 	"iter"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/volley-batch/volley/client"
@@ -75,6 +76,8 @@ type Follower struct {
 	WorkRoot string
 	// Alarm is called once if the job OnlyFails, and returns a warning or nil. It may be nil.
 	Alarm func(context.Context, *volleyv1.Job) *volleyv1.Finding
+	// Shown learns of the failures that the view prints. It may be nil.
+	Shown *ShownErrors
 	// TakeWarnings returns those of a list that the view has to show. Without it, the view shows none.
 	TakeWarnings func([]*volleyv1.Finding) []*volleyv1.Finding
 
@@ -172,6 +175,7 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 		f.checkLimitStall(ctx, job, now)
 		curves := f.curves.get(ctx, f.Client, job, time.Now())
 		f.View.Update(State{Job: job, Best: f.best, Curves: curves, Stopping: f.Stopping, Wait: cmp.Or(f.wait.explanation, f.stall.explanation, explainTaskWaits(job, now))}, now)
+		f.Shown.countProgressLines(f.View)
 	}
 }
 
@@ -390,7 +394,17 @@ func (f *Follower) reportFailure(ctx context.Context, job *volleyv1.Job, index u
 		ref.Index = first.FirstRank()
 		kind = first.Ending()
 	}
-	noteFailure(f.View, FailureNotice(f.Style, ref, kind, withoutTaskDirs(f.stderrTail(ctx, ref, attempt), f.WorkRoot, job.Id)))
+	stderr := f.stderrTail(ctx, ref, attempt)
+	quoted := withoutTaskDirs(stderr, f.WorkRoot, job.Id)
+	notice := FailureNotice(f.Style, ref, kind, quoted)
+	noteFailure(f.View, notice)
+	recordError, _ := failure.FirstRecordError(end.GetReason())
+	_, words := legacy.SplitEnding(render.Clean(recordError))
+	shown := []string{kind, words}
+	if strings.Contains(notice, render.Clean(failure.LastLine(nil, quoted))) { // it may stand before the quoted lines
+		shown = append(shown, render.Clean(failure.LastLine(nil, stderr)))
+	}
+	f.Shown.addNotice(f.View, ref, shown...)
 }
 
 // findFirstError returns the error that came first in an attempt of a multi-node job, or nil.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/text/render"
-	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -104,13 +103,8 @@ func FailedRecords(w io.Writer, r Report) error {
 	total := max(r.Job.GetRecords().GetFailed(), uint64(len(r.FailedRecords)))
 	var b strings.Builder
 	fmt.Fprintf(&b, "\n%s\n", r.Style.Red(render.Plural(total, "record")+" "+failedWord(r)+":"))
-	errorOf := func(c *volleyv1.Child) string { return render.Clean(why.RecordSummary(c.GetStatusReason())) }
 	for i, c := range r.FailedRecords {
-		text := errorOf(c)
-		isTold := i == 0 && wasToldLast(r, text)
-		if isTold || (i > 0 && text == errorOf(r.FailedRecords[i-1])) {
-			text = "the same error"
-		}
+		text := tellRecordError(r, i)
 		const most = 200 // cells; `volley results -o jsonl` has all of it
 		fmt.Fprintf(&b, "  %s: %s %s\n", render.Clean(c.GetRecordName()), render.Truncate(text, most),
 			r.Style.Dim("(task "+client.ChildRef(r.Job, c.GetRecordTask()).String()+")"))
@@ -120,6 +114,25 @@ func FailedRecords(w io.Writer, r Report) error {
 		more = "and " + render.Count(n) + " more"
 	}
 	fmt.Fprintf(&b, "  %s: volley results %s --records --failed\n", more, r.Job.GetId())
+	if replacesTable := len(tableRows(r)) < len(untoldRows(r)); replacesTable {
+		fmt.Fprintf(&b, "  the whole output: volley logs %s\n", client.ChildRef(r.Job, r.FailedRecords[0].GetRecordTask()))
+		if r.Hint != "" {
+			fmt.Fprintf(&b, "\n%s\n", render.Clean(r.Hint))
+		}
+	}
 	_, err := io.WriteString(w, b.String())
 	return err
+}
+
+// tellRecordError returns the error of the report's record number i, or says where it stands already.
+func tellRecordError(r Report, i int) string {
+	text := errorOfRecord(r.FailedRecords[i])
+	isTold := i == 0 && wasToldLast(r, text)
+	if isTold || (i > 0 && text == errorOfRecord(r.FailedRecords[i-1])) {
+		return "the same error"
+	}
+	if earlier := findEarlierError(r, i); earlier != "" {
+		return "the same error as " + earlier
+	}
+	return r.Shown.shortenRecordError(text)
 }

@@ -34,6 +34,8 @@ type Report struct {
 	Failures []*volleyv1.FailureGroup
 	// Told is a cause that was printed before, whose row the table of failures leaves out. It may be nil.
 	Told *volleyv1.Cause
+	// Shown has the errors that were printed while the job ran. It may be nil.
+	Shown *ShownErrors
 	// LastLines divides Failures by what their tasks have printed.
 	LastLines failure.LastLines
 	// FailedRecords are the first records of a map that failed by themselves. SkipsRecords is set if the
@@ -320,18 +322,20 @@ func WarningLines(r Report) string {
 	return lines
 }
 
+// maxFailureRows bounds the table of failures, unless Report.All is set.
+const maxFailureRows = 10
+
 // Failures writes the groups of failures with the command that shows one.
 func Failures(w io.Writer, r Report) error {
-	groups := untoldRows(r)
+	groups := tableRows(r)
 	if len(groups) == 0 {
 		return nil
 	}
 	t := render.Table{Header: []string{"FAILED", "REASON", "EXAMPLE"}, Right: []bool{true}, Style: r.Style}
-	const most = 10
 	for i, row := range groups {
 		g := row.Tasks
-		if i == most && !r.All {
-			t.Add("", fmt.Sprintf("and %d more kinds: volley why %s", len(groups)-most, r.Job.Id), "")
+		if i == maxFailureRows && !r.All {
+			t.Add("", fmt.Sprintf("and %d more kinds: volley why %s", len(groups)-maxFailureRows, r.Job.Id), "")
 			break
 		}
 		example := ""
@@ -343,7 +347,7 @@ func Failures(w io.Writer, r Report) error {
 			}
 			example = "volley " + verb + " " + client.ChildRef(r.Job, g.Examples[0]).String()
 		}
-		lines := reasonLines(row)
+		lines := r.Shown.shortenRow(row)
 		t.Add(render.Count(g.Count), lines[0], example)
 		t.Paint(0, r.Style.Red)
 		for _, line := range lines[1:] {

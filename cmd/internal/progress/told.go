@@ -13,6 +13,7 @@ import (
 	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -24,7 +25,8 @@ func QuoteOutput(s render.Style, output []byte, heading string) string {
 	lines := strings.Split(strings.TrimRight(string(failure.WithoutLauncherReport(output)), "\n"), "\n")
 	for _, l := range lines[max(0, len(lines)-tailLines):] {
 		l = strings.TrimRight(render.Clean(ansi.Strip(l)), " ")
-		if isRepeat := isTold && l == errorLine; l != "" && !isRepeat {
+		hasError := l == errorLine || (strings.Contains(errorLine, ": ") && strings.HasSuffix(l, " "+errorLine))
+		if isRepeat := isTold && hasError; l != "" && !isRepeat {
 			fmt.Fprintf(&b, "  %s\n", s.Dim("| ")+l)
 		}
 	}
@@ -65,7 +67,7 @@ func untoldRows(r Report) []*failure.Group {
 // wasToldLast reports whether the error of a record is the only one that stands above the list of records.
 func wasToldLast(r Report, recordError string) bool {
 	_, words := legacy.SplitEnding(recordError)
-	switch rows := untoldRows(r); {
+	switch rows := tableRows(r); {
 	case words == "":
 		return false
 	case r.Told != nil:
@@ -86,4 +88,57 @@ func stepReason(s *volleyv1.StepStatus, isTold bool) string {
 		return ""
 	}
 	return failure.Headline(s.GetFailure())
+}
+
+func errorOfRecord(c *volleyv1.Child) string {
+	return render.Clean(why.RecordSummary(c.GetStatusReason()))
+}
+
+// isListedByRecord reports whether the list of failed records says all that a row of the table of failures would.
+func isListedByRecord(r Report, row *failure.Group) bool {
+	list, namesRecords := legacy.ParseRecordList(row.Tasks.GetReason())
+	says := row.Kind + "*" + row.Line()
+	if namesRecords {
+		says = why.Short(nil, list.Rest, "")
+	}
+	tasks := map[uint64]bool{}
+	for _, c := range r.FailedRecords {
+		if slices.Contains(row.Tasks.GetExamples(), c.GetRecordTask()) && containsPieces(errorOfRecord(c), says, "*…") {
+			tasks[c.GetRecordTask()] = true
+		}
+	}
+	return len(tasks) > 0 && uint64(len(tasks)) == row.Tasks.GetCount()
+}
+
+// tableRows returns the rows of the table of failures: none if the list of failed records has them all.
+func tableRows(r Report) []*failure.Group {
+	rows := untoldRows(r)
+	if slices.ContainsFunc(rows, func(row *failure.Group) bool { return !isListedByRecord(r, row) }) {
+		return rows
+	}
+	return nil
+}
+
+// findEarlierError returns the task or record with which the report has already told the error of its record number i, or "".
+func findEarlierError(r Report, i int) string {
+	text := errorOfRecord(r.FailedRecords[i])
+	_, words := legacy.SplitEnding(text)
+	if words == r.Told.GetError() {
+		return r.Told.GetExampleTask()
+	}
+	rows := tableRows(r)
+	for _, row := range rows[:min(len(rows), maxFailureRows)] {
+		first, _ := failure.FirstRecordError(row.Tasks.GetReason())
+		hasError := isSameError(row.Kind+": "+row.Line(), text) || row.Line() == text
+		namesError := row.Line() == "" && first == text
+		if examples := row.Tasks.GetExamples(); len(examples) > 0 && (hasError || namesError) {
+			return client.ChildRef(r.Job, examples[0]).String()
+		}
+	}
+	for _, c := range r.FailedRecords[:i] {
+		if errorOfRecord(c) == text {
+			return render.Clean(c.GetRecordName())
+		}
+	}
+	return ""
 }

@@ -51,6 +51,9 @@ type Plain struct {
 	shown       uint64
 	stopPrinted bool
 
+	// progressLines counts the lines of counts and curves so far.
+	progressLines int
+
 	// lastRankLine is the last line of a multi-node job.
 	lastRankLine string
 
@@ -219,6 +222,7 @@ func (p *Plain) printCounts(s State, now time.Time, tenth, done uint64) {
 		fmt.Fprintf(&b, "  best %s %s (%d)", render.Clean(s.Job.GetMetric().GetName()), render.Number(*s.Best.Metric), s.Best.Index)
 	}
 	fmt.Fprintf(p.W, "job %s: %s\n", s.Job.Id, strings.TrimSpace(b.String()))
+	p.progressLines += 1 + len(s.Curves)
 	for _, h := range s.Curves {
 		fmt.Fprintf(p.W, "  %s\n", CurveText(s.Job, h, true))
 	}
