@@ -21,6 +21,8 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/folder"
+	"github.com/volley-batch/volley/cmd/internal/plainerror"
+	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/internal/cluster/credential"
 	"github.com/volley-batch/volley/internal/job/jobfile"
@@ -81,9 +83,9 @@ func (a *app) printError(w io.Writer, status int, err error) {
 		fmt.Fprintln(w, e.Format(s.Color))
 		return
 	}
-	fmt.Fprintf(w, "%s %s\n", s.Red("volley:"), strings.TrimRight(err.Error(), "\n"))
+	fmt.Fprintf(w, "%s %s\n", s.Red("volley:"), strings.TrimRight(plainerror.Describe(err), "\n"))
 	if e, ok := errors.AsType[*usageError](err); ok && e.command != "" {
-		fmt.Fprintf(w, "`%s --help` shows the usage\n", e.command)
+		fmt.Fprintf(w, "`%s -h` shows the usage\n", e.command)
 	}
 	if status == exitUnreachable && a.addr() != "" && client.Kind(err) == client.Unreachable {
 		fmt.Fprintln(w, "start one with `volley dev` or `volley coordinator`, or leave out --coordinator and VOLLEY_ADDR to use ./.volley")

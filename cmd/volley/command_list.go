@@ -93,7 +93,19 @@ func (e commandEntry) build(a *app) *cobra.Command {
 	c.GroupID = e.group
 	c.Long = strings.TrimRight(c.Long, "\n") + "\n" + exitHelp(c.Name())
 	c.DisableFlagsInUseLine = true
+	explainWrongArgs(c)
+	return c
+}
+
+// explainWrongArgs replaces cobra's errors about the number of arguments, for a command and all below it.
+func explainWrongArgs(c *cobra.Command) {
+	for _, sub := range c.Commands() {
+		explainWrongArgs(sub)
+	}
 	check := c.Args
+	if check == nil {
+		return
+	}
 	c.Args = func(cmd *cobra.Command, args []string) error {
 		err := check(cmd, args)
 		if _, told := errors.AsType[*usageError](err); told || err == nil {
@@ -101,5 +113,4 @@ func (e commandEntry) build(a *app) *cobra.Command {
 		}
 		return &usageError{err: wrongArgs(cmd, args), command: cmd.CommandPath()}
 	}
-	return c
 }

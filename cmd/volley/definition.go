@@ -127,7 +127,7 @@ func newDefinitionLsCommand(a *app) *cobra.Command {
 			list = append(list, d)
 		}
 		if more {
-			fmt.Fprintf(a.err, "there are more than these %d: --limit 0 lists all\n", limit)
+			fmt.Fprintf(a.err, "the list stops after %s: --limit 0 lists all\n", render.Plural(limit, "row"))
 		}
 		return list, nil
 	})

@@ -114,7 +114,7 @@ var (
 // usageError is a mistake on the command line.
 type usageError struct {
 	err error
-	// command is the one whose --help the error points to.
+	// command is the one whose -h the error points to.
 	command string
 }
 

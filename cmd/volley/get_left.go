@@ -161,6 +161,6 @@ func printLeftFiles(a *app, rows []*volleyv1.Child, folder string, o getOptions)
 	for _, row := range rows {
 		size += row.Files[0].Size
 	}
-	a.printf("%s (%s) that tasks have left written to %s\n", render.Plural(len(rows), "file"), render.Bytes(size), render.Clean(folder))
+	a.printf("copied %s (%s) from the tasks' directories to %s\n", render.Plural(len(rows), "file"), render.Bytes(size), render.Clean(folder))
 	return nil
 }

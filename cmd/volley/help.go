@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/volley-batch/volley/cmd/internal/shorthelp"
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/sharding"
@@ -49,6 +50,18 @@ func helpCommand() *cobra.Command {
 			return at.Help()
 		},
 	}
+}
+
+// addShortHelp makes -h of every command print one screen. All other ways to ask for help print the whole.
+func addShortHelp(a *app, root *cobra.Command) {
+	printWhole := root.HelpFunc()
+	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
+		if shorthelp.IsWanted(args) {
+			fmt.Fprint(cmd.OutOrStdout(), shorthelp.Format(cmd, a.outStyle()))
+			return
+		}
+		printWhole(cmd, args)
+	})
 }
 
 // fixCompletionErrors makes an unknown shell a usage error; cobra prints help with status 0.

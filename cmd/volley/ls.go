@@ -75,7 +75,7 @@ func runLs(ctx context.Context, a *app, args []string, o lsOptions) error {
 		more := false
 		defer func() {
 			if more { // also for a script: `cancel $(volley ls -o name)` would miss the rest without a word
-				fmt.Fprintf(a.err, "there are more than these %d: --limit 0 lists all\n", o.limit)
+				fmt.Fprintf(a.err, "the list stops after %s: --limit 0 lists all\n", render.Plural(o.limit, "row"))
 			}
 		}()
 		if len(args) == 0 {

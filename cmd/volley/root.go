@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/volley-batch/volley/cmd/internal/launch"
+	"github.com/volley-batch/volley/cmd/internal/plainerror"
 	"github.com/volley-batch/volley/internal/image"
 )
 
@@ -67,8 +68,9 @@ func newRootCommand(a *app, args ...string) *cobra.Command {
 		SilenceUsage:  true,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 
-		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error { return checkDirectoryFlags(cmd) },
+		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error { return checkFlags(cmd) },
 	}
+	addShortHelp(a, root)
 	root.SetIn(a.in)
 	root.SetOut(a.out)
 	root.SetErr(a.err)
@@ -98,6 +100,14 @@ func newRootCommand(a *app, args ...string) *cobra.Command {
 	root.SetHelpCommand(helpCommand())
 	root.SuggestionsMinimumDistance = 2
 	return root
+}
+
+// checkFlags runs before every command.
+func checkFlags(cmd *cobra.Command) error {
+	if err := plainerror.CheckExclusiveFlags(cmd.Flags()); err != nil {
+		return &usageError{err: err}
+	}
+	return checkDirectoryFlags(cmd)
 }
 
 // checkDirectoryFlags rejects a file where a flag wants a directory, before a later error names a
@@ -143,13 +153,6 @@ func newCommandGroup(c *cobra.Command, subs ...*cobra.Command) *cobra.Command {
 		words = append(words, s.Name())
 		s.Long = strings.TrimRight(s.Long, "\n") + "\n" + exitHelp(c.Name()+" "+s.Name())
 		s.DisableFlagsInUseLine = true
-		check := s.Args
-		s.Args = func(cmd *cobra.Command, args []string) error {
-			if err := check(cmd, args); err != nil {
-				return &usageError{err: wrongArgs(cmd, args), command: cmd.CommandPath()}
-			}
-			return nil
-		}
 		c.AddCommand(s)
 	}
 	c.RunE = func(cmd *cobra.Command, args []string) error {

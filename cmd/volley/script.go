@@ -13,6 +13,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/launch"
+	"github.com/volley-batch/volley/cmd/internal/plainerror"
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/cmd/internal/script"
 	"github.com/volley-batch/volley/cmd/internal/submit"
@@ -78,7 +79,7 @@ func (l *scriptLink) completeSource(from *launch.Source) {
 func (l *scriptLink) formatError(err error) string {
 	e, ok := errors.AsType[*jobfile.Error](err)
 	if !ok || l.caller != volleyv1.JobCaller_JOB_CALLER_PYTHON_FUNCTION {
-		return err.Error()
+		return plainerror.Describe(err)
 	}
 	var lines []string
 	for _, d := range e.Diagnostics {

@@ -80,6 +80,8 @@ var layers = []layer{
 		reason: "the job file becomes a JobSpec; what happens to it then is the coordinator's business",
 	},
 	{folder: "internal/job/query", allow: []string{"internal/data/export", "proto", "sharding", "internal"}, reason: "results in, results out; it makes no call"},
+	{folder: "cmd/internal/plainerror", tests: []string{"internal"}, reason: "it knows the errors of libraries, and none of ours"},
+	{folder: "cmd/internal/shorthelp", allow: []string{"internal"}, reason: "a command in, a screen of text out"},
 	{folder: "cmd/internal/runlock", tests: []string{"internal"}, reason: "files and their locks; it makes no call"},
 	{folder: "internal/job/envbuild", allow: []string{"proto", "internal", "internal/job/pyenv"}, tests: []string{"sharding", "internal/job/jobfile"}, reason: "workers and login nodes build environments"},
 	{folder: "cmd/internal/ratespec", allow: []string{"proto", "internal", "internal/job/jobfile"}, reason: "a window is written like a duration of a job file"},
@@ -483,7 +485,7 @@ var layers = []layer{
 		reason: "it passes on what a command prints and shows, and makes no call",
 	},
 	{
-		folder: "cmd/internal/pools", allow: []string{"proto", "internal", "internal/job/jobfile", "embedded", "client", "coordinator/state"},
+		folder: "cmd/internal/pools", allow: []string{"cmd/internal/plainerror", "proto", "internal", "internal/job/jobfile", "embedded", "client", "coordinator/state"},
 		reason: "every caller gets machines for a run in the same way; it knows no command or terminal",
 	},
 	{
@@ -524,6 +526,7 @@ var layers = []layer{
 			"cmd/internal/keptspace", "cmd/internal/hostspace", "cmd/internal/packagediff",
 			"cmd/internal/ratespec", "cmd/internal/tasklog", "cmd/internal/taskshell", "cmd/internal/progress", "cmd/internal/taskclient", "cmd/internal/doctor", "cmd/internal/submit",
 			"client", "coordinator/...", "worker/...", "cmd/internal/companion", "cmd/internal/pools", "cmd/internal/script", "cmd/internal/detached", "cmd/internal/ec2setup",
+			"cmd/internal/plainerror", "cmd/internal/shorthelp",
 		},
 		reason: "commands sit on top, and ask cmd/internal/folder for a client in place of opening embedded; benchmarks and examples are not part of the binary",
 	},

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/plainerror"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -104,7 +105,9 @@ func usageHintFor(kind string) string {
 }
 
 // ExplainFlagError says where the options of other programs belong.
-func ExplainFlagError(err error) error { return invalidf("%v; %s", err, optionsHint) }
+func ExplainFlagError(err error) error {
+	return invalidf("%s; %s", plainerror.Describe(err), optionsHint)
+}
 
 // Apply changes the settings that were given, and keeps the others.
 func (f *Flags) Apply(pool *volleyv1.Pool) error {

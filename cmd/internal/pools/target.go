@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/cmd/internal/plainerror"
 	"github.com/volley-batch/volley/embedded"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -35,7 +36,7 @@ func ParseTarget(text string) (*volleyv1.Pool, error) {
 	flags := AddFlags(set)
 	set.BoolP("yes", "y", false, "") // for SaysYes
 	if err := set.Parse(words[1:]); err != nil {
-		return nil, invalidf("%v; %s", err, usageHintFor(words[0]))
+		return nil, invalidf("%s; %s", plainerror.Describe(err), usageHintFor(words[0]))
 	}
 	login := LoginNode(text)
 	if strings.Contains(login, ",") {

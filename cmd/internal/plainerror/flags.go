@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package plainerror
+
+import (
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/pflag"
+)
+
+// wantsByParser says what each function of strconv accepts.
+var wantsByParser = map[string]string{
+	"Atoi": "a whole number", "ParseInt": "a whole number", "ParseUint": "a whole number from 0",
+	"ParseFloat": "a number, such as 2 or 0.5", "ParseBool": "true or false, or the flag alone",
+}
+
+func explainFlagValue(e *pflag.InvalidValueError) string {
+	cause := e.Unwrap()
+	number, isNumber := errors.AsType[*strconv.NumError](cause)
+	_, isList := errors.AsType[*csv.ParseError](cause)
+	switch {
+	case errors.Is(cause, strconv.ErrRange):
+		return "the number is too large"
+	case isNumber:
+		return "want " + wantsByParser[number.Func]
+	case isList:
+		return "want values with commas between them, and quotes only around a whole value"
+	case strings.HasPrefix(cause.Error(), "time: "): // its errors have no exported type
+		return "want a duration such as 30s, 10m or 1h30m"
+	}
+	return Describe(cause)
+}
+
+// exclusiveAnnotation is where cobra's MarkFlagsMutuallyExclusive keeps a flag's groups, each as names with spaces between them.
+const exclusiveAnnotation = "cobra_annotation_mutually_exclusive"
+
+// CheckExclusiveFlags names two given flags that exclude each other. Call it before cobra checks the same.
+func CheckExclusiveFlags(flags *pflag.FlagSet) (err error) {
+	flags.Visit(func(given *pflag.Flag) {
+		for other := range strings.FieldsSeq(strings.Join(given.Annotations[exclusiveAnnotation], " ")) {
+			if err == nil && other != given.Name && flags.Changed(other) {
+				err = fmt.Errorf("--%s and --%s: choose one", given.Name, other)
+			}
+		}
+	})
+	return err
+}
