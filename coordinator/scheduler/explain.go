@@ -191,17 +191,29 @@ func rerunTarget(j *state.Job) string {
 	return strconv.FormatUint(cmp.Or(j.Spec.GetStepOf().GetJob(), j.ID), 10)
 }
 
-// fixAdvice says how to run a corrected version of a job.
-func fixAdvice(j *state.Job) string {
-	if j.Spec.GetOrigin().GetDefinition() != "" {
+// fixAdvice says how to run a corrected version of a job. failures come most first, and may be nil.
+func fixAdvice(spec *volleyv1.JobSpec, failures []*volleyv1.FailureGroup) string {
+	switch {
+	case spec.GetOrigin().GetDefinition() != "":
 		return "register a fixed job definition and submit it again"
+	case len(failures) == 0:
+	case isErrorOfProgram(failures[0]):
+		return "fix the program or its input and run it again"
+	case spec.GetProvenance().GetJobFile() != "":
+		return "fix the job file and run it again"
 	}
-	return "fix the job file and run it again"
+	return "fix the cause and run it again"
+}
+
+// isErrorOfProgram reports whether tasks have ended by themselves, and not at one of the job's limits.
+func isErrorOfProgram(g *volleyv1.FailureGroup) bool {
+	isAtLimit := strings.HasPrefix(g.GetReason(), why.OutOfMemory) || strings.HasPrefix(g.GetReason(), why.DiskLimit)
+	return g.ExitCode != nil && cmp.Or(g.GetStatusReason(), why.Exited) == why.Exited && !isAtLimit
 }
 
 func explainFailure(s *state.State, j *state.Job, task *uint64, what string, r *volleyv1.ExplainJobResponse) {
 	// rerun uses the files as they were submitted, so a fix needs a new run of the job file.
-	again := fmt.Sprintf("%s, or repeat this job unchanged with `volley rerun %s --failed`", fixAdvice(j), rerunTarget(j))
+	again := fmt.Sprintf("%s, or repeat this job unchanged with `volley rerun %s --failed`", fixAdvice(j.Spec, r.Failures), rerunTarget(j))
 	if p := j.Proto(); task == nil && p.GetCancelled() {
 		explainStop(p, what, r)
 		r.Remedy = fmt.Sprintf("run the remaining tasks with `volley rerun %s --failed`", rerunTarget(j))

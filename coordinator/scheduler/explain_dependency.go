@@ -80,7 +80,7 @@ func explainFailedDependency(s *state.State, j *state.Job, task *uint64, what st
 		r.Remedy = fmt.Sprintf("job %d has continued job %d: `volley rerun %d --newest` depends on that job instead", last, failed[0].job.ID, j.ID)
 	}
 	if cause.job == j {
-		r.Remedy = fmt.Sprintf("see `volley why %s`; then %s, or repeat the failed tasks with %s", cause.ref(), fixAdvice(j), rerun)
+		r.Remedy = fmt.Sprintf("see `volley why %s`; then %s, or repeat the failed tasks with %s", cause.ref(), fixAdvice(j.Spec, nil), rerun)
 	}
 }
 

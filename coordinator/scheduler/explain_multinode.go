@@ -98,9 +98,9 @@ func explainHeld(s *state.State, j *state.Job, what string, h Hints, r *volleyv1
 
 func explainMultiNodeFailure(s *state.State, j *state.Job, task *uint64, what string, r *volleyv1.ExplainJobResponse) {
 	multi := j.MultiNode()
-	again := fmt.Sprintf("%s, or repeat this job unchanged with `volley rerun %s`", fixAdvice(j), rerunTarget(j))
+	again := fmt.Sprintf("%s, or repeat this job unchanged with `volley rerun %s`", fixAdvice(j.Spec, r.Failures), rerunTarget(j))
 	if at := j.Spec.GetSweepPoint(); at != nil {
-		again = fmt.Sprintf("%s, or repeat the failed points unchanged with `volley rerun %d --failed`", fixAdvice(j), at.GetJob())
+		again = fmt.Sprintf("%s, or repeat the failed points unchanged with `volley rerun %d --failed`", fixAdvice(j.Spec, r.Failures), at.GetJob())
 	}
 	r.Remedy = again
 	reason := j.Proto().GetStatusReason()
