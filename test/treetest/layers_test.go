@@ -324,6 +324,7 @@ var layers = []layer{
 	{folder: "worker/spot", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/internal/answers", allow: []string{"proto", "sharding", "internal"}, reason: "it keeps responses, and knows neither permits nor tasks"},
 	{folder: "worker/limit", allow: []string{"proto", "internal", "worker/internal/robots", "worker/internal/tokenmeter", "worker/internal/answers"}, apart: true, reason: "one concern each: the agent wires them"},
+	{folder: "cmd/internal/usualwords", allow: []string{"sharding", "internal", "internal/job/jobfile"}, reason: "words in, words out; it asks the loader for its keys, and runs no command"},
 	{folder: "cmd/internal/packagediff", allow: []string{"proto", "sharding", "internal", "internal/job/pyenv"}, reason: "a spec and the disk in, changes out; it makes no call"},
 	{
 		folder: "cmd/internal/taskclient", allow: []string{"internal", "client", "worker/limit"},
@@ -523,7 +524,7 @@ var layers = []layer{
 	{
 		folder: "cmd", allow: []string{
 			"proto", "sharding", "internal/...", "console", "bench/load", "cmd/internal/download", "cmd/internal/folder", "cmd/internal/launch",
-			"cmd/internal/keptspace", "cmd/internal/hostspace", "cmd/internal/packagediff",
+			"cmd/internal/keptspace", "cmd/internal/hostspace", "cmd/internal/packagediff", "cmd/internal/usualwords",
 			"cmd/internal/ratespec", "cmd/internal/tasklog", "cmd/internal/taskshell", "cmd/internal/progress", "cmd/internal/taskclient", "cmd/internal/doctor", "cmd/internal/submit",
 			"client", "coordinator/...", "worker/...", "cmd/internal/companion", "cmd/internal/pools", "cmd/internal/script", "cmd/internal/detached", "cmd/internal/ec2setup",
 			"cmd/internal/plainerror", "cmd/internal/shorthelp",
