@@ -21,10 +21,10 @@ import (
 )
 
 func newCancelCommand(a *app) *cobra.Command {
-	var terminate bool
+	var terminate, all bool
 	var reason, where string
 	c := &cobra.Command{
-		Use:   "cancel JOB[:INDEXES]...",
+		Use:   "cancel JOB[:INDEXES]... | --all",
 		Short: "Cancel jobs, or some of their tasks",
 		Long: `Cancel jobs. Tasks that have not started fail. Running tasks finish, unless
 --terminate stops them: SIGTERM, then SIGKILL after the job's grace period.
@@ -33,15 +33,22 @@ Tasks that are named by index (3:7, 3:10-19,25, 3:100-) or by --where are stoppe
 even if they run, and the others go on. The condition is one of volley results,
 and sees the latest values of running tasks.
 
-A name means the newest job of that name. To cancel many, list them with volley ls.`,
+A name means the newest job of that name. --all means all your jobs that have not ended.
+To cancel some of them, list those with volley ls.`,
 		Example: "  volley cancel 3 --terminate --reason 'wrong data set'\n" +
 			"  volley cancel train:7\n  volley cancel train --where 'loss > 10 or rate == 0.3'\n" +
 			"  volley cancel $(volley ls --user me --name 'sweep*' --limit 0 -o name)",
-		Args:              cobra.MinimumNArgs(1),
+		Args:              cobra.ArbitraryArgs,
 		ValidArgsFunction: completeJob(a, 0),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("where") && where == "" {
 				return usagef("--where is empty: leave it out to cancel the whole job")
+			}
+			if all && (len(args) > 0 || where != "") {
+				return usagef("--all cancels all your jobs, so it takes neither a JOB nor --where")
+			}
+			if !all && len(args) == 0 {
+				return usagef("cancel wants a JOB or --all%s", suggestNewestJob(cmd.Context(), a, folder.UnfinishedStates...))
 			}
 			if where != "" || strings.Contains(strings.Join(args, " "), ":") {
 				return runCancelTasks(cmd.Context(), a, args, where, reason)
@@ -49,6 +56,7 @@ A name means the newest job of that name. To cancel many, list them with volley 
 			return runCancel(cmd.Context(), a, args, terminate, reason)
 		},
 	}
+	c.Flags().BoolVar(&all, "all", false, "cancel all your jobs that have not ended")
 	c.Flags().BoolVar(&terminate, "terminate", false, "stop running tasks too")
 	c.Flags().StringVar(&reason, "reason", "", "`text` to record as the tasks' status reason")
 	c.Flags().StringVar(&where, "where", "", "stop only the tasks of which this `condition` is true")
@@ -63,10 +71,10 @@ const (
 )
 
 // runCancel cancels many jobs at once, since one after the other it would trail behind the workers that start
-// short ones. It goes on after an error.
+// short ones. It goes on after an error. No names mean all of the user's jobs.
 func runCancel(ctx context.Context, a *app, names []string, terminate bool, reason string) error {
 	return a.withSession(ctx, func(s *session) error {
-		ids, err := resolveJobIDs(ctx, s, a.err, "cancel", names)
+		ids, err := findJobsToCancel(ctx, a, s, names)
 		if err != nil {
 			return err
 		}
@@ -111,6 +119,22 @@ func runCancel(ctx context.Context, a *app, names []string, terminate bool, reas
 		noteNamesakes(ctx, a.err, s, withoutRepeats(names), before)
 		return first
 	})
+}
+
+func findJobsToCancel(ctx context.Context, a *app, s *session, names []string) (ids []string, _ error) {
+	if len(names) > 0 {
+		return resolveJobIDs(ctx, s, a.err, "cancel", names)
+	}
+	for job, err := range listOwnJobs(ctx, s, folder.UnfinishedStates...) {
+		if err != nil {
+			return nil, err
+		}
+		ids = append(ids, job.GetId())
+	}
+	if ids == nil {
+		a.note("nothing to cancel: all your jobs have ended")
+	}
+	return ids, nil
 }
 
 // withoutRepeats returns the first of equal words, in their order.

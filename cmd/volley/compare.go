@@ -26,7 +26,7 @@ import (
 func newCompareCommand(a *app) *cobra.Command {
 	o := queryOptions{sort: "index"}
 	c := &cobra.Command{
-		Use:   "compare JOB JOB",
+		Use:   "compare [JOB [JOB]]",
 		Short: "Show how two jobs and their results differ",
 		Long: `Show how two jobs differ in command, parameters, variables, image, packages and files, then the diff of
 their code, and then the rows whose results differ: each value in both jobs, and for a number
@@ -37,7 +37,7 @@ records by the first fields that tell them apart.
 --where and --by apply to each job first, as in volley results.
 With -o, only the rows go to stdout.`,
 		Example:           "  volley compare 3 4\n  volley compare baseline augmented --by rate\n  volley compare 7 8 -o csv > changed-labels.csv",
-		Args:              cobra.ExactArgs(2),
+		Args:              cobra.MaximumNArgs(2),
 		ValidArgsFunction: completeJob(a, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			format, err := export.ParseFormat(a.output)
@@ -49,7 +49,7 @@ With -o, only the rows go to stdout.`,
 	}
 	a.outputFlag(c, "table", "table, json, yaml, csv, tsv, jsonl, markdown or latex")
 	o.addFlags(c.Flags())
-	return c
+	return defaultToNewestJobs(a, c, 2)
 }
 
 func runCompare(ctx context.Context, a *app, s *session, names []string, format export.Format, o queryOptions) error {

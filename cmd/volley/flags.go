@@ -196,9 +196,6 @@ func suggestFlag(cmd *cobra.Command, err error) error {
 	if cmd.Flags().Changed("on") && pools.IsSetting(name) {
 		return fmt.Errorf("%w; it belongs inside the quotes of --on, as in --on '%s --%s VALUE'", err, cmd.Flags().Lookup("on").Value, name)
 	}
-	if instead := dockerFlags[name]; instead != "" && cmd.Flags().Lookup("mount") != nil {
-		return fmt.Errorf("%w; write %s", err, instead)
-	}
 	var names []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if !f.Hidden {

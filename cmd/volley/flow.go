@@ -139,29 +139,10 @@ func printFlowReasons(w io.Writer, p *volleyv1.PlanJobResponse) {
 // printFlowLogs prints the output of one step after another, or follows all.
 func printFlowLogs(ctx context.Context, a *app, s *session, id string, o logsOptions) error {
 	flow, err := s.Flow(ctx, id)
-	if err == nil && o.follow && !client.Terminal(flow.GetJob().GetState()) {
-		return followFlowLogs(ctx, a, s, id, o)
-	}
 	for _, step := range flow.GetSteps() {
 		if step.GetJob() != nil {
 			err = errors.Join(err, printJobLogs(ctx, a, s, step.GetJob(), o))
 		}
 	}
-	return err
-}
-
-func followFlowLogs(ctx context.Context, a *app, s *session, id string, o logsOptions) error {
-	if o != (logsOptions{follow: true}) {
-		return usagef("--follow of a whole flow takes no other flag: name a step")
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	output := newOutputFollower(a, true, cancel)
-	stop := output.Start(ctx, s.Client, id)
-	var err error
-	for _, watchErr := range s.Watch(ctx, id, time.Second) {
-		err = watchErr
-	}
-	stop(err == nil)
 	return err
 }

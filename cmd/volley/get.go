@@ -43,7 +43,7 @@ func (o getOptions) restoresWritten(spec *volleyv1.JobSpec) bool {
 func newGetCommand(a *app) *cobra.Command {
 	var o getOptions
 	c := &cobra.Command{
-		Use:   "get JOB[:INDEX] [FILE...]",
+		Use:   "get [JOB[:INDEX] [FILE...]]",
 		Short: "Fetch the outputs of a job: the files that belong to its results",
 		Long: `Fetch the files that the job file names under "outputs", or with "edition" all
 that the tasks wrote. No worker is needed.
@@ -63,8 +63,13 @@ For a job that names outputs, the exit status is then 4, unless you pass --left.
 that the task had, its packages, and a job file for its point. "volley run" in that
 folder repeats it, on any machine. Large data is listed with its checksum, and
 secrets are only named.`,
-		Example:           "  volley get train --best 1 model.pt\n  volley get train:3 'plots/*' --to figures\n  volley get masks --restore\n  volley get train:3 --source --to winner",
-		Args:              cobra.MinimumNArgs(1),
+		Example: "  volley get train --best 1 model.pt\n  volley get train:3 'plots/*' --to figures\n  volley get masks --restore\n  volley get train:3 --source --to winner",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 && o.restore {
+				return usagef("--restore replaces files, so it wants a JOB%s", suggestNewestJob(cmd.Context(), a))
+			}
+			return nil
+		},
 		ValidArgsFunction: completeTask(a, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("best") && o.best == 0 {
@@ -94,7 +99,7 @@ secrets are only named.`,
 	}
 	c.MarkFlagsMutuallyExclusive("to", "restore")
 	c.MarkFlagsMutuallyExclusive("left", "restore")
-	return c
+	return defaultToNewestJobs(a, c, 1)
 }
 
 func runGet(ctx context.Context, a *app, s *session, args []string, o getOptions) error {

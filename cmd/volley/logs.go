@@ -27,32 +27,31 @@ type logsOptions struct {
 func newLogsCommand(a *app) *cobra.Command {
 	var o logsOptions
 	c := &cobra.Command{
-		Use:   "logs JOB[:INDEX|#RANK]",
-		Short: "Print the output of a task",
-		Long: `Print the output of a task: its stdout to stdout, its stderr to stderr.
+		Use:   "logs [JOB[:INDEX|#RANK]]",
+		Short: "Print the output of a job or task",
+		Long: `Print the output of a job or task: its stdout to stdout, its stderr to stderr.
 
-For an array job, name one task, or use --all or --failed to print one task after
-the other, with the index before each line. For a flow, all steps are printed,
-with their names; FLOW.STEP is one of them.`,
+The tasks of an array job are printed one after the other, with the index before each
+line. For a flow, all steps are printed, with their names; FLOW.STEP is one of them.
+
+With --follow, lines appear as the tasks write them. Ctrl-C leaves the job running.`,
 		Example:           "  volley logs 3:17\n  volley logs -f 4\n  volley logs 3 --failed --tail 5",
-		Args:              cobra.ExactArgs(1),
+		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: completeTask(a, 1),
 		RunE:              func(cmd *cobra.Command, args []string) error { return runLogs(cmd.Context(), a, args[0], o) },
 	}
 	f := c.Flags()
-	f.BoolVarP(&o.follow, "follow", "f", false, "keep printing until the task ends")
+	f.BoolVarP(&o.follow, "follow", "f", false, "keep printing until the job or task ends")
 	f.BoolVar(&o.stdout, "stdout", false, "print only stdout")
 	f.BoolVar(&o.stderr, "stderr", false, "print only stderr")
 	f.Uint32Var(&o.attempt, "attempt", 0, "`number` of the attempt (default: the last)")
 	f.IntVarP(&o.tail, "tail", "n", 0, "print only this many `lines` from the end of each stream")
-	f.BoolVar(&o.all, "all", false, "print all tasks of an array job")
+	f.BoolVar(&o.all, "all", false, "print all tasks, which is the default")
 	f.BoolVar(&o.failed, "failed", false, "print the failed tasks of an array job, or ranks of a multi-node job")
 	f.BoolVar(&o.noPrefix, "no-prefix", false, "omit the index or rank before each line")
 	c.MarkFlagsMutuallyExclusive("all", "failed")
 	c.MarkFlagsMutuallyExclusive("stdout", "stderr")
-	c.MarkFlagsMutuallyExclusive("follow", "all")
-	c.MarkFlagsMutuallyExclusive("follow", "failed")
-	return c
+	return defaultToNewestJobs(a, c, 1)
 }
 
 func runLogs(ctx context.Context, a *app, name string, o logsOptions) error {
@@ -71,41 +70,33 @@ func runLogs(ctx context.Context, a *app, name string, o logsOptions) error {
 		if err := checkMayRead(d.Job); err != nil {
 			return err
 		}
+		if ref.Child && (o.all || o.failed) && !d.Job.MultiNodeSweep {
+			return usagef("--all and --failed are for whole jobs; %s is one task", ref)
+		}
 		if ref.Child {
 			ref = client.ChildRef(d.Job, ref.Index)
 		}
 		if point := pointJobOf(ctx, s, d.Child); point != nil && (o.follow || point.StartedAt > 0) {
 			ref, d.Job = client.Ref{ID: point.Id}, point
 		}
+		hasOneTask := !d.Job.Array && !d.Job.MultiNode && !d.Job.Flow
 		switch {
 		case d.Job.Flow && ref.Child:
 			return flowNeedsStep("logs", d)
-		case d.Job.Flow:
-			return printFlowLogs(ctx, a, s, ref.ID, o)
 		case !ref.Child && d.Job.MultiNode && !o.failed:
 			return printRankLogs(ctx, a, s, ref, o)
-		case ref.Child || !d.Job.Array && !d.Job.MultiNode:
-			if o.all || o.failed {
-				return usagef("--all and --failed are for array jobs; %s is one task", ref)
-			}
+		case ref.Child, hasOneTask && !o.failed:
 			if o.follow {
-				return followLogs(ctx, a, s, ref, o)
+				return writeLogs(followTaskLogs(newLogReader(ctx, s, ref), o, nil), a.out, a.err)
 			}
 			return printLogs(newLogReader(ctx, s, ref), o, a.out, a.err)
-		case !o.all && !o.failed:
-			return arrayNeedsIndex(d.Job)
+		case o.follow && !client.Terminal(d.Job.State):
+			return followJobLogs(ctx, a, s, d.Job, o)
+		case d.Job.Flow:
+			return printFlowLogs(ctx, a, s, ref.ID, o)
 		}
 		return printJobLogs(ctx, a, s, d.Job, o)
 	})
-}
-
-// arrayNeedsIndex says how to name a task, with an example.
-func arrayNeedsIndex(j *volleyv1.Job) error {
-	hint := ""
-	if j.GetCounts().GetFailed() > 0 {
-		hint = ", or --failed for those that failed"
-	}
-	return usagef("job %s is an array of %d: name a task, as in `volley logs %s:0`%s", j.Id, j.Size, j.Id, hint)
 }
 
 func (o logsOptions) streams() []volleyv1.LogStream {
@@ -140,23 +131,6 @@ func writeTails(tails []logTail, out, errs io.Writer) error {
 		}
 	}
 	return nil
-}
-
-// followLogs prints the output of a task until it ends.
-func followLogs(ctx context.Context, a *app, s *session, ref client.Ref, o logsOptions) error {
-	req := &volleyv1.ReadLogsRequest{Attempt: o.attempt, Streams: o.streams(), Follow: true}
-	if o.tail > 0 {
-		tails, err := readTails(newLogReader(ctx, s, ref), o)
-		if err != nil && client.Kind(err) != client.NotFound { // it may not have started
-			return err
-		}
-		if resumeAfterTails(req, tails) {
-			if err := writeTails(tails, a.out, a.err); err != nil {
-				return err
-			}
-		}
-	}
-	return writeLogs(s.ReadLogs(ctx, ref, req), a.out, a.err)
 }
 
 // resumeAfterTails makes the request continue where tails end. It returns false if the coordinator

@@ -28,7 +28,8 @@ func newUnpinCommand(a *app) *cobra.Command {
 }
 
 func setPinnedCommand(a *app, pinned bool, c *cobra.Command) *cobra.Command {
-	c.Args, c.ValidArgsFunction = cobra.MinimumNArgs(1), completeJob(a, 0)
+	c.Args = requireJob(a, cobra.ArbitraryArgs)
+	c.ValidArgsFunction = completeJob(a, 0)
 	c.RunE = func(cmd *cobra.Command, names []string) error {
 		ctx := cmd.Context()
 		return a.withSession(ctx, func(s *session) error {

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/launch"
 	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/text/finding"
@@ -33,9 +34,12 @@ running the job file again. The job keeps its files and the digest of its image.
 JOB:INDEX runs one failed task again, unless tasks of the job were cancelled.
 
 New results replace the old ones, and tasks use the packages that are installed now.
-rerun names the packages that have changed since the submit. Before it replaces results
-of a pinned job it warns. To repeat a result and
-keep it, use volley get JOB:INDEX --source --to DIR.
+rerun names the files and packages that have changed since the submit; to run corrected
+code, use volley run. Before it replaces results of a pinned job it warns. To repeat a
+result and keep it, use volley get JOB:INDEX --source --to DIR.
+
+In a .volley, a job with "edition: 2027" starts at once, in a background process. Other
+jobs wait for a command that runs tasks, such as volley wait.
 
 A flow continues with the steps that fail it and those that follow them, unless
 --from, --only or --skip choose otherwise. Its other steps may still be running.
@@ -44,7 +48,7 @@ If a later job has continued the same day's run, that job runs again instead.
 The run of a schedule keeps its code and secrets, unless you give --newest. It
 waits for the schedule's other runs, unless the schedule has overlap: all.`,
 		Example:           "  volley rerun 3 && volley wait 3\n  volley schedule create nightly.yaml && volley rerun nightly --newest",
-		Args:              cobra.ExactArgs(1),
+		Args:              requireJob(a, cobra.ExactArgs(1)),
 		ValidArgsFunction: completeTask(a, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
@@ -122,8 +126,9 @@ func runRerun(ctx context.Context, a *app, name string, req *volleyv1.RerunJobRe
 	})
 }
 
-// continueOrAdviseWait says how to run a job that waits again, if nothing else will.
+// continueOrAdviseWait starts a job that waits again if its submit would, or says how to run it if nothing else will.
 func continueOrAdviseWait(ctx context.Context, a *app, s *session, id string) {
+	launch.StartAgain(ctx, s, id)
 	if a.script != nil {
 		s.ContinueAllOnClose(ctx)
 	}

@@ -34,6 +34,7 @@ func warnBeforeRerun(ctx context.Context, a *app, s *session, id string, req *vo
 	// In another user's job the same path may be another environment, and the registry one that this user would not call.
 	if me, err := s.CertifiedUser(ctx); err == nil && isOwnJob(me, job) {
 		found = finding.Append(checkPackages(ctx, s, d), checkImageTag(ctx, s, d.GetSpec().GetContainer().GetImage()))
+		found = finding.Append(found, checkChangedFiles(ctx, d))
 	}
 	if job.GetPinned() && replacesResults(job, req) {
 		found = append(found, finding.PinnedResultsReplaced.New(id, "job "+id+" is pinned, and this rerun replaces its results"))

@@ -47,7 +47,7 @@ type resultsOptions struct {
 func newResultsCommand(a *app) *cobra.Command {
 	var o resultsOptions
 	c := &cobra.Command{
-		Use:   "results JOB...",
+		Use:   "results [JOB...]",
 		Short: "Write the results of jobs: table, JSON, YAML, CSV, Parquet, Excel, Markdown, LaTeX",
 		Long: `Write one row per task: parameters, reported values, state, exit code, attempts,
 duration, peak memory, start time, node, reason, the origin of a reused result, and
@@ -76,7 +76,7 @@ Without -o, the name of the --file gives the format; with .gz or .zst it is comp
 In CSV and TSV, a cell that a spreadsheet would run as a formula gets an apostrophe
 before it, unless --raw is given. For the table of another job, write --data-only.`,
 		Example:           "  volley results digits-sweep --sort metric --limit 20\n  volley results train --by rate,depth --where 'depth > 2'\n  volley results train --plot sweep.svg\n  volley results final ablation --by variant --columns loss,accuracy --file table.tex\n  volley results final ablation --by variant --history --plot curves.svg\n  volley results 3 --file sweep.parquet\n  volley results label --data-only --file labels.jsonl\n  volley results label --records --failed",
-		Args:              cobra.MinimumNArgs(1),
+		Args:              cobra.ArbitraryArgs,
 		ValidArgsFunction: completeJob(a, 0),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			format, err := export.ParseFormat(a.output)
@@ -113,7 +113,7 @@ before it, unless --raw is given. For the table of another job, write --data-onl
 		c.MarkFlagsMutuallyExclusive("history", other)
 	}
 	c.MarkFlagsMutuallyExclusive("plot", "file")
-	return c
+	return defaultToNewestJobs(a, c, 1)
 }
 
 // rowKind decides whether the rows are tasks or records.

@@ -89,7 +89,7 @@ func runRm(ctx context.Context, a *app, names []string, o rmOptions) error {
 	case len(names) > 0 && described:
 		return usagef("name jobs or select them with flags, not both")
 	case len(names) == 0 && !described:
-		return usagef("name the jobs to delete, or give --all, --older-than, --name or --state")
+		return usagef("name the jobs to delete, or give --all, --older-than, --name or --state%s", suggestNewestJob(ctx, a))
 	}
 	req, err := (&lsOptions{states: o.states, name: o.name, sort: "created"}).request(time.Now())
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/volley-batch/volley/cmd/internal/launch"
 	"github.com/volley-batch/volley/cmd/internal/plainerror"
+	"github.com/volley-batch/volley/cmd/internal/usualwords"
 	"github.com/volley-batch/volley/internal/image"
 )
 
@@ -33,14 +34,15 @@ the nearest .volley in or above the current directory: they connect to the
 process that has it open, or open it themselves.
 
 A JOB is an id, or a name, which means your newest job of that name. JOB:INDEX
-is one task of an array job.
+is one task of an array job. Without a JOB, commands that only read take your newest.
 `
 
 // execute runs the command and returns the exit status.
 func execute(ctx context.Context, a *app, args []string) int {
 	root := newRootCommand(a, args...)
 	fixCompletionErrors(root)
-	root.SetArgs(args)
+	line := usualwords.Translate(root, args)
+	root.SetArgs(line.Args)
 	cmd, err := root.ExecuteContextC(image.WithPauseNote(ctx, func(note string) { fmt.Fprintln(a.err, note) }))
 	if err != nil && strings.HasPrefix(err.Error(), "unknown command") {
 		err = &usageError{err: err, command: "volley"}
@@ -48,6 +50,7 @@ func execute(ctx context.Context, a *app, args []string) int {
 	if _, isUsage := errors.AsType[*launch.UsageError](err); isUsage {
 		err = &usageError{err: err}
 	}
+	err = explainRefusedLine(line, cmd, err)
 	if e, ok := errors.AsType[*usageError](err); ok && e.command == "" {
 		e.command = cmd.CommandPath()
 	}

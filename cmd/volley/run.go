@@ -756,7 +756,7 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 		return err
 	}
 	printAgeingDate(r.messages, job, r.job.Spec)
-	_, err := fmt.Fprintf(r.messages, "\nnext: %s\n", strings.Join(nextCommands(report), " · "))
+	_, err := fmt.Fprintf(r.messages, "\nnext: %s\n", strings.Join(nextCommands(job, findResultKinds(ctx, r.session, job, r.job.Spec, r.delivery)), " · "))
 	return err
 }
 

@@ -93,15 +93,6 @@ func loadedImageNote(img *volleyv1.Image) string {
 	return fmt.Sprintf("%s is a loaded image, so no registry was asked; `volley image rm %[1]s` forgets it", render.Clean(img.GetName()))
 }
 
-// dockerFlags says what to write in place of flags of `docker run`.
-var dockerFlags = map[string]string{
-	"volume":     "--mount SOURCE:TARGET",
-	"entrypoint": "--set 'image.entrypoint=[PROGRAM]', or the program after `--`",
-	"shm-size":   "--set image.sharedMemory=8GiB",
-	"user":       "--set image.user=USER",
-	"read-only":  "--set image.readOnly=true",
-}
-
 // checkVolumeFlag refuses the `-v SOURCE:TARGET` of `docker run`. Here -v takes no value, so that it is among args.
 func checkVolumeFlag(cmd *cobra.Command, args []string) error {
 	if dash := cmd.ArgsLenAtDash(); dash >= 0 {

@@ -40,7 +40,7 @@ It works on this machine, and with your own ssh or srun on the hosts of SSH and 
 pools. On a cluster's other nodes the worker opens the shell, inside the task's sandbox
 and for the job's owner alone.`,
 		Example:           "  volley shell train:3\n  volley shell train:3 -- nvidia-smi\n  volley shell train:3 -L 6006 -- tensorboard --logdir .",
-		Args:              cobra.MinimumNArgs(1),
+		Args:              requireJob(a, cobra.MinimumNArgs(1)),
 		ValidArgsFunction: completeTask(a, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 1 && cmd.ArgsLenAtDash() != 1 {

@@ -26,20 +26,20 @@ import (
 
 func newShowCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "show JOB[:INDEX|#RANK]...",
+		Use:   "show [JOB[:INDEX|#RANK]...]",
 		Short: "Describe jobs or tasks",
 		Long: `Describe a job: counts, times, failures by reason, the best points of a sweep with a
 metric, the ranks of a multi-node job. For a task: parameters, attempts, the location
 of its files, output and GPU usage. For a flow: the graph of its steps.
 
 With several arguments, JSON and YAML output is an array.`,
-		Example:           "  volley show digits-sweep\n  volley show 3:17 -o json\n  volley ls --state failed -o name | xargs volley show",
-		Args:              cobra.MinimumNArgs(1),
+		Example:           "  volley show digits-sweep\n  volley show 3:17 -o json\n  volley ls --state failed -o name | xargs -r volley show",
+		Args:              cobra.ArbitraryArgs,
 		ValidArgsFunction: completeTask(a, 0),
 		RunE:              func(cmd *cobra.Command, args []string) error { return runShow(cmd.Context(), a, args) },
 	}
 	a.outputFlag(c, "table", "table, json, yaml or name")
-	return c
+	return defaultToNewestJobs(a, c, 1)
 }
 
 func runShow(ctx context.Context, a *app, names []string) error {

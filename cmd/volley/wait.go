@@ -22,7 +22,7 @@ import (
 
 func newWaitCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "wait JOB...",
+		Use:   "wait [JOB...]",
 		Short: "Wait until jobs have ended",
 		Long: `Wait until all the jobs have ended, and exit with the status that run would have.
 
@@ -31,12 +31,12 @@ warnings and a table of failures go to stderr. Ctrl-C stops waiting and does not
 the jobs. For a job of "volley submit --on", it then writes results.to and outputs.to here.
 With "edition", it also puts the files that tasks wrote into the project.`,
 		Example:           "  volley wait 3 4",
-		Args:              cobra.MinimumNArgs(1),
+		Args:              cobra.ArbitraryArgs,
 		ValidArgsFunction: completeJob(a, 0),
 		RunE:              func(cmd *cobra.Command, args []string) error { return runWait(cmd.Context(), a, args) },
 	}
 	a.outputFlag(c, "table", listFormats)
-	return c
+	return defaultToNewestJobs(a, c, 1)
 }
 
 func runWait(ctx context.Context, a *app, names []string) (err error) {

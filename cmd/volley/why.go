@@ -24,7 +24,7 @@ import (
 func newWhyCommand(a *app) *cobra.Command {
 	var stacks bool
 	c := &cobra.Command{
-		Use:   "why JOB[:INDEX|#RANK] | FLOW.STEP",
+		Use:   "why [JOB[:INDEX|#RANK] | FLOW.STEP]",
 		Short: "Explain why a job waits or failed",
 		Long: `Explain why a job or task is waiting and what would change that, or how it failed.
 A chain of dependencies or steps is followed to what really runs, waits or has failed.
@@ -37,7 +37,7 @@ and who goes first.
 For a job that seems to hang, --stacks shows the Python stacks of its tasks or
 ranks, without disturbing them. Equal stacks are grouped, and the odd one is first.`,
 		Example:           "  volley why 3\n  volley why 3:17\n  volley why 3 --stacks\n  volley why nightly.report",
-		Args:              cobra.ExactArgs(1),
+		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: completeTask(a, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if stacks {
@@ -48,7 +48,7 @@ ranks, without disturbing them. Equal stacks are grouped, and the odd one is fir
 	}
 	c.Flags().BoolVar(&stacks, "stacks", false, "show where each Python process is, and where silent attempts were")
 	a.outputFlag(c, "table", "table, json or yaml")
-	return c
+	return defaultToNewestJobs(a, c, 1)
 }
 
 func runWhy(ctx context.Context, a *app, name string) error {

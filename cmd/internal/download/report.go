@@ -91,6 +91,11 @@ func (r *Report) IsAsByHand() bool {
 	return r == nil || len(r.whyNot)+len(r.shared)+len(r.setAside) == 0
 }
 
+// HasUndelivered reports whether some files can be had only with `volley get`.
+func (r *Report) HasUndelivered() bool {
+	return r != nil && len(r.whyNot)+len(r.shared) > 0
+}
+
 // Lines are for a summary.
 func (r *Report) Lines() (lines []string) {
 	if r == nil {

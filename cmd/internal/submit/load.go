@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -237,6 +238,17 @@ func (l *Loader) cacheFor(file string) project.Cache {
 	return l.cache
 }
 
+// nameJobFile returns Provenance.job_file. The file of a Python function is not its user's, and a pipe cannot be read again.
+func nameJobFile(o Options) string {
+	if o.Command != nil || o.File == "-" || o.Caller == volleyv1.JobCaller_JOB_CALLER_PYTHON_FUNCTION {
+		return ""
+	}
+	if info, err := os.Stat(o.File); err != nil || !info.Mode().IsRegular() {
+		return ""
+	}
+	return strings.ToValidUTF8(filepath.Base(o.File), "?")
+}
+
 // Load reads a job with its files and records, and finds its project. The caller closes the job.
 func (l *Loader) Load(ctx context.Context, o Options) (_ *Job, err error) {
 	o = inheritOptions(o, o.Run)
@@ -279,6 +291,8 @@ func (l *Loader) Load(ctx context.Context, o Options) (_ *Job, err error) {
 			l.projects.Describe(ctx, part.Spec)
 			part.Spec.Provenance.Accept = o.Accept && !o.Stored
 			part.Spec.Provenance.Caller = o.Caller
+			part.Spec.Provenance.JobFile = nameJobFile(o)
+			part.Spec.Provenance.StartsAtSubmit = j.Submit.Start
 			// Whoever names outputs has said which files matter, and hears of the others only by a rule.
 			rules := part.Spec.GetWarningRules()
 			asksForOthers := slices.Contains(slices.Concat(rules.GetWarn(), rules.GetError()), finding.FileNotInOutputs.Name)

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"iter"
 	"maps"
 	"sync"
 	"time"
@@ -31,9 +32,23 @@ const (
 	maxUnstarted = 2000
 )
 
+// FollowOptions change what a Follower prints.
+type FollowOptions struct {
+	// OnlyFailed prints each task when it has failed, and no other.
+	OnlyFailed bool
+	// OmitsPrefix prints whole lines without their prefix.
+	OmitsPrefix bool
+	// ReadLogs takes the place of the client's Logs, unless it is nil. It is called concurrently, for tasks that have an
+	// attempt, and must not change req.
+	ReadLogs func(ctx context.Context, ref client.Ref, task *volleyv1.Child, req *volleyv1.ReadLogsRequest) iter.Seq2[*volleyv1.ReadLogsResponse, error]
+}
+
 // Follower prints the output of a job's tasks while they run. It can be started again, and does not
 // repeat what it has printed.
 type Follower struct {
+	// FollowOptions may be set before the first Start.
+	FollowOptions
+
 	out, errs io.Writer
 	// sameTerminal is set if out and errs are both a terminal.
 	sameTerminal bool
@@ -62,6 +77,7 @@ type Follower struct {
 
 // taskReader reads the output of one task.
 type taskReader struct {
+	ref   client.Ref
 	req   *volleyv1.ReadLogsRequest // continues after what was printed
 	lines *Lines
 	err   error // why reading ended early
@@ -181,6 +197,7 @@ func (o *Follower) followSteps(ctx context.Context, c *client.Client, id string,
 			key := fmt.Sprint(job.GetId(), "/", step.GetTries())
 			if _, seen := o.steps[key]; !seen && job != nil {
 				o.steps[key] = NewFollower(o.out, o.errs, o.sameTerminal, o.prefix, o.onWriteError)
+				o.steps[key].FollowOptions = o.FollowOptions
 			}
 			if o.steps[key] != nil && stops[key] == nil {
 				stops[key] = o.steps[key].Start(ctx, c, job.GetId())
@@ -222,6 +239,10 @@ func (o *Follower) newTasks(ctx context.Context, c *client.Client, id string) fu
 				continue
 			}
 			waiting = 0
+			if o.OnlyFailed && t.State != volleyv1.JobState_JOB_STATE_FAILED {
+				all = all && client.Terminal(t.State) // it may still fail
+				continue
+			}
 			if o.started[t.Index] {
 				continue
 			}
@@ -234,10 +255,13 @@ func (o *Follower) newTasks(ctx context.Context, c *client.Client, id string) fu
 }
 
 func (o *Follower) newReader(j *volleyv1.Job, t *volleyv1.Child) *taskReader {
-	r := &taskReader{req: &volleyv1.ReadLogsRequest{JobId: client.ChildRef(j, t.Index).String(), Follow: true}, task: t}
+	ref := client.ChildRef(j, t.Index)
+	r := &taskReader{ref: ref, req: &volleyv1.ReadLogsRequest{JobId: ref.String(), Follow: true}, task: t}
 	if o.prefix != nil {
 		r.lines = NewLines(o.out, o.errs)
-		r.lines.Begin(o.prefix(j, t.Index))
+		if !o.OmitsPrefix {
+			r.lines.Begin(o.prefix(j, t.Index))
+		}
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -245,9 +269,16 @@ func (o *Follower) newReader(j *volleyv1.Job, t *volleyv1.Child) *taskReader {
 	return r
 }
 
+func (o *Follower) openLogs(ctx context.Context, c *client.Client, r *taskReader) iter.Seq2[*volleyv1.ReadLogsResponse, error] {
+	if o.ReadLogs != nil {
+		return o.ReadLogs(ctx, r.ref, r.task, r.req)
+	}
+	return c.Logs(ctx, r.req)
+}
+
 // read prints a task until it has ended, or its output cannot be read.
 func (o *Follower) read(ctx context.Context, c *client.Client, index uint64, r *taskReader) {
-	for m, err := range c.Logs(ctx, r.req) {
+	for m, err := range o.openLogs(ctx, c, r) {
 		deleted := client.Kind(err) == client.NotFound && o.deletedJobs.RanTask(ctx, c, r.task)
 		o.mu.Lock()
 		if client.Kind(err) == client.NotFound { // its program was not found, for instance

@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package launch
+
+import (
+	"context"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/folder"
+)
+
+// StartAgain does for a job that is queued again what SubmitAll does for a new one with `submit.start`. If that fails, the
+// job waits as others do, and the session's ContinuesOnClose stays false.
+func StartAgain(ctx context.Context, s *folder.Session, id string) {
+	if !s.IsLocal() {
+		return
+	}
+	d, err := s.Job(ctx, client.Ref{ID: id})
+	if err != nil || !d.GetSpec().GetProvenance().GetStartsAtSubmit() || namesPool(d.GetSpec()) {
+		return
+	}
+	if err := s.StartJob(id); err == nil {
+		s.ContinueOnClose(id)
+	}
+}
