@@ -40,7 +40,7 @@ func newJob(m *volleyv1.WorkerJob) *job {
 	spec := m.GetSpec()
 	return &job{
 		Job:     executor.NewJob(m),
-		limited: len(spec.GetLimits()) > 0 && spec.GetMultiNode() == nil, // ranks start together
+		limited: sharding.StartsWithPermit(spec) && spec.GetMultiNode() == nil, // ranks start together
 		warm:    spec.GetSpace().GetMap().GetServe(),
 		metric:  spec.GetMetric().GetName() != "",
 	}

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/volley-batch/volley/internal/job/startrate"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/core"
@@ -131,7 +132,7 @@ func (pm *permits) request(l *lease, free resources, freeSlots int) {
 	}
 	g.hadRoom = time.Now()
 	n := min(uint64(l.Parallel()-l.Running()), l.Unstarted(), uint64(max(0, freeSlots)), free.count(l.need))
-	r := limit.Request{Limits: l.job.Spec.GetLimits(), Job: l.job.Number, Priority: l.Priority(), StartsTask: true}
+	r := limit.Request{Limits: startrate.ListUses(l.job.Number, l.job.Spec), Job: l.job.Number, Priority: l.Priority(), StartsTask: true}
 	for ; uint64(g.requested) < n; g.requested++ {
 		pm.wg.Go(func() { pm.awaitPermit(l, g, r) })
 	}

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/internal/job/startrate"
 	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/executor"
@@ -165,7 +166,7 @@ func (ww *waitWatcher) checkLeases(pauses *limit.Pauses, waiting []*slot) (found
 			continue
 		}
 		wait := ww.crowdedWaitOf(l)
-		awaits := l.Unstarted() > 0 && (wait != nil || pauses.KeepsFromStarting(l.job.Number, l.job.Spec.GetLimits()))
+		awaits := l.Unstarted() > 0 && (wait != nil || pauses.KeepsFromStarting(l.job.Number, startrate.ListUses(l.job.Number, l.job.Spec)))
 		ww.sched.permits.setAwaitsBudget(l, awaits)
 		if awaits && wait != nil {
 			found = append(found, &volleyv1.TaskWait{LeaseId: l.ID(), Job: l.job.Number, Wait: wait})

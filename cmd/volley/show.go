@@ -16,6 +16,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/job/queuelimits"
+	"github.com/volley-batch/volley/internal/job/startrate"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/finding/terminal"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -215,6 +216,9 @@ func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) err
 	}
 	if n := d.Spec.GetConcurrency(); n > 0 {
 		f.add("concurrency", "%s", render.Count(n))
+	}
+	if rate := d.Spec.GetStartRate(); rate != nil {
+		f.add("start rate", "%s", render.Rate(startrate.ToRate(rate)))
 	}
 	for _, dep := range d.DependsOn {
 		f.add("depends on", "%s", dependencyText(dep))

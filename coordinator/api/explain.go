@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/secret"
 	"github.com/volley-batch/volley/internal/job/reads"
+	"github.com/volley-batch/volley/internal/job/startrate"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -119,7 +120,7 @@ func (e *explainer) explainOne(ctx context.Context, req *volleyv1.ExplainJobRequ
 			}
 			id, limits, places, whole = j.IDString(), nil, nodesOfLeases(st, j, task), task == nil
 			if j.Counts().GetStarting() > 0 {
-				limits = j.Spec.GetLimits()
+				limits = startrate.ListUses(j.ID, j.Spec)
 			}
 			asked = nil
 			if j.Counts().GetRunning() > 0 {
@@ -512,6 +513,12 @@ func describeWait(l *volleyv1.LimitInfo, quantity uint32, now time.Time) *schedu
 	w := &scheduler.LimitWait{What: "limit " + name, Remedy: fmt.Sprintf("see who uses it with `volley limit show %s`, or allow more with `volley limit set %s`", name, name)}
 	waiting := render.Plural(l.GetWaiting(), "permit") + " waiting"
 	switch {
+	case startrate.IsLimitName(name):
+		w.What = "the job's rate of " + render.Rate(l.GetLimit().GetRates()[0])
+		if l.GetNextMs() > 0 {
+			w.What += ", next " + ms(l.GetNextMs())
+		}
+		w.Remedy = "the tasks start by themselves; for another `rate`, cancel the job and run it again"
 	case l.GetLimit().GetPaused():
 		w.What += ", which is paused"
 		w.Remedy = fmt.Sprintf("resume it with `volley limit resume %s`", name)

@@ -233,13 +233,12 @@ func countJobsPerLimit(st *state.State) map[string]uint64 {
 	return jobs
 }
 
-// Bounds of a limit. A window below a tenth of a second is shorter than the
-// allowed delay of a permit. One above a leap year is a mistake in the unit.
+// Bounds of a limit.
 const (
 	maxRates    = 8
-	maxAmount   = 1_000_000_000_000
-	minWindowMS = 100
-	maxWindowMS = 366 * 24 * 3600 * 1000
+	maxAmount   = jobspec.MaxRateAmount
+	minWindowMS = jobspec.MinWindowMS
+	maxWindowMS = jobspec.MaxWindowMS
 )
 
 // checkLimit validates a limit and returns a copy with defaults filled in.

@@ -24,6 +24,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/cluster/secret"
+	"github.com/volley-batch/volley/internal/job/startrate"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -278,8 +279,10 @@ func (d *Dispatcher) Release(st *state.State, effects []state.Effect) {
 		case state.RevokedEffect:
 			d.revoke(e)
 		case state.LimitEffect:
-			d.permits.updateLimit(e)
-			d.announceLimits(st)
+			d.permits.updateLimit(e, st.Limits().Get(e.Name))
+			if !startrate.IsLimitName(e.Name) {
+				d.announceLimits(st)
+			}
 			d.checkPauses()
 		case state.PostponedEffect:
 			d.checkPauses()

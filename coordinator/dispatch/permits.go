@@ -22,6 +22,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/permit"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/job/startrate"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -140,6 +141,9 @@ func (p *permitService) request(ctx context.Context, src permit.Source, peer *pe
 	if m.GetEpoch() != p.epoch {
 		permit.DropCredits(m)
 	}
+	if src > firstProgram {
+		permit.DropTaskStarts(m)
+	}
 	p.authority.Request(p.now(), time.Now().UnixMilli(), src, m)
 	p.grantPermits()
 	if slices.ContainsFunc(m.GetSignals(), func(s *volleyv1.LimitSignal) bool { return s.GetHoldMs() >= minAnnouncedPause.Milliseconds() }) {
@@ -180,7 +184,7 @@ func (p *permitService) ensureAuthority(ctx context.Context) error {
 		var awaited []*volleyv1.Pause
 		err := engine.View(ctx, func(st *state.State) {
 			stored, sharing, awaited = stored[:0], sharingOf(st), awaitedPauses(st)
-			for _, l := range st.Limits().All() {
+			for _, l := range st.Limits().ListEnforced() {
 				stored = append(stored, permit.Stored{Limit: l.Limit, Ledger: l.Ledger, Tally: l.Tally})
 			}
 		})
@@ -208,17 +212,20 @@ func (p *permitService) reset() {
 	p.endLeadership()
 }
 
-// updateLimit applies a change of a limit's settings.
-func (p *permitService) updateLimit(e state.LimitEffect) {
+// updateLimit applies a change of a limit's settings. stored is what the state has of it by now, or nil.
+func (p *permitService) updateLimit(e state.LimitEffect, stored *state.Limit) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.changes++
 	if p.authority == nil {
 		return
 	}
-	if e.Limit == nil {
+	switch {
+	case e.Limit == nil:
 		p.authority.Delete(e.Name)
-	} else {
+	case startrate.IsLimitName(e.Name) && stored != nil: // a rerun counts the earlier starts
+		p.authority.RestoreLimit(p.now(), permit.Stored{Limit: e.Limit, Ledger: stored.Ledger})
+	default:
 		p.authority.Set(e.Limit)
 	}
 	p.grantPermits()

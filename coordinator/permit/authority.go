@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/job/pausescope"
+	"github.com/volley-batch/volley/internal/job/startrate"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -69,14 +70,22 @@ type Stored struct {
 func New(clockID string, now clock.Moment, limits []Stored) *Authority {
 	a := &Authority{clockID: clockID, accounts: newAccountTable(), limits: map[string]*limit{}, answers: map[Source]*volleyv1.PermitResponse{}}
 	for _, l := range limits {
-		n := newLimit(l.Limit)
-		if l.Ledger != nil {
-			n.restore(clockID, now, l.Ledger)
-		}
-		n.tally.restore(l.Tally)
-		a.limits[l.Limit.GetName()] = n
+		a.RestoreLimit(now, l)
 	}
 	return a
+}
+
+// RestoreLimit adds a limit with its past use, unless the authority has it already.
+func (a *Authority) RestoreLimit(now clock.Moment, l Stored) {
+	if a.limits[l.Limit.GetName()] != nil {
+		return
+	}
+	n := newLimit(l.Limit)
+	if l.Ledger != nil {
+		n.restore(a.clockID, now, l.Ledger)
+	}
+	n.tally.restore(l.Tally)
+	a.limits[l.Limit.GetName()] = n
 }
 
 // Set creates a limit or changes its settings.
@@ -192,7 +201,7 @@ func (a *Authority) Request(now clock.Moment, unix int64, src Source, m *volleyv
 		a.cancel(src, m.GetCancelled())
 	}
 	for _, s := range m.GetSignals() {
-		if l := a.limits[s.GetLimit()]; l != nil {
+		if l := a.limits[s.GetLimit()]; l != nil && !isOfOtherJob(s.GetLimit(), s.GetJob()) {
 			l.routeSignal(now, unix, s)
 			if len(s.GetMore())+len(s.GetLess()) > 0 {
 				l.tally.rollOver(unix)
@@ -296,7 +305,7 @@ func (a *Authority) enqueue(src Source, charged *account, jobQueue string, m *vo
 	}
 	for _, u := range m.GetLimits() {
 		l := a.limits[u.GetName()]
-		if l == nil {
+		if l == nil || !mayAskUnder(u.GetName(), m) {
 			refuse("there is no limit " + u.GetName())
 			return nil
 		}
@@ -789,6 +798,9 @@ func (a *Authority) NearlyUsedUp() []Notice {
 	var list []Notice
 	var near map[nearRate]bool
 	for name, l := range a.limits {
+		if startrate.IsLimitName(name) { // a job is meant to use all of its rate
+			continue
+		}
 		for i, r := range l.rates {
 			if r.budget == nil && r.length < nearWindow {
 				continue

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // How many jobs of a class count as demand. The others do when those have started.
@@ -72,7 +73,7 @@ func FindDemand(s *state.State, limits LimitUsage, now int64) *Demand {
 }
 
 func (d *Demand) keyOf(j *state.Job) needKey {
-	key := needKey{class: j.Class(), timeNeeded: j.TimeNeeded(), deadlineMinute: deadlineOf(d.s, j) / 60_000, hasLimits: len(j.Spec.GetLimits()) > 0}
+	key := needKey{class: j.Class(), timeNeeded: j.TimeNeeded(), deadlineMinute: deadlineOf(d.s, j) / 60_000, hasLimits: sharding.StartsWithPermit(j.Spec)}
 	if j.MultiNode() != nil {
 		key.multiNodeJob = j.ID
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 const (
@@ -96,8 +97,11 @@ func maxGuessedDuration(s *state.State) time.Duration { return ReportEvery(s.Rea
 
 // mayGuessDuration reports whether the job is an array that needs only room, and has no estimate that says it is long.
 func mayGuessDuration(s *state.State, j *state.Job) bool {
-	return j.Size > 1 && j.Shape.GPU == 0 && len(j.Spec.GetLimits()) == 0 && j.Spec.GetSpace().GetMap() == nil &&
-		j.Spec.GetEstimateMs() <= maxGuessedDuration(s).Milliseconds()
+	if sharding.StartsWithPermit(j.Spec) {
+		return false
+	}
+	isPlainArray := j.Size > 1 && j.Shape.GPU == 0 && j.Spec.GetSpace().GetMap() == nil
+	return isPlainArray && j.Spec.GetEstimateMs() <= maxGuessedDuration(s).Milliseconds()
 }
 
 // correctGuesses learns from the watched jobs that have a result or are overdue, and takes back backlogs that are twice as

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/job/startrate"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 )
 
@@ -250,7 +251,7 @@ func tasksToPreemptFor(s *state.State, j *state.Job, freeingQuota bool) uint64 {
 // tasksWithPermits returns for how many more tasks of a job its limits are likely to have permits. Only
 // tasks that start show that. So the job may double when all of its tasks have started, beginning with one.
 func tasksWithPermits(s *state.State, j *state.Job) uint64 {
-	uses := j.Spec.GetLimits()
+	uses := startrate.ListUses(j.ID, j.Spec)
 	if len(uses) == 0 {
 		return math.MaxUint64
 	}

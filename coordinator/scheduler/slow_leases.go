@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // slowLeases takes back the backlog of leases whose tasks have turned long. A backlog is sized by the mean of the tasks
@@ -55,7 +56,7 @@ func (sl *slowLeases) takeBack(r *round) {
 
 func (sl *slowLeases) checkBacklog(r *round, l *state.Lease) {
 	j := r.s.Job(l.Job)
-	if len(j.Spec.GetLimits()) > 0 {
+	if sharding.StartsWithPermit(j.Spec) {
 		return // its tasks are meant to wait on the worker, for permits
 	}
 	if overlapsTasks(j) && l.Remaining() <= busyTasks(j, l)+spareForOverlap(l) {

@@ -69,7 +69,7 @@ type AccountsEffect struct{}
 // GossipKeysEffect says that the keys of gossip were replaced.
 type GossipKeysEffect struct{ Revision uint64 }
 
-// LimitEffect says that a limit was created, changed or deleted.
+// LimitEffect says that a limit was created, changed or deleted. A job's own limit counts as deleted while the job has ended.
 type LimitEffect struct {
 	Name string
 	// Limit is nil if it was deleted. It must not be written to.

@@ -317,7 +317,8 @@ func (j *Job) MayQueueAsArray() bool {
 
 // needsOnlyRoom reports whether each task is one process, which needs nothing but room to start.
 func (j *Job) needsOnlyRoom() bool {
-	return j.multiNode == nil && j.Shape.GPU == 0 && !j.Shape.Exclusive && len(j.Spec.GetLimits()) == 0 && j.Spec.GetSpace().GetMap() == nil
+	needsOnlyCPUs := j.multiNode == nil && j.Shape.GPU == 0 && !j.Shape.Exclusive
+	return needsOnlyCPUs && !sharding.StartsWithPermit(j.Spec) && j.Spec.GetSpace().GetMap() == nil
 }
 
 // Queued reports whether the job's only task waits on a worker for the slot of another job. Users see it

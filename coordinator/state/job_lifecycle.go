@@ -138,7 +138,7 @@ func (lc *jobLifecycle) updateLists(j *Job) {
 func (lc *jobLifecycle) countLive(j *Job, n int) {
 	lc.live += n
 	lc.accounts.countJob(j, n)
-	lc.limits.countJob(j.Spec, n)
+	lc.limits.countJob(j, n, lc.step.emit)
 	lc.quotas.countJob(j, n)
 }
 
@@ -707,6 +707,7 @@ func (lc *jobLifecycle) purge(op *journalv1.Purge) error {
 		for _, id := range parts {
 			lc.step.events.jobPurged(lc.jobs.byID[id])
 			lc.jobs.remove(lc.jobs.byID[id])
+			lc.limits.forgetJob(id)
 			lc.step.emit(ForgetEffect{Job: id})
 		}
 		companions, steps = append(companions, j.companions...), append(steps, j.flow.stepJobs()...)

@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/internal/job/startrate"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -55,12 +56,23 @@ func (l *Limits) Get(name string) *Limit {
 	return &Limit{Limit: m.GetLimit(), Ledger: m.GetLedger(), Tally: m.GetTally(), Jobs: l.jobs[name]}
 }
 
-// All limits, by name.
+// All limits that users have made, by name.
 func (l *Limits) All() []*Limit {
-	list := make([]*Limit, 0, len(l.byName))
-	for _, name := range slices.Sorted(maps.Keys(l.byName)) {
-		list = append(list, l.Get(name))
+	return l.listWhere(func(name string) bool { return !startrate.IsLimitName(name) })
+}
+
+// ListEnforced adds to All the own limits of the jobs that have not ended.
+func (l *Limits) ListEnforced() []*Limit {
+	return l.listWhere(func(name string) bool { return !startrate.IsLimitName(name) || l.jobs[name] > 0 })
+}
+
+func (l *Limits) listWhere(isWanted func(name string) bool) (list []*Limit) {
+	for name := range l.byName {
+		if isWanted(name) {
+			list = append(list, l.Get(name))
+		}
 	}
+	slices.SortFunc(list, func(a, b *Limit) int { return strings.Compare(a.Limit.GetName(), b.Limit.GetName()) })
 	return list
 }
 
@@ -140,7 +152,7 @@ func (l *Limits) reserve(op *journalv1.LimitReserve) (Result, error) {
 		}
 	}
 	for _, t := range op.GetTallies() {
-		if old := l.byName[t.GetLimit()]; old != nil {
+		if old := l.byName[t.GetLimit()]; old != nil && !startrate.IsLimitName(t.GetLimit()) {
 			l.byName[t.GetLimit()] = &journalv1.SnapshotLimit{Limit: old.GetLimit(), Ledger: old.GetLedger(), Tally: mergeTally(old.GetTally(), t)}
 			changed = true
 		}
@@ -176,14 +188,27 @@ func mergeTally(old, t *journalv1.LimitTally) *journalv1.LimitTally {
 }
 
 // countJob adds n to the number of jobs that have not ended, for each limit that the job
-// names.
-func (l *Limits) countJob(spec *volleyv1.JobSpec, n int) {
-	for _, u := range spec.GetLimits() {
+// uses. That begins or ends the enforcement of its own limit.
+func (l *Limits) countJob(j *Job, n int, emit func(Effect)) {
+	for _, u := range startrate.ListUses(j.ID, j.Spec) {
 		if l.jobs[u.GetName()] += n; l.jobs[u.GetName()] == 0 {
 			delete(l.jobs, u.GetName())
 		}
 	}
+	rate := j.Spec.GetStartRate()
+	if rate == nil {
+		return
+	}
+	effect := LimitEffect{Name: startrate.LimitName(j.ID)}
+	if n > 0 {
+		effect.Limit = &volleyv1.Limit{Name: effect.Name, Rates: []*volleyv1.Rate{startrate.ToRate(rate)}}
+		l.byName[effect.Name] = &journalv1.SnapshotLimit{Limit: effect.Limit, Ledger: l.byName[effect.Name].GetLedger()}
+	}
+	emit(effect)
 }
+
+// forgetJob removes the own limit of a purged job, if it has one.
+func (l *Limits) forgetJob(id uint64) { delete(l.byName, startrate.LimitName(id)) }
 
 // checkUses refuses a job that could never get a permit.
 func (l *Limits) checkUses(uses []*volleyv1.LimitUse) error {
@@ -222,6 +247,14 @@ func checkCost(l *volleyv1.Limit, c *volleyv1.Cost) error {
 	}
 	if !counted {
 		return fmt.Errorf("%w: limit %q does not count %s: give it a rate of them, or leave the cost out", ErrInvalid, l.GetName(), c.GetDimension())
+	}
+	return nil
+}
+
+// checkStartRate refuses a rate from which no permit could be computed. nil is no rate.
+func checkStartRate(r *volleyv1.StartRate) error {
+	if r != nil && (r.GetStarts() == 0 || r.GetWindowMs() <= 0) {
+		return fmt.Errorf("rate: %w: %d starts in %d ms", ErrInvalid, r.GetStarts(), r.GetWindowMs())
 	}
 	return nil
 }
@@ -275,7 +308,7 @@ func (l *Limits) snapshot() []*journalv1.SnapshotLimit {
 // restore adds a limit of a snapshot.
 func (l *Limits) restore(m *journalv1.SnapshotLimit) error {
 	name := m.GetLimit().GetName()
-	if l.byName[name] != nil {
+	if l.byName[name] != nil && !startrate.IsLimitName(name) { // a restored job has made its own, without the ledger
 		return fmt.Errorf("limit %q is there twice", name)
 	}
 	if err := checkLimit(m.GetLimit()); err != nil {
@@ -290,7 +323,7 @@ func (l *Limits) check(jobs map[uint64]*Job) error {
 	named := map[string]int{}
 	for _, j := range jobs {
 		if !j.terminal {
-			for _, u := range j.Spec.GetLimits() {
+			for _, u := range startrate.ListUses(j.ID, j.Spec) {
 				named[u.GetName()]++
 			}
 		}

@@ -216,7 +216,7 @@ func (a args) submit() *journalv1.Submit {
 	key, _ := a.get("key")
 	op := &journalv1.Submit{Size: a.numOf("size", 1), IdempotencyKey: key, Spec: &volleyv1.JobSpec{
 		Name: name, Concurrency: a.numOf("concurrency", 0), Priority: int32(a.numOf("priority", 0)),
-		Resources: a.resources(), Limits: a.limits(),
+		Resources: a.resources(), Limits: a.limits(), StartRate: a.startRate(),
 		Retry:  &volleyv1.Retry{Attempts: int32(a.numOf("retry", 0))},
 		Metric: &volleyv1.Metric{Name: "loss", Goal: volleyv1.Goal_GOAL_MIN},
 	}}

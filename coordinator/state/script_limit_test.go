@@ -89,8 +89,17 @@ func (a args) limits() []*volleyv1.LimitUse {
 	return uses
 }
 
+// startRate reads starts=5, which is per second.
+func (a args) startRate() *volleyv1.StartRate {
+	v, ok := a.get("starts")
+	if !ok {
+		return nil
+	}
+	return &volleyv1.StartRate{Starts: a.parse(v), WindowMs: 1000}
+}
+
 func (s *script) limits() {
-	for _, l := range s.st.Limits().All() {
+	for _, l := range s.st.Limits().ListEnforced() {
 		fmt.Fprintf(&s.out, "limit %s: %s; jobs %d; %s\n", l.Limit.GetName(), limitWords(l.Limit), l.Jobs, ledgerWords(l.Ledger))
 	}
 }

@@ -3,6 +3,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 
@@ -70,7 +71,7 @@ func checkSubmit(jobs *jobTable, limits *Limits, op *journalv1.Submit) error {
 	if err := checkRecordsSubmit(op); err != nil {
 		return err
 	}
-	if err := limits.checkUses(op.GetSpec().GetLimits()); err != nil {
+	if err := cmp.Or(limits.checkUses(op.GetSpec().GetLimits()), checkStartRate(op.GetSpec().GetStartRate())); err != nil {
 		return err
 	}
 	end := uint64(0)

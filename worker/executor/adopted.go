@@ -3,6 +3,7 @@
 package executor
 
 import (
+	"github.com/volley-batch/volley/internal/job/startrate"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/devices"
 	"github.com/volley-batch/volley/worker/limit"
@@ -54,7 +55,7 @@ func (x *Adopted) Devices(m *devices.Manager) devices.Assignment {
 // Permits returns the permits that the task holds; ok is false if it has none.
 func (x *Adopted) Permits(spec *volleyv1.JobSpec) (held limit.HeldSlot, ok bool) {
 	return limit.HeldSlot{
-		Limits: spec.GetLimits(), Job: x.Job, Tokens: x.tokens, TTL: x.ttl, Renewed: max(x.renewed, x.PermitsRenewed),
+		Limits: startrate.ListUses(x.Job, spec), Job: x.Job, Tokens: x.tokens, TTL: x.ttl, Renewed: max(x.renewed, x.PermitsRenewed),
 	}, len(x.tokens) > 0
 }
 

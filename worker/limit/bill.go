@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/job/bill"
+	"github.com/volley-batch/volley/internal/job/startrate"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -33,7 +34,7 @@ type Bills struct {
 }
 
 func (b *Bills) add(job uint64, limit string, delta *volleyv1.Bill) {
-	if job == 0 {
+	if job == 0 || startrate.IsLimitName(limit) {
 		return
 	}
 	b.mu.Lock()

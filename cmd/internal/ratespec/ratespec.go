@@ -3,12 +3,8 @@
 package ratespec
 
 import (
-	"errors"
-	"fmt"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/volley-batch/volley/internal/job/bill"
 	"github.com/volley-batch/volley/internal/job/jobfile"
@@ -85,60 +81,5 @@ func SetBurst(l *volleyv1.Limit, burst uint64) uint64 {
 	return Burst(l)
 }
 
-const (
-	minWindow = 100 * time.Millisecond
-	maxWindow = 366 * 24 * time.Hour
-	maxAmount = 1_000_000_000_000
-)
-
-// windows are names for windows of one unit, as in 5/s or 1000/day.
-var windows = map[string]time.Duration{
-	"s": time.Second, "sec": time.Second, "second": time.Second,
-	"m": time.Minute, "min": time.Minute, "minute": time.Minute,
-	"h": time.Hour, "hour": time.Hour, "d": 24 * time.Hour, "day": 24 * time.Hour, "week": 7 * 24 * time.Hour,
-}
-
-// calendars are windows that begin with a day or a month in the limit's time zone.
-var calendars = map[string]volleyv1.Calendar{
-	"calendar-day": volleyv1.Calendar_CALENDAR_DAY, "calendar-month": volleyv1.Calendar_CALENDAR_MONTH,
-}
-
 // Parse parses AMOUNT/WINDOW. The caller sets the dimension.
-func Parse(s string) (*volleyv1.Rate, error) {
-	const want = "want AMOUNT/WINDOW, such as 600/1m, 5/s or 10000/day"
-	left, right, ok := strings.Cut(s, "/")
-	if !ok {
-		return nil, errors.New(want)
-	}
-	amount, err := strconv.ParseUint(left, 10, 64)
-	switch {
-	case errors.Is(err, strconv.ErrRange) || err == nil && amount > maxAmount:
-		return nil, fmt.Errorf("%s is more than %d, the maximum: omit the rate for no limit", left, maxAmount)
-	case err != nil:
-		return nil, fmt.Errorf("%q is not a whole number; %s", left, want)
-	case amount == 0:
-		return nil, errors.New("0 would permit nothing: to stop all use for a while, run `volley limit pause`")
-	}
-	word := strings.ToLower(right)
-	if c := calendars[word]; c != 0 {
-		return &volleyv1.Rate{Amount: amount, Calendar: c}, nil
-	}
-	window, ok := windows[word]
-	if !ok {
-		switch {
-		case word == "mo" || word == "month":
-			return nil, fmt.Errorf("a %s has no fixed length: write the days, such as %s/30d, or %s/calendar-month for a calendar month", right, left, left)
-		case word == "year":
-			return nil, fmt.Errorf("a %s has no fixed length: write the days, such as %s/365d", right, left)
-		case strings.HasPrefix(word, "calendar"):
-			return nil, fmt.Errorf("window %q: the calendar windows are %s/calendar-day and %s/calendar-month", right, left, left)
-		}
-		if window, err = jobfile.ParseDuration(right); err != nil {
-			return nil, fmt.Errorf("window %q: %w", right, err)
-		}
-	}
-	if window < minWindow || window > maxWindow {
-		return nil, fmt.Errorf("window %q: want 100ms to 366d", right)
-	}
-	return &volleyv1.Rate{Amount: amount, WindowMs: window.Milliseconds()}, nil
-}
+func Parse(s string) (*volleyv1.Rate, error) { return jobfile.ParseRate(s) }

@@ -135,6 +135,7 @@ func (e *exporter) planEntries(ctx context.Context) error {
 		addMap(w, record)
 	}
 	w.addMetric()
+	w.addStartRate()
 	w.addCheckpoint()
 	w.root.set("resources", resourcesNode(spec.GetResources()))
 	w.addFiles(e.inputNames, e.Data)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/job/shellenv"
+	"github.com/volley-batch/volley/internal/job/startrate"
 	"github.com/volley-batch/volley/internal/job/wandb"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -314,6 +315,12 @@ func (w *jobFileWriter) valueNode(v sharding.Value) (*yaml.Node, error) {
 		return nil, err
 	}
 	return document.Content[0], nil
+}
+
+func (w *jobFileWriter) addStartRate() {
+	if rate := w.spec.GetStartRate(); rate != nil {
+		w.root.setText("rate", render.Rate(startrate.ToRate(rate)))
+	}
 }
 
 func (w *jobFileWriter) addMetric() {

@@ -23,6 +23,31 @@ var (
 // LimitNames says in an error what LimitRE matches.
 const LimitNames = "1 to 63 lower-case letters, digits and '-', beginning with a letter"
 
+// Bounds of a rate. A window below a tenth of a second is shorter than the
+// allowed delay of a permit. One above a leap year is a mistake in the unit.
+const (
+	MaxRateAmount = 1_000_000_000_000
+	MinWindowMS   = 100
+	MaxWindowMS   = 366 * 24 * 3600 * 1000
+)
+
+func checkStartRate(spec *volleyv1.JobSpec) error {
+	switch r := spec.GetStartRate(); {
+	case r == nil:
+	case r.GetStarts() == 0 || r.GetStarts() > MaxRateAmount:
+		return request.Invalid("start_rate.starts %d must be from 1 to 10^12", r.GetStarts())
+	case r.GetWindowMs() < MinWindowMS || r.GetWindowMs() > MaxWindowMS:
+		return request.Invalid("start_rate.window_ms %d must be from %d ms to 366 days", r.GetWindowMs(), MinWindowMS)
+	case spec.GetMultiNode() != nil:
+		return request.Invalid("start_rate is for single tasks: the ranks of a multi-node job start together")
+	case spec.GetSpace().GetMap().GetServe():
+		return request.Invalid("start_rate excludes map.serve: a warm program starts once for many tasks")
+	case spec.GetFlow() != nil:
+		return request.Invalid("start_rate is not for a flow: give it to the steps")
+	}
+	return nil
+}
+
 // checkLimitUses validates the limits field of a spec. The state checks that
 // the limits exist and can grant the costs.
 func checkLimitUses(spec *volleyv1.JobSpec) error {

@@ -79,7 +79,7 @@ func Check(spec *volleyv1.JobSpec) (*points.Points, error) {
 		return nil, request.Invalid("spec is missing")
 	}
 	for _, check := range []func(*volleyv1.JobSpec) error{
-		checkSize, checkResultTable, checkCommand, checkFlow, CheckSecrets, checkBounds, checkTaskResources, checkPlacement, checkMultiNode, checkRetry, checkDepends, checkInputs, checkLabels, checkLimitUses, checkProxy, checkCheckpoint, checkMap, checkContainer,
+		checkSize, checkResultTable, checkCommand, checkFlow, CheckSecrets, checkBounds, checkTaskResources, checkPlacement, checkMultiNode, checkRetry, checkDepends, checkInputs, checkLabels, checkLimitUses, checkStartRate, checkProxy, checkCheckpoint, checkMap, checkContainer,
 		checkDefinitionFields, CheckAwsJob, checkProvenance, checkWarnings,
 	} {
 		if err := check(spec); err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/volley-batch/volley/internal/cluster/spotpolicy"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // queueBacklog is how many launches of a need wait in a provider's queue. After queuePatience there, the
@@ -96,9 +97,10 @@ func (b *bid) awaitsNews() bool {
 // awaitsLimits reports whether the newest machine has yet to show that the job's limits let more tasks run.
 func (b *bid) awaitsLimits() bool {
 	j := b.need.Job
-	return len(j.Spec.GetLimits()) > 0 && (len(b.coming) > 0 || slices.ContainsFunc(b.pool.launches, func(l *plannedLaunch) bool {
+	isNew := func(l *plannedLaunch) bool {
 		return l.meantFor.job == j.ID && b.pool.now-l.GetJoinedAt() < shortIdleTime.Milliseconds()
-	}))
+	}
+	return sharding.StartsWithPermit(j.Spec) && (len(b.coming) > 0 || slices.ContainsFunc(b.pool.launches, isNew))
 }
 
 // startTogether plans all machines that a multi-node job lacks, or none.

@@ -49,7 +49,7 @@ var foreignKeyHints = map[string]map[string]string{
 		"cpu": writeCPU, "cpus": writeCPU, "cpuspertask": writeCPU, "vcpus": writeCPU, "numcpus": writeCPU,
 		"gpu": writeGPU, "gpus": writeGPU, "gres": writeGPU, "gpuspernode": writeGPU, "gpuspertask": writeGPU, "numgpus": writeGPU,
 		"acceleratortype": writeModel, "gputype": writeModel,
-		"licenses": writeLimit, "ratelimit": writeLimit, "rate": writeLimit,
+		"licenses": writeLimit, "ratelimit": "write `rate: 5/1s`",
 		"memory": writeMemory, "mem": writeMemory, "mempercpu": writeMemory,
 		"exclusive":            "write `resources: {exclusive: true}`",
 		"resourcerequirements": "write `resources: {cpu: 1, memory: 1GiB, gpu: 1}`",

@@ -134,6 +134,10 @@ var jobFields = []field[jobSpec]{
 		},
 	},
 	{
+		key: "rate", typ: "AMOUNT/WINDOW", example: "rate: 5/1s", read: readStartRate,
+		doc: "Largest number of tasks of the job that start in any interval of that length, on all machines together. Retries count too. See docs/limits.md.",
+	},
+	{
 		key: "limits", typ: "name | mapping | list of them",
 		doc:     "Up to 8 limits made with `volley limit create`. A task waits for a permit under each before it starts, and holds it until it ends. A mapping has the `name`, the `key` for a limit per key, `slotsPerTask` if a task holds several slots, and what a task costs in the limit's other dimensions.",
 		example: "limits: [hub-api, {name: llm, tokens: 1800}, {name: web, key: example.com}]", read: readLimits,

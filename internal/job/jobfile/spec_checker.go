@@ -174,6 +174,10 @@ func (c *specChecker) checkServe() {
 	if e := c.root.entry("checkpoint"); e != nil {
 		c.errorf(e.key, "checkpoint", "remove it: each finished record is kept anyway", "checkpoint cannot be used with map.serve: it belongs to one task, and a warm program works for many")
 	}
+	if e := c.root.entry("rate"); e != nil && c.spec.GetStartRate() != nil {
+		c.errorf(e.key, "rate", "limit each request instead: make a limit with `volley limit create`, and name it for the host in proxy",
+			"rate cannot be used with map.serve: a warm program starts once for many records")
+	}
 	if e := c.root.entry("limits"); e != nil && len(c.spec.GetLimits()) > 0 {
 		c.errorf(e.key, "limits", `limit each request instead: name its host in proxy, or write {"acquire": {"limit": "NAME"}} to VOLLEY_SOCKET`,
 			"limits cannot be used with map.serve: a permit is for one task, and a task of a warm program has many records")
@@ -231,6 +235,9 @@ func (c *specChecker) checkKeysOfRanks() {
 		if e := c.root.get("checkpoint").entry(key); e != nil {
 			c.errorf(e.key, "checkpoint."+key, "remove it, and call `volley checkpoint commit` in each rank", "checkpoint.%s does not apply to multi-node jobs: their ranks decide when to save", key)
 		}
+	}
+	if e := c.root.entry("rate"); e != nil && c.spec.GetStartRate() != nil {
+		c.errorf(e.key, "rate", "remove it", "rate does not apply to multi-node jobs: their ranks start together")
 	}
 	if l := c.root.entry("limits"); l != nil {
 		c.errorf(l.key, "limits", "remove it, and take permits in the program", "limits does not apply to multi-node jobs: their ranks start together")
