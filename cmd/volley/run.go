@@ -528,7 +528,8 @@ func (r *runner) printPlan(ctx context.Context, plan *launch.Plan) error {
 	if err != nil {
 		return err
 	}
-	if r.options.from.DryRun && (r.format == render.FormatJSON || r.format == render.FormatYAML) {
+	wantsObject := r.options.from.DryRun && (r.format == render.FormatJSON || r.format == render.FormatYAML)
+	if wantsObject && (p != nil || editionFields(l) != nil) { // released jobs without reuse print none
 		return r.printPlanObject(plan, forecast)
 	}
 	if p == nil {

@@ -153,9 +153,15 @@ def test_results_of_a_map_work_as_a_generator(end: str) -> None:
     assert volley.job("endless").progress.ended
 
 
+def test_map_without_edition_returns_a_built_in_generator() -> None:
+    results = volley.map(int, ["1"])
+    assert type(results) is type(item for item in ())
+    assert list(results) == [1]
+
+
 def test_own_warning_is_stored_with_the_job(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.warns(UserWarning, match="items-not-a-list") as caught:
-        results = volley.map(int, "1x", name="digits")
+        results = volley.map(int, "1x", name="digits", edition=2027, warnings={"items-not-a-list": "warn"})
     assert [(warning.category, warning.filename) for warning in caught] == [(UserWarning, __file__)]
     assert inspect.isgenerator(results)
     assert next(results) == 1

@@ -78,6 +78,9 @@ func dropNewDefaultsOf(spec *volleyv1.JobSpec, defaults []jobfile.EditionSetting
 	if len(names) > 0 {
 		warnings = append(warnings, olderClusterWarning("shellEnv", "tasks do not get "+strings.Join(names, ", ")+" from your shell"))
 	}
+	if m := spec.GetMultiNode(); m != nil {
+		m.AutoShareFiles = false
+	}
 	if format < formatOfSharedFiles && isDefault("multiNode.shareFiles") {
 		spec.MultiNode.ShareFiles = false
 		if c := spec.GetCheckpoint(); c.GetWholeDir() || len(c.GetResumeArgs()) > 0 {

@@ -32,6 +32,7 @@ func newDefinition(l *Loaded, written *volleyv1.JobSpec) *volleyv1.Definition {
 	spec.Outputs = written.GetOutputs()
 	if spec.MultiNode != nil {
 		spec.MultiNode.ShareFiles = l.Spec.GetMultiNode().GetShareFiles()
+		spec.MultiNode.AutoShareFiles = l.Spec.GetMultiNode().GetAutoShareFiles()
 	}
 	d.ShellEnv = wantsShellEnv(root)
 	d.StartsAtSubmit = l.Submit.Start

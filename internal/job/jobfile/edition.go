@@ -27,7 +27,7 @@ var editionRows = append([]editionRow{
 	{"outputs.written", "true", canKeepWritten, "what a task writes is its output"},
 	{"shellEnv", "true", runsWithoutImage, "on this machine, tasks get the variables of your shell"},
 	{"loginEnv", "auto", runsWithoutImage, "on your hosts, tasks get the variables of your login"},
-	{"multiNode.shareFiles", "true", canShareFiles, "the ranks share their files"},
+	{"multiNode.shareFiles", "auto", canShareFiles, "the ranks share their files"},
 	{"errexit", "true", hasOwnScript, "the script stops at a command that fails"},
 	{"submit.reuse", "true", anyJob, "volley submit reuses results"},
 	{"submit.start", "true", anyJob, "volley submit starts the job at once"},
@@ -76,6 +76,7 @@ func keepCommitsOfRanks(doc *document, spec jobSpec, texts []programText) {
 	}
 	if mention("VOLLEY_CHECKPOINT_DIR") && mention("commit") {
 		spec.MultiNode.ShareFiles = false
+		spec.MultiNode.AutoShareFiles = false
 		doc.ofEdition = slices.Delete(doc.ofEdition, row, row+1)
 	}
 }

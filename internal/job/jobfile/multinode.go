@@ -26,8 +26,14 @@ var multiNodeFields = []field[multiNode]{
 		},
 	},
 	{
-		key: "shareFiles", typ: "true | false", def: "false", doc: "The ranks of a node share one directory, and `outputs` and `checkpoint` have the files of all nodes.", example: "shareFiles: true",
-		read: func(d *decoder, n *node, path string, m multiNode) { m.ShareFiles = d.boolean(n, path) },
+		key: "shareFiles", typ: "true | false | auto", def: "false", doc: "The ranks of a node share one directory, and `outputs` and `checkpoint` have the files of all nodes. Adding `true` runs a finished job again; `auto` does so only if the ranks have a node, named outputs or a checkpoint in common.", example: "shareFiles: true",
+		read: func(d *decoder, n *node, path string, m multiNode) {
+			m.AutoShareFiles = n.text == "auto"
+			m.ShareFiles = true
+			if !m.GetAutoShareFiles() {
+				m.ShareFiles = d.boolean(n, path)
+			}
+		},
 	},
 	{
 		key: "main", typ: "integer", def: "0", doc: "The main node, where the others meet (MASTER_ADDR).", example: "main: 0",

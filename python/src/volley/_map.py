@@ -56,7 +56,7 @@ def map(
     warnings: Rules | None = None,
     edition: int | None = None,
     **needs: Any,
-) -> MapResults | Plan:
+) -> Generator[Any, None, None] | Plan:
     """Start fn(item) for each item that is not done yet, and yield all results. Closing the iterator ends the job.
 
     A class with __call__ is made once in each process. `batch` is how many items a process takes at once, which an
@@ -77,7 +77,8 @@ def map(
     if dry_run:
         return _preview_map(shipment, items, batch, files, needs)
     results = _run_map(shipment, items, batch, files, ordered, errors == "raise", needs)
-    return MapResults(results, next(results), current_log())
+    job = next(results)
+    return MapResults(results, job, current_log()) if current_log().edition else results
 
 
 def _preview_map(

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What `map` returns."""
+"""What `map` returns under an edition. Other scripts get a built-in generator, which takes no attributes."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ class MapResults(Generator[Any, None, None]):
 
     @property  # type: ignore[misc]
     def __class__(self) -> Any:
-        """Pass for a built-in generator, which takes no attributes. NumPy and `inspect` test for that class."""
+        """Pass for a built-in generator. NumPy and `inspect` test for that class."""
         return types.GeneratorType
 
     def __getattr__(self, name: str) -> Any:
