@@ -4,24 +4,28 @@
 from __future__ import annotations
 
 import functools
-import os
 import sys
 import traceback
-from types import TracebackType
+from types import FrameType, TracebackType
 
 from ._errors import VolleyError
 
-_OWN_FOLDER = os.path.dirname(__file__) + os.sep
+
+def _is_own(frame: FrameType) -> bool:
+    return str(frame.f_globals.get("__package__")).partition(".")[0] == __package__
 
 
 def format_trace(error: BaseException) -> str:
     """Return the traceback of an error and its causes, without the frames of this package."""
     whole = traceback.TracebackException.from_exception(error)
-    links = [whole]
+    links = [(whole, error)]
     while links:
-        link = links.pop()
-        link.stack[:] = [frame for frame in link.stack if not frame.filename.startswith(_OWN_FOLDER)]
-        links += filter(None, [link.__cause__, link.__context__])
+        shown, raised = links.pop()
+        own_files = {frame.f_code.co_filename for frame, _ in traceback.walk_tb(raised.__traceback__) if _is_own(frame)}
+        shown.stack[:] = [frame for frame in shown.stack if frame.filename not in own_files]
+        for cause, raised_cause in (shown.__cause__, raised.__cause__), (shown.__context__, raised.__context__):
+            if cause is not None and raised_cause is not None:
+                links.append((cause, raised_cause))
     return "".join(whole.format()).rstrip()
 
 
@@ -39,9 +43,9 @@ def drop_own_frames(error: BaseException) -> None:
 
     if isinstance(error, VolleyError) or isinstance(error.__cause__, RemoteTraceback):
         frames = error.__traceback__
-        while frames and frames.tb_frame.f_code.co_filename.startswith(_OWN_FOLDER):
+        while frames and _is_own(frames.tb_frame):
             frames = frames.tb_next
-        error.__traceback__ = frames
+        error.with_traceback(frames)
 
 
 def hide_quoted_cause(error: VolleyError) -> None:
