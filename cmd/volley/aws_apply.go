@@ -19,6 +19,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/folder"
+	"github.com/volley-batch/volley/cmd/internal/plainerror"
 	"github.com/volley-batch/volley/coordinator/api"
 	"github.com/volley-batch/volley/coordinator/awsbatch"
 	"github.com/volley-batch/volley/internal/aws/awsid"
@@ -210,7 +211,7 @@ func readCloudFormation(path string) (*cloudformation.Template, error) {
 
 // cleanLines makes an error that quotes a template safe for a terminal.
 func cleanLines(err error) error {
-	lines := strings.Split(err.Error(), "\n")
+	lines := strings.Split(plainerror.Describe(err), "\n")
 	for i, line := range lines {
 		lines[i] = render.Clean(line)
 	}

@@ -94,7 +94,7 @@ func listenOnLoopback(ctx context.Context, flag, addr string) (net.Listener, err
 func listenForPages(ctx context.Context, flag, addr string) (net.Listener, error) {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
 	if err != nil {
-		return nil, &client.Error{Kind: client.Refused, Msg: fmt.Sprintf("%v; choose another address with %s", err, flag)}
+		return nil, &client.Error{Kind: client.Refused, Err: err, Msg: fmt.Sprintf("%v; choose another address with %s", err, flag)}
 	}
 	return listener, nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/plainerror"
 	"github.com/volley-batch/volley/coordinator"
 	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/internal/cluster/credential"
@@ -214,7 +215,7 @@ func inUseError(listen string, err error) error {
 	case errors.Is(err, coordinator.ErrRemoved):
 		return &client.Error{Kind: client.Refused, Err: coordinator.ErrRemoved, Msg: err.Error()}
 	case errors.Is(err, coordinator.ErrMetrics):
-		return &client.Error{Kind: client.Refused, Err: coordinator.ErrMetrics, Msg: err.Error() + "; choose another address with --http, or none with --http off"}
+		return &client.Error{Kind: client.Refused, Err: coordinator.ErrMetrics, Msg: plainerror.Describe(err) + "; choose another address with --http, or none with --http off"}
 	case errors.Is(err, syscall.EADDRINUSE):
 		return &client.Error{Kind: client.Refused, Err: syscall.EADDRINUSE, Msg: listen + " is in use: another process listens there; stop it, or choose another address with --listen"}
 	case errors.Is(err, dirlock.ErrNoLocks):

@@ -33,7 +33,7 @@ func (o *httpOptions) check() error {
 		return usagef("--http, --http-cert and --http-key go together for TLS: give all three")
 	}
 	if _, err := tls.LoadX509KeyPair(o.cert, o.key); err != nil {
-		return usagef("--http-cert %s, --http-key %s: %v", o.cert, o.key, err)
+		return usagef("--http-cert %s, --http-key %s: %w", o.cert, o.key, err)
 	}
 	return nil
 }

@@ -44,7 +44,7 @@ Paths in COMMAND are copied as they are, and start at the folder of FILE.`,
 func writeStarter(a *app, path string, command []string) error {
 	text, err := jobfile.Starter(command)
 	if err != nil {
-		return usagef("%v", err)
+		return usagef("%w", err)
 	}
 	if path == "-" {
 		_, err := a.out.Write(text)
@@ -55,12 +55,12 @@ func writeStarter(a *app, path string, command []string) error {
 		return usagef("%s exists already; name another file, as in `volley init other.yaml -- COMMAND`", path)
 	}
 	if err != nil {
-		return usagef("%v", err)
+		return usagef("%w", err)
 	}
 	_, err = file.Write(text)
 	if err := errors.Join(err, file.Close()); err != nil {
 		os.Remove(path)
-		return usagef("%v", err)
+		return usagef("%w", err)
 	}
 	_, err = fmt.Fprintf(a.out, "wrote %s\nnext: volley run %s\n", path, sharding.ShellQuote(path))
 	return err

@@ -69,14 +69,14 @@ regions scarce, mixed and ample.`,
 			}
 			waitPercent, err := pools.ParseSpotWait(spotWait)
 			if err != nil {
-				return usagef("--spot-wait %s: %v", spotWait, err)
+				return usagef("--spot-wait %s: %w", spotWait, err)
 			}
 			scenario.Deadline = cmp.Or(scenario.Deadline, scenario.Work+max(scenario.Work/4, scenario.Changeover))
 			if scenario.Traces, err = loadTraces(paths, zones); err == nil {
 				err = scenario.Check()
 			}
 			if err != nil {
-				return usagef("%v", err)
+				return usagef("%w", err)
 			}
 			if len(paths) == 0 {
 				fmt.Fprintln(a.err, "these zones are made up: give a TRACE for real ones")

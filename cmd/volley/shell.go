@@ -20,6 +20,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/detached"
+	"github.com/volley-batch/volley/cmd/internal/plainerror"
 	"github.com/volley-batch/volley/cmd/internal/taskshell"
 	"github.com/volley-batch/volley/internal/job/visit"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -101,7 +102,7 @@ func runWithPorts(ctx context.Context, a *app, route portRoute, ports []string, 
 		}
 		l, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:"+first)
 		if err != nil {
-			return refusedf("-L %s: %v; `-L 0:%d` takes a free port", text, err, port)
+			return refusedf("-L %s: %s; `-L 0:%d` takes a free port", text, plainerror.Describe(err), port)
 		}
 		fmt.Fprintf(a.err, "http://%s leads to port %d of the task's node\n", l.Addr(), port)
 		forwards.Go(func() { route.ForwardPort(ctx, l, int(port)) })

@@ -59,7 +59,7 @@ had the same function or command, variables and named files.`,
 
 func summarizeTable(ctx context.Context, to string) (*tablefolder.Summary, error) {
 	if err := destination.Check(to); err != nil {
-		return nil, usagef("%v", err)
+		return nil, usagef("%w", err)
 	}
 	summary, err := tablefolder.Summarize(ctx, to)
 	if errors.Is(err, tablefolder.ErrNoTable) {
@@ -160,7 +160,7 @@ A job that still writes the table fails.`,
 
 func restoreDroppedRows(ctx context.Context, a *app, to string, id int64) error {
 	if err := destination.Check(to); err != nil {
-		return usagef("%v", err)
+		return usagef("%w", err)
 	}
 	restored, err := tablefolder.Restore(ctx, to, id)
 	if errors.Is(err, tablefolder.ErrNoDrop) {

@@ -29,8 +29,12 @@ func Describe(err error) string {
 	}
 	text := err.Error()
 	for _, cause := range causes {
-		if cause != nil {
-			text = strings.Replace(text, cause.Error(), Describe(cause), 1)
+		if cause == nil {
+			continue
+		}
+		plain := Describe(cause)
+		if isReworded := strings.Contains(plain, cause.Error()) && strings.Contains(text, plain); !isReworded {
+			text = strings.Replace(text, cause.Error(), plain, 1)
 		}
 	}
 	return text

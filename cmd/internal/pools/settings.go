@@ -125,7 +125,7 @@ func (f *Flags) Apply(pool *volleyv1.Pool) error {
 			return invalidf("--%s is for %s, not %s", s.flag, s.kind, kind)
 		}
 		if err := s.field(p, pool.Scaling)(values); err != nil {
-			return invalidf("--%s %q: %v", s.flag, strings.Join(values, " "), err)
+			return invalidf("--%s %q: %s", s.flag, strings.Join(values, " "), plainerror.Describe(err))
 		}
 	}
 	if proto.Size(p.Size) == 0 {

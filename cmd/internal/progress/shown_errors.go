@@ -70,7 +70,7 @@ func (s *ShownErrors) pointTo(text string, isFromLog bool) string {
 	for _, n := range s.notices {
 		isInSight := s.progressLines-n.progressLines <= screenLines
 		if isInSight && slices.ContainsFunc(n.errors, func(whole string) bool { return isSameError(text, whole) }) {
-			return "see " + n.task.String() + " above"
+			return pointToNotice(n.task)
 		}
 	}
 	if s.hasAllLogs && isFromLog {
@@ -82,12 +82,15 @@ func (s *ShownErrors) pointTo(text string, isFromLog bool) string {
 // shortenRow returns the cell of a row in the table of failures, line by line.
 func (s *ShownErrors) shortenRow(row *failure.Group) []string {
 	const shortKind = 40 // bytes; "exit code 3" is quicker to read than to look up
-	if pointer := s.pointTo(row.Line(), row.Tasks.ExitCode != nil); pointer != "" && !strings.Contains(row.Kind, row.Line()) {
-		return wrapReason(row.Kind + ": " + pointer)
-	}
-	isOnlyKind := strings.Contains(row.Kind, row.Line()) && len(row.Kind) > shortKind
-	if pointer := s.pointTo(row.Kind, false); pointer != "" && isOnlyKind {
-		return []string{pointer}
+	toKind := s.pointTo(row.Kind, false)
+	toLine := s.pointTo(row.Line(), row.Tasks.ExitCode != nil)
+	hasLine := !strings.Contains(row.Kind, row.Line())
+	isAllShown := toKind != "" && (!hasLine || toLine == toKind)
+	switch {
+	case isAllShown && len(row.Kind) > shortKind:
+		return []string{toKind}
+	case hasLine && toLine != "":
+		return wrapReason(row.Kind + ": " + toLine)
 	}
 	return reasonLines(row)
 }
@@ -99,6 +102,13 @@ func (s *ShownErrors) shortenRecordError(text string) string {
 		return strings.TrimSuffix(text, words) + pointer
 	}
 	return text
+}
+
+func pointToNotice(task client.Ref) string {
+	if isWholeJob := task.String() == task.ID; isWholeJob {
+		return "see above"
+	}
+	return "see " + task.String() + " above"
 }
 
 // isSameError reports whether text is whole, or what a table has left of it.

@@ -18,8 +18,8 @@ func TestOnlyErrorsInSightAreLeftOut(t *testing.T) {
 		loggedTasks uint64
 		want        string
 	}{
-		"terminal":      {view: &Live{}, want: "exit code 1: see 3 above"},
-		"pipe":          {view: &Plain{}, linesAfter: screenLines, want: "exit code 1: see 3 above"},
+		"terminal":      {view: &Live{}, want: "exit code 1: see above"},
+		"pipe":          {view: &Plain{}, linesAfter: screenLines, want: "exit code 1: see above"},
 		"scrolled away": {view: &Plain{}, linesAfter: screenLines + 1, want: whole},
 		"not watched":   {want: whole},
 		"few logs":      {view: &Plain{OnlyWaits: true}, loggedTasks: 1, want: "exit code 1: see its output above"},
