@@ -23,6 +23,7 @@ from ._pickling import Classes, decode_value
 from ._plan import Plan, returns_plan_for_dry_run, to_reuse_flags
 from ._progress import Display, print_message
 from ._sending import Shipment, name_function, scratch_folder
+from ._tracebacks import drop_own_frames
 from ._warnings import Rules, collects_warnings, current_log
 from ._worker import is_async, serve_items, serve_items_concurrently, serve_under_limits
 
@@ -151,6 +152,9 @@ def _run_map(
                 else:
                     yield _to_item_error(job, index, outcome, classes)
             list(job.watch())  # raises what the command has met last
+        except Exception as error:
+            drop_own_frames(error)
+            raise
         except GeneratorExit:
             if not sys.is_finalizing() and job._last_seen().ended and job._running_follower():  # it may still run tasks of other jobs
                 list(job.watch())
