@@ -59,7 +59,7 @@ clusters: [{name: c, cluster: {certificate-authority: ca.crt, server: "`+server.
 		"exec: {command: ./missing, installHint: install it}":                 "install it",
 		"exec: {command: echo}":       "no ExecCredential",
 		"auth-provider: {name: oidc}": "not supported",
-		"token: [":                    "first: yaml: line",
+		"token: [":                    "first: line 2: a value or a closing bracket is missing",
 	} {
 		writeFile("first", "\ufeffcurrent-context: lab\r\nusers: [{name: u, user: {"+user+"}}]\r\n")
 		wantAnswer(New("", "", ""), want)
