@@ -43,8 +43,8 @@ func TestStartRateOnTwoWorkers(t *testing.T) {
 		Resources: &volleyv1.Resources{CpuMilli: 4000}, Retry: &volleyv1.Retry{Attempts: 3}, StartRate: &volleyv1.StartRate{Starts: perSecond, WindowMs: 1000},
 	})
 	c.until("tasks start", func() bool { return starts.Len() >= tasks })
-	if out, code := c.cli("limit", "list"); code != 0 || strings.Contains(out, "job:") {
-		t.Errorf("limit list: status %d, %s", code, out)
+	if out, code := c.cli("limit", "ls"); code != 0 || strings.Contains(out, "job:") {
+		t.Errorf("limit ls: status %d, %s", code, out)
 	}
 	c.running[c.leader(3)].kill()
 	if j := c.waitJob(id); j.GetState() != volleyv1.JobState_JOB_STATE_SUCCEEDED {

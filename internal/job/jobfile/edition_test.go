@@ -133,7 +133,7 @@ func TestEditionChangesOnlyWhatTasksNotice(t *testing.T) {
 		dir := tree(t, map[string]string{"job.yaml": tt.job, "train.py": tt.program})
 		identify := func(shell, edition string) sharding.ID {
 			spec := loadJobIn(t, dir, optionsWithEdition(shell, edition)).Spec
-			spec.MultiNode = sharding.RanksForReuse(spec)
+			spec.MultiNode = sharding.RanksForReuse(spec, nil)
 			return sharding.JobIdentity(spec)
 		}
 		id := identify(first, Edition)
