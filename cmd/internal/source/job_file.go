@@ -332,6 +332,7 @@ func (w *jobFileWriter) addMetric() {
 	node.setText("name", m.GetName())
 	node.setText("goal", strings.ToLower(render.Enum(m.GetGoal())))
 	node.setText("pattern", m.GetPattern())
+	node.setIfTrue("printed", m.GetPrinted())
 	switch m.GetScore() {
 	case volleyv1.Score_SCORE_BEST:
 		node.setText("score", "best")

@@ -69,6 +69,12 @@ func dropNewDefaultsOf(spec *volleyv1.JobSpec, defaults []jobfile.EditionSetting
 		}
 		warnings = append(warnings, olderClusterWarning("outputs.written", "what tasks write stays in their directories"))
 	}
+	if spec.GetMetric().GetPrinted() && isDefault("metric.printed") {
+		spec.Metric.Printed = false
+		if spec.GetNeedsMetricFiles() { // else the program seems to report it
+			warnings = append(warnings, olderClusterWarning("metric.printed", "a metric that tasks only print needs metric.pattern"))
+		}
+	}
 	if spec.GetAutoLoginEnv() {
 		spec.AutoLoginEnv = false
 		spec.LoginEnv = strings.HasPrefix(spec.GetPlacement().GetPool(), builtin.RunPoolPrefix)

@@ -18,6 +18,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/data/metrichistory"
 	"github.com/volley-batch/volley/internal/text/finding"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -49,6 +50,16 @@ func needsReread(now, before *volleyv1.JobSpec) bool {
 
 func hasOtherMetricName(now, before *volleyv1.JobSpec) bool {
 	return now.GetMetric() != nil && now.GetMetric().GetName() != before.GetMetric().GetName()
+}
+
+// addsPrinted reports whether only the new job searches logs for the name of its metric.
+func addsPrinted(now, before *volleyv1.JobSpec) bool {
+	return metrichistory.ReadsByName(now.GetMetric()) && !metrichistory.ReadsByName(before.GetMetric())
+}
+
+// mayGainByReread reports whether reading the results of an earlier job again may change them.
+func mayGainByReread(now, before *volleyv1.JobSpec) bool {
+	return needsReread(now, before) || hasOtherMetricName(now, before) || addsPrinted(now, before)
 }
 
 // rereadResults applies the job's metric and outputs to the results that it takes from jobs with others. A task for which
@@ -112,7 +123,7 @@ func splitForReread(reused []*journalv1.Reuse, now *comparison) (runs []*rereadR
 		lacking := sharding.NewSet(sharding.Run{First: r.GetFromFirst(), Count: r.GetCount()})
 		lacking.Intersect(resumed[r.GetFromJob()])
 		switch before := now.earlier[r.GetFromJob()].Spec; {
-		case r.GetCount() <= left && (needsReread(now.Spec, before) || hasOtherMetricName(now.Spec, before)):
+		case r.GetCount() <= left && mayGainByReread(now.Spec, before):
 			left -= r.GetCount()
 			for n := range r.GetCount() {
 				runs = append(runs, &rereadRun{Reuse: nthOf(r, n), isToRead: true, lacksEarlierValues: lacking.Contains(r.FromFirst + n)})
@@ -150,6 +161,9 @@ func tasksLackingEarlierValues(now *comparison, earlier *volleyv1.JobSpec) *shar
 // missesMetricOf reports whether an earlier job has not looked where a new one finds its metric. The worker of a task that
 // resumes from it reads only its own attempt's log and files.
 func missesMetricOf(now, before *volleyv1.JobSpec) bool {
+	if metrichistory.ReadsByName(now.GetMetric()) && hasOtherMetricName(now, before) {
+		return true
+	}
 	return now.GetMetric() != nil && (before.GetMetric() == nil || reuse.HasOtherPattern(now, before))
 }
 

@@ -33,6 +33,9 @@ import (
 
 var errInCheckpoint = errors.New(why.ResumesForOutputs)
 
+// scannedStreams are in the order in which a worker reads them.
+var scannedStreams = []volleyv1.LogStream{volleyv1.LogStream_LOG_STREAM_STDERR, volleyv1.LogStream_LOG_STREAM_STDOUT}
+
 // taskRereader makes of one result what the new job would have recorded.
 type taskRereader struct {
 	planner   *Planner
@@ -112,10 +115,13 @@ func (t *taskRereader) reread(ctx context.Context) error {
 	switch {
 	case reuse.HasOtherPattern(spec, t.before) || hasOtherMetricName(spec, t.before):
 		metricErr = t.applyMetric(ctx)
+	case addsPrinted(spec, t.before) && !t.values.Has(spec.GetMetric().GetName()):
+		t.addPrinted(ctx)
 	case t.lacksEarlierValues && spec.GetMetric().GetPattern() != "":
 		t.addEarlierLogs(ctx)
 	case t.lacksEarlierValues:
 		t.addEarlierFiles(ctx)
+		t.addEarlierPrinted(ctx)
 	}
 	if metricErr != nil {
 		t.addRemark(finding.MetricChangeNotApplied.New("", "metric.pattern: its change is not applied: "+metricErr.Error()))
@@ -165,10 +171,13 @@ func (t *taskRereader) dropRemarks(kinds ...*finding.Kind) bool {
 func (t *taskRereader) applyMetric(ctx context.Context) error {
 	metric, hasOtherPattern := t.now.Spec.GetMetric(), reuse.HasOtherPattern(t.now.Spec, t.before)
 	isStale := t.dropRemarks(finding.MetricChangeNotApplied)
-	t.dropRemarks(finding.MetricPatternFailed, finding.MetricFilesUnclear, finding.StopWithoutMetric)
+	t.dropRemarks(finding.MetricPatternFailed, finding.MetricFilesUnclear, finding.PrintedMetricUnclear, finding.StopWithoutMetric)
 	if hasOtherPattern {
 		if t.wasStopped && !t.now.keepsAllResults() {
 			return errors.New("the earlier values have stopped it early")
+		}
+		if t.findRecordedInLogs(ctx) != nil {
+			t.values.Remove(metric.GetName())
 		}
 		if err := t.applyPattern(ctx, isStale); err != nil {
 			return err
@@ -178,10 +187,76 @@ func (t *taskRereader) applyMetric(ctx context.Context) error {
 		return nil
 	}
 	t.readMetricFiles(ctx)
+	if metric.GetPrinted() && !t.values.Has(metric.GetName()) {
+		t.addPrinted(ctx)
+	}
 	if hasOtherPattern && !t.values.Has(metric.GetName()) {
 		return fmt.Errorf("no file that is left has %s", metric.GetName())
 	}
 	return nil
+}
+
+// readPrinted searches the logs of all attempts behind the result for the name of the new job's metric.
+func (t *taskRereader) readPrinted(ctx context.Context) (values *volleyv1.MetricSeries, doubt *volleyv1.Finding) {
+	name := t.now.Spec.GetMetric().GetName()
+	var scanners []*metrichistory.NameScanner
+	var unread *volleyv1.Finding
+	for n, attempt := range t.chain.attempts {
+		for _, stream := range scannedStreams {
+			scanner := metrichistory.NewNameScanner(name)
+			if err := t.planner.Tasks.ReadLog(ctx, attempt.task, attempt.number, stream, scanner); err != nil {
+				unread = metrichistory.UnreadLogFinding(name, err)
+				if n == len(t.chain.attempts)-1 {
+					return nil, unread
+				}
+			}
+			scanner.EndLine()
+			scanners = append(scanners, scanner)
+		}
+	}
+	values, doubt = metrichistory.ChoosePrinted(scanners)
+	return values, cmp.Or(doubt, unread)
+}
+
+// addPrinted is for a result that lacks the metric. It only remarks on a failure, so nothing runs again.
+func (t *taskRereader) addPrinted(ctx context.Context) {
+	values, doubt := t.readPrinted(ctx)
+	if doubt != nil {
+		t.addRemark(doubt)
+	}
+	if values != nil {
+		t.dropRemarks(finding.MetricFilesUnclear)
+		t.replaceSeries(values)
+		t.addLastValues([]*volleyv1.MetricSeries{values})
+	}
+}
+
+// findRecordedInLogs returns the printed values of the metric, if its recorded value was found by name; otherwise nil.
+func (t *taskRereader) findRecordedInLogs(ctx context.Context) *volleyv1.MetricSeries {
+	recorded, isNumber, _ := t.values.Metric(t.now.Spec.GetMetric().GetName())
+	if !isNumber || !metrichistory.ReadsByName(t.before.GetMetric()) {
+		return nil
+	}
+	values, _ := t.readPrinted(ctx)
+	if values == nil || values.Values[len(values.Values)-1] != recorded {
+		return nil
+	}
+	return values
+}
+
+// addEarlierPrinted replaces the printed curve of the last attempts with that of all.
+func (t *taskRereader) addEarlierPrinted(ctx context.Context) {
+	if t.hasNewSeries || t.values.Member("metrics") != nil { // files and the socket win
+		return
+	}
+	if values := t.findRecordedInLogs(ctx); values != nil {
+		t.replaceSeries(values)
+	}
+}
+
+func (t *taskRereader) replaceSeries(values *volleyv1.MetricSeries) {
+	t.series = append(slices.DeleteFunc(t.series, func(s *volleyv1.MetricSeries) bool { return s.Name == values.Name }), values)
+	t.hasNewSeries = true
 }
 
 // addEarlierLogs only remarks on a failure, since the result has all that its own job has found.
@@ -204,7 +279,7 @@ func (t *taskRereader) applyPattern(ctx context.Context, isStale bool) error {
 		warn("job %d is removed, so its values are missing if this result resumed from it", job)
 	}
 	for n, attempt := range t.chain.attempts {
-		for _, stream := range []volleyv1.LogStream{volleyv1.LogStream_LOG_STREAM_STDERR, volleyv1.LogStream_LOG_STREAM_STDOUT} { // as on a worker
+		for _, stream := range scannedStreams {
 			err := t.planner.Tasks.ReadLog(ctx, attempt.task, attempt.number, stream, io.MultiWriter(was.nextStream(), is.nextStream()))
 			if err != nil && n == len(t.chain.attempts)-1 {
 				return fmt.Errorf("the log cannot be read: %w", err)

@@ -3,7 +3,6 @@
 package metrichistory
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -11,7 +10,6 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/internal/text/syntaxerror"
@@ -40,8 +38,11 @@ type Pattern struct {
 	names []string
 }
 
-// CheckPattern says why the metric.pattern of a job cannot work.
+// CheckPattern says why the metric.pattern or metric.printed of a job cannot work.
 func CheckPattern(spec *volleyv1.JobSpec) error {
+	if ReadsByName(spec.GetMetric()) && spec.GetSpace().GetMap() != nil {
+		return errors.New("metric.printed cannot tell which record of a map a line is about: report rows instead")
+	}
 	if spec.GetMetric().GetPattern() == "" {
 		return nil
 	}
@@ -100,42 +101,27 @@ type Scanner struct {
 
 	hasNumber bool
 	step      string // the last that was printed, which may be on a line of its own
-	line      []byte // without its end so far; at most maxLine+1 bytes
+	line      lineBuffer
 	// drawn has the groups of the last match if no newline has come since: a progress bar repeats them.
 	drawn []string
 }
 
 // Write takes the next part of the stream. It never fails.
 func (s *Scanner) Write(b []byte) (int, error) {
-	for rest := b; len(rest) > 0; {
-		end := bytes.IndexAny(rest, "\r\n\b")
-		if end < 0 {
-			s.appendToLine(rest)
-			break
-		}
-		s.appendToLine(rest[:end])
+	s.line.split(b, func(isNewline bool) {
 		s.EndLine()
-		if rest[end] == '\n' {
+		if isNewline {
 			s.drawn = nil
 		}
-		rest = rest[end+1:]
-	}
+	})
 	return len(b), nil
-}
-
-func (s *Scanner) appendToLine(b []byte) {
-	s.line = append(s.line, b[:min(len(b), maxLine+1-len(s.line))]...)
 }
 
 // EndLine reads what follows the last end of a line. Call it when the stream has ended.
 func (s *Scanner) EndLine() {
-	line := string(s.line)
-	s.line = s.line[:0]
-	if len(line) > maxLine {
+	line, ok := s.line.take()
+	if !ok {
 		return
-	}
-	if strings.Contains(line, "\x1b") {
-		line = terminalCodes.ReplaceAllString(line, "")
 	}
 	matches := s.Pattern.re.FindAllStringSubmatch(line, -1)
 	if mayHaveNotFinite(line) {

@@ -24,6 +24,9 @@ func checkMetric(ctx context.Context, s subject) []*volleyv1.Finding {
 	if legacy.FoundIn(s.job, s.explanation, finding.MetricChangeNotApplied) { // lines may well match, and that says why they were not read
 		return nil
 	}
+	if legacy.FoundIn(s.job, s.explanation, finding.PrintedMetricUnclear) { // that says why what they print does not count
+		return nil
+	}
 	ranksRecords := s.job.GetRecords().GetHasRows()
 	rank := s.tasks.Best
 	if ranksRecords {
@@ -44,6 +47,12 @@ func missingMetricWarning(job *volleyv1.Job, spec *volleyv1.JobSpec, reported []
 	switch pattern := job.GetMetric().GetPattern(); {
 	case pattern != "":
 		text = fmt.Sprintf("no task printed a finite %s in a line that matches metric.pattern, %s", name, pattern)
+	case job.GetMetric().GetPrinted() && !tablespec.RunsFunction(spec):
+		text = "no task printed or reported a finite " + name
+		remedy = fmt.Sprintf("print a line such as %s=0.3, or rank by a name that `volley logs %s` shows", name, job.GetId())
+		if len(reported) > 0 {
+			remedy += ", or by one of these: " + strings.Join(reported, ", ")
+		}
 	case len(reported) > 0:
 		remedy = "set `metric` to a value that they did report: " + strings.Join(reported, ", ")
 	case job.GetRecords().GetHasRows():

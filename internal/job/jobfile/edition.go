@@ -28,6 +28,7 @@ var editionRows = append([]editionRow{
 	{"shellEnv", "true", runsWithoutImage, "on this machine, tasks get the variables of your shell"},
 	{"loginEnv", "auto", runsWithoutImage, "on your hosts, tasks get the variables of your login"},
 	{"multiNode.shareFiles", "auto", canShareFiles, "the ranks share their files"},
+	{"metric.printed", "true", canReadPrinted, "the metric is found in what tasks print"},
 	{"errexit", "true", hasOwnScript, "the script stops at a command that fails"},
 	{"submit.reuse", "true", anyJob, "volley submit reuses results"},
 	{"submit.start", "true", anyJob, "volley submit starts the job at once"},
@@ -51,6 +52,11 @@ func anyJob(*node) bool { return true }
 
 // runsWithoutImage: an image has variables of its own, as it does when it is run by hand.
 func runsWithoutImage(job *node) bool { return job.get("image") == nil }
+
+// canReadPrinted is false for a map, whose lines do not say which record they are about.
+func canReadPrinted(job *node) bool {
+	return job.get("metric") != nil && job.get("metric").get("pattern") == nil && job.get("map") == nil
+}
 
 // canShareFiles is false for ranks that share a workdir already, and for those that each commit their part of a checkpoint.
 func canShareFiles(job *node) bool {

@@ -345,6 +345,11 @@ var metricFields = []field[*volleyv1.Metric]{
 		read: func(d *decoder, n *node, path string, m *volleyv1.Metric) { m.Pattern, _ = d.text(n, path) },
 	},
 	{
+		key: "printed", typ: "true | false", def: "false", example: "printed: true",
+		doc:  "Without `pattern`, a number that a task reports in no other way is found by its name in what the task prints, as in `loss=0.3`.",
+		read: func(d *decoder, n *node, path string, m *volleyv1.Metric) { m.Printed = d.boolean(n, path) },
+	},
+	{
 		key: "score", typ: "last | best | mean of last N", def: "last", example: "score: best", read: readScore,
 		doc: "Which of a task's values ranks it, also for `stop`. N is at most 100. A new score runs nothing again.",
 	},

@@ -98,7 +98,11 @@ func (c *specChecker) checkVariablesUnique(keys ...string) {
 
 func (c *specChecker) checkPatternAndStop() {
 	if err := metrichistory.CheckPattern(c.spec); err != nil {
-		c.errorf(c.root.get("metric").get("pattern"), "metric.pattern", "", "%v", err)
+		key := "pattern"
+		if metrichistory.ReadsByName(c.spec.GetMetric()) {
+			key = "printed"
+		}
+		c.errorf(c.root.get("metric").get(key), "metric."+key, "", "%v", err)
 	}
 	if err := stoprule.Check(c.spec); err != nil && c.spec.GetStop().GetMethod() != 0 { // an unknown rule has its error
 		c.errorf(c.root.entry("stop").key, "stop", "", "%v", err)

@@ -2,7 +2,7 @@
 
 // Package taskmetrics follows the metrics of running tasks: those that they write to their sockets, those that
 // metric.pattern finds in their logs, and, for a task that does not write the job's metric to its socket, those in
-// its metric files.
+// its metric files. With metric.printed, the metric's name is searched in the log for as long as no other source has it.
 //
 // A history leaves the worker on two ways. New values go to the leader's memory (package livehistory), for views and
 // stop rules (package earlystop); a new session gets all again. What must outlive the node goes with the worker's

@@ -102,15 +102,23 @@ func (t *Tracker) End(report *selfreport.Report, began time.Time, succeeded bool
 		a.log.finish(report)
 	}
 	report.History.Main = a.Spec.GetMetric().GetName()
+	var remarkOnFiles *volleyv1.Finding
 	if a.Files != nil {
-		a.reportFiles(report, began, succeeded)
+		remarkOnFiles = a.reportFiles(report, began, succeeded)
 		t.noteSource(&a, report)
 	}
+	a.reportPrinted(report, succeeded)
+	if a.printedSeries == nil {
+		report.Warn(remarkOnFiles)
+	}
+	hasJournaledPrinted := a.printed != nil && len(a.sentFileSeries[metrichistory.Journal]) > 0
 	if succeeded && a.Spec.GetStop() != nil && a.log == nil && len(a.fileSeries) == 0 && !a.Resumed && report.History.MainSeries() == nil {
 		report.Warn(finding.StopWithoutMetric.New("stop", "stop needs the metric while the task runs"))
 	}
 	all, _ := a.takeChanges(&report.History, metrichistory.Journal, true)
-	if len(all) == 0 && a.Resumed && a.Spec.GetMetric() != nil { // so that it keeps the score of its earlier attempts
+	// An empty history keeps the score of earlier attempts, and takes back printed values that a result has overruled.
+	needsHistory := (a.Resumed && a.Spec.GetMetric() != nil) || hasJournaledPrinted
+	if len(all) == 0 && needsHistory {
 		all = append(all, &volleyv1.MetricSeries{Name: report.History.Main})
 	}
 	isCurve := func(s *volleyv1.MetricSeries) bool { return !s.GetCounted() || len(s.GetSteps()) > 1 }
@@ -142,6 +150,7 @@ func (t *Tracker) AtCheckpoint() *volleyv1.HistoryUpdate {
 	}
 	a.readLog()
 	a.readFiles((*metricfiles.Reader).CatchUp)
+	a.followPrinted()
 	u := a.takeUpdate(metrichistory.Journal, a.appendable <= 0)
 	if u.GetWhole() {
 		a.appendable = max(maxAppended, len(u.GetHistory()))
@@ -172,6 +181,7 @@ func (t *Tracker) takeLive(session uint64, due bool) *volleyv1.HistoryUpdate {
 	}
 	a.readLog()
 	a.readFiles((*metricfiles.Reader).Poll)
+	a.followPrinted()
 	t.noteFileSteps()
 	whole, reached := a.session != session, a.rungsReached()
 	atRung := reached > 0 && (whole || reached != a.sentRungs)
@@ -202,6 +212,10 @@ type trackedAttempt struct {
 	// fileSeries are the metrics from its files that count now, and sentFileSeries those that each Receiver has.
 	fileSeries     []*volleyv1.MetricSeries
 	sentFileSeries [2][]*volleyv1.MetricSeries
+
+	printed *printedMetric // nil until it is needed
+	// printedSeries is sent with fileSeries, since another source may replace it too. nil: none counts now.
+	printedSeries *volleyv1.MetricSeries
 }
 
 // needsFiles is false once the job's metric has come from the socket.
@@ -223,13 +237,13 @@ func (a *trackedAttempt) readFiles(read func(*metricfiles.Reader)) {
 
 // reportFiles adds the last values in the files to a report that lacks the job's metric. Beside a reported result, files
 // only give the curves. They are not searched for that alone, since short tasks would be slower.
-func (a *trackedAttempt) reportFiles(report *selfreport.Report, began time.Time, succeeded bool) {
+func (a *trackedAttempt) reportFiles(report *selfreport.Report, began time.Time, succeeded bool) (remark *volleyv1.Finding) {
 	a.fileSeries = nil
 	metric := a.Spec.GetMetric()
 	hasResult := report.Has(metric.GetName())
 	needsCurve := a.Spec.GetStop() != nil || metric.GetScore() != volleyv1.Score_SCORE_UNSPECIFIED || a.Files.MainSeries() != nil
 	if report.History.MainSeries() != nil || hasResult && !needsCurve {
-		return
+		return nil
 	}
 	a.Files.Finish(began, succeeded)
 	hasCurve := a.Files.MainSeries() != nil
@@ -237,12 +251,49 @@ func (a *trackedAttempt) reportFiles(report *selfreport.Report, began time.Time,
 		a.fileSeries = a.Files.Series()
 	}
 	if hasResult {
-		return
+		return nil
 	}
 	if succeeded && (hasCurve || !a.Resumed) { // a resumed attempt may have had nothing left to do
-		report.Warn(a.Files.Remark())
+		remark = a.Files.Remark()
 	}
 	report.MergeLogged(a.fileSeries, metric.GetName())
+	return remark
+}
+
+// followPrinted updates printedSeries while the task runs. A stop rule gets no such values: they have no steps, and a
+// better source may yet appear.
+func (a *trackedAttempt) followPrinted() {
+	a.printedSeries = nil
+	mayLackMetric := !a.expectsSocket && a.needsFiles() && a.Files.MainSeries() == nil
+	if mayLackMetric && a.Spec.GetStop() == nil {
+		a.printedSeries, _ = a.readPrinted(false) // doubts are remarked on at the end
+	}
+}
+
+// reportPrinted adds the last printed value to a report that still lacks the job's metric.
+func (a *trackedAttempt) reportPrinted(report *selfreport.Report, succeeded bool) {
+	a.printedSeries = nil
+	if !a.Spec.GetMetric().GetPrinted() || report.Has(report.History.Main) || report.History.MainSeries() != nil {
+		return
+	}
+	values, doubt := a.readPrinted(true)
+	if succeeded {
+		report.Warn(doubt)
+	}
+	if values != nil {
+		a.printedSeries = values
+		report.MergePrinted([]*volleyv1.MetricSeries{values})
+	}
+}
+
+func (a *trackedAttempt) readPrinted(ended bool) (values *volleyv1.MetricSeries, doubt *volleyv1.Finding) {
+	if !metrichistory.ReadsByName(a.Spec.GetMetric()) {
+		return nil, nil
+	}
+	if a.printed == nil {
+		a.printed = newPrintedMetric(&a.Attempt)
+	}
+	return a.printed.readValues(ended)
 }
 
 func (a *trackedAttempt) readLog() {
@@ -288,6 +339,9 @@ func (a *trackedAttempt) takeChanges(reported *metrichistory.History, to metrich
 		return append(a.log.history.TakeChanges(to, whole), list...), whole
 	}
 	fromFiles := slices.DeleteFunc(slices.Clone(a.fileSeries), func(s *volleyv1.MetricSeries) bool { return seriesNamed(reported.Series(), s.Name) != nil })
+	if a.printedSeries != nil && reported.MainSeries() == nil {
+		fromFiles = append(fromFiles, a.printedSeries)
+	}
 	changes, ok := changesSince(a.sentFileSeries[to], fromFiles)
 	if whole || !ok {
 		changes, whole = fromFiles, true
