@@ -47,7 +47,7 @@ func TestReferenceExamples(t *testing.T) {
 				}
 				src = fmt.Sprintf("%s%sstop: {%s%s}\n", prog, ranked, r.example, more)
 			case "resources", "metric", "retry", "checkpoint":
-				more := map[string]string{"name": ", goal: min", "goal": ", name: x", "pattern": ", name: x, goal: min", "rules": ", attempts: 2"}[r.key]
+				more := map[string]string{"name": ", goal: min", "goal": ", name: x", "pattern": ", name: x, goal: min", "printed": ", name: x, goal: min", "rules": ", attempts: 2"}[r.key]
 				src = fmt.Sprintf("%s%s: {%s%s}\n", prog, s.path, r.example, more)
 				if r.key == "score" || r.key == "over" || r.key == "per" {
 					src = fmt.Sprintf("%ssweep: {params: {dataset: [a], seed: {repeat: 2}}}\nmetric: {name: x, goal: min, %s}\n", prog, r.example)
