@@ -3,6 +3,7 @@
 package main
 
 import (
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -15,11 +16,15 @@ import (
 	"github.com/volley-batch/volley/internal/text/render"
 )
 
-func listVisibleCommands() []*cobra.Command {
-	root := newRootCommand(newApp())
+func listVisibleCommands(t *testing.T) []*cobra.Command {
+	t.Helper()
+	a := newApp()
+	root := newRootCommand(a)
+	a.dir = filepath.Join(t.TempDir(), "none") // a check of arguments may look for the newest job
 	fixCompletionErrors(root)
 	all := []*cobra.Command{root}
 	for i := 0; i < len(all); i++ {
+		all[i].SetContext(t.Context())
 		for _, sub := range all[i].Commands() {
 			if sub.IsAvailableCommand() {
 				all = append(all, sub)
@@ -41,7 +46,7 @@ func captureHelp(t *testing.T, line string) string {
 
 func TestShortHelpFitsOneScreen(t *testing.T) {
 	t.Parallel()
-	for _, cmd := range listVisibleCommands() {
+	for _, cmd := range listVisibleCommands(t) {
 		path := cmd.CommandPath()
 		screen := captureHelp(t, path+" -h")
 		lines := strings.Split(strings.TrimSpace(screen), "\n")
@@ -74,9 +79,10 @@ func TestShortHelpFitsOneScreen(t *testing.T) {
 func TestNoUsageErrorIsALibrarys(t *testing.T) {
 	t.Parallel()
 	raw := regexp.MustCompile(`arg\(s\)|unknown command|invalid argument|strconv|parse error|time: (invalid|unknown|missing)`)
-	for _, cmd := range listVisibleCommands() {
+	for _, cmd := range listVisibleCommands(t) {
 		mistakes := []error{cmd.ValidateArgs(nil), cmd.ValidateArgs(strings.Fields("a b c d"))}
-		cmd.Flags().VisitAll(func(f *pflag.Flag) { mistakes = append(mistakes, cmd.Flags().Set(f.Name, `x"`)) })
+		own := cmd.LocalNonPersistentFlags()
+		own.VisitAll(func(f *pflag.Flag) { mistakes = append(mistakes, own.Set(f.Name, `x"`)) })
 		for _, err := range mistakes {
 			if err != nil && cmd.HasParent() && raw.MatchString(plainerror.Describe(err)) {
 				t.Errorf("%s: %s", cmd.CommandPath(), plainerror.Describe(err))
