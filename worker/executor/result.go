@@ -118,6 +118,7 @@ func (r *Result) setExit(res *runner.Result) {
 	r.StartedAt, r.Duration = res.StartedAt, res.Duration
 	r.PeakKiB, r.CPUMillis = uint64(res.PeakMemoryBytes)>>10, uint64(res.CPUTime.Milliseconds())
 	if res.Reason == "" {
+		r.addFinding(res.Findings.GetFindings()...)
 		return
 	}
 	r.Reason = res.Reason
