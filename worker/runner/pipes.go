@@ -55,6 +55,7 @@ type stream struct {
 	// spareFD is the read end of an earlier task's pipe, which is empty and has no writer; -1: none.
 	spareFD int
 	reused  bool // readFD was that
+	hasData bool // when isFinished last looked
 }
 
 // openPipe sets readFD and writeFD. It takes the spare pipe, which is cheaper than a new one.
@@ -195,6 +196,15 @@ func (p *pipes) copyLateOutput() (stillOpen bool) {
 	if p.isFinished() {
 		return false
 	}
+	// One read empties the pipe of a short task. A second would close it, and the next task would need a new one.
+	for i := range p.streams {
+		if p.streams[i].hasData {
+			_, _ = p.copyOnce(i)
+		}
+	}
+	if p.isFinished() {
+		return false
+	}
 	for left := lingerMax; ; {
 		for i := range p.streams {
 			for n := 1; n > 0; {
@@ -222,6 +232,9 @@ func (p *pipes) isFinished() bool {
 	}
 	if _, err := unix.Poll(fds[:], 0); err != nil {
 		return false
+	}
+	for i := range p.streams {
+		p.streams[i].hasData = fds[i].Revents&unix.POLLIN != 0
 	}
 	for i := range p.streams {
 		if p.streams[i].readFD >= 0 && fds[i].Revents != unix.POLLHUP {

@@ -104,7 +104,7 @@ func TestWhoGetsThePipesOfTheLastTask(t *testing.T) {
 		job        uint64
 		held, same bool // held: another process keeps its standard error open
 	}{{job: 1}, {job: 1, same: true}, {job: 2}, {job: 2, held: true, same: true}, {job: 2}, {}, {}} {
-		spec := shell("readlink /proc/self/fd/2 > name")
+		spec := shell("readlink /proc/self/fd/2 > name; echo printed >&2")
 		spec.Dir, spec.Stdout, spec.Stderr, spec.Job = dir, int(out.Fd()), int(out.Fd()), c.job
 		res := s.Run(spec, func(task *Task) {
 			if c.held {
