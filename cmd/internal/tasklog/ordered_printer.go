@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"math"
 	"slices"
 	"time"
 
@@ -125,7 +126,7 @@ func (p *OrderedPrinter) printDueTasks(ctx context.Context) error {
 	case err != nil:
 		return err
 	case len(unfinished) == 0:
-		return p.printEndedTasks(ctx, ^uint64(0))
+		return p.printEndedTasks(ctx, math.MaxUint64)
 	case unfinished[0].GetIndex() > p.next:
 		return p.printEndedTasks(ctx, unfinished[0].GetIndex())
 	case p.canFollow(unfinished[0]):
@@ -163,9 +164,31 @@ func (p *OrderedPrinter) printEndedTasks(ctx context.Context, end uint64) error 
 		if len(tasks) == 0 {
 			return err
 		}
-		if err := p.printBatch(ctx, tasks); err != nil {
+		if len(tasks) < maxBatchTasks || slices.ContainsFunc(tasks, hasStarted) {
+			err = p.printBatch(ctx, tasks)
+		} else {
+			err = p.skipCancelledTasks(ctx, end)
+		}
+		if err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+func hasStarted(task *volleyv1.Child) bool { return len(task.GetAttempts()) > 0 }
+
+// skipCancelledTasks moves on to the next task that has succeeded, or to end. Listing all that an interrupt has
+// cancelled would hold up the command for seconds.
+func (p *OrderedPrinter) skipCancelledTasks(ctx context.Context, end uint64) error {
+	p.next += maxBatchTasks
+	found, err := p.listTasks(ctx, 1, volleyv1.JobState_JOB_STATE_SUCCEEDED)
+	if err != nil {
+		return err
+	}
+	p.next = max(p.next, min(end, p.job.GetJob().GetSize()))
+	if len(found) > 0 {
+		p.next = min(p.next, found[0].GetIndex())
 	}
 	return nil
 }

@@ -37,6 +37,7 @@ type fakeTask struct {
 	retries        uint32
 	stdout, stderr string
 	readErr        error
+	isCancelled    bool
 	foundKinds     []string
 }
 
@@ -45,6 +46,8 @@ type fakeJob struct {
 	attempts int32
 	mu       sync.Mutex
 	tasks    []fakeTask
+	// listed counts the rows of Results.
+	listed int
 }
 
 func (j *fakeJob) setTask(index int, task fakeTask) {
@@ -60,7 +63,7 @@ func (j *fakeJob) taskAt(index uint64) fakeTask {
 }
 
 func (j *fakeJob) Job(context.Context, client.Ref) (*volleyv1.JobDetail, error) {
-	return &volleyv1.JobDetail{Job: &volleyv1.Job{Id: "1", Array: true}, Spec: &volleyv1.JobSpec{Retry: &volleyv1.Retry{Attempts: j.attempts}}}, nil
+	return &volleyv1.JobDetail{Job: &volleyv1.Job{Id: "1", Array: true, Size: uint64(len(j.tasks))}, Spec: &volleyv1.JobSpec{Retry: &volleyv1.Retry{Attempts: j.attempts}}}, nil
 }
 
 func (j *fakeJob) Results(_ context.Context, req *volleyv1.ListResultsRequest) iter.Seq2[*volleyv1.Child, error] {
@@ -72,7 +75,12 @@ func (j *fakeJob) Results(_ context.Context, req *volleyv1.ListResultsRequest) i
 				continue
 			}
 			left--
-			if !yield(&volleyv1.Child{Index: i, State: task.state, Attempts: []*volleyv1.Attempt{{Attempt: task.retries + 1, FoundKinds: task.foundKinds}}}, nil) {
+			j.listed++
+			row := &volleyv1.Child{Index: i, State: task.state}
+			if !task.isCancelled {
+				row.Attempts = []*volleyv1.Attempt{{Attempt: task.retries + 1, FoundKinds: task.foundKinds}}
+			}
+			if !yield(row, nil) {
 				return
 			}
 		}
@@ -176,6 +184,18 @@ func TestOrderedPrinterPrintsSeveralBatches(t *testing.T) {
 	p.Start(t.Context(), "1")(true)
 	if out.String() != want.String() || p.ReadError() != nil {
 		t.Errorf("%d bytes, want %d in order; error %v", out.Len(), want.Len(), p.ReadError())
+	}
+}
+
+func TestOrderedPrinterSkipsCancelledTasks(t *testing.T) {
+	t.Parallel()
+	job := &fakeJob{tasks: slices.Repeat([]fakeTask{{state: failed, isCancelled: true}}, 20*maxBatchTasks)}
+	job.setTask(0, fakeTask{state: failed, stdout: "a"})
+	job.setTask(10*maxBatchTasks, fakeTask{state: succeeded, stdout: "b"})
+	var out strings.Builder
+	NewOrderedPrinter(job, &out, &out, nil).Start(t.Context(), "1")(true)
+	if out.String() != "ab" || job.listed > 5*maxBatchTasks {
+		t.Errorf("it printed %q, and listed %d tasks", &out, job.listed)
 	}
 }
 
