@@ -116,7 +116,7 @@ func followUntilStuck(ctx context.Context, s *session, id string, f followOption
 		}
 	}()
 	view := progress.View(silentView{})
-	if f.view != nil {
+	if f.view != nil && !f.ordered.hasLostReader() {
 		view = f.view()
 	}
 	p := progress.Follower{Client: s.Client, View: view, Style: f.style, Stopping: f.stopping, StopWhen: f.stop, Pool: f.pool, WorkRoot: s.WorkRoot()}

@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 
 	"github.com/volley-batch/volley/cmd/internal/launch"
 	"github.com/volley-batch/volley/cmd/internal/tasklog"
@@ -15,7 +16,8 @@ type orderedOutput struct {
 	printer *tasklog.OrderedPrinter
 	jobID   string
 	// isHeldBack is set if the run may go on with another job, which would print the same records again.
-	isHeldBack bool
+	isHeldBack     bool
+	hasFailedWrite atomic.Bool
 }
 
 // newOrderedOutput returns nil unless the run prints in order.
@@ -23,11 +25,16 @@ func newOrderedOutput(r *runner, started launch.Started) *orderedOutput {
 	if !r.options.logsInOrder || r.output == nil {
 		return nil
 	}
-	return &orderedOutput{
-		printer: tasklog.NewOrderedPrinter(r.session, r.out, r.err, r.interrupt),
-		jobID:   started.JobID, isHeldBack: !started.IsOwn() || started.HadFailures,
-	}
+	o := &orderedOutput{jobID: started.JobID, isHeldBack: !started.IsOwn() || started.HadFailures}
+	o.printer = tasklog.NewOrderedPrinter(r.session, r.out, r.err, func() {
+		o.hasFailedWrite.Store(true)
+		r.interrupt()
+	})
+	return o
 }
+
+// hasLostReader reports whether a write has failed, as after `| head`. The job is then stopped without a word.
+func (o *orderedOutput) hasLostReader() bool { return o != nil && o.hasFailedWrite.Load() }
 
 // start is as tasklog.OrderedPrinter.Start.
 func (o *orderedOutput) start(ctx context.Context) (stop func(hasEnded bool)) {
