@@ -60,7 +60,7 @@ func (c *catalog) forgetJob(id uint64) (empty []uint32) {
 	if j == nil {
 		return nil
 	}
-	for _, e := range j.entries {
+	for e := range j.entries.valuesFrom(0) {
 		seg := c.segments[e.segment]
 		if seg.entries--; seg.entries == 0 && !seg.current {
 			empty = append(empty, e.segment)
@@ -71,7 +71,7 @@ func (c *catalog) forgetJob(id uint64) (empty []uint32) {
 	return empty
 }
 
-// entry locates an attempt's output in a segment: 32 bytes, one slice per job.
+// entry locates an attempt's output in a segment: 32 bytes, one list per job.
 type entry struct {
 	index   uint64
 	attempt uint32
@@ -94,7 +94,7 @@ const maxUnsorted = 1024
 type jobIndex struct {
 	// entries[:sorted] is ordered by index and attempt, the rest by time of ending. Lookups sort, not
 	// End, so jobs whose output nobody reads cost nothing.
-	entries []entry
+	entries entryList
 	sorted  int
 	// silent is ordered by attempt. A map would be most of the memory of a job with one task.
 	silent []silentTasks
@@ -112,10 +112,10 @@ func (j *jobIndex) findSilent(attempt uint32) (at int, found bool) {
 }
 
 func (j *jobIndex) add(e entry) {
-	if n := len(j.entries); n == j.sorted && (n == 0 || j.entries[n-1].compare(&e) <= 0) {
+	if n := j.entries.length; n == j.sorted && (n == 0 || j.entries.at(n-1).compare(&e) <= 0) {
 		j.sorted++
 	}
-	j.entries = append(j.entries, e)
+	j.entries.add(e)
 }
 
 func (j *jobIndex) addSilent(attempt uint32, first, count uint64) {
@@ -128,7 +128,7 @@ func (j *jobIndex) addSilent(attempt uint32, first, count uint64) {
 
 // recordCount is about how many records of the index file describe the job.
 func (j *jobIndex) recordCount() int {
-	n := len(j.entries)
+	n := j.entries.length
 	for i := range j.silent {
 		n += j.silent[i].indexes.Runs()
 	}
@@ -138,24 +138,19 @@ func (j *jobIndex) recordCount() int {
 // find returns where an attempt's output is. If the attempt ran twice, because the worker handed it back
 // unfinished and got it again, the last run that wrote something counts.
 func (j *jobIndex) find(index uint64, attempt uint32) (e entry, silent, ok bool) {
-	if len(j.entries)-j.sorted > maxUnsorted {
+	if j.entries.length-j.sorted > maxUnsorted {
 		j.mergeTail()
 	}
-	for i := len(j.entries) - 1; i >= j.sorted; i-- {
-		if e := &j.entries[i]; e.index == index && e.attempt == attempt {
+	for i := j.entries.length - 1; i >= j.sorted; i-- {
+		if e := j.entries.at(i); e.index == index && e.attempt == attempt {
 			return *e, false, true
 		}
 	}
 	key := entry{index: index, attempt: attempt}
 	// The first that is greater; the one before it is the last equal one.
-	at, _ := slices.BinarySearchFunc(j.entries[:j.sorted], key, func(a, k entry) int {
-		if a.compare(&k) <= 0 {
-			return -1
-		}
-		return 1
-	})
-	if at > 0 && j.entries[at-1].compare(&key) == 0 {
-		return j.entries[at-1], false, true
+	at := sort.Search(j.sorted, func(i int) bool { return j.entries.at(i).compare(&key) > 0 })
+	if at > 0 && j.entries.at(at-1).compare(&key) == 0 {
+		return *j.entries.at(at - 1), false, true
 	}
 	if at, found := j.findSilent(attempt); found && j.silent[at].indexes.Contains(index) {
 		return entry{}, true, true
@@ -166,20 +161,21 @@ func (j *jobIndex) find(index uint64, attempt uint32) (e entry, silent, ok bool)
 // mergeTail merges the unsorted entries into the sorted ones, from behind. Attempts end nearly in
 // order, so this costs the length of the tail and not of the job.
 func (j *jobIndex) mergeTail() {
-	rest := slices.Clone(j.entries[j.sorted:])
+	rest := slices.AppendSeq(make([]entry, 0, j.entries.length-j.sorted), j.entries.valuesFrom(j.sorted))
 	// The sort is stable and the tail wins ties, so the later run of an attempt comes last.
 	slices.SortStableFunc(rest, func(a, b entry) int { return a.compare(&b) })
-	from, to := j.sorted-1, len(j.entries)-1
+	from := j.sorted - 1
+	to := j.entries.length - 1
 	for r := len(rest) - 1; r >= 0; to-- {
-		if from >= 0 && j.entries[from].compare(&rest[r]) > 0 {
-			j.entries[to] = j.entries[from]
+		if from >= 0 && j.entries.at(from).compare(&rest[r]) > 0 {
+			*j.entries.at(to) = *j.entries.at(from)
 			from--
 			continue
 		}
-		j.entries[to] = rest[r]
+		*j.entries.at(to) = rest[r]
 		r--
 	}
-	j.sorted = len(j.entries)
+	j.sorted = j.entries.length
 }
 
 // ends is where the attempt's part of either file ends.

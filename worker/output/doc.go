@@ -60,8 +60,8 @@
 //
 // # Memory
 //
-// An attempt with output costs 32 bytes, in one sorted slice per job (up to
-// twice that while the slice grows). Attempts without output are kept as runs
+// An attempt with output costs 32 bytes, in one sorted list per job.
+// Attempts without output are kept as runs
 // of successive indexes: 16 bytes a run, whatever its length.
 //
 // # Concurrency and blocking

@@ -47,7 +47,7 @@ func BytesByJob(dir string) (map[uint64]int64, error) {
 	defer r.Close()
 	sizes := map[uint64]int64{}
 	for id, j := range r.store.jobs {
-		for _, e := range j.entries {
+		for e := range j.entries.valuesFrom(0) {
 			sizes[id] += int64(e.length[Stdout]) + int64(e.length[Stderr])
 		}
 	}

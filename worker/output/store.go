@@ -498,7 +498,7 @@ func (s *Store) RemoveJob(id uint64) error {
 	if err != nil {
 		return fmt.Errorf("output: remove job %d: %w", id, err)
 	}
-	removed = slices.Clone(j.entries)
+	removed = slices.Collect(j.entries.valuesFrom(0))
 	return s.compactIfWasteful()
 }
 
@@ -521,7 +521,7 @@ func (s *Store) compactIfWasteful() error {
 	}
 	return s.index.rewrite(func(put func(*record)) {
 		for id, j := range s.jobs {
-			for _, e := range j.entries {
+			for e := range j.entries.valuesFrom(0) {
 				put(&record{kind: kindOutput, job: id, entry: e})
 			}
 			for _, silent := range j.silent {
