@@ -9,6 +9,14 @@ import (
 
 	"github.com/volley-batch/volley/cmd/internal/launch"
 	"github.com/volley-batch/volley/cmd/internal/tasklog"
+	"github.com/volley-batch/volley/internal/sys/firstgc"
+)
+
+// From largeMapTasks on, a map runs with a GOGC of largeMapGCPercent. Each task leaves about 70 bytes in the heap, which
+// the default would double. They have no pointers, so collecting more often costs little beside starting the processes.
+const (
+	largeMapTasks     = 250_000
+	largeMapGCPercent = 40
 )
 
 // orderedOutput prints the tasks of one job for runOptions.logsInOrder. Its methods do nothing for nil.
@@ -24,6 +32,9 @@ type orderedOutput struct {
 func newOrderedOutput(r *runner, started launch.Started) *orderedOutput {
 	if !r.options.logsInOrder || r.output == nil {
 		return nil
+	}
+	if r.job.Size >= largeMapTasks {
+		firstgc.SetPercent(largeMapGCPercent)
 	}
 	o := &orderedOutput{jobID: started.JobID, isHeldBack: !started.IsOwn() || started.HadFailures}
 	o.printer = tasklog.NewOrderedPrinter(r.session, r.out, r.err, func() {
