@@ -60,7 +60,7 @@ bench-peers: build ## Compare with xargs, make, parallel, Slurm, Dask, Ray, Hype
 .PHONY: bench-map
 bench-map: EXTRA_DEPS = parallel:parallel
 bench-map: deps ## Compare `volley map` with xargs and GNU parallel, and measure its memory (Linux; MAP='-map-memory-lines 100000')
-	$(GO) test ./bench -run '^$$' -bench MapLines/lines -benchtime 5x -timeout 60m -args -map-lines 10000 $(MAP)
+	$(GO) test ./bench -run '^$$' -bench MapLines/lines -benchtime 3x -timeout 60m -args -map-lines 10000 $(MAP)
 	$(GO) test ./bench -run '^$$' -bench MapLines/memory -benchtime 1x -timeout 60m -args -map-memory-lines 1000000 $(MAP)
 
 # Each target has an environment of its own, since its size is part of what is measured.
