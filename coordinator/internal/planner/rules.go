@@ -28,6 +28,8 @@ type sourceCase struct {
 var sourceRules = reuse.Rules[sourceCase, bool]{
 	// A flow has no tasks of its own. Its steps are jobs with other names.
 	{Name: "flow", When: func(c sourceCase) bool { return c.earlier.GetFlow() != nil }, Then: false},
+	// What `ffmpeg … {stem}.mp3` has done must not be kept for `ffmpeg … {stem}.ogg`.
+	{Name: "other-line", When: func(c sourceCase) bool { return provenance.AreOtherLines(c.now, c.earlier) }, Then: false},
 	// The rows of a map that grows mean something else than those of one that does not.
 	{Name: "other-kind-of-map", When: func(c sourceCase) bool { return grows(c.earlier) != grows(c.now) }, Then: false},
 	// Records that belong to a day are not those of another day, however equal they look.

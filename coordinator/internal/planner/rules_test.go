@@ -78,6 +78,7 @@ func TestRules(t *testing.T) {
 	var names []string
 	for _, tt := range []struct{ want, got decision }{
 		{decision{"flow", false}, decideSource(nil, &volleyv1.JobSpec{Flow: &volleyv1.Flow{}})},
+		{decision{"other-line", false}, decideSource(&volleyv1.JobSpec{Run: "a", Provenance: &volleyv1.Provenance{NamedAfterScript: true}}, &volleyv1.JobSpec{Run: "b"})},
 		{decision{"other-kind-of-map", false}, decideSource(ofMap(&volleyv1.Map{}, ""), ofMap(&volleyv1.Map{Grow: &volleyv1.Grow{}}, ""))},
 		{decision{"records-of-other-day", false}, decideSource(ofMap(daily, "2026-01-02"), ofMap(daily, "2026-01-01"))},
 		{decision{"other-run-of-schedule", false}, decide(sourceRules, sourceCase{isOfOtherRun: true})},

@@ -67,7 +67,7 @@ func CheckKnown(spec *volleyv1.JobSpec, defaults []*volleyv1.Label, given map[st
 			continue
 		}
 		if len(known) == 0 {
-			return fmt.Errorf("there is no parameter %q: the job has none, since it uses no Ref::NAME", name)
+			return fmt.Errorf("there is no parameter %q: the job has none, since it uses no Ref::NAME; to try several values, write `volley sweep %[1]s=A,B -- COMMAND`", name)
 		}
 		return fmt.Errorf("there is no parameter %q: the parameters are %s", name, strings.Join(slices.Sorted(maps.Keys(known)), ", "))
 	}

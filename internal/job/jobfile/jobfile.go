@@ -31,6 +31,8 @@ type Options struct {
 	// Set holds overrides such as `sweep.points=64`, applied in order to the
 	// parsed file before it is checked. The value is YAML.
 	Set []string
+	// Line is nil unless the job was typed as one line. Only LoadCommand takes it.
+	Line *Line
 	// DefaultEdition is the `edition` of a job that has none. Empty: none.
 	DefaultEdition string
 	// Env adds variables to those of the file, or replaces them: NAME=VALUE, or
@@ -109,6 +111,9 @@ type Options struct {
 	// Cache keeps what was read for other job files of the same folder. Default: only the steps of a flow share one.
 	Cache project.Cache
 
+	// typedAs has Setting.Typed for some items of Set.
+	typedAs map[string]string
+
 	sharesCache   bool // other jobs have Cache too
 	singleCommand bool // set by LoadCommand: it runs every time, so little is worth watching
 }
@@ -142,6 +147,8 @@ type Loaded struct {
 	EnvironmentFiles []string
 	// Watched are the paths that count for reuse beside the inputs.
 	Watched []WatchedPath
+	// Text is the job file that a reusable Options.Line stands for; nil for other jobs.
+	Text []byte
 	// NoReuse is set by `reuse: false`.
 	NoReuse bool
 	// EditionSettings are the keys that `edition` has added. Each step of a flow has its own.
@@ -374,6 +381,27 @@ func (l *Loaded) Locate(message, hint string) (*Error, bool) {
 	return &Error{[]Diagnostic{n.diag(at.path, message, hint)}}, true
 }
 
+// PrependSettings adds settings to Set, before those that it has.
+func (o *Options) PrependSettings(settings ...Setting) {
+	if o.typedAs == nil {
+		o.typedAs = map[string]string{}
+	}
+	for i, s := range settings {
+		o.Set = slices.Insert(o.Set, i, s.Key+"="+s.Value)
+		o.typedAs[o.Set[i]] = s.Typed
+	}
+}
+
+// IsReusableLine reports whether the job is a Line with IsReusable.
+func (o *Options) IsReusableLine() bool { return o.Line != nil && o.Line.IsReusable }
+
+func (o *Options) applyOneSetting(root *node, setting string) []Diagnostic {
+	if typed, isTyped := o.typedAs[setting]; isTyped {
+		return applyTypedSetting(root, setting, typed)
+	}
+	return applySettings(root, []string{setting})
+}
+
 // applyOverrides applies Image, Set, Mounts, Env and Secrets to a parsed file.
 func (o *Options) applyOverrides(root *node) []Diagnostic {
 	if o.DefaultEdition != "" {
@@ -386,7 +414,7 @@ func (o *Options) applyOverrides(root *node) []Diagnostic {
 		if strings.HasPrefix(setting, "image.") {
 			expandImage(root)
 		}
-		if ds := applySettings(root, []string{setting}); ds != nil {
+		if ds := o.applyOneSetting(root, setting); ds != nil {
 			return ds
 		}
 	}

@@ -310,6 +310,9 @@ func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error
 		options.Send = !options.SendCopies && l.Spec.GetDeferred().GetRecords() == nil
 	}
 	options.Temporary = m.GetCopy() && (l.o.Remote || l.o.SendData)
+	if l.o.Line != nil && l.o.Line.HasTemporaryRecords {
+		options.Temporary = true
+	}
 	options.IsOutput = newOwnFileFilter(l.Spec, l.report.late)
 	options.Kept = keptColumnsOf(l.Spec, l.o)
 	built, err := dataset.Build(ctx, l.dir, m, options)

@@ -3,6 +3,7 @@
 package jobfile
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -78,10 +79,17 @@ func LoadCommand(ctx context.Context, words []string, inPlace bool, o Options) (
 		list.items = append(list.items, n)
 		col += utf8.RuneCountInString(w) + 1
 	}
-	if len(words) > 0 || o.Image == "" {
+	typed := cmp.Or(o.Line, &Line{})
+	if typed.Shebang != "" {
+		script := typed.Shebang + "\n" + words[0]
+		add("run", &node{kind: kindString, src: &source{typed: "command"}, line: 1, col: 1, text: script})
+	} else if len(words) > 0 || o.Image == "" {
 		add("command", list)
 	}
-	if inPlace {
+	if o.Line != nil {
+		add("name", &node{kind: kindString, src: src, line: 1, col: 1, text: defaultName(typed.Program)})
+	}
+	if inPlace && !typed.WorksInCopies {
 		add("workdir", &node{kind: kindString, src: src, line: 1, col: 1, text: "."})
 	}
 	dir, err := os.Getwd()
@@ -104,6 +112,10 @@ func LoadCommand(ctx context.Context, words []string, inPlace bool, o Options) (
 		line.WriteString("< " + sharding.ShellQuote(sharding.EscapeTemplate(o.Stdin)))
 		e.key.text, e.val = "run", &node{kind: kindString, src: src, line: 1, col: 1, text: line.String(), isLiteral: !hasManyTasks(root)}
 	}
+	var text []byte
+	if typed.IsReusable {
+		text = spellJobFile(root, o) // decoding changes root
+	}
 	file, err := decodeFile(src.name, root)
 	if err != nil {
 		return nil, err
@@ -112,11 +124,17 @@ func LoadCommand(ctx context.Context, words []string, inPlace bool, o Options) (
 		c.Mounts = append(c.Mounts, &volleyv1.Mount{Source: o.Stdin, Target: o.Stdin, ReadOnly: true})
 	}
 	name := "job"
-	if len(words) > 0 {
+	if o.Line != nil {
+		name = "command line" // no file of the project is the job file
+	} else if len(words) > 0 {
 		name = filepath.Base(words[0])
 	} else if o.Image != "" {
 		name, _, _ = strings.Cut(filepath.Base(o.Image), ":")
 	}
-	o.singleCommand = true
-	return file.load(ctx, filepath.Join(dir, name), o)
+	o.singleCommand = !typed.IsReusable
+	loaded, err := file.load(ctx, filepath.Join(dir, name), o)
+	if err == nil {
+		loaded.Text = text
+	}
+	return loaded, err
 }

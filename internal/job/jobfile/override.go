@@ -13,54 +13,62 @@ import (
 // the setting.
 func applySettings(root *node, set []string) []Diagnostic {
 	for _, s := range set {
-		src := newSource("--set", s)
-		fail := func(from, to int, msg, hint string) []Diagnostic {
-			return []Diagnostic{src.diag(1, len([]rune(s[:from]))+1, len([]rune(s[from:to])), "", msg, hint)}
+		path, _, _ := strings.Cut(s, "=")
+		if ds := applySetting(root, newSource("--set", s), s, splitSettingPath(root, path)); ds != nil {
+			return ds
 		}
-		path, _, ok := strings.Cut(s, "=")
-		if !ok || path == "" || strings.ContainsAny(s, "\n\r\x00") {
-			return fail(0, len(s), "expected key=value", "for example, sweep.points=64")
+	}
+	return nil
+}
+
+// applySetting puts the value of the setting s at keys.
+func applySetting(root *node, src *source, s string, keys []string) []Diagnostic {
+	fail := func(from, to int, msg, hint string) []Diagnostic {
+		return []Diagnostic{src.diag(1, len([]rune(s[:from]))+1, len([]rune(s[from:to])), "", msg, hint)}
+	}
+	path, _, ok := strings.Cut(s, "=")
+	if !ok || path == "" || strings.ContainsAny(s, "\n\r\x00") {
+		return fail(0, len(s), "expected key=value", "for example, sweep.points=64")
+	}
+	at := root
+	from := 0
+	for i, k := range keys {
+		to := min(from+len(k), len(path))
+		if k == "" {
+			return fail(from, to, "empty key", "for example, sweep.points=64")
 		}
-		at := root
-		keys := splitSettingPath(root, path)
-		from := 0
-		for i, k := range keys {
-			to := from + len(k)
-			if k == "" {
-				return fail(from, to, "empty key", "for example, sweep.points=64")
-			}
-			if at.kind != kindMap {
-				return fail(from, to, fmt.Sprintf("%s is %s in the file, not a mapping", strings.Join(keys[:i], "."), at.describe()), "replace the whole value: "+strings.Join(keys[:i], ".")+"={…}")
-			}
-			key := &node{kind: kindString, src: src, line: 1, col: len([]rune(s[:from])) + 1, text: k}
-			if i == len(keys)-1 {
-				val, ds := parseSettingValue(src, s, to+1)
-				if ds != nil {
-					return ds
-				}
-				if e := at.entry(k); e != nil {
-					e.key, e.val = key, val
-				} else {
-					at.entries = append(at.entries, entry{key, val})
-				}
-				break
-			}
-			e := at.entry(k)
-			if e == nil || e.val.kind == kindNull {
-				val := &node{kind: kindMap, src: src, line: 1, col: key.col}
-				if e == nil {
-					at.entries = append(at.entries, entry{key, val})
-				} else {
-					e.val = val
-				}
-				e = at.entry(k)
-			}
-			at = e.val
-			if isOfJob := i == 0 || (i == 2 && keys[0] == "steps"); isOfJob && k == "warnings" {
-				spellWarningsByKind(at)
-			}
-			from = to + 1
+		if at.kind != kindMap {
+			return fail(from, to, fmt.Sprintf("%s is %s in the file, not a mapping", strings.Join(keys[:i], "."), at.describe()), "replace the whole value: "+strings.Join(keys[:i], ".")+"={…}")
 		}
+		key := &node{kind: kindString, src: src, line: 1, col: len([]rune(s[:from])) + 1, text: k}
+		if i == len(keys)-1 {
+			val, ds := parseSettingValue(src, s, to+1)
+			if ds != nil {
+				return ds
+			}
+			if e := at.entry(k); e != nil {
+				*e = entry{key, val}
+			} else {
+				at.entries = append(at.entries, entry{key, val})
+			}
+			break
+		}
+		e := at.entry(k)
+		if e == nil || e.val.kind == kindNull {
+			val := &node{kind: kindMap, src: src, line: 1, col: key.col}
+			if e == nil {
+				at.entries = append(at.entries, entry{key, val})
+			} else {
+				e.val = val
+			}
+			e = at.entry(k)
+		}
+		at = e.val
+		isOfJob := i == 0 || (i == 2 && keys[0] == "steps")
+		if isOfJob && k == "warnings" {
+			spellWarningsByKind(at)
+		}
+		from = min(to+1, len(path))
 	}
 	return nil
 }

@@ -37,7 +37,7 @@ func (lf layoutFinder) findStartDir(ctx context.Context, root *node) error {
 	}
 	home, _ := lf.o.Getenv("HOME")
 	parents := project.Parents(lf.dir, home)
-	if len(parents) == 0 || lf.o.singleCommand {
+	if len(parents) == 0 || lf.o.singleCommand || lf.o.Line != nil {
 		return nil
 	}
 	groups := listItems(root.get("multiNode").get("groups"))

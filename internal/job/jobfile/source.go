@@ -16,6 +16,8 @@ import (
 type source struct {
 	name  string
 	lines []string
+	// typed is Setting.Typed, which is shown in place of the text. Empty: the user has written the text.
+	typed string
 	// lastLine is the line that runes was last asked for. In JSON, one line of megabytes may have all diagnostics.
 	lastLine atomic.Pointer[decodedLine]
 }
@@ -54,6 +56,9 @@ func (s *source) diag(line, col, length int, path, msg, hint string) Diagnostic 
 
 // location marks length characters from line:col on, as far as the text has them.
 func (s *source) location(line, col, length int) *volleyv1.FilePosition {
+	if s.typed != "" {
+		return &volleyv1.FilePosition{File: clip(s.typed, 200)}
+	}
 	line = min(max(line, 1), max(len(s.lines), 1))
 	text := s.line(line)
 	n := len(s.runes(line))

@@ -46,12 +46,12 @@ func Starter(words []string) ([]byte, error) {
 	var env []string
 	for len(words) > 1 && leadingVariableRE.MatchString(words[0]) {
 		name, value, _ := strings.Cut(words[0], "=")
-		env, words = append(env, quoteStarterWord(name)+": "+quoteStarterWord(sharding.EscapeTemplate(value))), words[1:]
+		env, words = append(env, QuoteText(name)+": "+QuoteText(sharding.EscapeTemplate(value))), words[1:]
 	}
 	text := []byte("# \"volley run FILE\" runs this job, and \"volley help jobfile\" describes all keys.\n")
 	text = append(text, "edition: "+Edition+"  # as by hand: the files that tasks write are kept, and local tasks get your variables\n"...)
 	command, params := extractNumberOptions(words)
-	if len(words) == 1 && isShellLine(words[0]) {
+	if len(words) == 1 && IsShellLine(words[0]) {
 		text = fmt.Appendf(text, "run: %s\n", command[0])
 	} else {
 		text = fmt.Appendf(text, "command: [%s]\n", strings.Join(command, ", "))
@@ -71,8 +71,8 @@ func Starter(words []string) ([]byte, error) {
 	return text, nil
 }
 
-// isShellLine reports whether a command of one word is a line for the shell, given in quotes, and no program's name.
-func isShellLine(word string) bool {
+// IsShellLine reports whether a command of one word is a line for the shell, given in quotes, and no program's name.
+func IsShellLine(word string) bool {
 	if !strings.ContainsAny(word, " \t\n|&;<>()$`'\"*?") {
 		return false
 	}
@@ -84,7 +84,7 @@ func isShellLine(word string) bool {
 func extractNumberOptions(words []string) (command, params []string) {
 	isTaken := map[string]bool{}
 	for i, word := range words {
-		command = append(command, quoteStarterWord(sharding.EscapeTemplate(word)))
+		command = append(command, QuoteText(sharding.EscapeTemplate(word)))
 		option := word
 		if i > 0 && strings.HasPrefix(words[i-1], "-") && !strings.Contains(word, "=") {
 			if i+1 < len(words) && isNumberWord(words[i+1]) { // a list, as in --layers 100 100
@@ -125,13 +125,4 @@ func isUsableParam(name, param string) bool {
 func isSpelledAsParam(number string) bool {
 	_, fraction, _ := strings.Cut(number, ".")
 	return len(fraction) < 2 || !strings.HasSuffix(fraction, "0")
-}
-
-func quoteStarterWord(word string) string {
-	var plain node
-	plain.resolve(word)
-	if plain.kind == kindString && unquotedWordRE.MatchString(word) {
-		return word
-	}
-	return strconv.Quote(word)
 }
