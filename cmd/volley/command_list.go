@@ -20,6 +20,8 @@ func listCommands() []commandEntry {
 	return []commandEntry{
 		{"init", "everyday", newInitCommand},
 		{"run", "everyday", newRunCommand},
+		{"sweep", "everyday", newSweepCommand},
+		{"map", "everyday", newMapCommand},
 		{"submit", "everyday", newSubmitCommand},
 		{"ls", "everyday", newLsCommand},
 		{"show", "everyday", newShowCommand},

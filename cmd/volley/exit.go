@@ -54,7 +54,7 @@ var exitStatuses = func() map[string][]int {
 	ofFolder := []int{exitOK, exitUsage, exitNotFound, exitInterrupted}
 	runs := append([]int{exitFailed}, ofJob...)
 	return map[string][]int{
-		"volley": runs, "run": runs, "wait": runs, "bench": append([]int{exitFailed}, asks...),
+		"volley": runs, "run": runs, "sweep": runs, "map": runs, "wait": runs, "bench": append([]int{exitFailed}, asks...),
 		"submit": ofJob, "ls": ofJob, "show": ofJob, "logs": ofJob, "events": ofJob, "cancel": ofJob, "rerun": ofJob, "rm": ofJob, "why": ofJob, "results": ofJob,
 		"doctor": {exitOK, exitFailed, exitUsage, exitUnreachable, exitInterrupted}, "node": ofJob, "node drain": ofJob, "node preempt": ofJob, "node resume": ofJob, "node rm": ofJob,
 		"mark": ofJob, "event": ofJob, "event send": ofJob, "get": ofJob, "compare": ofJob, "gpu": ofJob, "gpu ls": ofJob, "gpu cordon": ofJob, "gpu uncordon": ofJob, "top": ofJob, "console": ofJob,

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -10,22 +11,72 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/cmd/internal/launch"
+	"github.com/volley-batch/volley/cmd/internal/oneline"
 	"github.com/volley-batch/volley/cmd/internal/source"
+	"github.com/volley-batch/volley/internal/job/jobfile"
 )
 
 // sourceHelp describes the arguments that jobSource takes.
 const sourceHelp = `FILE is a job file, or - to read one from standard input. COMMAND after -- runs as
 typed, without a job file: in this directory or, with a coordinator elsewhere, in a
 directory of its own with the files that it names. Placeholders such as {index} are
-replaced only if --set makes it an array, a sweep or a map. The job is named after the
-program; --set name=NAME changes that. In a folder that "volley get --source" has written,
-no argument is needed.
+replaced only in a job of several tasks, as with --array. The job is named after the
+program. With -d, or a flag for a key such as --array or --gpus, it is named after the script
+and has "edition: 2027". In a folder that "volley get --source" has written, no argument is needed.
 
 --definition takes the job and its files from "volley definition register" instead; a
 COMMAND replaces its command.`
 
 // jobSource has the arguments and flags that say where a job comes from.
-type jobSource struct{ launch.Source }
+type jobSource struct {
+	launch.Source
+	keys oneline.Flags
+	// detach is -d.
+	detach bool
+	// onLoad gets the job before anything is submitted. It may be nil.
+	onLoad func(*jobfile.Loaded) error
+}
+
+// registerKeyFlags adds the flags that run, submit, sweep and map share.
+func (j *jobSource) registerKeyFlags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.Var((*nonEmptyString)(&j.keys.Name), "name", "`name` of the job (default: that of the job file or the script)")
+	f.Var((*nonEmptyString)(&j.keys.CPUs), "cpus", "`number` of CPUs of each task, such as 4 or 0.5")
+	f.Var((*nonEmptyString)(&j.keys.GPUs), "gpus", "`number` of GPUs of each task or node; 0.5 shares one between two tasks")
+	f.Var((*nonEmptyString)(&j.keys.Memory), "memory", "`size` of the memory of each task, such as 4G")
+	f.Var((*nonEmptyString)(&j.keys.Nodes), "nodes", "`number` of machines on which the command starts together")
+	f.Var((*nonEmptyString)(&j.keys.Timeout), "timeout", "end an attempt after this `duration`, such as 90s or 1h")
+	f.Var((*nonEmptyString)(&j.keys.Retries), "retries", "`number` of times that a failed task runs again")
+	f.Var((*nonEmptyString)(&j.keys.Rate), "rate", "start at most `N/TIME` tasks on all machines together, such as 5/1s")
+	f.BoolVarP(&j.detach, "detach", "d", false, "start the job and return; it goes on after the terminal closes")
+}
+
+func (j *jobSource) registerArrayFlag(cmd *cobra.Command) {
+	cmd.Flags().Var((*nonEmptyString)(&j.keys.Array), "array", "run this `number` of tasks; {index} counts them from 0")
+}
+
+// applyKeyFlags turns the flags of registerKeyFlags into settings.
+func (j *jobSource) applyKeyFlags() error {
+	command := j.Command
+	if j.DefinitionName != "" {
+		command = nil
+	}
+	if j.detach {
+		oneline.AdoptCommand(&j.Options.Options, command)
+	}
+	if err := j.keys.CompleteOptions(&j.Options.Options, command); err != nil {
+		return usagef("%w", err)
+	}
+	return nil
+}
+
+// loadJobs is Launch.Load with onLoad.
+func (j *jobSource) loadJobs(ctx context.Context, l *launch.Launch) error {
+	if err := l.Load(ctx); err != nil || j.onLoad == nil {
+		return err
+	}
+	return j.onLoad(l.Jobs[0].Loaded)
+}
 
 func (j *jobSource) registerDefinitionFlag(a *app, cmd *cobra.Command) {
 	cmd.Flags().StringVar(&j.DefinitionName, "definition", "", "make the job from the definition `NAME`, or NAME:REVISION")

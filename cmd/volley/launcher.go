@@ -48,7 +48,11 @@ func printSuperseded(w io.Writer, old launch.Superseded) {
 	if len(old.DifferingSettings) > 0 {
 		fmt.Fprintf(w, "the running tasks of job %s cannot be taken over, because these settings differ: %s\n", old.Job.GetId(), render.Clean(strings.Join(old.DifferingSettings, ", ")))
 	}
-	fmt.Fprintf(w, "job %s of the same name had not ended, %s: this run resumes from there\n", old.Job.GetId(), doneText(old.Job))
+	sequel := "resumes from there"
+	if old.IsStartedOver {
+		sequel = "ends it, and starts over"
+	}
+	fmt.Fprintf(w, "job %s of the same name had not ended, %s: this run %s\n", old.Job.GetId(), doneText(old.Job), sequel)
 }
 
 // closeLaunch closes a launch, and updates the command's error. It prints that before a wait for other commands.

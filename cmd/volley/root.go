@@ -21,6 +21,10 @@ import (
 
 const rootHelp = `Volley runs array jobs, sweeps, maps and multi-node jobs on your own machines.
 
+  volley sweep lr=0.1,0.01 --min loss -- python train.py
+  volley map 'in/*.wav' -- ffmpeg -i {} out/{stem}.mp3
+  volley run --array 100 -d -- ./simulate {index}
+
   volley init -- COMMAND       write a job file for a command
   volley run sweep.yaml        run a job here, with its state in ./.volley
   volley help jobfile          the reference of the job file

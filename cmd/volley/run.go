@@ -71,7 +71,7 @@ changed, and those that follow them; --from, --only and --skip choose otherwise.
 
 ` + sourceHelp + `
 A COMMAND or a definition runs every time. With --keep-done it does not run again if it has succeeded
-before with the same files; add --set name=NAME to keep that result even if they have
+before with the same files; add --name NAME to keep that result even if they have
 changed. If it fails, its exit status is that of volley run: 128 and more after a signal,
 127 if it could not be started.
 With several tasks, and for job files, the status is 1.
@@ -101,25 +101,35 @@ best for a job with a metric, and nodes, ranksPerNode, attempt of a multi-node j
 skipped, the points that were done before. These count tasks; a map has records
 too: total, reused, done, failed, and errors with the first that failed or were skipped.
 A flow has day, events and steps.`,
-		Example:           "  volley run sweep.yaml\n  volley run sweep.yaml --set sweep.points=64 -o json\n  volley run sweep.yaml --on ssh:gpu1,gpu2\n  volley run sweep.yaml --on 'slurm --max 4 --time 2h -- -p gpu'\n  volley run --secret HF_TOKEN -- python3 train.py --epochs 10\n  volley run --set array=10 -- ./simulate --seed {index}\n  volley run --image python:3.12 -- python train.py\n  cat words | volley run --stdin -- ./count",
+		Example:           "  volley run sweep.yaml\n  volley run sweep.yaml --set sweep.points=64 -o json\n  volley run sweep.yaml --on ssh:gpu1,gpu2\n  volley run sweep.yaml --on 'slurm --max 4 --time 2h -- -p gpu'\n  volley run --secret HF_TOKEN -- python3 train.py --epochs 10\n  volley run --array 10 --timeout 1h -d -- ./simulate --seed {index}\n  volley run --image python:3.12 -- python train.py\n  cat words | volley run --stdin -- ./count",
 		Args:              o.from.parseArgs,
 		ValidArgsFunction: completeFile,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			o.logsGiven = cmd.Flags().Changed("logs")
-			return runJob(cmd.Context(), a, o)
+			return runOrDetach(cmd, a, o)
 		},
 	}
-	a.outputFlag(c, "table", "table, json, yaml or name")
-	o.from.register(c)
+	registerRunFlags(a, c, &o)
+	o.from.registerArrayFlag(c)
 	o.from.registerDefinitionFlag(a, c)
 	o.from.registerFlowFlags(c)
 	f := c.Flags()
-	f.BoolVar(&o.fresh, "fresh", false, "run every task, read files again, and reuse no earlier results or kept answers")
 	f.BoolVar(&o.fresh, "no-reuse", false, "the same as --fresh")
+	c.MarkFlagsMutuallyExclusive("no-reuse", "keep-done", "accept")
+	f.BoolVar(&o.from.PassesStdin, "stdin", false, "read standard input to its end, and give it to each task of COMMAND")
+	c.MarkFlagsMutuallyExclusive("stdin", "keep-done")
+	return c
+}
+
+// registerRunFlags adds the flags of run that sweep and map have too.
+func registerRunFlags(a *app, c *cobra.Command, o *runOptions) {
+	a.outputFlag(c, "table", "table, json, yaml or name")
+	o.from.register(c)
+	o.from.registerKeyFlags(c)
+	f := c.Flags()
+	f.BoolVar(&o.fresh, "fresh", false, "run every task, read files again, and reuse no earlier results or kept answers")
 	f.BoolVar(&o.from.KeepDone, "keep-done", false, keepDoneHelp)
 	f.BoolVar(&o.from.Accept, "accept", false, "declare that what has changed since the last results does not matter: they stay done")
 	c.MarkFlagsMutuallyExclusive("fresh", "keep-done", "accept")
-	c.MarkFlagsMutuallyExclusive("no-reuse", "keep-done", "accept")
 	f.BoolVar(&o.keepGoing, "keep-going", true, "continue after a failed task; --keep-going=false terminates the job at the first one")
 	f.IntVarP(&o.jobs, "jobs", "j", 0, "CPUs of the worker in this process, which is how many one-CPU tasks run at once (default: all)")
 	f.StringVar(&o.fakeGPUs, "fake-gpus", "", fakeGPUsHelp)
@@ -127,13 +137,17 @@ A flow has day, events and steps.`,
 	o.keep.register(f)
 	f.BoolVar(&o.watch, "watch", true, "show the progress; --watch=false prints the summary only")
 	f.BoolVar(&o.logs, "logs", false, "stream the output of the tasks, and print that of reused ones")
-	f.BoolVar(&o.from.PassesStdin, "stdin", false, "read standard input to its end, and give it to each task of COMMAND")
-	c.MarkFlagsMutuallyExclusive("stdin", "keep-done")
 	f.Var((*nonEmptyString)(&o.on), "on", "run on this `pool`, or on machines from ssh:HOST,HOST, slurm[:LOGIN], pbs[:LOGIN], kubernetes, ec2 or command")
 	f.BoolVarP(&o.yes, "yes", "y", false, yesHelp)
 	registerFlagCompleter(a, c, "on", offerListedPools)
 	f.BoolVar(&o.from.DryRun, "dry-run", false, "print what would run and why, and all that is watched; run nothing")
-	return c
+}
+
+// applyReuseFlags says what the job may take from earlier ones.
+func applyReuseFlags(from *launch.Source, fresh bool) {
+	from.Reuse = !fresh && (from.Reuse || from.IsFile())
+	from.FreshAnswers = fresh
+	from.Reread = fresh
 }
 
 const keepDoneHelp = "run only tasks that failed or are missing, even if the program has changed"
@@ -223,9 +237,7 @@ func newRunner(a *app, o runOptions, interrupt func()) (*runner, error) {
 	}
 	r := &runner{app: a, options: o, format: format, messages: a.out, interrupt: interrupt}
 	from := &r.options.from.Source
-	from.Reuse = !o.fresh && from.IsFile()
-	from.FreshAnswers = o.fresh
-	from.Reread = o.fresh
+	applyReuseFlags(from, o.fresh)
 	a.script.completeSource(from)
 	useLanguageOf(a, from)
 	launcher := newLauncher(a)
@@ -239,7 +251,7 @@ func newRunner(a *app, o runOptions, interrupt func()) (*runner, error) {
 
 // load reads the job, which decides where messages go and whether the output of tasks is shown.
 func (r *runner) load(ctx context.Context) error {
-	if err := r.launch.Load(ctx); err != nil {
+	if err := r.options.from.loadJobs(ctx, r.launch); err != nil {
 		return err
 	}
 	r.job = r.launch.Jobs[0]
@@ -249,7 +261,8 @@ func (r *runner) load(ctx context.Context) error {
 	r.signals.startsOver.Store(!r.job.Reuses())
 	forPeople := r.format == render.FormatTable || r.format == render.FormatWide
 	if !r.options.logsGiven {
-		r.options.logs = forPeople && !r.options.from.IsFile() && r.job.Size == 1
+		isOneCommand := !r.options.from.IsFile() && !r.options.from.IsReusableLine() && r.job.Size == 1
+		r.options.logs = forPeople && (isOneCommand || r.options.logsInOrder)
 	}
 	r.beginOutput()
 	switch {
@@ -279,7 +292,9 @@ func (r *runner) place(ctx context.Context) error {
 		return nil
 	}
 	const reason = "the worker of another process runs the tasks"
-	if r.options.jobs > 0 {
+	if r.options.jobs > 0 && r.options.from.Line != nil && r.job.Array {
+		r.job.Spec.Concurrency = cmp.Or(r.job.Spec.GetConcurrency(), uint32(r.options.jobs))
+	} else if r.options.jobs > 0 {
 		r.job.AddUnstoredWarnings(ignoredFlag("--jobs", reason))
 	}
 	if r.options.fakeGPUs != "" {
@@ -685,6 +700,9 @@ func (r *runner) printInterrupted(job *volleyv1.Job) error {
 		if !r.job.Reuses() && (job.GetCounts().GetSucceeded() > 0 || r.job.Spec.GetCheckpoint() != nil) {
 			how = fmt.Sprintf("`volley rerun %s && volley wait %s` resumes it", job.Id, job.Id)
 		}
+		if r.canKeepDone() {
+			how = "the same line with --keep-done resumes it"
+		}
 		if ranksNeverCommitted(context.Background(), r.session, r.job.Spec, job.Id) {
 			warning := finding.RanksNeverCommitted.New("", progress.NeverCommittedText)
 			how = finding.Sentence(warning) + " [" + warning.GetKind() + "]"
@@ -704,6 +722,12 @@ func (r *runner) printInterrupted(job *volleyv1.Job) error {
 		return err
 	}
 	return errInterrupted
+}
+
+// canKeepDone reports whether the job is a line with many tasks that runs every time.
+func (r *runner) canKeepDone() bool {
+	runsEveryTime := !r.job.Reuses() && !r.options.fresh
+	return r.options.from.Line != nil && r.job.Array && runsEveryTime
 }
 
 // printResult prints the outcome of the job.
@@ -755,6 +779,9 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 	report.StartsOver = !r.job.Reuses()
 	if err := progress.Summary(r.messages, report); err != nil {
 		return err
+	}
+	if r.canKeepDone() && job.GetCounts().GetFailed() > 0 {
+		fmt.Fprintln(r.messages, "  the same line with --keep-done runs only what has failed or is new")
 	}
 	printAgeingDate(r.messages, job, r.job.Spec)
 	_, err := fmt.Fprintf(r.messages, "\nnext: %s\n", strings.Join(nextCommands(job, findResultKinds(ctx, r.session, job, r.job.Spec, r.delivery)), " · "))

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/cmd/internal/download"
+	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/cmd/internal/launch"
 	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/cmd/internal/submit"
@@ -27,6 +28,8 @@ type submitOptions struct {
 	key   string
 	on    string
 	yes   bool
+	// worker configures the background process of -d. It may be nil.
+	worker *folder.WorkerOptions
 }
 
 func newSubmitCommand(a *app) *cobra.Command {
@@ -38,8 +41,8 @@ func newSubmitCommand(a *app) *cobra.Command {
 
 The embedded coordinator keeps the job; it runs as soon as a worker does:
 with the next run, wait or dev in this directory. A flow starts at once, in a background
-process that lasts until it has ended. So does a job with "edition: 2027", whose file
-also reuses results unless --reuse=false is given.
+process that lasts until it has ended. So does any job with -d, and one with "edition: 2027",
+whose file also reuses results unless --reuse=false is given.
 
 With --on ssh:HOST,HOST or --on slurm:LOGIN the job starts at once and needs this machine
 no longer: the coordinator of .volley moves to the first host, or to the login node. Later
@@ -58,10 +61,17 @@ to each file; with --key, repeating the command submits those that are missing.
 		Example:           "  volley submit sweep.yaml\n  volley submit sweep.yaml --on ssh:gpu1,gpu2\n  volley wait $(volley submit sweep.yaml -o name)\n  volley submit jobs/*.yaml\n  volley submit --definition align --param sample=s17\n  volley submit -- python3 train.py --epochs 10",
 		Args:              o.parseArgs,
 		ValidArgsFunction: completeFile,
-		RunE:              func(cmd *cobra.Command, _ []string) error { return runSubmit(cmd.Context(), a, o) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := o.from.applyKeyFlags(); err != nil {
+				return err
+			}
+			return runSubmit(cmd.Context(), a, o)
+		},
 	}
 	a.outputFlag(c, "table", "table, json, yaml or name")
 	o.from.register(c)
+	o.from.registerKeyFlags(c)
+	o.from.registerArrayFlag(c)
 	o.from.registerDefinitionFlag(a, c)
 	o.from.registerFlowFlags(c)
 	c.Flags().BoolVar(&o.from.Reuse, "reuse", false, "reuse the results of tasks that succeeded in earlier jobs of the same name and project, and join one that is doing the same work")
@@ -91,9 +101,16 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 	o.from.Key = o.key
 	a.script.completeSource(&o.from.Source)
 	useLanguageOf(a, &o.from.Source)
-	l := newLauncher(a).New(launch.Request{Source: &o.from.Source, Files: o.files, On: o.on, Yes: o.yes, Script: a.script.forLaunch()})
+	request := launch.Request{Source: &o.from.Source, Files: o.files, On: o.on, Yes: o.yes, Script: a.script.forLaunch()}
+	if o.from.detach {
+		request.Detached = cmp.Or(o.worker, &folder.WorkerOptions{})
+	}
+	l := newLauncher(a).New(request)
 	defer closeLaunch(ctx, a, l, &err)
-	for _, step := range []func(context.Context) error{l.Load, l.Place, l.Prepare} {
+	if err := o.from.loadJobs(ctx, l); err != nil {
+		return err
+	}
+	for _, step := range []func(context.Context) error{l.Place, l.Prepare} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -115,6 +132,9 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 		if download.Delivers(j.Spec) {
 			err = cmp.Or(err, deliverEndedJobs(ctx, a, l.Session, j.Response.GetJob()))
 		}
+	}
+	if o.from.detach && format == render.FormatTable {
+		fmt.Fprintf(a.out, "next: volley logs -f %s · volley wait %[1]s · volley stop %[1]s\n", submitted[0].Response.GetJobId())
 	}
 	if l.BuildsOnHosts() {
 		warnOfFailedStart(ctx, a, l.Session, submitted[0].Response.GetJobId())

@@ -513,6 +513,10 @@ var layers = []layer{
 		reason: "it alone knows who has .volley; it knows no job file, command or terminal",
 	},
 	{
+		folder: "cmd/internal/oneline", allow: []string{"proto", "sharding", "internal/..."},
+		reason: "it turns words into the keys of a job file; it knows no coordinator, command or terminal",
+	},
+	{
 		folder: "cmd/internal/launch",
 		allow: []string{
 			"proto", "sharding", "internal/...", "client", "coordinator", "coordinator/state", "embedded",
@@ -524,7 +528,7 @@ var layers = []layer{
 	{
 		folder: "cmd", allow: []string{
 			"proto", "sharding", "internal/...", "console", "bench/load", "cmd/internal/download", "cmd/internal/folder", "cmd/internal/launch",
-			"cmd/internal/keptspace", "cmd/internal/hostspace", "cmd/internal/packagediff", "cmd/internal/usualwords",
+			"cmd/internal/keptspace", "cmd/internal/hostspace", "cmd/internal/packagediff", "cmd/internal/usualwords", "cmd/internal/oneline",
 			"cmd/internal/ratespec", "cmd/internal/tasklog", "cmd/internal/taskshell", "cmd/internal/progress", "cmd/internal/taskclient", "cmd/internal/doctor", "cmd/internal/submit",
 			"client", "coordinator/...", "worker/...", "cmd/internal/companion", "cmd/internal/pools", "cmd/internal/script", "cmd/internal/detached", "cmd/internal/ec2setup",
 			"cmd/internal/plainerror", "cmd/internal/shorthelp",

@@ -364,6 +364,14 @@ func (s *Session) ContinueOnClose(ids ...string) {
 	}
 }
 
+// ConfigureBackground gives its options to the process of ContinueOnClose, if there is one. They may be nil.
+func (s *Session) ConfigureBackground(options *WorkerOptions) {
+	if s.background != nil && options != nil {
+		s.background.options = *options
+		s.background.options.startsAtOnce = true
+	}
+}
+
 // StartJob notes that a job is to run to its end without any command, even if the process that runs the folder's tasks
 // now exits before the job's turn. ContinueOnClose must follow, for the case that there is no such process.
 func (s *Session) StartJob(id string) error {

@@ -33,6 +33,8 @@ type Superseded struct {
 	Job *volleyv1.Job
 	// DifferingSettings are the keys of the job file that alone keep its running tasks from being taken over.
 	DifferingSettings []string
+	// IsStartedOver says that the later run reuses nothing.
+	IsStartedOver bool
 }
 
 // earlierRuns deals with the unfinished jobs that killed runs of a job file have left.
@@ -61,10 +63,13 @@ func (e *earlierRuns) endOrKeep(ctx context.Context, c *client.Client, j *submit
 		if earlier.GetSpec().GetProvenance() != nil && !provenance.SameProject(earlier.GetSpec(), j.Spec) {
 			continue
 		}
+		if provenance.AreOtherLines(earlier.GetSpec(), j.Spec) {
+			continue
+		}
 		if err := checkOnce(); err != nil {
 			return err
 		}
-		old := Superseded{Job: job}
+		old := Superseded{Job: job, IsStartedOver: !j.Reuses()}
 		if e.kept == nil && j.Reuses() && hasTasksInPool(job, j.Spec) {
 			old.DifferingSettings = fields.DifferingSettings(moveToHostsOf(ctx, c, earlier, j), j.Spec)
 			if len(old.DifferingSettings) == 0 {

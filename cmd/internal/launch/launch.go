@@ -36,6 +36,8 @@ type Request struct {
 	Yes bool
 	// Worker is set if the command follows its job to the end, and runs the folder's tasks meanwhile.
 	Worker *folder.WorkerOptions
+	// Detached is set in place of Worker if the job is to start at once, and to run without the command.
+	Detached *folder.WorkerOptions
 	// KeepAge and KeepJobs are as in folder.Needs.
 	KeepAge  time.Duration
 	KeepJobs int
@@ -131,6 +133,7 @@ func (l *Launch) loadJob(ctx context.Context) error {
 		return err
 	}
 	l.Jobs = append(l.Jobs, j)
+	j.Submit.Start = j.Submit.Start || l.request.Detached != nil
 	if from.Accept && !j.Reuses() {
 		return usagef("%s has no effect on a job that runs every time: a command, a definition, or a job file with `reuse: false`",
 			spelling.For(j.Spec).Option(spelling.Accept))
@@ -192,7 +195,8 @@ func (l *Launch) Place(ctx context.Context) (err error) {
 func (l *Launch) endAbandonedJobs(ctx context.Context, c *client.Client) error {
 	l.scripts.terminateAbandoned(ctx, c, "")
 	from := l.request.Source
-	mayBeUnrelated := !from.IsFile() || l.request.Script != nil // although they have one name
+	isKnownByName := from.IsFile() || from.IsReusableLine()
+	mayBeUnrelated := !isKnownByName || l.request.Script != nil // although they have one name
 	if mayBeUnrelated || folder.IsFollowedByOthers(from.StateDir, l.Jobs[0].Spec.GetName()) {
 		return nil
 	}
@@ -495,6 +499,7 @@ func (l *Launch) SubmitAll(ctx context.Context) (submitted []*submit.Job, refusa
 	}
 	l.ShowWarnings()
 	l.Session.ContinueOnClose(started...)
+	l.Session.ConfigureBackground(l.request.Detached)
 	if l.request.Script != nil {
 		l.Session.ContinueAllOnClose(ctx)
 	}

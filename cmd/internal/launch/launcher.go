@@ -73,7 +73,7 @@ func (l Launcher) LoadJob(ctx context.Context, from *Source) (_ *submit.Job, err
 		err = clusterErr
 	case from.PassesStdin:
 		from.Stdin, err = saveStdin(ctx, l, from)
-	case from.Command != nil && stdinHasData(l.Input):
+	case from.Command != nil && !from.IsReusableLine() && stdinHasData(l.Input):
 		ofStdin = finding.StdinNotRead.New("", "the task does not read standard input")
 	}
 	if err != nil {

@@ -311,6 +311,10 @@ func (l *Loader) Load(ctx context.Context, o Options) (_ *Job, err error) {
 	// A command is named after its program, and results of `python3 a.py` must not be kept for `python3 b.py`.
 	// The jobs of a definition may be unrelated too.
 	hasOwnName := o.Command == nil && o.Definition == nil || slices.ContainsFunc(o.Set, func(s string) bool { return strings.HasPrefix(s, "name=") })
+	if o.Line != nil && !hasOwnName { // the coordinator then compares only jobs with its command
+		j.Spec.Provenance.NamedAfterScript = true
+		hasOwnName = true
+	}
 	j.Spec.FreshAnswers = o.FreshAnswers
 	if j.NoReuse && !o.Stored && j.Spec.GetFlow() == nil { // a schedule needs no field, and each step has its own
 		j.Spec.WantsNewLook = true

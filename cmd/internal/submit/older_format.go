@@ -43,6 +43,9 @@ func dropNewDefaults(j *Job, format uint32) {
 		j.AddWarningsOf(part, dropNewDefaultsOf(part.Spec, part.EditionSettings, format)...)
 		part.GetsShell = false
 	}
+	if j.Spec.GetProvenance().GetNamedAfterScript() { // it would keep the results of other commands
+		j.submission.KeepDone = false
+	}
 	if d := j.Definition; d != nil {
 		dropNewDefaultsOf(d.GetSpec(), j.EditionSettings, format)
 		d.ShellEnv = false

@@ -1,0 +1,177 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package oneline
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/volley-batch/volley/internal/data/table"
+	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/sharding"
+)
+
+const (
+	// maxInputBytes stops an endless pipe before it fills the disk.
+	maxInputBytes = 1 << 30
+	// headBytes is how much of the input decides what it is.
+	headBytes = 64 << 10
+)
+
+// itemSeq yields lines or arguments, and ends after an error.
+type itemSeq = iter.Seq2[string, error]
+
+// pathFields are the placeholders that read a line or an argument as a path.
+var pathFields = []string{"file", "path", "stem", "basename", "dirname", "noext"}
+
+func deriveField(name, item string) string {
+	extension := filepath.Ext(strings.TrimLeft(filepath.Base(item), "."))
+	switch name {
+	case "stem":
+		return strings.TrimSuffix(filepath.Base(item), extension)
+	case "basename":
+		return filepath.Base(item)
+	case "dirname":
+		return filepath.Dir(filepath.Clean(item))
+	case "noext":
+		return strings.TrimSuffix(item, extension)
+	}
+	return item
+}
+
+func createTemporary(name string) (*os.File, error) {
+	dir, err := os.MkdirTemp("", "volley-map-")
+	if err != nil {
+		return nil, fmt.Errorf("keep the records in a temporary folder: %w", err)
+	}
+	return os.Create(filepath.Join(dir, name))
+}
+
+// saveInput copies r to a temporary file. The path is set even after an error, if there is a file to remove.
+func saveInput(ctx context.Context, r io.Reader) (path, head string, _ error) {
+	file, err := createTemporary("stdin.txt")
+	if err != nil {
+		return "", "", err
+	}
+	defer file.Close() // the loader reads it back
+	copied := make(chan error, 1)
+	go func() { // leaks when ctx ends: a read cannot be interrupted
+		size, err := io.Copy(file, io.LimitReader(r, maxInputBytes+1))
+		if size > maxInputBytes {
+			err = fmt.Errorf("it has more than %s; write it to a file, and name that", render.Bytes(maxInputBytes))
+		}
+		copied <- err
+	}()
+	select {
+	case err = <-copied:
+	case <-ctx.Done():
+		return file.Name(), "", context.Cause(ctx)
+	}
+	if err != nil {
+		return file.Name(), "", fmt.Errorf("read standard input: %w", err)
+	}
+	start, err := io.ReadAll(io.NewSectionReader(file, 0, headBytes))
+	if len(start) < headBytes && len(bytes.Trim(start, " \t\r\n\x00\uFEFF")) == 0 {
+		err = errors.New("standard input has no lines; pipe them in, as in `seq 3 | volley map -- echo {}`, or name files, as in `volley map '*.txt' -- wc {}`")
+	}
+	return file.Name(), string(start), err
+}
+
+// hasNullSeparators is false for the zero bytes of UTF-16 and of compressed data, which the loader reads.
+func hasNullSeparators(head string) bool {
+	first, _, hasNull := strings.Cut(head, "\x00")
+	return hasNull && utf8.ValidString(first)
+}
+
+// findTableFormat returns the format of a text whose first line names all fields, or "".
+func findTableFormat(head string, fields []string) string {
+	line, _, _ := strings.Cut(strings.TrimPrefix(head, "\uFEFF"), "\n")
+	format := "csv"
+	separators := ",;|\t\""
+	if strings.HasPrefix(line, "{") {
+		format = "jsonl"
+		separators = `"`
+	}
+	names := trimEach(strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(separators, r) }))
+	if len(fields) == 0 || slices.ContainsFunc(fields, func(field string) bool { return !slices.Contains(names, field) }) {
+		return ""
+	}
+	return format
+}
+
+// readLines skips empty lines, as the loader does.
+func readLines(path string, endsAtNull bool) itemSeq {
+	return func(yield func(string, error) bool) {
+		file, err := os.Open(path)
+		if err != nil {
+			yield("", err)
+			return
+		}
+		defer file.Close() // opened for reading
+		next, err := newLineReader(file, endsAtNull)
+		for err == nil {
+			var line []byte
+			line, err = next()
+			if len(line) > 0 && !yield(string(line), nil) {
+				return
+			}
+		}
+		if !errors.Is(err, io.EOF) {
+			yield("", err)
+		}
+	}
+}
+
+func newLineReader(file *os.File, endsAtNull bool) (next func() ([]byte, error), _ error) {
+	if endsAtNull {
+		buffered := bufio.NewReader(file)
+		return func() ([]byte, error) {
+			line, err := buffered.ReadBytes(0)
+			return bytes.TrimSuffix(line, []byte{0}), err
+		}, nil
+	}
+	info, err := file.Stat()
+	if err != nil {
+		return nil, err
+	}
+	lines, err := table.Open(table.Source{Name: stdinName, Data: file, Size: info.Size()}, table.Options{Format: table.Lines})
+	if err != nil {
+		return nil, err
+	}
+	return lines.Next, nil
+}
+
+// writeItems writes a temporary table of JSON lines. The path is as for saveInput.
+func writeItems(fields []string, items itemSeq) (path string, _ error) {
+	file, err := createTemporary("records.jsonl")
+	if err != nil {
+		return "", err
+	}
+	defer file.Close() // the loader reads it back
+	out := bufio.NewWriter(file)
+	for item, err := range items {
+		if err != nil {
+			return file.Name(), err
+		}
+		if !utf8.ValidString(item) {
+			return file.Name(), fmt.Errorf("%q is not UTF-8; rename the file, or give one glob in quotes", item)
+		}
+		row := append(out.AvailableBuffer(), '{')
+		for _, name := range fields {
+			row = append(row, `"`+name+`":`...)
+			row = append(sharding.StringValue(deriveField(name, item)).AppendJSON(row), ',')
+		}
+		_, _ = out.Write(append(row[:len(row)-1], "}\n"...)) // Flush returns the error
+	}
+	return file.Name(), out.Flush()
+}

@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package oneline
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// Map is the line of `volley map`.
+type Map struct {
+	// Args name the records. Without any, or with "-", they are the lines of Input.
+	Args  []string
+	Input io.Reader
+	// EndsAtNull says that a zero byte ends each line.
+	EndsAtNull bool
+	// Without a Command, each line is one.
+	Command []string
+}
+
+// parallelPlaceholders has our names for those of GNU parallel.
+var parallelPlaceholders = map[string]string{".": "noext", "/": "basename", "//": "dirname", "/.": "stem"}
+
+// NewMap makes the job of a line whose other flags are in o. It blocks on Input until ctx ends.
+func NewMap(ctx context.Context, m Map, o jobfile.Options) (*Job, error) {
+	if err := checkParallelWords(m); err != nil {
+		return nil, err
+	}
+	shell := chooseShell(o.Image != "")
+	j := newJob(command{words: []string{shell, "-c", "{line}"}})
+	j.line.Program = "commands"
+	if len(m.Command) > 0 {
+		j = newJob(parseCommand(m.Command, shell))
+	}
+	j.command.renamePlaceholders(parallelPlaceholders)
+	finder := recordFinder{Map: m, job: j, used: append(j.command.listPlaceholders(), listPlaceholders(o.Env...)...)}
+	finder.hasOwnFormat = setsKey(o, "map.format")
+	whole, err := finder.findRecords(ctx)
+	if err == nil && !setsKey(o, "map.serve") {
+		err = placeRecord(&j.command, whole, finder.used)
+	}
+	if err != nil {
+		j.Close()
+		return nil, err
+	}
+	return j, nil
+}
+
+// checkParallelWords refuses the words of GNU parallel that would otherwise be passed on as text.
+func checkParallelWords(m Map) error {
+	used := listPlaceholders(m.Command...)
+	switch words := slices.Concat(m.Args, m.Command); {
+	case slices.Contains(words, ":::") || slices.Contains(words, "::::"):
+		return errors.New("write the records first, as in `volley map a b c -- echo {}`; for combinations, write `volley sweep x=a,b y=1,2 -- echo {x} {y}`")
+	case slices.Contains(used, "#"):
+		return errors.New("{#} is not defined; write {index}, which counts from 0")
+	case slices.Contains(used, "%"):
+		return errors.New("{%} is not defined; to give each task a GPU of its own, add --gpus 1")
+	case slices.Contains(m.Command, "{1}") || slices.Contains(m.Command, "{2}"):
+		return errors.New("{1} and {2} are not defined; write {} for a line, or name the columns of a table, as in `volley map rows.csv -- echo {id} {url}`")
+	}
+	return nil
+}
+
+// listFields returns those of the names in braces that stand for a part of a record.
+func listFields(used []string) []string {
+	return slices.DeleteFunc(slices.Clone(used), func(name string) bool {
+		isOfTask := slices.Contains([]string{"index", "attempt", "job"}, name)
+		return isOfTask || !sharding.ValidName(name)
+	})
+}
+
+// placeRecord fills in {}, or appends the record if the command names no part of it. whole are the fields that make up a record.
+func placeRecord(c *command, whole, used []string) error {
+	var words []string
+	for _, field := range whole {
+		words = append(words, "{"+field+"}")
+	}
+	isOfWhole := func(name string) bool { return slices.Contains(whole, name) }
+	switch hasBraces := slices.Contains(used, ""); {
+	case hasBraces && len(whole) == 1:
+		c.renamePlaceholders(map[string]string{"": whole[0]})
+	case hasBraces:
+		return fmt.Errorf("{} is ambiguous for a table; write %s for its cells, or {file} for the file itself", strings.Join(words, " "))
+	case len(listFields(used)) == 0 && !slices.ContainsFunc(used, isOfWhole):
+		if err := c.appendWords(words, "{}"); err != nil {
+			return err
+		}
+	}
+	for i, word := range c.words {
+		c.words[i] = strings.ReplaceAll(word, "{{}}", "{}")
+	}
+	return c.quoteValuesInScript(slices.Concat(whole, listFields(used)))
+}
+
+func isRegularFile(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular()
+}
+
+// setRecords names the data of a map. typed is what messages call it.
+func setRecords(j *Job, typed, over, format string) {
+	j.addSetting(typed, "map.over", strconv.Quote(over))
+	if format != "" {
+		j.addSetting(typed, "map.format", format)
+	}
+}

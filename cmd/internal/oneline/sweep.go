@@ -1,0 +1,156 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package oneline
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// Sweep is the line of `volley sweep`.
+type Sweep struct {
+	// Params are NAME=VALUES.
+	Params, Command []string
+	// Min, Max and Trials are the values of those flags, or empty.
+	Min, Max, Trials string
+}
+
+var positionalRE = lazyregexp.New(`\$\{?[0-9@*]`)
+
+// NewSweep makes the job of a line whose other flags are in o.
+func NewSweep(s Sweep, o jobfile.Options) (*Job, error) {
+	params, err := parseParameters(s.Params)
+	if err != nil {
+		return nil, err
+	}
+	if len(s.Command) == 0 {
+		return nil, fmt.Errorf("write the command after `--`, as in `volley sweep %s -- python train.py`", sharding.ShellQuote(s.Params[0]))
+	}
+	j := newJob(parseCommand(s.Command, chooseShell(o.Image != "")))
+	j.line.WorksInCopies = true
+	addSearch(j, s)
+	placed := slices.Concat(j.command.listPlaceholders(), listPlaceholders(slices.Concat(o.Env, o.Set)...))
+	if slices.Contains(j.command.words, "{}") {
+		return nil, fmt.Errorf("{} is for `volley map`; name the parameter, as in {%s}", params[0].name)
+	}
+	hasAllParams := slices.Contains(placed, sharding.AllParams) && !slices.ContainsFunc(params, func(p parameter) bool { return p.name == sharding.AllParams })
+	appends := !hasAllParams && !setsKey(o, "sweep.config") && takesOptions(&j.command)
+	names := []string{sharding.AllParams}
+	var unplaced []string
+	for _, p := range params {
+		p.isSampled = s.Trials != "" || setsKey(o, "sweep.points")
+		p.isAppended = !slices.Contains(placed, p.name)
+		values, err := p.encodeValues()
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", p.spellWith(p.values), err)
+		}
+		j.addSetting(p.name+"="+p.values, "sweep.params."+nameInJob(p.name), values)
+		j.command.renamePlaceholders(map[string]string{p.name: nameInJob(p.name)})
+		names = append(names, nameInJob(p.name))
+		if p.isAppended && appends {
+			unplaced = append(unplaced, p.name)
+		}
+	}
+	if len(unplaced) > 0 {
+		options := spellOptions(unplaced, len(unplaced) == len(params), j.command.usesHydra())
+		if err := j.command.appendWords(options, "{"+unplaced[0]+"}"); err != nil {
+			return nil, err
+		}
+	}
+	err = j.command.quoteValuesInScript(names)
+	isCode := func(p parameter) bool { return strings.ContainsAny(p.values, " \n\t$`'\";&|<>*?") }
+	if err != nil && slices.ContainsFunc(params, isCode) {
+		return nil, err
+	}
+	return j, nil
+}
+
+func parseParameters(words []string) (params []parameter, _ error) {
+	if len(words) == 0 {
+		return nil, errors.New("name the values to try before `--`, as in `volley sweep lr=0.1,0.01 seed=1..5 -- python train.py`")
+	}
+	for _, word := range words {
+		name, values, hasValues := strings.Cut(word, "=")
+		switch earlier := slices.IndexFunc(params, func(p parameter) bool { return p.name == name }); {
+		case !utf8.ValidString(word):
+			return nil, fmt.Errorf("%q is not UTF-8", word)
+		case !hasValues && len(params) > 0:
+			last := params[len(params)-1]
+			joined := strings.TrimPrefix(strings.TrimSuffix(last.values, ",")+","+word, ",")
+			return nil, fmt.Errorf("%s is no NAME=VALUES; separate values by commas alone, as in %s", sharding.ShellQuote(word), last.spellWith(joined))
+		case !hasValues || name == "":
+			return nil, fmt.Errorf("%s is no NAME=VALUES, such as lr=0.1,0.01 or seed=1..5", sharding.ShellQuote(word))
+		case earlier >= 0:
+			first := params[earlier]
+			return nil, fmt.Errorf("%s is given twice; write its values in one word and without braces, as in %s or %s", name, first.spellWith(first.values+","+values), first.spellWith("1..5"))
+		}
+		params = append(params, parameter{name: name, values: values})
+	}
+	return params, nil
+}
+
+// addSearch sets the metric, and the sampler of --trials.
+func addSearch(j *Job, s Sweep) {
+	sampler := "sobol"
+	if metric := cmp.Or(s.Min, s.Max); metric != "" {
+		goal := "min"
+		if s.Max != "" {
+			goal = "max"
+		}
+		j.addSetting("--"+goal+" "+metric, "metric", fmt.Sprintf("{name: %s, goal: %s}", strconv.Quote(metric), goal))
+		sampler = "tpe"
+	}
+	if s.Trials != "" {
+		j.addSetting("--trials "+s.Trials, "sweep.sampler", sampler)
+		j.addSetting("--trials "+s.Trials, "sweep.points", encodeFlagValue(s.Trials))
+	}
+}
+
+// takesOptions is false for `sh -c SCRIPT` if the script reads no arguments. The loader then warns of unused parameters.
+func takesOptions(c *command) bool {
+	_, at := c.findShellScript()
+	return at < 0 || positionalRE.MatchString(c.words[at])
+}
+
+// nameInJob gives a name such as size, which is Volley's own placeholder, the underscore that such a column gets.
+func nameInJob(name string) string {
+	if sharding.BuiltinName(name) {
+		return name + "_"
+	}
+	return name
+}
+
+// spellOptions returns the words that pass these parameters. {args} does not depend on their order, so neither does reuse.
+func spellOptions(names []string, areAll, isHydra bool) (words []string) {
+	format := "argparse"
+	prefix := "--"
+	if isHydra {
+		format = "hydra"
+		prefix = ""
+	}
+	if areAll && !slices.ContainsFunc(names, sharding.BuiltinName) && !slices.Contains(names, sharding.AllParams) {
+		return []string{"{" + strings.TrimSuffix(sharding.AllParams+":"+format, ":argparse") + "}"}
+	}
+	for _, name := range names {
+		if sharding.BuiltinName(name) {
+			words = append(words, prefix+name+"={"+nameInJob(name)+"}")
+		} else {
+			words = append(words, "{"+name+":"+format+"}")
+		}
+	}
+	return words
+}
+
+// setsKey reports whether a --set gives the key, or one below it.
+func setsKey(o jobfile.Options, key string) bool {
+	return slices.ContainsFunc(o.Set, func(s string) bool { return strings.HasPrefix(s, key+"=") || strings.HasPrefix(s, key+".") })
+}
