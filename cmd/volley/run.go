@@ -293,7 +293,7 @@ func (r *runner) place(ctx context.Context) error {
 	}
 	const reason = "the worker of another process runs the tasks"
 	if r.options.jobs > 0 && r.options.from.Line != nil && r.job.Array {
-		r.job.Spec.Concurrency = cmp.Or(r.job.Spec.GetConcurrency(), uint32(r.options.jobs))
+		r.job.Spec.Concurrency = cmp.Or(r.job.Spec.GetConcurrency(), uint64(r.options.jobs))
 	} else if r.options.jobs > 0 {
 		r.job.AddUnstoredWarnings(ignoredFlag("--jobs", reason))
 	}
