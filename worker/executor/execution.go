@@ -52,6 +52,7 @@ type execution struct {
 	workdirVisit *workdirVisit       // nil: it has its own directory, or was adopted
 
 	written writtenFiles
+	placed  stage.PlacedFiles
 
 	// homeDir is where attemptDir belongs, while that is a stable path; else empty.
 	homeDir    string

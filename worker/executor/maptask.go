@@ -380,6 +380,7 @@ func (m *mapTask) awaitAdopted(x *adoptedProcess, r *Result) {
 	s := m.slot
 	c := s.adoptExecution(m.task, x.Adopted)
 	c.mapTask, c.runs, c.resultsPath = m, m.tracker.Records(m.offsets), m.collector.Process().Path
+	adoptPlacedFiles(s, c)
 	s.answers.BeginProcess(describeProgram(c)) // its records are known now
 	s.outputs.addProcess(c, m.offsets)
 	m.followRows()

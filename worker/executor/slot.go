@@ -500,6 +500,9 @@ func (s *Slot) enterDir(c *execution) error {
 		if err := s.workdir.PutProject(c.attemptDir, s.projectOf(c)); err != nil {
 			return err
 		}
+		if err := placeRecordFiles(s, c); err != nil {
+			return err
+		}
 	}
 	if !c.ownDir || c.project != nil || s.prep.hasInput(selfreport.FileName) { // left by a manual run, for example
 		c.staleResults = c.stampOfResults()
@@ -951,6 +954,7 @@ func (s *Slot) collectResult(c *execution, r *Result, checkpointWarnings []*voll
 	c.removeShellFile()
 	c.removePartsDir()
 	removeWandbConfig(c)
+	removePlacedFiles(s, c)
 	var merged selfreport.Report
 	if s.sock != nil {
 		s.sock.End(&merged)
@@ -1110,6 +1114,7 @@ func (s *Slot) leaveDir(c *execution) {
 	c.removeShellFile()
 	c.removePartsDir()
 	removeWandbConfig(c)
+	removePlacedFiles(s, c)
 	if c.recordsPath != "" {
 		c.removeFile(c.recordsPath)
 	}

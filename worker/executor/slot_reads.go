@@ -66,7 +66,7 @@ func (r *slotReads) beginTask(p *Processes, t *Task) {
 				}
 				t.job.recorder = newRecorderAs(p.cfg.owners.rightsInDirOf(t.job), t.Spec)
 				t.job.recorder.Rights = t.Prepared.owner.rights
-				t.job.recorder.IsRecordData = t.Prepared.data.HasCellFile
+				t.job.recorder.IsRecordData = t.Prepared.data.IsRecordData
 				t.job.recorder.Node = nodefacts.NewRecorder(context.Background(), t.Spec, userOfJob(p, t.job, &outputfiles.Dir{}, "").Call)
 				t.job.recorder.Node.AddDroppedVariables(t.Prepared.dropped.facts)
 				if t.Prepared.environment.HasFittedTorch() {

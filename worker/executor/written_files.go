@@ -86,7 +86,7 @@ func isPlainResultsFile(c *execution) bool {
 
 // newWritten describes the copy in which a process has worked for t. The execution of a warm program has no whole task.
 func newWritten(s *Slot, c *execution, t *Task) *outputfiles.Written {
-	w := &outputfiles.Written{Dir: &outputfiles.Dir{Top: c.attemptDir}, Start: s.prep.startSubdir, Changed: []string{"."}, IsUnchanged: s.projectOf(c).IsUnchanged}
+	w := &outputfiles.Written{Dir: &outputfiles.Dir{Top: c.attemptDir}, Start: s.prep.startSubdir, Changed: []string{"."}, IsUnchanged: newUnchangedTest(s, c)}
 	w.Dir.User = sync.OnceValue(func() outputfiles.User { return userOfJob(s.p, t.job, w.Dir, "") })
 	w.Except = listOwnPaths(t.Spec, w.Start)
 	if keepsResultsFile(t.Spec) {
@@ -250,7 +250,7 @@ func withWrittenFiles(s *Slot, c *execution, named *saver.Outputs) *saver.Output
 		out.Written.Except = append(out.Written.Except, path.Join(start, filepath.Base(c.recordsPath)))
 	}
 	if s.prep != nil && s.prep == c.task.Prepared { // else it was adopted
-		out.Written.IsUnchanged = s.projectOf(c).IsUnchanged
+		out.Written.IsUnchanged = newUnchangedTest(s, c)
 	}
 	return out
 }

@@ -156,6 +156,23 @@ func (d *dirOpener) setTime(path string, t time.Time) error {
 	})
 }
 
+func (d *dirOpener) makeParents(dir string) error {
+	if dir == "." {
+		return nil
+	}
+	if _, err := d.top.Lstat(dir); err == nil {
+		return nil
+	}
+	if err := d.makeParents(filepath.Dir(dir)); err != nil {
+		return err
+	}
+	err := d.top.Mkdir(dir, 0o755)
+	if err == nil && d.owner != nil {
+		err = d.top.Lchown(dir, int(d.owner.Uid), int(d.owner.Gid))
+	}
+	return err
+}
+
 // stampAt follows no link.
 func (d *dirOpener) stampAt(path string) (stamp, error) {
 	var st unix.Stat_t

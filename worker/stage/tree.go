@@ -515,7 +515,7 @@ func (t *Tree) moveOut(to string, paths []string) error {
 	}
 	defer there.close()
 	for _, path := range paths {
-		if err := t.makeParents(there, filepath.Dir(path)); err != nil {
+		if err := there.makeParents(filepath.Dir(path)); err != nil {
 			return err
 		}
 		from, name, err := t.dirs.dirOf(path)
@@ -541,23 +541,6 @@ func (t *Tree) mkdirLikeTree(path string) error {
 	}
 	if err == nil {
 		err = os.Chmod(path, t.mode.Perm())
-	}
-	return err
-}
-
-func (t *Tree) makeParents(there *dirOpener, dir string) error {
-	if dir == "." {
-		return nil
-	}
-	if _, err := there.top.Lstat(dir); err == nil {
-		return nil
-	}
-	if err := t.makeParents(there, filepath.Dir(dir)); err != nil {
-		return err
-	}
-	err := there.top.Mkdir(dir, 0o755)
-	if err == nil && there.owner != nil {
-		err = there.top.Lchown(dir, int(there.owner.Uid), int(there.owner.Gid))
 	}
 	return err
 }

@@ -69,6 +69,7 @@ func Deliver(ctx context.Context, d Delivery, id string) (*Report, error) {
 		return report.withoutDelivery(len(files.versions), "its project is not here"), nil
 	}
 	req := delivery.Request{Dir: project.dir, Job: job.GetJob(), Watched: files.listWatched(single), Restores: d.Restores}
+	req.LedgerName = delivery.LedgerNameOf(job.GetSpec())
 	for _, path := range single {
 		if f := files.describe(path, d, project); len(d.Names) == 0 || provenance.Ignores(d.Names, f.GetName()) {
 			req.Files = append(req.Files, f)
@@ -90,7 +91,7 @@ func Deliver(ctx context.Context, d Delivery, id string) (*Report, error) {
 // ListUndelivered returns the sorted paths that a job, which may be nil, has written, unless it was delivered.
 func ListUndelivered(ctx context.Context, c *client.Client, job *volleyv1.JobDetail) []string {
 	spec := job.GetSpec()
-	if !Delivers(spec) || spec.GetStepOf() != nil || delivery.ReadLedger(spec.GetSubmitDir(), spec.GetName()).HasJob(job.GetJob().GetCreatedAt()) {
+	if !Delivers(spec) || spec.GetStepOf() != nil || delivery.ReadLedger(spec.GetSubmitDir(), delivery.LedgerNameOf(spec)).HasJob(job.GetJob().GetCreatedAt()) {
 		return nil
 	}
 	files, err := readWrittenFiles(ctx, c, job)

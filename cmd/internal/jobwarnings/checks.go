@@ -106,5 +106,5 @@ func checkDelivery(_ context.Context, s subject) []*volleyv1.Finding {
 	if !download.Delivers(s.spec) {
 		return nil
 	}
-	return delivery.ReadLedger(s.spec.GetSubmitDir(), s.job.GetName()).Warnings(s.job)
+	return delivery.ReadLedger(s.spec.GetSubmitDir(), delivery.LedgerNameOf(s.spec)).Warnings(s.job)
 }

@@ -200,6 +200,12 @@ func (x *Index) HasFile(path string) bool {
 	return ok
 }
 
+// IsExecutable reports whether the bundle has a program at an absolute path.
+func (x *Index) IsExecutable(path string) bool {
+	n, ok := x.findFile(x.PathIn(".", path))
+	return ok && x.files[n].Executable
+}
+
 // HasVersion reports whether the bundle has the file at an absolute path with that size and modification time.
 func (x *Index) HasVersion(path string, size, modifiedMS int64) bool {
 	n, ok := x.findFile(x.PathIn(".", path))

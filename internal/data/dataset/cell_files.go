@@ -193,9 +193,9 @@ func (c *cellFiles) needsFetching() bool {
 }
 
 // checkRecord returns an error if a file of a record is missing, or is read in place and has changed.
-func (c *cellFiles) checkRecord(record uint64, rights *filerights.Rights) error {
+func (c *cellFiles) checkRecord(record uint64, rights *filerights.Rights, mayBeMissing bool) error {
 	for column, cell := range c.cellsOf(record) {
-		if problem := c.problems[cell]; problem != "" {
+		if problem := c.problems[cell]; problem != "" && !mayBeMissing {
 			return fmt.Errorf("column %q: %.300s: %s", column, c.list.at(int(cell)).name, problem)
 		}
 		f, kind := c.fileOf(cell)

@@ -27,6 +27,8 @@ type Reader struct {
 	unchecked bool
 	// givesPaths: see GiveCellPaths.
 	givesPaths bool
+	// givesPlacedName says that the field `file` of a checked record is a path that its task can open.
+	givesPlacedName bool
 	// added has the records from firstAdded on, as JSON objects.
 	firstAdded uint64
 	added      []string
@@ -44,7 +46,10 @@ func (r *Reader) SetLocalPath(localPath func(number uint64) string) { r.localPat
 
 // GiveCellPaths makes the cells of Map.file_columns paths that a task can open, in place of what the table has. A
 // set that NeedsFetching needs SetLocalPath too.
-func (r *Reader) GiveCellPaths() { r.givesPaths = r.set.cells != nil }
+func (r *Reader) GiveCellPaths() {
+	r.givesPaths = r.set.cells != nil
+	r.givesPlacedName = r.set.placedFrom != "" && !r.set.IsInS3()
+}
 
 // CellPaths is Set.CellPaths for a reader that gives paths.
 func (r *Reader) CellPaths(record uint64) iter.Seq2[string, string] {
@@ -62,7 +67,8 @@ func (r *Reader) WrittenPoint(record uint64) (sharding.Point, error) {
 func (r *Reader) putPathsInFields(record uint64) {
 	for column, path := range r.CellPaths(record) {
 		if i := slices.IndexFunc(r.fields, func(f table.Field) bool { return f.Name == column }); i >= 0 && path != "" {
-			r.fields[i].Value = []byte(path)
+			cell := record*r.set.FilesPerRecord() + uint64(slices.Index(r.set.cells.columns, column))
+			r.fields[i].Value = []byte(choosePathForTask(r.set, cell, string(r.fields[i].Value), path))
 		}
 	}
 }
@@ -206,6 +212,9 @@ func (r *Reader) Point(record uint64) (sharding.Point, error) {
 			return sharding.Point{}, err
 		}
 		values := []sharding.Value{sharding.StringValue(v[0]), sharding.StringValue(v[1]), sharding.StringValue(v[2])}
+		if r.givesPlacedName && !r.unchecked {
+			values[1] = sharding.StringValue(choosePathForTask(s, record, v[1], v[0]))
+		}
 		if s.globRoot != "" {
 			relpath, reldir := relativeValues(s.at, s.globRoot, v[1])
 			values = append(values, sharding.StringValue(relpath), sharding.StringValue(reldir))

@@ -32,6 +32,8 @@ type Set struct {
 	layout *sharding.Layout
 	// names are those of data.Columns; nil if the columns are open.
 	names *sharding.RecordNames
+	// placedFrom is the folder that tasks start in a copy of. It is empty without Map.places_files.
+	placedFrom string
 	// columnOf has the position of each of data.Columns.
 	columnOf map[string]int
 	// selectedNames and selected are data.Columns if the map has Map.columns; else nil.
@@ -73,6 +75,9 @@ func Open(ctx context.Context, spec *volleyv1.JobSpec, blobs Blobs) (*Set, error
 	}
 	s.indexColumn = spec.GetSpace().GetMap().GetIndexColumn()
 	s.at = location{dir: spec.GetSubmitDir(), bucketURL: s.index.bucketURL}
+	if spec.GetSpace().GetMap().GetPlacesFiles() {
+		s.placedFrom = cmp.Or(spec.GetLayout().GetStartDir(), spec.GetSubmitDir())
+	}
 	if s.layout, err = ReadLayout(ctx, data, blobs); err != nil {
 		return nil, err
 	}
@@ -337,7 +342,7 @@ func (s *Set) CheckCellFiles(record uint64) error {
 	if s.cells == nil {
 		return nil
 	}
-	return s.cells.checkRecord(record, s.at.rights)
+	return s.cells.checkRecord(record, s.at.rights, s.placedFrom != "")
 }
 
 // FolderOf returns the folder of the table that has a record, as an absolute path or a URL.
@@ -406,4 +411,25 @@ func (s *Set) copiesMatch(ctx context.Context, m *sharding.Manifest, shards *sha
 		copies[f.name] = io.NewSectionReader(bytes.NewReader(blobs[t.copy-1]), t.offset, f.size)
 	}
 	return sharding.MatchesCopies(m, shards, digests, copies)
+}
+
+// IsRecordData reports whether the file at an absolute path reaches tasks with its record, and not with the project.
+// s may be nil.
+func (s *Set) IsRecordData(path string) bool {
+	if s == nil || s.placedFrom == "" || !s.isFiles() {
+		return s.HasCellFile(path)
+	}
+	atSubmit := Set{index: s.index, at: location{dir: s.at.dir, bucketURL: s.at.bucketURL}}
+	return atSubmit.HasFile(path)
+}
+
+// PlacedFiles yields the files of a record that its task finds in its own directory: see Map.places_files.
+func (s *Set) PlacedFiles(record uint64) iter.Seq[PlacedFile] {
+	return func(yield func(PlacedFile) bool) {
+		for i := range s.FilesPerRecord() {
+			if f, isPlaced := findPlacedFile(s, record*s.FilesPerRecord()+i); isPlaced && !yield(f) {
+				return
+			}
+		}
+	}
 }

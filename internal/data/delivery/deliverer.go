@@ -65,6 +65,8 @@ type Request struct {
 	Dir   string
 	Job   *volleyv1.Job
 	Files []File
+	// LedgerName is that of LedgerNameOf; empty: the name of Job.
+	LedgerName string
 	// Watched are the paths in the job's provenance that change by this delivery.
 	Watched []string
 	// Restores delivers even after a later job, or an edit.
@@ -97,7 +99,7 @@ type deliverer struct {
 
 // Deliver puts the files into the project. It may be repeated, and then changes only what is missing or differs.
 func Deliver(ctx context.Context, req Request) (out Outcome, _ error) {
-	l := ReadLedger(req.Dir, req.Job.GetName())
+	l := ReadLedger(req.Dir, cmp.Or(req.LedgerName, req.Job.GetName()))
 	if l.IsEmpty() && len(req.Files) == 0 {
 		return out, nil
 	}

@@ -22,9 +22,9 @@ func readLedger(spec *volleyv1.JobSpec, late *lateNames) *delivery.Ledger {
 	if spec.GetWorkdir() != "" {
 		return nil
 	}
-	name := spec.GetName()
+	name := delivery.LedgerNameOf(spec)
 	if isStep(spec, late) {
-		name = strings.TrimSuffix(name, path.Ext(name))
+		name = strings.TrimSuffix(spec.GetName(), path.Ext(spec.GetName()))
 	}
 	return delivery.ReadLedger(spec.GetSubmitDir(), name)
 }

@@ -85,7 +85,7 @@ func (d *digester) nonFileInput(ctx context.Context, it *inputItem) (*volleyv1.I
 		return d.environmentInput(ctx, it)
 	case externalDirectory:
 		isOutput := it.isOutput
-		it.isOutput = func(file string) bool { return d.records.HasCellFile(file) || (isOutput != nil && isOutput(file)) }
+		it.isOutput = func(file string) bool { return d.records.IsRecordData(file) || (isOutput != nil && isOutput(file)) }
 		return externalInput(ctx, it)
 	case outputLink:
 		place, err := externalPlace(it.abs)

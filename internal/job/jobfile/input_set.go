@@ -269,7 +269,7 @@ func (s *inputSet) addTree(ctx context.Context, top string, n *node, path string
 		if p == s.jobFile || keep != nil && !keep(filepath.ToSlash(rel), false) {
 			return nil
 		}
-		if s.records.HasCellFile(p) {
+		if s.records.IsRecordData(p) {
 			s.cellFilesMet++
 			return nil
 		}

@@ -154,6 +154,8 @@ func (d *LargeData) cutRecords(ctx context.Context, o bundle.Options) (*bundle.I
 	switch {
 	case err != nil:
 		return nil, err
+	case d.spec.GetSpace().GetMap().GetPlacesFiles(): // tasks look for them in the project
+		sidecars = nil
 	case len(sidecars) > 0 || d.wantsAll:
 		sidecars = append(namesakes, sidecars...)
 	case len(namesakes) > 0:

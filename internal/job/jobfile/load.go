@@ -132,6 +132,9 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	l.size = l.doc.size
 	base, ok := l.resolveWorkdir(root)
 	spec.KeepsWritten = spec.KeepsWritten && spec.Workdir == "" // there the files are in place already
+	if m := spec.GetSpace().GetMap(); m != nil && spec.Workdir != "" {
+		m.PlacesFiles = false // likewise
+	}
 	if err := verifyChecksums(ctx, l.report, l.o, root, l.dir); err != nil {
 		return nil, err
 	}
@@ -315,6 +318,9 @@ func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error
 	}
 	options.IsOutput = newOwnFileFilter(l.Spec, l.report.late)
 	options.Kept = keptColumnsOf(l.Spec, l.o)
+	if m.GetPlacesFiles() && root.get("map").get("files") == nil {
+		addPlacedColumns(ctx, l.Spec, options)
+	}
 	built, err := dataset.Build(ctx, l.dir, m, options)
 	if err != nil {
 		if ctx.Err() != nil {
@@ -324,7 +330,9 @@ func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error
 		return nil
 	}
 	warnOfTable(l.report, root, "map.over", built.Warnings())
-	warnOfMissingFiles(l.report, root, built.MissingFiles)
+	if !m.GetPlacesFiles() {
+		warnOfMissingFiles(l.report, root, built.MissingFiles)
+	}
 	warnOfAmbiguity(l.report, root, built.Ambiguity, l.o.KeptColumns != nil)
 	l.data = &mapData{built: built, isOutput: options.IsOutput}
 	l.size = m.GetData().GetTasks()

@@ -112,6 +112,7 @@ func LoadCommand(ctx context.Context, words []string, inPlace bool, o Options) (
 		line.WriteString("< " + sharding.ShellQuote(sharding.EscapeTemplate(o.Stdin)))
 		e.key.text, e.val = "run", &node{kind: kindString, src: src, line: 1, col: 1, text: line.String(), isLiteral: !hasManyTasks(root)}
 	}
+	placeFilesOfLine(root, typed)
 	var text []byte
 	if typed.IsReusable {
 		text = spellJobFile(root, o) // decoding changes root

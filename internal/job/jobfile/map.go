@@ -101,6 +101,11 @@ var mapFields = []field[*volleyv1.Map]{
 			"Relative paths start at the folder, or else at that of the job file or of the table, whichever has the files.",
 	},
 	{
+		key: "placeFiles", typ: "true | false", def: "false", example: "placeFiles: true",
+		doc:  "A task finds [the files of its record](maps.md#files-at-their-own-paths) in its own directory, at the paths that they have in the project. Not with `shard`, `serve` or `grow`.",
+		read: func(d *decoder, n *node, path string, m *volleyv1.Map) { m.PlacesFiles = d.boolean(n, path) },
+	},
+	{
 		key: "typed", typ: "true | false", def: "false", example: "typed: true",
 		doc:  "Each column gets [one type](maps.md#typed-columns), and without `format` the endings of the files say what a record is. `volley.map_batches` sets it.",
 		read: func(d *decoder, n *node, path string, m *volleyv1.Map) { m.Typed = d.boolean(n, path) },
@@ -267,6 +272,9 @@ func readMap(d *decoder, n *node, path string, s jobSpec) {
 	}
 	if name := m.GetIndexColumn(); name != "" { // tasks get it anyway
 		m.Columns = slices.DeleteFunc(m.Columns, func(column string) bool { return column == name })
+	}
+	if m.GetPlacesFiles() && !canPlaceFiles(n) {
+		d.errorf(n.get("placeFiles"), keyPath(path, "placeFiles"), "remove it, and open the paths that the records have", "map.placeFiles does not work with shard, serve or grow")
 	}
 	if m.GetBatch() > 0 && !m.GetServe() {
 		d.errorf(n.get("batch"), keyPath(path, "batch"), "add `serve: true`, or write `shard: {rows: N}`", "map.batch is for warm programs")

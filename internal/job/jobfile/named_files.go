@@ -38,7 +38,7 @@ func hasMediaEnding(name string) bool {
 // map.files. A record is known by its cells, so it would count as done after its file has changed.
 func warnOfNamedFiles(ctx context.Context, inputs *inputSet, data *mapData, spec *volleyv1.JobSpec, root *node) {
 	m := spec.GetSpace().GetMap()
-	isSettled := root.get("map").get("files") != nil || m.GetGrow() != nil
+	isSettled := root.get("map").get("files") != nil || m.GetGrow() != nil || m.GetPlacesFiles()
 	if isSettled || data == nil {
 		return
 	}

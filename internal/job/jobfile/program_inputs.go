@@ -88,6 +88,9 @@ func (pi *programInputs) addProgram(ctx context.Context, root *node, path string
 	}
 	key = keyPath(path, key)
 	all := withMissing(f.Log.Files(), reached)
+	if pi.data != nil && pi.spec.GetSpace().GetMap().GetPlacesFiles() {
+		all = append(all, listPlacedSidecars(pi, f.Log.Endings())...)
+	}
 	layout.noteUvProject(f)
 	if pi.container != nil {
 		all = slices.DeleteFunc(all, func(f project.Found) bool {
@@ -270,7 +273,12 @@ func (pi *programInputs) scanVariants(ctx context.Context, f *project.Finder, co
 			variants = next
 		}
 	}
-	if pi.data != nil {
+	if pi.data != nil && pi.spec.GetSpace().GetMap().GetPlacesFiles() {
+		chooser := newVariantChooser(pi)
+		variants = chooser.listVariants(ctx, text)
+		f.Log.IsGiven = chooser.isPlacedData
+		defer func() { f.Log.IsGiven = nil }()
+	} else if pi.data != nil {
 		variants = pi.recordVariants(ctx, text)
 	}
 	variants = append(wordVariants(sweep, text, variants), variants...)
@@ -424,7 +432,7 @@ func (pi *programInputs) addFound(ctx context.Context, log *project.AccessLog, a
 	for _, found := range all {
 		pi.inputs.why, pi.inputs.opened = found.Why, found.Data && pi.inPlace || found.Absolute
 		switch {
-		case found.Inferred && pi.records.HasCellFile(found.Path):
+		case found.Inferred && pi.records.IsRecordData(found.Path):
 		case found.Environment:
 			pi.addFoundEnvironment(found, n, path)
 		case found.Repository:

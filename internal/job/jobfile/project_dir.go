@@ -329,7 +329,7 @@ func (pd *projectDir) measureDir(ctx context.Context, top string) (dirSize, erro
 			return nil
 		}
 		info, err := pd.files().entryInfo(p, e)
-		if err != nil || pd.records.HasCellFile(p) {
+		if err != nil || pd.records.IsRecordData(p) {
 			return nil //nolint:nilerr // it is gone
 		}
 		if m.bytes += info.Size(); info.Size() <= pd.o.FileBytes {

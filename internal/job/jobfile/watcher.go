@@ -161,11 +161,7 @@ func (w *watcher) watchSidecars(ctx context.Context, endings []string) error {
 	marks := map[uint64][]byte{}
 	for i := range set.Records() {
 		record, _ := set.File(i)
-		files := project.Companions(record.Path)
-		for _, ending := range endings {
-			files = append(files, record.Path+ending, strings.TrimSuffix(record.Path, filepath.Ext(record.Path))+ending)
-		}
-		for _, file := range files {
+		for _, file := range nameSidecars(record.Path, endings) {
 			if !others[file] {
 				continue
 			}
@@ -181,6 +177,15 @@ func (w *watcher) watchSidecars(ctx context.Context, endings []string) error {
 		w.data.built.ReadInPlace()
 	}
 	return w.data.built.AddToIdentities(ctx, marks)
+}
+
+// nameSidecars returns the paths that the sidecars of a file would have.
+func nameSidecars(path string, endings []string) []string {
+	files := project.Companions(path)
+	for _, ending := range endings {
+		files = append(files, path+ending, strings.TrimSuffix(path, filepath.Ext(path))+ending)
+	}
+	return files
 }
 
 // filesBesideRecords returns what else is in the directories of a map over local files. isOutput may be nil.

@@ -19,6 +19,8 @@ import (
 // is a string, it is the reason for Found.Why unless noted otherwise.
 type AccessLog struct {
 	*tree
+	// IsGiven, unless nil, reports whether the commands that are scanned now get a data file in another way.
+	IsGiven func(path string) bool
 	// pos is the position being scanned, and absolute says that the path there
 	// is an absolute one. Scanners set both.
 	pos      position
@@ -110,6 +112,9 @@ func (l *AccessLog) addIfExists(path, why string) {
 // addData adds a file, a directory or the matches of a pattern that a program
 // opens, if they exist.
 func (l *AccessLog) addData(path, why string) {
+	if l.IsGiven != nil && l.IsGiven(path) {
+		return
+	}
 	inside := l.inside(path)
 	if !inside && !l.InPlace && !l.absolute || l.full() || l.isTop(path) || path == l.Base {
 		return
