@@ -11,6 +11,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/folder"
+	"github.com/volley-batch/volley/cmd/internal/launch"
 	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/internal/aws/awsquery"
@@ -132,6 +133,9 @@ func exitStatus(ctx context.Context, err error) int {
 	}
 	if _, ok := errors.AsType[*submit.WarningsError](err); ok { // also while the folder is being opened
 		return exitUsage
+	}
+	if _, ok := errors.AsType[*launch.NeverStartsError](err); ok {
+		return exitFailed
 	}
 	switch {
 	case err == nil:

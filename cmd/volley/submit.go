@@ -123,6 +123,9 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 	if len(submitted) == 0 {
 		return refusal
 	}
+	if err := l.Detach(ctx); err != nil {
+		return err
+	}
 	err = printSubmitted(a, l.Session, format, submitted, hints, len(l.Jobs) > 1)
 	if refusal != nil {
 		fmt.Fprintf(a.err, "%d of %d jobs are submitted; with --key, repeating a command submits only the rest\n", len(submitted), len(l.Jobs))

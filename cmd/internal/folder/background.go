@@ -32,7 +32,7 @@ const (
 	// jobs can take it first.
 	handoverDelay = 300 * time.Millisecond
 	// The process exits after idleFor without running or waiting tasks, and after stuckFor if tasks wait but cannot run.
-	// It stays while a flow has not ended.
+	// It stays while a flow has not ended, and for a started job that waits for a permit, a retry or a machine.
 	idleFor  = time.Second
 	stuckFor = time.Minute
 	// startTimeout bounds a command's wait for the worker of the process.
@@ -47,10 +47,15 @@ type backgroundOrder struct {
 	options  WorkerOptions
 	// announced are the jobs that the user is told of, because no command follows them.
 	announced []string
+	// hasStarted says that only the announcement is left to do.
+	hasStarted bool
 }
 
 func (o *backgroundOrder) start(dir string, note func(string)) {
-	err := startBackground(dir, o.options)
+	var err error
+	if !o.hasStarted {
+		err = startBackground(dir, o.options)
+	}
 	for _, id := range o.announced {
 		if err != nil {
 			note(fmt.Sprintf("job %s has stopped, since no background process could be started (%v): `volley wait %[1]s` continues it", id, err))
@@ -85,7 +90,9 @@ func startBackground(dir string, options WorkerOptions) error {
 	cmd := exec.Command(program, BackgroundCommand, "--dir", dir,
 		"--cpus", strconv.FormatInt(options.CPUMilli, 10), "--fake-gpus", fakeGPUs,
 		"--max-output", strconv.FormatInt(options.MaxOutput, 10), "--at-once="+strconv.FormatBool(options.startsAtOnce))
-	cmd.Dir = "/" // do not keep a directory from being unmounted
+	if len(listStartedPools(dir)) == 0 { // the commands of a provider may have relative paths
+		cmd.Dir = "/" // do not keep a directory from being unmounted
+	}
 	cmd.Stdout = out
 	cmd.Stderr = out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // survive the terminal
@@ -127,6 +134,7 @@ func ParseBackgroundArgs(args []string) (dir string, options WorkerOptions, err 
 }
 
 // RunInBackground runs the tasks of the opener's Dir, unless another process does, until none are left.
+// It also holds the pools of started jobs.
 func RunInBackground(ctx context.Context, o *Opener, options WorkerOptions) (err error) {
 	delay := handoverDelay
 	if options.startsAtOnce {
@@ -138,22 +146,53 @@ func RunInBackground(ctx context.Context, o *Opener, options WorkerOptions) (err
 	if _, err := os.Stat(o.Dir); err != nil {
 		return nil //nolint:nilerr // the user has removed it: there is nothing to continue
 	}
+	keeper := newPoolKeeper(o.Dir)
+	defer keeper.releaseAll()
+	if err := keeper.updateHolds(ctx); err != nil { // in time to keep the machines that run already
+		return err
+	}
 	s, err := o.Open(ctx, Needs{Worker: &options, Placement: Placement{IsLocal: true}})
 	if err != nil {
 		return err
 	}
 	defer s.CloseWithError(&err)
 	log := o.Program.Logger.With("pid", os.Getpid())
-	if !s.RunsTasks() {
+	if !s.RunsTasks() && !keeper.holdsPools() {
 		log.Info("not needed: another command runs the tasks", "dir", o.Dir)
 		return nil
 	}
 	log.Info("resuming the jobs of a command that has exited", "dir", o.Dir)
 	defer func() { log.Info("background process exiting", "error", err) }()
-	return runUntilIdle(ctx, s, options)
+	return runUntilIdle(ctx, s, keeper, options)
 }
 
-func runUntilIdle(ctx context.Context, s *Session, options WorkerOptions) error {
+// isAwaited reports whether the background process must stay, although it runs no task.
+func isAwaited(ctx context.Context, s *Session, keeper *poolKeeper) bool {
+	if err := keeper.updateHolds(ctx); err != nil {
+		s.opener.Program.Logger.Error("cannot hold the pool of a job", "error", err)
+	}
+	if !s.RunsTasks() && !keeper.holdsPools() {
+		return false
+	}
+	return isCheckingStart(s.Dir()) || len(jobsAwaitingTime(ctx, s.Client)) > 0 || hasLiveStartedJob(ctx, s)
+}
+
+// endMachines releases the pools, and waits for the end of their machines. It returns false for a job that has just come.
+func endMachines(ctx context.Context, s *Session, keeper *poolKeeper) (mayExit bool) {
+	if !keeper.hasHeld {
+		return true
+	}
+	keeper.releaseAll()
+	if len(listStartedPools(s.Dir())) > 0 && hasLiveStartedJob(ctx, s) { // its own process may have found the lock taken
+		return !isAwaited(ctx, s, keeper)
+	}
+	if err := s.AwaitEndOfMachines(ctx); err != nil {
+		s.opener.Program.Logger.Error("machines are left", "error", err)
+	}
+	return true
+}
+
+func runUntilIdle(ctx context.Context, s *Session, keeper *poolKeeper, options WorkerOptions) error {
 	started := pruneStartedJobs(ctx, s)
 	tick := time.NewTicker(idleFor / 4)
 	defer tick.Stop()
@@ -166,6 +205,9 @@ func runUntilIdle(ctx context.Context, s *Session, options WorkerOptions) error 
 		case <-tick.C:
 		case <-deliveries.C:
 			pruneStartedJobs(ctx, s) // so that the files of one job do not wait for the others
+			if err := keeper.updateHolds(ctx); err != nil {
+				return err
+			}
 		case <-ctx.Done():
 			return nil // closing the session stops and requeues the running tasks
 		case err := <-s.Failed():
@@ -174,7 +216,7 @@ func runUntilIdle(ctx context.Context, s *Session, options WorkerOptions) error 
 		if _, err := s.ServerInfo(ctx); err != nil && ctx.Err() == nil { // only a call shows a guest that the owner has gone
 			return err
 		}
-		if !s.RunsTasks() {
+		if !s.RunsTasks() && !keeper.hasHeld {
 			return nil
 		}
 		runs, waits := s.instance().Busy()
@@ -189,8 +231,11 @@ func runUntilIdle(ctx context.Context, s *Session, options WorkerOptions) error 
 			continue
 		}
 		lastWork = time.Now()
-		if len(jobsAwaitingTime(ctx, s.Client)) > 0 {
+		if isAwaited(ctx, s, keeper) {
 			lastRun = lastWork
+			continue
+		}
+		if mayExit := endMachines(ctx, s, keeper); !mayExit {
 			continue
 		}
 		// Stop taking tasks. This fails at once if one has just started.

@@ -78,3 +78,8 @@ func hasOtherFollowers(dir string) bool {
 }
 
 func isBeingMoved(dir string) bool { return isClaimedByOthers(dir, movingByte, 1) }
+
+// startCheckName is no name of a job. A command follows it while it asks the background process whether its job can start.
+const startCheckName = "/start"
+
+func isCheckingStart(dir string) bool { return IsFollowedByOthers(dir, startCheckName) }

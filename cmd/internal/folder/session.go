@@ -10,6 +10,7 @@ import (
 	"io"
 	"iter"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -364,21 +365,40 @@ func (s *Session) ContinueOnClose(ids ...string) {
 	}
 }
 
-// ConfigureBackground gives its options to the process of ContinueOnClose, if there is one. They may be nil.
-func (s *Session) ConfigureBackground(options *WorkerOptions) {
-	if s.background != nil && options != nil {
-		s.background.options = *options
-		s.background.options.startsAtOnce = true
+// ContinueNow is ContinueOnClose for started jobs whose command wants to see them begin. If they need a background
+// process, it leaves the folder to that, and returns another session in place of s. After an error s is closed.
+func (s *Session) ContinueNow(ctx context.Context, options WorkerOptions, ids ...string) (*Session, error) {
+	if len(ids) == 0 || !s.IsLocal() {
+		return s, nil
 	}
+	dir := s.Dir()
+	MarkFollowed(dir, startCheckName)
+	if !s.LacksWorker() && len(listStartedPools(dir)) == 0 {
+		return s, nil
+	}
+	if err := s.Close(); err != nil {
+		return nil, err
+	}
+	options.startsAtOnce = true
+	if err := startBackground(dir, options); err != nil {
+		return nil, fmt.Errorf("start the background process: %w; its log is %s, and `volley wait %s` runs the job", err, filepath.Join(dir, backgroundLog), ids[0])
+	}
+	return s.opener.Open(ctx, Needs{})
+}
+
+// AnnounceOnClose tells the user of jobs that ContinueNow has left to a background process.
+func (s *Session) AnnounceOnClose(ids ...string) {
+	s.background = &backgroundOrder{isNeeded: true, hasStarted: true, announced: ids}
 }
 
 // StartJob notes that a job is to run to its end without any command, even if the process that runs the folder's tasks
 // now exits before the job's turn. ContinueOnClose must follow, for the case that there is no such process.
-func (s *Session) StartJob(id string) error {
+// A job with pools needs ContinueNow.
+func (s *Session) StartJob(id string, poolNames ...string) error {
 	if !s.IsLocal() {
 		return nil
 	}
-	return markStarted(s.Dir(), id)
+	return markStarted(s.Dir(), id, poolNames)
 }
 
 // ContinueAllOnClose leaves all unfinished jobs to a background process, unless another command runs them, and says

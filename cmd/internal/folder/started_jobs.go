@@ -6,20 +6,23 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/download"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// startedDir has an empty file for each job that runs although no command follows it, named by its id. Whichever
-// process runs the folder's tasks leaves a background process for these, even if none of their tasks has begun.
+// startedDir has a file for each job that runs although no command follows it, named by its id, with a line for each of its
+// pools. Whichever process runs the folder's tasks leaves a background process for these, even if none of their tasks has begun.
 const startedDir = "started"
 
-func markStarted(dir, id string) error {
+func markStarted(dir, id string, pools []string) error {
 	if err := os.MkdirAll(filepath.Join(dir, startedDir), 0o700); err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(dir, startedDir, id), nil, 0o600)
+	return os.WriteFile(filepath.Join(dir, startedDir, id), []byte(strings.Join(pools, "\n")), 0o600)
 }
 
 // IsStarted reports whether an unfinished job was given to Session.StartJob. It does not end with a command that waits for it.
@@ -49,4 +52,30 @@ func pruneStartedJobs(ctx context.Context, s *Session) (unfinished []string) {
 		}
 	}
 	return unfinished
+}
+
+// listStartedPools returns the pools of the started jobs. It needs no coordinator.
+func listStartedPools(dir string) (pools []string) {
+	marks, _ := os.ReadDir(filepath.Join(dir, startedDir)) // most folders have none
+	for _, mark := range marks {
+		text, _ := os.ReadFile(filepath.Join(dir, startedDir, mark.Name())) // its job may just have ended
+		pools = append(pools, strings.Fields(string(text))...)
+	}
+	return pools
+}
+
+// hasLiveStartedJob reports whether a started job will go on if this process stays.
+func hasLiveStartedJob(ctx context.Context, s *Session) bool {
+	return slices.ContainsFunc(pruneStartedJobs(ctx, s), func(id string) bool {
+		e, _ := s.Client.Explain(ctx, client.Ref{ID: id}) // in doubt, jobs go on
+		return !needsUser(e)
+	})
+}
+
+// needsUser reports whether a job waits for something that time does not bring, as it does a permit, a retry or a machine.
+func needsUser(e *volleyv1.ExplainJobResponse) bool {
+	if cause := e.GetCause().GetExplanation(); cause != nil {
+		e = cause
+	}
+	return e.GetTier() == volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED
 }

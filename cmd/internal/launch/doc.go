@@ -12,7 +12,7 @@
 //	Start            submits the job, or joins a live one that does its work
 //	Close            lets machines end, and leaves the tasks of other commands running
 //
-// A command that does not follow its jobs ends with [Launch.SubmitAll] in place of Plan and Start. One that only
+// A command that does not follow its jobs ends with [Launch.SubmitAll] and [Launch.Detach] in place of Plan and Start. One that only
 // waits has nothing to load: it calls [Launch.PlaceForWait] and [Launch.Join].
 //
 // Nothing here prints. A [Plan] is a value, and what happens on the way is passed to an [Observer]. The findings

@@ -5,7 +5,6 @@ package launch
 import (
 	"cmp"
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -100,9 +99,17 @@ func hasTasksInPool(job *volleyv1.Job, spec *volleyv1.JobSpec) bool {
 	return !job.GetCancelled() && folder.HasActiveTasks(job) && namesPool(spec)
 }
 
-func namesPool(spec *volleyv1.JobSpec) bool {
-	return spec.GetPlacement().GetPool() != "" ||
-		slices.ContainsFunc(spec.GetFlow().GetSteps(), func(step *volleyv1.FlowStep) bool { return namesPool(step.GetSpec()) })
+func namesPool(spec *volleyv1.JobSpec) bool { return len(listPools(spec)) > 0 }
+
+// listPools returns the pools that a job and its steps name.
+func listPools(spec *volleyv1.JobSpec) (names []string) {
+	if pool := spec.GetPlacement().GetPool(); pool != "" {
+		names = append(names, pool)
+	}
+	for _, step := range spec.GetFlow().GetSteps() {
+		names = append(names, listPools(step.GetSpec())...)
+	}
+	return names
 }
 
 // takeOverOrEnd reports whether the kept job does the work of j, with the same values of secrets. Otherwise it ends it.

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -73,6 +74,8 @@ type Launch struct {
 	bill     pools.Bill
 	earlier  earlierRuns
 	scripts  scriptRuns
+	// startedIDs are the jobs that SubmitAll has left for Detach.
+	startedIDs []string
 	// unlockSubmit is not nil between Plan and Start.
 	unlockSubmit func()
 }
@@ -85,6 +88,11 @@ func (l Launcher) New(request Request) *Launch {
 func (l *Launch) isDryRun() bool { return l.request.Source.DryRun }
 
 func (l *Launch) follows() bool { return l.request.Worker != nil }
+
+// staysHere reports whether a process of this machine stays for the job: the command, or the background process.
+func (l *Launch) staysHere() bool {
+	return l.follows() || (l.request.Detached != nil && l.hosts == nil)
+}
 
 // Load reads all jobs, so that a mistake in one starts none.
 func (l *Launch) Load(ctx context.Context) (err error) {
@@ -100,7 +108,7 @@ func (l *Launch) Load(ctx context.Context) (err error) {
 		return err
 	}
 	startsMachinesHere := l.hosts == nil && l.target.GetProvider() != nil
-	if startsMachinesHere && !l.follows() {
+	if startsMachinesHere && !l.staysHere() {
 		return usagef("--on: submit takes the name of a pool or, with .volley, ssh:HOST,HOST, slurm:LOGIN, pbs:LOGIN or ec2 without a launch template; `volley run --on` takes all providers")
 	}
 	from.On = l.request.On
@@ -123,7 +131,9 @@ func (l *Launch) Load(ctx context.Context) (err error) {
 }
 
 // sharesFiles reports whether tasks can read the user's data in place. After a submit this machine may leave.
-func (l *Launch) sharesFiles() bool { return l.follows() && pools.SharesFiles(l.target.GetProvider()) }
+func (l *Launch) sharesFiles() bool {
+	return l.staysHere() && pools.SharesFiles(l.target.GetProvider())
+}
 
 func (l *Launch) loadJob(ctx context.Context) error {
 	from := l.request.Source
@@ -490,16 +500,19 @@ func (l *Launch) SubmitAll(ctx context.Context) (submitted []*submit.Job, refusa
 		}
 		switch job := j.Response.GetJob(); {
 		case client.Terminal(job.GetState()):
-		case j.Submit.Start && !namesPool(j.Spec):
-			refusal = cmp.Or(refusal, l.Session.StartJob(job.GetId()))
+		case j.Submit.Start && (l.staysHere() || !namesPool(j.Spec)):
+			refusal = cmp.Or(refusal, l.Session.StartJob(job.GetId(), listPools(j.Spec)...))
 			started = append(started, job.GetId())
 		case job.GetFlow():
 			started = append(started, job.GetId())
 		}
 	}
 	l.ShowWarnings()
-	l.Session.ContinueOnClose(started...)
-	l.Session.ConfigureBackground(l.request.Detached)
+	if l.request.Detached != nil {
+		l.startedIDs = started
+	} else {
+		l.Session.ContinueOnClose(started...)
+	}
 	if l.request.Script != nil {
 		l.Session.ContinueAllOnClose(ctx)
 	}
@@ -507,6 +520,34 @@ func (l *Launch) SubmitAll(ctx context.Context) (submitted []*submit.Job, refusa
 		l.warnOfInheritedSettings(submitted[0].Spec)
 	}
 	return submitted, refusal
+}
+
+// Detach must follow SubmitAll, and does nothing without Request.Detached. It leaves the jobs running, and replaces
+// Session. A job that no machine can ever run is ended, as by a command that follows it, and is a NeverStartsError.
+func (l *Launch) Detach(ctx context.Context) (err error) {
+	if l.request.Detached == nil {
+		return nil
+	}
+	before := l.Session
+	l.Session, err = before.ContinueNow(context.WithoutCancel(ctx), *l.request.Detached, l.startedIDs...)
+	if err != nil {
+		return err
+	}
+	for _, j := range l.Jobs {
+		hasKnownMachines := l.target != nil || l.Session.KeepsTasksHere()
+		if j.Response == nil || j.Response.GetExisted() || !hasKnownMachines {
+			continue
+		}
+		id := j.Response.GetJobId()
+		if refusal := endIfNeverStarts(ctx, l.Session, id, chooseStartPatience(j)); refusal != nil {
+			err = errors.Join(err, refusal)
+			l.startedIDs = slices.DeleteFunc(l.startedIDs, func(other string) bool { return other == id })
+		}
+	}
+	if l.Session != before {
+		l.Session.AnnounceOnClose(l.startedIDs...)
+	}
+	return err
 }
 
 // BuildsOnHosts reports whether each host may have to build the first job's environment, after the submit.
