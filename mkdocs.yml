@@ -36,6 +36,7 @@ nav:
   - First steps:
       - Overview: index.md
       - Install: install.md
+      - Jobs in one line: one-line.md
       - Tutorial: tutorial.md
       - Four short examples: repository/README.md
       - Coming from other tools: migrating.md

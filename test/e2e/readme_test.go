@@ -24,7 +24,8 @@ func TestDocuments(t *testing.T) {
 		path            string
 		files, commands int // at least
 	}{
-		{"README.md", 6, 2},
+		{"README.md", 5, 2},
+		{"docs/one-line.md", 1, 10},
 		{"docs/tutorial.md", 11, 31},
 		{"docs/search.md", 3, 5},
 		{"docs/steering.md", 2, 4},
