@@ -70,7 +70,8 @@ func runLogs(ctx context.Context, a *app, name string, o logsOptions) error {
 		if err := checkMayRead(d.Job); err != nil {
 			return err
 		}
-		if ref.Child && (o.all || o.failed) && !d.Job.MultiNodeSweep {
+		wantsManyTasks := o.all || o.failed
+		if ref.Child && wantsManyTasks && !d.Job.MultiNodeSweep {
 			return usagef("--all and --failed are for whole jobs; %s is one task", ref)
 		}
 		if ref.Child {

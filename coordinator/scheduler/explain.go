@@ -207,8 +207,7 @@ func fixAdvice(spec *volleyv1.JobSpec, failures []*volleyv1.FailureGroup) string
 
 // isErrorOfProgram reports whether tasks have ended by themselves, and not at one of the job's limits.
 func isErrorOfProgram(g *volleyv1.FailureGroup) bool {
-	isAtLimit := strings.HasPrefix(g.GetReason(), why.OutOfMemory) || strings.HasPrefix(g.GetReason(), why.DiskLimit)
-	return g.ExitCode != nil && cmp.Or(g.GetStatusReason(), why.Exited) == why.Exited && !isAtLimit
+	return g.ExitCode != nil && cmp.Or(g.GetStatusReason(), why.Exited) == why.Exited && !why.IsAtLimit(g.GetReason())
 }
 
 func explainFailure(s *state.State, j *state.Job, task *uint64, what string, r *volleyv1.ExplainJobResponse) {

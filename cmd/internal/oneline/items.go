@@ -16,6 +16,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/table"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/sharding"
@@ -50,7 +51,7 @@ func deriveField(name, item string) string {
 }
 
 func createTemporary(name string) (*os.File, error) {
-	dir, err := os.MkdirTemp("", "volley-map-")
+	dir, err := os.MkdirTemp("", dataset.TemporaryFolderPrefix)
 	if err != nil {
 		return nil, fmt.Errorf("keep the records in a temporary folder: %w", err)
 	}

@@ -60,7 +60,8 @@ func chooseExamples(cmd *cobra.Command) []string {
 	}
 	var examples []string
 	for line := range strings.Lines(cmd.Example) {
-		if line = strings.TrimSpace(line); line != "" && render.Width(line)+2 <= MaxColumns {
+		line = strings.TrimSpace(line)
+		if line != "" && render.Width(line)+2 <= MaxColumns {
 			examples = append(examples, line)
 		}
 	}

@@ -7,5 +7,5 @@
 //
 // A word with several meanings is left for the parser to refuse, and the [Line] then says what to type instead.
 //
-// There is one table of commands (commandSynonyms in commands.go), and one of flags (flagSynonyms in flags.go).
+// There is one table of commands in commands.go, and one of flags in flags.go.
 package usualwords

@@ -492,6 +492,17 @@ func (r *Reader) rowOfFields(record uint64) ([]byte, error) {
 	return r.line, nil
 }
 
+// describeByValue names a record by its first field.
+func (r *Reader) describeByValue(record uint64) string {
+	point, err := r.Point(record)
+	if columns := r.set.data.GetColumns(); err == nil && len(columns) > 0 {
+		if value, ok := point.Get(columns[0]); ok {
+			return fmt.Sprintf("%.200s", value.String())
+		}
+	}
+	return fmt.Sprintf("record %d", record)
+}
+
 // Describe names a record for a message: "img/x.jpg", "d.csv:17". It may read the table.
 func (r *Reader) Describe(record uint64) string {
 	s := r.set
@@ -506,6 +517,9 @@ func (r *Reader) Describe(record uint64) string {
 	file := s.index.fileOf(record)
 	if t := s.index.tables[file]; s.index.dialects[t.dialect].Format == table.Parquet {
 		return fmt.Sprintf("%s:%d", s.at.label(s.index.files.at(file)), record-t.first+1)
+	}
+	if isTemporaryTable(s.index.files.at(file).name) {
+		return r.describeByValue(record)
 	}
 	if s.HasSamples() {
 		if point, err := r.Point(record); err == nil {

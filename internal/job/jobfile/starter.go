@@ -46,7 +46,8 @@ func Starter(words []string) ([]byte, error) {
 	var env []string
 	for len(words) > 1 && leadingVariableRE.MatchString(words[0]) {
 		name, value, _ := strings.Cut(words[0], "=")
-		env, words = append(env, QuoteText(name)+": "+QuoteText(sharding.EscapeTemplate(value))), words[1:]
+		env = append(env, QuoteText(name)+": "+QuoteText(sharding.EscapeTemplate(value)))
+		words = words[1:]
 	}
 	text := []byte("# \"volley run FILE\" runs this job, and \"volley help jobfile\" describes all keys.\n")
 	text = append(text, "edition: "+Edition+"  # as by hand: the files that tasks write are kept, and local tasks get your variables\n"...)

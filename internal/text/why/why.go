@@ -37,6 +37,11 @@ func IsOfStoppedRank(status string) bool { return strings.HasPrefix(status, "Sto
 // IsOutOfMemory reports whether an attempt's detail says that it has run out of main or GPU memory.
 func IsOutOfMemory(detail string) bool { return strings.HasPrefix(detail, "OutOfMemoryError") }
 
+// IsAtLimit reports whether an attempt was ended at its job's limit of memory or disk.
+func IsAtLimit(detail string) bool {
+	return strings.HasPrefix(detail, OutOfMemory) || strings.HasPrefix(detail, DiskLimit)
+}
+
 // IsRevoked reports whether an attempt's detail begins with Revoked.
 func IsRevoked(detail string) bool { return strings.HasPrefix(detail, Revoked) }
 

@@ -27,7 +27,7 @@ type WorkSummary struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only for a flow.
 	Steps *WorkCounts `protobuf:"bytes,1,opt,name=steps,proto3" json:"steps,omitempty"`
-	// Of arrays and sweeps. Unset: there are none.
+	// Of arrays and sweeps, with a flow's single tasks. Unset: there is no array or sweep.
 	Tasks *WorkCounts `protobuf:"bytes,2,opt,name=tasks,proto3" json:"tasks,omitempty"`
 	// Of maps. Unset: there are none.
 	Records *WorkCounts `protobuf:"bytes,3,opt,name=records,proto3" json:"records,omitempty"`
