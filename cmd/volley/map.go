@@ -28,7 +28,8 @@ each line is one. Tasks start when the input has ended.
   {noext}      in/a
   {COLUMN}     a cell of a table: CSV, TSV, JSON, Parquet or Excel
 
-Without a placeholder, the record is the last argument. What tasks print is passed on whole and
+For a single text file or table, write {line} or a column, or {file} for the file itself. Otherwise
+a record without a placeholder is the last argument. What tasks print is passed on whole and
 in the order of the input. All that Volley says goes to stderr.
 
 Tasks work in this folder, and all of them run every time. --keep-done runs only the records

@@ -293,7 +293,7 @@ func (r *runner) place(ctx context.Context) error {
 	}
 	const reason = "the worker of another process runs the tasks"
 	if r.options.jobs > 0 && r.options.from.Line != nil && r.job.Array {
-		r.job.Spec.Concurrency = cmp.Or(r.job.Spec.GetConcurrency(), uint64(r.options.jobs))
+		runSoManyAtOnce(r.job.Spec, r.options.jobs, r.session.IsLocal() && r.options.from.keys.CPUs == "")
 	} else if r.options.jobs > 0 {
 		r.job.AddUnstoredWarnings(ignoredFlag("--jobs", reason))
 	}
@@ -517,7 +517,7 @@ func (r *runner) printPlanLine(line string, plan *launch.Plan, forecast launch.F
 		printWarnings(r.app, r.messages, f)
 		showOthersBefore(plan.Warnings[i+1:])
 	}
-	if r.listsDetails() {
+	if r.listsDetails() && r.options.from.Line == nil {
 		printEdition(r.messages, r.job.Loaded)
 	}
 }
@@ -554,6 +554,7 @@ func (r *runner) printPlan(ctx context.Context, plan *launch.Plan) error {
 		}
 		r.printPlanLine(line, plan, forecast)
 		if r.listsDetails() {
+			printCommandsOfLine(ctx, r)
 			printContainer(r.messages, r.style(r.messages), l.Spec)
 			printEnvironment(r.messages, l.Spec.GetEnvironment())
 		}
@@ -568,6 +569,7 @@ func (r *runner) printPlan(ctx context.Context, plan *launch.Plan) error {
 	}
 	r.printPlanLine(line, plan, forecast)
 	if r.listsDetails() {
+		printCommandsOfLine(ctx, r)
 		printContainer(r.messages, r.style(r.messages), l.Spec)
 		printEnvironment(r.messages, l.Spec.GetEnvironment())
 		printColumns(r.messages, l.Spec)

@@ -3,6 +3,8 @@
 package main
 
 import (
+	"cmp"
+	"runtime"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -18,7 +20,16 @@ func runOrDetach(cmd *cobra.Command, a *app, o runOptions) error {
 	o.logsGiven = cmd.Flags().Changed("logs")
 	hasManyTasks := o.from.IsReusableLine() || o.from.keys.Array != ""
 	mayLackOwnWorker := o.on != "" || o.from.detach
-	if hasManyTasks && mayLackOwnWorker && o.jobs > 0 {
+	stopsAtFailure := hasManyTasks && !o.keepGoing // then no worker may hold tasks in reserve
+	if stopsAtFailure && o.on == "" && opener(a).UsesFolder() {
+		o.jobs = cmp.Or(o.jobs, runtime.GOMAXPROCS(0))
+	}
+	if stopsAtFailure || (o.from.detach && !o.keepGoing) {
+		o.from.PrependSettings(jobfile.Setting{Typed: "--keep-going=false", Key: "maxFailures", Value: "0"})
+		o.keepGoing = true
+	}
+	needsOwnBound := stopsAtFailure || (hasManyTasks && mayLackOwnWorker)
+	if needsOwnBound && o.jobs > 0 {
 		atOnce := strconv.Itoa(o.jobs)
 		o.from.PrependSettings(jobfile.Setting{Typed: "--jobs " + atOnce, Key: "concurrency", Value: atOnce})
 		if o.on != "" {
@@ -35,8 +46,6 @@ func runOrDetach(cmd *cobra.Command, a *app, o runOptions) error {
 		return usagef("--stdin does not work with -d: write the input to a file, and run `sh -c 'PROGRAM < FILE'`")
 	case cmd.Flags().Changed("keep-age") || cmd.Flags().Changed("keep-jobs"):
 		return usagef("--keep-age and --keep-jobs hold while this command runs, and with -d it returns at once")
-	case !o.keepGoing:
-		o.from.PrependSettings(jobfile.Setting{Typed: "--keep-going=false", Key: "maxFailures", Value: "0"})
 	}
 	worker, err := parseWorkerFlags(o)
 	if err != nil {

@@ -137,7 +137,7 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 		}
 	}
 	if o.from.detach && format == render.FormatTable {
-		fmt.Fprintf(a.out, "next: volley logs -f %s · volley wait %[1]s · volley stop %[1]s\n", submitted[0].Response.GetJobId())
+		fmt.Fprintf(a.out, "next: volley logs -f %s · volley wait %[1]s\n", submitted[0].Response.GetJobId())
 	}
 	if l.BuildsOnHosts() {
 		warnOfFailedStart(ctx, a, l.Session, submitted[0].Response.GetJobId())

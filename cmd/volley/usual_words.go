@@ -20,7 +20,7 @@ func explainRefusedLine(line *usualwords.Line, cmd *cobra.Command, err error) er
 	if err == nil {
 		return nil
 	}
-	if mayLackDashes(line, cmd, err) {
+	if mayLackDashes(err) {
 		if corrected := line.AddMissingDashes(); corrected != "" {
 			return usagef("to run a command, put `--` before it:\n  %s", render.Clean(corrected))
 		}
@@ -33,10 +33,7 @@ func explainRefusedLine(line *usualwords.Line, cmd *cobra.Command, err error) er
 }
 
 // mayLackDashes reports whether an error can come from taking a program and its arguments for Volley's own.
-func mayLackDashes(line *usualwords.Line, cmd *cobra.Command, err error) bool {
-	if cmd.Name() != "run" && cmd.Name() != "submit" { // the others explain their arguments themselves
-		return line.UnknownFlag != ""
-	}
+func mayLackDashes(err error) bool {
 	_, isUsage := errors.AsType[*usageError](err)
 	_, isNoJobFile := errors.AsType[*jobfile.Error](err)
 	return isUsage || isNoJobFile || errors.Is(err, fs.ErrNotExist)

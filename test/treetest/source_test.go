@@ -43,6 +43,7 @@ var sleepers = map[string]string{
 	"coordinator/internal/earlystop/judge_test.go":   "its helpers are called in the bubbles of the tests",
 	"worker/supervisor/started_test.go":              "it aims at a window that no event shows, and tries again when it has missed",
 	"internal/cluster/gossip/cluster_test.go":        "its helpers are called in the bubbles of the tests",
+	"cmd/internal/tasklog/ordered_printer_test.go":   "its helpers are called in the bubbles of the tests",
 	"worker/warm/handout_test.go":                    "its helpers are called in the bubbles of the tests",
 	"worker/warm/model_test.go":                      "its helpers are called in the bubbles of the tests",
 	"worker/limit/fake_test.go":                      "its helpers are called in the bubbles of the tests",

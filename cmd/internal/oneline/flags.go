@@ -86,6 +86,9 @@ func (f Flags) listSettings() (settings []jobfile.Setting, _ error) {
 // parseArray takes a number of tasks, or Slurm's range if that begins at 0.
 func parseArray(text string) (tasks, atOnce string, _ error) {
 	m := indexRangeRE.FindStringSubmatch(text)
+	if m == nil && strings.ContainsAny(text, ",:") {
+		return "", "", fmt.Errorf("--array %s: want a number of tasks; for chosen numbers write `volley sweep i=1,3 -- COMMAND {i}`, or i=1..9..2 for steps", text)
+	}
 	if m == nil {
 		tasks, atOnce, _ = strings.Cut(text, "%")
 		if tasks == "" {

@@ -94,20 +94,29 @@ func hasNullSeparators(head string) bool {
 	return hasNull && utf8.ValidString(first)
 }
 
-// findTableFormat returns the format of a text whose first line names all fields, or "".
-func findTableFormat(head string, fields []string) string {
-	line, _, _ := strings.Cut(strings.TrimPrefix(head, "\uFEFF"), "\n")
-	format := "csv"
-	separators := ",;|\t\""
-	if strings.HasPrefix(line, "{") {
-		format = "jsonl"
-		separators = `"`
+// readHeader returns the columns of a file, or the keys of its first record; nil if it has another format.
+func readHeader(path string, format table.Format) []string {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil
 	}
-	names := trimEach(strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(separators, r) }))
-	if len(fields) == 0 || slices.ContainsFunc(fields, func(field string) bool { return !slices.Contains(names, field) }) {
-		return ""
+	defer file.Close() // opened for reading
+	rows, err := openTable(file, format)
+	if err != nil {
+		return nil
 	}
-	return format
+	defer func() { _ = rows.Close() }()
+	_, _ = rows.Next() // the loader reports a bad record
+	keys, _ := rows.Keys()
+	return trimEach(slices.Concat(rows.Columns(), keys))
+}
+
+func openTable(file *os.File, format table.Format) (*table.Reader, error) {
+	info, err := file.Stat()
+	if err != nil {
+		return nil, err
+	}
+	return table.Open(table.Source{Name: stdinName, Data: file, Size: info.Size()}, table.Options{Format: format})
 }
 
 // readLines skips empty lines, as the loader does.
@@ -141,11 +150,7 @@ func newLineReader(file *os.File, endsAtNull bool) (next func() ([]byte, error),
 			return bytes.TrimSuffix(line, []byte{0}), err
 		}, nil
 	}
-	info, err := file.Stat()
-	if err != nil {
-		return nil, err
-	}
-	lines, err := table.Open(table.Source{Name: stdinName, Data: file, Size: info.Size()}, table.Options{Format: table.Lines})
+	lines, err := openTable(file, table.Lines)
 	if err != nil {
 		return nil, err
 	}
@@ -165,7 +170,7 @@ func writeItems(fields []string, items itemSeq) (path string, _ error) {
 			return file.Name(), err
 		}
 		if !utf8.ValidString(item) {
-			return file.Name(), fmt.Errorf("%q is not UTF-8; rename the file, or give one glob in quotes", item)
+			return file.Name(), fmt.Errorf("%q is not UTF-8; rename the file, or give one glob in quotes and use only {} and {stem}", item)
 		}
 		row := append(out.AvailableBuffer(), '{')
 		for _, name := range fields {

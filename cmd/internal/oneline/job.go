@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
 // Job is what the words of a line say. The caller closes it.
@@ -58,6 +59,41 @@ func (j *Job) Save(path string, text []byte) (written []string, _ error) {
 	beside := strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)) + "-records" + filepath.Ext(j.recordsPath)
 	text = bytes.ReplaceAll(text, []byte(jobfile.QuoteText(j.recordsPath)), []byte(strconv.Quote(beside)))
 	return []string{path, beside}, createFiles(newFile{beside, records}, newFile{path, text})
+}
+
+// outputPathRE matches a file that is named after its record, such as out/{stem}.mp3. Its group is the folder.
+var outputPathRE = lazyregexp.New(`(?:^|[\s>=])(?:\./)?(\w[\w-]*(?:/\w[\w-]*)*)/[\w-]*(?:\{stem\}[\w-]*\.\w[\w.]*|\{basename\}[\w.]*)(?:$|[\s;])`)
+
+// CreateOutputFolders makes the missing folders of such files, without which every task would fail, and returns them.
+func (j *Job) CreateOutputFolders() (created []string) {
+	for _, word := range j.command.words {
+		for _, match := range outputPathRE.FindAllStringSubmatch(word, -1) {
+			if _, err := os.Lstat(match[1]); err == nil {
+				continue
+			}
+			if err := os.MkdirAll(match[1], 0o777); err == nil { // else the tasks report it
+				created = append(created, match[1])
+			}
+		}
+	}
+	return created
+}
+
+var quotedKeyRE = lazyregexp.New("`(\\w+): ([^`]+)`( under `map`)?")
+
+// RewordError changes a loader's error about the records, so that it names flags and no temporary file.
+func (j *Job) RewordError(refusal *jobfile.Error) {
+	for i := range refusal.Diagnostics {
+		d := &refusal.Diagnostics[i]
+		if d.Path != "map.over" {
+			continue
+		}
+		d.Message = strings.TrimPrefix(d.Message, "map.over: ")
+		if j.recordsPath != "" {
+			d.Message = strings.NewReplacer(j.recordsPath+": ", "", j.recordsPath+":", "line ").Replace(d.Message)
+		}
+		d.Hint = quotedKeyRE.ReplaceAllString(d.Hint, "`--set 'map.$1=$2'`")
+	}
 }
 
 // Close removes the temporary table.

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -30,6 +31,17 @@ type Map struct {
 // parallelPlaceholders has our names for those of GNU parallel.
 var parallelPlaceholders = map[string]string{".": "noext", "/": "basename", "//": "dirname", "/.": "stem"}
 
+// awkActions has the braces of awk's one-word actions doubled, so that they stay text.
+var awkActions = map[string]string{"print": "{print}", "next": "{next}", "exit": "{exit}"}
+
+var (
+	awkRE = lazyregexp.New(`\b[gm]?awk\b`)
+	// numberedFieldRE matches {1} where it is no count of a regular expression: at the start of a word or of a file's name.
+	numberedFieldRE = lazyregexp.New(`(^|[ /=])\{1[./]*\}|^\{[2-9]\}`)
+	// foreignFieldRE matches the rarer placeholders of GNU parallel and rush.
+	foreignFieldRE = lazyregexp.New(`\{(/?\.\.+|=.*=|%[.:]+|\^[\w.]+)\}`)
+)
+
 // NewMap makes the job of a line whose other flags are in o. It blocks on Input until ctx ends.
 func NewMap(ctx context.Context, m Map, o jobfile.Options) (*Job, error) {
 	if err := checkParallelWords(m); err != nil {
@@ -42,6 +54,9 @@ func NewMap(ctx context.Context, m Map, o jobfile.Options) (*Job, error) {
 		j = newJob(parseCommand(m.Command, shell))
 	}
 	j.command.renamePlaceholders(parallelPlaceholders)
+	if slices.ContainsFunc(m.Command, awkRE.MatchString) {
+		j.command.renamePlaceholders(awkActions)
+	}
 	finder := recordFinder{Map: m, job: j, used: append(j.command.listPlaceholders(), listPlaceholders(o.Env...)...)}
 	finder.hasOwnFormat = setsKey(o, "map.format")
 	whole, err := finder.findRecords(ctx)
@@ -65,8 +80,10 @@ func checkParallelWords(m Map) error {
 		return errors.New("{#} is not defined; write {index}, which counts from 0")
 	case slices.Contains(used, "%"):
 		return errors.New("{%} is not defined; to give each task a GPU of its own, add --gpus 1")
-	case slices.Contains(m.Command, "{1}") || slices.Contains(m.Command, "{2}"):
+	case slices.ContainsFunc(m.Command, numberedFieldRE.MatchString):
 		return errors.New("{1} and {2} are not defined; write {} for a line, or name the columns of a table, as in `volley map rows.csv -- echo {id} {url}`")
+	case slices.ContainsFunc(m.Command, foreignFieldRE.MatchString):
+		return errors.New("that placeholder is another tool's; write {}, {stem}, {basename}, {dirname} or {noext}")
 	}
 	return nil
 }
@@ -90,7 +107,7 @@ func placeRecord(c *command, whole, used []string) error {
 	case hasBraces && len(whole) == 1:
 		c.renamePlaceholders(map[string]string{"": whole[0]})
 	case hasBraces:
-		return fmt.Errorf("{} is ambiguous for a table; write %s for its cells, or {file} for the file itself", strings.Join(words, " "))
+		return fmt.Errorf("{} is ambiguous for a table; write %s for its cells", strings.Join(words, " "))
 	case len(listFields(used)) == 0 && !slices.ContainsFunc(used, isOfWhole):
 		if err := c.appendWords(words, "{}"); err != nil {
 			return err

@@ -45,9 +45,13 @@ func (f *recordFinder) findRecords(ctx context.Context) (whole []string, _ error
 	return f.takeLoneArgument(ctx, f.Args[0])
 }
 
-// mayListCommands is false for a file that is rather the record of a forgotten command.
+// mayListCommands is false for a program, and for a file that is rather the record of a forgotten command.
 func mayListCommands(path string) bool {
-	return !isGlob(path) && (isListName(path) || slices.Contains([]string{".sh", ".cmd", ".cmds"}, filepath.Ext(path)))
+	info, err := os.Stat(path)
+	if err != nil || !isListName(path) {
+		return false
+	}
+	return info.Mode().Perm()&0o111 == 0 || filepath.Ext(path) != ""
 }
 
 func isListName(path string) bool {
@@ -106,7 +110,8 @@ func (f *recordFinder) takeGlob(ctx context.Context, glob string) (whole []strin
 		setRecords(f.job, glob, glob, "")
 		return []string{"path"}, nil
 	}
-	if f.usesAny("noext", "basename", "dirname") { // the loader's files lack these fields
+	dashed, _ := filepath.Glob("-*")                                  // the pattern is valid
+	if f.usesAny("noext", "basename", "dirname") || len(dashed) > 0 { // the loader's files lack these fields, and a leading ./
 		return f.takeArguments(ctx)
 	}
 	setRecords(f.job, glob, glob, "")
@@ -134,9 +139,22 @@ func (f *recordFinder) takeTable(ctx context.Context, path string, namesColumn b
 	if err != nil { // the loader says why, unless a --set makes the table readable
 		whole = []string{"line"}
 	}
+	isMeantAsTable := namesColumn || f.hasOwnFormat || f.usesAny(whole...)
+	if !isMeantAsTable && isRegularFile(path) { // `rm {}` must not get the cells of the only match of *.csv
+		return nil, fmt.Errorf("%s may be a table or the only file; in the command, write {%s} for the cells of each row, or %s for the file itself",
+			sharding.ShellQuote(path), strings.Join(whole, "} {"), spellFileField(whole))
+	}
 	setRecords(f.job, path, path, "")
 	f.job.addSetting(path, "map.files", "[]")
 	return whole, nil
+}
+
+// spellFileField returns a placeholder for a table's own path that none of its columns hides.
+func spellFileField(columns []string) string {
+	if slices.Contains(columns, "file") {
+		return "{dirname}/{basename}"
+	}
+	return "{file}"
 }
 
 // readColumns returns the placeholders of a table's columns.
@@ -194,7 +212,11 @@ func expandGlobs(ctx context.Context, words []string) (items []string, _ error) 
 			}
 		}
 		for _, file := range found.Files {
-			items = append(items, file.Name(dir))
+			name := file.Name(dir)
+			if strings.HasPrefix(name, "-") { // a program would take it for an option
+				name = "./" + name
+			}
+			items = append(items, name)
 		}
 		if len(found.Files) == 0 {
 			items = append(items, word)
@@ -213,7 +235,7 @@ func (f *recordFinder) takeFileAsInput(ctx context.Context, path string) (whole 
 	return f.takeInput(ctx)
 }
 
-// takeInput reads piped lines. They are a table if the first has all names that the command uses.
+// takeInput reads piped lines. They may be a table.
 func (f *recordFinder) takeInput(ctx context.Context) (whole []string, _ error) {
 	path, head, err := saveInput(ctx, f.Input)
 	f.job.recordsPath = path
@@ -221,10 +243,12 @@ func (f *recordFinder) takeInput(ctx context.Context) (whole []string, _ error) 
 		return nil, err
 	}
 	if !f.EndsAtNull && hasNullSeparators(head) {
-		return nil, errors.New("standard input has zero bytes; if they end its records, as after `find -print0`, add -0")
+		return nil, errors.New("standard input has zero bytes; if they end its records, as after `find -print0`, add -0; text in UTF-16 needs a byte order mark")
 	}
-	switch format := findTableFormat(head, listFields(f.used)); {
-	case format != "" && !f.usesAny("", "line"):
+	whole = []string{"line"}
+	switch format, columns := f.findPipedTable(path); {
+	case format != "":
+		whole = columns
 		setRecords(f.job, stdinName, path, format)
 	case f.EndsAtNull || (f.usesAny(pathFields...) && !f.hasOwnFormat):
 		defer (&Job{recordsPath: path}).Close()
@@ -233,7 +257,21 @@ func (f *recordFinder) takeInput(ctx context.Context) (whole []string, _ error) 
 		setRecords(f.job, stdinName, path, "lines")
 	}
 	f.job.addSetting(stdinName, "map.files", "[]")
-	return []string{"line"}, err
+	return whole, err
+}
+
+// findPipedTable returns "" unless the input has a column that the command names.
+func (f *recordFinder) findPipedTable(path string) (format string, columns []string) {
+	if len(f.used) == 0 || f.usesAny("", "line") || f.EndsAtNull {
+		return "", nil
+	}
+	if keys := readHeader(path, table.JSONLines); f.usesAny(keys...) {
+		return "jsonl", keys
+	}
+	if names := readHeader(path, table.CSV); f.usesAny(names...) {
+		return "csv", names
+	}
+	return "", nil
 }
 
 // writeRecords makes the job map over a table with these fields of each item, and those that the command uses.

@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
+	"github.com/volley-batch/volley/internal/text/secretvar"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -21,6 +23,16 @@ func CheckSavePath(path string) error {
 	there, err := os.Stat(filepath.Dir(path))
 	if err != nil || !os.SameFile(here, there) {
 		return fmt.Errorf("--save %s: the files and results of this line belong to this folder; write --save %s", path, sharding.ShellQuote(filepath.Base(path)))
+	}
+	return nil
+}
+
+// CheckSavedVariables keeps tokens and passwords out of a file that is likely to be committed. env is jobfile.Options.Env.
+func CheckSavedVariables(env []string) error {
+	for _, variable := range env {
+		if name, _, hasValue := strings.Cut(variable, "="); hasValue && secretvar.IsSecretName(name) {
+			return fmt.Errorf("--save would write the value of %s into the file; export it, and add --secret %[1]s", name)
+		}
 	}
 	return nil
 }

@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/big"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,6 +29,8 @@ var (
 	// foreignRangeRE matches the ranges of Slurm and Python, and no date. Its groups are those of rangeRE.
 	foreignRangeRE = lazyregexp.New(`^(0|[1-9]\d*)[-:]([1-9]\d*)(?::([1-9]\d*))?$`)
 	callRE         = lazyregexp.New(`(?s)^([A-Za-z_]+)\((.*)\)$`)
+	// bracketCallRE matches the functions of Guild AI: loguniform[1e-5:1].
+	bracketCallRE = lazyregexp.New(`^(log|(log)?uniform|range|linspace)\[.*\]$`)
 	// quotedCommaRE matches Hydra's way to keep a comma: "a,b".
 	quotedCommaRE = lazyregexp.New(`(^|,)("[^"]*,[^"]*"|'[^']*,[^']*')(,|$)`)
 )
@@ -38,8 +42,11 @@ var distributions = map[string]string{
 	"int": "int", "normal": "normal",
 }
 
-// maxPaddedValues bounds a range such as 001..100, whose values are listed one by one.
-const maxPaddedValues = 100_000
+// hydraFunctions make several values in Hydra, and have no counterpart here.
+var hydraFunctions = []string{"tag", "sort", "shuffle"}
+
+// maxListedValues bounds a range such as 001..100, whose values are listed one by one.
+const maxListedValues = 100_000
 
 // parameter is one NAME=VALUES.
 type parameter struct {
@@ -121,6 +128,10 @@ func (p parameter) checkLoneValue() error {
 		meant = strings.TrimSuffix(strings.Join(m[1:], ".."), "..")
 	case brokenRangeRE.MatchString(p.values):
 		return fmt.Errorf("a range has a number at each end, as in %s; for this text write %s", p.spellWith("1..5"), p.spellAsText())
+	case isGlobOfFiles(p.values):
+		meant = "glob(" + p.values + ")"
+	case bracketCallRE.MatchString(p.values):
+		meant = strings.NewReplacer("[", "(", "]", ")", ":", ",").Replace(p.values)
 	case len(fields) > 1 && areDecimals(fields):
 		meant = strings.Join(fields, ",")
 	case isBracketed && (len(splitValues(inner)) > 1 || rangeRE.MatchString(inner)):
@@ -133,18 +144,23 @@ func (p parameter) checkLoneValue() error {
 
 func (p parameter) encodeRange(first, last, step string) (string, error) {
 	r, err := parseIntegerRange([]string{first, last, step})
+	if errors.Is(err, strconv.ErrSyntax) && step != "" {
+		if values := listDecimals(first, last, step); values != nil {
+			return p.encodeList(values), nil
+		}
+	}
 	switch {
 	case errors.Is(err, strconv.ErrSyntax) && p.isSampled && step == "":
 		return fmt.Sprintf("{float: [%s, %s]}", first, last), nil
 	case errors.Is(err, strconv.ErrSyntax):
-		return "", fmt.Errorf("a range has whole numbers; for 5 evenly spaced values write %s, or draw from %s with --trials 20",
+		return "", fmt.Errorf("a range of fractions needs a step, as in 0..1..0.25; for 5 evenly spaced values write %s, or draw from %s with --trials 20",
 			p.spellWith("uniform("+first+","+last+",5)"), p.spellWith("uniform("+first+","+last+")"))
 	case errors.Is(err, errEmptyRange):
 		return "", fmt.Errorf("%w; write %s", err, p.spellWith(fmt.Sprintf("%d..%d", min(r.first, r.last), max(r.first, r.last))))
 	case err != nil:
 		return "", errors.New("its numbers are too large")
-	case r.digits > 0 && r.countValues() > maxPaddedValues:
-		return "", fmt.Errorf("a range with leading zeros may have %d values; leave the zeros out, and write {%s:0%dd} in the command", maxPaddedValues, p.name, r.digits)
+	case r.digits > 0 && r.countValues() > maxListedValues:
+		return "", fmt.Errorf("a range with leading zeros may have %d values; leave the zeros out, and write {%s:0%dd} in the command", maxListedValues, p.name, r.digits)
 	case r.digits > 0:
 		return `["` + strings.Join(r.listValues(), `", "`) + `"]`, nil
 	case r.step > 1:
@@ -155,17 +171,20 @@ func (p parameter) encodeRange(first, last, step string) (string, error) {
 
 func (p parameter) encodeCall(function string, args []string) (string, error) {
 	key := distributions[function]
+	isMeantAsFunction := slices.Contains(hydraFunctions, function) || (len(args) > 1 && areDecimals(args))
 	switch {
 	case function == "choice" && slices.Contains(args, ""):
 		return "", fmt.Errorf("one value is empty; write its values as in %s", p.spellWith("a,b"))
 	case function == "choice":
 		return p.encodeList(args), nil
+	case function == "glob":
+		return p.encodeGlob(strings.Join(args, ","))
 	case function == "range" && len(args) == 1:
 		return "{range: [0, " + p.encodeValue(args[0]) + "]}", nil
 	case function == "range":
 		return "{range: " + p.encodeList(args) + "}", nil
-	case key == "" && len(args) > 1 && areDecimals(args):
-		return "", fmt.Errorf("%s is none of log, uniform, int, normal, range and choice; for this text write %s", function, p.spellAsText())
+	case key == "" && isMeantAsFunction:
+		return "", fmt.Errorf("%s is none of log, uniform, int, normal, range, glob and choice; for this text write %s", function, p.spellAsText())
 	case key == "":
 		return p.encodeList(splitValues(p.values)), nil
 	case len(args) < 2 || len(args) > 3 || !areDecimals(args):
@@ -176,6 +195,15 @@ func (p parameter) encodeCall(function string, args []string) (string, error) {
 		return "", fmt.Errorf("say how many values to try: add --trials 20, or write %s for a grid of 5", p.spellWith(function+"("+strings.Join(args, ",")+",5)"))
 	}
 	return fmt.Sprintf("{%s: [%s, %s]}", key, args[0], args[1]), nil
+}
+
+func (p parameter) encodeGlob(pattern string) (string, error) {
+	paths, _ := filepath.Glob(pattern) // a bad pattern matches nothing
+	paths = slices.DeleteFunc(paths, func(path string) bool { return strings.HasPrefix(filepath.Base(path), ".") })
+	if len(paths) == 0 || pattern == "*" { // for Hydra, a lone star is all options of a group
+		return "", fmt.Errorf("it matches no files of one kind; write a pattern as in %s, or list the values", p.spellWith("glob(conf/*.yaml)"))
+	}
+	return p.encodeList(paths), nil
 }
 
 func (p parameter) encodeList(items []string) string {
@@ -217,6 +245,32 @@ func splitValues(text string) (items []string) {
 		}
 	}
 	return items
+}
+
+func isGlobOfFiles(text string) bool {
+	if !strings.Contains(text, "*") || len(text) < len("*.c") {
+		return false
+	}
+	paths, _ := filepath.Glob(text) // a bad pattern matches nothing
+	return len(paths) > 0
+}
+
+// listDecimals counts exactly, so that 0..0.3..0.1 ends at 0.3. It returns nil for a range that is empty or too long.
+func listDecimals(first, last, step string) (values []string) {
+	if strings.ContainsAny(first+last+step, "eE") {
+		return nil
+	}
+	at, _ := new(big.Rat).SetString(first) // rangeRE has matched all three
+	end, _ := new(big.Rat).SetString(last)
+	by, _ := new(big.Rat).SetString(step)
+	for ; by.Sign() > 0 && at.Cmp(end) <= 0; at.Add(at, by) {
+		if len(values) == maxListedValues {
+			return nil
+		}
+		digits, _ := at.FloatPrec()
+		values = append(values, at.FloatString(digits))
+	}
+	return values
 }
 
 func trimEach(items []string) (trimmed []string) {

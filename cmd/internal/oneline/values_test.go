@@ -22,6 +22,8 @@ func TestValuesAreEncoded(t *testing.T) {
 		"0..100..10":          "{range: [0, 101, 10]}",
 		"08..10":              `["08", "09", "10"]`,
 		"0.1..0.5":            "{float: [0.1, 0.5]}",
+		"0..0.3..0.1":         "[0, 0.1, 0.2, 0.3]",
+		"glob(do*.go)":        `["doc.go"]`,
 		"range(3)":            "{range: [0, 3]}",
 		"log(1e-5, 1e-1)":     "{log: [1e-5, 1e-1]}",
 		"uniform(0,1,5)":      "{float: [0, 1], steps: 5}",
@@ -51,6 +53,7 @@ func TestDoubtfulValuesShowTheRightSpelling(t *testing.T) {
 		"0.1..0.5":   "a=uniform(0.1,0.5,5)",
 		"log(1,9)":   "--trials",
 		"log(1)":     "a=log(1,100)",
+		"*.go":       "a=glob(*.go)",
 		"lgo(1,9)":   "none of log",
 		"01..999999": "{a:06d}",
 	} {

@@ -23,7 +23,7 @@ var (
 	arrayFlag  = row{"array N", "run N tasks, each with its {index}"}
 	rateFlag   = row{"rate N/TIME", "start at most this many tasks, such as 5/1s"}
 	onFlag     = row{"on WHERE", "run on ssh:HOST,HOST, slurm:LOGIN, ec2 or a pool"}
-	jobsFlag   = row{"jobs N", "use only N CPUs of this machine"}
+	jobsFlag   = row{"jobs N", "run N tasks of one CPU at once"}
 	detachFlag = row{"detach", "leave the job running in the background"}
 	freshFlag  = row{"fresh", "reuse no earlier result"}
 	dryRunFlag = row{"dry-run", "only say what would run"}

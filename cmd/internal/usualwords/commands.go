@@ -30,7 +30,7 @@ var commandSynonyms = []commandSynonym{
 	{typed: "tail", means: "logs --tail=10"},
 	{typed: "follow", means: "logs --follow"},
 	{typed: "stop kill abort terminate scancel qdel", means: "cancel --terminate"},
-	{typed: "retry requeue", means: "rerun"},
+	{typed: "retry requeue resume", means: "rerun"},
 	{typed: "delete remove", means: "rm", inGroups: true},
 	{typed: "rm remove", means: "delete", inGroups: true},
 	{typed: "result metrics", means: "results"},
@@ -44,7 +44,7 @@ var commandSynonyms = []commandSynonym{
 	{typed: "gpus", means: "gpu ls"},
 	{typed: "stats", means: "top"},
 
-	{typed: "resume continue", advice: "`volley rerun JOB` runs what has failed or was stopped, and `volley wait JOB` continues a job that has not ended"},
+	{typed: "continue", advice: "`volley rerun JOB` runs what has failed or was stopped, and `volley wait JOB` continues a job that has not ended"},
 	{typed: "restart resubmit", advice: "`volley rerun JOB` runs the failed tasks again, and with --all every task"},
 	{typed: "pause suspend", advice: "`volley cancel --terminate JOB` stops a job, and `volley rerun JOB` runs what is left"},
 	{typed: "watch progress monitor", advice: "`volley wait` shows a job's progress, `volley logs -f` what it prints, and `volley top` the machines"},
