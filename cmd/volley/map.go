@@ -57,5 +57,6 @@ copies of the project, and their files come back.
 	}
 	o.registerFlags(a, c)
 	c.Flags().BoolVarP(&line.EndsAtNull, "null", "0", false, "zero bytes end the lines, as after find -print0")
+	c.Flags().UintVarP(&line.Batch, "batch", "n", 1, "give each task this `number` of lines or files, as several arguments")
 	return c
 }

@@ -4,11 +4,13 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/pools"
 	"github.com/volley-batch/volley/cmd/internal/usualwords"
 	"github.com/volley-batch/volley/internal/job/jobfile"
@@ -28,6 +30,10 @@ func explainRefusedLine(line *usualwords.Line, cmd *cobra.Command, err error) er
 	belongsToPool := cmd.Flags().Changed("on") && pools.IsSetting(strings.TrimPrefix(line.UnknownFlag, "--")) // see suggestFlag
 	if line.Refusal != nil && !belongsToPool {
 		return &usageError{err: line.Refusal}
+	}
+	_, isUsage := errors.AsType[*usageError](err)
+	if advice := usualwords.AdviseOnArguments(cmd); advice != "" && (isUsage || client.Kind(err) == client.NotFound) {
+		return fmt.Errorf("%w; %s", err, advice)
 	}
 	return err
 }

@@ -157,20 +157,30 @@ func newLineReader(file *os.File, endsAtNull bool) (next func() ([]byte, error),
 	return lines.Next, nil
 }
 
-// writeItems writes a temporary table of JSON lines. The path is as for saveInput.
-func writeItems(fields []string, items itemSeq) (path string, _ error) {
+// writeItems writes a temporary table of JSON lines. With a batch above 1, the only field is a list of so many
+// items. The path is as for saveInput.
+func writeItems(fields []string, items itemSeq, batch uint) (path string, _ error) {
 	file, err := createTemporary("records.jsonl")
 	if err != nil {
 		return "", err
 	}
 	defer file.Close() // the loader reads it back
 	out := bufio.NewWriter(file)
+	var held []string
 	for item, err := range items {
 		if err != nil {
 			return file.Name(), err
 		}
 		if !utf8.ValidString(item) {
 			return file.Name(), fmt.Errorf("%q is not UTF-8; rename the file, or give one glob in quotes and use only {} and {stem}", item)
+		}
+		if batch > 1 {
+			held = append(held, item)
+			if uint(len(held)) == batch {
+				writeBatch(out, fields[0], held)
+				held = held[:0]
+			}
+			continue
 		}
 		row := append(out.AvailableBuffer(), '{')
 		for _, name := range fields {
@@ -179,5 +189,17 @@ func writeItems(fields []string, items itemSeq) (path string, _ error) {
 		}
 		_, _ = out.Write(append(row[:len(row)-1], "}\n"...)) // Flush returns the error
 	}
+	if len(held) > 0 {
+		writeBatch(out, fields[0], held)
+	}
 	return file.Name(), out.Flush()
+}
+
+// writeBatch leaves its error to out.Flush.
+func writeBatch(out *bufio.Writer, field string, items []string) {
+	row := append(out.AvailableBuffer(), `{"`+field+`":[`...)
+	for _, item := range items {
+		row = append(sharding.StringValue(item).AppendJSON(row), ',')
+	}
+	_, _ = out.Write(append(row[:len(row)-1], "]}\n"...))
 }

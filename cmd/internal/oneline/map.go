@@ -24,6 +24,8 @@ type Map struct {
 	Input io.Reader
 	// EndsAtNull says that a zero byte ends each line.
 	EndsAtNull bool
+	// Batch is how many lines or arguments one task gets. 0 means 1.
+	Batch uint
 	// Without a Command, each line is one.
 	Command []string
 }
@@ -59,9 +61,15 @@ func NewMap(ctx context.Context, m Map, o jobfile.Options) (*Job, error) {
 	}
 	finder := recordFinder{Map: m, job: j, used: append(j.command.listPlaceholders(), listPlaceholders(o.Env...)...)}
 	finder.hasOwnFormat = setsKey(o, "map.format")
+	if m.Batch > 1 && len(listFields(finder.used)) > 0 {
+		return nil, errors.New("with --batch a task has several lines or files: write a command with {} for all of them, and no other part of a record")
+	}
 	whole, err := finder.findRecords(ctx)
 	if err == nil && !setsKey(o, "map.serve") {
 		err = placeRecord(&j.command, whole, finder.used)
+	}
+	if err == nil && m.Batch > 1 {
+		err = spreadBatch(&j.command)
 	}
 	if err != nil {
 		j.Close()
@@ -117,6 +125,21 @@ func placeRecord(c *command, whole, used []string) error {
 		c.words[i] = strings.ReplaceAll(word, "{{}}", "{}")
 	}
 	return c.quoteValuesInScript(slices.Concat(whole, listFields(used)))
+}
+
+// spreadBatch makes each item of a batch an argument of its own.
+func spreadBatch(c *command) error {
+	for _, word := range c.words {
+		parts := strings.Split(word, "{line}")
+		for i := 1; i < len(parts); i++ {
+			isOwnWord := word == "{line}" || (c.shebang != "" && sharding.StandsAlone(parts[i-1], parts[i]))
+			if !isOwnWord {
+				return errors.New("with --batch, {} stands for several arguments: write it as a word of its own, without quotes")
+			}
+		}
+	}
+	c.renamePlaceholders(map[string]string{"line": "line:words"})
+	return nil
 }
 
 func isRegularFile(path string) bool {

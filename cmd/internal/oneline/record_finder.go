@@ -106,6 +106,9 @@ func describeMissingFile(path string) error {
 }
 
 func (f *recordFinder) takeGlob(ctx context.Context, glob string) (whole []string, _ error) {
+	if f.Batch > 1 {
+		return f.takeArguments(ctx)
+	}
 	if remote.IsURL(glob) {
 		setRecords(f.job, glob, glob, "")
 		return []string{"path"}, nil
@@ -182,7 +185,8 @@ func (f *recordFinder) takeArguments(ctx context.Context) (whole []string, _ err
 	}
 	fields := []string{"line"}
 	files := "[]"
-	if areFiles := !slices.ContainsFunc(items, func(item string) bool { return !isRegularFile(item) }); areFiles {
+	areFiles := !slices.ContainsFunc(items, func(item string) bool { return !isRegularFile(item) })
+	if areFiles && f.Batch <= 1 {
 		fields = []string{"file", "path"}
 		files = "{path: .}" // a record runs again when its file has changed
 	}
@@ -246,11 +250,12 @@ func (f *recordFinder) takeInput(ctx context.Context) (whole []string, _ error) 
 		return nil, errors.New("standard input has zero bytes; if they end its records, as after `find -print0`, add -0; text in UTF-16 needs a byte order mark")
 	}
 	whole = []string{"line"}
+	needsPathFields := f.usesAny(pathFields...) && !f.hasOwnFormat
 	switch format, columns := f.findPipedTable(path); {
 	case format != "":
 		whole = columns
 		setRecords(f.job, stdinName, path, format)
-	case f.EndsAtNull || (f.usesAny(pathFields...) && !f.hasOwnFormat):
+	case f.EndsAtNull || needsPathFields || f.Batch > 1:
 		defer (&Job{recordsPath: path}).Close()
 		err = f.writeRecords(stdinName, []string{"line"}, readLines(path, f.EndsAtNull))
 	default:
@@ -281,7 +286,7 @@ func (f *recordFinder) writeRecords(typed string, fields []string, items itemSeq
 			fields = append(fields, name)
 		}
 	}
-	f.job.recordsPath, err = writeItems(fields, items)
+	f.job.recordsPath, err = writeItems(fields, items, f.Batch)
 	setRecords(f.job, typed, f.job.recordsPath, "")
 	return err
 }

@@ -128,6 +128,8 @@ func (p parameter) checkLoneValue() error {
 		meant = strings.TrimSuffix(strings.Join(m[1:], ".."), "..")
 	case brokenRangeRE.MatchString(p.values):
 		return fmt.Errorf("a range has a number at each end, as in %s; for this text write %s", p.spellWith("1..5"), p.spellAsText())
+	case strings.HasPrefix(p.values, "@") && isRegularFile(p.values[1:]):
+		return fmt.Errorf(`for the lines of that file write "%s=$(paste -sd, %s)", and for this text %s`, p.name, sharding.ShellQuote(p.values[1:]), p.spellAsText())
 	case isGlobOfFiles(p.values):
 		meant = "glob(" + p.values + ")"
 	case bracketCallRE.MatchString(p.values):

@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package usualwords
+
+import (
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+)
+
+// argumentAdvice is for arguments that are spelled as another tool would take them.
+var argumentAdvice = []struct {
+	on      string
+	pattern *lazyregexp.Regexp
+	advice  string
+}{
+	{"logs show why get cancel rerun", lazyregexp.New(`^[\w.-]+_\d+$`), "one task of a job is JOB:INDEX"},
+	{"rerun", lazyregexp.New(`^[\w.-]+=`), "`volley results JOB` has the INDEX of each point, and `volley rerun JOB:INDEX --all` repeats one"},
+}
+
+// AdviseOnArguments returns what to add to the error of a command that has refused its arguments, or "".
+func AdviseOnArguments(cmd *cobra.Command) string {
+	for _, row := range argumentAdvice {
+		if isAmong(cmd, row.on) && slices.ContainsFunc(cmd.Flags().Args(), row.pattern.MatchString) {
+			return row.advice
+		}
+	}
+	if output := cmd.Flags().Lookup("output"); output != nil && isAmong(cmd, jobCommands) && logPathRE.MatchString(output.Value.String()) {
+		return "`volley logs` has what tasks print; for files, write -- sh -c 'COMMAND > {index}.out'"
+	}
+	return ""
+}
+
+var logPathRE = lazyregexp.New(`[./%]`)
