@@ -21,7 +21,7 @@ type logsOptions struct {
 	attempt        uint32
 	tail           int
 	all, failed    bool
-	noPrefix       bool
+	noPrefix, best bool
 }
 
 func newLogsCommand(a *app) *cobra.Command {
@@ -35,8 +35,13 @@ The tasks of an array job are printed one after the other, with the index before
 line. For a flow, all steps are printed, with their names; FLOW.STEP is one of them.
 
 With --follow, lines appear as the tasks write them. Ctrl-C leaves the job running.`,
-		Example:           "  volley logs 3:17\n  volley logs -f 4\n  volley logs 3 --failed --tail 5",
-		Args:              cobra.MaximumNArgs(1),
+		Example: "  volley logs 3:17\n  volley logs -f 4\n  volley logs 3 --failed --tail 5",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if o.best && len(args) == 2 && args[1] == "1" { // as in `volley get JOB --best 1`
+				return nil
+			}
+			return cobra.MaximumNArgs(1)(cmd, args)
+		},
 		ValidArgsFunction: completeTask(a, 1),
 		RunE:              func(cmd *cobra.Command, args []string) error { return runLogs(cmd.Context(), a, args[0], o) },
 	}
@@ -49,6 +54,7 @@ With --follow, lines appear as the tasks write them. Ctrl-C leaves the job runni
 	f.BoolVar(&o.all, "all", false, "print all tasks, which is the default")
 	f.BoolVar(&o.failed, "failed", false, "print the failed tasks of an array job, or ranks of a multi-node job")
 	f.BoolVar(&o.noPrefix, "no-prefix", false, "omit the index or rank before each line")
+	f.BoolVar(&o.best, "best", false, "print the task with the best value of the job's metric")
 	c.MarkFlagsMutuallyExclusive("all", "failed")
 	c.MarkFlagsMutuallyExclusive("stdout", "stderr")
 	return defaultToNewestJobs(a, c, 1)
@@ -60,6 +66,12 @@ func runLogs(ctx context.Context, a *app, name string, o logsOptions) error {
 	}
 	return a.withSession(ctx, func(s *session) error {
 		ref, err := resolveJob(ctx, s, a.err, name)
+		if err != nil {
+			return err
+		}
+		if o.best {
+			ref, err = findBestTask(ctx, a, s, ref.ID)
+		}
 		if err != nil {
 			return err
 		}
@@ -98,6 +110,23 @@ func runLogs(ctx context.Context, a *app, name string, o logsOptions) error {
 		}
 		return printJobLogs(ctx, a, s, d.Job, o)
 	})
+}
+
+// findBestTask also says which task that is.
+func findBestTask(ctx context.Context, a *app, s *session, id string) (client.Ref, error) {
+	d, err := s.Job(ctx, client.Ref{ID: id})
+	if err != nil {
+		return client.Ref{}, err
+	}
+	if d.GetJob().GetBest() == nil {
+		return client.Ref{}, usagef("--best: job %s has no single best task; `volley results %[1]s` shows what its tasks have reported", id)
+	}
+	if !d.GetJob().GetArray() {
+		return client.Ref{ID: id}, nil
+	}
+	ref := client.ChildRef(d.GetJob(), d.GetJob().GetBest().GetIndex())
+	a.note("the best task of job " + formatJobLabel(d.GetJob()) + " is " + ref.String())
+	return ref, nil
 }
 
 func (o logsOptions) streams() []volleyv1.LogStream {

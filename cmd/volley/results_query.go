@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/volley-batch/volley/cmd/internal/usualwords"
 	"github.com/volley-batch/volley/internal/data/export"
 	"github.com/volley-batch/volley/internal/job/query"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -78,7 +79,7 @@ func applyWhere(a *app, t *query.Table, condition string) error {
 	if condition == "" {
 		return nil
 	}
-	hint, err := t.Where(condition)
+	hint, err := t.Where(usualwords.TranslateCondition(condition))
 	if err == nil && hint != "" {
 		fmt.Fprintln(a.err, hint)
 	}

@@ -20,7 +20,7 @@ func newSweepCommand(a *app) *cobra.Command {
   seed=1..5               1 to 5; 0..100..10 goes in steps of 10
   'lr=log(1e-5,1e-1)'     drawn on a log scale, with --trials; also uniform, int and normal
   'lr=log(1e-5,1e-1,5)'   5 evenly spaced values
-  'f=glob(conf/*.yaml)'   each file that matches
+  'f=conf/*.yaml'         each file that matches
   'ids=choice(1-5)'       this text, whatever it looks like
 
 {NAME} in COMMAND is replaced by the value. A parameter without such a placeholder is appended

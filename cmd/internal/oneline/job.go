@@ -12,6 +12,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // Job is what the words of a line say. The caller closes it.
@@ -91,6 +92,9 @@ func (j *Job) RewordError(refusal *jobfile.Error) {
 		d.Message = strings.TrimPrefix(d.Message, "map.over: ")
 		if j.recordsPath != "" {
 			d.Message = strings.NewReplacer(j.recordsPath+": ", "", j.recordsPath+":", "line ").Replace(d.Message)
+		}
+		if strings.HasSuffix(d.File, "*") && matchFolders(d.File+"/") != nil {
+			d.Hint = "for the folders that match, write " + sharding.ShellQuote(d.File+"/")
 		}
 		d.Hint = quotedKeyRE.ReplaceAllString(d.Hint, "`--set 'map.$1=$2'`")
 	}

@@ -23,7 +23,7 @@ var (
 	// numberRE matches the values that are numbers. 007, +5 and 123e45 are names, and must keep their spelling.
 	numberRE = lazyregexp.New(`^-?((0|[1-9]\d*)(\.\d+)?|[1-9](\.\d+)?[eE][-+]?\d\d?)$`)
 	// rangeRE has the groups first, last and step.
-	rangeRE = lazyregexp.New(`^(` + decimal + `)\.\.(` + decimal + `)(?:\.\.(` + decimal + `))?$`)
+	rangeRE = lazyregexp.New(`^(` + decimal + `)\.\.(` + decimal + `)(?:(?:\.\.|:)(` + decimal + `))?$`)
 	// brokenRangeRE matches 1.., ..5, 1...5 and a..e.
 	brokenRangeRE = lazyregexp.New(`^(-?\d[\d.]* ?\.\.[-\d.=<: ]*|\.\.\d+|\w\.\.\w)$`)
 	// foreignRangeRE matches the ranges of Slurm and Python, and no date. Its groups are those of rangeRE.
@@ -76,6 +76,9 @@ func (p parameter) encodeValues() (string, error) {
 	}
 	if m := callRE.FindStringSubmatch(p.values); m != nil {
 		return p.encodeCall(strings.ToLower(m[1]), trimEach(splitValues(m[2])))
+	}
+	if isGlobOfFiles(p.values) {
+		return p.encodeGlob(p.values)
 	}
 	return p.encodeList(items), p.checkLoneValue()
 }
@@ -130,8 +133,6 @@ func (p parameter) checkLoneValue() error {
 		return fmt.Errorf("a range has a number at each end, as in %s; for this text write %s", p.spellWith("1..5"), p.spellAsText())
 	case strings.HasPrefix(p.values, "@") && isRegularFile(p.values[1:]):
 		return fmt.Errorf(`for the lines of that file write "%s=$(paste -sd, %s)", and for this text %s`, p.name, sharding.ShellQuote(p.values[1:]), p.spellAsText())
-	case isGlobOfFiles(p.values):
-		meant = "glob(" + p.values + ")"
 	case bracketCallRE.MatchString(p.values):
 		meant = strings.NewReplacer("[", "(", "]", ")", ":", ",").Replace(p.values)
 	case len(fields) > 1 && areDecimals(fields):
@@ -249,6 +250,7 @@ func splitValues(text string) (items []string) {
 	return items
 }
 
+// isGlobOfFiles is false for a star alone, and for .*, which are patterns for the program.
 func isGlobOfFiles(text string) bool {
 	if !strings.Contains(text, "*") || len(text) < len("*.c") {
 		return false

@@ -24,6 +24,8 @@ func TestValuesAreEncoded(t *testing.T) {
 		"0.1..0.5":            "{float: [0.1, 0.5]}",
 		"0..0.3..0.1":         "[0, 0.1, 0.2, 0.3]",
 		"glob(do*.go)":        `["doc.go"]`,
+		"do*.go":              `["doc.go"]`,
+		"0.1..0.3:0.1":        "[0.1, 0.2, 0.3]",
 		"range(3)":            "{range: [0, 3]}",
 		"log(1e-5, 1e-1)":     "{log: [1e-5, 1e-1]}",
 		"uniform(0,1,5)":      "{float: [0, 1], steps: 5}",
@@ -53,7 +55,6 @@ func TestDoubtfulValuesShowTheRightSpelling(t *testing.T) {
 		"0.1..0.5":   "a=uniform(0.1,0.5,5)",
 		"log(1,9)":   "--trials",
 		"log(1)":     "a=log(1,100)",
-		"*.go":       "a=glob(*.go)",
 		"lgo(1,9)":   "none of log",
 		"01..999999": "{a:06d}",
 	} {

@@ -34,3 +34,20 @@ func AdviseOnArguments(cmd *cobra.Command) string {
 }
 
 var logPathRE = lazyregexp.New(`[./%]`)
+
+var (
+	equalityRE = lazyregexp.New(`^([\w.]+)=([\w./+-]+)$`)
+	literalRE  = lazyregexp.New(`^(true|false|null|-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?)$`)
+)
+
+// TranslateCondition turns opt=adam, as a sweep spells it, into opt == "adam". Other conditions stay.
+func TranslateCondition(condition string) string {
+	switch m := equalityRE.FindStringSubmatch(condition); {
+	case m == nil:
+		return condition
+	case literalRE.MatchString(m[2]):
+		return m[1] + " == " + m[2]
+	default:
+		return m[1] + ` == "` + m[2] + `"`
+	}
+}
