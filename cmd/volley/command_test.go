@@ -138,7 +138,7 @@ func TestHelpIsComplete(t *testing.T) {
 		if !strings.Contains(c.Long, "EXIT STATUS\n  0 ") {
 			t.Errorf("%s: no EXIT STATUS", c.Name())
 		}
-		if got := strings.Contains(c.Long, "\n  1    some task failed\n"); got != slices.Contains([]string{"run", "wait", "bench"}, c.Name()) {
+		if got := strings.Contains(c.Long, "\n  1    some task failed\n"); got != slices.Contains([]string{"run", "sweep", "map", "wait", "bench"}, c.Name()) {
 			t.Errorf("%s: some task failed is listed: %v", c.Name(), got)
 		}
 		if c.Short == "" || strings.HasSuffix(c.Short, ".") {

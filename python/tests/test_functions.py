@@ -130,7 +130,8 @@ def test_abandoned_jobs_are_reported(capfd):
     run_script("""
 import signal, volley
 volley.map(lambda x: signal.pause(), [1])
-unread = volley.map(abs, [1, 2])
+def wait(x): signal.pause()
+unread = volley.map(wait, [1])
 volley.sweep(lambda x: signal.pause(), {"x": [1]})
 """)
     printed = capfd.readouterr().err
