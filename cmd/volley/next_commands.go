@@ -41,7 +41,7 @@ func findResultKinds(ctx context.Context, s *session, job *volleyv1.Job, spec *v
 func hasReportedValues(ctx context.Context, s *session, job *volleyv1.Job) bool {
 	succeeded := []volleyv1.JobState{volleyv1.JobState_JOB_STATE_SUCCEEDED}
 	for task, err := range s.Results(ctx, &volleyv1.ListResultsRequest{JobId: job.GetId(), States: succeeded, Limit: resultSample}) {
-		if err == nil && task.GetOutput() != "" {
+		if err == nil && task.GetOutput() != "" && task.GetOutput() != "{}" { // a shard that reports nothing has the latter
 			return true
 		}
 	}
