@@ -63,15 +63,22 @@ func forEachRelease(t *testing.T, test func(t *testing.T, release string)) {
 // forEachReleaseWith is forEachRelease for those whose folder has this file.
 func forEachReleaseWith(t *testing.T, file string, test func(t *testing.T, release string)) {
 	t.Helper()
-	paths, err := filepath.Glob(filepath.Join("testdata", "*", file))
-	if len(paths) == 0 {
-		t.Fatalf("no release has %s: %v", file, err)
-	}
-	for _, path := range paths {
-		release := filepath.Base(filepath.Dir(path))
+	for _, release := range listReleasesWith(t, file) {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			test(t, release)
 		})
 	}
+}
+
+func listReleasesWith(t *testing.T, file string) (found []string) {
+	t.Helper()
+	paths, err := filepath.Glob(filepath.Join("testdata", "*", file))
+	if len(paths) == 0 {
+		t.Fatalf("no release has %s: %v", file, err)
+	}
+	for _, path := range paths {
+		found = append(found, filepath.Base(filepath.Dir(path)))
+	}
+	return found
 }

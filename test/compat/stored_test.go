@@ -59,19 +59,22 @@ func TestStoredSource(t *testing.T) {
 	forEachReleaseWith(t, "source.tar.gz", func(t *testing.T, release string) { runScript(t, release, "source") })
 }
 
-// TestStoredBatches reads and continues a table that volley.map_batches of a release wrote.
+// TestStoredBatches reads and continues a table that volley.map_batches of a release wrote. The releases
+// take turns, since they need the same folder, and its holder may wait behind all other parallel tests.
 func TestStoredBatches(t *testing.T) {
 	t.Parallel()
-	forEachReleaseWith(t, "batches.tar.gz", func(t *testing.T, release string) {
-		w := todaysWheel(t)
-		if *recorded != "" {
-			w = releasedWheel(t, release)
-		}
-		claimFolder(t, batchesRoot)
-		in := newInstallation(t, filepath.Join(batchesRoot, "env"), w)
-		python := filepath.Base(filepath.Dir(in.sitePackages))
-		runScript(t, release, "batches", "PATH="+in.bin+":/usr/bin:/bin", "PROJECT="+filepath.Join(batchesRoot, "project"), "PYTHON="+python)
-	})
+	for _, release := range listReleasesWith(t, "batches.tar.gz") {
+		t.Run(release, func(t *testing.T) {
+			w := todaysWheel(t)
+			if *recorded != "" {
+				w = releasedWheel(t, release)
+			}
+			claimFolder(t, batchesRoot)
+			in := newInstallation(t, filepath.Join(batchesRoot, "env"), w)
+			python := filepath.Base(filepath.Dir(in.sitePackages))
+			runScript(t, release, "batches", "PATH="+in.bin+":/usr/bin:/bin", "PROJECT="+filepath.Join(batchesRoot, "project"), "PYTHON="+python)
+		})
+	}
 }
 
 // claimFolder gives the test an empty folder at a fixed path. Other tests wait for it, also in other clones.
