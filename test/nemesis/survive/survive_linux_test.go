@@ -380,7 +380,11 @@ func (f *field) testAway() {
 			f.t.Errorf("task %s was begun %d times", name, len(attempts))
 		}
 		a := attempts[0]
-		if n := during(a.saves); n > 0 {
+		// The store may have taken the checkpoint of an earlier step just before it went.
+		isOfEarlierStep := func(save note) bool {
+			return slices.ContainsFunc(a.steps, func(s note) bool { return s.step == save.step && s.at <= gone })
+		}
+		if n := during(slices.DeleteFunc(slices.Clone(a.saves), isOfEarlierStep)); n > 0 {
 			f.t.Errorf("task %s: %d checkpoints were acknowledged while there was no store", name, n)
 		}
 		fewest = min(fewest, during(a.steps))
