@@ -35,3 +35,12 @@ def test_error_is_printed_once_with_the_users_frames(call):
     assert "in decode" in printed and 'script.py", line 4' in printed
     if sys.version_info >= (3, 11):  # before, a bare `raise` restores the frames
         assert str(PACKAGE) not in printed
+
+
+def test_a_scripts_own_hook_gets_the_cause():
+    Path("photos.csv").write_text("id\n1\n")
+    hook = "import sys; sys.excepthook = lambda kind, error, frames: print(type(error.__cause__).__name__)\n"
+    Path("script.py").write_text(SCRIPT + hook + "volley.map_batches(decode, 'photos.csv', to='out')")
+    env = os.environ | {"PYTHONPATH": str(PACKAGE.parent)}
+    printed = subprocess.run([sys.executable, "script.py"], env=env, capture_output=True, text=True, check=False).stdout
+    assert printed.split()[-1] == "OSError"

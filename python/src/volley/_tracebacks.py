@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-import functools
 import sys
 import traceback
 from types import FrameType, TracebackType
@@ -54,16 +53,15 @@ def hide_quoted_cause(error: VolleyError) -> None:
     Python prints each `__cause__`, and a script that catches the error must still find it there.
     """
     vars(error)["_quotes_cause"] = True
-    _wrap_excepthook()
+    if sys.excepthook is sys.__excepthook__:  # a script's own hook gets the whole error
+        sys.excepthook = _print_without_quoted_cause
 
 
-@functools.cache
-def _wrap_excepthook() -> None:
-    print_error = sys.excepthook
-
-    def print_without_quoted_cause(kind: type[BaseException], error: BaseException, frames: TracebackType | None) -> None:
-        if vars(error).pop("_quotes_cause", False) and error.__cause__:
-            error.__cause__ = error.__cause__.__cause__
-        print_error(kind, error, frames)
-
-    sys.excepthook = print_without_quoted_cause
+def _print_without_quoted_cause(kind: type[BaseException], error: BaseException, frames: TracebackType | None) -> None:
+    cause = error.__cause__
+    if cause is None or not vars(error).get("_quotes_cause"):
+        sys.__excepthook__(kind, error, frames)
+        return
+    error.__cause__ = cause.__cause__
+    sys.__excepthook__(kind, error, frames)
+    error.__cause__ = cause
