@@ -62,16 +62,13 @@ func (e *earlierRuns) endOrKeep(ctx context.Context, c *client.Client, j *submit
 		if earlier.GetSpec().GetProvenance() != nil && !provenance.SameProject(earlier.GetSpec(), j.Spec) {
 			continue
 		}
-		// The killed line that this one corrects must not go on to write into the user's folder.
-		isLineInFolder := earlier.GetSpec().GetProvenance().GetNamedAfterScript() && earlier.GetSpec().GetWorkdir() != ""
-		isOtherLine := provenance.AreOtherLines(earlier.GetSpec(), j.Spec)
-		if isOtherLine && !isLineInFolder {
+		if provenance.AreOtherLines(earlier.GetSpec(), j.Spec) {
 			continue
 		}
 		if err := checkOnce(); err != nil {
 			return err
 		}
-		old := Superseded{Job: job, IsStartedOver: !j.Reuses() || isOtherLine}
+		old := Superseded{Job: job, IsStartedOver: !j.Reuses()}
 		if e.kept == nil && j.Reuses() && hasTasksInPool(job, j.Spec) {
 			old.DifferingSettings = fields.DifferingSettings(moveToHostsOf(ctx, c, earlier, j), j.Spec)
 			if len(old.DifferingSettings) == 0 {

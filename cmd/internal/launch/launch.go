@@ -144,6 +144,9 @@ func (l *Launch) loadJob(ctx context.Context) error {
 	}
 	l.Jobs = append(l.Jobs, j)
 	j.Submit.Start = j.Submit.Start || l.request.Detached != nil
+	if l.request.Detached != nil && j.Spec.GetProvenance() != nil {
+		j.Spec.Provenance.StartsAtSubmit = true
+	}
 	if from.Accept && !j.Reuses() {
 		return usagef("%s has no effect on a job that runs every time: a command, a definition, or a job file with `reuse: false`",
 			spelling.For(j.Spec).Option(spelling.Accept))
@@ -192,6 +195,9 @@ func (l *Launch) Place(ctx context.Context) (err error) {
 	}
 	l.submitter = l.launcher.NewSubmitter(l.Session)
 	l.submitter.BeforeTransfer = l.ShowWarnings
+	if !l.isDryRun() {
+		endKilledLines(ctx, l.Session.Client, dir, l.launcher.Observer)
+	}
 	if runs && l.Session.IsLocal() {
 		folder.MarkFollowed(l.Session.Dir(), spec.GetName())
 	}
@@ -205,6 +211,7 @@ func (l *Launch) Place(ctx context.Context) (err error) {
 func (l *Launch) endAbandonedJobs(ctx context.Context, c *client.Client) error {
 	l.scripts.terminateAbandoned(ctx, c, "")
 	from := l.request.Source
+	endKilledLines(ctx, c, from.StateDir, l.launcher.Observer)
 	isKnownByName := from.IsFile() || from.IsReusableLine()
 	mayBeUnrelated := !isKnownByName || l.request.Script != nil // although they have one name
 	if mayBeUnrelated || folder.IsFollowedByOthers(from.StateDir, l.Jobs[0].Spec.GetName()) {
@@ -419,7 +426,11 @@ func (l *Launch) Start(ctx context.Context, plan *Plan) (Started, error) {
 	if started.Action == TakeOver {
 		started.HadFailures = l.earlier.kept.GetCounts().GetFailed() > 0
 	}
-	if started.IsOwn() && l.request.Script != nil {
+	isLineInFolder := l.request.Source.Line != nil && j.Spec.GetWorkdir() != "" && l.Session.IsLocal()
+	if isLineInFolder {
+		l.scripts.locks = lineLocksOf(l.Session.Dir())
+	}
+	if started.IsOwn() && (l.request.Script != nil || isLineInFolder) {
 		_ = l.scripts.holdJob(ctx, l.Session.Client, started.JobID) // the job runs all the same
 	}
 	l.warnOfInheritedSettings(j.Spec)
@@ -619,6 +630,7 @@ func (l *Launch) findJobToAwait(ctx context.Context, c *client.Client, id string
 
 // claimJob does for an unfinished job of the folder what Place does for a new one.
 func (l *Launch) claimJob(ctx context.Context, c *client.Client, dir, id string) error {
+	reviveKilledLine(dir, id)
 	d, err := c.Job(ctx, client.Ref{ID: id})
 	if err != nil || client.Terminal(d.GetJob().GetState()) {
 		return err
