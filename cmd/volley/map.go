@@ -33,8 +33,8 @@ a record without a placeholder is the last argument. What tasks print is passed 
 in the order of the input. All that Volley says goes to stderr.
 
 Tasks work in this folder, and all of them run every time. --keep-done runs only the records
-that are new, have changed or have failed with this COMMAND. On other machines tasks work in
-copies of the project, and their files come back.
+that are new, have changed or have failed with this COMMAND; a folder or a batch is known by
+its names alone. On other machines tasks work in copies of the project, and their files come back.
 
 ` + lineHelp,
 		Example: `  volley map 'in/*.wav' -- ffmpeg -i {} out/{stem}.mp3

@@ -16,8 +16,8 @@ import (
 var indexRangeRE = lazyregexp.New(`^(\d+)(?:(?:-|\.\.)(\d+)(?:(?::|\.\.)(\d+))?)?$`)
 
 // listArraySettings takes a number of tasks, or indexes as Slurm spells them: 1-9:2,20%4. Indexes that do not count
-// from 0 become a parameter, which replaces {index} in words.
-func listArraySettings(text string, words []string) (settings []jobfile.Setting, _ error) {
+// from 0 become a parameter, which replaces {index} in c.
+func listArraySettings(text string, c *command) (settings []jobfile.Setting, _ error) {
 	if text == "" {
 		return nil, nil
 	}
@@ -33,7 +33,7 @@ func listArraySettings(text string, words []string) (settings []jobfile.Setting,
 		return nil, fmt.Errorf("--array %s: want a number of tasks such as 100, or rising indexes such as 1-100, 1-9:2 or 1,3", text)
 	case len(ranges) == 1 && ranges[0].first == 0 && ranges[0].step == 1:
 		addSetting("array", strconv.FormatInt(ranges[0].countValues(), 10))
-	case !slices.Contains(listPlaceholders(words...), "index"):
+	case c.words == nil, !slices.Contains(c.listPlaceholders(), "index"):
 		return nil, fmt.Errorf("--array %s: only {index} in a command gets these numbers, as in `-- ./simulate {index}` or `-- env SLURM_ARRAY_TASK_ID={index} bash job.sh`", text)
 	default:
 		values, err := encodeIndexes(ranges)
@@ -41,7 +41,7 @@ func listArraySettings(text string, words []string) (settings []jobfile.Setting,
 			return nil, fmt.Errorf("--array %s: %w", text, err)
 		}
 		addSetting("sweep.params."+nameInJob("index"), values)
-		(&command{words: words}).renamePlaceholders(map[string]string{"index": nameInJob("index")})
+		c.renamePlaceholders(map[string]string{"index": nameInJob("index")})
 	}
 	if isBounded {
 		addSetting("concurrency", encodeFlagValue(atOnce))

@@ -24,13 +24,15 @@ var (
 	scriptOptionRE = lazyregexp.New(`^-[a-z]*c$`)
 	scriptFileRE   = lazyregexp.New(`^[^-{}=][^{}=\s]*\.(py|sh|bash|[Rr]|jl|pl|rb|m?js|ts|lua|jar)$`)
 	pythonRE       = lazyregexp.New(`^(.*/)?(python[\d.]*|torchrun)$`)
+	positionalRE   = lazyregexp.New(`\$\{?[0-9@*]|\bfor \w+;? *do\b|\bgetopts\b`)
+	zerothRE       = lazyregexp.New(`\$\{?0`)
 	// preludeRE matches what a shell line does before its real work.
 	preludeRE = lazyregexp.New(`^(cd|set|export|source|\.|mkdir|sleep|test|\[|env|time|nice|nohup|timeout|exec|uv|run|-.*|[\d.]+[smh]?|\w+=.*)$`)
 )
 
 // command is what follows `--`.
 type command struct {
-	// env has the NAME=VALUE before the program.
+	// env has the NAME=VALUE before the program, and those of --env.
 	env []string
 	// words are the program and its arguments or, with a shebang, the one line for that shell.
 	words   []string
@@ -126,10 +128,20 @@ func (c *command) renamePlaceholders(newNames map[string]string) {
 	}
 }
 
+// readsArguments is false for `sh -c SCRIPT` if the script has no $1 or the like.
+func (c *command) readsArguments() bool {
+	_, at := c.findShellScript()
+	return at < 0 || positionalRE.MatchString(c.words[at])
+}
+
 // appendWords refuses a shell line with several commands. example is the placeholder to write there.
 func (c *command) appendWords(words []string, example string) error {
-	switch {
+	switch shell, script := c.findShellScript(); {
 	case len(words) == 0:
+	case !c.readsArguments():
+		return fmt.Errorf("%s reads no arguments: write %s where the value belongs", sharding.ShellQuote(c.words[script]), example)
+	case script == len(c.words)-1 && !zerothRE.MatchString(c.words[script]): // the first word would become $0
+		c.words = slices.Concat(c.words, []string{c.words[shell]}, words)
 	case c.shebang == "":
 		c.words = append(c.words, words...)
 	case isOneCall(c.words[0]):

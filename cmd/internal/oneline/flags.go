@@ -26,15 +26,15 @@ var (
 )
 
 // CompleteOptions adds the keys of the flags, before those that o sets already. A command that has one of the flags
-// becomes a job of the edition. command is nil for a job file or a definition. Its {index} may be renamed.
-func (f Flags) CompleteOptions(o *jobfile.Options, command []string) error {
-	settings, err := f.listSettings(command)
+// becomes a job of the edition. words are nil for a job file or a definition. Their {index} may be renamed.
+func (f Flags) CompleteOptions(o *jobfile.Options, words []string) error {
+	settings, err := f.listSettings(&command{words: words, env: o.Env})
 	if err != nil || len(settings) == 0 {
 		return err
 	}
 	o.PrependSettings(settings...)
-	AdoptCommand(o, command)
-	mayCallTorchrun := slices.ContainsFunc(command, torchrunRE.MatchString) || (f.Nodes != "" && command != nil)
+	AdoptCommand(o, words)
+	mayCallTorchrun := slices.ContainsFunc(words, torchrunRE.MatchString) || (f.Nodes != "" && words != nil)
 	if gpus, _ := strconv.Atoi(f.GPUs); gpus > 1 && mayCallTorchrun { // by itself, it starts one process
 		o.Env = slices.Concat([]string{"PET_NPROC_PER_NODE=" + strconv.Itoa(gpus)}, o.Env)
 	}
@@ -49,8 +49,8 @@ func AdoptCommand(o *jobfile.Options, words []string) {
 	}
 }
 
-func (f Flags) listSettings(command []string) ([]jobfile.Setting, error) {
-	settings, err := listArraySettings(f.Array, command)
+func (f Flags) listSettings(c *command) ([]jobfile.Setting, error) {
+	settings, err := listArraySettings(f.Array, c)
 	if err != nil {
 		return nil, err
 	}

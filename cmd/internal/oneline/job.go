@@ -24,7 +24,9 @@ type Job struct {
 	recordsPath string
 }
 
-func newJob(c command) *Job {
+// newJob takes the values of --env, whose placeholders are those of the command.
+func newJob(c command, env []string) *Job {
+	c.env = slices.Concat(c.env, env)
 	return &Job{command: c, line: jobfile.Line{Program: c.findProgram(), IsReusable: true}}
 }
 
@@ -38,7 +40,7 @@ func (j *Job) CompleteOptions(o *jobfile.Options) (words []string) {
 	o.DefaultEdition = jobfile.Edition
 	o.Line = new(j.line)
 	o.Line.HasTemporaryRecords = j.recordsPath != ""
-	o.Env = slices.Concat(j.command.env, o.Env)
+	o.Env = j.command.env
 	o.PrependSettings(j.settings...)
 	if j.command.shebang != "" {
 		o.Line.Shebang = j.command.shebang

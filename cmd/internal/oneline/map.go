@@ -50,16 +50,16 @@ func NewMap(ctx context.Context, m Map, o jobfile.Options) (*Job, error) {
 		return nil, err
 	}
 	shell := chooseShell(o.Image != "")
-	j := newJob(command{words: []string{shell, "-c", "{line}"}})
+	j := newJob(command{words: []string{shell, "-c", "{line}"}}, o.Env)
 	j.line.Program = "commands"
 	if len(m.Command) > 0 {
-		j = newJob(parseCommand(m.Command, shell))
+		j = newJob(parseCommand(m.Command, shell), o.Env)
 	}
 	j.command.renamePlaceholders(parallelPlaceholders)
 	if slices.ContainsFunc(m.Command, awkRE.MatchString) {
 		j.command.renamePlaceholders(awkActions)
 	}
-	finder := recordFinder{Map: m, job: j, used: append(j.command.listPlaceholders(), listPlaceholders(o.Env...)...)}
+	finder := recordFinder{Map: m, job: j, used: j.command.listPlaceholders()}
 	finder.hasOwnFormat = setsKey(o, "map.format")
 	if m.Batch > 1 && len(listFields(finder.used)) > 0 {
 		return nil, errors.New("with --batch a task has several lines or files: write a command with {} for all of them, and no other part of a record")

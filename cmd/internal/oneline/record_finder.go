@@ -201,21 +201,6 @@ func (f *recordFinder) takeArguments(ctx context.Context) (whole []string, _ err
 	return fields[:1], err
 }
 
-// matchFolders returns the folders of a glob that ends in a slash, as a shell does; nil for other words.
-func matchFolders(glob string) (folders []string) {
-	pattern, wantsFolders := strings.CutSuffix(glob, "/")
-	if !wantsFolders || !isGlob(glob) || strings.Contains(glob, "**") {
-		return nil
-	}
-	paths, _ := filepath.Glob(pattern) // a bad pattern matches nothing
-	for _, path := range paths {
-		if info, err := os.Stat(path); err == nil && info.IsDir() && !strings.HasPrefix(filepath.Base(path), ".") {
-			folders = append(folders, path+"/")
-		}
-	}
-	return folders
-}
-
 // expandGlobs keeps a word such as "why?" that matches nothing, unless it has a star.
 func expandGlobs(ctx context.Context, words []string) (items []string, _ error) {
 	dir, err := os.Getwd()

@@ -6,13 +6,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/volley-batch/volley/internal/job/jobfile"
-	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -24,8 +24,6 @@ type Sweep struct {
 	Min, Max, Trials string
 }
 
-var positionalRE = lazyregexp.New(`\$\{?[0-9@*]`)
-
 // NewSweep makes the job of a line whose other flags are in o.
 func NewSweep(s Sweep, o jobfile.Options) (*Job, error) {
 	params, err := parseParameters(s.Params)
@@ -35,15 +33,15 @@ func NewSweep(s Sweep, o jobfile.Options) (*Job, error) {
 	if len(s.Command) == 0 {
 		return nil, fmt.Errorf("write the command after `--`, as in `volley sweep %s -- python train.py`", sharding.ShellQuote(s.Params[0]))
 	}
-	j := newJob(parseCommand(s.Command, chooseShell(o.Image != "")))
+	j := newJob(parseCommand(s.Command, chooseShell(o.Image != "")), o.Env)
 	j.line.WorksInCopies = true
 	addSearch(j, s)
-	placed := slices.Concat(j.command.listPlaceholders(), listPlaceholders(slices.Concat(o.Env, o.Set)...))
+	placed := slices.Concat(j.command.listPlaceholders(), listPlaceholders(o.Set...))
 	if slices.Contains(j.command.words, "{}") {
 		return nil, fmt.Errorf("{} is for `volley map`; name the parameter, as in {%s}", params[0].name)
 	}
 	hasAllParams := slices.Contains(placed, sharding.AllParams) && !slices.ContainsFunc(params, func(p parameter) bool { return p.name == sharding.AllParams })
-	appends := !hasAllParams && !setsKey(o, "sweep.config") && takesOptions(&j.command)
+	appends := !hasAllParams && !setsKey(o, "sweep.config") && j.command.readsArguments() // else the loader warns of unused ones
 	names := []string{sharding.AllParams}
 	var unplaced []string
 	for _, p := range params {
@@ -70,6 +68,10 @@ func NewSweep(s Sweep, o jobfile.Options) (*Job, error) {
 	isCode := func(p parameter) bool { return strings.ContainsAny(p.values, " \n\t$`'\";&|<>*?") }
 	if err != nil && slices.ContainsFunc(params, isCode) {
 		return nil, err
+	}
+	isOwnProgram := filepath.IsLocal(j.line.Program) && isRegularFile(j.line.Program)
+	if _, at := j.command.findShellScript(); at >= 0 && isOwnProgram { // the loader does not look into such a script
+		j.addSetting(j.line.Program, "inputs", "["+strconv.Quote(j.line.Program)+"]")
 	}
 	return j, nil
 }
@@ -113,12 +115,6 @@ func addSearch(j *Job, s Sweep) {
 		j.addSetting("--trials "+s.Trials, "sweep.sampler", sampler)
 		j.addSetting("--trials "+s.Trials, "sweep.points", encodeFlagValue(s.Trials))
 	}
-}
-
-// takesOptions is false for `sh -c SCRIPT` if the script reads no arguments. The loader then warns of unused parameters.
-func takesOptions(c *command) bool {
-	_, at := c.findShellScript()
-	return at < 0 || positionalRE.MatchString(c.words[at])
 }
 
 // nameInJob gives a name such as size, which is Volley's own placeholder, the underscore that such a column gets.

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -201,8 +200,7 @@ func (p parameter) encodeCall(function string, args []string) (string, error) {
 }
 
 func (p parameter) encodeGlob(pattern string) (string, error) {
-	paths, _ := filepath.Glob(pattern) // a bad pattern matches nothing
-	paths = slices.DeleteFunc(paths, func(path string) bool { return strings.HasPrefix(filepath.Base(path), ".") })
+	paths := matchPaths(pattern)
 	if len(paths) == 0 || pattern == "*" { // for Hydra, a lone star is all options of a group
 		return "", fmt.Errorf("it matches no files of one kind; write a pattern as in %s, or list the values", p.spellWith("glob(conf/*.yaml)"))
 	}
@@ -255,8 +253,7 @@ func isGlobOfFiles(text string) bool {
 	if !strings.Contains(text, "*") || len(text) < len("*.c") {
 		return false
 	}
-	paths, _ := filepath.Glob(text) // a bad pattern matches nothing
-	return len(paths) > 0
+	return len(matchPaths(text)) > 0
 }
 
 // listDecimals counts exactly, so that 0..0.3..0.1 ends at 0.3. It returns nil for a range that is empty or too long.
