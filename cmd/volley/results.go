@@ -196,9 +196,13 @@ func runResults(ctx context.Context, a *app, names []string, format export.Forma
 			return err
 		}
 		if o.plot != "" {
-			return plotResults(ctx, a, s, jobs, o)
+			return withPrintedColumns(ctx, a, s, jobs, func() error { return plotResults(ctx, a, s, jobs, o) })
 		}
-		info, err := writeResults(ctx, a, jobs, format, o)
+		var info export.Info
+		err = withPrintedColumns(ctx, a, s, jobs, func() (err error) {
+			info, err = writeResults(ctx, a, jobs, format, o)
+			return err
+		})
 		if errors.Is(err, outfile.ErrDirectory) {
 			return usagef("--file %w; name a file in it", err)
 		}

@@ -47,9 +47,11 @@ func missingMetricWarning(job *volleyv1.Job, spec *volleyv1.JobSpec, reported []
 	switch pattern := job.GetMetric().GetPattern(); {
 	case pattern != "":
 		text = fmt.Sprintf("no task printed a finite %s in a line that matches metric.pattern, %s", name, pattern)
+	case job.GetMetric().GetPrinted() && slices.Contains([]string{"time", "runtime", "duration", "seconds"}, name):
+		remedy = fmt.Sprintf("`volley results %s --sort durationMs` ranks the tasks by how long they took", job.GetId())
 	case job.GetMetric().GetPrinted() && !tablespec.RunsFunction(spec):
 		text = "no task printed or reported a finite " + name
-		remedy = fmt.Sprintf("print a line such as %s=0.3, or rank by a name that `volley logs %s` shows", name, job.GetId())
+		remedy = fmt.Sprintf("print a line such as %s=0.3, or rank by a name that `volley logs %s --all` shows", name, job.GetId())
 		if len(reported) > 0 {
 			remedy += ", or by one of these: " + strings.Join(reported, ", ")
 		}

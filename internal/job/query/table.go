@@ -320,8 +320,18 @@ func (t *Table) Column(name string) (*Column, error) {
 	case t.Len() == 0: // nothing tells a right name from a wrong one
 		return &Column{key: name}, nil
 	}
-	return nil, fmt.Errorf("there is no column %q, only %s", name, render.Truncate(strings.Join(names, ", "), 300))
+	return nil, &UnknownColumnError{name, fmt.Errorf("there is no column %q, only %s", name, render.Truncate(strings.Join(names, ", "), 300))}
 }
+
+// UnknownColumnError says that a table has no column of a name.
+type UnknownColumnError struct {
+	Name string
+	err  error
+}
+
+func (e *UnknownColumnError) Error() string { return e.err.Error() }
+
+func (e *UnknownColumnError) Unwrap() error { return e.err }
 
 // HeadingOf returns the name by which Column finds a column: with its prefix only if the name is taken. It is empty for nil.
 func (t *Table) HeadingOf(c *Column) string {
@@ -349,9 +359,11 @@ func (t *Table) requireMetric() (*Column, error) {
 func (t *Table) Where(condition string) (hint string, err error) {
 	var used []*Column
 	var examples []string
+	unknownName := ""
 	compiled, err := sharding.CompileCondition("--where", condition, func(name string) ([]sharding.Value, error) {
 		c, err := t.Column(name)
 		if err != nil {
+			unknownName = name
 			return nil, fmt.Errorf("%w; %s", err, t.spellingHint(condition, name))
 		}
 		used = append(used, c)
@@ -360,6 +372,9 @@ func (t *Table) Where(condition string) (hint string, err error) {
 		}
 		return c.examples, nil
 	})
+	if unknownName != "" {
+		return "", &UnknownColumnError{unknownName, err}
+	}
 	if err != nil {
 		return "", err
 	}
