@@ -388,7 +388,7 @@ func explainRunnableInPool(s *state.State, j *state.Job, what, waits string, h H
 		r.Reason = fmt.Sprintf("%s can never start: each task needs %s; %s, %s, has %s", what, need, nodes, best.Name(), formatCapacity(best.Capacity))
 		r.Remedy = "ask for less under `resources`, or add a larger node"
 		if j.Shape.GPU > 0 && !best.HasDevices() {
-			r.Remedy = "remove `gpu` from `resources`, or add a node with GPUs; only NVIDIA's are detected, and `volley worker --gpus N` offers those of AMD or Apple"
+			r.Remedy = "remove `gpu` from `resources` or --gpus from the line, or add a node with GPUs, as with --on ssh:HOST; only NVIDIA's are detected, and `volley worker --gpus N` offers those of AMD or Apple"
 		}
 		n.explainRefusals(r)
 	case explainQuota(s, j, what, waits, r):

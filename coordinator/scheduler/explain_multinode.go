@@ -173,7 +173,7 @@ func explainMultiNodeWait(s *state.State, j *state.Job, what string, r *volleyv1
 		r.Reason = fmt.Sprintf("%s can never start: it needs %s at once; %s", what, need, short.describe(ready))
 		r.Remedy = "ask for fewer nodes or for less for each rank, or add nodes"
 		if short.shared >= uint64(len(short.group.numbers)) && !short.group.shareWorkers {
-			r.Remedy = "let several of its nodes share a worker with `multiNode.shareWorkers: true`, or add nodes"
+			r.Remedy = "let several of its nodes share a worker with `--set multiNode.shareWorkers=true`, or add nodes, as with --on ssh:HOST,HOST"
 		}
 		return
 	}

@@ -61,7 +61,7 @@ func (o *backgroundOrder) start(dir string, note func(string)) {
 			note(fmt.Sprintf("job %s has stopped, since no background process could be started (%v): `volley wait %[1]s` continues it", id, err))
 			continue
 		}
-		note(fmt.Sprintf("job %s continues in the background: `volley cancel %[1]s --terminate` ends it, its log is %s", id, filepath.Join(dir, backgroundLog)))
+		note(fmt.Sprintf("job %s continues in the background: `volley stop %[1]s` ends it, its log is %s", id, filepath.Join(dir, backgroundLog)))
 	}
 }
 

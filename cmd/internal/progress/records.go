@@ -131,7 +131,10 @@ func tellRecordError(r Report, i int) string {
 	if isTold || (i > 0 && text == errorOfRecord(r.FailedRecords[i-1])) {
 		return "the same error"
 	}
-	if earlier := findEarlierError(r, i); earlier != "" {
+	switch earlier := findEarlierError(r, i); {
+	case earlier == client.ChildRef(r.Job, r.FailedRecords[i].GetRecordTask()).String():
+		return "the error above"
+	case earlier != "":
 		return "the same error as " + earlier
 	}
 	return r.Shown.shortenRecordError(text)

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/render"
 )
 
 // argumentAdvice is for arguments that are spelled as another tool would take them.
@@ -27,13 +28,29 @@ func AdviseOnArguments(cmd *cobra.Command) string {
 			return row.advice
 		}
 	}
-	if output := cmd.Flags().Lookup("output"); output != nil && isAmong(cmd, jobCommands) && logPathRE.MatchString(output.Value.String()) {
+	return adviseOnOutputPath(cmd)
+}
+
+// adviseOnOutputPath is for an -o that was taken for a destination, as curl and gcc have it.
+func adviseOnOutputPath(cmd *cobra.Command) string {
+	output := cmd.Flags().Lookup("output")
+	if output == nil || !output.Changed {
+		return ""
+	}
+	value := output.Value.String()
+	_, formatErr := render.ParseFormat(value)
+	switch isPath := pathRE.MatchString(value); {
+	case isAmong(cmd, "get") && formatErr != nil:
+		return "for a folder, write " + joinForShell([]string{"--to", value})
+	case isAmong(cmd, "results") && isPath:
+		return "for a file, write " + joinForShell([]string{"--file", value})
+	case isAmong(cmd, jobCommands) && isPath:
 		return "`volley logs` has what tasks print; for files, write -- sh -c 'COMMAND > {index}.out'"
 	}
 	return ""
 }
 
-var logPathRE = lazyregexp.New(`[./%]`)
+var pathRE = lazyregexp.New(`[./%]`)
 
 var (
 	equalityRE = lazyregexp.New(`^([\w.]+)=([\w./+-]+)$`)

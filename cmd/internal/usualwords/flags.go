@@ -78,6 +78,8 @@ var flagSynonyms = []flagSynonym{
 	{typed: "--watch -w", means: "--follow"},
 	{typed: "--top", means: "--best"},
 	{typed: "--top --best", on: "results", means: "--limit", implies: "--sort=metric"},
+	{typed: "--out --dest --out-dir --output-dir --into", on: "get", means: "--to"},
+	{typed: "--out --to --save", on: "results", means: "--file"},
 	{typed: "--sort-by --order-by", means: "--sort"},
 	{typed: "--group-by", means: "--by"},
 	{typed: "--filter", means: "--where"},
