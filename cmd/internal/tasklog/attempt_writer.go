@@ -40,7 +40,7 @@ type checksum struct {
 	crc   uint32
 }
 
-func (c *checksum) add(data []byte) {
+func (c *checksum) addBytes(data []byte) {
 	c.bytes += int64(len(data))
 	c.crc = crc32.Update(c.crc, crc32.IEEETable, data)
 }
@@ -60,8 +60,8 @@ func (w *attemptWriter) setAttempt(attempt uint32) {
 	}
 }
 
-// positions says where the next read of the attempt begins.
-func (w *attemptWriter) positions() []*volleyv1.LogPosition {
+// nextPositions says where the next read of the attempt begins.
+func (w *attemptWriter) nextPositions() []*volleyv1.LogPosition {
 	return []*volleyv1.LogPosition{
 		{Stream: volleyv1.LogStream_LOG_STREAM_STDOUT, Attempt: w.attempt, Bytes: w.stdout.bytes},
 		{Stream: volleyv1.LogStream_LOG_STREAM_STDERR, Attempt: w.attempt, Bytes: w.stderrBytes},
@@ -73,9 +73,9 @@ func (w *attemptWriter) write(stream volleyv1.LogStream, data []byte) {
 		w.stderrBytes += int64(len(data))
 	} else {
 		repeated := min(w.printed.bytes-w.stdout.bytes, int64(len(data)))
-		w.stdout.add(data)
+		w.stdout.addBytes(data)
 		data = data[repeated:]
-		w.printed.add(data)
+		w.printed.addBytes(data)
 	}
 	if stream != w.bufferedStream || len(w.buffer) >= linesBuffer {
 		w.flush()

@@ -262,7 +262,7 @@ func (p *OrderedPrinter) hasOwnLog(task *volleyv1.Child) bool {
 func (p *OrderedPrinter) copyAttempt(ctx context.Context, task *volleyv1.Child) error {
 	attempt := lastAttempt(task).GetAttempt()
 	p.writer.setAttempt(attempt)
-	req := &volleyv1.ReadLogsRequest{Attempt: attempt, After: p.writer.positions(), Follow: !client.Terminal(task.GetState())}
+	req := &volleyv1.ReadLogsRequest{Attempt: attempt, After: p.writer.nextPositions(), Follow: !client.Terminal(task.GetState())}
 	for m, err := range p.source.ReadLogs(ctx, client.ChildRef(p.job.GetJob(), task.GetIndex()), req) {
 		if err != nil {
 			return err

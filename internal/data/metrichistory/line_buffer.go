@@ -10,25 +10,25 @@ import (
 // lineBuffer has the current line of a log, without its end; at most maxLine+1 bytes.
 type lineBuffer []byte
 
-// split adds the next part of a stream, and calls atEnd for each end of a line, which must take it. A progress bar
+// splitLines adds the next part of a stream, and calls atEnd for each end of a line, which must take it. A progress bar
 // ends its lines without a newline.
-func (l *lineBuffer) split(b []byte, atEnd func(isNewline bool)) {
+func (l *lineBuffer) splitLines(b []byte, atEnd func(isNewline bool)) {
 	for len(b) > 0 {
 		end := bytes.IndexAny(b, "\r\n\b")
 		if end < 0 {
-			l.add(b)
+			l.extendLine(b)
 			return
 		}
-		l.add(b[:end])
+		l.extendLine(b[:end])
 		atEnd(b[end] == '\n')
 		b = b[end+1:]
 	}
 }
 
-func (l *lineBuffer) add(b []byte) { *l = append(*l, b[:min(len(b), maxLine+1-len(*l))]...) }
+func (l *lineBuffer) extendLine(b []byte) { *l = append(*l, b[:min(len(b), maxLine+1-len(*l))]...) }
 
-// take returns the line without colours, and begins the next. ok is false if it is too long.
-func (l *lineBuffer) take() (line string, ok bool) {
+// takeLine returns the line without colours, and begins the next. ok is false if it is too long.
+func (l *lineBuffer) takeLine() (line string, ok bool) {
 	line = string(*l)
 	*l = (*l)[:0]
 	if len(line) > maxLine {

@@ -40,7 +40,7 @@ func NewNameScanner(name string) *NameScanner {
 
 // Write takes the next part of the stream. It never fails.
 func (s *NameScanner) Write(b []byte) (int, error) {
-	s.line.split(b, func(isNewline bool) {
+	s.line.splitLines(b, func(isNewline bool) {
 		s.EndLine()
 		if isNewline {
 			s.drawn = nil
@@ -51,7 +51,7 @@ func (s *NameScanner) Write(b []byte) (int, error) {
 
 // EndLine reads what follows the last end of a line. Call it when the stream has ended.
 func (s *NameScanner) EndLine() {
-	line, _ := s.line.take() // one that is too long is empty
+	line, _ := s.line.takeLine() // one that is too long is empty
 	mentions := s.matcher.findMentions(line)
 	if i := slices.IndexFunc(mentions, func(m mention) bool { return m.label == "" }); i >= 0 {
 		mentions = mentions[i : i+1] // the line itself sets the others apart

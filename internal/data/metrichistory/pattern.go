@@ -108,7 +108,7 @@ type Scanner struct {
 
 // Write takes the next part of the stream. It never fails.
 func (s *Scanner) Write(b []byte) (int, error) {
-	s.line.split(b, func(isNewline bool) {
+	s.line.splitLines(b, func(isNewline bool) {
 		s.EndLine()
 		if isNewline {
 			s.drawn = nil
@@ -119,7 +119,7 @@ func (s *Scanner) Write(b []byte) (int, error) {
 
 // EndLine reads what follows the last end of a line. Call it when the stream has ended.
 func (s *Scanner) EndLine() {
-	line, ok := s.line.take()
+	line, ok := s.line.takeLine()
 	if !ok {
 		return
 	}

@@ -37,7 +37,8 @@ func DescribeInvisible(r rune) (name, hint string) {
 // Between the letters of other scripts such characters belong to the spelling.
 func FindInvisible(line []rune) (column int, r rune) {
 	isForeign := func(i int) bool {
-		return i >= 0 && i < len(line) && line[i] > unicode.MaxASCII && !isInvisible(line[i])
+		isInLine := i >= 0 && i < len(line)
+		return isInLine && line[i] > unicode.MaxASCII && !isInvisible(line[i])
 	}
 	var quote rune
 	for i, r := range line {
