@@ -4,13 +4,13 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -29,29 +29,26 @@ func listOwnJobs(ctx context.Context, s *session, states ...volleyv1.JobState) i
 	}
 }
 
-// findNewestJobs returns up to n of listOwnJobs. It has a session of its own, since wait needs its job before it opens one.
-func findNewestJobs(ctx context.Context, a *app, n int, states ...volleyv1.JobState) (jobs []*volleyv1.Job, err error) {
-	err = a.withSession(ctx, func(s *session) error {
-		for j, err := range listOwnJobs(ctx, s, states...) {
-			if err != nil {
-				return err
-			}
-			jobs = append(jobs, j)
-			if len(jobs) == n {
-				break
-			}
+// findNewestJobs returns up to n of listOwnJobs.
+func findNewestJobs(ctx context.Context, s *session, n int, states ...volleyv1.JobState) (jobs []*volleyv1.Job, _ error) {
+	for j, err := range listOwnJobs(ctx, s, states...) {
+		if err != nil {
+			return nil, err
 		}
-		return nil
-	})
-	return jobs, err
+		jobs = append(jobs, j)
+		if len(jobs) == n {
+			break
+		}
+	}
+	return jobs, nil
 }
 
 func formatJobLabel(j *volleyv1.Job) string {
 	return fmt.Sprintf("%s (%s)", j.GetId(), render.Clean(j.GetName()))
 }
 
-// defaultToNewestJobs makes a reading command take the user's newest jobs for those of its arguments that are missing.
-// needed is 1 or 2.
+// defaultToNewestJobs makes a reading command take the user's newest jobs for those of its arguments that are missing,
+// if mayCompleteLine. needed is 1 or 2.
 func defaultToNewestJobs(a *app, c *cobra.Command, needed int) *cobra.Command {
 	run := c.RunE
 	c.RunE = func(cmd *cobra.Command, args []string) error {
@@ -59,13 +56,21 @@ func defaultToNewestJobs(a *app, c *cobra.Command, needed int) *cobra.Command {
 		if missing <= 0 {
 			return run(cmd, args)
 		}
-		jobs, err := findNewestJobs(cmd.Context(), a, missing)
+		var jobs []*volleyv1.Job
+		isAllowed := false
+		// A session of its own, since wait needs its job before it opens one.
+		err := withBriefSession(cmd.Context(), a, func(ctx context.Context, s *session) (err error) {
+			jobs, err = findNewestJobs(ctx, s, missing)
+			isAllowed = len(jobs) == missing && mayCompleteLine(ctx, s, jobs[0].GetId())
+			return err
+		})
 		switch {
 		case err != nil:
-			return err
+			return usagef("%s wants a JOB, and cannot find your newest: %s", cmd.Name(), err.Error())
 		case len(jobs) < missing:
-			text := fmt.Sprintf("%s needs %s, and you have %d: `volley run` starts one", cmd.Name(), render.Plural(needed, "job"), len(jobs))
-			return &client.Error{Kind: client.NotFound, Msg: text}
+			return usagef("%s needs %s, and you have %d: `volley run` starts one", cmd.Name(), render.Plural(needed, "job"), len(jobs))
+		case !isAllowed:
+			return usagef("%s wants a JOB; in a script it does not take your newest, %s, since that has no edition", cmd.Name(), formatJobLabel(jobs[0]))
 		case missing == 1:
 			a.note("using your newest job, " + formatJobLabel(jobs[0]))
 			return run(cmd, append(args, jobs[0].GetId()))
@@ -88,16 +93,27 @@ func requireJob(a *app, check cobra.PositionalArgs) cobra.PositionalArgs {
 
 // suggestNewestJob returns the end of an error about a missing JOB. It is empty if no job in those states is found soon.
 func suggestNewestJob(ctx context.Context, a *app, states ...volleyv1.JobState) string {
-	const patience = 10 * time.Second
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	a.retryFor = "0"
-	if opener(a).IsOnEC2() { // a mistake must not start an instance
-		return ""
-	}
-	jobs, _ := findNewestJobs(ctx, a, 1, states...) // it is only a hint
+	var jobs []*volleyv1.Job
+	_ = withBriefSession(ctx, a, func(ctx context.Context, s *session) (err error) { // it is only a hint
+		jobs, err = findNewestJobs(ctx, s, 1, states...)
+		return err
+	})
 	if len(jobs) == 0 {
 		return ""
 	}
 	return "; did you mean job " + formatJobLabel(jobs[0]) + "?"
+}
+
+// withBriefSession is for a line that may be a mistake, and so neither waits for a coordinator nor starts an instance.
+func withBriefSession(ctx context.Context, a *app, use func(context.Context, *session) error) error {
+	const patience = time.Minute
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	retryFor := a.retryFor
+	defer func() { a.retryFor = retryFor }()
+	a.retryFor = "0"
+	if opener(a).IsOnEC2() {
+		return errors.New("this project's jobs are on EC2, where `volley ls` lists them")
+	}
+	return a.withSession(ctx, func(s *session) error { return use(ctx, s) })
 }

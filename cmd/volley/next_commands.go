@@ -62,7 +62,7 @@ func mayHavePrinted(ctx context.Context, s *session, job *volleyv1.Job) bool {
 }
 
 // nextCommands suggests the commands that lead to the results of an ended job.
-func nextCommands(job *volleyv1.Job, kinds resultKinds) (list []string) {
+func nextCommands(job *volleyv1.Job, spec *volleyv1.JobSpec, kinds resultKinds) (list []string) {
 	id := job.GetId()
 	hasTable := kinds.hasValues && job.GetArray()
 	if hasTable {
@@ -71,7 +71,7 @@ func nextCommands(job *volleyv1.Job, kinds resultKinds) (list []string) {
 		list = append(list, "volley results "+id)
 	}
 	if kinds.hasLogs && !hasTable {
-		list = append(list, "volley logs "+id)
+		list = append(list, spellLogsCommand(job, spec))
 	}
 	if isRanked := job.GetArray() && job.GetBest() != nil; kinds.hasFilesToFetch && isRanked {
 		list = append(list, "volley get "+id+" --best 1")
@@ -82,4 +82,12 @@ func nextCommands(job *volleyv1.Job, kinds resultKinds) (list []string) {
 		list = append(list, "volley show "+id)
 	}
 	return list
+}
+
+// spellLogsCommand returns the line that prints all tasks, also in a script.
+func spellLogsCommand(job *volleyv1.Job, spec *volleyv1.JobSpec) string {
+	if job.GetArray() && !hasEdition(spec) {
+		return "volley logs " + job.GetId() + " --all"
+	}
+	return "volley logs " + job.GetId()
 }

@@ -411,7 +411,7 @@ func (r *runner) followToEnd(ctx context.Context, started launch.Started) (resub
 	case mine && errors.Is(context.Cause(ctx), errInterrupted):
 		if job, err = r.terminateAndWait(id, f, launch.ReasonInterrupted, job); err == nil {
 			deliveryErr := r.deliver(context.WithoutCancel(ctx), job)
-			if err := f.ordered.finish(context.WithoutCancel(ctx)); err != nil {
+			if err := f.ordered.printRest(context.WithoutCancel(ctx)); err != nil {
 				return false, cmp.Or(deliveryErr, err)
 			}
 			return false, cmp.Or(errors.Join(r.printInterrupted(job), deliveryErr), f.ordered.checkIsWhole())
@@ -429,7 +429,7 @@ func (r *runner) followToEnd(ctx context.Context, started launch.Started) (resub
 		r.beginOutput()
 		return true, nil
 	}
-	if err := f.ordered.finish(ctx); err != nil {
+	if err := f.ordered.printRest(ctx); err != nil {
 		return false, cmp.Or(r.deliver(context.WithoutCancel(ctx), job), err)
 	}
 	r.session.NeedNoWorker()
@@ -786,7 +786,7 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 		fmt.Fprintln(r.messages, "  the same line with --keep-done runs only what has failed or is new")
 	}
 	printAgeingDate(r.messages, job, r.job.Spec)
-	_, err := fmt.Fprintf(r.messages, "\nnext: %s\n", strings.Join(nextCommands(job, findResultKinds(ctx, r.session, job, r.job.Spec, r.delivery)), " · "))
+	_, err := fmt.Fprintf(r.messages, "\nnext: %s\n", strings.Join(nextCommands(job, r.job.Spec, findResultKinds(ctx, r.session, job, r.job.Spec, r.delivery)), " · "))
 	return err
 }
 

@@ -55,8 +55,8 @@ func (o *orderedOutput) start(ctx context.Context) (stop func(hasEnded bool)) {
 	return o.printer.Start(ctx, o.jobID)
 }
 
-// finish prints what was held back of the ended job, and returns the error of a write that has failed.
-func (o *orderedOutput) finish(ctx context.Context) error {
+// printRest prints what was held back of the ended job, and returns the error of a write that has failed.
+func (o *orderedOutput) printRest(ctx context.Context) error {
 	if o == nil {
 		return nil
 	}

@@ -29,39 +29,14 @@ func newWaitCommand(a *app) *cobra.Command {
 If no process runs the tasks of .volley, this one runs them while it waits. Progress,
 warnings and a table of failures go to stderr. Ctrl-C stops waiting and does not cancel
 the jobs. For a job of "volley submit --on", it then writes results.to and outputs.to here.
-With "edition", it also puts the files that tasks wrote into the project. Without a JOB it
-takes your newest, if that has the edition.`,
+With "edition", it also puts the files that tasks wrote into the project.`,
 		Example:           "  volley wait 3 4",
-		Args:              func(cmd *cobra.Command, args []string) error { return checkWaitArgs(a, cmd, args) },
+		Args:              cobra.ArbitraryArgs,
 		ValidArgsFunction: completeJob(a, 0),
 		RunE:              func(cmd *cobra.Command, args []string) error { return runWait(cmd.Context(), a, args) },
 	}
 	a.outputFlag(c, "table", listFormats)
 	return defaultToNewestJobs(a, c, 1)
-}
-
-// checkWaitArgs keeps `volley wait $(volley submit FILE -o name)` failing in scripts when the submit has failed. Only a
-// job of the edition is taken for a missing JOB.
-func checkWaitArgs(a *app, cmd *cobra.Command, args []string) error {
-	if len(args) > 0 {
-		return nil
-	}
-	isOfEdition := false
-	_ = a.withSession(cmd.Context(), func(s *session) error { // the refusal comes first
-		for j, err := range listOwnJobs(cmd.Context(), s) {
-			if err != nil {
-				return err
-			}
-			d, err := s.Job(cmd.Context(), client.Ref{ID: j.GetId()})
-			isOfEdition = d.GetSpec().GetProvenance().GetStartsAtSubmit()
-			return err
-		}
-		return nil
-	})
-	if isOfEdition {
-		return nil
-	}
-	return requireJob(a, cobra.ArbitraryArgs)(cmd, args)
 }
 
 func runWait(ctx context.Context, a *app, names []string) (err error) {
