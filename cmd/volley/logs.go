@@ -117,8 +117,9 @@ func runLogs(ctx context.Context, a *app, name string, o logsOptions) error {
 
 // checkTasksAreNamed refuses a line whose flags do not fit the number of tasks.
 func checkTasksAreNamed(j *volleyv1.Job, ref client.Ref, wantsManyTasks bool) error {
+	isAlwaysWhole := j.Flow || j.MultiNode
 	switch {
-	case ref.Child, j.Flow, j.MultiNode, j.Array == wantsManyTasks:
+	case ref.Child, isAlwaysWhole, j.Array == wantsManyTasks:
 		return nil
 	case j.Array:
 		return usagef("job %s is an array of %d: name a task, as in `volley logs %[1]s:0`, or add --all or --failed", j.Id, j.Size)
