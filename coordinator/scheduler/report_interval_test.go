@@ -9,6 +9,7 @@ import (
 	"time"
 
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 func TestReportEvery(t *testing.T) {
@@ -106,5 +107,27 @@ func TestPlanStopsAtEnough(t *testing.T) {
 	}
 	if ready := c.st.Job(3).Ready(); ready > 0 {
 		t.Errorf("%d tasks wait beside idle workers", ready)
+	}
+}
+
+func TestNoBacklogBeforeAFailureThatEndsTheJob(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		spec *volleyv1.JobSpec
+		want uint64
+	}{
+		"one at a time":  {&volleyv1.JobSpec{Concurrency: 1, MaxFailures: &volleyv1.MaxFailures{}}, 1},
+		"some may fail":  {&volleyv1.JobSpec{Concurrency: 1, MaxFailures: &volleyv1.MaxFailures{Count: 1}}, 20},
+		"no concurrency": {&volleyv1.JobSpec{MaxFailures: &volleyv1.MaxFailures{}}, 20},
+	} {
+		c := newCluster(t, Options{})
+		c.job(1000, tt.spec)
+		c.node("n", 1)
+		c.settle()
+		c.finish("n", 1, 0, 1, 10*time.Millisecond)
+		c.settle()
+		if got := c.st.Lease(c.st.WorkerByNode("n").Leases()[0]).Remaining(); got != tt.want {
+			t.Errorf("%s: the worker holds %d tasks, want %d", name, got, tt.want)
+		}
 	}
 }

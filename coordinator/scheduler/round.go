@@ -424,6 +424,7 @@ func (r *round) grantInPool(j *state.Job, w *state.Worker) bool {
 	}
 	backlog = backlog && r.avoided < avoidRetries
 	backlog = backlog && !sharding.IsAdaptive(j.Spec) // its points would be drawn before the results that they could use
+	backlog = backlog && !stopsInOrder(j.Spec)
 	if w.NeedsNamedDevices(j.Shape) {
 		return quota > 0 && r.grantDevices(j, w, attempt, backlog)
 	}
@@ -465,6 +466,14 @@ func (r *round) grantInPool(j *state.Job, w *state.Worker) bool {
 	r.reserved.consumeSpareRoom(j, w, parallel-slots)
 	r.emitGrant(j, w, op, have, give)
 	return true
+}
+
+// stopsInOrder reports whether a job runs a set number of tasks at once, and ends at its first failure. A worker would
+// start a task of its backlog before it hears of that end.
+func stopsInOrder(spec *volleyv1.JobSpec) bool {
+	most := spec.GetMaxFailures()
+	allowsFailures := most == nil || most.GetCount() > 0 || most.GetPercent() > 0
+	return spec.GetConcurrency() > 0 && !allowsFailures
 }
 
 // extendableLease is the worker's lease that a grant may be added to; nil: none. Only first attempts
