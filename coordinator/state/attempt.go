@@ -65,7 +65,10 @@ func endStatus(j *Job, w *Worker, i uint64, e *attemptEnd) string {
 
 // shouldRetry reports whether another attempt follows a failed one.
 func shouldRetry(j *Job, c *chunk, k uint16, r *record, i uint64, status string, e *attemptEnd) bool {
-	if j.cancel || j.killing.Contains(i) || e.outcome == volleyv1.Outcome_OUTCOME_TIMED_OUT && !e.uncharged || e.final || r.attempt == math.MaxUint16 {
+	isStopped := j.cancel || j.killing.Contains(i)
+	isFinalTimeout := e.outcome == volleyv1.Outcome_OUTCOME_TIMED_OUT && !e.uncharged && !j.Spec.GetRetry().GetTimeouts()
+	hasNoAttemptLeft := e.final || r.attempt == math.MaxUint16
+	if isStopped || isFinalTimeout || hasNoAttemptLeft {
 		return false
 	}
 	if status == reasonCollateral {

@@ -134,7 +134,9 @@ func shouldRetryMultiNode(j *Job) bool {
 	multi, retry := j.multiNode, j.retryPolicy()
 	e := &multi.end
 	switch {
-	case j.cancel, e.final, e.status == reasonTimedOut, multi.Attempt >= math.MaxUint16:
+	case j.cancel, e.final, multi.Attempt >= math.MaxUint16:
+		return false
+	case e.status == reasonTimedOut && !retry.GetTimeouts():
 		return false
 	case e.forJob != 0:
 		return true

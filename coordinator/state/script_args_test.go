@@ -217,7 +217,7 @@ func (a args) submit() *journalv1.Submit {
 	op := &journalv1.Submit{Size: a.numOf("size", 1), IdempotencyKey: key, Spec: &volleyv1.JobSpec{
 		Name: name, Concurrency: a.numOf("concurrency", 0), Priority: int32(a.numOf("priority", 0)),
 		Resources: a.resources(), Limits: a.limits(), StartRate: a.startRate(),
-		Retry:  &volleyv1.Retry{Attempts: int32(a.numOf("retry", 0))},
+		Retry:  &volleyv1.Retry{Attempts: int32(a.numOf("retry", 0)), Timeouts: a.flag("timeouts")},
 		Metric: &volleyv1.Metric{Name: "loss", Goal: volleyv1.Goal_GOAL_MIN},
 	}}
 	_, op.Array = a.get("size")

@@ -283,6 +283,7 @@ var table = []message{
 	{"Retry", []row{
 		{"attempts", 6, nobody, public, ""},
 		{"rules", 6, nobody, 0, ""},
+		{"timeouts", 11, coordinator, 0, "retry.timeouts"},
 	}},
 	{"RetryRule", []row{
 		{"on_exit_code", 6, nobody, 0, ""},

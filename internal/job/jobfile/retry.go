@@ -23,6 +23,11 @@ var retryFields = []field[*volleyv1.Retry]{
 		},
 	},
 	{
+		key: "timeouts", typ: "true | false", def: "false", example: "timeouts: true",
+		doc:  "A task that exceeds its `timeout` runs again too. `--timeout` with `--retries` sets it.",
+		read: func(d *decoder, n *node, path string, r *volleyv1.Retry) { r.Timeouts = d.boolean(n, path) },
+	},
+	{
 		key: "rules", typ: "list of mappings",
 		doc:     "Checked in order when an attempt fails; the first rule whose conditions all match decides. If none matches, the task runs again.",
 		example: "rules: [{onExitCode: 137, action: RETRY}]",

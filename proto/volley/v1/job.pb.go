@@ -5013,7 +5013,9 @@ type Retry struct {
 	// The most attempts, including the first: 1 to 100. 0: 1.
 	Attempts int32 `protobuf:"varint,1,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	// The first rule that matches decides; no match: retry.
-	Rules         []*RetryRule `protobuf:"bytes,2,rep,name=rules,proto3" json:"rules,omitempty"`
+	Rules []*RetryRule `protobuf:"bytes,2,rep,name=rules,proto3" json:"rules,omitempty"`
+	// An attempt that has exceeded the job's timeout is retried like any failure.
+	Timeouts      bool `protobuf:"varint,1160,opt,name=timeouts,proto3" json:"timeouts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5060,6 +5062,13 @@ func (x *Retry) GetRules() []*RetryRule {
 		return x.Rules
 	}
 	return nil
+}
+
+func (x *Retry) GetTimeouts() bool {
+	if x != nil {
+		return x.Timeouts
+	}
+	return false
 }
 
 // Deadline has exactly one of its fields.
@@ -8638,10 +8647,11 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\vmig_profile\x18\x04 \x01(\tR\n" +
 	"migProfile\x12\x12\n" +
 	"\x04auto\x18\x05 \x01(\bR\x04auto\x12!\n" +
-	"\tby_number\x18\x06 \x01(\bB\x04\x80\xd3\x18\aR\bbyNumber\"O\n" +
+	"\tby_number\x18\x06 \x01(\bB\x04\x80\xd3\x18\aR\bbyNumber\"r\n" +
 	"\x05Retry\x12\x1a\n" +
 	"\battempts\x18\x01 \x01(\x05R\battempts\x12*\n" +
-	"\x05rules\x18\x02 \x03(\v2\x14.volley.v1.RetryRuleR\x05rules\"A\n" +
+	"\x05rules\x18\x02 \x03(\v2\x14.volley.v1.RetryRuleR\x05rules\x12!\n" +
+	"\btimeouts\x18\x88\t \x01(\bB\x04\x80\xd3\x18\vR\btimeouts\"A\n" +
 	"\bDeadline\x12\x1f\n" +
 	"\bafter_ms\x18\x01 \x01(\x03B\x04\x80\xd3\x18\bR\aafterMs\x12\x14\n" +
 	"\x02at\x18\x02 \x01(\x03B\x04\x80\xd3\x18\bR\x02at\"I\n" +
