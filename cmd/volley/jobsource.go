@@ -21,8 +21,9 @@ const sourceHelp = `FILE is a job file, or - to read one from standard input. CO
 typed, without a job file: in this directory or, with a coordinator elsewhere, in a
 directory of its own with the files that it names. Placeholders such as {index} are
 replaced only in a job of several tasks, as with --array. The job is named after the
-program. With -d, or a flag for a key such as --array or --gpus, it is named after the script
-and has "edition: 2027". In a folder that "volley get --source" has written, no argument is needed.
+program. With -d, or a flag for a key such as --array or --gpus, it is named after the script,
+has "edition: 2027", and may be a line for the shell in one pair of quotes.
+In a folder that "volley get --source" has written, no argument is needed.
 
 --definition takes the job and its files from "volley definition register" instead; a
 COMMAND replaces its command.`
@@ -57,6 +58,10 @@ func (j *jobSource) registerArrayFlag(cmd *cobra.Command) {
 
 // applyKeyFlags turns the flags of registerKeyFlags into settings.
 func (j *jobSource) applyKeyFlags() error {
+	hasLineFlags := j.detach || j.keys != oneline.Flags{}
+	if hasLineFlags && j.Line == nil && j.DefinitionName == "" {
+		j.Command = oneline.WrapForShell(j.Command, j.Options.Options)
+	}
 	command := j.Command
 	if j.DefinitionName != "" {
 		command = nil
@@ -70,12 +75,27 @@ func (j *jobSource) applyKeyFlags() error {
 	return nil
 }
 
-// loadJobs is Launch.Load with onLoad.
-func (j *jobSource) loadJobs(ctx context.Context, l *launch.Launch) error {
-	if err := l.Load(ctx); err != nil || j.onLoad == nil {
+// loadJobs is Launch.Load with onLoad. It also provides for the files that a line's tasks seem to write.
+func (j *jobSource) loadJobs(ctx context.Context, a *app, l *launch.Launch) error {
+	hasManyTasks := j.IsReusableLine() || (j.Line != nil && j.keys.Array != "")
+	if hasManyTasks && !j.DryRun { // before the load, so that copies of the project have them
+		j.NewFolders = oneline.CreateOutputFolders(j.Command)
+	}
+	err := l.Load(ctx)
+	if err == nil && j.onLoad != nil {
+		err = j.onLoad(l.Jobs[0].Loaded)
+	}
+	if err != nil {
+		oneline.RemoveEmptyFolders(j.NewFolders)
 		return err
 	}
-	return j.onLoad(l.Jobs[0].Loaded)
+	for _, dir := range j.NewFolders {
+		a.note("created the folder " + dir)
+	}
+	if hasManyTasks {
+		l.Jobs[0].AddWarnings(oneline.WarnOfSharedOutput(ctx, l.Jobs[0].Loaded, j.Command))
+	}
+	return nil
 }
 
 func (j *jobSource) registerDefinitionFlag(a *app, cmd *cobra.Command) {

@@ -27,14 +27,15 @@ each line is one. Tasks start when the input has ended.
   {dirname}    in
   {noext}      in/a
   {COLUMN}     a cell of a table: CSV, TSV, JSON, Parquet or Excel
+  {1} {2}      with --colsep, the cells of lines that have no header
 
 For a single text file or table, write {line} or a column, or {file} for the file itself. Otherwise
 a record without a placeholder is the last argument. What tasks print is passed on whole and
 in the order of the input. All that Volley says goes to stderr.
 
 Tasks work in this folder, and all of them run every time. --keep-done runs only the records
-that are new, have changed or have failed with this COMMAND; a folder or a batch is known by
-its names alone. On other machines tasks work in copies of the project, and their files come back.
+that are new or have failed with this COMMAND, and the files of a glob or of arguments that have
+changed. On other machines tasks work in copies of the project, and their files come back.
 
 ` + lineHelp,
 		Example: `  volley map 'in/*.wav' -- ffmpeg -i {} out/{stem}.mp3
@@ -57,6 +58,7 @@ its names alone. On other machines tasks work in copies of the project, and thei
 	}
 	o.registerFlags(a, c)
 	c.Flags().BoolVarP(&line.EndsAtNull, "null", "0", false, "zero bytes end the lines, as after find -print0")
+	c.Flags().VarP((*nonEmptyString)(&line.Separator), "colsep", "C", "divide each line at this `character` into {1}, {2} and so on")
 	c.Flags().UintVarP(&line.Batch, "batch", "n", 1, "give each task this `number` of lines or files, as several arguments")
 	return c
 }

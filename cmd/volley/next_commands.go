@@ -18,6 +18,8 @@ const resultSample = 64
 type resultKinds struct {
 	// hasValues: metrics, results or rows. hasFilesToFetch: outputs that are not yet where the user can open them.
 	hasValues, hasFilesToFetch, hasLogs bool
+	// lastNumbers are read only for a job without a metric.
+	lastNumbers []namedColumn
 }
 
 // findResultKinds looks at the first tasks of a job. It ignores errors, because the job has ended either way. delivery may be nil.
@@ -32,6 +34,9 @@ func findResultKinds(ctx context.Context, s *session, job *volleyv1.Job, spec *v
 		hasFilesToFetch: delivery.HasUndelivered() || (keepsOutputs && hasResults(job)),
 	}
 	kinds.hasValues = kinds.hasValues || hasReportedValues(ctx, s, job)
+	if job.GetMetric().GetName() == "" {
+		kinds.lastNumbers, _ = readLastNumbers(ctx, s, job, spec)
+	}
 	if !kinds.hasValues || !job.GetArray() { // else nextCommands does not ask
 		kinds.hasLogs = mayHavePrinted(ctx, s, job)
 	}
@@ -67,7 +72,7 @@ func nextCommands(job *volleyv1.Job, spec *volleyv1.JobSpec, kinds resultKinds) 
 	hasTable := kinds.hasValues && job.GetArray()
 	if hasTable {
 		list = append(list, "volley results "+id+" -o csv")
-	} else if kinds.hasValues {
+	} else if kinds.hasValues || len(kinds.lastNumbers) > 0 {
 		list = append(list, "volley results "+id)
 	}
 	if kinds.hasLogs && !hasTable {

@@ -57,13 +57,8 @@ func (o *lineOptions) runLine(cmd *cobra.Command, a *app, args []string, build f
 	}
 	defer job.Close()
 	o.from.Command = job.CompleteOptions(&o.from.Options.Options)
-	if !o.from.DryRun {
-		for _, dir := range job.CreateOutputFolders() {
-			a.note("created the folder " + dir)
-		}
-	}
 	if o.save != "" {
-		if err := oneline.CheckSavedVariables(o.from.Env); err != nil {
+		if err := oneline.CheckSavedVariables(o.from.Options.Options); err != nil {
 			return usagef("%w", err)
 		}
 		o.from.onLoad = func(l *jobfile.Loaded) error { return o.saveJobFile(a, job, l.Text) }

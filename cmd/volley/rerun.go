@@ -128,7 +128,7 @@ func runRerun(ctx context.Context, a *app, name string, req *volleyv1.RerunJobRe
 
 // continueOrAdviseWait starts a job that waits again if its submit would, or says how to run it if nothing else will.
 func continueOrAdviseWait(ctx context.Context, a *app, s *session, id string) {
-	launch.StartAgain(ctx, s, id)
+	launch.StartAgain(ctx, s, id, a.note)
 	if a.script != nil {
 		s.ContinueAllOnClose(ctx)
 	}

@@ -99,7 +99,11 @@ func openJobResults(ctx context.Context, a *app, s *session, d *volleyv1.JobDeta
 	case j.inParts != nil:
 		j.rows = j.inParts.readRows(ctx, s, j.req, j.isQueried)
 	default:
-		j.rows = query.WithScores(s.Results(ctx, j.req), d.Job.GetMetric())
+		columns, err := readLastNumbers(ctx, s, d.Job, d.Spec)
+		if err != nil {
+			a.note("the numbers that tasks have printed are left out: " + render.Clean(err.Error()))
+		}
+		j.rows = withLastNumbers(query.WithScores(s.Results(ctx, j.req), d.Job.GetMetric()), columns)
 	}
 	if o.dirs {
 		j.rows = j.split.watch(d, withWorkdirs(ctx, s, d, j.rows))

@@ -251,7 +251,7 @@ func newRunner(a *app, o runOptions, interrupt func()) (*runner, error) {
 
 // load reads the job, which decides where messages go and whether the output of tasks is shown.
 func (r *runner) load(ctx context.Context) error {
-	if err := r.options.from.loadJobs(ctx, r.launch); err != nil {
+	if err := r.options.from.loadJobs(ctx, r.app, r.launch); err != nil {
 		return err
 	}
 	r.job = r.launch.Jobs[0]
@@ -702,7 +702,7 @@ func (r *runner) printInterrupted(job *volleyv1.Job) error {
 		if !r.job.Reuses() && (job.GetCounts().GetSucceeded() > 0 || r.job.Spec.GetCheckpoint() != nil) {
 			how = fmt.Sprintf("`volley rerun %s && volley wait %s` resumes it", job.Id, job.Id)
 		}
-		if r.canKeepDone() {
+		if r.canKeepDone(context.Background(), job) {
 			how = "the same line with --keep-done resumes it"
 		}
 		if ranksNeverCommitted(context.Background(), r.session, r.job.Spec, job.Id) {
@@ -726,8 +726,13 @@ func (r *runner) printInterrupted(job *volleyv1.Job) error {
 	return errInterrupted
 }
 
-// canKeepDone reports whether the job is a line with many tasks that runs every time.
-func (r *runner) canKeepDone() bool {
+// canKeepDone reports whether the job repeatsAllTasks, and has left its records as they were.
+func (r *runner) canKeepDone(ctx context.Context, job *volleyv1.Job) bool {
+	return r.repeatsAllTasks() && launch.FindEditedRecord(ctx, r.session.Client, job.GetId(), r.job.Spec) == ""
+}
+
+// repeatsAllTasks reports whether the job is a line with many tasks that runs every time.
+func (r *runner) repeatsAllTasks() bool {
 	runsEveryTime := !r.job.Reuses() && !r.options.fresh
 	return r.options.from.Line != nil && r.job.Array && runsEveryTime
 }
@@ -769,7 +774,9 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 	report := buildReport(ctx, r.app, r.session, job, r.job.Spec)
 	report.Warnings = r.takeWarnings("", job.GetWarnings())
 	report.CutsWarnings = true
-	report.Shown = &r.shownErrors
+	if r.terminal(r.messages) || hasEdition(r.job.Spec) || r.script != nil { // else an older script may read the reasons
+		report.Shown = &r.shownErrors
+	}
 	if r.output != nil && r.script == nil {
 		r.shownErrors.AddLogs(job)
 	}
@@ -782,11 +789,19 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 	if err := progress.Summary(r.messages, report); err != nil {
 		return err
 	}
-	if r.canKeepDone() && job.GetCounts().GetFailed() > 0 {
+	switch {
+	case job.GetCounts().GetFailed() == 0 || !r.repeatsAllTasks():
+	case r.canKeepDone(ctx, job):
 		fmt.Fprintln(r.messages, "  the same line with --keep-done runs only what has failed or is new")
+	default:
+		fmt.Fprintf(r.messages, "  tasks have changed their files: `volley rerun %s` runs only those that have failed\n", job.GetId())
 	}
 	printAgeingDate(r.messages, job, r.job.Spec)
-	_, err := fmt.Fprintf(r.messages, "\nnext: %s\n", strings.Join(nextCommands(job, r.job.Spec, findResultKinds(ctx, r.session, job, r.job.Spec, r.delivery)), " · "))
+	kinds := findResultKinds(ctx, r.session, job, r.job.Spec, r.delivery)
+	if err := printUnrankedValues(ctx, r, job, kinds); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintf(r.messages, "\nnext: %s\n", strings.Join(nextCommands(job, r.job.Spec, kinds), " · "))
 	return err
 }
 

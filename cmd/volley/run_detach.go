@@ -28,11 +28,13 @@ func runOrDetach(cmd *cobra.Command, a *app, o runOptions) error {
 		o.from.PrependSettings(jobfile.Setting{Typed: "--keep-going=false", Key: "maxFailures", Value: "0"})
 		o.keepGoing = true
 	}
-	needsOwnBound := stopsAtFailure || (hasManyTasks && mayLackOwnWorker)
+	wouldShrinkWorker := o.jobs < runtime.GOMAXPROCS(0) // and so hold up the folder's other lines
+	cannotBoundWorker := mayLackOwnWorker || wouldShrinkWorker
+	needsOwnBound := stopsAtFailure || (hasManyTasks && cannotBoundWorker)
 	if needsOwnBound && o.jobs > 0 {
 		atOnce := strconv.Itoa(o.jobs)
 		o.from.PrependSettings(jobfile.Setting{Typed: "--jobs " + atOnce, Key: "concurrency", Value: atOnce})
-		if o.on != "" {
+		if o.on != "" || wouldShrinkWorker {
 			o.jobs = 0
 		}
 	}

@@ -107,7 +107,7 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 	}
 	l := newLauncher(a).New(request)
 	defer closeLaunch(ctx, a, l, &err)
-	if err := o.from.loadJobs(ctx, l); err != nil {
+	if err := o.from.loadJobs(ctx, a, l); err != nil {
 		return err
 	}
 	for _, step := range []func(context.Context) error{l.Place, l.Prepare} {

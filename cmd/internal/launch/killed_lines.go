@@ -19,7 +19,7 @@ func lineLocksOf(stateDir string) runlock.Folder {
 
 // endKilledLines ends those whose command was killed. Like xargs, they must not go on to write there beside the next
 // job. stateDir is empty for a cluster. Errors are left to the submit, which meets them too.
-func endKilledLines(ctx context.Context, c *client.Client, stateDir string, observer Observer) {
+func endKilledLines(ctx context.Context, c *client.Client, stateDir string, note func(string)) {
 	if stateDir == "" {
 		return
 	}
@@ -31,7 +31,7 @@ func endKilledLines(ctx context.Context, c *client.Client, stateDir string, obse
 		case job.GetCreatedAt() != createdAt, client.Terminal(job.GetState()), folder.IsStarted(stateDir, id):
 			return true
 		}
-		observer.OnNote(fmt.Sprintf("ending job %s, whose command was killed; its line with --keep-done runs what is left", id))
+		note(fmt.Sprintf("ending job %s, whose command was killed; its line with --keep-done runs what is left", id))
 		return c.Terminate(ctx, id, ReasonSuperseded) == nil
 	})
 }

@@ -196,7 +196,7 @@ func (l *Launch) Place(ctx context.Context) (err error) {
 	l.submitter = l.launcher.NewSubmitter(l.Session)
 	l.submitter.BeforeTransfer = l.ShowWarnings
 	if !l.isDryRun() {
-		endKilledLines(ctx, l.Session.Client, dir, l.launcher.Observer)
+		endKilledLines(ctx, l.Session.Client, dir, l.launcher.Observer.OnNote)
 	}
 	if runs && l.Session.IsLocal() {
 		folder.MarkFollowed(l.Session.Dir(), spec.GetName())
@@ -211,7 +211,7 @@ func (l *Launch) Place(ctx context.Context) (err error) {
 func (l *Launch) endAbandonedJobs(ctx context.Context, c *client.Client) error {
 	l.scripts.terminateAbandoned(ctx, c, "")
 	from := l.request.Source
-	endKilledLines(ctx, c, from.StateDir, l.launcher.Observer)
+	endKilledLines(ctx, c, from.StateDir, l.launcher.Observer.OnNote)
 	isKnownByName := from.IsFile() || from.IsReusableLine()
 	mayBeUnrelated := !isKnownByName || l.request.Script != nil // although they have one name
 	if mayBeUnrelated || folder.IsFollowedByOthers(from.StateDir, l.Jobs[0].Spec.GetName()) {
@@ -238,10 +238,27 @@ func (l *Launch) Prepare(ctx context.Context) error {
 			l.launcher.Observer.OnNote(line)
 		}
 	}
+	if err := l.checkKeepDone(ctx); err != nil {
+		return err
+	}
 	if plansNext := l.follows() && l.target == nil && l.earlier.kept == nil; plansNext {
 		return nil
 	}
 	return l.checkPlans(ctx)
+}
+
+// checkKeepDone is checkKeptRecords for a line that needs it.
+func (l *Launch) checkKeepDone(ctx context.Context) error {
+	from := l.request.Source
+	j := l.Jobs[0]
+	if !from.KeepDone || from.Line == nil || j.Spec.GetWorkdir() == "" {
+		return nil
+	}
+	plan, err := l.Preview(ctx, j)
+	if err != nil {
+		return err
+	}
+	return checkKeptRecords(ctx, l.Session.Client, j, plan, from.NewFolders)
 }
 
 // checkPlans refuses the jobs if a plan has errors, before a job is ended or a pool is made for them.
@@ -582,6 +599,7 @@ func (l *Launch) PlaceForWait(ctx context.Context, names []string) (err error) {
 				_ = l.claimJob(ctx, c, dir, l.findJobToAwait(ctx, c, ref.ID))
 			}
 		}
+		endKilledLines(ctx, c, dir, l.launcher.Observer.OnNote)
 		return nil
 	}
 	l.Session, err = l.launcher.Opener.Open(ctx, folder.Needs{Worker: l.request.Worker, OwnJobs: &l.ownJobs, Before: claim})
@@ -617,6 +635,7 @@ func (l *Launch) Join(ctx context.Context, ids []string) ([]string, error) {
 			return nil, err
 		}
 	}
+	endKilledLines(ctx, l.Session.Client, l.Session.Dir(), l.launcher.Observer.OnNote)
 	return l.ownIDs, nil
 }
 

@@ -11,7 +11,7 @@ import (
 
 // StartAgain does for a job that is queued again what SubmitAll does for a new one with `submit.start`. If that fails, the
 // job waits as others do, and the session's ContinuesOnClose stays false.
-func StartAgain(ctx context.Context, s *folder.Session, id string) {
+func StartAgain(ctx context.Context, s *folder.Session, id string, note func(string)) {
 	if !s.IsLocal() {
 		return
 	}
@@ -19,6 +19,8 @@ func StartAgain(ctx context.Context, s *folder.Session, id string) {
 	if err != nil || !d.GetSpec().GetProvenance().GetStartsAtSubmit() || namesPool(d.GetSpec()) {
 		return
 	}
+	reviveKilledLine(s.Dir(), id)
+	endKilledLines(ctx, s.Client, s.Dir(), note)
 	if err := s.StartJob(id); err == nil {
 		s.ContinueOnClose(id)
 	}

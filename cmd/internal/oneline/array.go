@@ -15,6 +15,9 @@ import (
 // indexRangeRE matches one item of Slurm's list of indexes. Its groups are first, last and step.
 var indexRangeRE = lazyregexp.New(`^(\d+)(?:(?:-|\.\.)(\d+)(?:(?::|\.\.)(\d+))?)?$`)
 
+// slurmIndex is the variable in which scripts for Slurm expect their index.
+const slurmIndex = "SLURM_ARRAY_TASK_ID"
+
 // listArraySettings takes a number of tasks, or indexes as Slurm spells them: 1-9:2,20%4. Indexes that do not count
 // from 0 become a parameter, which replaces {index} in c.
 func listArraySettings(text string, c *command) (settings []jobfile.Setting, _ error) {
@@ -33,14 +36,17 @@ func listArraySettings(text string, c *command) (settings []jobfile.Setting, _ e
 		return nil, fmt.Errorf("--array %s: want a number of tasks such as 100, or rising indexes such as 1-100, 1-9:2 or 1,3", text)
 	case len(ranges) == 1 && ranges[0].first == 0 && ranges[0].step == 1:
 		addSetting("array", strconv.FormatInt(ranges[0].countValues(), 10))
-	case c.words == nil, !slices.Contains(c.listPlaceholders(), "index"):
-		return nil, fmt.Errorf("--array %s: only {index} in a command gets these numbers, as in `-- ./simulate {index}` or `-- env SLURM_ARRAY_TASK_ID={index} bash job.sh`", text)
+	case c.words == nil, !slices.Contains(c.listPlaceholders(), "index") && !c.namesVariable(slurmIndex):
+		return nil, fmt.Errorf("--array %s: only {index} in a command and $%s get these numbers, as in `-- ./simulate {index}` or `-- env TASK={index} bash job.sh`", text, slurmIndex)
 	default:
 		values, err := encodeIndexes(ranges)
 		if err != nil {
 			return nil, fmt.Errorf("--array %s: %w", text, err)
 		}
 		addSetting("sweep.params."+nameInJob("index"), values)
+		if c.namesVariable(slurmIndex) {
+			addSetting("env."+slurmIndex, strconv.Quote("{"+nameInJob("index")+"}"))
+		}
 		c.renamePlaceholders(map[string]string{"index": nameInJob("index")})
 	}
 	if isBounded {

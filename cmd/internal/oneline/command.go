@@ -19,13 +19,18 @@ import (
 
 var (
 	assignmentRE = lazyregexp.New(`^[A-Za-z_]\w*=`)
-	shellRE      = lazyregexp.New(`^(.*/)?(ba|da|a|k|mk)?sh$`)
+	shellRE      = lazyregexp.New(`^(.*/)?(ba|da|a|k|mk|z)?sh$`)
 	// scriptOptionRE matches the option after which a shell takes its script: -c, -ec, -lc.
 	scriptOptionRE = lazyregexp.New(`^-[a-z]*c$`)
-	scriptFileRE   = lazyregexp.New(`^[^-{}=][^{}=\s]*\.(py|sh|bash|[Rr]|jl|pl|rb|m?js|ts|lua|jar)$`)
-	pythonRE       = lazyregexp.New(`^(.*/)?(python[\d.]*|torchrun)$`)
-	positionalRE   = lazyregexp.New(`\$\{?[0-9@*]|\bfor \w+;? *do\b|\bgetopts\b`)
-	zerothRE       = lazyregexp.New(`\$\{?0`)
+	// namedOptionRE matches the option before errexit or pipefail.
+	namedOptionRE = lazyregexp.New(`^-[a-z]*[oO]$`)
+	scriptFileRE  = lazyregexp.New(`^[^-{}=][^{}=\s]*\.(py|sh|bash|sbatch|slurm|[Rr]|jl|pl|rb|m?js|ts|lua|jar)$`)
+	pythonRE      = lazyregexp.New(`^(.*/)?(python[\d.]*|torchrun)$`)
+	positionalRE  = lazyregexp.New(`\$\{?[0-9@*]|\bfor \w+;? *do\b|\bgetopts\b`)
+	zerothRE      = lazyregexp.New(`\$\{?0`)
+	// openPlaceholderRE and closedPlaceholderRE match the two ends of {Sample ID}.
+	openPlaceholderRE   = lazyregexp.New(`(^|[^$])\{[^\s{}]+$`)
+	closedPlaceholderRE = lazyregexp.New(`^[^\s{}]+\}`)
 	// preludeRE matches what a shell line does before its real work.
 	preludeRE = lazyregexp.New(`^(cd|set|export|source|\.|mkdir|sleep|test|\[|env|time|nice|nohup|timeout|exec|uv|run|-.*|[\d.]+[smh]?|\w+=.*)$`)
 )
@@ -57,7 +62,50 @@ func parseCommand(words []string, shell string) command {
 	if len(c.words) == 1 && jobfile.IsShellLine(c.words[0]) {
 		c.shebang = spellShebang([]string{shell})
 	}
+	c.words = wrapShellFunction(c.words)
+	if _, script := c.findShellScript(); script >= 0 && script+1 < len(c.words) && c.words[script] == "--" {
+		c.words = slices.Delete(c.words, script, script+1)
+	}
 	return c
+}
+
+// wrapShellFunction has bash call a function of `export -f`, and leaves other commands as they are.
+func wrapShellFunction(words []string) []string {
+	if _, isFunction := os.LookupEnv("BASH_FUNC_" + words[0] + "%%"); !isFunction {
+		return words
+	}
+	return slices.Concat([]string{"bash", "-c", words[0] + ` "$@"`}, words)
+}
+
+// checkBraces refuses a placeholder such as {Sample ID} that the shell has cut at its space.
+func (c *command) checkBraces() error {
+	hasBraces := func(word string) bool { return strings.ContainsAny(word, "{}") }
+	for i, word := range c.words {
+		if !openPlaceholderRE.MatchString(word) {
+			continue
+		}
+		next := i + 1 + slices.IndexFunc(c.words[i+1:], hasBraces)
+		if next > i && closedPlaceholderRE.MatchString(c.words[next]) {
+			return fmt.Errorf("a placeholder with a space needs quotes: write %s", sharding.ShellQuote(strings.Join(c.words[i:next+1], " ")))
+		}
+	}
+	return nil
+}
+
+// checkOperators refuses a lone > or | after a value. GNU parallel gives it to a shell, and xargs to the program.
+func (c *command) checkOperators() error {
+	first := slices.IndexFunc(c.words, func(word string) bool { return len(listPlaceholders(word)) > 0 })
+	if first < 0 {
+		return nil
+	}
+	for i := first + 1; i < len(c.words)-1; i++ {
+		isValueOfOption := strings.HasPrefix(c.words[i-1], "-")
+		if slices.Contains([]string{">", ">>", "2>", "<", "|", "&&", "||"}, c.words[i]) && !isValueOfOption {
+			return fmt.Errorf(`%s would be an argument of %s; for the shell, put the whole command in one pair of quotes, in which \%s stays an argument`,
+				sharding.ShellQuote(c.words[i]), c.words[0], c.words[i])
+		}
+	}
+	return nil
 }
 
 func spellShebang(shell []string) string {
@@ -77,7 +125,7 @@ func (c *command) findShellScript() (shell, script int) {
 		if scriptOptionRE.MatchString(c.words[i]) {
 			return shell, i + 1
 		}
-		if !strings.HasPrefix(c.words[i], "-") && c.words[i] != "pipefail" {
+		if !strings.HasPrefix(c.words[i], "-") && !namedOptionRE.MatchString(c.words[i-1]) {
 			break
 		}
 	}
@@ -226,14 +274,25 @@ func findScript(words []string) string {
 	return module
 }
 
-var hydraMainRE = lazyregexp.New(`(?m)^\s*@hydra\.main\b`)
+var hydraMainRE = lazyregexp.New(`(?m)^\s*@hydra(\.main|_runner)\b`)
 
 // usesHydra reports whether the script takes NAME=VALUE in place of options.
 func (c *command) usesHydra() bool {
 	script := c.findProgram()
-	if info, err := os.Stat(script); err != nil || !info.Mode().IsRegular() || filepath.Ext(script) != ".py" {
-		return false
+	return filepath.Ext(script) == ".py" && hydraMainRE.MatchString(readScript(script))
+}
+
+// namesVariable reports whether the command or its script has the name of an environment variable.
+func (c *command) namesVariable(name string) bool {
+	return strings.Contains(strings.Join(c.words, " "), name) || strings.Contains(readScript(c.findProgram()), name)
+}
+
+// readScript returns "" for what is no readable file, or too large for a script.
+func readScript(path string) string {
+	const mostBytes = 4 << 20
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > mostBytes {
+		return ""
 	}
-	text, _ := os.ReadFile(script) // the loader reports the error
-	return hydraMainRE.Match(text)
+	text, _ := os.ReadFile(path) // the loader reports the error
+	return string(text)
 }

@@ -45,9 +45,13 @@ func TestSweepPlacesParameters(t *testing.T) {
 		{"size=1 count=2", "p {size}", "p {size_} --count={count_}"},
 		{"a=1", "p~>~log", "p > log {args}"},
 		{"a=1", "sh -ec p~{a}", "p {a}"},
+		{"a=1", "bash -o errexit -c p~{a}", "p {a}"},
+		{"a=1", "zsh -c -- p~{a}", "p {a}"},
 		{"a=1", "sh -c p~$@", "sh -c p $@ sh {args}"},
 		{"a=1", "sh -c p~$0", "sh -c p $0 {args}"},
 		{"a=1", "sh -c p~$1 _", "sh -c p $1 _ {args}"},
+		{"a=1", "p -c > {a} -d | x", "p -c > {a} -d | x"},
+		{"a=1", "p {a} > log", `'>' would be an argument of p; for the shell, put the whole command in one pair of quotes, in which \> stays an argument`},
 		{"a=1", "p~|~q", "'p | q' has several commands: write {a} where the value belongs"},
 	} {
 		j, err := NewSweep(Sweep{Params: splitWords(tt.params), Command: splitWords(tt.command)}, jobfile.Options{})

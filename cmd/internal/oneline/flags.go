@@ -41,6 +41,21 @@ func (f Flags) CompleteOptions(o *jobfile.Options, words []string) error {
 	return nil
 }
 
+// WrapForShell lets `volley run` take what sweep and map take after `--`: a line in quotes, a NAME=VALUE before the
+// program, or a shell's function.
+func WrapForShell(words []string, o jobfile.Options) []string {
+	hasValues := setsKey(o, "sweep") || setsKey(o, "map") // the shell would run them as code
+	switch {
+	case len(words) == 0:
+		return words
+	case len(words) == 1 && jobfile.IsShellLine(words[0]) && !hasValues:
+		return []string{chooseShell(o.Image != ""), "-c", words[0]}
+	case len(words) > 1 && assignmentRE.MatchString(words[0]):
+		return slices.Concat([]string{"env"}, words)
+	}
+	return wrapShellFunction(words)
+}
+
 // AdoptCommand makes the command of `volley run` a job of the edition that is named after its script.
 func AdoptCommand(o *jobfile.Options, words []string) {
 	if o.Line == nil && len(words) > 0 {
@@ -75,6 +90,9 @@ func (f Flags) listSettings(c *command) ([]jobfile.Setting, error) {
 		if row.typed != "" {
 			settings = append(settings, jobfile.Setting{Typed: "--" + row.flag + " " + row.typed, Key: row.key, Value: encodeFlagValue(row.value)})
 		}
+	}
+	if f.Timeout != "" && retries > 0 {
+		settings = append(settings, jobfile.Setting{Typed: "--retries " + f.Retries, Key: "retry.timeouts", Value: "true"})
 	}
 	return settings, nil
 }

@@ -64,24 +64,6 @@ func (j *Job) Save(path string, text []byte) (written []string, _ error) {
 	return []string{path, beside}, createFiles(newFile{beside, records}, newFile{path, text})
 }
 
-// outputPathRE matches a file that is named after its record, such as out/{stem}.mp3. Its group is the folder.
-var outputPathRE = lazyregexp.New(`(?:^|[\s>=])(?:\./)?(\w[\w-]*(?:/\w[\w-]*)*)/[\w-]*(?:\{stem\}[\w-]*\.\w[\w.]*|\{basename\}[\w.]*)(?:$|[\s;])`)
-
-// CreateOutputFolders makes the missing folders of such files, without which every task would fail, and returns them.
-func (j *Job) CreateOutputFolders() (created []string) {
-	for _, word := range j.command.words {
-		for _, match := range outputPathRE.FindAllStringSubmatch(word, -1) {
-			if _, err := os.Lstat(match[1]); err == nil {
-				continue
-			}
-			if err := os.MkdirAll(match[1], 0o777); err == nil { // else the tasks report it
-				created = append(created, match[1])
-			}
-		}
-	}
-	return created
-}
-
 var quotedKeyRE = lazyregexp.New("`(\\w+): ([^`]+)`( under `map`)?")
 
 // RewordError changes a loader's error about the records, so that it names flags and no temporary file.

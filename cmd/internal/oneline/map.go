@@ -3,6 +3,7 @@
 package oneline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,8 @@ type Map struct {
 	Input io.Reader
 	// EndsAtNull says that a zero byte ends each line.
 	EndsAtNull bool
+	// Separator is --colsep: it divides each line into the columns {1}, {2} and so on. Empty: not given.
+	Separator string
 	// Batch is how many lines or arguments one task gets. 0 means 1.
 	Batch uint
 	// Without a Command, each line is one.
@@ -41,7 +44,7 @@ var (
 	// numberedFieldRE matches {1} where it is no count of a regular expression: at the start of a word or of a file's name.
 	numberedFieldRE = lazyregexp.New(`(^|[ /=])\{1[./]*\}|^\{[2-9]\}`)
 	// foreignFieldRE matches the rarer placeholders of GNU parallel and rush.
-	foreignFieldRE = lazyregexp.New(`\{(/?\.\.+|=.*=|%[.:]+|\^[\w.]+)\}`)
+	foreignFieldRE = lazyregexp.New(`\{(/?\.\.+|\d[./]+|=.*=|%[.:]+|\^[\w.]+)\}`)
 )
 
 // NewMap makes the job of a line whose other flags are in o. It blocks on Input until ctx ends.
@@ -56,6 +59,12 @@ func NewMap(ctx context.Context, m Map, o jobfile.Options) (*Job, error) {
 		j = newJob(parseCommand(m.Command, shell), o.Env)
 	}
 	j.command.renamePlaceholders(parallelPlaceholders)
+	if err := cmp.Or(j.command.checkBraces(), j.command.checkOperators()); err != nil {
+		return nil, err
+	}
+	if m.Separator != "" {
+		numberColumns(&j.command)
+	}
 	if slices.ContainsFunc(m.Command, awkRE.MatchString) {
 		j.command.renamePlaceholders(awkActions)
 	}
@@ -88,8 +97,8 @@ func checkParallelWords(m Map) error {
 		return errors.New("{#} is not defined; write {index}, which counts from 0")
 	case slices.Contains(used, "%"):
 		return errors.New("{%} is not defined; to give each task a GPU of its own, add --gpus 1")
-	case slices.ContainsFunc(m.Command, numberedFieldRE.MatchString):
-		return errors.New("{1} and {2} are not defined; write {} for a line, or name the columns of a table, as in `volley map rows.csv -- echo {id} {url}`")
+	case m.Separator == "" && slices.ContainsFunc(m.Command, numberedFieldRE.MatchString):
+		return errors.New("for {1} and {2}, say what separates the columns, as in --colsep , or --colsep ' '; or write {} for a line, or the names in a table's header")
 	case slices.ContainsFunc(m.Command, foreignFieldRE.MatchString):
 		return errors.New("that placeholder is another tool's; write {}, {stem}, {basename}, {dirname} or {noext}")
 	}

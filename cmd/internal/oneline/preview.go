@@ -4,6 +4,7 @@ package oneline
 
 import (
 	"context"
+	"iter"
 	"strconv"
 	"strings"
 
@@ -16,30 +17,7 @@ import (
 // PreviewCommands returns the commands of a job's first tasks as lines for a shell. It returns fewer, or none, if they
 // are not known before the job runs.
 func PreviewCommands(ctx context.Context, l *jobfile.Loaded, most uint64) (lines []string) {
-	pointOf := func(uint64) (sharding.Point, error) { return sharding.Point{}, nil }
-	switch space := l.Spec.GetSpace(); {
-	case l.Spec.GetDeferred() != nil || sharding.IsAdaptive(l.Spec) || dataset.HasShards(space.GetMap()):
-		return nil
-	case space.GetSweep() != nil:
-		points, err := sharding.NewSpace(space.GetSweep())
-		if err != nil {
-			return nil
-		}
-		pointOf = points.At
-	case space.GetMap() != nil:
-		set, err := dataset.Open(ctx, l.Spec, l.Data)
-		if err != nil || set.IsRemote() {
-			return nil
-		}
-		records := set.NewReader(ctx)
-		defer func() { _ = records.Close() }() // only read
-		pointOf = records.Point
-	}
-	for i := range min(most, l.Size) {
-		point, err := pointOf(i)
-		if err != nil {
-			break
-		}
+	for i, point := range listPoints(ctx, l, most) {
 		line, err := spellCommand(l.Spec, point, map[string]string{"index": strconv.FormatUint(i, 10), "size": strconv.FormatUint(l.Size, 10), "attempt": "1", "job": "JOB"})
 		if err != nil {
 			break
@@ -47,6 +25,37 @@ func PreviewCommands(ctx context.Context, l *jobfile.Loaded, most uint64) (lines
 		lines = append(lines, line)
 	}
 	return lines
+}
+
+// listPoints yields the parameters of the first tasks, as far as they are known before the job runs.
+func listPoints(ctx context.Context, l *jobfile.Loaded, most uint64) iter.Seq2[uint64, sharding.Point] {
+	return func(yield func(uint64, sharding.Point) bool) {
+		pointOf := func(uint64) (sharding.Point, error) { return sharding.Point{}, nil }
+		switch space := l.Spec.GetSpace(); {
+		case l.Spec.GetDeferred() != nil || sharding.IsAdaptive(l.Spec) || dataset.HasShards(space.GetMap()):
+			return
+		case space.GetSweep() != nil:
+			points, err := sharding.NewSpace(space.GetSweep())
+			if err != nil {
+				return
+			}
+			pointOf = points.At
+		case space.GetMap() != nil:
+			set, err := dataset.Open(ctx, l.Spec, l.Data)
+			if err != nil || set.IsRemote() {
+				return
+			}
+			records := set.NewReader(ctx)
+			defer func() { _ = records.Close() }() // only read
+			pointOf = records.Point
+		}
+		for i := range min(most, l.Size) {
+			point, err := pointOf(i)
+			if err != nil || !yield(i, point) {
+				return
+			}
+		}
+	}
 }
 
 func spellCommand(spec *volleyv1.JobSpec, point sharding.Point, ofTask map[string]string) (string, error) {

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/table"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -33,7 +32,9 @@ type recordFinder struct {
 
 func (f *recordFinder) findRecords(ctx context.Context) (whole []string, _ error) {
 	switch {
-	case len(f.Args) == 0 || slices.Equal(f.Args, []string{"-"}):
+	case f.Separator != "":
+		return f.takeColumns(ctx)
+	case f.readsInput():
 		return f.takeInput(ctx)
 	case f.EndsAtNull:
 		return nil, errors.New("-0 is for standard input, as in `find . -print0 | volley map -0 -- COMMAND`")
@@ -134,7 +135,7 @@ func (f *recordFinder) takeLines(ctx context.Context, path string) (whole []stri
 // takeTable takes the file itself after all if the command has {file} or the like, and no column has that name.
 func (f *recordFinder) takeTable(ctx context.Context, path string, namesColumn bool) (whole []string, err error) {
 	if !namesColumn || f.usesAny("") {
-		whole, err = readColumns(ctx, path)
+		whole, err = readColumns(ctx, &volleyv1.Map{Over: path}, table.Head{})
 	}
 	if !namesColumn && f.usesAny(pathFields...) && !f.usesAny(whole...) {
 		return f.takeArguments(ctx)
@@ -160,21 +161,28 @@ func spellFileField(columns []string) string {
 	return "{file}"
 }
 
-// readColumns returns the placeholders of a table's columns.
-func readColumns(ctx context.Context, path string) ([]string, error) {
-	m := &volleyv1.Map{Over: path}
-	built, err := dataset.Build(ctx, ".", m, dataset.BuildOptions{CopyBytes: -1})
+// takeColumns reads standard input, or one file, as a table with the separator of --colsep.
+func (f *recordFinder) takeColumns(ctx context.Context) (whole []string, _ error) {
+	dialect, err := chooseDialect(f.Separator, f.used)
+	switch {
+	case err != nil:
+		return nil, err
+	case f.EndsAtNull || f.Batch > 1 || len(f.Command) == 0:
+		return nil, errors.New("--colsep needs a command, and goes with neither -0 nor -n, as in `volley map --colsep , pairs.txt -- echo {2} {1}`")
+	case len(f.Args) == 1 && isRegularFile(f.Args[0]):
+		return dialect.addSettings(ctx, f.job, f.Args[0], f.Args[0]), nil
+	case !f.readsInput():
+		return nil, errors.New("--colsep divides the lines of one file, or piped lines, as in `cat *.txt | volley map --colsep , -- echo {2} {1}`")
+	}
+	f.job.recordsPath, _, err = saveInput(ctx, f.Input)
 	if err != nil {
 		return nil, err
 	}
-	columns := slices.Clone(m.GetData().GetColumns())
-	aliases, err := sharding.ColumnAliases(columns)
-	for i, alias := range aliases {
-		if sharding.ReservedName(columns[i]) || strings.Trim(columns[i], "0123456789") == "" || strings.ContainsAny(columns[i], "{}:") {
-			columns[i] = alias
-		}
-	}
-	return columns, errors.Join(err, built.Close())
+	return dialect.addSettings(ctx, f.job, stdinName, f.job.recordsPath), nil
+}
+
+func (f *recordFinder) readsInput() bool {
+	return len(f.Args) == 0 || slices.Equal(f.Args, []string{"-"})
 }
 
 // takeArguments makes a record of each argument and of each match of a glob, in their order.

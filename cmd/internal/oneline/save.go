@@ -8,8 +8,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/text/secretvar"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -27,8 +29,14 @@ func CheckSavePath(path string) error {
 	return nil
 }
 
-// CheckSavedVariables keeps tokens and passwords out of a file that is likely to be committed. env is jobfile.Options.Env.
-func CheckSavedVariables(env []string) error {
+// CheckSavedVariables keeps tokens and passwords out of a file that is likely to be committed.
+func CheckSavedVariables(o jobfile.Options) error {
+	env := slices.Clone(o.Env)
+	for _, setting := range o.Set {
+		if variable, isVariable := strings.CutPrefix(setting, "env."); isVariable {
+			env = append(env, variable)
+		}
+	}
 	for _, variable := range env {
 		if name, _, hasValue := strings.Cut(variable, "="); hasValue && secretvar.IsSecretName(name) {
 			return fmt.Errorf("--save would write the value of %s into the file; export it, and add --secret %[1]s", name)

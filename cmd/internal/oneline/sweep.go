@@ -34,6 +34,9 @@ func NewSweep(s Sweep, o jobfile.Options) (*Job, error) {
 		return nil, fmt.Errorf("write the command after `--`, as in `volley sweep %s -- python train.py`", sharding.ShellQuote(s.Params[0]))
 	}
 	j := newJob(parseCommand(s.Command, chooseShell(o.Image != "")), o.Env)
+	if err := j.command.checkOperators(); err != nil {
+		return nil, err
+	}
 	j.line.WorksInCopies = true
 	addSearch(j, s)
 	placed := slices.Concat(j.command.listPlaceholders(), listPlaceholders(o.Set...))
@@ -43,7 +46,7 @@ func NewSweep(s Sweep, o jobfile.Options) (*Job, error) {
 	hasAllParams := slices.Contains(placed, sharding.AllParams) && !slices.ContainsFunc(params, func(p parameter) bool { return p.name == sharding.AllParams })
 	appends := !hasAllParams && !setsKey(o, "sweep.config") && j.command.readsArguments() // else the loader warns of unused ones
 	names := []string{sharding.AllParams}
-	var unplaced []string
+	var unplaced []parameter
 	for _, p := range params {
 		p.isSampled = s.Trials != "" || setsKey(o, "sweep.points")
 		p.isAppended = !slices.Contains(placed, p.name)
@@ -55,12 +58,12 @@ func NewSweep(s Sweep, o jobfile.Options) (*Job, error) {
 		j.command.renamePlaceholders(map[string]string{p.name: nameInJob(p.name)})
 		names = append(names, nameInJob(p.name))
 		if p.isAppended && appends {
-			unplaced = append(unplaced, p.name)
+			unplaced = append(unplaced, p)
 		}
 	}
 	if len(unplaced) > 0 {
 		options := spellOptions(unplaced, len(unplaced) == len(params), j.command.usesHydra())
-		if err := j.command.appendWords(options, "{"+unplaced[0]+"}"); err != nil {
+		if err := j.command.appendWords(options, "{"+unplaced[0].name+"}"); err != nil {
 			return nil, err
 		}
 	}
@@ -126,21 +129,24 @@ func nameInJob(name string) string {
 }
 
 // spellOptions returns the words that pass these parameters. {args} does not depend on their order, so neither does reuse.
-func spellOptions(names []string, areAll, isHydra bool) (words []string) {
+func spellOptions(params []parameter, areAll, isHydra bool) (words []string) {
 	format := "argparse"
 	prefix := "--"
 	if isHydra {
 		format = "hydra"
 		prefix = ""
 	}
-	if areAll && !slices.ContainsFunc(names, sharding.BuiltinName) && !slices.Contains(names, sharding.AllParams) {
+	// A format would pass on the underscore of nameInJob, and quote what Hydra is to read itself.
+	staysAsTyped := func(p parameter) bool { return sharding.BuiltinName(p.name) || (isHydra && p.hasHydraSyntax()) }
+	needsOwnWord := func(p parameter) bool { return staysAsTyped(p) || p.name == sharding.AllParams }
+	if areAll && !slices.ContainsFunc(params, needsOwnWord) {
 		return []string{"{" + strings.TrimSuffix(sharding.AllParams+":"+format, ":argparse") + "}"}
 	}
-	for _, name := range names {
-		if sharding.BuiltinName(name) {
-			words = append(words, prefix+name+"={"+nameInJob(name)+"}")
+	for _, p := range params {
+		if staysAsTyped(p) {
+			words = append(words, prefix+p.name+"={"+nameInJob(p.name)+"}")
 		} else {
-			words = append(words, "{"+name+":"+format+"}")
+			words = append(words, "{"+p.name+":"+format+"}")
 		}
 	}
 	return words

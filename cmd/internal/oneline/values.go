@@ -20,7 +20,7 @@ const decimal = `-?(?:\d+(?:\.\d+)?|\.\d+)(?:[eE][-+]?\d+)?`
 var (
 	decimalRE = lazyregexp.New(`^` + decimal + `$`)
 	// numberRE matches the values that are numbers. 007, +5 and 123e45 are names, and must keep their spelling.
-	numberRE = lazyregexp.New(`^-?((0|[1-9]\d*)(\.\d+)?|[1-9](\.\d+)?[eE][-+]?\d\d?)$`)
+	numberRE = lazyregexp.New(`^-?(((0|[1-9]\d*)(\.\d+)?|\.\d+)([eE][-+]\d\d?)?|[1-9](\.\d+)?[eE]\d\d?)$`)
 	// rangeRE has the groups first, last and step.
 	rangeRE = lazyregexp.New(`^(` + decimal + `)\.\.(` + decimal + `)(?:(?:\.\.|:)(` + decimal + `))?$`)
 	// brokenRangeRE matches 1.., ..5, 1...5 and a..e.
@@ -60,6 +60,11 @@ type parameter struct {
 func (p parameter) spellWith(values string) string { return sharding.ShellQuote(p.name + "=" + values) }
 
 func (p parameter) spellAsText() string { return p.spellWith("choice(" + p.values + ")") }
+
+// hasHydraSyntax reports whether a value is a list, a dictionary or a quoted text, as Hydra spells them.
+func (p parameter) hasHydraSyntax() bool {
+	return slices.ContainsFunc(splitValues(p.values), func(item string) bool { return strings.IndexAny(item, `[{'"`) == 0 })
+}
 
 // encodeValues returns the parameter's value in a job file.
 func (p parameter) encodeValues() (string, error) {
@@ -183,6 +188,8 @@ func (p parameter) encodeCall(function string, args []string) (string, error) {
 		return p.encodeGlob(strings.Join(args, ","))
 	case function == "range" && len(args) == 1:
 		return "{range: [0, " + p.encodeValue(args[0]) + "]}", nil
+	case function == "range" && areDecimals(args) && strings.ContainsAny(strings.Join(args, ""), ".eE"):
+		return p.encodeFractions(args)
 	case function == "range":
 		return "{range: " + p.encodeList(args) + "}", nil
 	case key == "" && isMeantAsFunction:
@@ -197,6 +204,23 @@ func (p parameter) encodeCall(function string, args []string) (string, error) {
 		return "", fmt.Errorf("say how many values to try: add --trials 20, or write %s for a grid of 5", p.spellWith(function+"("+strings.Join(args, ",")+",5)"))
 	}
 	return fmt.Sprintf("{%s: [%s, %s]}", key, args[0], args[1]), nil
+}
+
+// encodeFractions is range(FIRST,END,STEP) as Hydra and NumPy have it: END is left out.
+func (p parameter) encodeFractions(args []string) (string, error) {
+	var values []string
+	if len(args) == 3 {
+		values = listDecimals(args[0], args[1], args[2])
+	}
+	end, _ := strconv.ParseFloat(args[1], 64) // it is a decimal
+	values = slices.DeleteFunc(values, func(value string) bool {
+		number, _ := strconv.ParseFloat(value, 64)
+		return number == end
+	})
+	if len(values) == 0 {
+		return "", fmt.Errorf("a range of fractions rises in steps, and is written without exponents, as in %s", p.spellWith("range(0.1,0.5,0.1)"))
+	}
+	return p.encodeList(values), nil
 }
 
 func (p parameter) encodeGlob(pattern string) (string, error) {

@@ -24,7 +24,7 @@ var commandSynonyms = []commandSynonym{
 	{typed: "--version -V", means: "version"},
 	{typed: "status", means: "ls", withArgument: "show", inGroups: true},
 	{typed: "list", means: "ls", inGroups: true},
-	{typed: "ps jobs history squeue sacct qstat", means: "ls"},
+	{typed: "ps jobs tasks history squeue sacct qstat", means: "ls"},
 	{typed: "info describe inspect", means: "show", inGroups: true},
 	{typed: "log", means: "logs"},
 	{typed: "tail", means: "logs --tail=10"},

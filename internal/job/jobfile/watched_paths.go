@@ -247,6 +247,13 @@ func (w *pathWatcher) newWatchedPath(abs, name string, state provenance.State) *
 	return watched
 }
 
+// isRecordOfLine reports whether a record of `volley map` names a file that tasks use in place. Commands such as gzip and
+// `sed -i` are meant to change it.
+func (w *pathWatcher) isRecordOfLine(it *inputItem) bool {
+	isMapLine := w.o.Line != nil && w.spec.GetSpace().GetMap() != nil
+	return isMapLine && it.why == project.ByParameter && it.input.GetExternal() != ""
+}
+
 // watchInput records the times of an input that tasks use in place, or that the job may have made, and what
 // a moved environment was before.
 func (w *pathWatcher) watchInput(ctx context.Context, it *inputItem) {
@@ -296,7 +303,7 @@ func (w *pathWatcher) watchInput(ctx context.Context, it *inputItem) {
 		watched.FileSize = new(it.size)
 	}
 	watched.Copied = it.input.GetExternal() == ""
-	watched.MayWrite = !isPinned && watched.MayWrite
+	watched.MayWrite = !isPinned && (watched.MayWrite || w.isRecordOfLine(it))
 	watched.AlwaysInput = isPinned || !watched.MayWrite && !w.fileNames[filepath.Base(it.abs)]
 	if named.tasks != nil && (it.kind == outsideFile && !project.IsProgram(it.abs, it.size) || it.why == project.ByParameter) {
 		watched.Tasks = named.tasks.AppendPacked(nil)

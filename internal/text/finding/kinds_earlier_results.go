@@ -36,6 +36,12 @@ var (
 		PythonRemedy: "fresh=True runs the job again",
 		Separator:    ": ",
 	})
+	KeptOutputsMissing = define(topicEarlierResults, &Kind{
+		Name:     "kept-outputs-missing",
+		Severity: Warning,
+		Meaning:  "`--keep-done` keeps tasks of a line whose output folder has been removed since.",
+		Remedy:   "to make all files again, leave out --keep-done",
+	})
 	OutputsMaybeOverwritten = define(topicEarlierResults, &Kind{
 		Name:         "outputs-maybe-overwritten",
 		Severity:     Info,

@@ -35,6 +35,12 @@ var (
 		Meaning:  "The values of a range may not be what its bounds suggest.",
 		Remedy:   "look at them with `volley run --dry-run`",
 	})
+	OutputNameShared = define(topicJobFiles, &Kind{
+		Name:     "output-name-shared",
+		Severity: Critical,
+		Meaning:  "A line gives two tasks the same new file in your folder, as `out/{basename}` does for `a/x.jpg` and `b/x.jpg`.",
+		Remedy:   "put `{index}` into the name, or write beside the input, as in `{noext}.out`",
+	})
 	ValueNotSwept = define(topicJobFiles, &Kind{
 		Name:     "value-not-swept",
 		Severity: Warning,

@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package launch
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/cmd/internal/submit"
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// checkKeptRecords looks at what --keep-done would do to a line that works in the user's folder. A file that its own task
+// has edited counts as a new record, and a second `sed -i` or `mogrify` cannot be undone. newFolders are Source.NewFolders.
+func checkKeptRecords(ctx context.Context, c *client.Client, j *submit.Job, plan *Plan, newFolders []string) error {
+	if len(newFolders) > 0 && plan.Reused > 0 {
+		j.AddUnstoredWarnings(finding.KeptOutputsMissing.New(newFolders[0],
+			fmt.Sprintf("the folder %s was missing, and the tasks that were done before do not write it again", newFolders[0])))
+	}
+	if plan.PreviousJob == "" || plan.New+plan.Changed == 0 {
+		return nil
+	}
+	if file := FindEditedRecord(ctx, c, plan.PreviousJob, j.Spec); file != "" {
+		return usagef("job %s has changed %s, so --keep-done would take it for new and change it again; `volley rerun %[1]s` runs only the tasks that have not succeeded, and without --keep-done you can name the files to run",
+			plan.PreviousJob, render.Clean(file))
+	}
+	return nil
+}
+
+// FindEditedRecord returns a file of a map in the user's folder that was last written while its own task ran and succeeded.
+// It returns "" if there is none, or if that is not known.
+func FindEditedRecord(ctx context.Context, c *client.Client, id string, spec *volleyv1.JobSpec) string {
+	const fileClockTick = 10 * time.Millisecond // how much too early a file system may date a change
+	m := spec.GetSpace().GetMap()
+	isOverFiles := m.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_FILES || len(m.GetFileColumns()) > 0
+	if !isOverFiles || spec.GetWorkdir() == "" {
+		return ""
+	}
+	succeeded := []volleyv1.JobState{volleyv1.JobState_JOB_STATE_SUCCEEDED}
+	for task, err := range c.Results(ctx, &volleyv1.ListResultsRequest{JobId: id, States: succeeded}) {
+		var record struct {
+			File string `json:"file"`
+		}
+		if err != nil || json.Unmarshal([]byte(task.GetParams()), &record) != nil {
+			return ""
+		}
+		path := record.File
+		if !filepath.IsAbs(path) {
+			path = filepath.Join(spec.GetWorkdir(), path)
+		}
+		info, err := os.Stat(path)
+		if err != nil || !info.Mode().IsRegular() {
+			continue
+		}
+		for _, a := range task.GetAttempts() {
+			sinceStart := info.ModTime().Sub(time.UnixMilli(a.GetStartedAt()))
+			if sinceStart >= -fileClockTick && sinceStart <= time.Duration(a.GetDurationUs())*time.Microsecond+fileClockTick {
+				return record.File
+			}
+		}
+	}
+	return ""
+}
