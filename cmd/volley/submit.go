@@ -115,6 +115,9 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 			return err
 		}
 	}
+	if joinsWorker := l.Session.IsLocal() && !l.Session.LacksWorker(); joinsWorker && o.from.Line != nil {
+		fitJobsFlag(l.Jobs[0], o)
+	}
 	hints := previewJobs(ctx, l)
 	if err := l.PrepareMachines(ctx); err != nil {
 		return err
@@ -143,6 +146,13 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 		warnOfFailedStart(ctx, a, l.Session, submitted[0].Response.GetJobId())
 	}
 	return cmp.Or(refusal, err)
+}
+
+// fitJobsFlag keeps the -j of a line with -d, whose tasks go to a worker that another command has sized.
+func fitJobsFlag(j *submit.Job, o submitOptions) {
+	if o.worker != nil && o.worker.CPUMilli > 0 && j.Array {
+		runSoManyAtOnce(j.Spec, int(o.worker.CPUMilli/1000), o.from.keys.CPUs == "")
+	}
 }
 
 // previewJobs gives the jobs the warnings of their plans, and returns what to say of those that start without the checkpoints

@@ -22,6 +22,7 @@ func newSweepCommand(a *app) *cobra.Command {
   'lr=log(1e-5,1e-1,5)'   5 evenly spaced values
   'f=conf/*.yaml'         each file that matches
   'ids=choice(1-5)'       this text, whatever it looks like
+  points.csv              in place of all values, a table with a row for each point
 
 {NAME} in COMMAND is replaced by the value. A parameter without such a placeholder is appended
 as --NAME=VALUE, or as NAME=VALUE if the script has @hydra.main.
@@ -43,7 +44,7 @@ yours. A point that has succeeded runs again only when its command or its files 
 			return o.runLine(cmd, a, args, func(params, command []string) (*oneline.Job, error) {
 				line.Params = params
 				line.Command = command
-				return oneline.NewSweep(line, o.from.Options.Options)
+				return oneline.NewSweep(cmd.Context(), line, o.from.Options.Options)
 			})
 		},
 	}

@@ -54,7 +54,7 @@ func TestSweepPlacesParameters(t *testing.T) {
 		{"a=1", "p {a} > log", `'>' would be an argument of p; for the shell, put the whole command in one pair of quotes, in which \> stays an argument`},
 		{"a=1", "p~|~q", "'p | q' has several commands: write {a} where the value belongs"},
 	} {
-		j, err := NewSweep(Sweep{Params: splitWords(tt.params), Command: splitWords(tt.command)}, jobfile.Options{})
+		j, err := NewSweep(t.Context(), Sweep{Params: splitWords(tt.params), Command: splitWords(tt.command)}, jobfile.Options{})
 		var got string
 		if err != nil {
 			got = err.Error()

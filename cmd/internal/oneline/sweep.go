@@ -4,6 +4,7 @@ package oneline
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -12,21 +13,27 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/volley-batch/volley/internal/data/table"
 	"github.com/volley-batch/volley/internal/job/jobfile"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
 // Sweep is the line of `volley sweep`.
 type Sweep struct {
-	// Params are NAME=VALUES.
+	// Params are NAME=VALUES, or one table with a row for each point.
 	Params, Command []string
 	// Min, Max and Trials are the values of those flags, or empty.
 	Min, Max, Trials string
 }
 
 // NewSweep makes the job of a line whose other flags are in o.
-func NewSweep(s Sweep, o jobfile.Options) (*Job, error) {
+func NewSweep(ctx context.Context, s Sweep, o jobfile.Options) (*Job, error) {
 	params, err := parseParameters(s.Params)
+	isTable := err != nil && len(s.Params) == 1 && isRegularFile(s.Params[0])
+	if isTable && table.DetectFormat(s.Params[0]) != table.Auto {
+		params, err = readParameters(ctx, s.Params[0])
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -39,6 +46,10 @@ func NewSweep(s Sweep, o jobfile.Options) (*Job, error) {
 	}
 	j.line.WorksInCopies = true
 	addSearch(j, s)
+	if isTable {
+		j.addSetting(s.Params[0], "sweep.sampler", "file")
+		j.addSetting(s.Params[0], "sweep.file", strconv.Quote(s.Params[0]))
+	}
 	placed := slices.Concat(j.command.listPlaceholders(), listPlaceholders(o.Set...))
 	if slices.Contains(j.command.words, "{}") {
 		return nil, fmt.Errorf("{} is for `volley map`; name the parameter, as in {%s}", params[0].name)
@@ -50,11 +61,13 @@ func NewSweep(s Sweep, o jobfile.Options) (*Job, error) {
 	for _, p := range params {
 		p.isSampled = s.Trials != "" || setsKey(o, "sweep.points")
 		p.isAppended = !slices.Contains(placed, p.name)
-		values, err := p.encodeValues()
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", p.spellWith(p.values), err)
+		if !isTable {
+			values, err := p.encodeValues()
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", p.spellWith(p.values), err)
+			}
+			j.addSetting(p.name+"="+p.values, "sweep.params."+nameInJob(p.name), values)
 		}
-		j.addSetting(p.name+"="+p.values, "sweep.params."+nameInJob(p.name), values)
 		j.command.renamePlaceholders(map[string]string{p.name: nameInJob(p.name)})
 		names = append(names, nameInJob(p.name))
 		if p.isAppended && appends {
@@ -69,7 +82,7 @@ func NewSweep(s Sweep, o jobfile.Options) (*Job, error) {
 	}
 	err = j.command.quoteValuesInScript(names)
 	isCode := func(p parameter) bool { return strings.ContainsAny(p.values, " \n\t$`'\";&|<>*?") }
-	if err != nil && slices.ContainsFunc(params, isCode) {
+	if err != nil && (isTable || slices.ContainsFunc(params, isCode)) {
 		return nil, err
 	}
 	isOwnProgram := filepath.IsLocal(j.line.Program) && isRegularFile(j.line.Program)
@@ -77,6 +90,21 @@ func NewSweep(s Sweep, o jobfile.Options) (*Job, error) {
 		j.addSetting(j.line.Program, "inputs", "["+strconv.Quote(j.line.Program)+"]")
 	}
 	return j, nil
+}
+
+// readParameters returns the columns of a table of points, without their values.
+func readParameters(ctx context.Context, path string) (params []parameter, _ error) {
+	columns, err := readColumns(ctx, &volleyv1.Map{Over: path}, table.Head{})
+	if err != nil {
+		return nil, err
+	}
+	if len(columns) == 0 {
+		return nil, fmt.Errorf("%s has no columns; write a row with their names, and a row for each point", sharding.ShellQuote(path))
+	}
+	for _, name := range columns {
+		params = append(params, parameter{name: name})
+	}
+	return params, nil
 }
 
 func parseParameters(words []string) (params []parameter, _ error) {

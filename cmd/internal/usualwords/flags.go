@@ -95,6 +95,8 @@ var flagSynonyms = []flagSynonym{
 	{typed: "--after --dependency", means: "--set", advice: "write --set 'dependsOn=[JOB]' to wait for its success, or 'dependsOn=[{job: JOB, type: ENDED}]' for any end"},
 	{typed: "--delay", means: "--rate", advice: "write --rate 1/2s for one start in two seconds"},
 	{typed: "--metric --goal", on: "sweep", means: "--min", advice: "write --min NAME or --max NAME"},
+	{typed: "--min --max", on: "map", means: "--set", advice: "a sweep ranks its tasks, also those of a table: write `volley sweep points.csv --min loss -- COMMAND`, or `volley sweep 'file=in/*' --min loss -- COMMAND {file}`"},
+	{typed: "--failed --running --succeeded --state", on: "show", means: "--help", advice: "`volley ls JOB` lists the tasks of a job, and takes this flag"},
 	{typed: "--multirun --sweep --grid", on: "run submit", means: "--set", advice: "write `volley sweep lr=0.1,0.01 -- COMMAND`"},
 	{typed: "--header", on: "map", means: "--set", advice: "leave it out, and name the columns of the header, as in `volley map rows.csv -- echo {id} {url}`"},
 	{typed: "--pipe", on: "map", means: "--set", advice: "for 100 lines on each task's standard input, write --set map.shard.rows=100 -- 'COMMAND < {records}'"},
