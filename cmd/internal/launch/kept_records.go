@@ -45,12 +45,13 @@ func FindEditedRecord(ctx context.Context, c *client.Client, id string, spec *vo
 	}
 	succeeded := []volleyv1.JobState{volleyv1.JobState_JOB_STATE_SUCCEEDED}
 	for task, err := range c.Results(ctx, &volleyv1.ListResultsRequest{JobId: id, States: succeeded}) {
+		if err != nil {
+			return ""
+		}
 		var record struct {
 			File string `json:"file"`
 		}
-		if err != nil || json.Unmarshal([]byte(task.GetParams()), &record) != nil {
-			return ""
-		}
+		_ = json.Unmarshal([]byte(task.GetParams()), &record) // without a file, the path is that of the folder
 		path := record.File
 		if !filepath.IsAbs(path) {
 			path = filepath.Join(spec.GetWorkdir(), path)
