@@ -76,8 +76,8 @@ func readLastNumbers(ctx context.Context, s *session, job *volleyv1.Job, spec *v
 	return columns, nil
 }
 
-// listUnreportedNames returns the names in the first succeeded task's last lines that are no columns yet. It returns
-// none for a task that has reported more than it has printed: its program has chosen the results. task may be nil.
+// listUnreportedNames returns the names in the last lines of the first succeeded task, which may be nil, that are no columns
+// yet. It returns none if the task has reported more than it has printed: its program has chosen the results.
 func listUnreportedNames(ctx context.Context, s *session, job *volleyv1.Job, task *volleyv1.Child) []string {
 	if task == nil {
 		return nil
