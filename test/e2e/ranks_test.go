@@ -140,7 +140,7 @@ func TestRanks(t *testing.T) {
 
 	// Nobody else could run it: it is not waited for, and what would help is said.
 	out, errs := e.both(1, "run", "apart.yaml")
-	if !strings.Contains(out, "job 3 can never start: it needs 2 nodes") || !strings.Contains(errs, "multiNode.shareWorkers: true") {
+	if !strings.Contains(out, "job 3 can never start: it needs 2 nodes") || !strings.Contains(errs, "--set multiNode.shareWorkers=true") {
 		t.Errorf("two nodes on one worker:\n%s\n%s", out, errs)
 	}
 }
