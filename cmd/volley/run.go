@@ -774,9 +774,7 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 	report := buildReport(ctx, r.app, r.session, job, r.job.Spec)
 	report.Warnings = r.takeWarnings("", job.GetWarnings())
 	report.CutsWarnings = true
-	if r.terminal(r.messages) || hasEdition(r.job.Spec) || r.script != nil { // else an older script may read the reasons
-		report.Shown = &r.shownErrors
-	}
+	report.Shown = &r.shownErrors
 	if r.output != nil && r.script == nil {
 		r.shownErrors.AddLogs(job)
 	}
