@@ -2464,6 +2464,122 @@ func (*TerminateJobResponse) Descriptor() ([]byte, []int) {
 	return file_volley_v1_api_proto_rawDescGZIP(), []int{21}
 }
 
+// UpdateJobRequest changes the fields that are set, all of them or none.
+type UpdateJobRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	// No task of a held job starts. Those that run go on.
+	Held *bool `protobuf:"varint,2,opt,name=held,proto3,oneof" json:"held,omitempty"`
+	// As in JobSpec, and also for the attempts that run. 0: no limit.
+	TimeoutMs *int64 `protobuf:"varint,3,opt,name=timeout_ms,json=timeoutMs,proto3,oneof" json:"timeout_ms,omitempty"`
+	// These are as in JobSpec.
+	Priority      *int32  `protobuf:"varint,4,opt,name=priority,proto3,oneof" json:"priority,omitempty"`
+	Concurrency   *uint64 `protobuf:"varint,5,opt,name=concurrency,proto3,oneof" json:"concurrency,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateJobRequest) Reset() {
+	*x = UpdateJobRequest{}
+	mi := &file_volley_v1_api_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateJobRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateJobRequest) ProtoMessage() {}
+
+func (x *UpdateJobRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateJobRequest.ProtoReflect.Descriptor instead.
+func (*UpdateJobRequest) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *UpdateJobRequest) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
+func (x *UpdateJobRequest) GetHeld() bool {
+	if x != nil && x.Held != nil {
+		return *x.Held
+	}
+	return false
+}
+
+func (x *UpdateJobRequest) GetTimeoutMs() int64 {
+	if x != nil && x.TimeoutMs != nil {
+		return *x.TimeoutMs
+	}
+	return 0
+}
+
+func (x *UpdateJobRequest) GetPriority() int32 {
+	if x != nil && x.Priority != nil {
+		return *x.Priority
+	}
+	return 0
+}
+
+func (x *UpdateJobRequest) GetConcurrency() uint64 {
+	if x != nil && x.Concurrency != nil {
+		return *x.Concurrency
+	}
+	return 0
+}
+
+type UpdateJobResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateJobResponse) Reset() {
+	*x = UpdateJobResponse{}
+	mi := &file_volley_v1_api_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateJobResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateJobResponse) ProtoMessage() {}
+
+func (x *UpdateJobResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateJobResponse.ProtoReflect.Descriptor instead.
+func (*UpdateJobResponse) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{23}
+}
+
 type RerunJobRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A job; or, with `failed_only`, one failed task of an array of which all
@@ -2486,7 +2602,7 @@ type RerunJobRequest struct {
 
 func (x *RerunJobRequest) Reset() {
 	*x = RerunJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[22]
+	mi := &file_volley_v1_api_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2498,7 +2614,7 @@ func (x *RerunJobRequest) String() string {
 func (*RerunJobRequest) ProtoMessage() {}
 
 func (x *RerunJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[22]
+	mi := &file_volley_v1_api_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2511,7 +2627,7 @@ func (x *RerunJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunJobRequest.ProtoReflect.Descriptor instead.
 func (*RerunJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RerunJobRequest) GetJobId() string {
@@ -2579,7 +2695,7 @@ type RerunJobResponse struct {
 
 func (x *RerunJobResponse) Reset() {
 	*x = RerunJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[23]
+	mi := &file_volley_v1_api_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2591,7 +2707,7 @@ func (x *RerunJobResponse) String() string {
 func (*RerunJobResponse) ProtoMessage() {}
 
 func (x *RerunJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[23]
+	mi := &file_volley_v1_api_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2604,7 +2720,7 @@ func (x *RerunJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunJobResponse.ProtoReflect.Descriptor instead.
 func (*RerunJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RerunJobResponse) GetChildren() uint64 {
@@ -2645,7 +2761,7 @@ type DeleteJobsRequest struct {
 
 func (x *DeleteJobsRequest) Reset() {
 	*x = DeleteJobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[24]
+	mi := &file_volley_v1_api_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2657,7 +2773,7 @@ func (x *DeleteJobsRequest) String() string {
 func (*DeleteJobsRequest) ProtoMessage() {}
 
 func (x *DeleteJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[24]
+	mi := &file_volley_v1_api_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2670,7 +2786,7 @@ func (x *DeleteJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJobsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteJobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DeleteJobsRequest) GetJobIds() []string {
@@ -2688,7 +2804,7 @@ type DeleteJobsResponse struct {
 
 func (x *DeleteJobsResponse) Reset() {
 	*x = DeleteJobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[25]
+	mi := &file_volley_v1_api_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2700,7 +2816,7 @@ func (x *DeleteJobsResponse) String() string {
 func (*DeleteJobsResponse) ProtoMessage() {}
 
 func (x *DeleteJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[25]
+	mi := &file_volley_v1_api_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2713,7 +2829,7 @@ func (x *DeleteJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJobsResponse.ProtoReflect.Descriptor instead.
 func (*DeleteJobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{27}
 }
 
 type ReadLogsRequest struct {
@@ -2747,7 +2863,7 @@ type ReadLogsRequest struct {
 
 func (x *ReadLogsRequest) Reset() {
 	*x = ReadLogsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[26]
+	mi := &file_volley_v1_api_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2759,7 +2875,7 @@ func (x *ReadLogsRequest) String() string {
 func (*ReadLogsRequest) ProtoMessage() {}
 
 func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[26]
+	mi := &file_volley_v1_api_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2772,7 +2888,7 @@ func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReadLogsRequest) GetJobId() string {
@@ -2855,7 +2971,7 @@ type LogQuery struct {
 
 func (x *LogQuery) Reset() {
 	*x = LogQuery{}
-	mi := &file_volley_v1_api_proto_msgTypes[27]
+	mi := &file_volley_v1_api_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2867,7 +2983,7 @@ func (x *LogQuery) String() string {
 func (*LogQuery) ProtoMessage() {}
 
 func (x *LogQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[27]
+	mi := &file_volley_v1_api_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2880,7 +2996,7 @@ func (x *LogQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogQuery.ProtoReflect.Descriptor instead.
 func (*LogQuery) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LogQuery) GetStream() LogStream {
@@ -2933,7 +3049,7 @@ type LogExcerpt struct {
 
 func (x *LogExcerpt) Reset() {
 	*x = LogExcerpt{}
-	mi := &file_volley_v1_api_proto_msgTypes[28]
+	mi := &file_volley_v1_api_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2945,7 +3061,7 @@ func (x *LogExcerpt) String() string {
 func (*LogExcerpt) ProtoMessage() {}
 
 func (x *LogExcerpt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[28]
+	mi := &file_volley_v1_api_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2958,7 +3074,7 @@ func (x *LogExcerpt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogExcerpt.ProtoReflect.Descriptor instead.
 func (*LogExcerpt) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LogExcerpt) GetData() []byte {
@@ -3015,7 +3131,7 @@ type LogTime struct {
 
 func (x *LogTime) Reset() {
 	*x = LogTime{}
-	mi := &file_volley_v1_api_proto_msgTypes[29]
+	mi := &file_volley_v1_api_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3027,7 +3143,7 @@ func (x *LogTime) String() string {
 func (*LogTime) ProtoMessage() {}
 
 func (x *LogTime) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[29]
+	mi := &file_volley_v1_api_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3040,7 +3156,7 @@ func (x *LogTime) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogTime.ProtoReflect.Descriptor instead.
 func (*LogTime) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LogTime) GetSize() int64 {
@@ -3068,7 +3184,7 @@ type LogSizes struct {
 
 func (x *LogSizes) Reset() {
 	*x = LogSizes{}
-	mi := &file_volley_v1_api_proto_msgTypes[30]
+	mi := &file_volley_v1_api_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3080,7 +3196,7 @@ func (x *LogSizes) String() string {
 func (*LogSizes) ProtoMessage() {}
 
 func (x *LogSizes) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[30]
+	mi := &file_volley_v1_api_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3093,7 +3209,7 @@ func (x *LogSizes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogSizes.ProtoReflect.Descriptor instead.
 func (*LogSizes) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LogSizes) GetStdout() int64 {
@@ -3124,7 +3240,7 @@ type LogPosition struct {
 
 func (x *LogPosition) Reset() {
 	*x = LogPosition{}
-	mi := &file_volley_v1_api_proto_msgTypes[31]
+	mi := &file_volley_v1_api_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3136,7 +3252,7 @@ func (x *LogPosition) String() string {
 func (*LogPosition) ProtoMessage() {}
 
 func (x *LogPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[31]
+	mi := &file_volley_v1_api_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3149,7 +3265,7 @@ func (x *LogPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogPosition.ProtoReflect.Descriptor instead.
 func (*LogPosition) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *LogPosition) GetStream() LogStream {
@@ -3201,7 +3317,7 @@ type ReadLogsResponse struct {
 
 func (x *ReadLogsResponse) Reset() {
 	*x = ReadLogsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[32]
+	mi := &file_volley_v1_api_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3213,7 +3329,7 @@ func (x *ReadLogsResponse) String() string {
 func (*ReadLogsResponse) ProtoMessage() {}
 
 func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[32]
+	mi := &file_volley_v1_api_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3226,7 +3342,7 @@ func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ReadLogsResponse) GetStream() LogStream {
@@ -3299,7 +3415,7 @@ type ReadJobLogsRequest struct {
 
 func (x *ReadJobLogsRequest) Reset() {
 	*x = ReadJobLogsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[33]
+	mi := &file_volley_v1_api_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3311,7 +3427,7 @@ func (x *ReadJobLogsRequest) String() string {
 func (*ReadJobLogsRequest) ProtoMessage() {}
 
 func (x *ReadJobLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[33]
+	mi := &file_volley_v1_api_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3324,7 +3440,7 @@ func (x *ReadJobLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadJobLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadJobLogsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ReadJobLogsRequest) GetJobId() string {
@@ -3399,7 +3515,7 @@ type ReadJobLogsResponse struct {
 
 func (x *ReadJobLogsResponse) Reset() {
 	*x = ReadJobLogsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[34]
+	mi := &file_volley_v1_api_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3411,7 +3527,7 @@ func (x *ReadJobLogsResponse) String() string {
 func (*ReadJobLogsResponse) ProtoMessage() {}
 
 func (x *ReadJobLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[34]
+	mi := &file_volley_v1_api_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3424,7 +3540,7 @@ func (x *ReadJobLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadJobLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadJobLogsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ReadJobLogsResponse) GetLogs() []*TaskLog {
@@ -3452,7 +3568,7 @@ type TaskLog struct {
 
 func (x *TaskLog) Reset() {
 	*x = TaskLog{}
-	mi := &file_volley_v1_api_proto_msgTypes[35]
+	mi := &file_volley_v1_api_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3464,7 +3580,7 @@ func (x *TaskLog) String() string {
 func (*TaskLog) ProtoMessage() {}
 
 func (x *TaskLog) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[35]
+	mi := &file_volley_v1_api_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3477,7 +3593,7 @@ func (x *TaskLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskLog.ProtoReflect.Descriptor instead.
 func (*TaskLog) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *TaskLog) GetIndex() uint64 {
@@ -3565,7 +3681,7 @@ type ListResultsRequest struct {
 
 func (x *ListResultsRequest) Reset() {
 	*x = ListResultsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[36]
+	mi := &file_volley_v1_api_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3577,7 +3693,7 @@ func (x *ListResultsRequest) String() string {
 func (*ListResultsRequest) ProtoMessage() {}
 
 func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[36]
+	mi := &file_volley_v1_api_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3590,7 +3706,7 @@ func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsRequest.ProtoReflect.Descriptor instead.
 func (*ListResultsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListResultsRequest) GetJobId() string {
@@ -3699,7 +3815,7 @@ type ListResultsResponse struct {
 
 func (x *ListResultsResponse) Reset() {
 	*x = ListResultsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[37]
+	mi := &file_volley_v1_api_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3711,7 +3827,7 @@ func (x *ListResultsResponse) String() string {
 func (*ListResultsResponse) ProtoMessage() {}
 
 func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[37]
+	mi := &file_volley_v1_api_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3724,7 +3840,7 @@ func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsResponse.ProtoReflect.Descriptor instead.
 func (*ListResultsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListResultsResponse) GetRows() []*Child {
@@ -3761,7 +3877,7 @@ type ExplainJobRequest struct {
 
 func (x *ExplainJobRequest) Reset() {
 	*x = ExplainJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[38]
+	mi := &file_volley_v1_api_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3773,7 +3889,7 @@ func (x *ExplainJobRequest) String() string {
 func (*ExplainJobRequest) ProtoMessage() {}
 
 func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[38]
+	mi := &file_volley_v1_api_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3786,7 +3902,7 @@ func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
 func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ExplainJobRequest) GetJobId() string {
@@ -3861,7 +3977,7 @@ type ExplainJobResponse struct {
 
 func (x *ExplainJobResponse) Reset() {
 	*x = ExplainJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[39]
+	mi := &file_volley_v1_api_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3873,7 +3989,7 @@ func (x *ExplainJobResponse) String() string {
 func (*ExplainJobResponse) ProtoMessage() {}
 
 func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[39]
+	mi := &file_volley_v1_api_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3886,7 +4002,7 @@ func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
 func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ExplainJobResponse) GetState() JobState {
@@ -4035,7 +4151,7 @@ type MachineWait struct {
 
 func (x *MachineWait) Reset() {
 	*x = MachineWait{}
-	mi := &file_volley_v1_api_proto_msgTypes[40]
+	mi := &file_volley_v1_api_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4047,7 +4163,7 @@ func (x *MachineWait) String() string {
 func (*MachineWait) ProtoMessage() {}
 
 func (x *MachineWait) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[40]
+	mi := &file_volley_v1_api_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4060,7 +4176,7 @@ func (x *MachineWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineWait.ProtoReflect.Descriptor instead.
 func (*MachineWait) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *MachineWait) GetPool() string {
@@ -4103,7 +4219,7 @@ type RootCause struct {
 
 func (x *RootCause) Reset() {
 	*x = RootCause{}
-	mi := &file_volley_v1_api_proto_msgTypes[41]
+	mi := &file_volley_v1_api_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4115,7 +4231,7 @@ func (x *RootCause) String() string {
 func (*RootCause) ProtoMessage() {}
 
 func (x *RootCause) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[41]
+	mi := &file_volley_v1_api_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4128,7 +4244,7 @@ func (x *RootCause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RootCause.ProtoReflect.Descriptor instead.
 func (*RootCause) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RootCause) GetJobId() string {
@@ -4180,7 +4296,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_volley_v1_api_proto_msgTypes[42]
+	mi := &file_volley_v1_api_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4192,7 +4308,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[42]
+	mi := &file_volley_v1_api_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4205,7 +4321,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{42}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *FailureGroup) GetCount() uint64 {
@@ -4251,7 +4367,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[43]
+	mi := &file_volley_v1_api_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4263,7 +4379,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[43]
+	mi := &file_volley_v1_api_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4276,7 +4392,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{45}
 }
 
 type ListNodesResponse struct {
@@ -4291,7 +4407,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[44]
+	mi := &file_volley_v1_api_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4303,7 +4419,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[44]
+	mi := &file_volley_v1_api_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4316,7 +4432,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{44}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -4388,7 +4504,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_volley_v1_api_proto_msgTypes[45]
+	mi := &file_volley_v1_api_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4400,7 +4516,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[45]
+	mi := &file_volley_v1_api_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4413,7 +4529,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{45}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Node) GetId() string {
@@ -4634,7 +4750,7 @@ type DiskShortage struct {
 
 func (x *DiskShortage) Reset() {
 	*x = DiskShortage{}
-	mi := &file_volley_v1_api_proto_msgTypes[46]
+	mi := &file_volley_v1_api_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4646,7 +4762,7 @@ func (x *DiskShortage) String() string {
 func (*DiskShortage) ProtoMessage() {}
 
 func (x *DiskShortage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[46]
+	mi := &file_volley_v1_api_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4659,7 +4775,7 @@ func (x *DiskShortage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskShortage.ProtoReflect.Descriptor instead.
 func (*DiskShortage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{46}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DiskShortage) GetPath() string {
@@ -4709,7 +4825,7 @@ type SpotPool struct {
 
 func (x *SpotPool) Reset() {
 	*x = SpotPool{}
-	mi := &file_volley_v1_api_proto_msgTypes[47]
+	mi := &file_volley_v1_api_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4721,7 +4837,7 @@ func (x *SpotPool) String() string {
 func (*SpotPool) ProtoMessage() {}
 
 func (x *SpotPool) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[47]
+	mi := &file_volley_v1_api_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4734,7 +4850,7 @@ func (x *SpotPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpotPool.ProtoReflect.Descriptor instead.
 func (*SpotPool) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{47}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SpotPool) GetPool() string {
@@ -4789,7 +4905,7 @@ type ListDevicesRequest struct {
 
 func (x *ListDevicesRequest) Reset() {
 	*x = ListDevicesRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[48]
+	mi := &file_volley_v1_api_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4801,7 +4917,7 @@ func (x *ListDevicesRequest) String() string {
 func (*ListDevicesRequest) ProtoMessage() {}
 
 func (x *ListDevicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[48]
+	mi := &file_volley_v1_api_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4814,7 +4930,7 @@ func (x *ListDevicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDevicesRequest.ProtoReflect.Descriptor instead.
 func (*ListDevicesRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{48}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ListDevicesRequest) GetNode() string {
@@ -4834,7 +4950,7 @@ type ListDevicesResponse struct {
 
 func (x *ListDevicesResponse) Reset() {
 	*x = ListDevicesResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[49]
+	mi := &file_volley_v1_api_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4846,7 +4962,7 @@ func (x *ListDevicesResponse) String() string {
 func (*ListDevicesResponse) ProtoMessage() {}
 
 func (x *ListDevicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[49]
+	mi := &file_volley_v1_api_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4859,7 +4975,7 @@ func (x *ListDevicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDevicesResponse.ProtoReflect.Descriptor instead.
 func (*ListDevicesResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{49}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ListDevicesResponse) GetDevices() []*DeviceInfo {
@@ -4899,7 +5015,7 @@ type DeviceInfo struct {
 
 func (x *DeviceInfo) Reset() {
 	*x = DeviceInfo{}
-	mi := &file_volley_v1_api_proto_msgTypes[50]
+	mi := &file_volley_v1_api_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4911,7 +5027,7 @@ func (x *DeviceInfo) String() string {
 func (*DeviceInfo) ProtoMessage() {}
 
 func (x *DeviceInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[50]
+	mi := &file_volley_v1_api_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4924,7 +5040,7 @@ func (x *DeviceInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceInfo.ProtoReflect.Descriptor instead.
 func (*DeviceInfo) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{50}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *DeviceInfo) GetUuid() string {
@@ -5075,7 +5191,7 @@ type DeviceSample struct {
 
 func (x *DeviceSample) Reset() {
 	*x = DeviceSample{}
-	mi := &file_volley_v1_api_proto_msgTypes[51]
+	mi := &file_volley_v1_api_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5087,7 +5203,7 @@ func (x *DeviceSample) String() string {
 func (*DeviceSample) ProtoMessage() {}
 
 func (x *DeviceSample) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[51]
+	mi := &file_volley_v1_api_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5100,7 +5216,7 @@ func (x *DeviceSample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceSample.ProtoReflect.Descriptor instead.
 func (*DeviceSample) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{51}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *DeviceSample) GetAt() int64 {
@@ -5193,7 +5309,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[52]
+	mi := &file_volley_v1_api_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5205,7 +5321,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[52]
+	mi := &file_volley_v1_api_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5218,7 +5334,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{52}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ListTasksRequest) GetNode() string {
@@ -5246,7 +5362,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[53]
+	mi := &file_volley_v1_api_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5258,7 +5374,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[53]
+	mi := &file_volley_v1_api_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5271,7 +5387,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{53}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ListTasksResponse) GetTasks() []*RunningTask {
@@ -5328,7 +5444,7 @@ type RunningTask struct {
 
 func (x *RunningTask) Reset() {
 	*x = RunningTask{}
-	mi := &file_volley_v1_api_proto_msgTypes[54]
+	mi := &file_volley_v1_api_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5340,7 +5456,7 @@ func (x *RunningTask) String() string {
 func (*RunningTask) ProtoMessage() {}
 
 func (x *RunningTask) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[54]
+	mi := &file_volley_v1_api_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5353,7 +5469,7 @@ func (x *RunningTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningTask.ProtoReflect.Descriptor instead.
 func (*RunningTask) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{54}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RunningTask) GetTask() string {
@@ -5497,7 +5613,7 @@ type DeviceTask struct {
 
 func (x *DeviceTask) Reset() {
 	*x = DeviceTask{}
-	mi := &file_volley_v1_api_proto_msgTypes[55]
+	mi := &file_volley_v1_api_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5509,7 +5625,7 @@ func (x *DeviceTask) String() string {
 func (*DeviceTask) ProtoMessage() {}
 
 func (x *DeviceTask) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[55]
+	mi := &file_volley_v1_api_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5522,7 +5638,7 @@ func (x *DeviceTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceTask.ProtoReflect.Descriptor instead.
 func (*DeviceTask) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{55}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *DeviceTask) GetTask() string {
@@ -5589,7 +5705,7 @@ type NodeGossip struct {
 
 func (x *NodeGossip) Reset() {
 	*x = NodeGossip{}
-	mi := &file_volley_v1_api_proto_msgTypes[56]
+	mi := &file_volley_v1_api_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5601,7 +5717,7 @@ func (x *NodeGossip) String() string {
 func (*NodeGossip) ProtoMessage() {}
 
 func (x *NodeGossip) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[56]
+	mi := &file_volley_v1_api_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5614,7 +5730,7 @@ func (x *NodeGossip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeGossip.ProtoReflect.Descriptor instead.
 func (*NodeGossip) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{56}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *NodeGossip) GetState() GossipState {
@@ -5730,7 +5846,7 @@ type GetServerInfoRequest struct {
 
 func (x *GetServerInfoRequest) Reset() {
 	*x = GetServerInfoRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[57]
+	mi := &file_volley_v1_api_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5742,7 +5858,7 @@ func (x *GetServerInfoRequest) String() string {
 func (*GetServerInfoRequest) ProtoMessage() {}
 
 func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[57]
+	mi := &file_volley_v1_api_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5755,7 +5871,7 @@ func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoRequest.ProtoReflect.Descriptor instead.
 func (*GetServerInfoRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{57}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{59}
 }
 
 type GetServerInfoResponse struct {
@@ -5797,7 +5913,7 @@ type GetServerInfoResponse struct {
 
 func (x *GetServerInfoResponse) Reset() {
 	*x = GetServerInfoResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[58]
+	mi := &file_volley_v1_api_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5809,7 +5925,7 @@ func (x *GetServerInfoResponse) String() string {
 func (*GetServerInfoResponse) ProtoMessage() {}
 
 func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[58]
+	mi := &file_volley_v1_api_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5822,7 +5938,7 @@ func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoResponse.ProtoReflect.Descriptor instead.
 func (*GetServerInfoResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{58}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *GetServerInfoResponse) GetVersion() string {
@@ -5949,7 +6065,7 @@ type ProcessUsage struct {
 
 func (x *ProcessUsage) Reset() {
 	*x = ProcessUsage{}
-	mi := &file_volley_v1_api_proto_msgTypes[59]
+	mi := &file_volley_v1_api_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5961,7 +6077,7 @@ func (x *ProcessUsage) String() string {
 func (*ProcessUsage) ProtoMessage() {}
 
 func (x *ProcessUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[59]
+	mi := &file_volley_v1_api_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5974,7 +6090,7 @@ func (x *ProcessUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessUsage.ProtoReflect.Descriptor instead.
 func (*ProcessUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{59}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ProcessUsage) GetPid() int64 {
@@ -6037,7 +6153,7 @@ type JournalInfo struct {
 
 func (x *JournalInfo) Reset() {
 	*x = JournalInfo{}
-	mi := &file_volley_v1_api_proto_msgTypes[60]
+	mi := &file_volley_v1_api_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6049,7 +6165,7 @@ func (x *JournalInfo) String() string {
 func (*JournalInfo) ProtoMessage() {}
 
 func (x *JournalInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[60]
+	mi := &file_volley_v1_api_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6062,7 +6178,7 @@ func (x *JournalInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalInfo.ProtoReflect.Descriptor instead.
 func (*JournalInfo) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{60}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *JournalInfo) GetBatches() uint64 {
@@ -6115,7 +6231,7 @@ type SharedPaths struct {
 
 func (x *SharedPaths) Reset() {
 	*x = SharedPaths{}
-	mi := &file_volley_v1_api_proto_msgTypes[61]
+	mi := &file_volley_v1_api_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6127,7 +6243,7 @@ func (x *SharedPaths) String() string {
 func (*SharedPaths) ProtoMessage() {}
 
 func (x *SharedPaths) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[61]
+	mi := &file_volley_v1_api_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6140,7 +6256,7 @@ func (x *SharedPaths) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedPaths.ProtoReflect.Descriptor instead.
 func (*SharedPaths) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{61}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SharedPaths) GetNodes() uint32 {
@@ -6178,7 +6294,7 @@ type FindMissingBlobsRequest struct {
 
 func (x *FindMissingBlobsRequest) Reset() {
 	*x = FindMissingBlobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[62]
+	mi := &file_volley_v1_api_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6190,7 +6306,7 @@ func (x *FindMissingBlobsRequest) String() string {
 func (*FindMissingBlobsRequest) ProtoMessage() {}
 
 func (x *FindMissingBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[62]
+	mi := &file_volley_v1_api_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6203,7 +6319,7 @@ func (x *FindMissingBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMissingBlobsRequest.ProtoReflect.Descriptor instead.
 func (*FindMissingBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{62}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *FindMissingBlobsRequest) GetDigests() [][]byte {
@@ -6240,7 +6356,7 @@ type FindMissingBlobsResponse struct {
 
 func (x *FindMissingBlobsResponse) Reset() {
 	*x = FindMissingBlobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[63]
+	mi := &file_volley_v1_api_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6252,7 +6368,7 @@ func (x *FindMissingBlobsResponse) String() string {
 func (*FindMissingBlobsResponse) ProtoMessage() {}
 
 func (x *FindMissingBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[63]
+	mi := &file_volley_v1_api_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6265,7 +6381,7 @@ func (x *FindMissingBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMissingBlobsResponse.ProtoReflect.Descriptor instead.
 func (*FindMissingBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{63}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *FindMissingBlobsResponse) GetDigests() [][]byte {
@@ -6300,7 +6416,7 @@ type PutBlobRequest struct {
 
 func (x *PutBlobRequest) Reset() {
 	*x = PutBlobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[64]
+	mi := &file_volley_v1_api_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6312,7 +6428,7 @@ func (x *PutBlobRequest) String() string {
 func (*PutBlobRequest) ProtoMessage() {}
 
 func (x *PutBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[64]
+	mi := &file_volley_v1_api_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6325,7 +6441,7 @@ func (x *PutBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobRequest.ProtoReflect.Descriptor instead.
 func (*PutBlobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{64}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *PutBlobRequest) GetDigest() []byte {
@@ -6364,7 +6480,7 @@ type PutBlobResponse struct {
 
 func (x *PutBlobResponse) Reset() {
 	*x = PutBlobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[65]
+	mi := &file_volley_v1_api_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6376,7 +6492,7 @@ func (x *PutBlobResponse) String() string {
 func (*PutBlobResponse) ProtoMessage() {}
 
 func (x *PutBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[65]
+	mi := &file_volley_v1_api_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6389,7 +6505,7 @@ func (x *PutBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobResponse.ProtoReflect.Descriptor instead.
 func (*PutBlobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{65}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{67}
 }
 
 type PutBlobsRequest struct {
@@ -6404,7 +6520,7 @@ type PutBlobsRequest struct {
 
 func (x *PutBlobsRequest) Reset() {
 	*x = PutBlobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[66]
+	mi := &file_volley_v1_api_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6416,7 +6532,7 @@ func (x *PutBlobsRequest) String() string {
 func (*PutBlobsRequest) ProtoMessage() {}
 
 func (x *PutBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[66]
+	mi := &file_volley_v1_api_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6429,7 +6545,7 @@ func (x *PutBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobsRequest.ProtoReflect.Descriptor instead.
 func (*PutBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{66}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *PutBlobsRequest) GetData() []byte {
@@ -6447,7 +6563,7 @@ type PutBlobsResponse struct {
 
 func (x *PutBlobsResponse) Reset() {
 	*x = PutBlobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[67]
+	mi := &file_volley_v1_api_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6459,7 +6575,7 @@ func (x *PutBlobsResponse) String() string {
 func (*PutBlobsResponse) ProtoMessage() {}
 
 func (x *PutBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[67]
+	mi := &file_volley_v1_api_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6472,7 +6588,7 @@ func (x *PutBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobsResponse.ProtoReflect.Descriptor instead.
 func (*PutBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{67}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{69}
 }
 
 type GetBlobRequest struct {
@@ -6486,7 +6602,7 @@ type GetBlobRequest struct {
 
 func (x *GetBlobRequest) Reset() {
 	*x = GetBlobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[68]
+	mi := &file_volley_v1_api_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6498,7 +6614,7 @@ func (x *GetBlobRequest) String() string {
 func (*GetBlobRequest) ProtoMessage() {}
 
 func (x *GetBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[68]
+	mi := &file_volley_v1_api_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6511,7 +6627,7 @@ func (x *GetBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobRequest.ProtoReflect.Descriptor instead.
 func (*GetBlobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{68}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *GetBlobRequest) GetDigest() []byte {
@@ -6539,7 +6655,7 @@ type GetBlobResponse struct {
 
 func (x *GetBlobResponse) Reset() {
 	*x = GetBlobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[69]
+	mi := &file_volley_v1_api_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6551,7 +6667,7 @@ func (x *GetBlobResponse) String() string {
 func (*GetBlobResponse) ProtoMessage() {}
 
 func (x *GetBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[69]
+	mi := &file_volley_v1_api_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6564,7 +6680,7 @@ func (x *GetBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobResponse.ProtoReflect.Descriptor instead.
 func (*GetBlobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{69}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *GetBlobResponse) GetData() []byte {
@@ -6591,7 +6707,7 @@ type GetBlobsRequest struct {
 
 func (x *GetBlobsRequest) Reset() {
 	*x = GetBlobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[70]
+	mi := &file_volley_v1_api_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6603,7 +6719,7 @@ func (x *GetBlobsRequest) String() string {
 func (*GetBlobsRequest) ProtoMessage() {}
 
 func (x *GetBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[70]
+	mi := &file_volley_v1_api_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6616,7 +6732,7 @@ func (x *GetBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobsRequest.ProtoReflect.Descriptor instead.
 func (*GetBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{70}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *GetBlobsRequest) GetDigests() [][]byte {
@@ -6635,7 +6751,7 @@ type GetBlobsResponse struct {
 
 func (x *GetBlobsResponse) Reset() {
 	*x = GetBlobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[71]
+	mi := &file_volley_v1_api_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6647,7 +6763,7 @@ func (x *GetBlobsResponse) String() string {
 func (*GetBlobsResponse) ProtoMessage() {}
 
 func (x *GetBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[71]
+	mi := &file_volley_v1_api_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6660,7 +6776,7 @@ func (x *GetBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobsResponse.ProtoReflect.Descriptor instead.
 func (*GetBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{71}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *GetBlobsResponse) GetBlobs() []*GetBlobsResponse_Blob {
@@ -6685,7 +6801,7 @@ type SummarizeTasksRequest struct {
 
 func (x *SummarizeTasksRequest) Reset() {
 	*x = SummarizeTasksRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[72]
+	mi := &file_volley_v1_api_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6697,7 +6813,7 @@ func (x *SummarizeTasksRequest) String() string {
 func (*SummarizeTasksRequest) ProtoMessage() {}
 
 func (x *SummarizeTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[72]
+	mi := &file_volley_v1_api_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6710,7 +6826,7 @@ func (x *SummarizeTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SummarizeTasksRequest.ProtoReflect.Descriptor instead.
 func (*SummarizeTasksRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{72}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *SummarizeTasksRequest) GetJobId() string {
@@ -6756,7 +6872,7 @@ type TaskPick struct {
 
 func (x *TaskPick) Reset() {
 	*x = TaskPick{}
-	mi := &file_volley_v1_api_proto_msgTypes[73]
+	mi := &file_volley_v1_api_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6768,7 +6884,7 @@ func (x *TaskPick) String() string {
 func (*TaskPick) ProtoMessage() {}
 
 func (x *TaskPick) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[73]
+	mi := &file_volley_v1_api_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6781,7 +6897,7 @@ func (x *TaskPick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskPick.ProtoReflect.Descriptor instead.
 func (*TaskPick) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{73}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *TaskPick) GetCategory() TaskCategory {
@@ -6824,7 +6940,7 @@ type SummarizeTasksResponse struct {
 
 func (x *SummarizeTasksResponse) Reset() {
 	*x = SummarizeTasksResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[74]
+	mi := &file_volley_v1_api_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6836,7 +6952,7 @@ func (x *SummarizeTasksResponse) String() string {
 func (*SummarizeTasksResponse) ProtoMessage() {}
 
 func (x *SummarizeTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[74]
+	mi := &file_volley_v1_api_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6849,7 +6965,7 @@ func (x *SummarizeTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SummarizeTasksResponse.ProtoReflect.Descriptor instead.
 func (*SummarizeTasksResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{74}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *SummarizeTasksResponse) GetRanges() []*TaskRange {
@@ -6877,7 +6993,7 @@ type TaskRange struct {
 
 func (x *TaskRange) Reset() {
 	*x = TaskRange{}
-	mi := &file_volley_v1_api_proto_msgTypes[75]
+	mi := &file_volley_v1_api_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6889,7 +7005,7 @@ func (x *TaskRange) String() string {
 func (*TaskRange) ProtoMessage() {}
 
 func (x *TaskRange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[75]
+	mi := &file_volley_v1_api_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6902,7 +7018,7 @@ func (x *TaskRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskRange.ProtoReflect.Descriptor instead.
 func (*TaskRange) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{75}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *TaskRange) GetFirstIndex() uint64 {
@@ -6930,7 +7046,7 @@ type PickedTasks struct {
 
 func (x *PickedTasks) Reset() {
 	*x = PickedTasks{}
-	mi := &file_volley_v1_api_proto_msgTypes[76]
+	mi := &file_volley_v1_api_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6942,7 +7058,7 @@ func (x *PickedTasks) String() string {
 func (*PickedTasks) ProtoMessage() {}
 
 func (x *PickedTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[76]
+	mi := &file_volley_v1_api_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6955,7 +7071,7 @@ func (x *PickedTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PickedTasks.ProtoReflect.Descriptor instead.
 func (*PickedTasks) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{76}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *PickedTasks) GetTasks() []*Child {
@@ -6976,7 +7092,7 @@ type GetBlobsResponse_Blob struct {
 
 func (x *GetBlobsResponse_Blob) Reset() {
 	*x = GetBlobsResponse_Blob{}
-	mi := &file_volley_v1_api_proto_msgTypes[78]
+	mi := &file_volley_v1_api_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6988,7 +7104,7 @@ func (x *GetBlobsResponse_Blob) String() string {
 func (*GetBlobsResponse_Blob) ProtoMessage() {}
 
 func (x *GetBlobsResponse_Blob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[78]
+	mi := &file_volley_v1_api_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7001,7 +7117,7 @@ func (x *GetBlobsResponse_Blob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobsResponse_Blob.ProtoReflect.Descriptor instead.
 func (*GetBlobsResponse_Blob) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{71, 0}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{73, 0}
 }
 
 func (x *GetBlobsResponse_Blob) GetDigest() []byte {
@@ -7195,7 +7311,19 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x13TerminateJobRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x16\n" +
-	"\x14TerminateJobResponse\"\xc9\x01\n" +
+	"\x14TerminateJobResponse\"\xe3\x01\n" +
+	"\x10UpdateJobRequest\x12\x15\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x17\n" +
+	"\x04held\x18\x02 \x01(\bH\x00R\x04held\x88\x01\x01\x12\"\n" +
+	"\n" +
+	"timeout_ms\x18\x03 \x01(\x03H\x01R\ttimeoutMs\x88\x01\x01\x12\x1f\n" +
+	"\bpriority\x18\x04 \x01(\x05H\x02R\bpriority\x88\x01\x01\x12%\n" +
+	"\vconcurrency\x18\x05 \x01(\x04H\x03R\vconcurrency\x88\x01\x01B\a\n" +
+	"\x05_heldB\r\n" +
+	"\v_timeout_msB\v\n" +
+	"\t_priorityB\x0e\n" +
+	"\f_concurrency\"\x13\n" +
+	"\x11UpdateJobResponse\"\xc9\x01\n" +
 	"\x0fRerunJobRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1f\n" +
 	"\vfailed_only\x18\x02 \x01(\bR\n" +
@@ -7659,7 +7787,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x15TASK_CATEGORY_RUNNING\x10\x02\x12\x1b\n" +
 	"\x17TASK_CATEGORY_CANCELLED\x10\x03\x12\x19\n" +
 	"\x15TASK_CATEGORY_WAITING\x10\x04\x12\x1b\n" +
-	"\x17TASK_CATEGORY_SUCCEEDED\x10\x052\xb2\t\n" +
+	"\x17TASK_CATEGORY_SUCCEEDED\x10\x052\xff\t\n" +
 	"\n" +
 	"JobService\x12F\n" +
 	"\tSubmitJob\x12\x1b.volley.v1.SubmitJobRequest\x1a\x1c.volley.v1.SubmitJobResponse\x12T\n" +
@@ -7669,7 +7797,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x0eSummarizeTasks\x12 .volley.v1.SummarizeTasksRequest\x1a!.volley.v1.SummarizeTasksResponse\"\x03\x90\x02\x01\x12J\n" +
 	"\bWatchJob\x12\x1a.volley.v1.WatchJobRequest\x1a\x1b.volley.v1.WatchJobResponse\"\x03\x90\x02\x010\x01\x12K\n" +
 	"\tCancelJob\x12\x1b.volley.v1.CancelJobRequest\x1a\x1c.volley.v1.CancelJobResponse\"\x03\x90\x02\x02\x12T\n" +
-	"\fTerminateJob\x12\x1e.volley.v1.TerminateJobRequest\x1a\x1f.volley.v1.TerminateJobResponse\"\x03\x90\x02\x02\x12C\n" +
+	"\fTerminateJob\x12\x1e.volley.v1.TerminateJobRequest\x1a\x1f.volley.v1.TerminateJobResponse\"\x03\x90\x02\x02\x12K\n" +
+	"\tUpdateJob\x12\x1b.volley.v1.UpdateJobRequest\x1a\x1c.volley.v1.UpdateJobResponse\"\x03\x90\x02\x02\x12C\n" +
 	"\bRerunJob\x12\x1a.volley.v1.RerunJobRequest\x1a\x1b.volley.v1.RerunJobResponse\x12I\n" +
 	"\n" +
 	"DeleteJobs\x12\x1c.volley.v1.DeleteJobsRequest\x1a\x1d.volley.v1.DeleteJobsResponse\x12J\n" +
@@ -7704,7 +7833,7 @@ func file_volley_v1_api_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_api_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 79)
+var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 81)
 var file_volley_v1_api_proto_goTypes = []any{
 	(JobSort)(0),                     // 0: volley.v1.JobSort
 	(LogStream)(0),                   // 1: volley.v1.LogStream
@@ -7737,230 +7866,234 @@ var file_volley_v1_api_proto_goTypes = []any{
 	(*CancelJobResponse)(nil),        // 28: volley.v1.CancelJobResponse
 	(*TerminateJobRequest)(nil),      // 29: volley.v1.TerminateJobRequest
 	(*TerminateJobResponse)(nil),     // 30: volley.v1.TerminateJobResponse
-	(*RerunJobRequest)(nil),          // 31: volley.v1.RerunJobRequest
-	(*RerunJobResponse)(nil),         // 32: volley.v1.RerunJobResponse
-	(*DeleteJobsRequest)(nil),        // 33: volley.v1.DeleteJobsRequest
-	(*DeleteJobsResponse)(nil),       // 34: volley.v1.DeleteJobsResponse
-	(*ReadLogsRequest)(nil),          // 35: volley.v1.ReadLogsRequest
-	(*LogQuery)(nil),                 // 36: volley.v1.LogQuery
-	(*LogExcerpt)(nil),               // 37: volley.v1.LogExcerpt
-	(*LogTime)(nil),                  // 38: volley.v1.LogTime
-	(*LogSizes)(nil),                 // 39: volley.v1.LogSizes
-	(*LogPosition)(nil),              // 40: volley.v1.LogPosition
-	(*ReadLogsResponse)(nil),         // 41: volley.v1.ReadLogsResponse
-	(*ReadJobLogsRequest)(nil),       // 42: volley.v1.ReadJobLogsRequest
-	(*ReadJobLogsResponse)(nil),      // 43: volley.v1.ReadJobLogsResponse
-	(*TaskLog)(nil),                  // 44: volley.v1.TaskLog
-	(*ListResultsRequest)(nil),       // 45: volley.v1.ListResultsRequest
-	(*ListResultsResponse)(nil),      // 46: volley.v1.ListResultsResponse
-	(*ExplainJobRequest)(nil),        // 47: volley.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),       // 48: volley.v1.ExplainJobResponse
-	(*MachineWait)(nil),              // 49: volley.v1.MachineWait
-	(*RootCause)(nil),                // 50: volley.v1.RootCause
-	(*FailureGroup)(nil),             // 51: volley.v1.FailureGroup
-	(*ListNodesRequest)(nil),         // 52: volley.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),        // 53: volley.v1.ListNodesResponse
-	(*Node)(nil),                     // 54: volley.v1.Node
-	(*DiskShortage)(nil),             // 55: volley.v1.DiskShortage
-	(*SpotPool)(nil),                 // 56: volley.v1.SpotPool
-	(*ListDevicesRequest)(nil),       // 57: volley.v1.ListDevicesRequest
-	(*ListDevicesResponse)(nil),      // 58: volley.v1.ListDevicesResponse
-	(*DeviceInfo)(nil),               // 59: volley.v1.DeviceInfo
-	(*DeviceSample)(nil),             // 60: volley.v1.DeviceSample
-	(*ListTasksRequest)(nil),         // 61: volley.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),        // 62: volley.v1.ListTasksResponse
-	(*RunningTask)(nil),              // 63: volley.v1.RunningTask
-	(*DeviceTask)(nil),               // 64: volley.v1.DeviceTask
-	(*NodeGossip)(nil),               // 65: volley.v1.NodeGossip
-	(*GetServerInfoRequest)(nil),     // 66: volley.v1.GetServerInfoRequest
-	(*GetServerInfoResponse)(nil),    // 67: volley.v1.GetServerInfoResponse
-	(*ProcessUsage)(nil),             // 68: volley.v1.ProcessUsage
-	(*JournalInfo)(nil),              // 69: volley.v1.JournalInfo
-	(*SharedPaths)(nil),              // 70: volley.v1.SharedPaths
-	(*FindMissingBlobsRequest)(nil),  // 71: volley.v1.FindMissingBlobsRequest
-	(*FindMissingBlobsResponse)(nil), // 72: volley.v1.FindMissingBlobsResponse
-	(*PutBlobRequest)(nil),           // 73: volley.v1.PutBlobRequest
-	(*PutBlobResponse)(nil),          // 74: volley.v1.PutBlobResponse
-	(*PutBlobsRequest)(nil),          // 75: volley.v1.PutBlobsRequest
-	(*PutBlobsResponse)(nil),         // 76: volley.v1.PutBlobsResponse
-	(*GetBlobRequest)(nil),           // 77: volley.v1.GetBlobRequest
-	(*GetBlobResponse)(nil),          // 78: volley.v1.GetBlobResponse
-	(*GetBlobsRequest)(nil),          // 79: volley.v1.GetBlobsRequest
-	(*GetBlobsResponse)(nil),         // 80: volley.v1.GetBlobsResponse
-	(*SummarizeTasksRequest)(nil),    // 81: volley.v1.SummarizeTasksRequest
-	(*TaskPick)(nil),                 // 82: volley.v1.TaskPick
-	(*SummarizeTasksResponse)(nil),   // 83: volley.v1.SummarizeTasksResponse
-	(*TaskRange)(nil),                // 84: volley.v1.TaskRange
-	(*PickedTasks)(nil),              // 85: volley.v1.PickedTasks
-	nil,                              // 86: volley.v1.DescribeJobsResponse.ExplanationsEntry
-	(*GetBlobsResponse_Blob)(nil),    // 87: volley.v1.GetBlobsResponse.Blob
-	(*JobSpec)(nil),                  // 88: volley.v1.JobSpec
-	(*Job)(nil),                      // 89: volley.v1.Job
-	(*GetFlowResponse)(nil),          // 90: volley.v1.GetFlowResponse
-	(*NodeProbe)(nil),                // 91: volley.v1.NodeProbe
-	(*Finding)(nil),                  // 92: volley.v1.Finding
-	(*Dependency)(nil),               // 93: volley.v1.Dependency
-	(*Child)(nil),                    // 94: volley.v1.Child
-	(*TaskPlace)(nil),                // 95: volley.v1.TaskPlace
-	(JobState)(0),                    // 96: volley.v1.JobState
-	(*Label)(nil),                    // 97: volley.v1.Label
-	(*LeftFilesQuery)(nil),           // 98: volley.v1.LeftFilesQuery
-	(*Cause)(nil),                    // 99: volley.v1.Cause
-	(*Turn)(nil),                     // 100: volley.v1.Turn
-	(BlockCause)(0),                  // 101: volley.v1.BlockCause
-	(*Wait)(nil),                     // 102: volley.v1.Wait
-	(*Silence)(nil),                  // 103: volley.v1.Silence
-	(*Stacks)(nil),                   // 104: volley.v1.Stacks
-	(*Reads)(nil),                    // 105: volley.v1.Reads
-	(*NodeFact)(nil),                 // 106: volley.v1.NodeFact
-	(*Resources)(nil),                // 107: volley.v1.Resources
-	(*ImageSupport)(nil),             // 108: volley.v1.ImageSupport
-	(*Saving)(nil),                   // 109: volley.v1.Saving
-	(*MetricSeries)(nil),             // 110: volley.v1.MetricSeries
+	(*UpdateJobRequest)(nil),         // 31: volley.v1.UpdateJobRequest
+	(*UpdateJobResponse)(nil),        // 32: volley.v1.UpdateJobResponse
+	(*RerunJobRequest)(nil),          // 33: volley.v1.RerunJobRequest
+	(*RerunJobResponse)(nil),         // 34: volley.v1.RerunJobResponse
+	(*DeleteJobsRequest)(nil),        // 35: volley.v1.DeleteJobsRequest
+	(*DeleteJobsResponse)(nil),       // 36: volley.v1.DeleteJobsResponse
+	(*ReadLogsRequest)(nil),          // 37: volley.v1.ReadLogsRequest
+	(*LogQuery)(nil),                 // 38: volley.v1.LogQuery
+	(*LogExcerpt)(nil),               // 39: volley.v1.LogExcerpt
+	(*LogTime)(nil),                  // 40: volley.v1.LogTime
+	(*LogSizes)(nil),                 // 41: volley.v1.LogSizes
+	(*LogPosition)(nil),              // 42: volley.v1.LogPosition
+	(*ReadLogsResponse)(nil),         // 43: volley.v1.ReadLogsResponse
+	(*ReadJobLogsRequest)(nil),       // 44: volley.v1.ReadJobLogsRequest
+	(*ReadJobLogsResponse)(nil),      // 45: volley.v1.ReadJobLogsResponse
+	(*TaskLog)(nil),                  // 46: volley.v1.TaskLog
+	(*ListResultsRequest)(nil),       // 47: volley.v1.ListResultsRequest
+	(*ListResultsResponse)(nil),      // 48: volley.v1.ListResultsResponse
+	(*ExplainJobRequest)(nil),        // 49: volley.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),       // 50: volley.v1.ExplainJobResponse
+	(*MachineWait)(nil),              // 51: volley.v1.MachineWait
+	(*RootCause)(nil),                // 52: volley.v1.RootCause
+	(*FailureGroup)(nil),             // 53: volley.v1.FailureGroup
+	(*ListNodesRequest)(nil),         // 54: volley.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),        // 55: volley.v1.ListNodesResponse
+	(*Node)(nil),                     // 56: volley.v1.Node
+	(*DiskShortage)(nil),             // 57: volley.v1.DiskShortage
+	(*SpotPool)(nil),                 // 58: volley.v1.SpotPool
+	(*ListDevicesRequest)(nil),       // 59: volley.v1.ListDevicesRequest
+	(*ListDevicesResponse)(nil),      // 60: volley.v1.ListDevicesResponse
+	(*DeviceInfo)(nil),               // 61: volley.v1.DeviceInfo
+	(*DeviceSample)(nil),             // 62: volley.v1.DeviceSample
+	(*ListTasksRequest)(nil),         // 63: volley.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),        // 64: volley.v1.ListTasksResponse
+	(*RunningTask)(nil),              // 65: volley.v1.RunningTask
+	(*DeviceTask)(nil),               // 66: volley.v1.DeviceTask
+	(*NodeGossip)(nil),               // 67: volley.v1.NodeGossip
+	(*GetServerInfoRequest)(nil),     // 68: volley.v1.GetServerInfoRequest
+	(*GetServerInfoResponse)(nil),    // 69: volley.v1.GetServerInfoResponse
+	(*ProcessUsage)(nil),             // 70: volley.v1.ProcessUsage
+	(*JournalInfo)(nil),              // 71: volley.v1.JournalInfo
+	(*SharedPaths)(nil),              // 72: volley.v1.SharedPaths
+	(*FindMissingBlobsRequest)(nil),  // 73: volley.v1.FindMissingBlobsRequest
+	(*FindMissingBlobsResponse)(nil), // 74: volley.v1.FindMissingBlobsResponse
+	(*PutBlobRequest)(nil),           // 75: volley.v1.PutBlobRequest
+	(*PutBlobResponse)(nil),          // 76: volley.v1.PutBlobResponse
+	(*PutBlobsRequest)(nil),          // 77: volley.v1.PutBlobsRequest
+	(*PutBlobsResponse)(nil),         // 78: volley.v1.PutBlobsResponse
+	(*GetBlobRequest)(nil),           // 79: volley.v1.GetBlobRequest
+	(*GetBlobResponse)(nil),          // 80: volley.v1.GetBlobResponse
+	(*GetBlobsRequest)(nil),          // 81: volley.v1.GetBlobsRequest
+	(*GetBlobsResponse)(nil),         // 82: volley.v1.GetBlobsResponse
+	(*SummarizeTasksRequest)(nil),    // 83: volley.v1.SummarizeTasksRequest
+	(*TaskPick)(nil),                 // 84: volley.v1.TaskPick
+	(*SummarizeTasksResponse)(nil),   // 85: volley.v1.SummarizeTasksResponse
+	(*TaskRange)(nil),                // 86: volley.v1.TaskRange
+	(*PickedTasks)(nil),              // 87: volley.v1.PickedTasks
+	nil,                              // 88: volley.v1.DescribeJobsResponse.ExplanationsEntry
+	(*GetBlobsResponse_Blob)(nil),    // 89: volley.v1.GetBlobsResponse.Blob
+	(*JobSpec)(nil),                  // 90: volley.v1.JobSpec
+	(*Job)(nil),                      // 91: volley.v1.Job
+	(*GetFlowResponse)(nil),          // 92: volley.v1.GetFlowResponse
+	(*NodeProbe)(nil),                // 93: volley.v1.NodeProbe
+	(*Finding)(nil),                  // 94: volley.v1.Finding
+	(*Dependency)(nil),               // 95: volley.v1.Dependency
+	(*Child)(nil),                    // 96: volley.v1.Child
+	(*TaskPlace)(nil),                // 97: volley.v1.TaskPlace
+	(JobState)(0),                    // 98: volley.v1.JobState
+	(*Label)(nil),                    // 99: volley.v1.Label
+	(*LeftFilesQuery)(nil),           // 100: volley.v1.LeftFilesQuery
+	(*Cause)(nil),                    // 101: volley.v1.Cause
+	(*Turn)(nil),                     // 102: volley.v1.Turn
+	(BlockCause)(0),                  // 103: volley.v1.BlockCause
+	(*Wait)(nil),                     // 104: volley.v1.Wait
+	(*Silence)(nil),                  // 105: volley.v1.Silence
+	(*Stacks)(nil),                   // 106: volley.v1.Stacks
+	(*Reads)(nil),                    // 107: volley.v1.Reads
+	(*NodeFact)(nil),                 // 108: volley.v1.NodeFact
+	(*Resources)(nil),                // 109: volley.v1.Resources
+	(*ImageSupport)(nil),             // 110: volley.v1.ImageSupport
+	(*Saving)(nil),                   // 111: volley.v1.Saving
+	(*MetricSeries)(nil),             // 112: volley.v1.MetricSeries
 }
 var file_volley_v1_api_proto_depIdxs = []int32{
-	88,  // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
-	89,  // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
-	88,  // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
+	90,  // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
+	91,  // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
+	90,  // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
 	15,  // 3: volley.v1.PlanJobResponse.records:type_name -> volley.v1.RecordPlan
 	14,  // 4: volley.v1.PlanJobResponse.run_reasons:type_name -> volley.v1.RunReason
 	13,  // 5: volley.v1.PlanJobResponse.deferred:type_name -> volley.v1.DeferredPlan
-	90,  // 6: volley.v1.PlanJobResponse.flow:type_name -> volley.v1.GetFlowResponse
-	70,  // 7: volley.v1.PlanJobResponse.shared_paths:type_name -> volley.v1.SharedPaths
-	91,  // 8: volley.v1.PlanJobResponse.probe:type_name -> volley.v1.NodeProbe
-	92,  // 9: volley.v1.PlanJobResponse.warnings:type_name -> volley.v1.Finding
-	93,  // 10: volley.v1.DeferredPlan.depends_on:type_name -> volley.v1.Dependency
+	92,  // 6: volley.v1.PlanJobResponse.flow:type_name -> volley.v1.GetFlowResponse
+	72,  // 7: volley.v1.PlanJobResponse.shared_paths:type_name -> volley.v1.SharedPaths
+	93,  // 8: volley.v1.PlanJobResponse.probe:type_name -> volley.v1.NodeProbe
+	94,  // 9: volley.v1.PlanJobResponse.warnings:type_name -> volley.v1.Finding
+	95,  // 10: volley.v1.DeferredPlan.depends_on:type_name -> volley.v1.Dependency
 	18,  // 11: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
-	86,  // 12: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
-	89,  // 13: volley.v1.JobDetail.job:type_name -> volley.v1.Job
-	94,  // 14: volley.v1.JobDetail.child:type_name -> volley.v1.Child
-	88,  // 15: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
-	93,  // 16: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
+	88,  // 12: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
+	91,  // 13: volley.v1.JobDetail.job:type_name -> volley.v1.Job
+	96,  // 14: volley.v1.JobDetail.child:type_name -> volley.v1.Child
+	90,  // 15: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
+	95,  // 16: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
 	20,  // 17: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
 	19,  // 18: volley.v1.JobDetail.reused:type_name -> volley.v1.ReusedTasks
-	95,  // 19: volley.v1.JobDetail.place:type_name -> volley.v1.TaskPlace
-	96,  // 20: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
-	97,  // 21: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
+	97,  // 19: volley.v1.JobDetail.place:type_name -> volley.v1.TaskPlace
+	98,  // 20: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
+	99,  // 21: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
 	0,   // 22: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
-	89,  // 23: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
-	96,  // 24: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
-	94,  // 25: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
-	89,  // 26: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
-	92,  // 27: volley.v1.RerunJobResponse.warnings:type_name -> volley.v1.Finding
+	91,  // 23: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
+	98,  // 24: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
+	96,  // 25: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
+	91,  // 26: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
+	94,  // 27: volley.v1.RerunJobResponse.warnings:type_name -> volley.v1.Finding
 	1,   // 28: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
-	40,  // 29: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
-	36,  // 30: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
-	98,  // 31: volley.v1.ReadLogsRequest.left_files:type_name -> volley.v1.LeftFilesQuery
+	42,  // 29: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
+	38,  // 30: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
+	100, // 31: volley.v1.ReadLogsRequest.left_files:type_name -> volley.v1.LeftFilesQuery
 	1,   // 32: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
-	38,  // 33: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
-	39,  // 34: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
-	39,  // 35: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
-	39,  // 36: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
+	40,  // 33: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
+	41,  // 34: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
+	41,  // 35: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
+	41,  // 36: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
 	1,   // 37: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
 	1,   // 38: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
-	37,  // 39: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
-	96,  // 40: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
+	39,  // 39: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
+	98,  // 40: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
 	1,   // 41: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
-	44,  // 42: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
+	46,  // 42: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
 	1,   // 43: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
-	96,  // 44: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
+	98,  // 44: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
 	2,   // 45: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
-	94,  // 46: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
-	96,  // 47: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
+	96,  // 46: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
+	98,  // 47: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
 	3,   // 48: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
-	99,  // 49: volley.v1.ExplainJobResponse.failure:type_name -> volley.v1.Cause
-	51,  // 50: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
-	51,  // 51: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
-	100, // 52: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
-	101, // 53: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
-	50,  // 54: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
-	49,  // 55: volley.v1.ExplainJobResponse.machine_waits:type_name -> volley.v1.MachineWait
-	102, // 56: volley.v1.ExplainJobResponse.waits:type_name -> volley.v1.Wait
-	103, // 57: volley.v1.ExplainJobResponse.silence:type_name -> volley.v1.Silence
-	104, // 58: volley.v1.ExplainJobResponse.stacks:type_name -> volley.v1.Stacks
-	105, // 59: volley.v1.ExplainJobResponse.reads:type_name -> volley.v1.Reads
-	106, // 60: volley.v1.ExplainJobResponse.node_facts:type_name -> volley.v1.NodeFact
-	92,  // 61: volley.v1.ExplainJobResponse.warnings:type_name -> volley.v1.Finding
+	101, // 49: volley.v1.ExplainJobResponse.failure:type_name -> volley.v1.Cause
+	53,  // 50: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
+	53,  // 51: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
+	102, // 52: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
+	103, // 53: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
+	52,  // 54: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
+	51,  // 55: volley.v1.ExplainJobResponse.machine_waits:type_name -> volley.v1.MachineWait
+	104, // 56: volley.v1.ExplainJobResponse.waits:type_name -> volley.v1.Wait
+	105, // 57: volley.v1.ExplainJobResponse.silence:type_name -> volley.v1.Silence
+	106, // 58: volley.v1.ExplainJobResponse.stacks:type_name -> volley.v1.Stacks
+	107, // 59: volley.v1.ExplainJobResponse.reads:type_name -> volley.v1.Reads
+	108, // 60: volley.v1.ExplainJobResponse.node_facts:type_name -> volley.v1.NodeFact
+	94,  // 61: volley.v1.ExplainJobResponse.warnings:type_name -> volley.v1.Finding
 	4,   // 62: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
-	48,  // 63: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
-	54,  // 64: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
-	54,  // 65: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
+	50,  // 63: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
+	56,  // 64: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
+	56,  // 65: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
 	5,   // 66: volley.v1.Node.state:type_name -> volley.v1.NodeState
-	107, // 67: volley.v1.Node.capacity:type_name -> volley.v1.Resources
-	107, // 68: volley.v1.Node.used:type_name -> volley.v1.Resources
-	97,  // 69: volley.v1.Node.labels:type_name -> volley.v1.Label
-	65,  // 70: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
-	56,  // 71: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
-	55,  // 72: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
-	108, // 73: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
-	59,  // 74: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
+	109, // 67: volley.v1.Node.capacity:type_name -> volley.v1.Resources
+	109, // 68: volley.v1.Node.used:type_name -> volley.v1.Resources
+	99,  // 69: volley.v1.Node.labels:type_name -> volley.v1.Label
+	67,  // 70: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
+	58,  // 71: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
+	57,  // 72: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
+	110, // 73: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
+	61,  // 74: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
 	6,   // 75: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
-	60,  // 76: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
-	64,  // 77: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
-	63,  // 78: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
-	107, // 79: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
-	109, // 80: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
-	110, // 81: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
+	62,  // 76: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
+	66,  // 77: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
+	65,  // 78: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
+	109, // 79: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
+	111, // 80: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
+	112, // 81: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
 	7,   // 82: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
-	68,  // 83: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
-	69,  // 84: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
-	87,  // 85: volley.v1.GetBlobsResponse.blobs:type_name -> volley.v1.GetBlobsResponse.Blob
-	82,  // 86: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
+	70,  // 83: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
+	71,  // 84: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
+	89,  // 85: volley.v1.GetBlobsResponse.blobs:type_name -> volley.v1.GetBlobsResponse.Blob
+	84,  // 86: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
 	8,   // 87: volley.v1.TaskPick.category:type_name -> volley.v1.TaskCategory
-	84,  // 88: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
-	85,  // 89: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
-	94,  // 90: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
-	48,  // 91: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
+	86,  // 88: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
+	87,  // 89: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
+	96,  // 90: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
+	50,  // 91: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
 	9,   // 92: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
 	16,  // 93: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
 	21,  // 94: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
 	23,  // 95: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
-	81,  // 96: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
+	83,  // 96: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
 	25,  // 97: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
 	27,  // 98: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
 	29,  // 99: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
-	31,  // 100: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
-	33,  // 101: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
-	35,  // 102: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
-	42,  // 103: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
-	45,  // 104: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
-	47,  // 105: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
-	11,  // 106: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
-	52,  // 107: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
-	57,  // 108: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
-	61,  // 109: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
-	66,  // 110: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
-	71,  // 111: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
-	73,  // 112: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
-	75,  // 113: volley.v1.BlobService.PutBlobs:input_type -> volley.v1.PutBlobsRequest
-	77,  // 114: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
-	79,  // 115: volley.v1.BlobService.GetBlobs:input_type -> volley.v1.GetBlobsRequest
-	10,  // 116: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
-	17,  // 117: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
-	22,  // 118: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
-	24,  // 119: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
-	83,  // 120: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
-	26,  // 121: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
-	28,  // 122: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
-	30,  // 123: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
-	32,  // 124: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
-	34,  // 125: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
-	41,  // 126: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
-	43,  // 127: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
-	46,  // 128: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
-	48,  // 129: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
-	12,  // 130: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
-	53,  // 131: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
-	58,  // 132: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
-	62,  // 133: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
-	67,  // 134: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
-	72,  // 135: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
-	74,  // 136: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
-	76,  // 137: volley.v1.BlobService.PutBlobs:output_type -> volley.v1.PutBlobsResponse
-	78,  // 138: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
-	80,  // 139: volley.v1.BlobService.GetBlobs:output_type -> volley.v1.GetBlobsResponse
-	116, // [116:140] is the sub-list for method output_type
-	92,  // [92:116] is the sub-list for method input_type
+	31,  // 100: volley.v1.JobService.UpdateJob:input_type -> volley.v1.UpdateJobRequest
+	33,  // 101: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
+	35,  // 102: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
+	37,  // 103: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
+	44,  // 104: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
+	47,  // 105: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
+	49,  // 106: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
+	11,  // 107: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
+	54,  // 108: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
+	59,  // 109: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
+	63,  // 110: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
+	68,  // 111: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
+	73,  // 112: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
+	75,  // 113: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
+	77,  // 114: volley.v1.BlobService.PutBlobs:input_type -> volley.v1.PutBlobsRequest
+	79,  // 115: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
+	81,  // 116: volley.v1.BlobService.GetBlobs:input_type -> volley.v1.GetBlobsRequest
+	10,  // 117: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
+	17,  // 118: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
+	22,  // 119: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
+	24,  // 120: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
+	85,  // 121: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
+	26,  // 122: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
+	28,  // 123: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
+	30,  // 124: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
+	32,  // 125: volley.v1.JobService.UpdateJob:output_type -> volley.v1.UpdateJobResponse
+	34,  // 126: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
+	36,  // 127: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
+	43,  // 128: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
+	45,  // 129: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
+	48,  // 130: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
+	50,  // 131: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
+	12,  // 132: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
+	55,  // 133: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
+	60,  // 134: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
+	64,  // 135: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
+	69,  // 136: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
+	74,  // 137: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
+	76,  // 138: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
+	78,  // 139: volley.v1.BlobService.PutBlobs:output_type -> volley.v1.PutBlobsResponse
+	80,  // 140: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
+	82,  // 141: volley.v1.BlobService.GetBlobs:output_type -> volley.v1.GetBlobsResponse
+	117, // [117:142] is the sub-list for method output_type
+	92,  // [92:117] is the sub-list for method input_type
 	92,  // [92:92] is the sub-list for extension type_name
 	92,  // [92:92] is the sub-list for extension extendee
 	0,   // [0:92] is the sub-list for field type_name
@@ -7985,18 +8118,19 @@ func file_volley_v1_api_proto_init() {
 	file_volley_v1_silence_proto_init()
 	file_volley_v1_wait_proto_init()
 	file_volley_v1_api_proto_msgTypes[4].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[42].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[47].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[51].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[54].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[64].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[22].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[44].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[49].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[53].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[56].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[66].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_api_proto_rawDesc), len(file_volley_v1_api_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   79,
+			NumMessages:   81,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -27,6 +27,7 @@ const (
 	JobService_WatchJob_FullMethodName       = "/volley.v1.JobService/WatchJob"
 	JobService_CancelJob_FullMethodName      = "/volley.v1.JobService/CancelJob"
 	JobService_TerminateJob_FullMethodName   = "/volley.v1.JobService/TerminateJob"
+	JobService_UpdateJob_FullMethodName      = "/volley.v1.JobService/UpdateJob"
 	JobService_RerunJob_FullMethodName       = "/volley.v1.JobService/RerunJob"
 	JobService_DeleteJobs_FullMethodName     = "/volley.v1.JobService/DeleteJobs"
 	JobService_ReadLogs_FullMethodName       = "/volley.v1.JobService/ReadLogs"
@@ -73,6 +74,10 @@ type JobServiceClient interface {
 	CancelJob(ctx context.Context, in *CancelJobRequest, opts ...grpc.CallOption) (*CancelJobResponse, error)
 	// Cancels, and stops running tasks: SIGTERM, grace, SIGKILL.
 	TerminateJob(ctx context.Context, in *TerminateJobRequest, opts ...grpc.CallOption) (*TerminateJobResponse, error)
+	// Holds or releases a job that has not ended, or changes its time limit, priority
+	// or concurrency. Its owner may do so within the maxima of its queue, and an
+	// operator beyond them.
+	UpdateJob(ctx context.Context, in *UpdateJobRequest, opts ...grpc.CallOption) (*UpdateJobResponse, error)
 	// Makes failed (or all) tasks of a terminal job runnable again, with a fresh
 	// budget of attempts. Attempt numbers continue.
 	RerunJob(ctx context.Context, in *RerunJobRequest, opts ...grpc.CallOption) (*RerunJobResponse, error)
@@ -184,6 +189,16 @@ func (c *jobServiceClient) TerminateJob(ctx context.Context, in *TerminateJobReq
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(TerminateJobResponse)
 	err := c.cc.Invoke(ctx, JobService_TerminateJob_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *jobServiceClient) UpdateJob(ctx context.Context, in *UpdateJobRequest, opts ...grpc.CallOption) (*UpdateJobResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(UpdateJobResponse)
+	err := c.cc.Invoke(ctx, JobService_UpdateJob_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -324,6 +339,10 @@ type JobServiceServer interface {
 	CancelJob(context.Context, *CancelJobRequest) (*CancelJobResponse, error)
 	// Cancels, and stops running tasks: SIGTERM, grace, SIGKILL.
 	TerminateJob(context.Context, *TerminateJobRequest) (*TerminateJobResponse, error)
+	// Holds or releases a job that has not ended, or changes its time limit, priority
+	// or concurrency. Its owner may do so within the maxima of its queue, and an
+	// operator beyond them.
+	UpdateJob(context.Context, *UpdateJobRequest) (*UpdateJobResponse, error)
 	// Makes failed (or all) tasks of a terminal job runnable again, with a fresh
 	// budget of attempts. Attempt numbers continue.
 	RerunJob(context.Context, *RerunJobRequest) (*RerunJobResponse, error)
@@ -375,6 +394,9 @@ func (UnimplementedJobServiceServer) CancelJob(context.Context, *CancelJobReques
 }
 func (UnimplementedJobServiceServer) TerminateJob(context.Context, *TerminateJobRequest) (*TerminateJobResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method TerminateJob not implemented")
+}
+func (UnimplementedJobServiceServer) UpdateJob(context.Context, *UpdateJobRequest) (*UpdateJobResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method UpdateJob not implemented")
 }
 func (UnimplementedJobServiceServer) RerunJob(context.Context, *RerunJobRequest) (*RerunJobResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RerunJob not implemented")
@@ -555,6 +577,24 @@ func _JobService_TerminateJob_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _JobService_UpdateJob_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(UpdateJobRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(JobServiceServer).UpdateJob(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: JobService_UpdateJob_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(JobServiceServer).UpdateJob(ctx, req.(*UpdateJobRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _JobService_RerunJob_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(RerunJobRequest)
 	if err := dec(in); err != nil {
@@ -694,6 +734,10 @@ var JobService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "TerminateJob",
 			Handler:    _JobService_TerminateJob_Handler,
+		},
+		{
+			MethodName: "UpdateJob",
+			Handler:    _JobService_UpdateJob_Handler,
 		},
 		{
 			MethodName: "RerunJob",

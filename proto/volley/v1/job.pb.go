@@ -526,6 +526,11 @@ const (
 	DependencyType_DEPENDENCY_TYPE_SEQUENTIAL DependencyType = 3
 	// The whole job (or the one task named) must have ended, in whatever way.
 	DependencyType_DEPENDENCY_TYPE_ENDED DependencyType = 4
+	// The whole job (or the one task named) must have failed. Needs a job format of 11.
+	DependencyType_DEPENDENCY_TYPE_FAILED DependencyType = 5
+	// The job (or the one task named) must have started, or have ended without that.
+	// Needs a job format of 11.
+	DependencyType_DEPENDENCY_TYPE_STARTED DependencyType = 6
 )
 
 // Enum value maps for DependencyType.
@@ -536,6 +541,8 @@ var (
 		2: "DEPENDENCY_TYPE_N_TO_N",
 		3: "DEPENDENCY_TYPE_SEQUENTIAL",
 		4: "DEPENDENCY_TYPE_ENDED",
+		5: "DEPENDENCY_TYPE_FAILED",
+		6: "DEPENDENCY_TYPE_STARTED",
 	}
 	DependencyType_value = map[string]int32{
 		"DEPENDENCY_TYPE_UNSPECIFIED": 0,
@@ -543,6 +550,8 @@ var (
 		"DEPENDENCY_TYPE_N_TO_N":      2,
 		"DEPENDENCY_TYPE_SEQUENTIAL":  3,
 		"DEPENDENCY_TYPE_ENDED":       4,
+		"DEPENDENCY_TYPE_FAILED":      5,
+		"DEPENDENCY_TYPE_STARTED":     6,
 	}
 )
 
@@ -923,7 +932,18 @@ type JobSpec struct {
 	WarningRules *WarningRules `protobuf:"bytes,1101,opt,name=warning_rules,json=warningRules,proto3" json:"warning_rules,omitempty"`
 	// The new and changed files in a task's copy of the project are outputs of that
 	// task, beside those that `outputs` names. Not part of the identity of a point.
-	KeepsWritten  bool `protobuf:"varint,1150,opt,name=keeps_written,json=keepsWritten,proto3" json:"keeps_written,omitempty"`
+	KeepsWritten bool `protobuf:"varint,1150,opt,name=keeps_written,json=keepsWritten,proto3" json:"keeps_written,omitempty"`
+	// With `slurm_env` unless it has `multi_node`. Not with `container`.
+	BatchScript *BatchScript `protobuf:"bytes,1170,opt,name=batch_script,json=batchScript,proto3" json:"batch_script,omitempty"`
+	// With Space.array: the indexes of its tasks as users see them, ascending and as
+	// many as it has tasks. Empty: they count from 0.
+	ArrayIndexes []*IndexRange `protobuf:"bytes,1171,rep,name=array_indexes,json=arrayIndexes,proto3" json:"array_indexes,omitempty"`
+	// The job begins held, see UpdateJobRequest.held. Not part of the identity of a
+	// point.
+	Held bool `protobuf:"varint,1172,opt,name=held,proto3" json:"held,omitempty"`
+	// No task starts before this time, in Unix milliseconds. 0: at once. Not part of
+	// the identity of a point.
+	NotBefore     int64 `protobuf:"varint,1173,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1539,6 +1559,96 @@ func (x *JobSpec) GetKeepsWritten() bool {
 	return false
 }
 
+func (x *JobSpec) GetBatchScript() *BatchScript {
+	if x != nil {
+		return x.BatchScript
+	}
+	return nil
+}
+
+func (x *JobSpec) GetArrayIndexes() []*IndexRange {
+	if x != nil {
+		return x.ArrayIndexes
+	}
+	return nil
+}
+
+func (x *JobSpec) GetHeld() bool {
+	if x != nil {
+		return x.Held
+	}
+	return false
+}
+
+func (x *JobSpec) GetNotBefore() int64 {
+	if x != nil {
+		return x.NotBefore
+	}
+	return 0
+}
+
+// IndexRange is first, first + step, … up to and including last.
+type IndexRange struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	First uint64                 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
+	Last  uint64                 `protobuf:"varint,2,opt,name=last,proto3" json:"last,omitempty"`
+	// 0: 1.
+	Step          uint64 `protobuf:"varint,3,opt,name=step,proto3" json:"step,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IndexRange) Reset() {
+	*x = IndexRange{}
+	mi := &file_volley_v1_job_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IndexRange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IndexRange) ProtoMessage() {}
+
+func (x *IndexRange) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IndexRange.ProtoReflect.Descriptor instead.
+func (*IndexRange) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *IndexRange) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *IndexRange) GetLast() uint64 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
+func (x *IndexRange) GetStep() uint64 {
+	if x != nil {
+		return x.Step
+	}
+	return 0
+}
+
 // StartRate bounds the attempts of one job that start in any interval of the
 // window's length, on all nodes together. They are spread evenly.
 type StartRate struct {
@@ -1553,7 +1663,7 @@ type StartRate struct {
 
 func (x *StartRate) Reset() {
 	*x = StartRate{}
-	mi := &file_volley_v1_job_proto_msgTypes[1]
+	mi := &file_volley_v1_job_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1565,7 +1675,7 @@ func (x *StartRate) String() string {
 func (*StartRate) ProtoMessage() {}
 
 func (x *StartRate) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[1]
+	mi := &file_volley_v1_job_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1578,7 +1688,7 @@ func (x *StartRate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartRate.ProtoReflect.Descriptor instead.
 func (*StartRate) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{1}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *StartRate) GetStarts() uint64 {
@@ -1624,7 +1734,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_volley_v1_job_proto_msgTypes[2]
+	mi := &file_volley_v1_job_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1636,7 +1746,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[2]
+	mi := &file_volley_v1_job_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1649,7 +1759,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{2}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Flow) GetSteps() []*FlowStep {
@@ -1748,7 +1858,7 @@ type FlowStep struct {
 
 func (x *FlowStep) Reset() {
 	*x = FlowStep{}
-	mi := &file_volley_v1_job_proto_msgTypes[3]
+	mi := &file_volley_v1_job_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1760,7 +1870,7 @@ func (x *FlowStep) String() string {
 func (*FlowStep) ProtoMessage() {}
 
 func (x *FlowStep) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[3]
+	mi := &file_volley_v1_job_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1773,7 +1883,7 @@ func (x *FlowStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowStep.ProtoReflect.Descriptor instead.
 func (*FlowStep) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{3}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *FlowStep) GetName() string {
@@ -1890,7 +2000,7 @@ type StepOf struct {
 
 func (x *StepOf) Reset() {
 	*x = StepOf{}
-	mi := &file_volley_v1_job_proto_msgTypes[4]
+	mi := &file_volley_v1_job_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1902,7 +2012,7 @@ func (x *StepOf) String() string {
 func (*StepOf) ProtoMessage() {}
 
 func (x *StepOf) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[4]
+	mi := &file_volley_v1_job_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1915,7 +2025,7 @@ func (x *StepOf) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepOf.ProtoReflect.Descriptor instead.
 func (*StepOf) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{4}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *StepOf) GetJob() uint64 {
@@ -1960,7 +2070,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_volley_v1_job_proto_msgTypes[5]
+	mi := &file_volley_v1_job_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1972,7 +2082,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[5]
+	mi := &file_volley_v1_job_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1985,7 +2095,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{5}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Origin) GetDefinition() string {
@@ -2034,7 +2144,7 @@ type AwsJob struct {
 
 func (x *AwsJob) Reset() {
 	*x = AwsJob{}
-	mi := &file_volley_v1_job_proto_msgTypes[6]
+	mi := &file_volley_v1_job_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2046,7 +2156,7 @@ func (x *AwsJob) String() string {
 func (*AwsJob) ProtoMessage() {}
 
 func (x *AwsJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[6]
+	mi := &file_volley_v1_job_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2059,7 +2169,7 @@ func (x *AwsJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwsJob.ProtoReflect.Descriptor instead.
 func (*AwsJob) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{6}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *AwsJob) GetIdPrefix() string {
@@ -2132,7 +2242,7 @@ type Ulimit struct {
 
 func (x *Ulimit) Reset() {
 	*x = Ulimit{}
-	mi := &file_volley_v1_job_proto_msgTypes[7]
+	mi := &file_volley_v1_job_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2144,7 +2254,7 @@ func (x *Ulimit) String() string {
 func (*Ulimit) ProtoMessage() {}
 
 func (x *Ulimit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[7]
+	mi := &file_volley_v1_job_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2157,7 +2267,7 @@ func (x *Ulimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ulimit.ProtoReflect.Descriptor instead.
 func (*Ulimit) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{7}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Ulimit) GetName() string {
@@ -2197,7 +2307,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_volley_v1_job_proto_msgTypes[8]
+	mi := &file_volley_v1_job_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2209,7 +2319,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[8]
+	mi := &file_volley_v1_job_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2222,7 +2332,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{8}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Secret) GetName() string {
@@ -2263,7 +2373,7 @@ type PlaceUse struct {
 
 func (x *PlaceUse) Reset() {
 	*x = PlaceUse{}
-	mi := &file_volley_v1_job_proto_msgTypes[9]
+	mi := &file_volley_v1_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2275,7 +2385,7 @@ func (x *PlaceUse) String() string {
 func (*PlaceUse) ProtoMessage() {}
 
 func (x *PlaceUse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[9]
+	mi := &file_volley_v1_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2288,7 +2398,7 @@ func (x *PlaceUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceUse.ProtoReflect.Descriptor instead.
 func (*PlaceUse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{9}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PlaceUse) GetIndex() bool {
@@ -2370,7 +2480,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_volley_v1_job_proto_msgTypes[10]
+	mi := &file_volley_v1_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2382,7 +2492,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[10]
+	mi := &file_volley_v1_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2395,7 +2505,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{10}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Checkpoint) GetDir() string {
@@ -2541,7 +2651,7 @@ type CheckpointSource struct {
 
 func (x *CheckpointSource) Reset() {
 	*x = CheckpointSource{}
-	mi := &file_volley_v1_job_proto_msgTypes[11]
+	mi := &file_volley_v1_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2553,7 +2663,7 @@ func (x *CheckpointSource) String() string {
 func (*CheckpointSource) ProtoMessage() {}
 
 func (x *CheckpointSource) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[11]
+	mi := &file_volley_v1_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2566,7 +2676,7 @@ func (x *CheckpointSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointSource.ProtoReflect.Descriptor instead.
 func (*CheckpointSource) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{11}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CheckpointSource) GetFirst() uint64 {
@@ -2635,7 +2745,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_volley_v1_job_proto_msgTypes[12]
+	mi := &file_volley_v1_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2647,7 +2757,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[12]
+	mi := &file_volley_v1_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2660,7 +2770,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{12}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Placement) GetPool() string {
@@ -2732,7 +2842,7 @@ type MultiNode struct {
 
 func (x *MultiNode) Reset() {
 	*x = MultiNode{}
-	mi := &file_volley_v1_job_proto_msgTypes[13]
+	mi := &file_volley_v1_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2744,7 +2854,7 @@ func (x *MultiNode) String() string {
 func (*MultiNode) ProtoMessage() {}
 
 func (x *MultiNode) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[13]
+	mi := &file_volley_v1_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2757,7 +2867,7 @@ func (x *MultiNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MultiNode.ProtoReflect.Descriptor instead.
 func (*MultiNode) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{13}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *MultiNode) GetNodes() uint32 {
@@ -2855,7 +2965,7 @@ type SweepPoint struct {
 
 func (x *SweepPoint) Reset() {
 	*x = SweepPoint{}
-	mi := &file_volley_v1_job_proto_msgTypes[14]
+	mi := &file_volley_v1_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2867,7 +2977,7 @@ func (x *SweepPoint) String() string {
 func (*SweepPoint) ProtoMessage() {}
 
 func (x *SweepPoint) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[14]
+	mi := &file_volley_v1_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2880,7 +2990,7 @@ func (x *SweepPoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SweepPoint.ProtoReflect.Descriptor instead.
 func (*SweepPoint) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{14}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SweepPoint) GetJob() uint64 {
@@ -2933,7 +3043,7 @@ type NodeGroup struct {
 
 func (x *NodeGroup) Reset() {
 	*x = NodeGroup{}
-	mi := &file_volley_v1_job_proto_msgTypes[15]
+	mi := &file_volley_v1_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2945,7 +3055,7 @@ func (x *NodeGroup) String() string {
 func (*NodeGroup) ProtoMessage() {}
 
 func (x *NodeGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[15]
+	mi := &file_volley_v1_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2958,7 +3068,7 @@ func (x *NodeGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeGroup.ProtoReflect.Descriptor instead.
 func (*NodeGroup) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{15}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *NodeGroup) GetFirst() uint32 {
@@ -3025,7 +3135,7 @@ type ProxiedHost struct {
 
 func (x *ProxiedHost) Reset() {
 	*x = ProxiedHost{}
-	mi := &file_volley_v1_job_proto_msgTypes[16]
+	mi := &file_volley_v1_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3037,7 +3147,7 @@ func (x *ProxiedHost) String() string {
 func (*ProxiedHost) ProtoMessage() {}
 
 func (x *ProxiedHost) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[16]
+	mi := &file_volley_v1_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3050,7 +3160,7 @@ func (x *ProxiedHost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxiedHost.ProtoReflect.Descriptor instead.
 func (*ProxiedHost) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{16}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ProxiedHost) GetHost() string {
@@ -3077,7 +3187,7 @@ type EnvVar struct {
 
 func (x *EnvVar) Reset() {
 	*x = EnvVar{}
-	mi := &file_volley_v1_job_proto_msgTypes[17]
+	mi := &file_volley_v1_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3089,7 +3199,7 @@ func (x *EnvVar) String() string {
 func (*EnvVar) ProtoMessage() {}
 
 func (x *EnvVar) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[17]
+	mi := &file_volley_v1_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3102,7 +3212,7 @@ func (x *EnvVar) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnvVar.ProtoReflect.Descriptor instead.
 func (*EnvVar) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{17}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *EnvVar) GetName() string {
@@ -3129,7 +3239,7 @@ type Label struct {
 
 func (x *Label) Reset() {
 	*x = Label{}
-	mi := &file_volley_v1_job_proto_msgTypes[18]
+	mi := &file_volley_v1_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3141,7 +3251,7 @@ func (x *Label) String() string {
 func (*Label) ProtoMessage() {}
 
 func (x *Label) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[18]
+	mi := &file_volley_v1_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3154,7 +3264,7 @@ func (x *Label) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Label.ProtoReflect.Descriptor instead.
 func (*Label) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{18}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Label) GetKey() string {
@@ -3186,7 +3296,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_volley_v1_job_proto_msgTypes[19]
+	mi := &file_volley_v1_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3198,7 +3308,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[19]
+	mi := &file_volley_v1_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3211,7 +3321,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Space) GetKind() isSpace_Kind {
@@ -3304,7 +3414,7 @@ type Sweep struct {
 
 func (x *Sweep) Reset() {
 	*x = Sweep{}
-	mi := &file_volley_v1_job_proto_msgTypes[20]
+	mi := &file_volley_v1_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3316,7 +3426,7 @@ func (x *Sweep) String() string {
 func (*Sweep) ProtoMessage() {}
 
 func (x *Sweep) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[20]
+	mi := &file_volley_v1_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3329,7 +3439,7 @@ func (x *Sweep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sweep.ProtoReflect.Descriptor instead.
 func (*Sweep) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Sweep) GetSampler() Sampler {
@@ -3416,7 +3526,7 @@ type ConfigFile struct {
 
 func (x *ConfigFile) Reset() {
 	*x = ConfigFile{}
-	mi := &file_volley_v1_job_proto_msgTypes[21]
+	mi := &file_volley_v1_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3428,7 +3538,7 @@ func (x *ConfigFile) String() string {
 func (*ConfigFile) ProtoMessage() {}
 
 func (x *ConfigFile) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[21]
+	mi := &file_volley_v1_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3441,7 +3551,7 @@ func (x *ConfigFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigFile.ProtoReflect.Descriptor instead.
 func (*ConfigFile) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ConfigFile) GetPath() string {
@@ -3471,7 +3581,7 @@ type WandbAgent struct {
 
 func (x *WandbAgent) Reset() {
 	*x = WandbAgent{}
-	mi := &file_volley_v1_job_proto_msgTypes[22]
+	mi := &file_volley_v1_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3483,7 +3593,7 @@ func (x *WandbAgent) String() string {
 func (*WandbAgent) ProtoMessage() {}
 
 func (x *WandbAgent) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[22]
+	mi := &file_volley_v1_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3496,7 +3606,7 @@ func (x *WandbAgent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WandbAgent.ProtoReflect.Descriptor instead.
 func (*WandbAgent) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *WandbAgent) GetGroups() []string {
@@ -3522,7 +3632,7 @@ type Table struct {
 
 func (x *Table) Reset() {
 	*x = Table{}
-	mi := &file_volley_v1_job_proto_msgTypes[23]
+	mi := &file_volley_v1_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3534,7 +3644,7 @@ func (x *Table) String() string {
 func (*Table) ProtoMessage() {}
 
 func (x *Table) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[23]
+	mi := &file_volley_v1_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3547,7 +3657,7 @@ func (x *Table) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Table.ProtoReflect.Descriptor instead.
 func (*Table) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Table) GetColumns() []string {
@@ -3596,7 +3706,7 @@ type Value struct {
 
 func (x *Value) Reset() {
 	*x = Value{}
-	mi := &file_volley_v1_job_proto_msgTypes[24]
+	mi := &file_volley_v1_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3608,7 +3718,7 @@ func (x *Value) String() string {
 func (*Value) ProtoMessage() {}
 
 func (x *Value) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[24]
+	mi := &file_volley_v1_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3621,7 +3731,7 @@ func (x *Value) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Value.ProtoReflect.Descriptor instead.
 func (*Value) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Value) GetKind() isValue_Kind {
@@ -3740,7 +3850,7 @@ type Param struct {
 
 func (x *Param) Reset() {
 	*x = Param{}
-	mi := &file_volley_v1_job_proto_msgTypes[25]
+	mi := &file_volley_v1_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3752,7 +3862,7 @@ func (x *Param) String() string {
 func (*Param) ProtoMessage() {}
 
 func (x *Param) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[25]
+	mi := &file_volley_v1_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3765,7 +3875,7 @@ func (x *Param) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Param.ProtoReflect.Descriptor instead.
 func (*Param) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Param) GetName() string {
@@ -3876,7 +3986,7 @@ type Choices struct {
 
 func (x *Choices) Reset() {
 	*x = Choices{}
-	mi := &file_volley_v1_job_proto_msgTypes[26]
+	mi := &file_volley_v1_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3888,7 +3998,7 @@ func (x *Choices) String() string {
 func (*Choices) ProtoMessage() {}
 
 func (x *Choices) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[26]
+	mi := &file_volley_v1_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3901,7 +4011,7 @@ func (x *Choices) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Choices.ProtoReflect.Descriptor instead.
 func (*Choices) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Choices) GetValues() []*Value {
@@ -3946,7 +4056,7 @@ type FloatRange struct {
 
 func (x *FloatRange) Reset() {
 	*x = FloatRange{}
-	mi := &file_volley_v1_job_proto_msgTypes[27]
+	mi := &file_volley_v1_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3958,7 +4068,7 @@ func (x *FloatRange) String() string {
 func (*FloatRange) ProtoMessage() {}
 
 func (x *FloatRange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[27]
+	mi := &file_volley_v1_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3971,7 +4081,7 @@ func (x *FloatRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FloatRange.ProtoReflect.Descriptor instead.
 func (*FloatRange) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *FloatRange) GetMin() float64 {
@@ -4033,7 +4143,7 @@ type IntRange struct {
 
 func (x *IntRange) Reset() {
 	*x = IntRange{}
-	mi := &file_volley_v1_job_proto_msgTypes[28]
+	mi := &file_volley_v1_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4045,7 +4155,7 @@ func (x *IntRange) String() string {
 func (*IntRange) ProtoMessage() {}
 
 func (x *IntRange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[28]
+	mi := &file_volley_v1_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4058,7 +4168,7 @@ func (x *IntRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IntRange.ProtoReflect.Descriptor instead.
 func (*IntRange) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *IntRange) GetMin() int64 {
@@ -4170,7 +4280,7 @@ type Map struct {
 
 func (x *Map) Reset() {
 	*x = Map{}
-	mi := &file_volley_v1_job_proto_msgTypes[29]
+	mi := &file_volley_v1_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4182,7 +4292,7 @@ func (x *Map) String() string {
 func (*Map) ProtoMessage() {}
 
 func (x *Map) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[29]
+	mi := &file_volley_v1_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4195,7 +4305,7 @@ func (x *Map) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Map.ProtoReflect.Descriptor instead.
 func (*Map) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Map) GetOver() string {
@@ -4435,7 +4545,7 @@ type DataSet struct {
 
 func (x *DataSet) Reset() {
 	*x = DataSet{}
-	mi := &file_volley_v1_job_proto_msgTypes[30]
+	mi := &file_volley_v1_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4447,7 +4557,7 @@ func (x *DataSet) String() string {
 func (*DataSet) ProtoMessage() {}
 
 func (x *DataSet) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[30]
+	mi := &file_volley_v1_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4460,7 +4570,7 @@ func (x *DataSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataSet.ProtoReflect.Descriptor instead.
 func (*DataSet) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DataSet) GetRecords() uint64 {
@@ -4595,7 +4705,7 @@ type IdentityPiece struct {
 
 func (x *IdentityPiece) Reset() {
 	*x = IdentityPiece{}
-	mi := &file_volley_v1_job_proto_msgTypes[31]
+	mi := &file_volley_v1_job_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4607,7 +4717,7 @@ func (x *IdentityPiece) String() string {
 func (*IdentityPiece) ProtoMessage() {}
 
 func (x *IdentityPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[31]
+	mi := &file_volley_v1_job_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4620,7 +4730,7 @@ func (x *IdentityPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentityPiece.ProtoReflect.Descriptor instead.
 func (*IdentityPiece) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *IdentityPiece) GetDigest() []byte {
@@ -4652,7 +4762,7 @@ type EarlierRows struct {
 
 func (x *EarlierRows) Reset() {
 	*x = EarlierRows{}
-	mi := &file_volley_v1_job_proto_msgTypes[32]
+	mi := &file_volley_v1_job_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4664,7 +4774,7 @@ func (x *EarlierRows) String() string {
 func (*EarlierRows) ProtoMessage() {}
 
 func (x *EarlierRows) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[32]
+	mi := &file_volley_v1_job_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4677,7 +4787,7 @@ func (x *EarlierRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierRows.ProtoReflect.Descriptor instead.
 func (*EarlierRows) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *EarlierRows) GetJob() uint64 {
@@ -4716,7 +4826,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4728,7 +4838,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4741,7 +4851,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Shard) GetBy() isShard_By {
@@ -4828,7 +4938,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4840,7 +4950,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4853,7 +4963,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Resources) GetCpuMilli() int64 {
@@ -4938,7 +5048,7 @@ type GpuRequest struct {
 
 func (x *GpuRequest) Reset() {
 	*x = GpuRequest{}
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4950,7 +5060,7 @@ func (x *GpuRequest) String() string {
 func (*GpuRequest) ProtoMessage() {}
 
 func (x *GpuRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4963,7 +5073,7 @@ func (x *GpuRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuRequest.ProtoReflect.Descriptor instead.
 func (*GpuRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *GpuRequest) GetShareMilli() uint32 {
@@ -5022,7 +5132,7 @@ type Retry struct {
 
 func (x *Retry) Reset() {
 	*x = Retry{}
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5034,7 +5144,7 @@ func (x *Retry) String() string {
 func (*Retry) ProtoMessage() {}
 
 func (x *Retry) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5047,7 +5157,7 @@ func (x *Retry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retry.ProtoReflect.Descriptor instead.
 func (*Retry) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Retry) GetAttempts() int32 {
@@ -5084,7 +5194,7 @@ type Deadline struct {
 
 func (x *Deadline) Reset() {
 	*x = Deadline{}
-	mi := &file_volley_v1_job_proto_msgTypes[37]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5096,7 +5206,7 @@ func (x *Deadline) String() string {
 func (*Deadline) ProtoMessage() {}
 
 func (x *Deadline) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[37]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5109,7 +5219,7 @@ func (x *Deadline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deadline.ProtoReflect.Descriptor instead.
 func (*Deadline) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Deadline) GetAfterMs() int64 {
@@ -5140,7 +5250,7 @@ type MaxFailures struct {
 
 func (x *MaxFailures) Reset() {
 	*x = MaxFailures{}
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5152,7 +5262,7 @@ func (x *MaxFailures) String() string {
 func (*MaxFailures) ProtoMessage() {}
 
 func (x *MaxFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5165,7 +5275,7 @@ func (x *MaxFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaxFailures.ProtoReflect.Descriptor instead.
 func (*MaxFailures) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *MaxFailures) GetCount() uint64 {
@@ -5196,7 +5306,7 @@ type RetryRule struct {
 
 func (x *RetryRule) Reset() {
 	*x = RetryRule{}
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5208,7 +5318,7 @@ func (x *RetryRule) String() string {
 func (*RetryRule) ProtoMessage() {}
 
 func (x *RetryRule) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5221,7 +5331,7 @@ func (x *RetryRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRule.ProtoReflect.Descriptor instead.
 func (*RetryRule) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RetryRule) GetOnExitCode() string {
@@ -5267,7 +5377,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5279,7 +5389,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5292,7 +5402,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Dependency) GetJobId() string {
@@ -5339,7 +5449,7 @@ type Deferred struct {
 
 func (x *Deferred) Reset() {
 	*x = Deferred{}
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5351,7 +5461,7 @@ func (x *Deferred) String() string {
 func (*Deferred) ProtoMessage() {}
 
 func (x *Deferred) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5364,7 +5474,7 @@ func (x *Deferred) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deferred.ProtoReflect.Descriptor instead.
 func (*Deferred) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Deferred) GetReuse() bool {
@@ -5436,7 +5546,7 @@ type DeferredRecords struct {
 
 func (x *DeferredRecords) Reset() {
 	*x = DeferredRecords{}
-	mi := &file_volley_v1_job_proto_msgTypes[42]
+	mi := &file_volley_v1_job_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5448,7 +5558,7 @@ func (x *DeferredRecords) String() string {
 func (*DeferredRecords) ProtoMessage() {}
 
 func (x *DeferredRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[42]
+	mi := &file_volley_v1_job_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5461,7 +5571,7 @@ func (x *DeferredRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeferredRecords.ProtoReflect.Descriptor instead.
 func (*DeferredRecords) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DeferredRecords) GetFormat() MapFormat {
@@ -5575,7 +5685,7 @@ type LateValues struct {
 
 func (x *LateValues) Reset() {
 	*x = LateValues{}
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5587,7 +5697,7 @@ func (x *LateValues) String() string {
 func (*LateValues) ProtoMessage() {}
 
 func (x *LateValues) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5600,7 +5710,7 @@ func (x *LateValues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LateValues.ProtoReflect.Descriptor instead.
 func (*LateValues) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *LateValues) GetSteps() []string {
@@ -5647,7 +5757,7 @@ type Metric struct {
 
 func (x *Metric) Reset() {
 	*x = Metric{}
-	mi := &file_volley_v1_job_proto_msgTypes[44]
+	mi := &file_volley_v1_job_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5659,7 +5769,7 @@ func (x *Metric) String() string {
 func (*Metric) ProtoMessage() {}
 
 func (x *Metric) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[44]
+	mi := &file_volley_v1_job_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5672,7 +5782,7 @@ func (x *Metric) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Metric.ProtoReflect.Descriptor instead.
 func (*Metric) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Metric) GetName() string {
@@ -5782,7 +5892,7 @@ type Input struct {
 
 func (x *Input) Reset() {
 	*x = Input{}
-	mi := &file_volley_v1_job_proto_msgTypes[45]
+	mi := &file_volley_v1_job_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5794,7 +5904,7 @@ func (x *Input) String() string {
 func (*Input) ProtoMessage() {}
 
 func (x *Input) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[45]
+	mi := &file_volley_v1_job_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5807,7 +5917,7 @@ func (x *Input) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Input.ProtoReflect.Descriptor instead.
 func (*Input) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{45}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Input) GetPath() string {
@@ -5929,7 +6039,7 @@ type InputNode struct {
 
 func (x *InputNode) Reset() {
 	*x = InputNode{}
-	mi := &file_volley_v1_job_proto_msgTypes[46]
+	mi := &file_volley_v1_job_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5941,7 +6051,7 @@ func (x *InputNode) String() string {
 func (*InputNode) ProtoMessage() {}
 
 func (x *InputNode) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[46]
+	mi := &file_volley_v1_job_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5954,7 +6064,7 @@ func (x *InputNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputNode.ProtoReflect.Descriptor instead.
 func (*InputNode) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{46}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *InputNode) GetInputs() []*Input {
@@ -5985,7 +6095,7 @@ type Bundle struct {
 
 func (x *Bundle) Reset() {
 	*x = Bundle{}
-	mi := &file_volley_v1_job_proto_msgTypes[47]
+	mi := &file_volley_v1_job_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5997,7 +6107,7 @@ func (x *Bundle) String() string {
 func (*Bundle) ProtoMessage() {}
 
 func (x *Bundle) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[47]
+	mi := &file_volley_v1_job_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6010,7 +6120,7 @@ func (x *Bundle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bundle.ProtoReflect.Descriptor instead.
 func (*Bundle) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{47}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Bundle) GetIndex() []byte {
@@ -6043,7 +6153,7 @@ type BundleIndex struct {
 
 func (x *BundleIndex) Reset() {
 	*x = BundleIndex{}
-	mi := &file_volley_v1_job_proto_msgTypes[48]
+	mi := &file_volley_v1_job_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6055,7 +6165,7 @@ func (x *BundleIndex) String() string {
 func (*BundleIndex) ProtoMessage() {}
 
 func (x *BundleIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[48]
+	mi := &file_volley_v1_job_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6068,7 +6178,7 @@ func (x *BundleIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BundleIndex.ProtoReflect.Descriptor instead.
 func (*BundleIndex) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{48}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *BundleIndex) GetRoot() []byte {
@@ -6119,7 +6229,7 @@ type ProjectLayout struct {
 
 func (x *ProjectLayout) Reset() {
 	*x = ProjectLayout{}
-	mi := &file_volley_v1_job_proto_msgTypes[49]
+	mi := &file_volley_v1_job_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6131,7 +6241,7 @@ func (x *ProjectLayout) String() string {
 func (*ProjectLayout) ProtoMessage() {}
 
 func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[49]
+	mi := &file_volley_v1_job_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6144,7 +6254,7 @@ func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectLayout.ProtoReflect.Descriptor instead.
 func (*ProjectLayout) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{49}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ProjectLayout) GetStartDir() string {
@@ -6189,7 +6299,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_volley_v1_job_proto_msgTypes[50]
+	mi := &file_volley_v1_job_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6201,7 +6311,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[50]
+	mi := &file_volley_v1_job_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6214,7 +6324,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{50}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Counts) GetSubmitted() uint64 {
@@ -6291,7 +6401,7 @@ type Successor struct {
 
 func (x *Successor) Reset() {
 	*x = Successor{}
-	mi := &file_volley_v1_job_proto_msgTypes[51]
+	mi := &file_volley_v1_job_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6303,7 +6413,7 @@ func (x *Successor) String() string {
 func (*Successor) ProtoMessage() {}
 
 func (x *Successor) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[51]
+	mi := &file_volley_v1_job_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6316,7 +6426,7 @@ func (x *Successor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Successor.ProtoReflect.Descriptor instead.
 func (*Successor) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{51}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Successor) GetJobId() string {
@@ -6458,14 +6568,21 @@ type Job struct {
 	Warnings []*Finding `protobuf:"bytes,1100,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// For decisions: the kinds of `warnings`, and of the findings that it leaves out,
 	// sorted. If there are none and a text field has a warning, the coordinator is older.
-	FoundKinds    []string `protobuf:"bytes,1101,rep,name=found_kinds,json=foundKinds,proto3" json:"found_kinds,omitempty"`
+	FoundKinds []string `protobuf:"bytes,1101,rep,name=found_kinds,json=foundKinds,proto3" json:"found_kinds,omitempty"`
+	// From JobSpec.array_indexes.
+	ArrayIndexes []*IndexRange `protobuf:"bytes,1171,rep,name=array_indexes,json=arrayIndexes,proto3" json:"array_indexes,omitempty"`
+	// None of its waiting tasks starts until it is released.
+	Held bool `protobuf:"varint,1172,opt,name=held,proto3" json:"held,omitempty"`
+	// The time limit of an attempt in milliseconds, which is JobSpec.timeout_ms
+	// unless UpdateJob has changed it. 0: none.
+	TimeoutMs     int64 `protobuf:"varint,1173,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_volley_v1_job_proto_msgTypes[52]
+	mi := &file_volley_v1_job_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6477,7 +6594,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[52]
+	mi := &file_volley_v1_job_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6490,7 +6607,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{52}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Job) GetId() string {
@@ -6906,6 +7023,27 @@ func (x *Job) GetFoundKinds() []string {
 	return nil
 }
 
+func (x *Job) GetArrayIndexes() []*IndexRange {
+	if x != nil {
+		return x.ArrayIndexes
+	}
+	return nil
+}
+
+func (x *Job) GetHeld() bool {
+	if x != nil {
+		return x.Held
+	}
+	return false
+}
+
+func (x *Job) GetTimeoutMs() int64 {
+	if x != nil {
+		return x.TimeoutMs
+	}
+	return 0
+}
+
 // RecordCounts counts the records of a map.
 type RecordCounts struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -6929,7 +7067,7 @@ type RecordCounts struct {
 
 func (x *RecordCounts) Reset() {
 	*x = RecordCounts{}
-	mi := &file_volley_v1_job_proto_msgTypes[53]
+	mi := &file_volley_v1_job_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6941,7 +7079,7 @@ func (x *RecordCounts) String() string {
 func (*RecordCounts) ProtoMessage() {}
 
 func (x *RecordCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[53]
+	mi := &file_volley_v1_job_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6954,7 +7092,7 @@ func (x *RecordCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordCounts.ProtoReflect.Descriptor instead.
 func (*RecordCounts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{53}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RecordCounts) GetTotal() uint64 {
@@ -7029,7 +7167,7 @@ type Money struct {
 
 func (x *Money) Reset() {
 	*x = Money{}
-	mi := &file_volley_v1_job_proto_msgTypes[54]
+	mi := &file_volley_v1_job_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7041,7 +7179,7 @@ func (x *Money) String() string {
 func (*Money) ProtoMessage() {}
 
 func (x *Money) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[54]
+	mi := &file_volley_v1_job_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7054,7 +7192,7 @@ func (x *Money) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Money.ProtoReflect.Descriptor instead.
 func (*Money) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{54}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Money) GetTotal() float64 {
@@ -7113,7 +7251,7 @@ type Interruptions struct {
 
 func (x *Interruptions) Reset() {
 	*x = Interruptions{}
-	mi := &file_volley_v1_job_proto_msgTypes[55]
+	mi := &file_volley_v1_job_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7125,7 +7263,7 @@ func (x *Interruptions) String() string {
 func (*Interruptions) ProtoMessage() {}
 
 func (x *Interruptions) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[55]
+	mi := &file_volley_v1_job_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7138,7 +7276,7 @@ func (x *Interruptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Interruptions.ProtoReflect.Descriptor instead.
 func (*Interruptions) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{55}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Interruptions) GetCount() uint64 {
@@ -7181,7 +7319,7 @@ type Best struct {
 
 func (x *Best) Reset() {
 	*x = Best{}
-	mi := &file_volley_v1_job_proto_msgTypes[56]
+	mi := &file_volley_v1_job_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7193,7 +7331,7 @@ func (x *Best) String() string {
 func (*Best) ProtoMessage() {}
 
 func (x *Best) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[56]
+	mi := &file_volley_v1_job_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7206,7 +7344,7 @@ func (x *Best) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Best.ProtoReflect.Descriptor instead.
 func (*Best) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{56}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Best) GetIndex() uint64 {
@@ -7267,7 +7405,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_volley_v1_job_proto_msgTypes[57]
+	mi := &file_volley_v1_job_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7279,7 +7417,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[57]
+	mi := &file_volley_v1_job_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7292,7 +7430,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{57}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Attempt) GetAttempt() uint32 {
@@ -7436,7 +7574,7 @@ type GpuUsage struct {
 
 func (x *GpuUsage) Reset() {
 	*x = GpuUsage{}
-	mi := &file_volley_v1_job_proto_msgTypes[58]
+	mi := &file_volley_v1_job_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7448,7 +7586,7 @@ func (x *GpuUsage) String() string {
 func (*GpuUsage) ProtoMessage() {}
 
 func (x *GpuUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[58]
+	mi := &file_volley_v1_job_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7461,7 +7599,7 @@ func (x *GpuUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuUsage.ProtoReflect.Descriptor instead.
 func (*GpuUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{58}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *GpuUsage) GetDevices() []string {
@@ -7601,7 +7739,7 @@ type Child struct {
 
 func (x *Child) Reset() {
 	*x = Child{}
-	mi := &file_volley_v1_job_proto_msgTypes[59]
+	mi := &file_volley_v1_job_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7613,7 +7751,7 @@ func (x *Child) String() string {
 func (*Child) ProtoMessage() {}
 
 func (x *Child) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[59]
+	mi := &file_volley_v1_job_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7626,7 +7764,7 @@ func (x *Child) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Child.ProtoReflect.Descriptor instead.
 func (*Child) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{59}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Child) GetIndex() uint64 {
@@ -7804,7 +7942,7 @@ type Saved struct {
 
 func (x *Saved) Reset() {
 	*x = Saved{}
-	mi := &file_volley_v1_job_proto_msgTypes[60]
+	mi := &file_volley_v1_job_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7816,7 +7954,7 @@ func (x *Saved) String() string {
 func (*Saved) ProtoMessage() {}
 
 func (x *Saved) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[60]
+	mi := &file_volley_v1_job_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7829,7 +7967,7 @@ func (x *Saved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saved.ProtoReflect.Descriptor instead.
 func (*Saved) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{60}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Saved) GetNumber() uint64 {
@@ -7871,7 +8009,7 @@ type Saving struct {
 
 func (x *Saving) Reset() {
 	*x = Saving{}
-	mi := &file_volley_v1_job_proto_msgTypes[61]
+	mi := &file_volley_v1_job_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7883,7 +8021,7 @@ func (x *Saving) String() string {
 func (*Saving) ProtoMessage() {}
 
 func (x *Saving) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[61]
+	mi := &file_volley_v1_job_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7896,7 +8034,7 @@ func (x *Saving) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saving.ProtoReflect.Descriptor instead.
 func (*Saving) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{61}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Saving) GetSavedAt() int64 {
@@ -7942,7 +8080,7 @@ type Overrides struct {
 
 func (x *Overrides) Reset() {
 	*x = Overrides{}
-	mi := &file_volley_v1_job_proto_msgTypes[62]
+	mi := &file_volley_v1_job_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7954,7 +8092,7 @@ func (x *Overrides) String() string {
 func (*Overrides) ProtoMessage() {}
 
 func (x *Overrides) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[62]
+	mi := &file_volley_v1_job_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7967,7 +8105,7 @@ func (x *Overrides) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overrides.ProtoReflect.Descriptor instead.
 func (*Overrides) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{62}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Overrides) GetParams() []string {
@@ -8016,7 +8154,7 @@ type RunLink struct {
 
 func (x *RunLink) Reset() {
 	*x = RunLink{}
-	mi := &file_volley_v1_job_proto_msgTypes[63]
+	mi := &file_volley_v1_job_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8028,7 +8166,7 @@ func (x *RunLink) String() string {
 func (*RunLink) ProtoMessage() {}
 
 func (x *RunLink) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[63]
+	mi := &file_volley_v1_job_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8041,7 +8179,7 @@ func (x *RunLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunLink.ProtoReflect.Descriptor instead.
 func (*RunLink) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{63}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RunLink) GetAttemptOf() *Firing {
@@ -8089,7 +8227,7 @@ type BundleIndex_File struct {
 
 func (x *BundleIndex_File) Reset() {
 	*x = BundleIndex_File{}
-	mi := &file_volley_v1_job_proto_msgTypes[64]
+	mi := &file_volley_v1_job_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8101,7 +8239,7 @@ func (x *BundleIndex_File) String() string {
 func (*BundleIndex_File) ProtoMessage() {}
 
 func (x *BundleIndex_File) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[64]
+	mi := &file_volley_v1_job_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8114,7 +8252,7 @@ func (x *BundleIndex_File) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BundleIndex_File.ProtoReflect.Descriptor instead.
 func (*BundleIndex_File) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{48, 0}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{49, 0}
 }
 
 func (x *BundleIndex_File) GetPath() []byte {
@@ -8170,7 +8308,7 @@ type BundleIndex_Chunk struct {
 
 func (x *BundleIndex_Chunk) Reset() {
 	*x = BundleIndex_Chunk{}
-	mi := &file_volley_v1_job_proto_msgTypes[65]
+	mi := &file_volley_v1_job_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8182,7 +8320,7 @@ func (x *BundleIndex_Chunk) String() string {
 func (*BundleIndex_Chunk) ProtoMessage() {}
 
 func (x *BundleIndex_Chunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[65]
+	mi := &file_volley_v1_job_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8195,7 +8333,7 @@ func (x *BundleIndex_Chunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BundleIndex_Chunk.ProtoReflect.Descriptor instead.
 func (*BundleIndex_Chunk) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{48, 1}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{49, 1}
 }
 
 func (x *BundleIndex_Chunk) GetDigest() []byte {
@@ -8216,7 +8354,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x14volley/v1/bill.proto\x1a\x18volley/v1/calendar.proto\x1a\x15volley/v1/cause.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xe7\x1d\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x14volley/v1/bill.proto\x1a\x18volley/v1/calendar.proto\x1a\x15volley/v1/cause.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xad\x1f\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\vdescription\x18\xa2\a \x01(\tB\x04\x80\xd3\x18\tR\vdescription\x123\n" +
@@ -8330,8 +8468,18 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\bwarnings\x18\x84\a \x03(\tB\x04\x80\xd3\x18\tR\bwarnings\x125\n" +
 	"\bfindings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingB\x04\x80\xd3\x18\vR\bfindings\x12C\n" +
 	"\rwarning_rules\x18\xcd\b \x01(\v2\x17.volley.v1.WarningRulesB\x04\x80\xd3\x18\vR\fwarningRules\x12*\n" +
-	"\rkeeps_written\x18\xfe\b \x01(\bB\x04\x80\xd3\x18\vR\fkeepsWrittenB\x0f\n" +
-	"\r_visible_gpus\"L\n" +
+	"\rkeeps_written\x18\xfe\b \x01(\bB\x04\x80\xd3\x18\vR\fkeepsWritten\x12@\n" +
+	"\fbatch_script\x18\x92\t \x01(\v2\x16.volley.v1.BatchScriptB\x04\x80\xd3\x18\vR\vbatchScript\x12A\n" +
+	"\rarray_indexes\x18\x93\t \x03(\v2\x15.volley.v1.IndexRangeB\x04\x80\xd3\x18\vR\farrayIndexes\x12\x19\n" +
+	"\x04held\x18\x94\t \x01(\bB\x04\x80\xd3\x18\vR\x04held\x12$\n" +
+	"\n" +
+	"not_before\x18\x95\t \x01(\x03B\x04\x80\xd3\x18\vR\tnotBeforeB\x0f\n" +
+	"\r_visible_gpus\"\\\n" +
+	"\n" +
+	"IndexRange\x12\x1a\n" +
+	"\x05first\x18\x01 \x01(\x04B\x04\x80\xd3\x18\vR\x05first\x12\x18\n" +
+	"\x04last\x18\x02 \x01(\x04B\x04\x80\xd3\x18\vR\x04last\x12\x18\n" +
+	"\x04step\x18\x03 \x01(\x04B\x04\x80\xd3\x18\vR\x04step\"L\n" +
 	"\tStartRate\x12\x1c\n" +
 	"\x06starts\x18\x01 \x01(\x04B\x04\x80\xd3\x18\vR\x06starts\x12!\n" +
 	"\twindow_ms\x18\x02 \x01(\x03B\x04\x80\xd3\x18\vR\bwindowMs\"\xd7\x02\n" +
@@ -8773,7 +8921,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\astopped\x18\x82\x01 \x01(\x04R\astopped\"M\n" +
 	"\tSuccessor\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12)\n" +
-	"\x05state\x18\x02 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\"\xe1\x10\n" +
+	"\x05state\x18\x02 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\"\xd3\x11\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -8846,7 +8994,11 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\funix_account\x18\xfe5 \x01(\tR\vunixAccount\x12/\n" +
 	"\bwarnings\x18\xcc\b \x03(\v2\x12.volley.v1.FindingR\bwarnings\x12 \n" +
 	"\vfound_kinds\x18\xcd\b \x03(\tR\n" +
-	"foundKinds\"\xc0\x01\n" +
+	"foundKinds\x12;\n" +
+	"\rarray_indexes\x18\x93\t \x03(\v2\x15.volley.v1.IndexRangeR\farrayIndexes\x12\x13\n" +
+	"\x04held\x18\x94\t \x01(\bR\x04held\x12\x1e\n" +
+	"\n" +
+	"timeout_ms\x18\x95\t \x01(\x03R\ttimeoutMs\"\xc0\x01\n" +
 	"\fRecordCounts\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
 	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x12\n" +
@@ -9025,13 +9177,15 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\vRetryAction\x12\x1c\n" +
 	"\x18RETRY_ACTION_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12RETRY_ACTION_RETRY\x10\x01\x12\x15\n" +
-	"\x11RETRY_ACTION_EXIT\x10\x02*\xa3\x01\n" +
+	"\x11RETRY_ACTION_EXIT\x10\x02*\xdc\x01\n" +
 	"\x0eDependencyType\x12\x1f\n" +
 	"\x1bDEPENDENCY_TYPE_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15DEPENDENCY_TYPE_WHOLE\x10\x01\x12\x1a\n" +
 	"\x16DEPENDENCY_TYPE_N_TO_N\x10\x02\x12\x1e\n" +
 	"\x1aDEPENDENCY_TYPE_SEQUENTIAL\x10\x03\x12\x19\n" +
-	"\x15DEPENDENCY_TYPE_ENDED\x10\x04*8\n" +
+	"\x15DEPENDENCY_TYPE_ENDED\x10\x04\x12\x1a\n" +
+	"\x16DEPENDENCY_TYPE_FAILED\x10\x05\x12\x1b\n" +
+	"\x17DEPENDENCY_TYPE_STARTED\x10\x06*8\n" +
 	"\x04Goal\x12\x14\n" +
 	"\x10GOAL_UNSPECIFIED\x10\x00\x12\f\n" +
 	"\bGOAL_MIN\x10\x01\x12\f\n" +
@@ -9057,7 +9211,7 @@ func file_volley_v1_job_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
-var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 66)
+var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
 var file_volley_v1_job_proto_goTypes = []any{
 	(JobState)(0),             // 0: volley.v1.JobState
 	(PlacementStrategy)(0),    // 1: volley.v1.PlacementStrategy
@@ -9071,249 +9225,254 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(Goal)(0),                 // 9: volley.v1.Goal
 	(StoreTrouble)(0),         // 10: volley.v1.StoreTrouble
 	(*JobSpec)(nil),           // 11: volley.v1.JobSpec
-	(*StartRate)(nil),         // 12: volley.v1.StartRate
-	(*Flow)(nil),              // 13: volley.v1.Flow
-	(*FlowStep)(nil),          // 14: volley.v1.FlowStep
-	(*StepOf)(nil),            // 15: volley.v1.StepOf
-	(*Origin)(nil),            // 16: volley.v1.Origin
-	(*AwsJob)(nil),            // 17: volley.v1.AwsJob
-	(*Ulimit)(nil),            // 18: volley.v1.Ulimit
-	(*Secret)(nil),            // 19: volley.v1.Secret
-	(*PlaceUse)(nil),          // 20: volley.v1.PlaceUse
-	(*Checkpoint)(nil),        // 21: volley.v1.Checkpoint
-	(*CheckpointSource)(nil),  // 22: volley.v1.CheckpointSource
-	(*Placement)(nil),         // 23: volley.v1.Placement
-	(*MultiNode)(nil),         // 24: volley.v1.MultiNode
-	(*SweepPoint)(nil),        // 25: volley.v1.SweepPoint
-	(*NodeGroup)(nil),         // 26: volley.v1.NodeGroup
-	(*ProxiedHost)(nil),       // 27: volley.v1.ProxiedHost
-	(*EnvVar)(nil),            // 28: volley.v1.EnvVar
-	(*Label)(nil),             // 29: volley.v1.Label
-	(*Space)(nil),             // 30: volley.v1.Space
-	(*Sweep)(nil),             // 31: volley.v1.Sweep
-	(*ConfigFile)(nil),        // 32: volley.v1.ConfigFile
-	(*WandbAgent)(nil),        // 33: volley.v1.WandbAgent
-	(*Table)(nil),             // 34: volley.v1.Table
-	(*Value)(nil),             // 35: volley.v1.Value
-	(*Param)(nil),             // 36: volley.v1.Param
-	(*Choices)(nil),           // 37: volley.v1.Choices
-	(*FloatRange)(nil),        // 38: volley.v1.FloatRange
-	(*IntRange)(nil),          // 39: volley.v1.IntRange
-	(*Map)(nil),               // 40: volley.v1.Map
-	(*DataSet)(nil),           // 41: volley.v1.DataSet
-	(*IdentityPiece)(nil),     // 42: volley.v1.IdentityPiece
-	(*EarlierRows)(nil),       // 43: volley.v1.EarlierRows
-	(*Shard)(nil),             // 44: volley.v1.Shard
-	(*Resources)(nil),         // 45: volley.v1.Resources
-	(*GpuRequest)(nil),        // 46: volley.v1.GpuRequest
-	(*Retry)(nil),             // 47: volley.v1.Retry
-	(*Deadline)(nil),          // 48: volley.v1.Deadline
-	(*MaxFailures)(nil),       // 49: volley.v1.MaxFailures
-	(*RetryRule)(nil),         // 50: volley.v1.RetryRule
-	(*Dependency)(nil),        // 51: volley.v1.Dependency
-	(*Deferred)(nil),          // 52: volley.v1.Deferred
-	(*DeferredRecords)(nil),   // 53: volley.v1.DeferredRecords
-	(*LateValues)(nil),        // 54: volley.v1.LateValues
-	(*Metric)(nil),            // 55: volley.v1.Metric
-	(*Input)(nil),             // 56: volley.v1.Input
-	(*InputNode)(nil),         // 57: volley.v1.InputNode
-	(*Bundle)(nil),            // 58: volley.v1.Bundle
-	(*BundleIndex)(nil),       // 59: volley.v1.BundleIndex
-	(*ProjectLayout)(nil),     // 60: volley.v1.ProjectLayout
-	(*Counts)(nil),            // 61: volley.v1.Counts
-	(*Successor)(nil),         // 62: volley.v1.Successor
-	(*Job)(nil),               // 63: volley.v1.Job
-	(*RecordCounts)(nil),      // 64: volley.v1.RecordCounts
-	(*Money)(nil),             // 65: volley.v1.Money
-	(*Interruptions)(nil),     // 66: volley.v1.Interruptions
-	(*Best)(nil),              // 67: volley.v1.Best
-	(*Attempt)(nil),           // 68: volley.v1.Attempt
-	(*GpuUsage)(nil),          // 69: volley.v1.GpuUsage
-	(*Child)(nil),             // 70: volley.v1.Child
-	(*Saved)(nil),             // 71: volley.v1.Saved
-	(*Saving)(nil),            // 72: volley.v1.Saving
-	(*Overrides)(nil),         // 73: volley.v1.Overrides
-	(*RunLink)(nil),           // 74: volley.v1.RunLink
-	(*BundleIndex_File)(nil),  // 75: volley.v1.BundleIndex.File
-	(*BundleIndex_Chunk)(nil), // 76: volley.v1.BundleIndex.Chunk
-	(*Budget)(nil),            // 77: volley.v1.Budget
-	(*ResultTable)(nil),       // 78: volley.v1.ResultTable
-	(*Companion)(nil),         // 79: volley.v1.Companion
-	(*Sbatch)(nil),            // 80: volley.v1.Sbatch
-	(*JobInputs)(nil),         // 81: volley.v1.JobInputs
-	(*Outputs)(nil),           // 82: volley.v1.Outputs
-	(*LimitUse)(nil),          // 83: volley.v1.LimitUse
-	(*Container)(nil),         // 84: volley.v1.Container
-	(*Environment)(nil),       // 85: volley.v1.Environment
-	(*SourceRecord)(nil),      // 86: volley.v1.SourceRecord
-	(*Tag)(nil),               // 87: volley.v1.Tag
-	(*Provenance)(nil),        // 88: volley.v1.Provenance
-	(*StopRule)(nil),          // 89: volley.v1.StopRule
-	(*Firing)(nil),            // 90: volley.v1.Firing
-	(*Notify)(nil),            // 91: volley.v1.Notify
-	(*NamedJob)(nil),          // 92: volley.v1.NamedJob
-	(*Finding)(nil),           // 93: volley.v1.Finding
-	(*WarningRules)(nil),      // 94: volley.v1.WarningRules
-	(*BusinessCalendar)(nil),  // 95: volley.v1.BusinessCalendar
-	(*Submitter)(nil),         // 96: volley.v1.Submitter
-	(*Grow)(nil),              // 97: volley.v1.Grow
-	(*NodeProbe)(nil),         // 98: volley.v1.NodeProbe
-	(Score)(0),                // 99: volley.v1.Score
-	(InputRole)(0),            // 100: volley.v1.InputRole
-	(*Cause)(nil),             // 101: volley.v1.Cause
-	(*WorkSummary)(nil),       // 102: volley.v1.WorkSummary
-	(*StageTimes)(nil),        // 103: volley.v1.StageTimes
-	(*TaskWarning)(nil),       // 104: volley.v1.TaskWarning
-	(*JobBill)(nil),           // 105: volley.v1.JobBill
-	(*ImageWait)(nil),         // 106: volley.v1.ImageWait
-	(*Wait)(nil),              // 107: volley.v1.Wait
-	(*Silence)(nil),           // 108: volley.v1.Silence
-	(*OutputFile)(nil),        // 109: volley.v1.OutputFile
-	(*ScoreGroup)(nil),        // 110: volley.v1.ScoreGroup
-	(*ScoreStep)(nil),         // 111: volley.v1.ScoreStep
-	(*EarlyStop)(nil),         // 112: volley.v1.EarlyStop
-	(*PartRows)(nil),          // 113: volley.v1.PartRows
+	(*IndexRange)(nil),        // 12: volley.v1.IndexRange
+	(*StartRate)(nil),         // 13: volley.v1.StartRate
+	(*Flow)(nil),              // 14: volley.v1.Flow
+	(*FlowStep)(nil),          // 15: volley.v1.FlowStep
+	(*StepOf)(nil),            // 16: volley.v1.StepOf
+	(*Origin)(nil),            // 17: volley.v1.Origin
+	(*AwsJob)(nil),            // 18: volley.v1.AwsJob
+	(*Ulimit)(nil),            // 19: volley.v1.Ulimit
+	(*Secret)(nil),            // 20: volley.v1.Secret
+	(*PlaceUse)(nil),          // 21: volley.v1.PlaceUse
+	(*Checkpoint)(nil),        // 22: volley.v1.Checkpoint
+	(*CheckpointSource)(nil),  // 23: volley.v1.CheckpointSource
+	(*Placement)(nil),         // 24: volley.v1.Placement
+	(*MultiNode)(nil),         // 25: volley.v1.MultiNode
+	(*SweepPoint)(nil),        // 26: volley.v1.SweepPoint
+	(*NodeGroup)(nil),         // 27: volley.v1.NodeGroup
+	(*ProxiedHost)(nil),       // 28: volley.v1.ProxiedHost
+	(*EnvVar)(nil),            // 29: volley.v1.EnvVar
+	(*Label)(nil),             // 30: volley.v1.Label
+	(*Space)(nil),             // 31: volley.v1.Space
+	(*Sweep)(nil),             // 32: volley.v1.Sweep
+	(*ConfigFile)(nil),        // 33: volley.v1.ConfigFile
+	(*WandbAgent)(nil),        // 34: volley.v1.WandbAgent
+	(*Table)(nil),             // 35: volley.v1.Table
+	(*Value)(nil),             // 36: volley.v1.Value
+	(*Param)(nil),             // 37: volley.v1.Param
+	(*Choices)(nil),           // 38: volley.v1.Choices
+	(*FloatRange)(nil),        // 39: volley.v1.FloatRange
+	(*IntRange)(nil),          // 40: volley.v1.IntRange
+	(*Map)(nil),               // 41: volley.v1.Map
+	(*DataSet)(nil),           // 42: volley.v1.DataSet
+	(*IdentityPiece)(nil),     // 43: volley.v1.IdentityPiece
+	(*EarlierRows)(nil),       // 44: volley.v1.EarlierRows
+	(*Shard)(nil),             // 45: volley.v1.Shard
+	(*Resources)(nil),         // 46: volley.v1.Resources
+	(*GpuRequest)(nil),        // 47: volley.v1.GpuRequest
+	(*Retry)(nil),             // 48: volley.v1.Retry
+	(*Deadline)(nil),          // 49: volley.v1.Deadline
+	(*MaxFailures)(nil),       // 50: volley.v1.MaxFailures
+	(*RetryRule)(nil),         // 51: volley.v1.RetryRule
+	(*Dependency)(nil),        // 52: volley.v1.Dependency
+	(*Deferred)(nil),          // 53: volley.v1.Deferred
+	(*DeferredRecords)(nil),   // 54: volley.v1.DeferredRecords
+	(*LateValues)(nil),        // 55: volley.v1.LateValues
+	(*Metric)(nil),            // 56: volley.v1.Metric
+	(*Input)(nil),             // 57: volley.v1.Input
+	(*InputNode)(nil),         // 58: volley.v1.InputNode
+	(*Bundle)(nil),            // 59: volley.v1.Bundle
+	(*BundleIndex)(nil),       // 60: volley.v1.BundleIndex
+	(*ProjectLayout)(nil),     // 61: volley.v1.ProjectLayout
+	(*Counts)(nil),            // 62: volley.v1.Counts
+	(*Successor)(nil),         // 63: volley.v1.Successor
+	(*Job)(nil),               // 64: volley.v1.Job
+	(*RecordCounts)(nil),      // 65: volley.v1.RecordCounts
+	(*Money)(nil),             // 66: volley.v1.Money
+	(*Interruptions)(nil),     // 67: volley.v1.Interruptions
+	(*Best)(nil),              // 68: volley.v1.Best
+	(*Attempt)(nil),           // 69: volley.v1.Attempt
+	(*GpuUsage)(nil),          // 70: volley.v1.GpuUsage
+	(*Child)(nil),             // 71: volley.v1.Child
+	(*Saved)(nil),             // 72: volley.v1.Saved
+	(*Saving)(nil),            // 73: volley.v1.Saving
+	(*Overrides)(nil),         // 74: volley.v1.Overrides
+	(*RunLink)(nil),           // 75: volley.v1.RunLink
+	(*BundleIndex_File)(nil),  // 76: volley.v1.BundleIndex.File
+	(*BundleIndex_Chunk)(nil), // 77: volley.v1.BundleIndex.Chunk
+	(*Budget)(nil),            // 78: volley.v1.Budget
+	(*ResultTable)(nil),       // 79: volley.v1.ResultTable
+	(*Companion)(nil),         // 80: volley.v1.Companion
+	(*Sbatch)(nil),            // 81: volley.v1.Sbatch
+	(*JobInputs)(nil),         // 82: volley.v1.JobInputs
+	(*Outputs)(nil),           // 83: volley.v1.Outputs
+	(*LimitUse)(nil),          // 84: volley.v1.LimitUse
+	(*Container)(nil),         // 85: volley.v1.Container
+	(*Environment)(nil),       // 86: volley.v1.Environment
+	(*SourceRecord)(nil),      // 87: volley.v1.SourceRecord
+	(*Tag)(nil),               // 88: volley.v1.Tag
+	(*Provenance)(nil),        // 89: volley.v1.Provenance
+	(*StopRule)(nil),          // 90: volley.v1.StopRule
+	(*Firing)(nil),            // 91: volley.v1.Firing
+	(*Notify)(nil),            // 92: volley.v1.Notify
+	(*NamedJob)(nil),          // 93: volley.v1.NamedJob
+	(*Finding)(nil),           // 94: volley.v1.Finding
+	(*WarningRules)(nil),      // 95: volley.v1.WarningRules
+	(*BatchScript)(nil),       // 96: volley.v1.BatchScript
+	(*BusinessCalendar)(nil),  // 97: volley.v1.BusinessCalendar
+	(*Submitter)(nil),         // 98: volley.v1.Submitter
+	(*Grow)(nil),              // 99: volley.v1.Grow
+	(*NodeProbe)(nil),         // 100: volley.v1.NodeProbe
+	(Score)(0),                // 101: volley.v1.Score
+	(InputRole)(0),            // 102: volley.v1.InputRole
+	(*Cause)(nil),             // 103: volley.v1.Cause
+	(*WorkSummary)(nil),       // 104: volley.v1.WorkSummary
+	(*StageTimes)(nil),        // 105: volley.v1.StageTimes
+	(*TaskWarning)(nil),       // 106: volley.v1.TaskWarning
+	(*JobBill)(nil),           // 107: volley.v1.JobBill
+	(*ImageWait)(nil),         // 108: volley.v1.ImageWait
+	(*Wait)(nil),              // 109: volley.v1.Wait
+	(*Silence)(nil),           // 110: volley.v1.Silence
+	(*OutputFile)(nil),        // 111: volley.v1.OutputFile
+	(*ScoreGroup)(nil),        // 112: volley.v1.ScoreGroup
+	(*ScoreStep)(nil),         // 113: volley.v1.ScoreStep
+	(*EarlyStop)(nil),         // 114: volley.v1.EarlyStop
+	(*PartRows)(nil),          // 115: volley.v1.PartRows
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
-	28,  // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
-	30,  // 1: volley.v1.JobSpec.space:type_name -> volley.v1.Space
-	45,  // 2: volley.v1.JobSpec.resources:type_name -> volley.v1.Resources
-	47,  // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
-	49,  // 4: volley.v1.JobSpec.max_failures:type_name -> volley.v1.MaxFailures
-	77,  // 5: volley.v1.JobSpec.budget:type_name -> volley.v1.Budget
-	51,  // 6: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
-	52,  // 7: volley.v1.JobSpec.deferred:type_name -> volley.v1.Deferred
-	55,  // 8: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
-	78,  // 9: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
-	79,  // 10: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
-	80,  // 11: volley.v1.JobSpec.sbatch:type_name -> volley.v1.Sbatch
-	60,  // 12: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
-	56,  // 13: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
-	81,  // 14: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
-	82,  // 15: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
-	29,  // 16: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
-	23,  // 17: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
-	24,  // 18: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
-	25,  // 19: volley.v1.JobSpec.sweep_point:type_name -> volley.v1.SweepPoint
-	48,  // 20: volley.v1.JobSpec.deadline:type_name -> volley.v1.Deadline
-	83,  // 21: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
-	12,  // 22: volley.v1.JobSpec.start_rate:type_name -> volley.v1.StartRate
-	27,  // 23: volley.v1.JobSpec.proxy:type_name -> volley.v1.ProxiedHost
-	21,  // 24: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
-	19,  // 25: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
-	20,  // 26: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
-	84,  // 27: volley.v1.JobSpec.container:type_name -> volley.v1.Container
-	85,  // 28: volley.v1.JobSpec.environment:type_name -> volley.v1.Environment
-	86,  // 29: volley.v1.JobSpec.source_record:type_name -> volley.v1.SourceRecord
-	16,  // 30: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
-	87,  // 31: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
-	17,  // 32: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
-	88,  // 33: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
-	89,  // 34: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
-	58,  // 35: volley.v1.JobSpec.bundles:type_name -> volley.v1.Bundle
-	13,  // 36: volley.v1.JobSpec.flow:type_name -> volley.v1.Flow
-	15,  // 37: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
-	73,  // 38: volley.v1.JobSpec.overrides:type_name -> volley.v1.Overrides
-	74,  // 39: volley.v1.JobSpec.run_link:type_name -> volley.v1.RunLink
-	90,  // 40: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
-	91,  // 41: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
-	92,  // 42: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
-	93,  // 43: volley.v1.JobSpec.findings:type_name -> volley.v1.Finding
-	94,  // 44: volley.v1.JobSpec.warning_rules:type_name -> volley.v1.WarningRules
-	14,  // 45: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
-	95,  // 46: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
-	96,  // 47: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
-	11,  // 48: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
-	29,  // 49: volley.v1.Origin.parameters:type_name -> volley.v1.Label
-	29,  // 50: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
-	18,  // 51: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
-	22,  // 52: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
-	29,  // 53: volley.v1.Placement.labels:type_name -> volley.v1.Label
-	1,   // 54: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
-	2,   // 55: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
-	26,  // 56: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
-	31,  // 57: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
-	28,  // 58: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	45,  // 59: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
-	31,  // 60: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
-	40,  // 61: volley.v1.Space.map:type_name -> volley.v1.Map
-	3,   // 62: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
-	36,  // 63: volley.v1.Sweep.params:type_name -> volley.v1.Param
-	34,  // 64: volley.v1.Sweep.table:type_name -> volley.v1.Table
-	33,  // 65: volley.v1.Sweep.wandb:type_name -> volley.v1.WandbAgent
-	34,  // 66: volley.v1.Sweep.start_points:type_name -> volley.v1.Table
-	32,  // 67: volley.v1.Sweep.config_files:type_name -> volley.v1.ConfigFile
-	35,  // 68: volley.v1.Table.cells:type_name -> volley.v1.Value
-	37,  // 69: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	38,  // 70: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	39,  // 71: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	35,  // 72: volley.v1.Choices.values:type_name -> volley.v1.Value
-	4,   // 73: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
-	4,   // 74: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
-	5,   // 75: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	44,  // 76: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	41,  // 77: volley.v1.Map.data:type_name -> volley.v1.DataSet
-	6,   // 78: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	97,  // 79: volley.v1.Map.grow:type_name -> volley.v1.Grow
-	42,  // 80: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	42,  // 81: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	43,  // 82: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	58,  // 83: volley.v1.DataSet.bundle:type_name -> volley.v1.Bundle
-	42,  // 84: volley.v1.DataSet.keys:type_name -> volley.v1.IdentityPiece
-	46,  // 85: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	50,  // 86: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,   // 87: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,   // 88: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	53,  // 89: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
-	98,  // 90: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
-	5,   // 91: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
-	54,  // 92: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
-	29,  // 93: volley.v1.LateValues.values:type_name -> volley.v1.Label
-	9,   // 94: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	99,  // 95: volley.v1.Metric.score:type_name -> volley.v1.Score
-	100, // 96: volley.v1.Input.role:type_name -> volley.v1.InputRole
-	56,  // 97: volley.v1.InputNode.inputs:type_name -> volley.v1.Input
-	75,  // 98: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
-	76,  // 99: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
-	0,   // 100: volley.v1.Successor.state:type_name -> volley.v1.JobState
-	0,   // 101: volley.v1.Job.state:type_name -> volley.v1.JobState
-	101, // 102: volley.v1.Job.failure:type_name -> volley.v1.Cause
-	61,  // 103: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	102, // 104: volley.v1.Job.summary:type_name -> volley.v1.WorkSummary
-	29,  // 105: volley.v1.Job.labels:type_name -> volley.v1.Label
-	67,  // 106: volley.v1.Job.best:type_name -> volley.v1.Best
-	67,  // 107: volley.v1.Job.best_per_value:type_name -> volley.v1.Best
-	55,  // 108: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	103, // 109: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
-	104, // 110: volley.v1.Job.task_warnings:type_name -> volley.v1.TaskWarning
-	66,  // 111: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	65,  // 112: volley.v1.Job.cost:type_name -> volley.v1.Money
-	105, // 113: volley.v1.Job.bill:type_name -> volley.v1.JobBill
-	64,  // 114: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	106, // 115: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	87,  // 116: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	62,  // 117: volley.v1.Job.successor:type_name -> volley.v1.Successor
-	107, // 118: volley.v1.Job.waits:type_name -> volley.v1.Wait
-	108, // 119: volley.v1.Job.silence:type_name -> volley.v1.Silence
-	93,  // 120: volley.v1.Job.warnings:type_name -> volley.v1.Finding
-	69,  // 121: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	93,  // 122: volley.v1.Attempt.warnings:type_name -> volley.v1.Finding
-	0,   // 123: volley.v1.Child.state:type_name -> volley.v1.JobState
-	68,  // 124: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	109, // 125: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	110, // 126: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
-	111, // 127: volley.v1.Child.score_step:type_name -> volley.v1.ScoreStep
-	72,  // 128: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	71,  // 129: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	112, // 130: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	113, // 131: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
-	10,  // 132: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	90,  // 133: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
-	134, // [134:134] is the sub-list for method output_type
-	134, // [134:134] is the sub-list for method input_type
-	134, // [134:134] is the sub-list for extension type_name
-	134, // [134:134] is the sub-list for extension extendee
-	0,   // [0:134] is the sub-list for field type_name
+	29,  // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
+	31,  // 1: volley.v1.JobSpec.space:type_name -> volley.v1.Space
+	46,  // 2: volley.v1.JobSpec.resources:type_name -> volley.v1.Resources
+	48,  // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
+	50,  // 4: volley.v1.JobSpec.max_failures:type_name -> volley.v1.MaxFailures
+	78,  // 5: volley.v1.JobSpec.budget:type_name -> volley.v1.Budget
+	52,  // 6: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
+	53,  // 7: volley.v1.JobSpec.deferred:type_name -> volley.v1.Deferred
+	56,  // 8: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
+	79,  // 9: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
+	80,  // 10: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
+	81,  // 11: volley.v1.JobSpec.sbatch:type_name -> volley.v1.Sbatch
+	61,  // 12: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
+	57,  // 13: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
+	82,  // 14: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
+	83,  // 15: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
+	30,  // 16: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
+	24,  // 17: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
+	25,  // 18: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
+	26,  // 19: volley.v1.JobSpec.sweep_point:type_name -> volley.v1.SweepPoint
+	49,  // 20: volley.v1.JobSpec.deadline:type_name -> volley.v1.Deadline
+	84,  // 21: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
+	13,  // 22: volley.v1.JobSpec.start_rate:type_name -> volley.v1.StartRate
+	28,  // 23: volley.v1.JobSpec.proxy:type_name -> volley.v1.ProxiedHost
+	22,  // 24: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
+	20,  // 25: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
+	21,  // 26: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
+	85,  // 27: volley.v1.JobSpec.container:type_name -> volley.v1.Container
+	86,  // 28: volley.v1.JobSpec.environment:type_name -> volley.v1.Environment
+	87,  // 29: volley.v1.JobSpec.source_record:type_name -> volley.v1.SourceRecord
+	17,  // 30: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
+	88,  // 31: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
+	18,  // 32: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
+	89,  // 33: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
+	90,  // 34: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
+	59,  // 35: volley.v1.JobSpec.bundles:type_name -> volley.v1.Bundle
+	14,  // 36: volley.v1.JobSpec.flow:type_name -> volley.v1.Flow
+	16,  // 37: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
+	74,  // 38: volley.v1.JobSpec.overrides:type_name -> volley.v1.Overrides
+	75,  // 39: volley.v1.JobSpec.run_link:type_name -> volley.v1.RunLink
+	91,  // 40: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
+	92,  // 41: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
+	93,  // 42: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
+	94,  // 43: volley.v1.JobSpec.findings:type_name -> volley.v1.Finding
+	95,  // 44: volley.v1.JobSpec.warning_rules:type_name -> volley.v1.WarningRules
+	96,  // 45: volley.v1.JobSpec.batch_script:type_name -> volley.v1.BatchScript
+	12,  // 46: volley.v1.JobSpec.array_indexes:type_name -> volley.v1.IndexRange
+	15,  // 47: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
+	97,  // 48: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
+	98,  // 49: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
+	11,  // 50: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
+	30,  // 51: volley.v1.Origin.parameters:type_name -> volley.v1.Label
+	30,  // 52: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
+	19,  // 53: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
+	23,  // 54: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
+	30,  // 55: volley.v1.Placement.labels:type_name -> volley.v1.Label
+	1,   // 56: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
+	2,   // 57: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
+	27,  // 58: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
+	32,  // 59: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
+	29,  // 60: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
+	46,  // 61: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	32,  // 62: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
+	41,  // 63: volley.v1.Space.map:type_name -> volley.v1.Map
+	3,   // 64: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
+	37,  // 65: volley.v1.Sweep.params:type_name -> volley.v1.Param
+	35,  // 66: volley.v1.Sweep.table:type_name -> volley.v1.Table
+	34,  // 67: volley.v1.Sweep.wandb:type_name -> volley.v1.WandbAgent
+	35,  // 68: volley.v1.Sweep.start_points:type_name -> volley.v1.Table
+	33,  // 69: volley.v1.Sweep.config_files:type_name -> volley.v1.ConfigFile
+	36,  // 70: volley.v1.Table.cells:type_name -> volley.v1.Value
+	38,  // 71: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	39,  // 72: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	40,  // 73: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	36,  // 74: volley.v1.Choices.values:type_name -> volley.v1.Value
+	4,   // 75: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
+	4,   // 76: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
+	5,   // 77: volley.v1.Map.format:type_name -> volley.v1.MapFormat
+	45,  // 78: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	42,  // 79: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,   // 80: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	99,  // 81: volley.v1.Map.grow:type_name -> volley.v1.Grow
+	43,  // 82: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	43,  // 83: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	44,  // 84: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	59,  // 85: volley.v1.DataSet.bundle:type_name -> volley.v1.Bundle
+	43,  // 86: volley.v1.DataSet.keys:type_name -> volley.v1.IdentityPiece
+	47,  // 87: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	51,  // 88: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,   // 89: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,   // 90: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	54,  // 91: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
+	100, // 92: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
+	5,   // 93: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
+	55,  // 94: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
+	30,  // 95: volley.v1.LateValues.values:type_name -> volley.v1.Label
+	9,   // 96: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	101, // 97: volley.v1.Metric.score:type_name -> volley.v1.Score
+	102, // 98: volley.v1.Input.role:type_name -> volley.v1.InputRole
+	57,  // 99: volley.v1.InputNode.inputs:type_name -> volley.v1.Input
+	76,  // 100: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
+	77,  // 101: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
+	0,   // 102: volley.v1.Successor.state:type_name -> volley.v1.JobState
+	0,   // 103: volley.v1.Job.state:type_name -> volley.v1.JobState
+	103, // 104: volley.v1.Job.failure:type_name -> volley.v1.Cause
+	62,  // 105: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	104, // 106: volley.v1.Job.summary:type_name -> volley.v1.WorkSummary
+	30,  // 107: volley.v1.Job.labels:type_name -> volley.v1.Label
+	68,  // 108: volley.v1.Job.best:type_name -> volley.v1.Best
+	68,  // 109: volley.v1.Job.best_per_value:type_name -> volley.v1.Best
+	56,  // 110: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	105, // 111: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
+	106, // 112: volley.v1.Job.task_warnings:type_name -> volley.v1.TaskWarning
+	67,  // 113: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	66,  // 114: volley.v1.Job.cost:type_name -> volley.v1.Money
+	107, // 115: volley.v1.Job.bill:type_name -> volley.v1.JobBill
+	65,  // 116: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	108, // 117: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	88,  // 118: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	63,  // 119: volley.v1.Job.successor:type_name -> volley.v1.Successor
+	109, // 120: volley.v1.Job.waits:type_name -> volley.v1.Wait
+	110, // 121: volley.v1.Job.silence:type_name -> volley.v1.Silence
+	94,  // 122: volley.v1.Job.warnings:type_name -> volley.v1.Finding
+	12,  // 123: volley.v1.Job.array_indexes:type_name -> volley.v1.IndexRange
+	70,  // 124: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	94,  // 125: volley.v1.Attempt.warnings:type_name -> volley.v1.Finding
+	0,   // 126: volley.v1.Child.state:type_name -> volley.v1.JobState
+	69,  // 127: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	111, // 128: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	112, // 129: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
+	113, // 130: volley.v1.Child.score_step:type_name -> volley.v1.ScoreStep
+	73,  // 131: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	72,  // 132: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	114, // 133: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	115, // 134: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
+	10,  // 135: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	91,  // 136: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
+	137, // [137:137] is the sub-list for method output_type
+	137, // [137:137] is the sub-list for method input_type
+	137, // [137:137] is the sub-list for extension type_name
+	137, // [137:137] is the sub-list for extension extendee
+	0,   // [0:137] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -9347,42 +9506,42 @@ func file_volley_v1_job_proto_init() {
 	file_volley_v1_tag_proto_init()
 	file_volley_v1_wait_proto_init()
 	file_volley_v1_job_proto_msgTypes[0].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[19].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[20].OneofWrappers = []any{
 		(*Space_Array)(nil),
 		(*Space_Sweep)(nil),
 		(*Space_Map)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[24].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[25].OneofWrappers = []any{
 		(*Value_StringValue)(nil),
 		(*Value_IntValue)(nil),
 		(*Value_DoubleValue)(nil),
 		(*Value_BoolValue)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[25].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[26].OneofWrappers = []any{
 		(*Param_Choices)(nil),
 		(*Param_FloatRange)(nil),
 		(*Param_IntRange)(nil),
 		(*Param_Repeat)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[29].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[33].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[30].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[34].OneofWrappers = []any{
 		(*Shard_Rows)(nil),
 		(*Shard_Bytes)(nil),
 		(*Shard_TargetMs)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[42].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[56].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[43].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[57].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[58].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[59].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[61].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[60].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[62].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_job_proto_rawDesc), len(file_volley_v1_job_proto_rawDesc)),
 			NumEnums:      11,
-			NumMessages:   66,
+			NumMessages:   67,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

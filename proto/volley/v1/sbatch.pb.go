@@ -124,6 +124,138 @@ func (x *Sbatch) GetEnv() []string {
 	return nil
 }
 
+// BatchScript is a script for Slurm or another scheduler, as it was at the submit.
+// A task runs it as that scheduler would, in place of JobSpec.command, which then
+// only says what it is. The submitter's variables are the secret
+// SBATCH_SUBMITTER_ENV.
+type BatchScript struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At most 1 MiB.
+	Text []byte   `protobuf:"bytes,1,opt,name=text,proto3" json:"text,omitempty"`
+	Args []string `protobuf:"bytes,2,rep,name=args,proto3" json:"args,omitempty"`
+	// Whose directives it has: "pbs", "sge" or "lsf". Empty: Slurm's, or none.
+	Scheduler string `protobuf:"bytes,3,opt,name=scheduler,proto3" json:"scheduler,omitempty"`
+	// All that its directives and the command line ask for, as options of sbatch
+	// with their full names: "--time=10". CPUs and memory are those that tasks get.
+	Options []string `protobuf:"bytes,4,rep,name=options,proto3" json:"options,omitempty"`
+	// The script's absolute path on the submitter's machine. Empty: it had no file.
+	Path string `protobuf:"bytes,5,opt,name=path,proto3" json:"path,omitempty"`
+	// The job has less than the script asks for, so it has no timeout, and `--time`
+	// only warns.
+	IsCutToFit bool `protobuf:"varint,6,opt,name=is_cut_to_fit,json=isCutToFit,proto3" json:"is_cut_to_fit,omitempty"`
+	// The name of the submitter's machine.
+	SubmitHost string `protobuf:"bytes,7,opt,name=submit_host,json=submitHost,proto3" json:"submit_host,omitempty"`
+	// Tells whether a node sees the very folder JobSpec.submit_dir. If so, tasks
+	// work there even without JobSpec.workdir. Empty: no node does.
+	FolderIdentity string `protobuf:"bytes,8,opt,name=folder_identity,json=folderIdentity,proto3" json:"folder_identity,omitempty"`
+	// The .volley that has the job, for Slurm's commands in its tasks. Empty: none.
+	StateDir string `protobuf:"bytes,9,opt,name=state_dir,json=stateDir,proto3" json:"state_dir,omitempty"`
+	// Of the submitter's process.
+	Umask         *uint32 `protobuf:"varint,10,opt,name=umask,proto3,oneof" json:"umask,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BatchScript) Reset() {
+	*x = BatchScript{}
+	mi := &file_volley_v1_sbatch_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BatchScript) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BatchScript) ProtoMessage() {}
+
+func (x *BatchScript) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_sbatch_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BatchScript.ProtoReflect.Descriptor instead.
+func (*BatchScript) Descriptor() ([]byte, []int) {
+	return file_volley_v1_sbatch_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *BatchScript) GetText() []byte {
+	if x != nil {
+		return x.Text
+	}
+	return nil
+}
+
+func (x *BatchScript) GetArgs() []string {
+	if x != nil {
+		return x.Args
+	}
+	return nil
+}
+
+func (x *BatchScript) GetScheduler() string {
+	if x != nil {
+		return x.Scheduler
+	}
+	return ""
+}
+
+func (x *BatchScript) GetOptions() []string {
+	if x != nil {
+		return x.Options
+	}
+	return nil
+}
+
+func (x *BatchScript) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *BatchScript) GetIsCutToFit() bool {
+	if x != nil {
+		return x.IsCutToFit
+	}
+	return false
+}
+
+func (x *BatchScript) GetSubmitHost() string {
+	if x != nil {
+		return x.SubmitHost
+	}
+	return ""
+}
+
+func (x *BatchScript) GetFolderIdentity() string {
+	if x != nil {
+		return x.FolderIdentity
+	}
+	return ""
+}
+
+func (x *BatchScript) GetStateDir() string {
+	if x != nil {
+		return x.StateDir
+	}
+	return ""
+}
+
+func (x *BatchScript) GetUmask() uint32 {
+	if x != nil && x.Umask != nil {
+		return *x.Umask
+	}
+	return 0
+}
+
 var File_volley_v1_sbatch_proto protoreflect.FileDescriptor
 
 const file_volley_v1_sbatch_proto_rawDesc = "" +
@@ -136,7 +268,22 @@ const file_volley_v1_sbatch_proto_rawDesc = "" +
 	"\x0fimplied_workdir\x18\x04 \x01(\bB\x04\x80\xd3\x18\tR\x0eimpliedWorkdir\x12'\n" +
 	"\fshell_option\x18\x05 \x01(\tB\x04\x80\xd3\x18\tR\vshellOption\x123\n" +
 	"\x13fails_at_time_limit\x18\x06 \x01(\bB\x04\x80\xd3\x18\tR\x10failsAtTimeLimit\x12\x16\n" +
-	"\x03env\x18\a \x03(\tB\x04\x80\xd3\x18\tR\x03envB9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
+	"\x03env\x18\a \x03(\tB\x04\x80\xd3\x18\tR\x03env\"\xec\x02\n" +
+	"\vBatchScript\x12\x18\n" +
+	"\x04text\x18\x01 \x01(\fB\x04\x80\xd3\x18\vR\x04text\x12\x18\n" +
+	"\x04args\x18\x02 \x03(\tB\x04\x80\xd3\x18\vR\x04args\x12\"\n" +
+	"\tscheduler\x18\x03 \x01(\tB\x04\x80\xd3\x18\vR\tscheduler\x12\x1e\n" +
+	"\aoptions\x18\x04 \x03(\tB\x04\x80\xd3\x18\vR\aoptions\x12\x18\n" +
+	"\x04path\x18\x05 \x01(\tB\x04\x80\xd3\x18\vR\x04path\x12'\n" +
+	"\ris_cut_to_fit\x18\x06 \x01(\bB\x04\x80\xd3\x18\vR\n" +
+	"isCutToFit\x12%\n" +
+	"\vsubmit_host\x18\a \x01(\tB\x04\x80\xd3\x18\vR\n" +
+	"submitHost\x12-\n" +
+	"\x0ffolder_identity\x18\b \x01(\tB\x04\x80\xd3\x18\vR\x0efolderIdentity\x12!\n" +
+	"\tstate_dir\x18\t \x01(\tB\x04\x80\xd3\x18\vR\bstateDir\x12\x1f\n" +
+	"\x05umask\x18\n" +
+	" \x01(\rB\x04\x80\xd3\x18\vH\x00R\x05umask\x88\x01\x01B\b\n" +
+	"\x06_umaskB9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
 
 var (
 	file_volley_v1_sbatch_proto_rawDescOnce sync.Once
@@ -150,9 +297,10 @@ func file_volley_v1_sbatch_proto_rawDescGZIP() []byte {
 	return file_volley_v1_sbatch_proto_rawDescData
 }
 
-var file_volley_v1_sbatch_proto_msgTypes = make([]protoimpl.MessageInfo, 1)
+var file_volley_v1_sbatch_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
 var file_volley_v1_sbatch_proto_goTypes = []any{
-	(*Sbatch)(nil), // 0: volley.v1.Sbatch
+	(*Sbatch)(nil),      // 0: volley.v1.Sbatch
+	(*BatchScript)(nil), // 1: volley.v1.BatchScript
 }
 var file_volley_v1_sbatch_proto_depIdxs = []int32{
 	0, // [0:0] is the sub-list for method output_type
@@ -168,13 +316,14 @@ func file_volley_v1_sbatch_proto_init() {
 		return
 	}
 	file_volley_v1_format_proto_init()
+	file_volley_v1_sbatch_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_sbatch_proto_rawDesc), len(file_volley_v1_sbatch_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   1,
+			NumMessages:   2,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -2543,7 +2543,9 @@ type ConnectResponse struct {
 	// it is empty.
 	Pauses *Pauses `protobuf:"bytes,510,opt,name=pauses,proto3" json:"pauses,omitempty"`
 	// Sent like `pauses`.
-	Limits        *LimitList `protobuf:"bytes,700,opt,name=limits,proto3" json:"limits,omitempty"`
+	Limits *LimitList `protobuf:"bytes,700,opt,name=limits,proto3" json:"limits,omitempty"`
+	// Sent when a job's time limit changes, and with the job if it has changed before.
+	JobTimeouts   []*JobTimeout `protobuf:"bytes,1170,rep,name=job_timeouts,json=jobTimeouts,proto3" json:"job_timeouts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2746,6 +2748,67 @@ func (x *ConnectResponse) GetLimits() *LimitList {
 	return nil
 }
 
+func (x *ConnectResponse) GetJobTimeouts() []*JobTimeout {
+	if x != nil {
+		return x.JobTimeouts
+	}
+	return nil
+}
+
+// JobTimeout replaces JobSpec.timeout_ms, also for the attempts that run.
+type JobTimeout struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Job   uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
+	// Milliseconds. 0: none.
+	TimeoutMs     int64 `protobuf:"varint,2,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobTimeout) Reset() {
+	*x = JobTimeout{}
+	mi := &file_volley_v1_worker_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobTimeout) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobTimeout) ProtoMessage() {}
+
+func (x *JobTimeout) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_worker_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobTimeout.ProtoReflect.Descriptor instead.
+func (*JobTimeout) Descriptor() ([]byte, []int) {
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *JobTimeout) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
+func (x *JobTimeout) GetTimeoutMs() int64 {
+	if x != nil {
+		return x.TimeoutMs
+	}
+	return 0
+}
+
 // LimitList has the settings of all limits.
 type LimitList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2756,7 +2819,7 @@ type LimitList struct {
 
 func (x *LimitList) Reset() {
 	*x = LimitList{}
-	mi := &file_volley_v1_worker_proto_msgTypes[20]
+	mi := &file_volley_v1_worker_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2768,7 +2831,7 @@ func (x *LimitList) String() string {
 func (*LimitList) ProtoMessage() {}
 
 func (x *LimitList) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[20]
+	mi := &file_volley_v1_worker_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2781,7 +2844,7 @@ func (x *LimitList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitList.ProtoReflect.Descriptor instead.
 func (*LimitList) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *LimitList) GetLimits() []*Limit {
@@ -2803,7 +2866,7 @@ type Preemption struct {
 
 func (x *Preemption) Reset() {
 	*x = Preemption{}
-	mi := &file_volley_v1_worker_proto_msgTypes[21]
+	mi := &file_volley_v1_worker_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2815,7 +2878,7 @@ func (x *Preemption) String() string {
 func (*Preemption) ProtoMessage() {}
 
 func (x *Preemption) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[21]
+	mi := &file_volley_v1_worker_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2828,7 +2891,7 @@ func (x *Preemption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preemption.ProtoReflect.Descriptor instead.
 func (*Preemption) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Preemption) GetInMs() int64 {
@@ -2851,7 +2914,7 @@ type Revocations struct {
 
 func (x *Revocations) Reset() {
 	*x = Revocations{}
-	mi := &file_volley_v1_worker_proto_msgTypes[22]
+	mi := &file_volley_v1_worker_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2863,7 +2926,7 @@ func (x *Revocations) String() string {
 func (*Revocations) ProtoMessage() {}
 
 func (x *Revocations) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[22]
+	mi := &file_volley_v1_worker_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2876,7 +2939,7 @@ func (x *Revocations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocations.ProtoReflect.Descriptor instead.
 func (*Revocations) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Revocations) GetSerials() []string {
@@ -2904,7 +2967,7 @@ type RevokedName struct {
 
 func (x *RevokedName) Reset() {
 	*x = RevokedName{}
-	mi := &file_volley_v1_worker_proto_msgTypes[23]
+	mi := &file_volley_v1_worker_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2916,7 +2979,7 @@ func (x *RevokedName) String() string {
 func (*RevokedName) ProtoMessage() {}
 
 func (x *RevokedName) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[23]
+	mi := &file_volley_v1_worker_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2929,7 +2992,7 @@ func (x *RevokedName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedName.ProtoReflect.Descriptor instead.
 func (*RevokedName) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RevokedName) GetName() string {
@@ -2965,7 +3028,7 @@ type GangStart struct {
 
 func (x *GangStart) Reset() {
 	*x = GangStart{}
-	mi := &file_volley_v1_worker_proto_msgTypes[24]
+	mi := &file_volley_v1_worker_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2977,7 +3040,7 @@ func (x *GangStart) String() string {
 func (*GangStart) ProtoMessage() {}
 
 func (x *GangStart) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[24]
+	mi := &file_volley_v1_worker_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2990,7 +3053,7 @@ func (x *GangStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangStart.ProtoReflect.Descriptor instead.
 func (*GangStart) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GangStart) GetLeaseId() uint64 {
@@ -3042,7 +3105,7 @@ type GangNode struct {
 
 func (x *GangNode) Reset() {
 	*x = GangNode{}
-	mi := &file_volley_v1_worker_proto_msgTypes[25]
+	mi := &file_volley_v1_worker_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3054,7 +3117,7 @@ func (x *GangNode) String() string {
 func (*GangNode) ProtoMessage() {}
 
 func (x *GangNode) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[25]
+	mi := &file_volley_v1_worker_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3067,7 +3130,7 @@ func (x *GangNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangNode.ProtoReflect.Descriptor instead.
 func (*GangNode) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GangNode) GetWorker() string {
@@ -3108,7 +3171,7 @@ type GetBlockRequest struct {
 
 func (x *GetBlockRequest) Reset() {
 	*x = GetBlockRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[26]
+	mi := &file_volley_v1_worker_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3120,7 +3183,7 @@ func (x *GetBlockRequest) String() string {
 func (*GetBlockRequest) ProtoMessage() {}
 
 func (x *GetBlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[26]
+	mi := &file_volley_v1_worker_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3133,7 +3196,7 @@ func (x *GetBlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlockRequest.ProtoReflect.Descriptor instead.
 func (*GetBlockRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetBlockRequest) GetSha256() []byte {
@@ -3153,7 +3216,7 @@ type GetBlockResponse struct {
 
 func (x *GetBlockResponse) Reset() {
 	*x = GetBlockResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[27]
+	mi := &file_volley_v1_worker_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3165,7 +3228,7 @@ func (x *GetBlockResponse) String() string {
 func (*GetBlockResponse) ProtoMessage() {}
 
 func (x *GetBlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[27]
+	mi := &file_volley_v1_worker_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3178,7 +3241,7 @@ func (x *GetBlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlockResponse.ProtoReflect.Descriptor instead.
 func (*GetBlockResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetBlockResponse) GetData() []byte {
@@ -3202,7 +3265,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[28]
+	mi := &file_volley_v1_worker_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3214,7 +3277,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[28]
+	mi := &file_volley_v1_worker_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3227,7 +3290,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ExecRequest) GetStart() *ExecStart {
@@ -3276,7 +3339,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_volley_v1_worker_proto_msgTypes[29]
+	mi := &file_volley_v1_worker_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3288,7 +3351,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[29]
+	mi := &file_volley_v1_worker_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3301,7 +3364,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ExecStart) GetJob() uint64 {
@@ -3370,7 +3433,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[30]
+	mi := &file_volley_v1_worker_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3382,7 +3445,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[30]
+	mi := &file_volley_v1_worker_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3395,7 +3458,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ExecResponse) GetStdout() []byte {
@@ -3445,7 +3508,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_volley_v1_worker_proto_msgTypes[31]
+	mi := &file_volley_v1_worker_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3457,7 +3520,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[31]
+	mi := &file_volley_v1_worker_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3470,7 +3533,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ExecEnd) GetExitCode() uint32 {
@@ -3503,7 +3566,7 @@ type GossipSettings struct {
 
 func (x *GossipSettings) Reset() {
 	*x = GossipSettings{}
-	mi := &file_volley_v1_worker_proto_msgTypes[32]
+	mi := &file_volley_v1_worker_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3515,7 +3578,7 @@ func (x *GossipSettings) String() string {
 func (*GossipSettings) ProtoMessage() {}
 
 func (x *GossipSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[32]
+	mi := &file_volley_v1_worker_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3528,7 +3591,7 @@ func (x *GossipSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipSettings.ProtoReflect.Descriptor instead.
 func (*GossipSettings) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *GossipSettings) GetRevision() uint64 {
@@ -3576,7 +3639,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_volley_v1_worker_proto_msgTypes[33]
+	mi := &file_volley_v1_worker_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3588,7 +3651,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[33]
+	mi := &file_volley_v1_worker_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3601,7 +3664,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Welcome) GetClusterId() string {
@@ -3663,7 +3726,7 @@ type WorkerJob struct {
 
 func (x *WorkerJob) Reset() {
 	*x = WorkerJob{}
-	mi := &file_volley_v1_worker_proto_msgTypes[34]
+	mi := &file_volley_v1_worker_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3675,7 +3738,7 @@ func (x *WorkerJob) String() string {
 func (*WorkerJob) ProtoMessage() {}
 
 func (x *WorkerJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[34]
+	mi := &file_volley_v1_worker_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3688,7 +3751,7 @@ func (x *WorkerJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerJob.ProtoReflect.Descriptor instead.
 func (*WorkerJob) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *WorkerJob) GetJob() uint64 {
@@ -3789,7 +3852,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_volley_v1_worker_proto_msgTypes[35]
+	mi := &file_volley_v1_worker_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3801,7 +3864,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[35]
+	mi := &file_volley_v1_worker_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3814,7 +3877,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Grant) GetLeaseId() uint64 {
@@ -3936,7 +3999,7 @@ type Gang struct {
 
 func (x *Gang) Reset() {
 	*x = Gang{}
-	mi := &file_volley_v1_worker_proto_msgTypes[36]
+	mi := &file_volley_v1_worker_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3948,7 +4011,7 @@ func (x *Gang) String() string {
 func (*Gang) ProtoMessage() {}
 
 func (x *Gang) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[36]
+	mi := &file_volley_v1_worker_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3961,7 +4024,7 @@ func (x *Gang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gang.ProtoReflect.Descriptor instead.
 func (*Gang) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Gang) GetNodes() uint32 {
@@ -3997,7 +4060,7 @@ type Revoke struct {
 
 func (x *Revoke) Reset() {
 	*x = Revoke{}
-	mi := &file_volley_v1_worker_proto_msgTypes[37]
+	mi := &file_volley_v1_worker_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4009,7 +4072,7 @@ func (x *Revoke) String() string {
 func (*Revoke) ProtoMessage() {}
 
 func (x *Revoke) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[37]
+	mi := &file_volley_v1_worker_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4022,7 +4085,7 @@ func (x *Revoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
 func (*Revoke) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Revoke) GetLeaseId() uint64 {
@@ -4124,7 +4187,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[38]
+	mi := &file_volley_v1_worker_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4136,7 +4199,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[38]
+	mi := &file_volley_v1_worker_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4149,7 +4212,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *LogRequest) GetRequestId() uint64 {
@@ -4316,7 +4379,7 @@ type TaskOutput struct {
 
 func (x *TaskOutput) Reset() {
 	*x = TaskOutput{}
-	mi := &file_volley_v1_worker_proto_msgTypes[39]
+	mi := &file_volley_v1_worker_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4328,7 +4391,7 @@ func (x *TaskOutput) String() string {
 func (*TaskOutput) ProtoMessage() {}
 
 func (x *TaskOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[39]
+	mi := &file_volley_v1_worker_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4341,7 +4404,7 @@ func (x *TaskOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskOutput.ProtoReflect.Descriptor instead.
 func (*TaskOutput) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *TaskOutput) GetStream() LogStream {
@@ -4394,7 +4457,7 @@ type LogChunk struct {
 
 func (x *LogChunk) Reset() {
 	*x = LogChunk{}
-	mi := &file_volley_v1_worker_proto_msgTypes[40]
+	mi := &file_volley_v1_worker_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4406,7 +4469,7 @@ func (x *LogChunk) String() string {
 func (*LogChunk) ProtoMessage() {}
 
 func (x *LogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[40]
+	mi := &file_volley_v1_worker_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4419,7 +4482,7 @@ func (x *LogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogChunk.ProtoReflect.Descriptor instead.
 func (*LogChunk) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *LogChunk) GetRequestId() uint64 {
@@ -4691,7 +4754,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x04done\x18\x02 \x03(\x04B\x04\x80\xd3\x18\aR\x04done\x12\x1c\n" +
 	"\x06failed\x18\x03 \x03(\x04B\x04\x80\xd3\x18\aR\x06failed\x12\x18\n" +
 	"\x04rows\x18\x04 \x01(\fB\x04\x80\xd3\x18\aR\x04rows\x12\x1a\n" +
-	"\x05tasks\x18\x05 \x01(\x04B\x04\x80\xd3\x18\aR\x05tasks\"\xdb\b\n" +
+	"\x05tasks\x18\x05 \x01(\x04B\x04\x80\xd3\x18\aR\x05tasks\"\x96\t\n" +
 	"\x0fConnectResponse\x12,\n" +
 	"\awelcome\x18\x01 \x01(\v2\x12.volley.v1.WelcomeR\awelcome\x12(\n" +
 	"\x04jobs\x18\x02 \x03(\v2\x14.volley.v1.WorkerJobR\x04jobs\x12(\n" +
@@ -4723,9 +4786,15 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\adrained\x18\xa2\x02 \x01(\bH\x00R\adrained\x88\x01\x01\x12C\n" +
 	"\x0fwanted_accounts\x18\xfe5 \x01(\v2\x19.volley.v1.WantedAccountsR\x0ewantedAccounts\x12*\n" +
 	"\x06pauses\x18\xfe\x03 \x01(\v2\x11.volley.v1.PausesR\x06pauses\x12-\n" +
-	"\x06limits\x18\xbc\x05 \x01(\v2\x14.volley.v1.LimitListR\x06limitsB\n" +
+	"\x06limits\x18\xbc\x05 \x01(\v2\x14.volley.v1.LimitListR\x06limits\x129\n" +
+	"\fjob_timeouts\x18\x92\t \x03(\v2\x15.volley.v1.JobTimeoutR\vjobTimeoutsB\n" +
 	"\n" +
-	"\b_drained\"5\n" +
+	"\b_drained\"=\n" +
+	"\n" +
+	"JobTimeout\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x1d\n" +
+	"\n" +
+	"timeout_ms\x18\x02 \x01(\x03R\ttimeoutMs\"5\n" +
 	"\tLimitList\x12(\n" +
 	"\x06limits\x18\x01 \x03(\v2\x10.volley.v1.LimitR\x06limits\"!\n" +
 	"\n" +
@@ -4904,7 +4973,7 @@ func file_volley_v1_worker_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_worker_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_volley_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_volley_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
 var file_volley_v1_worker_proto_goTypes = []any{
 	(DeviceHealth)(0),          // 0: volley.v1.DeviceHealth
 	(Outcome)(0),               // 1: volley.v1.Outcome
@@ -4928,150 +4997,152 @@ var file_volley_v1_worker_proto_goTypes = []any{
 	(*LeaseReport)(nil),        // 19: volley.v1.LeaseReport
 	(*RecordReport)(nil),       // 20: volley.v1.RecordReport
 	(*ConnectResponse)(nil),    // 21: volley.v1.ConnectResponse
-	(*LimitList)(nil),          // 22: volley.v1.LimitList
-	(*Preemption)(nil),         // 23: volley.v1.Preemption
-	(*Revocations)(nil),        // 24: volley.v1.Revocations
-	(*RevokedName)(nil),        // 25: volley.v1.RevokedName
-	(*GangStart)(nil),          // 26: volley.v1.GangStart
-	(*GangNode)(nil),           // 27: volley.v1.GangNode
-	(*GetBlockRequest)(nil),    // 28: volley.v1.GetBlockRequest
-	(*GetBlockResponse)(nil),   // 29: volley.v1.GetBlockResponse
-	(*ExecRequest)(nil),        // 30: volley.v1.ExecRequest
-	(*ExecStart)(nil),          // 31: volley.v1.ExecStart
-	(*ExecResponse)(nil),       // 32: volley.v1.ExecResponse
-	(*ExecEnd)(nil),            // 33: volley.v1.ExecEnd
-	(*GossipSettings)(nil),     // 34: volley.v1.GossipSettings
-	(*Welcome)(nil),            // 35: volley.v1.Welcome
-	(*WorkerJob)(nil),          // 36: volley.v1.WorkerJob
-	(*Grant)(nil),              // 37: volley.v1.Grant
-	(*Gang)(nil),               // 38: volley.v1.Gang
-	(*Revoke)(nil),             // 39: volley.v1.Revoke
-	(*LogRequest)(nil),         // 40: volley.v1.LogRequest
-	(*TaskOutput)(nil),         // 41: volley.v1.TaskOutput
-	(*LogChunk)(nil),           // 42: volley.v1.LogChunk
-	(*PermitRequest)(nil),      // 43: volley.v1.PermitRequest
-	(*DiskShortage)(nil),       // 44: volley.v1.DiskShortage
-	(*NodeImages)(nil),         // 45: volley.v1.NodeImages
-	(*HistoryUpdate)(nil),      // 46: volley.v1.HistoryUpdate
-	(*TaskWaits)(nil),          // 47: volley.v1.TaskWaits
-	(*NodeAccounts)(nil),       // 48: volley.v1.NodeAccounts
-	(*TaskSilences)(nil),       // 49: volley.v1.TaskSilences
-	(*Resources)(nil),          // 50: volley.v1.Resources
-	(*Label)(nil),              // 51: volley.v1.Label
-	(*InterruptedAttempt)(nil), // 52: volley.v1.InterruptedAttempt
-	(*ImageSupport)(nil),       // 53: volley.v1.ImageSupport
-	(*NodeLogin)(nil),          // 54: volley.v1.NodeLogin
-	(*BillReport)(nil),         // 55: volley.v1.BillReport
-	(*Finding)(nil),            // 56: volley.v1.Finding
-	(*PostponedTasks)(nil),     // 57: volley.v1.PostponedTasks
-	(*Reads)(nil),              // 58: volley.v1.Reads
-	(*StageTimes)(nil),         // 59: volley.v1.StageTimes
-	(*PermitResponse)(nil),     // 60: volley.v1.PermitResponse
-	(*ImageSource)(nil),        // 61: volley.v1.ImageSource
-	(*ImagePull)(nil),          // 62: volley.v1.ImagePull
-	(*WantedAccounts)(nil),     // 63: volley.v1.WantedAccounts
-	(*Pauses)(nil),             // 64: volley.v1.Pauses
-	(*Limit)(nil),              // 65: volley.v1.Limit
-	(*EnvVar)(nil),             // 66: volley.v1.EnvVar
-	(*JobSpec)(nil),            // 67: volley.v1.JobSpec
-	(*AddedRecord)(nil),        // 68: volley.v1.AddedRecord
-	(LogStream)(0),             // 69: volley.v1.LogStream
-	(*LogQuery)(nil),           // 70: volley.v1.LogQuery
-	(*RereadRequest)(nil),      // 71: volley.v1.RereadRequest
-	(*LeftFilesQuery)(nil),     // 72: volley.v1.LeftFilesQuery
-	(*StacksQuery)(nil),        // 73: volley.v1.StacksQuery
-	(RefusalReason)(0),         // 74: volley.v1.RefusalReason
+	(*JobTimeout)(nil),         // 22: volley.v1.JobTimeout
+	(*LimitList)(nil),          // 23: volley.v1.LimitList
+	(*Preemption)(nil),         // 24: volley.v1.Preemption
+	(*Revocations)(nil),        // 25: volley.v1.Revocations
+	(*RevokedName)(nil),        // 26: volley.v1.RevokedName
+	(*GangStart)(nil),          // 27: volley.v1.GangStart
+	(*GangNode)(nil),           // 28: volley.v1.GangNode
+	(*GetBlockRequest)(nil),    // 29: volley.v1.GetBlockRequest
+	(*GetBlockResponse)(nil),   // 30: volley.v1.GetBlockResponse
+	(*ExecRequest)(nil),        // 31: volley.v1.ExecRequest
+	(*ExecStart)(nil),          // 32: volley.v1.ExecStart
+	(*ExecResponse)(nil),       // 33: volley.v1.ExecResponse
+	(*ExecEnd)(nil),            // 34: volley.v1.ExecEnd
+	(*GossipSettings)(nil),     // 35: volley.v1.GossipSettings
+	(*Welcome)(nil),            // 36: volley.v1.Welcome
+	(*WorkerJob)(nil),          // 37: volley.v1.WorkerJob
+	(*Grant)(nil),              // 38: volley.v1.Grant
+	(*Gang)(nil),               // 39: volley.v1.Gang
+	(*Revoke)(nil),             // 40: volley.v1.Revoke
+	(*LogRequest)(nil),         // 41: volley.v1.LogRequest
+	(*TaskOutput)(nil),         // 42: volley.v1.TaskOutput
+	(*LogChunk)(nil),           // 43: volley.v1.LogChunk
+	(*PermitRequest)(nil),      // 44: volley.v1.PermitRequest
+	(*DiskShortage)(nil),       // 45: volley.v1.DiskShortage
+	(*NodeImages)(nil),         // 46: volley.v1.NodeImages
+	(*HistoryUpdate)(nil),      // 47: volley.v1.HistoryUpdate
+	(*TaskWaits)(nil),          // 48: volley.v1.TaskWaits
+	(*NodeAccounts)(nil),       // 49: volley.v1.NodeAccounts
+	(*TaskSilences)(nil),       // 50: volley.v1.TaskSilences
+	(*Resources)(nil),          // 51: volley.v1.Resources
+	(*Label)(nil),              // 52: volley.v1.Label
+	(*InterruptedAttempt)(nil), // 53: volley.v1.InterruptedAttempt
+	(*ImageSupport)(nil),       // 54: volley.v1.ImageSupport
+	(*NodeLogin)(nil),          // 55: volley.v1.NodeLogin
+	(*BillReport)(nil),         // 56: volley.v1.BillReport
+	(*Finding)(nil),            // 57: volley.v1.Finding
+	(*PostponedTasks)(nil),     // 58: volley.v1.PostponedTasks
+	(*Reads)(nil),              // 59: volley.v1.Reads
+	(*StageTimes)(nil),         // 60: volley.v1.StageTimes
+	(*PermitResponse)(nil),     // 61: volley.v1.PermitResponse
+	(*ImageSource)(nil),        // 62: volley.v1.ImageSource
+	(*ImagePull)(nil),          // 63: volley.v1.ImagePull
+	(*WantedAccounts)(nil),     // 64: volley.v1.WantedAccounts
+	(*Pauses)(nil),             // 65: volley.v1.Pauses
+	(*Limit)(nil),              // 66: volley.v1.Limit
+	(*EnvVar)(nil),             // 67: volley.v1.EnvVar
+	(*JobSpec)(nil),            // 68: volley.v1.JobSpec
+	(*AddedRecord)(nil),        // 69: volley.v1.AddedRecord
+	(LogStream)(0),             // 70: volley.v1.LogStream
+	(*LogQuery)(nil),           // 71: volley.v1.LogQuery
+	(*RereadRequest)(nil),      // 72: volley.v1.RereadRequest
+	(*LeftFilesQuery)(nil),     // 73: volley.v1.LeftFilesQuery
+	(*StacksQuery)(nil),        // 74: volley.v1.StacksQuery
+	(RefusalReason)(0),         // 75: volley.v1.RefusalReason
 }
 var file_volley_v1_worker_proto_depIdxs = []int32{
 	15, // 0: volley.v1.ConnectRequest.hello:type_name -> volley.v1.Hello
 	17, // 1: volley.v1.ConnectRequest.report:type_name -> volley.v1.Report
-	42, // 2: volley.v1.ConnectRequest.logs:type_name -> volley.v1.LogChunk
+	43, // 2: volley.v1.ConnectRequest.logs:type_name -> volley.v1.LogChunk
 	10, // 3: volley.v1.ConnectRequest.samples:type_name -> volley.v1.DeviceSamples
 	9,  // 4: volley.v1.ConnectRequest.device_events:type_name -> volley.v1.DeviceEvent
 	14, // 5: volley.v1.ConnectRequest.gang_ready:type_name -> volley.v1.GangReady
 	12, // 6: volley.v1.ConnectRequest.task_samples:type_name -> volley.v1.TaskSamples
-	43, // 7: volley.v1.ConnectRequest.permits:type_name -> volley.v1.PermitRequest
+	44, // 7: volley.v1.ConnectRequest.permits:type_name -> volley.v1.PermitRequest
 	5,  // 8: volley.v1.ConnectRequest.lease_uses:type_name -> volley.v1.LeaseUse
 	4,  // 9: volley.v1.ConnectRequest.machine:type_name -> volley.v1.Machine
-	44, // 10: volley.v1.ConnectRequest.disk:type_name -> volley.v1.DiskShortage
+	45, // 10: volley.v1.ConnectRequest.disk:type_name -> volley.v1.DiskShortage
 	3,  // 11: volley.v1.ConnectRequest.left_jobs:type_name -> volley.v1.JobList
-	45, // 12: volley.v1.ConnectRequest.images:type_name -> volley.v1.NodeImages
-	46, // 13: volley.v1.ConnectRequest.live_histories:type_name -> volley.v1.HistoryUpdate
-	47, // 14: volley.v1.ConnectRequest.waits:type_name -> volley.v1.TaskWaits
-	48, // 15: volley.v1.ConnectRequest.unix_accounts:type_name -> volley.v1.NodeAccounts
-	49, // 16: volley.v1.ConnectRequest.silences:type_name -> volley.v1.TaskSilences
+	46, // 12: volley.v1.ConnectRequest.images:type_name -> volley.v1.NodeImages
+	47, // 13: volley.v1.ConnectRequest.live_histories:type_name -> volley.v1.HistoryUpdate
+	48, // 14: volley.v1.ConnectRequest.waits:type_name -> volley.v1.TaskWaits
+	49, // 15: volley.v1.ConnectRequest.unix_accounts:type_name -> volley.v1.NodeAccounts
+	50, // 16: volley.v1.ConnectRequest.silences:type_name -> volley.v1.TaskSilences
 	6,  // 17: volley.v1.ConnectRequest.cpu_loans:type_name -> volley.v1.CpuLoan
 	8,  // 18: volley.v1.ConnectRequest.foreign_uses:type_name -> volley.v1.ForeignUse
 	0,  // 19: volley.v1.Device.health:type_name -> volley.v1.DeviceHealth
 	0,  // 20: volley.v1.DeviceEvent.health:type_name -> volley.v1.DeviceHealth
 	11, // 21: volley.v1.DeviceSamples.idle:type_name -> volley.v1.IdleTask
 	13, // 22: volley.v1.TaskSamples.interim_result:type_name -> volley.v1.InterimResult
-	26, // 23: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
-	50, // 24: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
-	51, // 25: volley.v1.Hello.labels:type_name -> volley.v1.Label
+	27, // 23: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
+	51, // 24: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
+	52, // 25: volley.v1.Hello.labels:type_name -> volley.v1.Label
 	16, // 26: volley.v1.Hello.held:type_name -> volley.v1.HeldLease
-	52, // 27: volley.v1.Hello.interrupted:type_name -> volley.v1.InterruptedAttempt
+	53, // 27: volley.v1.Hello.interrupted:type_name -> volley.v1.InterruptedAttempt
 	7,  // 28: volley.v1.Hello.devices:type_name -> volley.v1.Device
 	8,  // 29: volley.v1.Hello.foreign_uses:type_name -> volley.v1.ForeignUse
 	4,  // 30: volley.v1.Hello.machine:type_name -> volley.v1.Machine
-	53, // 31: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
-	54, // 32: volley.v1.Hello.login:type_name -> volley.v1.NodeLogin
+	54, // 31: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
+	55, // 32: volley.v1.Hello.login:type_name -> volley.v1.NodeLogin
 	19, // 33: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
-	55, // 34: volley.v1.Report.bills:type_name -> volley.v1.BillReport
-	56, // 35: volley.v1.ReasonFindings.findings:type_name -> volley.v1.Finding
-	52, // 36: volley.v1.LeaseReport.interrupted:type_name -> volley.v1.InterruptedAttempt
+	56, // 34: volley.v1.Report.bills:type_name -> volley.v1.BillReport
+	57, // 35: volley.v1.ReasonFindings.findings:type_name -> volley.v1.Finding
+	53, // 36: volley.v1.LeaseReport.interrupted:type_name -> volley.v1.InterruptedAttempt
 	20, // 37: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
-	46, // 38: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
-	57, // 39: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
-	58, // 40: volley.v1.LeaseReport.reads:type_name -> volley.v1.Reads
-	59, // 41: volley.v1.LeaseReport.stage_times:type_name -> volley.v1.StageTimes
+	47, // 38: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
+	58, // 39: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
+	59, // 40: volley.v1.LeaseReport.reads:type_name -> volley.v1.Reads
+	60, // 41: volley.v1.LeaseReport.stage_times:type_name -> volley.v1.StageTimes
 	18, // 42: volley.v1.LeaseReport.reason_findings:type_name -> volley.v1.ReasonFindings
-	35, // 43: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
-	36, // 44: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
-	37, // 45: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
-	39, // 46: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
-	40, // 47: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
-	34, // 48: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
-	26, // 49: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
-	24, // 50: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
-	60, // 51: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
-	23, // 52: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
+	36, // 43: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
+	37, // 44: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
+	38, // 45: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
+	40, // 46: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
+	41, // 47: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
+	35, // 48: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
+	27, // 49: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
+	25, // 50: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
+	61, // 51: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
+	24, // 52: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
 	3,  // 53: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
-	61, // 54: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
-	62, // 55: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
-	63, // 56: volley.v1.ConnectResponse.wanted_accounts:type_name -> volley.v1.WantedAccounts
-	64, // 57: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
-	22, // 58: volley.v1.ConnectResponse.limits:type_name -> volley.v1.LimitList
-	65, // 59: volley.v1.LimitList.limits:type_name -> volley.v1.Limit
-	25, // 60: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
-	27, // 61: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
-	31, // 62: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
-	66, // 63: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
-	33, // 64: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
-	67, // 65: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
-	66, // 66: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
-	38, // 67: volley.v1.Grant.gang:type_name -> volley.v1.Gang
-	20, // 68: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
-	68, // 69: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
-	69, // 70: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
-	69, // 71: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
-	70, // 72: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
-	71, // 73: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
-	72, // 74: volley.v1.LogRequest.left_files:type_name -> volley.v1.LeftFilesQuery
-	73, // 75: volley.v1.LogRequest.stacks:type_name -> volley.v1.StacksQuery
-	69, // 76: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
-	74, // 77: volley.v1.LogChunk.error_reason:type_name -> volley.v1.RefusalReason
-	2,  // 78: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
-	30, // 79: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
-	28, // 80: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
-	21, // 81: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
-	32, // 82: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
-	29, // 83: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
-	81, // [81:84] is the sub-list for method output_type
-	78, // [78:81] is the sub-list for method input_type
-	78, // [78:78] is the sub-list for extension type_name
-	78, // [78:78] is the sub-list for extension extendee
-	0,  // [0:78] is the sub-list for field type_name
+	62, // 54: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
+	63, // 55: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
+	64, // 56: volley.v1.ConnectResponse.wanted_accounts:type_name -> volley.v1.WantedAccounts
+	65, // 57: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
+	23, // 58: volley.v1.ConnectResponse.limits:type_name -> volley.v1.LimitList
+	22, // 59: volley.v1.ConnectResponse.job_timeouts:type_name -> volley.v1.JobTimeout
+	66, // 60: volley.v1.LimitList.limits:type_name -> volley.v1.Limit
+	26, // 61: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
+	28, // 62: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
+	32, // 63: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
+	67, // 64: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
+	34, // 65: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
+	68, // 66: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
+	67, // 67: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
+	39, // 68: volley.v1.Grant.gang:type_name -> volley.v1.Gang
+	20, // 69: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
+	69, // 70: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
+	70, // 71: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
+	70, // 72: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
+	71, // 73: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
+	72, // 74: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
+	73, // 75: volley.v1.LogRequest.left_files:type_name -> volley.v1.LeftFilesQuery
+	74, // 76: volley.v1.LogRequest.stacks:type_name -> volley.v1.StacksQuery
+	70, // 77: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
+	75, // 78: volley.v1.LogChunk.error_reason:type_name -> volley.v1.RefusalReason
+	2,  // 79: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
+	31, // 80: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
+	29, // 81: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
+	21, // 82: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
+	33, // 83: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
+	30, // 84: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
+	82, // [82:85] is the sub-list for method output_type
+	79, // [79:82] is the sub-list for method input_type
+	79, // [79:79] is the sub-list for extension type_name
+	79, // [79:79] is the sub-list for extension extendee
+	0,  // [0:79] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_worker_proto_init() }
@@ -5102,14 +5173,14 @@ func file_volley_v1_worker_proto_init() {
 	file_volley_v1_worker_proto_msgTypes[11].OneofWrappers = []any{}
 	file_volley_v1_worker_proto_msgTypes[13].OneofWrappers = []any{}
 	file_volley_v1_worker_proto_msgTypes[19].OneofWrappers = []any{}
-	file_volley_v1_worker_proto_msgTypes[34].OneofWrappers = []any{}
+	file_volley_v1_worker_proto_msgTypes[35].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_worker_proto_rawDesc), len(file_volley_v1_worker_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   41,
+			NumMessages:   42,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

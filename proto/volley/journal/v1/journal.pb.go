@@ -207,6 +207,7 @@ type Entry struct {
 	//	*Entry_AddRecords
 	//	*Entry_DrawPoints
 	//	*Entry_Receipt
+	//	*Entry_JobUpdate
 	Op            isEntry_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -859,6 +860,15 @@ func (x *Entry) GetReceipt() *Receipt {
 	return nil
 }
 
+func (x *Entry) GetJobUpdate() *JobUpdate {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_JobUpdate); ok {
+			return x.JobUpdate
+		}
+	}
+	return nil
+}
+
 type isEntry_Op interface {
 	isEntry_Op()
 }
@@ -1140,6 +1150,10 @@ type Entry_Receipt struct {
 	Receipt *Receipt `protobuf:"bytes,600,opt,name=receipt,proto3,oneof"`
 }
 
+type Entry_JobUpdate struct {
+	JobUpdate *JobUpdate `protobuf:"bytes,1170,opt,name=job_update,json=jobUpdate,proto3,oneof"`
+}
+
 func (*Entry_Submit) isEntry_Op() {}
 
 func (*Entry_Cancel) isEntry_Op() {}
@@ -1273,6 +1287,8 @@ func (*Entry_AddRecords) isEntry_Op() {}
 func (*Entry_DrawPoints) isEntry_Op() {}
 
 func (*Entry_Receipt) isEntry_Op() {}
+
+func (*Entry_JobUpdate) isEntry_Op() {}
 
 // Receipt says that a call of a client has been carried out. It is in one batch
 // with the entry that the call has made, so both are durable or neither is.
@@ -1797,7 +1813,9 @@ type Depend struct {
 	Index *uint64           `protobuf:"varint,2,opt,name=index,proto3,oneof" json:"index,omitempty"`
 	Type  v1.DependencyType `protobuf:"varint,3,opt,name=type,proto3,enum=volley.v1.DependencyType" json:"type,omitempty"`
 	// Set with the type ENDED, which an older program would take for WHOLE.
-	AnyOutcome    bool `protobuf:"varint,110,opt,name=any_outcome,json=anyOutcome,proto3" json:"any_outcome,omitempty"`
+	AnyOutcome bool `protobuf:"varint,110,opt,name=any_outcome,json=anyOutcome,proto3" json:"any_outcome,omitempty"`
+	// Set with the types FAILED and STARTED, for the same reason.
+	HasNewerType  bool `protobuf:"varint,1170,opt,name=has_newer_type,json=hasNewerType,proto3" json:"has_newer_type,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1856,6 +1874,13 @@ func (x *Depend) GetType() v1.DependencyType {
 func (x *Depend) GetAnyOutcome() bool {
 	if x != nil {
 		return x.AnyOutcome
+	}
+	return false
+}
+
+func (x *Depend) GetHasNewerType() bool {
+	if x != nil {
+		return x.HasNewerType
 	}
 	return false
 }
@@ -4327,6 +4352,92 @@ func (x *JobPin) GetPinned() bool {
 	return false
 }
 
+// JobUpdate changes the fields that are set, as volley.v1.UpdateJobRequest does.
+type JobUpdate struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Job         uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
+	Held        *bool                  `protobuf:"varint,2,opt,name=held,proto3,oneof" json:"held,omitempty"`
+	TimeoutMs   *int64                 `protobuf:"varint,3,opt,name=timeout_ms,json=timeoutMs,proto3,oneof" json:"timeout_ms,omitempty"`
+	Priority    *int32                 `protobuf:"varint,4,opt,name=priority,proto3,oneof" json:"priority,omitempty"`
+	Concurrency *uint64                `protobuf:"varint,5,opt,name=concurrency,proto3,oneof" json:"concurrency,omitempty"`
+	// An operator changes another user's job, whose owner then cannot release it.
+	ByOperator    bool `protobuf:"varint,6,opt,name=by_operator,json=byOperator,proto3" json:"by_operator,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobUpdate) Reset() {
+	*x = JobUpdate{}
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobUpdate) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobUpdate) ProtoMessage() {}
+
+func (x *JobUpdate) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobUpdate.ProtoReflect.Descriptor instead.
+func (*JobUpdate) Descriptor() ([]byte, []int) {
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *JobUpdate) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
+func (x *JobUpdate) GetHeld() bool {
+	if x != nil && x.Held != nil {
+		return *x.Held
+	}
+	return false
+}
+
+func (x *JobUpdate) GetTimeoutMs() int64 {
+	if x != nil && x.TimeoutMs != nil {
+		return *x.TimeoutMs
+	}
+	return 0
+}
+
+func (x *JobUpdate) GetPriority() int32 {
+	if x != nil && x.Priority != nil {
+		return *x.Priority
+	}
+	return 0
+}
+
+func (x *JobUpdate) GetConcurrency() uint64 {
+	if x != nil && x.Concurrency != nil {
+		return *x.Concurrency
+	}
+	return 0
+}
+
+func (x *JobUpdate) GetByOperator() bool {
+	if x != nil {
+		return x.ByOperator
+	}
+	return false
+}
+
 // Purge forgets terminal jobs.
 type Purge struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4342,7 +4453,7 @@ type Purge struct {
 
 func (x *Purge) Reset() {
 	*x = Purge{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4354,7 +4465,7 @@ func (x *Purge) String() string {
 func (*Purge) ProtoMessage() {}
 
 func (x *Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4367,7 +4478,7 @@ func (x *Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Purge.ProtoReflect.Descriptor instead.
 func (*Purge) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{44}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Purge) GetJobs() []uint64 {
@@ -4409,7 +4520,7 @@ type AgedJob struct {
 
 func (x *AgedJob) Reset() {
 	*x = AgedJob{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4421,7 +4532,7 @@ func (x *AgedJob) String() string {
 func (*AgedJob) ProtoMessage() {}
 
 func (x *AgedJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4434,7 +4545,7 @@ func (x *AgedJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgedJob.ProtoReflect.Descriptor instead.
 func (*AgedJob) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{45}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *AgedJob) GetId() uint64 {
@@ -4524,7 +4635,7 @@ type SnapshotFrame struct {
 
 func (x *SnapshotFrame) Reset() {
 	*x = SnapshotFrame{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4536,7 +4647,7 @@ func (x *SnapshotFrame) String() string {
 func (*SnapshotFrame) ProtoMessage() {}
 
 func (x *SnapshotFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4549,7 +4660,7 @@ func (x *SnapshotFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotFrame.ProtoReflect.Descriptor instead.
 func (*SnapshotFrame) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{46}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SnapshotFrame) GetFrame() isSnapshotFrame_Frame {
@@ -5056,7 +5167,7 @@ type SnapshotAccount struct {
 
 func (x *SnapshotAccount) Reset() {
 	*x = SnapshotAccount{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5068,7 +5179,7 @@ func (x *SnapshotAccount) String() string {
 func (*SnapshotAccount) ProtoMessage() {}
 
 func (x *SnapshotAccount) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5081,7 +5192,7 @@ func (x *SnapshotAccount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotAccount.ProtoReflect.Descriptor instead.
 func (*SnapshotAccount) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SnapshotAccount) GetUser() string {
@@ -5136,7 +5247,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5148,7 +5259,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5161,7 +5272,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{48}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -5242,7 +5353,7 @@ type SnapshotWorker struct {
 
 func (x *SnapshotWorker) Reset() {
 	*x = SnapshotWorker{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5254,7 +5365,7 @@ func (x *SnapshotWorker) String() string {
 func (*SnapshotWorker) ProtoMessage() {}
 
 func (x *SnapshotWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5267,7 +5378,7 @@ func (x *SnapshotWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotWorker.ProtoReflect.Descriptor instead.
 func (*SnapshotWorker) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{49}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SnapshotWorker) GetHello() *v1.Hello {
@@ -5382,7 +5493,7 @@ type SnapshotSpotPool struct {
 
 func (x *SnapshotSpotPool) Reset() {
 	*x = SnapshotSpotPool{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5394,7 +5505,7 @@ func (x *SnapshotSpotPool) String() string {
 func (*SnapshotSpotPool) ProtoMessage() {}
 
 func (x *SnapshotSpotPool) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5407,7 +5518,7 @@ func (x *SnapshotSpotPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotSpotPool.ProtoReflect.Descriptor instead.
 func (*SnapshotSpotPool) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{50}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SnapshotSpotPool) GetPool() string {
@@ -5491,7 +5602,7 @@ type SnapshotDevice struct {
 
 func (x *SnapshotDevice) Reset() {
 	*x = SnapshotDevice{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5503,7 +5614,7 @@ func (x *SnapshotDevice) String() string {
 func (*SnapshotDevice) ProtoMessage() {}
 
 func (x *SnapshotDevice) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5516,7 +5627,7 @@ func (x *SnapshotDevice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDevice.ProtoReflect.Descriptor instead.
 func (*SnapshotDevice) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{51}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SnapshotDevice) GetDevice() *v1.Device {
@@ -5577,7 +5688,7 @@ type SnapshotQueue struct {
 
 func (x *SnapshotQueue) Reset() {
 	*x = SnapshotQueue{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5589,7 +5700,7 @@ func (x *SnapshotQueue) String() string {
 func (*SnapshotQueue) ProtoMessage() {}
 
 func (x *SnapshotQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5602,7 +5713,7 @@ func (x *SnapshotQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotQueue.ProtoReflect.Descriptor instead.
 func (*SnapshotQueue) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{52}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SnapshotQueue) GetQueue() *v1.Queue {
@@ -5623,7 +5734,7 @@ type SnapshotLimit struct {
 
 func (x *SnapshotLimit) Reset() {
 	*x = SnapshotLimit{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5635,7 +5746,7 @@ func (x *SnapshotLimit) String() string {
 func (*SnapshotLimit) ProtoMessage() {}
 
 func (x *SnapshotLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5648,7 +5759,7 @@ func (x *SnapshotLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotLimit.ProtoReflect.Descriptor instead.
 func (*SnapshotLimit) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{53}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SnapshotLimit) GetLimit() *v1.Limit {
@@ -5686,7 +5797,7 @@ type SnapshotDrain struct {
 
 func (x *SnapshotDrain) Reset() {
 	*x = SnapshotDrain{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5698,7 +5809,7 @@ func (x *SnapshotDrain) String() string {
 func (*SnapshotDrain) ProtoMessage() {}
 
 func (x *SnapshotDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5711,7 +5822,7 @@ func (x *SnapshotDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDrain.ProtoReflect.Descriptor instead.
 func (*SnapshotDrain) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{54}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SnapshotDrain) GetSince() int64 {
@@ -5826,6 +5937,8 @@ type SnapshotJob struct {
 	// duration.
 	TimedSaves uint64 `protobuf:"varint,43,opt,name=timed_saves,json=timedSaves,proto3" json:"timed_saves,omitempty"`
 	SavingMs   uint64 `protobuf:"varint,44,opt,name=saving_ms,json=savingMs,proto3" json:"saving_ms,omitempty"`
+	// What updates have changed in it. Unset: nothing.
+	Updates *JobUpdate `protobuf:"bytes,1170,opt,name=updates,proto3" json:"updates,omitempty"`
 	// The origins of reused results, four numbers per run: the first index in
 	// this job, the count, the job that ran them, and the first index there.
 	Taken []uint64 `protobuf:"varint,45,rep,packed,name=taken,proto3" json:"taken,omitempty"`
@@ -5865,7 +5978,7 @@ type SnapshotJob struct {
 
 func (x *SnapshotJob) Reset() {
 	*x = SnapshotJob{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5877,7 +5990,7 @@ func (x *SnapshotJob) String() string {
 func (*SnapshotJob) ProtoMessage() {}
 
 func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5890,7 +6003,7 @@ func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotJob.ProtoReflect.Descriptor instead.
 func (*SnapshotJob) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{55}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SnapshotJob) GetCompanions() []uint64 {
@@ -6257,6 +6370,13 @@ func (x *SnapshotJob) GetSavingMs() uint64 {
 	return 0
 }
 
+func (x *SnapshotJob) GetUpdates() *JobUpdate {
+	if x != nil {
+		return x.Updates
+	}
+	return nil
+}
+
 func (x *SnapshotJob) GetTaken() []uint64 {
 	if x != nil {
 		return x.Taken
@@ -6414,7 +6534,7 @@ type SnapshotCancelReasons struct {
 
 func (x *SnapshotCancelReasons) Reset() {
 	*x = SnapshotCancelReasons{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6426,7 +6546,7 @@ func (x *SnapshotCancelReasons) String() string {
 func (*SnapshotCancelReasons) ProtoMessage() {}
 
 func (x *SnapshotCancelReasons) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6439,7 +6559,7 @@ func (x *SnapshotCancelReasons) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotCancelReasons.ProtoReflect.Descriptor instead.
 func (*SnapshotCancelReasons) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{56}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SnapshotCancelReasons) GetTasks() []uint64 {
@@ -6494,7 +6614,7 @@ type SnapshotRecords struct {
 
 func (x *SnapshotRecords) Reset() {
 	*x = SnapshotRecords{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6506,7 +6626,7 @@ func (x *SnapshotRecords) String() string {
 func (*SnapshotRecords) ProtoMessage() {}
 
 func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6519,7 +6639,7 @@ func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecords.ProtoReflect.Descriptor instead.
 func (*SnapshotRecords) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{57}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SnapshotRecords) GetReusedCount() uint64 {
@@ -6611,7 +6731,7 @@ type SnapshotGang struct {
 
 func (x *SnapshotGang) Reset() {
 	*x = SnapshotGang{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6623,7 +6743,7 @@ func (x *SnapshotGang) String() string {
 func (*SnapshotGang) ProtoMessage() {}
 
 func (x *SnapshotGang) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6636,7 +6756,7 @@ func (x *SnapshotGang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotGang.ProtoReflect.Descriptor instead.
 func (*SnapshotGang) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{58}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SnapshotGang) GetAttempt() uint32 {
@@ -6764,7 +6884,7 @@ type SnapshotPacking struct {
 
 func (x *SnapshotPacking) Reset() {
 	*x = SnapshotPacking{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6776,7 +6896,7 @@ func (x *SnapshotPacking) String() string {
 func (*SnapshotPacking) ProtoMessage() {}
 
 func (x *SnapshotPacking) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6789,7 +6909,7 @@ func (x *SnapshotPacking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotPacking.ProtoReflect.Descriptor instead.
 func (*SnapshotPacking) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{59}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SnapshotPacking) GetMeasured() uint32 {
@@ -6881,7 +7001,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6893,7 +7013,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6906,7 +7026,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{60}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SnapshotChunk) GetBase() uint64 {
@@ -7010,7 +7130,7 @@ type SnapshotHistory struct {
 
 func (x *SnapshotHistory) Reset() {
 	*x = SnapshotHistory{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7022,7 +7142,7 @@ func (x *SnapshotHistory) String() string {
 func (*SnapshotHistory) ProtoMessage() {}
 
 func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7035,7 +7155,7 @@ func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHistory.ProtoReflect.Descriptor instead.
 func (*SnapshotHistory) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{61}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SnapshotHistory) GetPosition() uint32 {
@@ -7088,7 +7208,7 @@ type SnapshotLease struct {
 
 func (x *SnapshotLease) Reset() {
 	*x = SnapshotLease{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[62]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7100,7 +7220,7 @@ func (x *SnapshotLease) String() string {
 func (*SnapshotLease) ProtoMessage() {}
 
 func (x *SnapshotLease) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[62]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7113,7 +7233,7 @@ func (x *SnapshotLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotLease.ProtoReflect.Descriptor instead.
 func (*SnapshotLease) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{62}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SnapshotLease) GetId() uint64 {
@@ -7268,7 +7388,7 @@ type SnapshotHalt struct {
 
 func (x *SnapshotHalt) Reset() {
 	*x = SnapshotHalt{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[63]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7280,7 +7400,7 @@ func (x *SnapshotHalt) String() string {
 func (*SnapshotHalt) ProtoMessage() {}
 
 func (x *SnapshotHalt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[63]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7293,7 +7413,7 @@ func (x *SnapshotHalt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHalt.ProtoReflect.Descriptor instead.
 func (*SnapshotHalt) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{63}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SnapshotHalt) GetCause() uint32 {
@@ -7341,7 +7461,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[64]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7353,7 +7473,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[64]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7366,7 +7486,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{64}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *SnapshotEnd) GetFrames() uint64 {
@@ -7386,7 +7506,7 @@ type ImageDelete struct {
 
 func (x *ImageDelete) Reset() {
 	*x = ImageDelete{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[65]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7398,7 +7518,7 @@ func (x *ImageDelete) String() string {
 func (*ImageDelete) ProtoMessage() {}
 
 func (x *ImageDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[65]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7411,7 +7531,7 @@ func (x *ImageDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageDelete.ProtoReflect.Descriptor instead.
 func (*ImageDelete) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{65}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ImageDelete) GetName() string {
@@ -7439,7 +7559,7 @@ type SnapshotBill struct {
 
 func (x *SnapshotBill) Reset() {
 	*x = SnapshotBill{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[66]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7451,7 +7571,7 @@ func (x *SnapshotBill) String() string {
 func (*SnapshotBill) ProtoMessage() {}
 
 func (x *SnapshotBill) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[66]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7464,7 +7584,7 @@ func (x *SnapshotBill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotBill.ProtoReflect.Descriptor instead.
 func (*SnapshotBill) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{66}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *SnapshotBill) GetLimits() []*v1.LimitBill {
@@ -7513,7 +7633,7 @@ type AddJobHosts struct {
 
 func (x *AddJobHosts) Reset() {
 	*x = AddJobHosts{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[67]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7525,7 +7645,7 @@ func (x *AddJobHosts) String() string {
 func (*AddJobHosts) ProtoMessage() {}
 
 func (x *AddJobHosts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[67]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7538,7 +7658,7 @@ func (x *AddJobHosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddJobHosts.ProtoReflect.Descriptor instead.
 func (*AddJobHosts) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{67}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *AddJobHosts) GetJob() uint64 {
@@ -7562,7 +7682,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/flow.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/launch.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a volley/journal/v1/schedule.proto\x1a\x1dvolley/journal/v1/usage.proto\x1a\x13volley/v1/aws.proto\x1a\x14volley/v1/bill.proto\x1a\x1avolley/v1/definition.proto\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/launch.proto\x1a\x15volley/v1/limit.proto\x1a\x19volley/v1/node_fact.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x18volley/v1/schedule.proto\x1a\x15volley/v1/share.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x13volley/v1/tag.proto\x1a\x1cvolley/v1/unix_account.proto\x1a\x14volley/v1/wait.proto\x1a\x16volley/v1/worker.proto\"U\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
-	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\x92#\n" +
+	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xd8#\n" +
 	"\x05Entry\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x123\n" +
 	"\x06submit\x18\x02 \x01(\v2\x19.volley.journal.v1.SubmitH\x00R\x06submit\x123\n" +
@@ -7653,7 +7773,9 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\vdraw_points\x18\x97\x01 \x01(\v2\x1d.volley.journal.v1.DrawPointsB\x04\x80\xd3\x18\tH\x00R\n" +
 	"drawPoints\x12=\n" +
 	"\areceipt\x18\xd8\x04 \x01(\v2\x1a.volley.journal.v1.ReceiptB\x04\x80\xd3\x18\n" +
-	"H\x00R\areceiptB\x04\n" +
+	"H\x00R\areceipt\x12D\n" +
+	"\n" +
+	"job_update\x18\x92\t \x01(\v2\x1c.volley.journal.v1.JobUpdateB\x04\x80\xd3\x18\vH\x00R\tjobUpdateB\x04\n" +
 	"\x02op\"h\n" +
 	"\aReceipt\x12\x16\n" +
 	"\x03key\x18\x01 \x01(\tB\x04\x80\xd3\x18\n" +
@@ -7700,13 +7822,14 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x0ereused_records\x18\r \x01(\x04B\x04\x80\xd3\x18\aR\rreusedRecords\x12@\n" +
 	"\x06firing\x18\xd2\x01 \x01(\v2!.volley.journal.v1.ScheduleChangeB\x04\x80\xd3\x18\bR\x06firing\x12B\n" +
 	"\radded_records\x18\x96\x01 \x03(\v2\x16.volley.v1.AddedRecordB\x04\x80\xd3\x18\bR\faddedRecords\x12(\n" +
-	"\fdrawn_points\x18\x97\x01 \x03(\tB\x04\x80\xd3\x18\tR\vdrawnPoints\"\x95\x01\n" +
+	"\fdrawn_points\x18\x97\x01 \x03(\tB\x04\x80\xd3\x18\tR\vdrawnPoints\"\xc2\x01\n" +
 	"\x06Depend\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x19\n" +
 	"\x05index\x18\x02 \x01(\x04H\x00R\x05index\x88\x01\x01\x12-\n" +
 	"\x04type\x18\x03 \x01(\x0e2\x19.volley.v1.DependencyTypeR\x04type\x12%\n" +
 	"\vany_outcome\x18n \x01(\bB\x04\x80\xd3\x18\bR\n" +
-	"anyOutcomeB\b\n" +
+	"anyOutcome\x12+\n" +
+	"\x0ehas_newer_type\x18\x92\t \x01(\bB\x04\x80\xd3\x18\vR\fhasNewerTypeB\b\n" +
 	"\x06_index\"\xca\x01\n" +
 	"\x05Reuse\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
@@ -7907,7 +8030,20 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\tR\x03job\">\n" +
 	"\x06JobPin\x12\x16\n" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\tR\x03job\x12\x1c\n" +
-	"\x06pinned\x18\x02 \x01(\bB\x04\x80\xd3\x18\tR\x06pinned\"p\n" +
+	"\x06pinned\x18\x02 \x01(\bB\x04\x80\xd3\x18\tR\x06pinned\"\x9c\x02\n" +
+	"\tJobUpdate\x12\x16\n" +
+	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\vR\x03job\x12\x1d\n" +
+	"\x04held\x18\x02 \x01(\bB\x04\x80\xd3\x18\vH\x00R\x04held\x88\x01\x01\x12(\n" +
+	"\n" +
+	"timeout_ms\x18\x03 \x01(\x03B\x04\x80\xd3\x18\vH\x01R\ttimeoutMs\x88\x01\x01\x12%\n" +
+	"\bpriority\x18\x04 \x01(\x05B\x04\x80\xd3\x18\vH\x02R\bpriority\x88\x01\x01\x12+\n" +
+	"\vconcurrency\x18\x05 \x01(\x04B\x04\x80\xd3\x18\vH\x03R\vconcurrency\x88\x01\x01\x12%\n" +
+	"\vby_operator\x18\x06 \x01(\bB\x04\x80\xd3\x18\vR\n" +
+	"byOperatorB\a\n" +
+	"\x05_heldB\r\n" +
+	"\v_timeout_msB\v\n" +
+	"\t_priorityB\x0e\n" +
+	"\f_concurrency\"p\n" +
 	"\x05Purge\x12\x12\n" +
 	"\x04jobs\x18\x01 \x03(\x04R\x04jobs\x12\x16\n" +
 	"\x06delete\x18\x02 \x01(\bR\x06delete\x12;\n" +
@@ -8033,7 +8169,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1a\n" +
 	"\bstopping\x18\x04 \x01(\bR\bstopping\x12\x1b\n" +
 	"\tpassed_ms\x18\x05 \x01(\x03R\bpassedMsB\x0e\n" +
-	"\f_deadline_ms\"\xa7\x15\n" +
+	"\f_deadline_ms\"\xe6\x15\n" +
 	"\vSnapshotJob\x12$\n" +
 	"\n" +
 	"companions\x18x \x03(\x04B\x04\x80\xd3\x18\bR\n" +
@@ -8104,7 +8240,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x0ecost_idle_gpus\x18\xfb\x06 \x01(\x01B\x04\x80\xd3\x18\tR\fcostIdleGpus\x12\x1f\n" +
 	"\vtimed_saves\x18+ \x01(\x04R\n" +
 	"timedSaves\x12\x1b\n" +
-	"\tsaving_ms\x18, \x01(\x04R\bsavingMs\x12\x1a\n" +
+	"\tsaving_ms\x18, \x01(\x04R\bsavingMs\x12=\n" +
+	"\aupdates\x18\x92\t \x01(\v2\x1c.volley.journal.v1.JobUpdateB\x04\x80\xd3\x18\vR\aupdates\x12\x1a\n" +
 	"\x05taken\x18- \x03(\x04B\x04\x80\xd3\x18\aR\x05taken\x12)\n" +
 	"\rshown_reasons\x18. \x01(\bB\x04\x80\xd3\x18\aR\fshownReasons\x12+\n" +
 	"\x0ereuses_details\x18< \x01(\bB\x04\x80\xd3\x18\bR\rreusesDetails\x12!\n" +
@@ -8263,7 +8400,7 @@ func file_volley_journal_v1_journal_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_journal_v1_journal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
+var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
 var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(AgeingBound)(0),              // 0: volley.journal.v1.AgeingBound
 	(*Batch)(nil),                 // 1: volley.journal.v1.Batch
@@ -8310,112 +8447,113 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*TakeBack)(nil),              // 42: volley.journal.v1.TakeBack
 	(*ReleaseParts)(nil),          // 43: volley.journal.v1.ReleaseParts
 	(*JobPin)(nil),                // 44: volley.journal.v1.JobPin
-	(*Purge)(nil),                 // 45: volley.journal.v1.Purge
-	(*AgedJob)(nil),               // 46: volley.journal.v1.AgedJob
-	(*SnapshotFrame)(nil),         // 47: volley.journal.v1.SnapshotFrame
-	(*SnapshotAccount)(nil),       // 48: volley.journal.v1.SnapshotAccount
-	(*SnapshotHeader)(nil),        // 49: volley.journal.v1.SnapshotHeader
-	(*SnapshotWorker)(nil),        // 50: volley.journal.v1.SnapshotWorker
-	(*SnapshotSpotPool)(nil),      // 51: volley.journal.v1.SnapshotSpotPool
-	(*SnapshotDevice)(nil),        // 52: volley.journal.v1.SnapshotDevice
-	(*SnapshotQueue)(nil),         // 53: volley.journal.v1.SnapshotQueue
-	(*SnapshotLimit)(nil),         // 54: volley.journal.v1.SnapshotLimit
-	(*SnapshotDrain)(nil),         // 55: volley.journal.v1.SnapshotDrain
-	(*SnapshotJob)(nil),           // 56: volley.journal.v1.SnapshotJob
-	(*SnapshotCancelReasons)(nil), // 57: volley.journal.v1.SnapshotCancelReasons
-	(*SnapshotRecords)(nil),       // 58: volley.journal.v1.SnapshotRecords
-	(*SnapshotGang)(nil),          // 59: volley.journal.v1.SnapshotGang
-	(*SnapshotPacking)(nil),       // 60: volley.journal.v1.SnapshotPacking
-	(*SnapshotChunk)(nil),         // 61: volley.journal.v1.SnapshotChunk
-	(*SnapshotHistory)(nil),       // 62: volley.journal.v1.SnapshotHistory
-	(*SnapshotLease)(nil),         // 63: volley.journal.v1.SnapshotLease
-	(*SnapshotHalt)(nil),          // 64: volley.journal.v1.SnapshotHalt
-	(*SnapshotEnd)(nil),           // 65: volley.journal.v1.SnapshotEnd
-	(*ImageDelete)(nil),           // 66: volley.journal.v1.ImageDelete
-	(*SnapshotBill)(nil),          // 67: volley.journal.v1.SnapshotBill
-	(*AddJobHosts)(nil),           // 68: volley.journal.v1.AddJobHosts
-	(*FlowChange)(nil),            // 69: volley.journal.v1.FlowChange
-	(*UsageMark)(nil),             // 70: volley.journal.v1.UsageMark
-	(*StopEarly)(nil),             // 71: volley.journal.v1.StopEarly
-	(*OutboxChange)(nil),          // 72: volley.journal.v1.OutboxChange
-	(*Access)(nil),                // 73: volley.journal.v1.Access
-	(*AccountBinding)(nil),        // 74: volley.journal.v1.AccountBinding
-	(*WorkerAccounts)(nil),        // 75: volley.journal.v1.WorkerAccounts
-	(*v1.Image)(nil),              // 76: volley.v1.Image
-	(*v1.Share)(nil),              // 77: volley.v1.Share
-	(*v1.SharePolicy)(nil),        // 78: volley.v1.SharePolicy
-	(*v1.Quota)(nil),              // 79: volley.v1.Quota
-	(*v1.Subject)(nil),            // 80: volley.v1.Subject
-	(*KeepRoom)(nil),              // 81: volley.journal.v1.KeepRoom
-	(*v1.Definition)(nil),         // 82: volley.v1.Definition
-	(*v1.Pool)(nil),               // 83: volley.v1.Pool
-	(*v1.Launch)(nil),             // 84: volley.v1.Launch
-	(*LaunchChange)(nil),          // 85: volley.journal.v1.LaunchChange
-	(*PoolPause)(nil),             // 86: volley.journal.v1.PoolPause
-	(*v1.ScheduleStatus)(nil),     // 87: volley.v1.ScheduleStatus
-	(*ScheduleChange)(nil),        // 88: volley.journal.v1.ScheduleChange
-	(*v1.ChangeTagsRequest)(nil),  // 89: volley.v1.ChangeTagsRequest
-	(*v1.AwsSettings)(nil),        // 90: volley.v1.AwsSettings
-	(*v1.AwsKey)(nil),             // 91: volley.v1.AwsKey
-	(*v1.AwsRecord)(nil),          // 92: volley.v1.AwsRecord
-	(*AddRecords)(nil),            // 93: volley.journal.v1.AddRecords
-	(*DrawPoints)(nil),            // 94: volley.journal.v1.DrawPoints
-	(*v1.JobSpec)(nil),            // 95: volley.v1.JobSpec
-	(*FlowRun)(nil),               // 96: volley.journal.v1.FlowRun
-	(*v1.RecordReport)(nil),       // 97: volley.v1.RecordReport
-	(*v1.AddedRecord)(nil),        // 98: volley.v1.AddedRecord
-	(v1.DependencyType)(0),        // 99: volley.v1.DependencyType
-	(*RereadResult)(nil),          // 100: volley.journal.v1.RereadResult
-	(*v1.FlowStep)(nil),           // 101: volley.v1.FlowStep
-	(*v1.Hello)(nil),              // 102: volley.v1.Hello
-	(*v1.ForeignUse)(nil),         // 103: volley.v1.ForeignUse
-	(*v1.Report)(nil),             // 104: volley.v1.Report
-	(*v1.Machine)(nil),            // 105: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),        // 106: volley.v1.DeviceEvent
-	(*v1.Queue)(nil),              // 107: volley.v1.Queue
-	(*v1.Limit)(nil),              // 108: volley.v1.Limit
-	(*v1.LimitUsage)(nil),         // 109: volley.v1.LimitUsage
-	(*v1.UpstreamRefusal)(nil),    // 110: volley.v1.UpstreamRefusal
-	(*v1.PauseScope)(nil),         // 111: volley.v1.PauseScope
-	(*v1.LeaseUse)(nil),           // 112: volley.v1.LeaseUse
-	(*v1.CpuLoan)(nil),            // 113: volley.v1.CpuLoan
-	(*v1.Pause)(nil),              // 114: volley.v1.Pause
-	(*SnapshotUsage)(nil),         // 115: volley.journal.v1.SnapshotUsage
-	(*Outbox)(nil),                // 116: volley.journal.v1.Outbox
-	(*SnapshotAccess)(nil),        // 117: volley.journal.v1.SnapshotAccess
-	(*SnapshotPreemptions)(nil),   // 118: volley.journal.v1.SnapshotPreemptions
-	(*PoolLaunches)(nil),          // 119: volley.journal.v1.PoolLaunches
-	(*SnapshotAddedRecords)(nil),  // 120: volley.journal.v1.SnapshotAddedRecords
-	(*v1.NodeAccounts)(nil),       // 121: volley.v1.NodeAccounts
-	(*v1.Device)(nil),             // 122: volley.v1.Device
-	(*v1.PostponedTasks)(nil),     // 123: volley.v1.PostponedTasks
-	(*v1.Reads)(nil),              // 124: volley.v1.Reads
-	(*v1.NodeFact)(nil),           // 125: volley.v1.NodeFact
-	(*v1.StageTimes)(nil),         // 126: volley.v1.StageTimes
-	(*v1.Finding)(nil),            // 127: volley.v1.Finding
-	(*SnapshotGrowth)(nil),        // 128: volley.journal.v1.SnapshotGrowth
-	(*SnapshotTaskMetrics)(nil),   // 129: volley.journal.v1.SnapshotTaskMetrics
-	(*v1.LimitBill)(nil),          // 130: volley.v1.LimitBill
-	(*v1.Bill)(nil),               // 131: volley.v1.Bill
+	(*JobUpdate)(nil),             // 45: volley.journal.v1.JobUpdate
+	(*Purge)(nil),                 // 46: volley.journal.v1.Purge
+	(*AgedJob)(nil),               // 47: volley.journal.v1.AgedJob
+	(*SnapshotFrame)(nil),         // 48: volley.journal.v1.SnapshotFrame
+	(*SnapshotAccount)(nil),       // 49: volley.journal.v1.SnapshotAccount
+	(*SnapshotHeader)(nil),        // 50: volley.journal.v1.SnapshotHeader
+	(*SnapshotWorker)(nil),        // 51: volley.journal.v1.SnapshotWorker
+	(*SnapshotSpotPool)(nil),      // 52: volley.journal.v1.SnapshotSpotPool
+	(*SnapshotDevice)(nil),        // 53: volley.journal.v1.SnapshotDevice
+	(*SnapshotQueue)(nil),         // 54: volley.journal.v1.SnapshotQueue
+	(*SnapshotLimit)(nil),         // 55: volley.journal.v1.SnapshotLimit
+	(*SnapshotDrain)(nil),         // 56: volley.journal.v1.SnapshotDrain
+	(*SnapshotJob)(nil),           // 57: volley.journal.v1.SnapshotJob
+	(*SnapshotCancelReasons)(nil), // 58: volley.journal.v1.SnapshotCancelReasons
+	(*SnapshotRecords)(nil),       // 59: volley.journal.v1.SnapshotRecords
+	(*SnapshotGang)(nil),          // 60: volley.journal.v1.SnapshotGang
+	(*SnapshotPacking)(nil),       // 61: volley.journal.v1.SnapshotPacking
+	(*SnapshotChunk)(nil),         // 62: volley.journal.v1.SnapshotChunk
+	(*SnapshotHistory)(nil),       // 63: volley.journal.v1.SnapshotHistory
+	(*SnapshotLease)(nil),         // 64: volley.journal.v1.SnapshotLease
+	(*SnapshotHalt)(nil),          // 65: volley.journal.v1.SnapshotHalt
+	(*SnapshotEnd)(nil),           // 66: volley.journal.v1.SnapshotEnd
+	(*ImageDelete)(nil),           // 67: volley.journal.v1.ImageDelete
+	(*SnapshotBill)(nil),          // 68: volley.journal.v1.SnapshotBill
+	(*AddJobHosts)(nil),           // 69: volley.journal.v1.AddJobHosts
+	(*FlowChange)(nil),            // 70: volley.journal.v1.FlowChange
+	(*UsageMark)(nil),             // 71: volley.journal.v1.UsageMark
+	(*StopEarly)(nil),             // 72: volley.journal.v1.StopEarly
+	(*OutboxChange)(nil),          // 73: volley.journal.v1.OutboxChange
+	(*Access)(nil),                // 74: volley.journal.v1.Access
+	(*AccountBinding)(nil),        // 75: volley.journal.v1.AccountBinding
+	(*WorkerAccounts)(nil),        // 76: volley.journal.v1.WorkerAccounts
+	(*v1.Image)(nil),              // 77: volley.v1.Image
+	(*v1.Share)(nil),              // 78: volley.v1.Share
+	(*v1.SharePolicy)(nil),        // 79: volley.v1.SharePolicy
+	(*v1.Quota)(nil),              // 80: volley.v1.Quota
+	(*v1.Subject)(nil),            // 81: volley.v1.Subject
+	(*KeepRoom)(nil),              // 82: volley.journal.v1.KeepRoom
+	(*v1.Definition)(nil),         // 83: volley.v1.Definition
+	(*v1.Pool)(nil),               // 84: volley.v1.Pool
+	(*v1.Launch)(nil),             // 85: volley.v1.Launch
+	(*LaunchChange)(nil),          // 86: volley.journal.v1.LaunchChange
+	(*PoolPause)(nil),             // 87: volley.journal.v1.PoolPause
+	(*v1.ScheduleStatus)(nil),     // 88: volley.v1.ScheduleStatus
+	(*ScheduleChange)(nil),        // 89: volley.journal.v1.ScheduleChange
+	(*v1.ChangeTagsRequest)(nil),  // 90: volley.v1.ChangeTagsRequest
+	(*v1.AwsSettings)(nil),        // 91: volley.v1.AwsSettings
+	(*v1.AwsKey)(nil),             // 92: volley.v1.AwsKey
+	(*v1.AwsRecord)(nil),          // 93: volley.v1.AwsRecord
+	(*AddRecords)(nil),            // 94: volley.journal.v1.AddRecords
+	(*DrawPoints)(nil),            // 95: volley.journal.v1.DrawPoints
+	(*v1.JobSpec)(nil),            // 96: volley.v1.JobSpec
+	(*FlowRun)(nil),               // 97: volley.journal.v1.FlowRun
+	(*v1.RecordReport)(nil),       // 98: volley.v1.RecordReport
+	(*v1.AddedRecord)(nil),        // 99: volley.v1.AddedRecord
+	(v1.DependencyType)(0),        // 100: volley.v1.DependencyType
+	(*RereadResult)(nil),          // 101: volley.journal.v1.RereadResult
+	(*v1.FlowStep)(nil),           // 102: volley.v1.FlowStep
+	(*v1.Hello)(nil),              // 103: volley.v1.Hello
+	(*v1.ForeignUse)(nil),         // 104: volley.v1.ForeignUse
+	(*v1.Report)(nil),             // 105: volley.v1.Report
+	(*v1.Machine)(nil),            // 106: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),        // 107: volley.v1.DeviceEvent
+	(*v1.Queue)(nil),              // 108: volley.v1.Queue
+	(*v1.Limit)(nil),              // 109: volley.v1.Limit
+	(*v1.LimitUsage)(nil),         // 110: volley.v1.LimitUsage
+	(*v1.UpstreamRefusal)(nil),    // 111: volley.v1.UpstreamRefusal
+	(*v1.PauseScope)(nil),         // 112: volley.v1.PauseScope
+	(*v1.LeaseUse)(nil),           // 113: volley.v1.LeaseUse
+	(*v1.CpuLoan)(nil),            // 114: volley.v1.CpuLoan
+	(*v1.Pause)(nil),              // 115: volley.v1.Pause
+	(*SnapshotUsage)(nil),         // 116: volley.journal.v1.SnapshotUsage
+	(*Outbox)(nil),                // 117: volley.journal.v1.Outbox
+	(*SnapshotAccess)(nil),        // 118: volley.journal.v1.SnapshotAccess
+	(*SnapshotPreemptions)(nil),   // 119: volley.journal.v1.SnapshotPreemptions
+	(*PoolLaunches)(nil),          // 120: volley.journal.v1.PoolLaunches
+	(*SnapshotAddedRecords)(nil),  // 121: volley.journal.v1.SnapshotAddedRecords
+	(*v1.NodeAccounts)(nil),       // 122: volley.v1.NodeAccounts
+	(*v1.Device)(nil),             // 123: volley.v1.Device
+	(*v1.PostponedTasks)(nil),     // 124: volley.v1.PostponedTasks
+	(*v1.Reads)(nil),              // 125: volley.v1.Reads
+	(*v1.NodeFact)(nil),           // 126: volley.v1.NodeFact
+	(*v1.StageTimes)(nil),         // 127: volley.v1.StageTimes
+	(*v1.Finding)(nil),            // 128: volley.v1.Finding
+	(*SnapshotGrowth)(nil),        // 129: volley.journal.v1.SnapshotGrowth
+	(*SnapshotTaskMetrics)(nil),   // 130: volley.journal.v1.SnapshotTaskMetrics
+	(*v1.LimitBill)(nil),          // 131: volley.v1.LimitBill
+	(*v1.Bill)(nil),               // 132: volley.v1.Bill
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	2,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
 	8,   // 1: volley.journal.v1.Entry.submit:type_name -> volley.journal.v1.Submit
 	11,  // 2: volley.journal.v1.Entry.cancel:type_name -> volley.journal.v1.Cancel
 	12,  // 3: volley.journal.v1.Entry.rerun:type_name -> volley.journal.v1.Rerun
-	69,  // 4: volley.journal.v1.Entry.flow_change:type_name -> volley.journal.v1.FlowChange
+	70,  // 4: volley.journal.v1.Entry.flow_change:type_name -> volley.journal.v1.FlowChange
 	13,  // 5: volley.journal.v1.Entry.worker_hello:type_name -> volley.journal.v1.WorkerHello
 	14,  // 6: volley.journal.v1.Entry.worker_report:type_name -> volley.journal.v1.WorkerReport
 	15,  // 7: volley.journal.v1.Entry.worker_lost:type_name -> volley.journal.v1.WorkerLost
 	16,  // 8: volley.journal.v1.Entry.worker_left:type_name -> volley.journal.v1.WorkerLeft
 	23,  // 9: volley.journal.v1.Entry.grant:type_name -> volley.journal.v1.Grant
 	42,  // 10: volley.journal.v1.Entry.take_back:type_name -> volley.journal.v1.TakeBack
-	45,  // 11: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
+	46,  // 11: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
 	44,  // 12: volley.journal.v1.Entry.job_pin:type_name -> volley.journal.v1.JobPin
 	43,  // 13: volley.journal.v1.Entry.release_parts:type_name -> volley.journal.v1.ReleaseParts
 	17,  // 14: volley.journal.v1.Entry.worker_drain:type_name -> volley.journal.v1.WorkerDrain
 	6,   // 15: volley.journal.v1.Entry.init:type_name -> volley.journal.v1.Init
-	70,  // 16: volley.journal.v1.Entry.usage_mark:type_name -> volley.journal.v1.UsageMark
+	71,  // 16: volley.journal.v1.Entry.usage_mark:type_name -> volley.journal.v1.UsageMark
 	7,   // 17: volley.journal.v1.Entry.skip_numbers:type_name -> volley.journal.v1.SkipNumbers
 	19,  // 18: volley.journal.v1.Entry.node_drain:type_name -> volley.journal.v1.NodeDrain
 	20,  // 19: volley.journal.v1.Entry.node_resume:type_name -> volley.journal.v1.NodeResume
@@ -8426,8 +8564,8 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	26,  // 24: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
 	28,  // 25: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
 	29,  // 26: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
-	71,  // 27: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
-	72,  // 28: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
+	72,  // 27: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
+	73,  // 28: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
 	30,  // 29: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
 	31,  // 30: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
 	32,  // 31: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
@@ -8438,130 +8576,132 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	18,  // 36: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
 	5,   // 37: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
 	4,   // 38: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
-	73,  // 39: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
-	74,  // 40: volley.journal.v1.Entry.account_binding:type_name -> volley.journal.v1.AccountBinding
-	75,  // 41: volley.journal.v1.Entry.worker_accounts:type_name -> volley.journal.v1.WorkerAccounts
-	76,  // 42: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
-	66,  // 43: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
-	77,  // 44: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
-	78,  // 45: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
-	79,  // 46: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
-	80,  // 47: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
-	81,  // 48: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
-	82,  // 49: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
-	83,  // 50: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
-	84,  // 51: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
-	85,  // 52: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
-	86,  // 53: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
-	68,  // 54: volley.journal.v1.Entry.add_job_hosts:type_name -> volley.journal.v1.AddJobHosts
-	87,  // 55: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
-	88,  // 56: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
-	89,  // 57: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
-	90,  // 58: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
-	91,  // 59: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
-	92,  // 60: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
-	92,  // 61: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
-	93,  // 62: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
-	94,  // 63: volley.journal.v1.Entry.draw_points:type_name -> volley.journal.v1.DrawPoints
+	74,  // 39: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
+	75,  // 40: volley.journal.v1.Entry.account_binding:type_name -> volley.journal.v1.AccountBinding
+	76,  // 41: volley.journal.v1.Entry.worker_accounts:type_name -> volley.journal.v1.WorkerAccounts
+	77,  // 42: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
+	67,  // 43: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
+	78,  // 44: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
+	79,  // 45: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
+	80,  // 46: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
+	81,  // 47: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
+	82,  // 48: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
+	83,  // 49: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
+	84,  // 50: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
+	85,  // 51: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
+	86,  // 52: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
+	87,  // 53: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
+	69,  // 54: volley.journal.v1.Entry.add_job_hosts:type_name -> volley.journal.v1.AddJobHosts
+	88,  // 55: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
+	89,  // 56: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
+	90,  // 57: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
+	91,  // 58: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
+	92,  // 59: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
+	93,  // 60: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
+	93,  // 61: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
+	94,  // 62: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
+	95,  // 63: volley.journal.v1.Entry.draw_points:type_name -> volley.journal.v1.DrawPoints
 	3,   // 64: volley.journal.v1.Entry.receipt:type_name -> volley.journal.v1.Receipt
-	95,  // 65: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
-	9,   // 66: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
-	10,  // 67: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	96,  // 68: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
-	97,  // 69: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	88,  // 70: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
-	98,  // 71: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
-	99,  // 72: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	100, // 73: volley.journal.v1.Reuse.reread:type_name -> volley.journal.v1.RereadResult
-	96,  // 74: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
-	101, // 75: volley.journal.v1.Rerun.steps:type_name -> volley.v1.FlowStep
-	102, // 76: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	103, // 77: volley.journal.v1.WorkerHello.foreign_uses:type_name -> volley.v1.ForeignUse
-	104, // 78: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	105, // 79: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	106, // 80: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	103, // 81: volley.journal.v1.DeviceChange.foreign_uses:type_name -> volley.v1.ForeignUse
-	27,  // 82: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	107, // 83: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	108, // 84: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	37,  // 85: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	35,  // 86: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	109, // 87: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	36,  // 88: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
-	110, // 89: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
-	39,  // 90: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	38,  // 91: volley.journal.v1.LimitLedger.credential_pauses:type_name -> volley.journal.v1.CredentialPause
-	111, // 92: volley.journal.v1.CredentialPause.scope:type_name -> volley.v1.PauseScope
-	112, // 93: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	113, // 94: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
-	114, // 95: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
-	0,   // 96: volley.journal.v1.Purge.bound:type_name -> volley.journal.v1.AgeingBound
-	0,   // 97: volley.journal.v1.AgedJob.bound:type_name -> volley.journal.v1.AgeingBound
-	49,  // 98: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	50,  // 99: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	56,  // 100: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	61,  // 101: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	63,  // 102: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	65,  // 103: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	53,  // 104: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	54,  // 105: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	51,  // 106: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	115, // 107: volley.journal.v1.SnapshotFrame.usage:type_name -> volley.journal.v1.SnapshotUsage
-	116, // 108: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
-	117, // 109: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	76,  // 110: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	77,  // 111: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	78,  // 112: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	79,  // 113: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
-	48,  // 114: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
-	118, // 115: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
-	82,  // 116: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
-	83,  // 117: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
-	119, // 118: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
-	87,  // 119: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
-	89,  // 120: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
-	90,  // 121: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
-	91,  // 122: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
-	92,  // 123: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
-	120, // 124: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
-	3,   // 125: volley.journal.v1.SnapshotFrame.receipt:type_name -> volley.journal.v1.Receipt
-	46,  // 126: volley.journal.v1.SnapshotFrame.aged_job:type_name -> volley.journal.v1.AgedJob
-	102, // 127: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	55,  // 128: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	52,  // 129: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	121, // 130: volley.journal.v1.SnapshotWorker.unix_accounts:type_name -> volley.v1.NodeAccounts
-	122, // 131: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	103, // 132: volley.journal.v1.SnapshotDevice.foreign_use:type_name -> volley.v1.ForeignUse
-	107, // 133: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	108, // 134: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	37,  // 135: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	35,  // 136: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	95,  // 137: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	9,   // 138: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	59,  // 139: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	96,  // 140: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
-	60,  // 141: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	58,  // 142: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	57,  // 143: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
-	123, // 144: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
-	124, // 145: volley.journal.v1.SnapshotJob.reads:type_name -> volley.v1.Reads
-	125, // 146: volley.journal.v1.SnapshotJob.node_facts:type_name -> volley.v1.NodeFact
-	126, // 147: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
-	67,  // 148: volley.journal.v1.SnapshotJob.bill:type_name -> volley.journal.v1.SnapshotBill
-	127, // 149: volley.journal.v1.SnapshotJob.findings:type_name -> volley.v1.Finding
-	127, // 150: volley.journal.v1.SnapshotJob.fatal_warning:type_name -> volley.v1.Finding
-	128, // 151: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
-	62,  // 152: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	129, // 153: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
-	64,  // 154: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	64,  // 155: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	130, // 156: volley.journal.v1.SnapshotBill.limits:type_name -> volley.v1.LimitBill
-	131, // 157: volley.journal.v1.SnapshotBill.before_run:type_name -> volley.v1.Bill
-	158, // [158:158] is the sub-list for method output_type
-	158, // [158:158] is the sub-list for method input_type
-	158, // [158:158] is the sub-list for extension type_name
-	158, // [158:158] is the sub-list for extension extendee
-	0,   // [0:158] is the sub-list for field type_name
+	45,  // 65: volley.journal.v1.Entry.job_update:type_name -> volley.journal.v1.JobUpdate
+	96,  // 66: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	9,   // 67: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
+	10,  // 68: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
+	97,  // 69: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
+	98,  // 70: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	89,  // 71: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
+	99,  // 72: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
+	100, // 73: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	101, // 74: volley.journal.v1.Reuse.reread:type_name -> volley.journal.v1.RereadResult
+	97,  // 75: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
+	102, // 76: volley.journal.v1.Rerun.steps:type_name -> volley.v1.FlowStep
+	103, // 77: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	104, // 78: volley.journal.v1.WorkerHello.foreign_uses:type_name -> volley.v1.ForeignUse
+	105, // 79: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	106, // 80: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	107, // 81: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	104, // 82: volley.journal.v1.DeviceChange.foreign_uses:type_name -> volley.v1.ForeignUse
+	27,  // 83: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	108, // 84: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	109, // 85: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	37,  // 86: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	35,  // 87: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	110, // 88: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	36,  // 89: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
+	111, // 90: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
+	39,  // 91: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	38,  // 92: volley.journal.v1.LimitLedger.credential_pauses:type_name -> volley.journal.v1.CredentialPause
+	112, // 93: volley.journal.v1.CredentialPause.scope:type_name -> volley.v1.PauseScope
+	113, // 94: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	114, // 95: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
+	115, // 96: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
+	0,   // 97: volley.journal.v1.Purge.bound:type_name -> volley.journal.v1.AgeingBound
+	0,   // 98: volley.journal.v1.AgedJob.bound:type_name -> volley.journal.v1.AgeingBound
+	50,  // 99: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	51,  // 100: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	57,  // 101: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	62,  // 102: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	64,  // 103: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	66,  // 104: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	54,  // 105: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	55,  // 106: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	52,  // 107: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	116, // 108: volley.journal.v1.SnapshotFrame.usage:type_name -> volley.journal.v1.SnapshotUsage
+	117, // 109: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
+	118, // 110: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	77,  // 111: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	78,  // 112: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	79,  // 113: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	80,  // 114: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	49,  // 115: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
+	119, // 116: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
+	83,  // 117: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
+	84,  // 118: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
+	120, // 119: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
+	88,  // 120: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
+	90,  // 121: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
+	91,  // 122: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
+	92,  // 123: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
+	93,  // 124: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
+	121, // 125: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
+	3,   // 126: volley.journal.v1.SnapshotFrame.receipt:type_name -> volley.journal.v1.Receipt
+	47,  // 127: volley.journal.v1.SnapshotFrame.aged_job:type_name -> volley.journal.v1.AgedJob
+	103, // 128: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	56,  // 129: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	53,  // 130: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	122, // 131: volley.journal.v1.SnapshotWorker.unix_accounts:type_name -> volley.v1.NodeAccounts
+	123, // 132: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	104, // 133: volley.journal.v1.SnapshotDevice.foreign_use:type_name -> volley.v1.ForeignUse
+	108, // 134: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	109, // 135: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	37,  // 136: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	35,  // 137: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	96,  // 138: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	9,   // 139: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	60,  // 140: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	97,  // 141: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
+	61,  // 142: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	45,  // 143: volley.journal.v1.SnapshotJob.updates:type_name -> volley.journal.v1.JobUpdate
+	59,  // 144: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	58,  // 145: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
+	124, // 146: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
+	125, // 147: volley.journal.v1.SnapshotJob.reads:type_name -> volley.v1.Reads
+	126, // 148: volley.journal.v1.SnapshotJob.node_facts:type_name -> volley.v1.NodeFact
+	127, // 149: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
+	68,  // 150: volley.journal.v1.SnapshotJob.bill:type_name -> volley.journal.v1.SnapshotBill
+	128, // 151: volley.journal.v1.SnapshotJob.findings:type_name -> volley.v1.Finding
+	128, // 152: volley.journal.v1.SnapshotJob.fatal_warning:type_name -> volley.v1.Finding
+	129, // 153: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	63,  // 154: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	130, // 155: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
+	65,  // 156: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	65,  // 157: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	131, // 158: volley.journal.v1.SnapshotBill.limits:type_name -> volley.v1.LimitBill
+	132, // 159: volley.journal.v1.SnapshotBill.before_run:type_name -> volley.v1.Bill
+	160, // [160:160] is the sub-list for method output_type
+	160, // [160:160] is the sub-list for method input_type
+	160, // [160:160] is the sub-list for extension type_name
+	160, // [160:160] is the sub-list for extension extendee
+	0,   // [0:160] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -8646,13 +8786,15 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*Entry_AddRecords)(nil),
 		(*Entry_DrawPoints)(nil),
 		(*Entry_Receipt)(nil),
+		(*Entry_JobUpdate)(nil),
 	}
 	file_volley_journal_v1_journal_proto_msgTypes[8].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[10].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[11].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[18].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[28].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[46].OneofWrappers = []any{
+	file_volley_journal_v1_journal_proto_msgTypes[44].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[47].OneofWrappers = []any{
 		(*SnapshotFrame_Header)(nil),
 		(*SnapshotFrame_Worker)(nil),
 		(*SnapshotFrame_Job)(nil),
@@ -8685,15 +8827,15 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*SnapshotFrame_Receipt)(nil),
 		(*SnapshotFrame_AgedJob)(nil),
 	}
-	file_volley_journal_v1_journal_proto_msgTypes[54].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[62].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[55].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[63].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_journal_v1_journal_proto_rawDesc), len(file_volley_journal_v1_journal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   68,
+			NumMessages:   69,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
