@@ -356,9 +356,12 @@ type PilotProvider struct {
 	Options []string `protobuf:"bytes,1,rep,name=options,proto3" json:"options,omitempty"`
 	// For Slurm: a job has one worker, whose task reaches the other nodes with
 	// `srun`. See Sbatch.own_allocation.
-	OneWorker     bool `protobuf:"varint,2,opt,name=one_worker,json=oneWorker,proto3" json:"one_worker,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	OneWorker bool `protobuf:"varint,2,opt,name=one_worker,json=oneWorker,proto3" json:"one_worker,omitempty"`
+	// With `one_worker`: each job is for one task of a JobSpec.batch_script. It asks
+	// for `options` and nothing else, as the script would under `sbatch`.
+	ForBatchScripts bool `protobuf:"varint,3,opt,name=for_batch_scripts,json=forBatchScripts,proto3" json:"for_batch_scripts,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *PilotProvider) Reset() {
@@ -401,6 +404,13 @@ func (x *PilotProvider) GetOptions() []string {
 func (x *PilotProvider) GetOneWorker() bool {
 	if x != nil {
 		return x.OneWorker
+	}
+	return false
+}
+
+func (x *PilotProvider) GetForBatchScripts() bool {
+	if x != nil {
+		return x.ForBatchScripts
 	}
 	return false
 }
@@ -863,11 +873,12 @@ const file_volley_v1_provider_proto_rawDesc = "" +
 	"\x04kind\"I\n" +
 	"\vSshProvider\x12\x1a\n" +
 	"\x05hosts\x18\x01 \x03(\tB\x04\x80\xd3\x18\bR\x05hosts\x12\x1e\n" +
-	"\aoptions\x18\x02 \x03(\tB\x04\x80\xd3\x18\bR\aoptions\"T\n" +
+	"\aoptions\x18\x02 \x03(\tB\x04\x80\xd3\x18\bR\aoptions\"\x86\x01\n" +
 	"\rPilotProvider\x12\x1e\n" +
 	"\aoptions\x18\x01 \x03(\tB\x04\x80\xd3\x18\bR\aoptions\x12#\n" +
 	"\n" +
-	"one_worker\x18\x02 \x01(\bB\x04\x80\xd3\x18\tR\toneWorker\"\xc3\x01\n" +
+	"one_worker\x18\x02 \x01(\bB\x04\x80\xd3\x18\tR\toneWorker\x120\n" +
+	"\x11for_batch_scripts\x18\x03 \x01(\bB\x04\x80\xd3\x18\vR\x0fforBatchScripts\"\xc3\x01\n" +
 	"\x12KubernetesProvider\x12$\n" +
 	"\n" +
 	"kubeconfig\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\n" +
