@@ -1139,7 +1139,7 @@ func (j *Job) MeanDuration() uint64 {
 // Proto renders the job for the public API.
 func (j *Job) Proto() *volleyv1.Job {
 	p := &volleyv1.Job{
-		Id: j.IDString(), Name: j.Name(), Queue: j.Spec.GetQueue(), User: j.User, UnixAccount: j.Place.unixAccount, Group: j.Spec.GetGroup(), State: j.State(), Size: j.Size, Array: j.Array,
+		Id: j.IDString(), Name: j.Name(), Queue: j.Spec.GetQueue(), User: j.User, UnixAccount: j.Place.unixAccount, Group: j.Spec.GetGroup(), State: j.State(), Size: j.Size, Array: j.Array, ArrayIndexes: j.Spec.GetArrayIndexes(),
 		Counts: j.Counts(), Deferred: j.IsDeferred(),
 		CreatedAt: j.Created, StartedAt: j.Started, StoppedAt: j.Stopped,
 		Priority: j.Spec.GetPriority(), StaleResults: j.stale, LostAttempts: j.lostRuns,

@@ -97,6 +97,10 @@ func Check(spec *volleyv1.JobSpec) (*points.Points, error) {
 		p.Close()
 		return nil, request.Invalid("the job has %d tasks: 1 to 2^63-1 are possible", n)
 	}
+	if err := checkArrayIndexes(spec, p.Size()); err != nil {
+		p.Close()
+		return nil, err
+	}
 	if score.IsPerValue(spec.GetMetric()) && p.Size() > score.MaxGroupedTasks {
 		p.Close()
 		return nil, request.Invalid("metric.per is for sweeps of up to %d points, and this one has %d: run a job for each value", score.MaxGroupedTasks, p.Size())

@@ -39,7 +39,7 @@ var table = []message{
 		{"needs_metric_files", 6, nobody, incidental, ""}, // see package workerneed
 		{"sbatch", 9, both, 0, "sbatch"},
 		{"batch_script", 11, both, 0, "a batch script"},
-		{"array_indexes", 11, both, public | identity | planned, "an array with its own indexes"},
+		{"array_indexes", 11, both, public | planned, "an array with its own indexes"},
 		{"held", 11, coordinator, public, "a held job"},
 		{"not_before", 11, coordinator, public, "a time to begin"},
 		{"workdir", 6, nobody, identity | planned, "workdir"},
@@ -388,9 +388,9 @@ var table = []message{
 		{"umask", 11, nobody, 0, ""},
 	}},
 	{"IndexRange", []row{
-		{"first", 11, nobody, public | identity | planned, ""},
-		{"last", 11, nobody, public | identity | planned, ""},
-		{"step", 11, nobody, public | identity | planned, ""},
+		{"first", 11, nobody, public, ""},
+		{"last", 11, nobody, public, ""},
+		{"step", 11, nobody, public, ""},
 	}},
 	{"Sbatch", []row{
 		{"own_allocation", 9, nobody, 0, ""},

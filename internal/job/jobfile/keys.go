@@ -104,12 +104,8 @@ var jobFields = []field[jobSpec]{
 		example: "map: {over: data/*.jpg}", read: readMap,
 	},
 	{
-		key: "array", typ: "integer", doc: "Number of tasks that differ only in their index: 1 to 2^63-1.", example: "array: 1000",
-		read: func(d *decoder, n *node, path string, s jobSpec) {
-			if v, ok := d.integer(n, path, 1, math.MaxInt64); ok {
-				s.Space = &volleyv1.Space{Kind: &volleyv1.Space_Array{Array: uint64(v)}}
-			}
-		},
+		key: "array", typ: "integer | indexes", example: "array: 1000", read: readArray,
+		doc: "Number of tasks that differ only in their index, which counts from 0: 1 to 2^63-1. Or the indexes themselves, as in `1-100`, `1-9:2,20` (with a step of 2) or `7-7`.",
 	},
 	{
 		key: "resources", typ: "mapping", doc: "What one task needs.", example: "resources: {cpu: 1, memory: 512MiB}",

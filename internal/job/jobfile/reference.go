@@ -86,7 +86,7 @@ var topics string
 var taskVariables = []section{
 	{intro: "Every task:", rows: []row{
 		{key: "VOLLEY_JOB_ID, VOLLEY_JOB_NAME, VOLLEY_SIZE", doc: "Number and name of the job, and how many tasks it has."},
-		{key: "VOLLEY_INDEX, VOLLEY_ATTEMPT", doc: "Index from 0, attempt from 1."},
+		{key: "VOLLEY_INDEX, VOLLEY_ATTEMPT", doc: "Index from 0, or as `array` lists it; attempt from 1."},
 		{key: "VOLLEY_PARAMS, VOLLEY_PARAM_NAME", doc: "Parameters or fields of the record: all as a JSON object, and one by one."},
 		{key: "VOLLEY_DAY", doc: "In flows and schedules: the business day, YYYY-MM-DD. Unlike `{day}`, it does not make a map run its records again."},
 		{key: "VOLLEY_SUBMIT_DIR, VOLLEY_WORKDIR", doc: "Directory of the job file, and of the task."},

@@ -13,6 +13,7 @@ import (
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // maxScriptBytes bounds what is read of a script, and the other files that are searched for variables.
@@ -33,7 +34,8 @@ func addSlurmVariables(r *report, spec *volleyv1.JobSpec, root *node, base strin
 	// those of ranks for a sign that srun has started them.
 	addNamedVariables(spec, slurmRankVariables(script), script)
 	if n := spec.GetSpace().GetArray(); n > 0 {
-		variables := slurmArrayVariables(0, int(n-1), 1)
+		first, last, step := sharding.IndexBounds(spec.GetArrayIndexes(), n)
+		variables := slurmArrayVariables(int(first), int(last), int(step))
 		addNamedVariables(spec, variables, script)
 		for _, it := range inputs {
 			if it.size <= maxScriptBytes {
