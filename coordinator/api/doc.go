@@ -28,6 +28,14 @@
 // Wherever a job id is expected, a job's name is accepted too. It means the
 // newest job of that name, and the caller's own before any other.
 //
+// # Indexes
+//
+// An array may have its own indexes (JobSpec.array_indexes). Everything that crosses the
+// public API has those: Child.index, references such as 17:3, bounds such as first_index,
+// events, and sentences. So clients print and send what they get. The state, the journal,
+// workers and what they store know a task by its position, which counts from 0.
+// state.Job.IndexAt and PositionOf translate, and state.Job.TaskID spells a reference.
+//
 // # Ownership
 //
 // Package auth decides by role who may make a call. What a caller may do with
