@@ -1090,6 +1090,16 @@ func (c *Client) Terminate(ctx context.Context, id, reason string) error {
 	return err
 }
 
+// UpdateJob holds or releases a job, or changes its time limit, priority or concurrency: all fields that are set, or none.
+func (c *Client) UpdateJob(ctx context.Context, req *volleyv1.UpdateJobRequest) error {
+	op := "update job " + req.GetJobId()
+	_, err := c.jobs.UpdateJob(ctx, req)
+	if status.Code(err) == codes.Unimplemented {
+		return &Error{Kind: Refused, Op: op, Msg: "the coordinator is too old to hold or change jobs: upgrade it"}
+	}
+	return c.wrap(ctx, op, err)
+}
+
 // Delete deletes ended jobs and their files on nodes; all of them or none. It
 // is never retried.
 func (c *Client) Delete(ctx context.Context, ids ...string) error {
