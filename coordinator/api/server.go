@@ -188,6 +188,7 @@ type driver interface {
 
 // jobService implements JobService and SubmitService, with one type for each group of calls.
 type jobService struct {
+	jobUpdater
 	// Not the Unimplemented type, whose methods would collide with those below.
 	// A call that none of them implements is a compile error.
 	volleyv1.UnsafeJobServiceServer

@@ -43,6 +43,7 @@ var accessRules = map[string]accessRule{
 	jobs + "PlanJob":        {minRole: pki.Submitter},
 	jobs + "CancelJob":      {minRole: pki.Submitter, writes: true},
 	jobs + "TerminateJob":   {minRole: pki.Submitter, writes: true},
+	jobs + "UpdateJob":      {minRole: pki.Submitter, writes: true},
 	jobs + "DeleteJobs":     {minRole: pki.Submitter, writes: true},
 	jobs + "RerunJob":       {minRole: pki.Submitter, writes: true},
 	jobs + "DescribeJobs":   {minRole: pki.Viewer},
