@@ -50,6 +50,7 @@ func listCommands() []commandEntry {
 		{"schedule", "job", newScheduleCommand},
 		{"schema", "job", newSchemaCommand},
 		{"notify", "job", newNotifyCommand},
+		{"slurm", "job", newSlurmCommand},
 		{"nodes", "machine", newNodesCommand},
 		{"top", "machine", newTopCommand},
 		{"node", "machine", newNodeCommand},

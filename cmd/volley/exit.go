@@ -81,7 +81,7 @@ var exitStatuses = func() map[string][]int {
 		"audit": {exitOK, exitUsage, exitNotFound}, "audit verify": {exitOK, exitFailed, exitUsage, exitNotFound}, "audit show": {exitOK, exitUsage, exitNotFound},
 		"aws": ofJob, "aws env": asks, "aws show": asks, "aws set": ofJob, "aws apply": ofJob, "aws stacks": ofJob, "aws key": ofJob, "key create": asks, "key ls": asks, "key revoke": ofJob,
 		"attach": ofJob, "recall": asks, "nodes": asks, "coordinator": asks, "worker": asks, "dev": asks, "version": {exitOK, exitUsage},
-		"init": {exitOK, exitUsage}, "schema": {exitOK, exitUsage},
+		"init": {exitOK, exitUsage}, "schema": {exitOK, exitUsage}, "slurm": {exitOK, exitUsage, exitRefused}, "slurm install": {exitOK, exitUsage, exitRefused},
 	}
 }()
 

@@ -28,6 +28,9 @@ func main() {
 
 // mainExit is main for tests, which have their own way to exit.
 func mainExit() int {
+	if name, args, ok := findSlurmCommand(os.Args); ok {
+		return slurmMain(name, args)
+	}
 	if len(os.Args) > 1 && os.Args[1] == supervisorName {
 		return supervisorMain(os.Args[2:])
 	}

@@ -55,9 +55,13 @@ and for the job's owner alone.`,
 }
 
 func runShell(ctx context.Context, a *app, name string, command, ports []string) error {
+	withTerminal := term.IsTerminal(int(os.Stdin.Fd())) && term.IsTerminal(int(os.Stdout.Fd()))
+	return runInTask(ctx, a, name, command, ports, withTerminal)
+}
+
+func runInTask(ctx context.Context, a *app, name string, command, ports []string, withTerminal bool) error {
 	var route *taskshell.Route
 	req := visit.Request{Args: command}
-	withTerminal := term.IsTerminal(int(os.Stdin.Fd())) && term.IsTerminal(int(os.Stdout.Fd()))
 	// A route of the user's own needs no session, which therefore ends first: a shell may stay open for days.
 	err := a.withSession(ctx, func(s *session) (err error) {
 		var task *volleyv1.JobDetail

@@ -526,12 +526,17 @@ var layers = []layer{
 		reason: "the way from a job to its start is the same for every command, and knows no terminal",
 	},
 	{
+		folder: "cmd/internal/slurmface",
+		allow:  []string{"proto", "sharding", "internal/...", "client", "cmd/internal/launch", "cmd/internal/folder"},
+		reason: "Slurm's commands are a face: they start jobs through launch, and do all else through the client",
+	},
+	{
 		folder: "cmd", allow: []string{
 			"proto", "sharding", "internal/...", "console", "bench/load", "cmd/internal/download", "cmd/internal/folder", "cmd/internal/launch",
 			"cmd/internal/keptspace", "cmd/internal/hostspace", "cmd/internal/packagediff", "cmd/internal/usualwords", "cmd/internal/oneline",
 			"cmd/internal/ratespec", "cmd/internal/tasklog", "cmd/internal/taskshell", "cmd/internal/progress", "cmd/internal/taskclient", "cmd/internal/doctor", "cmd/internal/submit",
 			"client", "coordinator/...", "worker/...", "cmd/internal/companion", "cmd/internal/pools", "cmd/internal/script", "cmd/internal/detached", "cmd/internal/ec2setup",
-			"cmd/internal/plainerror", "cmd/internal/shorthelp",
+			"cmd/internal/plainerror", "cmd/internal/shorthelp", "cmd/internal/slurmface",
 		},
 		reason: "commands sit on top, and ask cmd/internal/folder for a client in place of opening embedded; benchmarks and examples are not part of the binary",
 	},

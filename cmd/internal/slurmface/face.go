@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package slurmface
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/cmd/internal/launch"
+)
+
+// Face has what Slurm's commands get from the program.
+type Face struct {
+	Launcher launch.Launcher
+	In       io.Reader
+	Out, Err io.Writer
+	// RunInTask is `volley shell TASK -- COMMAND`, and returns the command's exit status.
+	RunInTask func(ctx context.Context, task string, command []string, withTerminal bool) (status int, err error)
+	// DescribeError puts an error into words for the user. If it is nil, the error's own text is printed.
+	DescribeError func(error) string
+}
+
+// Names are those of Slurm's commands.
+var Names = []string{"sacct", "sbatch", "scancel", "scontrol", "sinfo", "squeue", "srun"}
+
+// commands get their arguments without the name.
+var commands = map[string]func(ctx context.Context, f *Face, args []string) error{}
+
+// Run runs one of Names, and returns its exit status.
+func (f *Face) Run(ctx context.Context, name string, args []string) int {
+	err := f.run(ctx, name, args)
+	if err == nil {
+		return 0
+	}
+	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
+		return statusInterrupted
+	}
+	exit, ok := errors.AsType[*exitError](err)
+	if !ok {
+		exit = &exitError{status: 1, err: err}
+	}
+	if exit.err != nil {
+		f.printError(name, exit.err)
+	}
+	return exit.status
+}
+
+func (f *Face) run(ctx context.Context, name string, args []string) error {
+	command, ok := commands[name]
+	if !ok {
+		return fmt.Errorf("no such command: want one of %s", strings.Join(slices.Sorted(maps.Keys(commands)), ", "))
+	}
+	if len(args) > 0 && (args[0] == "--version" || args[0] == "-V") {
+		fmt.Fprintln(f.Out, versionLine)
+		return nil
+	}
+	if err := chooseState(f.Launcher.Opener); err != nil {
+		return err
+	}
+	return command(ctx, f, args)
+}
+
+func (f *Face) printError(name string, err error) {
+	text := err.Error()
+	if f.DescribeError != nil {
+		text = f.DescribeError(err)
+	}
+	fmt.Fprintf(f.Err, "%s: error: %s\n", name, strings.TrimRight(text, "\n"))
+}
+
+const (
+	// slurmVersion is the release whose output the commands follow.
+	slurmVersion = "23.02.0"
+	// versionLine has no third word, because clients take all after the first space for the number.
+	versionLine = "slurm " + slurmVersion
+
+	statusInterrupted = 130
+)
+
+// exitError ends a command with a status of its choice. err is nil if there is nothing more to print.
+type exitError struct {
+	status int
+	err    error
+}
+
+func (e *exitError) Error() string {
+	if e.err == nil {
+		return fmt.Sprintf("exit status %d", e.status)
+	}
+	return e.err.Error()
+}
+
+func (e *exitError) Unwrap() error { return e.err }

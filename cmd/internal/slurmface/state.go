@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package slurmface
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/volley-batch/volley/cmd/internal/folder"
+)
+
+// stateVariable names the state directory of the commands. Tasks of a batch script have it.
+const stateVariable = "VOLLEY_SLURM_DIR"
+
+// chooseState sets the directory that the opener uses unless there is a cluster. It creates nothing.
+func chooseState(o *folder.Opener) error {
+	if o.Dir != "" || !o.UsesFolder() {
+		return nil
+	}
+	if dir := os.Getenv(stateVariable); dir != "" {
+		o.Dir = dir
+		return nil
+	}
+	if _, err := o.FindDir(false); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	dir, err := findUserState()
+	o.Dir = dir
+	return err
+}
+
+// findUserState returns the one state directory for all folders that have no .volley, since users of Slurm expect one
+// queue. It is not ~/.volley, which `volley run` would find from every project.
+func findUserState() (string, error) {
+	base := os.Getenv("XDG_STATE_HOME")
+	if !filepath.IsAbs(base) {
+		home, err := os.UserHomeDir()
+		if err != nil {
+			return "", fmt.Errorf("find the folder of the queue: %w; %s names one", err, stateVariable)
+		}
+		base = filepath.Join(home, ".local", "state")
+	}
+	return filepath.Join(base, "volley", "slurm", ".volley"), nil
+}
