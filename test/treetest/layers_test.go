@@ -46,6 +46,7 @@ var layers = []layer{
 	{folder: "internal/job/tablespec", allow: []string{"proto", "sharding", "internal"}, reason: "pure: a spec in, its description for a table's folder out"},
 	{folder: "internal/job/jobchecks", allow: []string{"proto", "sharding", "internal", "internal/job/tablespec"}, reason: "commands and the console find the same warnings"},
 	{folder: "internal/job/tpe", allow: []string{"proto", "sharding"}, reason: "pure: results in, points out"},
+	{folder: "internal/job/batchscript", allow: []string{"proto", "sharding", "internal"}, reason: "pure: a script and arguments in, options of sbatch out"},
 	{folder: "internal/job/bestpoints", allow: []string{"proto", "sharding", "internal", "internal/job/tpe"}, reason: "pure: ranked results in, the points of a sweep out"},
 	{folder: "internal/job/wandb", allow: []string{"proto", "sharding"}, reason: "pure: a point in, what W&B's agent makes of it out"},
 	{folder: "internal/job/configfile", allow: []string{"proto", "sharding", "internal"}, reason: "pure: a file and a point in, a file out"},
