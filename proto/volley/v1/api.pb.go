@@ -1635,10 +1635,10 @@ func (x *JobDetail) GetPlace() *TaskPlace {
 // after it was deleted.
 type ReusedTasks struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The first index, and how many tasks.
+	// The first position (see JobSpec.array_indexes), and how many tasks.
 	First uint64 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
 	Count uint64 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
-	// The job that ran them, and its task that corresponds to `first`.
+	// The job that ran them, and the position in it that corresponds to `first`.
 	FromJobId     string `protobuf:"bytes,3,opt,name=from_job_id,json=fromJobId,proto3" json:"from_job_id,omitempty"`
 	FromFirst     uint64 `protobuf:"varint,4,opt,name=from_first,json=fromFirst,proto3" json:"from_first,omitempty"`
 	unknownFields protoimpl.UnknownFields

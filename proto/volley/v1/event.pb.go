@@ -231,9 +231,11 @@ type Event struct {
 	// In the own events of arrays and multi-node jobs: their tasks by then.
 	Counts *Counts `protobuf:"bytes,17,opt,name=counts,proto3" json:"counts,omitempty"`
 	// As in Job.
-	Array         bool `protobuf:"varint,18,opt,name=array,proto3" json:"array,omitempty"`
-	MultiNode     bool `protobuf:"varint,19,opt,name=multi_node,json=multiNode,proto3" json:"multi_node,omitempty"`
-	Hidden        bool `protobuf:"varint,20,opt,name=hidden,proto3" json:"hidden,omitempty"`
+	Array     bool `protobuf:"varint,18,opt,name=array,proto3" json:"array,omitempty"`
+	MultiNode bool `protobuf:"varint,19,opt,name=multi_node,json=multiNode,proto3" json:"multi_node,omitempty"`
+	Hidden    bool `protobuf:"varint,20,opt,name=hidden,proto3" json:"hidden,omitempty"`
+	// The indexes of the tasks, if JobSpec.array_indexes leaves gaps between them.
+	Indexes       []*IndexRange `protobuf:"bytes,1171,rep,name=indexes,proto3" json:"indexes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -408,11 +410,18 @@ func (x *Event) GetHidden() bool {
 	return false
 }
 
+func (x *Event) GetIndexes() []*IndexRange {
+	if x != nil {
+		return x.Indexes
+	}
+	return nil
+}
+
 var File_volley_v1_event_proto protoreflect.FileDescriptor
 
 const file_volley_v1_event_proto_rawDesc = "" +
 	"\n" +
-	"\x15volley/v1/event.proto\x12\tvolley.v1\x1a\x13volley/v1/job.proto\"\xce\x01\n" +
+	"\x15volley/v1/event.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\"\xce\x01\n" +
 	"\x11ListEventsRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12+\n" +
@@ -425,7 +434,7 @@ const file_volley_v1_event_proto_rawDesc = "" +
 	"\x06events\x18\x01 \x03(\v2\x10.volley.v1.EventR\x06events\x12\x1a\n" +
 	"\bposition\x18\x02 \x01(\tR\bposition\x12\x15\n" +
 	"\x06job_id\x18\x03 \x01(\tR\x05jobId\x12#\n" +
-	"\rmissing_until\x18\x04 \x01(\x03R\fmissingUntil\"\xe2\x04\n" +
+	"\rmissing_until\x18\x04 \x01(\x03R\fmissingUntil\"\x9a\x05\n" +
 	"\x05Event\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x15\n" +
@@ -450,7 +459,8 @@ const file_volley_v1_event_proto_rawDesc = "" +
 	"\x05array\x18\x12 \x01(\bR\x05array\x12\x1d\n" +
 	"\n" +
 	"multi_node\x18\x13 \x01(\bR\tmultiNode\x12\x16\n" +
-	"\x06hidden\x18\x14 \x01(\bR\x06hiddenB\b\n" +
+	"\x06hidden\x18\x14 \x01(\bR\x06hidden\x126\n" +
+	"\aindexes\x18\x93\t \x03(\v2\x15.volley.v1.IndexRangeB\x04\x80\xd3\x18\vR\aindexesB\b\n" +
 	"\x06_indexB\f\n" +
 	"\n" +
 	"_exit_code2`\n" +
@@ -477,6 +487,7 @@ var file_volley_v1_event_proto_goTypes = []any{
 	(*Event)(nil),              // 2: volley.v1.Event
 	(JobState)(0),              // 3: volley.v1.JobState
 	(*Counts)(nil),             // 4: volley.v1.Counts
+	(*IndexRange)(nil),         // 5: volley.v1.IndexRange
 }
 var file_volley_v1_event_proto_depIdxs = []int32{
 	3, // 0: volley.v1.ListEventsRequest.states:type_name -> volley.v1.JobState
@@ -484,13 +495,14 @@ var file_volley_v1_event_proto_depIdxs = []int32{
 	3, // 2: volley.v1.Event.state:type_name -> volley.v1.JobState
 	3, // 3: volley.v1.Event.previous_state:type_name -> volley.v1.JobState
 	4, // 4: volley.v1.Event.counts:type_name -> volley.v1.Counts
-	0, // 5: volley.v1.EventService.ListEvents:input_type -> volley.v1.ListEventsRequest
-	1, // 6: volley.v1.EventService.ListEvents:output_type -> volley.v1.ListEventsResponse
-	6, // [6:7] is the sub-list for method output_type
-	5, // [5:6] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	5, // 5: volley.v1.Event.indexes:type_name -> volley.v1.IndexRange
+	0, // 6: volley.v1.EventService.ListEvents:input_type -> volley.v1.ListEventsRequest
+	1, // 7: volley.v1.EventService.ListEvents:output_type -> volley.v1.ListEventsResponse
+	7, // [7:8] is the sub-list for method output_type
+	6, // [6:7] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_event_proto_init() }
@@ -498,6 +510,7 @@ func file_volley_v1_event_proto_init() {
 	if File_volley_v1_event_proto != nil {
 		return
 	}
+	file_volley_v1_format_proto_init()
 	file_volley_v1_job_proto_init()
 	file_volley_v1_event_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}

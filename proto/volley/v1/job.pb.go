@@ -936,7 +936,9 @@ type JobSpec struct {
 	// With `slurm_env` unless it has `multi_node`. Not with `container`.
 	BatchScript *BatchScript `protobuf:"bytes,1170,opt,name=batch_script,json=batchScript,proto3" json:"batch_script,omitempty"`
 	// With Space.array: the indexes of its tasks as users see them, ascending and as
-	// many as it has tasks. Empty: they count from 0.
+	// many as it has tasks. Empty: they count from 0. A sweep with `multi_node` may
+	// have them too. Every index in a request, a response or an id such as "17:3" is
+	// one of these. A position counts the tasks from 0, and is how workers know them.
 	ArrayIndexes []*IndexRange `protobuf:"bytes,1171,rep,name=array_indexes,json=arrayIndexes,proto3" json:"array_indexes,omitempty"`
 	// The job begins held, see UpdateJobRequest.held. Not part of the identity of a
 	// point.
@@ -7682,8 +7684,9 @@ func (x *GpuUsage) GetUnmeasured() bool {
 // Child is a task: one index of a job. The name is that of AWS Batch.
 type Child struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Index uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
-	State JobState               `protobuf:"varint,2,opt,name=state,proto3,enum=volley.v1.JobState" json:"state,omitempty"`
+	// From 0, or one of Job.array_indexes.
+	Index uint64   `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	State JobState `protobuf:"varint,2,opt,name=state,proto3,enum=volley.v1.JobState" json:"state,omitempty"`
 	// Attempts so far; the last one is the current or final one.
 	Attempts []*Attempt `protobuf:"bytes,3,rep,name=attempts,proto3" json:"attempts,omitempty"`
 	// JSON object: the point.
@@ -7721,6 +7724,9 @@ type Child struct {
 	// With reused_from: its index in that job. Unset: not known, for jobs
 	// submitted to an older coordinator.
 	ReusedIndex *uint64 `protobuf:"varint,12,opt,name=reused_index,json=reusedIndex,proto3,oneof" json:"reused_index,omitempty"`
+	// The position of that task in its job, under which its output, files and
+	// checkpoints are stored. Unset: it equals reused_index.
+	ReusedPosition *uint64 `protobuf:"varint,1171,opt,name=reused_position,json=reusedPosition,proto3,oneof" json:"reused_position,omitempty"`
 	// Only for a failed record, in ListResults with `records`: a short name such
 	// as "img/x.jpg" or "d.csv:17", and the index of its task.
 	RecordName *string `protobuf:"bytes,13,opt,name=record_name,json=recordName,proto3,oneof" json:"record_name,omitempty"`
@@ -7889,6 +7895,13 @@ func (x *Child) GetSaved() *Saved {
 func (x *Child) GetReusedIndex() uint64 {
 	if x != nil && x.ReusedIndex != nil {
 		return *x.ReusedIndex
+	}
+	return 0
+}
+
+func (x *Child) GetReusedPosition() uint64 {
+	if x != nil && x.ReusedPosition != nil {
+		return *x.ReusedPosition
 	}
 	return 0
 }
@@ -9066,7 +9079,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"unmeasuredB\r\n" +
 	"\v_dram_milliB\x0f\n" +
 	"\r_tensor_milliB\x14\n" +
-	"\x12_memory_busy_milli\"\xbd\a\n" +
+	"\x12_memory_busy_milli\"\x80\b\n" +
 	"\x05Child\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12)\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\x12.\n" +
@@ -9091,10 +9104,11 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x06saving\x18\n" +
 	" \x01(\v2\x11.volley.v1.SavingR\x06saving\x12&\n" +
 	"\x05saved\x18\v \x01(\v2\x10.volley.v1.SavedR\x05saved\x12&\n" +
-	"\freused_index\x18\f \x01(\x04H\x02R\vreusedIndex\x88\x01\x01\x12$\n" +
-	"\vrecord_name\x18\r \x01(\tH\x03R\n" +
+	"\freused_index\x18\f \x01(\x04H\x02R\vreusedIndex\x88\x01\x01\x12-\n" +
+	"\x0freused_position\x18\x93\t \x01(\x04H\x03R\x0ereusedPosition\x88\x01\x01\x12$\n" +
+	"\vrecord_name\x18\r \x01(\tH\x04R\n" +
 	"recordName\x88\x01\x01\x12$\n" +
-	"\vrecord_task\x18\x0e \x01(\x04H\x04R\n" +
+	"\vrecord_task\x18\x0e \x01(\x04H\x05R\n" +
 	"recordTask\x88\x01\x01\x12\x1e\n" +
 	"\n" +
 	"terminated\x18\x0f \x01(\bR\n" +
@@ -9103,7 +9117,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\tpart_rows\x18\x92\x04 \x01(\v2\x13.volley.v1.PartRowsR\bpartRowsB\x0e\n" +
 	"\f_param_typesB\t\n" +
 	"\a_metricB\x0f\n" +
-	"\r_reused_indexB\x0e\n" +
+	"\r_reused_indexB\x12\n" +
+	"\x10_reused_positionB\x0e\n" +
 	"\f_record_nameB\x0e\n" +
 	"\f_record_task\"I\n" +
 	"\x05Saved\x12\x16\n" +

@@ -135,7 +135,8 @@ type TaskPlace struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Under which its node knows it: for a reused result those of the task that
 	// made it, and for a point with ranks those of a rank.
-	Job     uint64 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
+	Job uint64 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
+	// A position, see JobSpec.array_indexes.
 	Index   uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	Attempt uint32 `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	NodeId  string `protobuf:"bytes,4,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`

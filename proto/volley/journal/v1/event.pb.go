@@ -271,6 +271,7 @@ type PurgedJob struct {
 	Array         bool                   `protobuf:"varint,5,opt,name=array,proto3" json:"array,omitempty"`
 	MultiNode     bool                   `protobuf:"varint,6,opt,name=multi_node,json=multiNode,proto3" json:"multi_node,omitempty"`
 	Shared        bool                   `protobuf:"varint,7,opt,name=shared,proto3" json:"shared,omitempty"`
+	ArrayIndexes  []*v1.IndexRange       `protobuf:"bytes,1171,rep,name=array_indexes,json=arrayIndexes,proto3" json:"array_indexes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -354,6 +355,13 @@ func (x *PurgedJob) GetShared() bool {
 	return false
 }
 
+func (x *PurgedJob) GetArrayIndexes() []*v1.IndexRange {
+	if x != nil {
+		return x.ArrayIndexes
+	}
+	return nil
+}
+
 var File_volley_journal_v1_event_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_event_proto_rawDesc = "" +
@@ -385,7 +393,7 @@ const file_volley_journal_v1_event_proto_rawDesc = "" +
 	"terminated\x18\x0e \x01(\bR\n" +
 	"terminated\x12)\n" +
 	"\x06counts\x18\x0f \x01(\v2\x11.volley.v1.CountsR\x06counts\x124\n" +
-	"\x06purged\x18\x10 \x01(\v2\x1c.volley.journal.v1.PurgedJobR\x06purged\"\xac\x01\n" +
+	"\x06purged\x18\x10 \x01(\v2\x1c.volley.journal.v1.PurgedJobR\x06purged\"\xe9\x01\n" +
 	"\tPurgedJob\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x12\n" +
@@ -394,7 +402,8 @@ const file_volley_journal_v1_event_proto_rawDesc = "" +
 	"\x05array\x18\x05 \x01(\bR\x05array\x12\x1d\n" +
 	"\n" +
 	"multi_node\x18\x06 \x01(\bR\tmultiNode\x12\x16\n" +
-	"\x06shared\x18\a \x01(\bR\x06sharedBBZ@github.com/volley-batch/volley/proto/volley/journal/v1;journalv1b\x06proto3"
+	"\x06shared\x18\a \x01(\bR\x06shared\x12;\n" +
+	"\rarray_indexes\x18\x93\t \x03(\v2\x15.volley.v1.IndexRangeR\farrayIndexesBBZ@github.com/volley-batch/volley/proto/volley/journal/v1;journalv1b\x06proto3"
 
 var (
 	file_volley_journal_v1_event_proto_rawDescOnce sync.Once
@@ -410,11 +419,12 @@ func file_volley_journal_v1_event_proto_rawDescGZIP() []byte {
 
 var file_volley_journal_v1_event_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
 var file_volley_journal_v1_event_proto_goTypes = []any{
-	(*SavedEvents)(nil), // 0: volley.journal.v1.SavedEvents
-	(*SavedEvent)(nil),  // 1: volley.journal.v1.SavedEvent
-	(*PurgedJob)(nil),   // 2: volley.journal.v1.PurgedJob
-	(v1.JobState)(0),    // 3: volley.v1.JobState
-	(*v1.Counts)(nil),   // 4: volley.v1.Counts
+	(*SavedEvents)(nil),   // 0: volley.journal.v1.SavedEvents
+	(*SavedEvent)(nil),    // 1: volley.journal.v1.SavedEvent
+	(*PurgedJob)(nil),     // 2: volley.journal.v1.PurgedJob
+	(v1.JobState)(0),      // 3: volley.v1.JobState
+	(*v1.Counts)(nil),     // 4: volley.v1.Counts
+	(*v1.IndexRange)(nil), // 5: volley.v1.IndexRange
 }
 var file_volley_journal_v1_event_proto_depIdxs = []int32{
 	1, // 0: volley.journal.v1.SavedEvents.events:type_name -> volley.journal.v1.SavedEvent
@@ -422,11 +432,12 @@ var file_volley_journal_v1_event_proto_depIdxs = []int32{
 	3, // 2: volley.journal.v1.SavedEvent.to:type_name -> volley.v1.JobState
 	4, // 3: volley.journal.v1.SavedEvent.counts:type_name -> volley.v1.Counts
 	2, // 4: volley.journal.v1.SavedEvent.purged:type_name -> volley.journal.v1.PurgedJob
-	5, // [5:5] is the sub-list for method output_type
-	5, // [5:5] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	5, // 5: volley.journal.v1.PurgedJob.array_indexes:type_name -> volley.v1.IndexRange
+	6, // [6:6] is the sub-list for method output_type
+	6, // [6:6] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_event_proto_init() }
