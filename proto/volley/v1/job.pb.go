@@ -7724,9 +7724,10 @@ type Child struct {
 	// With reused_from: its index in that job. Unset: not known, for jobs
 	// submitted to an older coordinator.
 	ReusedIndex *uint64 `protobuf:"varint,12,opt,name=reused_index,json=reusedIndex,proto3,oneof" json:"reused_index,omitempty"`
-	// The position of that task in its job, under which its output, files and
-	// checkpoints are stored. Unset: it equals reused_index.
-	ReusedPosition *uint64 `protobuf:"varint,1171,opt,name=reused_position,json=reusedPosition,proto3,oneof" json:"reused_position,omitempty"`
+	// The position (see JobSpec.array_indexes) under which the task's output, files
+	// and checkpoints are stored: its own, or with reused_index that of the task that
+	// ran. Unset: it equals `index`, or reused_index.
+	StoredPosition *uint64 `protobuf:"varint,1171,opt,name=stored_position,json=storedPosition,proto3,oneof" json:"stored_position,omitempty"`
 	// Only for a failed record, in ListResults with `records`: a short name such
 	// as "img/x.jpg" or "d.csv:17", and the index of its task.
 	RecordName *string `protobuf:"bytes,13,opt,name=record_name,json=recordName,proto3,oneof" json:"record_name,omitempty"`
@@ -7899,9 +7900,9 @@ func (x *Child) GetReusedIndex() uint64 {
 	return 0
 }
 
-func (x *Child) GetReusedPosition() uint64 {
-	if x != nil && x.ReusedPosition != nil {
-		return *x.ReusedPosition
+func (x *Child) GetStoredPosition() uint64 {
+	if x != nil && x.StoredPosition != nil {
+		return *x.StoredPosition
 	}
 	return 0
 }
@@ -9105,7 +9106,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	" \x01(\v2\x11.volley.v1.SavingR\x06saving\x12&\n" +
 	"\x05saved\x18\v \x01(\v2\x10.volley.v1.SavedR\x05saved\x12&\n" +
 	"\freused_index\x18\f \x01(\x04H\x02R\vreusedIndex\x88\x01\x01\x12-\n" +
-	"\x0freused_position\x18\x93\t \x01(\x04H\x03R\x0ereusedPosition\x88\x01\x01\x12$\n" +
+	"\x0fstored_position\x18\x93\t \x01(\x04H\x03R\x0estoredPosition\x88\x01\x01\x12$\n" +
 	"\vrecord_name\x18\r \x01(\tH\x04R\n" +
 	"recordName\x88\x01\x01\x12$\n" +
 	"\vrecord_task\x18\x0e \x01(\x04H\x05R\n" +
@@ -9118,7 +9119,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\f_param_typesB\t\n" +
 	"\a_metricB\x0f\n" +
 	"\r_reused_indexB\x12\n" +
-	"\x10_reused_positionB\x0e\n" +
+	"\x10_stored_positionB\x0e\n" +
 	"\f_record_nameB\x0e\n" +
 	"\f_record_task\"I\n" +
 	"\x05Saved\x12\x16\n" +
