@@ -15,6 +15,7 @@ var inputVariables = map[string]map[string]string{
 		"SBATCH_ARRAY_INX":     "--array",
 		"SBATCH_CLUSTERS":      "--clusters",
 		"SBATCH_CONSTRAINT":    "--constraint",
+		"SBATCH_CONTAINER":     "--container",
 		"SBATCH_CPUS_PER_GPU":  "--cpus-per-gpu",
 		"SBATCH_DISTRIBUTION":  "--distribution",
 		"SBATCH_ERROR":         "--error",

@@ -42,6 +42,11 @@ func readOption[T any](o *optionReader, name string, parse func(string) (T, erro
 
 // NewRequest checks the values of options, and works out what they ask for.
 func NewRequest(options Options) (Request, error) {
+	for _, o := range optionTable {
+		if o.fate == refused && options.HasAny(o.name) { // a variable may have set it
+			return Request{}, o.refusal()
+		}
+	}
 	o := &optionReader{options: options}
 	r := Request{
 		Name:       options["--job-name"],
@@ -123,20 +128,19 @@ func (r *Request) addDependencies(list string) error {
 	if list == "0" { // Slurm's way to say none
 		return nil
 	}
-	kind := volleyv1.DependencyType_DEPENDENCY_TYPE_ENDED
 	for _, item := range splitList(list) {
 		if strings.EqualFold(item, "singleton") {
 			r.Singleton = true
 			continue
 		}
 		ids := strings.Split(item, ":")
+		kind := dependencyTypes["afterany"] // of an id alone, also of the 18 in afterok:17,18
 		if named, ok := dependencyTypes[strings.ToLower(ids[0])]; ok {
 			kind = named
 			ids = ids[1:]
 		} else if !isDigit(item[0]) {
 			return fmt.Errorf("%q is none of after, afterany, aftercorr, afternotok, afterok and singleton", ids[0])
 		}
-		// An id alone has the type before it, as in afterok:17,18.
 		if len(ids) == 0 || slices.Contains(ids, "") {
 			return errors.New("a job id is missing")
 		}

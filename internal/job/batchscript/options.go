@@ -81,10 +81,14 @@ func parseLetters(options Options, command, word string, next []string) (rest []
 
 func (o option) isOf(command string) bool { return o.command == both || o.command == command }
 
+func (o option) refusal() error {
+	return fmt.Errorf("%s is not supported, and the job would not be the same without it", o.name)
+}
+
 // store takes a required value from next if none was joined to the option.
 func (o option) store(options Options, value string, hasValue bool, next []string) (rest []string, err error) {
 	if o.fate == refused {
-		return nil, fmt.Errorf("%s is not supported, and the job would not be the same without it", o.name)
+		return nil, o.refusal()
 	}
 	if o.value == required && !hasValue {
 		if len(next) == 0 {
