@@ -183,6 +183,17 @@ func ListWithoutEffect(options Options) []string {
 	return names
 }
 
+// ListOfSite returns the names of the options that name parts of one cluster, such as its partitions, in order.
+func ListOfSite(options Options) []string {
+	var names []string
+	for _, o := range optionTable {
+		if o.fate == ofSite && options.HasAny(o.name) {
+			names = append(names, o.name)
+		}
+	}
+	return names
+}
+
 // splitList leaves out empty items.
 func splitList(list string) []string {
 	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' })

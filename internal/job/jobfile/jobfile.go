@@ -33,6 +33,12 @@ type Options struct {
 	Set []string
 	// Line is nil unless the job was typed as one line. Only LoadCommand takes it.
 	Line *Line
+	// Script is what LoadScript loads, and nil for other jobs.
+	Script *Script
+	// FindMachineSize returns the CPUs and the memory that tasks can get on this machine. Default: no Script is cut to fit.
+	FindMachineSize func() *volleyv1.Resources
+	// ListQueues returns the names of the cluster's queues, for the partition of a Script. Default: it has none.
+	ListQueues func(context.Context) []string
 	// DefaultEdition is the `edition` of a job that has none. Empty: none.
 	DefaultEdition string
 	// Env adds variables to those of the file, or replaces them: NAME=VALUE, or
@@ -95,7 +101,7 @@ type Options struct {
 	Remote bool
 	// IsClusterOld reports whether a coordinator, or all workers, lack format 9. Default: none does.
 	IsClusterOld func(context.Context) bool
-	// On is the value of --on, for hints.
+	// On is the value of --on.
 	On string
 	// FindSlurmPool returns the pool in which a job with that placement.pool will run, or nil if that is none of
 	// Slurm. Default: none is.
@@ -113,6 +119,9 @@ type Options struct {
 
 	// typedAs has Setting.Typed for some items of Set.
 	typedAs map[string]string
+
+	// submitterEnv is the secret with the variables of a Script. It is added after those that the user has named.
+	submitterEnv *volleyv1.Secret
 
 	sharesCache   bool // other jobs have Cache too
 	singleCommand bool // set by LoadCommand: it runs every time, so little is worth watching

@@ -125,6 +125,9 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	} else if spec.GetJobInputs() != nil {
 		l.report.errorf(root.get("inputs"), "inputs", "submit the job file itself", "a definition cannot take the outputs of a job")
 	}
+	if l.o.submitterEnv != nil {
+		spec.Secrets = append(spec.Secrets, l.o.submitterEnv)
+	}
 	checkGPUVariables(l.report, spec, root)
 	resolveResultTable(l.report, spec, root)
 	checkRecordKeys(l.report, spec, root)
@@ -178,7 +181,12 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	if l.report.failed() {
 		return nil, l.report.error()
 	}
-	addSlurmVariables(l.report, spec, root, base, inputs)
+	if l.o.Script == nil {
+		addSlurmVariables(l.report, spec, root, base, inputs)
+	}
+	if l.o.Script == nil && l.o.singleCommand {
+		nameNewFormOfScript(l.report, spec, root, base)
+	}
 	spec.HasFormats = sharding.HasFormats(spec)
 	spec.HasExtendedNames = hasExtendedNames(spec, l.report.late)
 	checkGrow(ctx, l.report, spec, l.data, root)
@@ -404,10 +412,12 @@ func (l *loader) loadInputs(ctx context.Context, root *node, base string) ([]*in
 	}
 	commands := commandInputs{projectDir: dir, report: l.report, inputs: inputs}
 	programs := newProgramInputs(inputs, l.Spec, l.data)
-	if dir.container.GetDirectory() != "" {
+	switch {
+	case dir.container.GetDirectory() != "":
 		commands.warnOfProjectFiles(root)
 		programs.addMounted(root)
-	} else {
+	case l.o.Script != nil && dir.inPlace: // as under sbatch, it finds the files as they are when it starts
+	default:
 		commands.addAll(root)
 		if err := programs.addAll(ctx, root); err != nil {
 			return nil, err

@@ -4,27 +4,29 @@ package jobfile
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/job/batchscript"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/sharding"
 )
 
 // diagnoseOtherFile recognizes files that users pass instead of a job file, and
 // says how to run them. It returns nil for a job file, even an invalid one.
-// root is nil if the text is not YAML. on is Options.On.
-func diagnoseOtherFile(name string, src []byte, root *node, on string) *Diagnostic {
-	what, hint := describeOtherFile(name, src, root, on)
+// root is nil if the text is not YAML.
+func diagnoseOtherFile(name string, src []byte, root *node) *Diagnostic {
+	what, hint := describeOtherFile(name, src, root)
 	if what == "" {
 		return nil
 	}
 	return &Diagnostic{File: name, Message: fmt.Sprintf("this is %s, not a job file", what), Hint: hint}
 }
 
-func describeOtherFile(name string, src []byte, root *node, on string) (what, hint string) {
+func describeOtherFile(name string, src []byte, root *node) (what, hint string) {
 	file := "FILE"
 	if name != stdinName {
 		file = sharding.ShellQuote(name)
@@ -38,19 +40,8 @@ func describeOtherFile(name string, src []byte, root *node, on string) (what, hi
 		return "", ""
 	}
 	program := interpreter(name, string(src))
-	for _, s := range batchSystems {
-		if !s.directive.Match(src) {
-			continue
-		}
-		if program == "" {
-			program = "bash"
-		}
-		flags, ok := s.runFlags(string(src), on)
-		if !ok {
-			return "a script for " + s.name, "its array indexes cannot be read; docs/migrating.md shows how to write a job file for it"
-		}
-		return "a script for " + s.name, fmt.Sprintf("`volley run %s-- %s %s` runs it; docs/migrating.md shows how to translate its %s lines; "+
-			"on a shared home, add --set workdir=. to start it in this folder", flags, program, file, s.prefix)
+	if batchscript.HasDirectives(string(src)) {
+		return "a batch script", fmt.Sprintf("`volley run %s` runs it; a job file can have `command: [%s, %[1]s]`", file, cmp.Or(program, "bash"))
 	}
 	ext := strings.ToLower(filepath.Ext(name))
 	switch base := filepath.Base(name); {

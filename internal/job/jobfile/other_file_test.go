@@ -11,10 +11,8 @@ import (
 func TestOtherFiles(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ name, text, message, hint string }{
-		{"train.sbatch", "#!/bin/bash\n#SBATCH --job-name=basel\n#SBATCH --array=1-20%4\nsrun ./train $SLURM_ARRAY_TASK_ID\n", "a script for Slurm", "`volley run --set 'sweep.params.i.range=[1, 21]' --env SLURM_ARRAY_TASK_ID={i} --set concurrency=4 -- bash train.sbatch` runs it; docs/migrating.md"},
-		{"a b.slurm", "#!/bin/sh\n#SBATCH -t 1-12:00:00\necho\n", "a script for Slurm", "`volley run -- sh 'a b.slurm'`"},
-		{"job", "#PBS -l walltime=1:00:00\r\n#PBS -J 0-9\r\n./x\r\n", "a script for PBS", "`volley run --set array=10 --env PBS_ARRAY_INDEX={index} -- bash job`"},
-		{"job.sh", "#!/bin/bash\n#$ -cwd -t 0-40:10\n./x\n", "a script for Grid Engine", "range=[0, 41, 10]"},
+		{"a b.slurm", "#!/bin/sh\n#SBATCH -t 1-12:00:00\necho\n", "a batch script", "`volley run 'a b.slurm'`"},
+		{"job", "#PBS -l walltime=1:00:00\r\n#PBS -J 0-9\r\n./x\r\n", "a batch script", "command: [bash, job]"},
 		{"train.py", "import sys\nprint(f\"{sys.argv}\")\n", "a program", "`volley run -- python3 train.py`"},
 		{"tool", "#!/usr/bin/env -S python3 -u\nx: int = 3\n", "a program", "`volley run -- python3 tool`"},
 		{"all.sh", "for i in 1 2; do\n  echo $i\ndone\n", "a program", "`volley run -- sh all.sh`"},
@@ -23,8 +21,7 @@ func TestOtherFiles(t *testing.T) {
 		{"Snakefile", "rule all:\n    input: \"x.txt\"\n", "a Snakefile", "snakemake"},
 		{"points.csv", "a,b\n1,2\n", "a table", "map: {over: points.csv}"},
 		{"nb.ipynb", `{"cells": [], "nbformat": 4}`, "a notebook", "jupyter execute nb.ipynb"},
-		{"home.sbatch", "#SBATCH -N 1\necho\n", "a script for Slurm", "add --set workdir=."},
-		{stdinName, "#SBATCH -N 1\necho\n", "a script for Slurm", "bash FILE"},
+		{stdinName, "#SBATCH -N 1\necho\n", "a batch script", "volley run FILE"},
 	} {
 		_, err := Parse(tt.name, []byte(tt.text))
 		if err == nil || strings.Count(err.Error(), "\n") != 1 || !strings.Contains(err.Error(), "this is "+tt.message+", not a job file\n") || !strings.Contains(err.Error(), tt.hint) {

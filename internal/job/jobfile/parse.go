@@ -41,7 +41,7 @@ func parse(name string, src []byte, o Options) (*File, error) {
 			lookalike = findLookalike(lines, ds[0])
 		}
 	}
-	if other := diagnoseOtherFile(name, src, root, o.On); other != nil {
+	if other := diagnoseOtherFile(name, src, root); other != nil {
 		return nil, &Error{[]Diagnostic{*other}}
 	}
 	isFlow := root.get("steps") != nil

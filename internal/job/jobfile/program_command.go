@@ -7,6 +7,8 @@ import (
 	"io"
 	"os"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/job/batchscript"
 )
 
 // CommandOfProgram returns the words that run a script or a binary. It returns nil for any other file, and for a script
@@ -23,13 +25,8 @@ func CommandOfProgram(path string) []string {
 	}
 	defer f.Close() // opened for reading
 	head, err := io.ReadAll(io.LimitReader(f, headBytes))
-	if err != nil || hasJobFileKey(head, nil) {
+	if err != nil || hasJobFileKey(head, nil) || batchscript.HasDirectives(string(head)) {
 		return nil
-	}
-	for _, s := range batchSystems {
-		if s.directive.Match(head) {
-			return nil
-		}
 	}
 	program := interpreter(path, string(head))
 	startsByItself := info.Mode().Perm()&0o111 != 0 && bytes.HasPrefix(head, []byte("#!"))

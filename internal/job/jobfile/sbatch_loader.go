@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/job/batchscript"
 	"github.com/volley-batch/volley/internal/job/sbatch"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
@@ -51,6 +52,9 @@ func newSbatchLoader(ctx context.Context, l *loader) *sbatchLoader {
 		base = pathFrom(base, workdir.text)
 	}
 	s := &sbatchLoader{loader: l, script: findSlurmScript(spec, base)}
+	if l.o.Script != nil {
+		s.script = cmp.Or(l.o.Script.Text, "\n")
+	}
 	command := strings.Join(spec.GetCommand(), " ") + spec.GetRun()
 	if s.script == "" && key == nil && !sbatch.SrunCall.MatchString(command) {
 		return nil
@@ -73,7 +77,9 @@ func newSbatchLoader(ctx context.Context, l *loader) *sbatchLoader {
 		return nil
 	}
 	var err error
-	if s.directives, err = sbatch.ParseDirectives(s.script); err != nil {
+	if l.o.Script != nil {
+		s.directives = batchscript.ParseOptions(spec.GetBatchScript().GetOptions())
+	} else if s.directives, err = sbatch.ParseDirectives(s.script); err != nil {
 		s.warn(finding.SbatchOptionIgnored.NewWithRemedy("", "the #SBATCH lines are ignored: "+err.Error(), ""))
 	}
 	texts := []string{command, s.script}
@@ -141,7 +147,7 @@ func (s *sbatchLoader) completeSpec(ctx context.Context, inputs []*inputItem) []
 	if name := s.directives["--job-name"]; name != "" && s.doc.root.get("name") == nil {
 		spec.Sbatch.Env = append(spec.Sbatch.Env, "SLURM_JOB_NAME="+name)
 	}
-	if !s.pool.IsElsewhere {
+	if !s.pool.IsElsewhere && s.o.Script == nil {
 		s.addSubmitterEnv(ctx, inputs)
 	}
 	s.tellPlan(plan)

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/job/batchscript"
 	"github.com/volley-batch/volley/internal/job/sbatch"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
@@ -19,7 +20,10 @@ import (
 // maxScriptBytes bounds what is read of a script, and the other files that are searched for variables.
 const maxScriptBytes = 256 << 10
 
-var shellNameRE = lazyregexp.New(`^((ba|da|k|z|c|tc)?sh|source|\.|exec)$`)
+var (
+	shellNameRE  = lazyregexp.New(`^((ba|da|k|z|c|tc)?sh|source|\.|exec)$`)
+	sbatchLineRE = lazyregexp.New(`(?m)^#SBATCH\s`)
+)
 
 // addSlurmVariables sets JobSpec.slurm_env if the job runs a script for Slurm. Other jobs get none of Slurm's
 // variables: by those MPI, PyTorch Lightning and submitit decide how to start processes. base is the directory
@@ -30,9 +34,10 @@ func addSlurmVariables(r *report, spec *volleyv1.JobSpec, root *node, base strin
 		return
 	}
 	spec.SlurmEnv = true
+	directives, _ := sbatch.ParseDirectives(script) // lines that sbatch would refuse ask for nothing
 	// The others are part of the job's identity, so it gets only those that it names. Libraries also take
 	// those of ranks for a sign that srun has started them.
-	addNamedVariables(spec, slurmRankVariables(script), script)
+	addNamedVariables(spec, slurmRankVariables(directives), script)
 	if n := spec.GetSpace().GetArray(); n > 0 {
 		first, last, step := sharding.IndexBounds(spec.GetArrayIndexes(), n)
 		variables := slurmArrayVariables(int(first), int(last), int(step))
@@ -43,14 +48,29 @@ func addSlurmVariables(r *report, spec *volleyv1.JobSpec, root *node, base strin
 			}
 		}
 	}
-	if slurm.optionValue(script, "--array", "-a") != "" && spec.GetSpace() == nil && !hasVariable(spec, "SLURM_ARRAY_TASK_ID") {
+	if directives["--array"] != "" && spec.GetSpace() == nil && !hasVariable(spec, "SLURM_ARRAY_TASK_ID") {
 		r.warn(programLocation(root), finding.SbatchOptionIgnored.NewWithRemedy("--array",
-			"the script has --array, but the job has one task", "`volley run SCRIPT` prints the command for all indexes"))
+			"the script has --array, but the job has one task", "`volley run SCRIPT` runs all indexes"))
 	}
 	if at := cmp.Or(root.get("command"), root.get("run")); at != nil && spec.GetSbatch() == nil && sbatch.SrunCall.MatchString(script) {
 		r.warn(at.location(), finding.SrunWithoutAllocation.NewWithRemedy("",
 			"the script calls srun, which does not work in a task",
-			"run it with `--on slurm`, or start the program without srun; for several ranks, write `multiNode: {nodes: 2, slurm: true}`"))
+			"with `volley run SCRIPT` it does; or start the program without srun, and for several ranks write `multiNode: {nodes: 2, slurm: true}`"))
+	}
+}
+
+// nameNewFormOfScript tells whoever types `-- bash job.sbatch` that its directives are comments there.
+func nameNewFormOfScript(r *report, spec *volleyv1.JobSpec, root *node, base string) {
+	words := spec.GetCommand()
+	if len(words) > 1 && shellNameRE.MatchString(filepath.Base(words[0])) {
+		words = words[1:]
+	}
+	if len(words) == 0 || spec.GetSbatch() != nil {
+		return
+	}
+	if batchscript.HasDirectives(string(readPrefix(pathFrom(base, words[0]), maxScriptBytes))) {
+		r.warn(programLocation(root), finding.ScriptRunAsCommand.NewWithRemedy("", "after `--`, the directives of "+words[0]+" are only comments",
+			"`volley run "+sharding.ShellQuote(words[0])+"` runs it as its scheduler would"))
 	}
 }
 
@@ -66,15 +86,15 @@ func addNamedVariables(spec *volleyv1.JobSpec, variables []*volleyv1.EnvVar, tex
 }
 
 // slurmRankVariables describe the processes that a script asks for, of which it is the first.
-func slurmRankVariables(script string) []*volleyv1.EnvVar {
-	count := func(fallback string, flags ...string) string {
-		if value := slurm.optionValue(script, flags...); isInteger(value, 10) {
+func slurmRankVariables(directives sbatch.Values) []*volleyv1.EnvVar {
+	count := func(fallback, option string) string {
+		if value := directives[option]; isInteger(value, 10) {
 			return value
 		}
 		return fallback
 	}
 	perNode := count("1", "--ntasks-per-node")
-	all := count(perNode, "--ntasks", "-n")
+	all := count(perNode, "--ntasks")
 	return []*volleyv1.EnvVar{
 		{Name: "SLURM_NTASKS", Value: all},
 		{Name: "SLURM_NPROCS", Value: all},
@@ -98,7 +118,7 @@ func slurmArrayVariables(first, last, step int) []*volleyv1.EnvVar {
 // findSlurmScript returns the text of the script for Slurm that a job runs, or "". That is its `run`, or a
 // file that it starts or gives to a shell: `sbatch job.sbatch` runs none.
 func findSlurmScript(spec *volleyv1.JobSpec, base string) string {
-	if slurm.directive.MatchString(spec.GetRun()) {
+	if sbatchLineRE.MatchString(spec.GetRun()) {
 		return spec.GetRun()
 	}
 	isRun := true
@@ -107,7 +127,7 @@ func findSlurmScript(spec *volleyv1.JobSpec, base string) string {
 			continue
 		}
 		if isRun || spec.GetRun() != "" && strings.HasPrefix(word, "./") {
-			if text := string(readPrefix(pathFrom(base, word), maxScriptBytes)); slurm.directive.MatchString(text) || filepath.Ext(word) == ".sbatch" || filepath.Ext(word) == ".slurm" {
+			if text := string(readPrefix(pathFrom(base, word), maxScriptBytes)); sbatchLineRE.MatchString(text) || filepath.Ext(word) == ".sbatch" || filepath.Ext(word) == ".slurm" {
 				return text
 			}
 		}

@@ -17,6 +17,22 @@ var (
 		Meaning:  "Some #SBATCH lines of the script have no effect.",
 		Remedy:   "docs/slurm.md says what takes their place",
 	})
+	DirectiveWithoutEffect = define(topicJobFiles, &Kind{
+		Name:     "directive-without-effect",
+		Severity: Warning,
+		Meaning:  "A batch script asks for something that means nothing on these machines, such as the partition or the account of a site. It runs without that.",
+	})
+	ScriptCutToFit = define(topicJobFiles, &Kind{
+		Name:     "script-cut-to-fit",
+		Severity: Warning,
+		Meaning:  "A batch script asks for more CPUs or memory than this machine has. It gets all there is, and may run beyond its --time.",
+	})
+	ScriptRunAsCommand = define(topicJobFiles, &Kind{
+		Name:     "script-run-as-command",
+		Severity: Warning,
+		Meaning:  "A batch script stands after `--`, where it is a command like any other and its directives are comments.",
+		Remedy:   "`volley run SCRIPT` runs it as its scheduler would",
+	})
 	SrunWithoutAllocation = define(topicJobFiles, &Kind{
 		Name:     "srun-without-allocation",
 		Severity: Warning,
