@@ -14,6 +14,12 @@ import (
 	"github.com/volley-batch/volley/worker/devices"
 )
 
+// DetectCapacity returns the CPUs and the memory that a worker on this machine offers unless it is told otherwise.
+func DetectCapacity() *volleyv1.Resources {
+	r := detectCapacity(nil)
+	return &volleyv1.Resources{CpuMilli: r.cpu, MemoryBytes: r.memory}
+}
+
 // detectCapacity fills in the CPU and memory that the operator did not set.
 func detectCapacity(c *volleyv1.Resources) resources {
 	r := resources{c.GetCpuMilli(), c.GetMemoryBytes(), c.GetGpu() * devices.Whole}

@@ -25,13 +25,19 @@ program. With -d, or a flag for a key such as --array or --gpus, it is named aft
 has "edition: 2027", and may be a line for the shell in one pair of quotes.
 In a folder that "volley get --source" has written, no argument is needed.
 
+SCRIPT is a shell script, or one with directives for Slurm, PBS, Grid Engine or LSF. It runs
+every time, as under sbatch, whose options may stand before it. Volley's flags go before
+the first of ARGS, except that --on, --keep-done and --dry-run may follow them.
+All words after SCRIPT -- are the script's.
+
 --definition takes the job and its files from "volley definition register" instead; a
 COMMAND replaces its command.`
 
 // jobSource has the arguments and flags that say where a job comes from.
 type jobSource struct {
 	launch.Source
-	keys oneline.Flags
+	keys        oneline.Flags
+	batchScript batchScriptArgs
 	// detach is -d.
 	detach bool
 	// onLoad gets the job before anything is submitted. It may be nil.
@@ -58,6 +64,9 @@ func (j *jobSource) registerArrayFlag(cmd *cobra.Command) {
 
 // applyKeyFlags turns the flags of registerKeyFlags into settings.
 func (j *jobSource) applyKeyFlags() error {
+	if j.batchScript.path != "" {
+		return j.batchScript.completeSource(j)
+	}
 	hasLineFlags := j.detach || j.keys != oneline.Flags{}
 	if hasLineFlags && j.Line == nil && j.DefinitionName == "" {
 		j.Command = oneline.WrapForShell(j.Command, j.Options.Options)
@@ -77,7 +86,7 @@ func (j *jobSource) applyKeyFlags() error {
 
 // loadJobs is Launch.Load with onLoad. It also provides for the files that a line's tasks seem to write.
 func (j *jobSource) loadJobs(ctx context.Context, a *app, l *launch.Launch) error {
-	hasManyTasks := j.IsReusableLine() || (j.Line != nil && j.keys.Array != "")
+	hasManyTasks := j.IsReusableLine() || (j.Line != nil && j.keys.Array != "" && j.Script == nil)
 	if hasManyTasks && !j.DryRun { // before the load, so that copies of the project have them
 		j.NewFolders = oneline.CreateOutputFolders(j.Command)
 	}
@@ -125,7 +134,7 @@ func (j *jobSource) registerFlowFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&j.Day, "day", "", "the `date` that {day} stands for in a flow or a file with a schedule (default: that of the run that is continued, or today)")
 }
 
-// parseArgs accepts FILE, or -- COMMAND.
+// parseArgs accepts FILE, -- COMMAND, or SCRIPT -- ARGS as package usualwords has arranged them.
 func (j *jobSource) parseArgs(cmd *cobra.Command, args []string) error {
 	if err := checkVolumeFlag(cmd, args); err != nil {
 		return err
@@ -149,6 +158,9 @@ func (j *jobSource) parseArgs(cmd *cobra.Command, args []string) error {
 		j.File = args[0] // `volley run -- "$file"` in a script
 	case dash == 0 && len(args) > 0:
 		j.Command = args
+	case dash == 1 && j.batchScript.isAccepted && jobfile.IsScript(args[0]):
+		j.batchScript.path = args[0]
+		j.batchScript.args = args[1:]
 	case dash > 0 && len(args) > dash:
 		return usagef("%s: give either a job file or a command after `--`, not both", args[0])
 	case len(args) > 1:

@@ -49,7 +49,7 @@ type runOptions struct {
 func newRunCommand(a *app) *cobra.Command {
 	var o runOptions
 	c := &cobra.Command{
-		Use:   "run FILE | - | -- COMMAND... | --definition NAME",
+		Use:   "run FILE | - | SCRIPT [ARGS...] | -- COMMAND... | --definition NAME",
 		Short: "Run a job and wait for it",
 		Long: `Run a job and wait for it, here or on the coordinator that --coordinator names.
 
@@ -101,7 +101,7 @@ best for a job with a metric, and nodes, ranksPerNode, attempt of a multi-node j
 skipped, the points that were done before. These count tasks; a map has records
 too: total, reused, done, failed, and errors with the first that failed or were skipped.
 A flow has day, events and steps.`,
-		Example:           "  volley run sweep.yaml\n  volley run sweep.yaml --set sweep.points=64 -o json\n  volley run sweep.yaml --on ssh:gpu1,gpu2\n  volley run sweep.yaml --on 'slurm --max 4 --time 2h -- -p gpu'\n  volley run --secret HF_TOKEN -- python3 train.py --epochs 10\n  volley run --array 10 --timeout 1h -d -- ./simulate --seed {index}\n  volley run --image python:3.12 -- python train.py\n  cat words | volley run --stdin -- ./count",
+		Example:           "  volley run sweep.yaml\n  volley run sweep.yaml --set sweep.points=64 -o json\n  volley run sweep.yaml --on ssh:gpu1,gpu2\n  volley run sweep.yaml --on 'slurm --max 4 --time 2h -- -p gpu'\n  volley run job.sbatch\n  volley run --secret HF_TOKEN -- python3 train.py --epochs 10\n  volley run --array 10 --timeout 1h -d -- ./simulate --seed {index}\n  volley run --image python:3.12 -- python train.py\n  cat words | volley run --stdin -- ./count",
 		Args:              o.from.parseArgs,
 		ValidArgsFunction: completeFile,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -110,6 +110,7 @@ A flow has day, events and steps.`,
 	}
 	registerRunFlags(a, c, &o)
 	o.from.registerArrayFlag(c)
+	o.from.batchScript.register(c)
 	o.from.registerDefinitionFlag(a, c)
 	o.from.registerFlowFlags(c)
 	f := c.Flags()

@@ -35,13 +35,13 @@ type submitOptions struct {
 func newSubmitCommand(a *app) *cobra.Command {
 	var o submitOptions
 	c := &cobra.Command{
-		Use:   "submit FILE... | - | -- COMMAND... | --definition NAME",
+		Use:   "submit FILE... | - | SCRIPT [ARGS...] | -- COMMAND... | --definition NAME",
 		Short: "Submit a job and return",
 		Long: `Submit a job and return when it is durable.
 
 The embedded coordinator keeps the job; it runs as soon as a worker does:
 with the next run, wait or dev in this directory. A flow starts at once, in a background
-process that lasts until it has ended. So does any job with -d, and one with "edition: 2027",
+process that lasts until it has ended. So does a SCRIPT, any job with -d, and one with "edition: 2027",
 whose file also reuses results unless --reuse=false is given.
 
 With --on ssh:HOST,HOST or --on slurm:LOGIN the job starts at once and needs this machine
@@ -65,6 +65,7 @@ to each file; with --key, repeating the command submits those that are missing.
 			if err := o.from.applyKeyFlags(); err != nil {
 				return err
 			}
+			o.from.detach = o.from.detach || o.from.Script != nil
 			return runSubmit(cmd.Context(), a, o)
 		},
 	}
@@ -72,6 +73,7 @@ to each file; with --key, repeating the command submits those that are missing.
 	o.from.register(c)
 	o.from.registerKeyFlags(c)
 	o.from.registerArrayFlag(c)
+	o.from.batchScript.register(c)
 	o.from.registerDefinitionFlag(a, c)
 	o.from.registerFlowFlags(c)
 	c.Flags().BoolVar(&o.from.Reuse, "reuse", false, "reuse the results of tasks that succeeded in earlier jobs of the same name and project, and join one that is doing the same work")

@@ -3,6 +3,7 @@
 package folder
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -28,6 +29,13 @@ type WorkerOptions struct {
 
 	// startsAtOnce is for a background process: it skips the handoverDelay, and the command waits for its worker.
 	startsAtOnce bool
+}
+
+// FindMachineSize returns the CPUs and the memory of a worker with these options.
+func (w *WorkerOptions) FindMachineSize() *volleyv1.Resources {
+	size := worker.DetectCapacity()
+	size.CpuMilli = cmp.Or(w.CPUMilli, size.GetCpuMilli())
+	return size
 }
 
 // Worker is the worker of this process.

@@ -112,6 +112,7 @@ func (l *Launch) Load(ctx context.Context) (err error) {
 		return usagef("--on: submit takes the name of a pool or, with .volley, ssh:HOST,HOST, slurm:LOGIN, pbs:LOGIN or ec2 without a launch template; `volley run --on` takes all providers")
 	}
 	from.On = l.request.On
+	from.FindMachineSize = cmp.Or(l.request.Worker, l.request.Detached, &folder.WorkerOptions{}).FindMachineSize
 	from.Pool = l.target.GetName()
 	from.SendData = l.hosts != nil || (l.target != nil && !l.sharesFiles())
 	if l.request.Files == nil {
@@ -230,6 +231,9 @@ func (l *Launch) Prepare(ctx context.Context) error {
 	for _, j := range l.Jobs {
 		if j.RunOnceNote != "" {
 			l.launcher.Observer.OnNote(j.RunOnceNote)
+		}
+		if err := awaitJobsOfSameName(ctx, l.Session, j.Spec); err != nil {
+			return err
 		}
 		if err := l.submitter.Prepare(ctx, j); err != nil {
 			return err

@@ -56,6 +56,7 @@ func (l Launcher) LoadJob(ctx context.Context, from *Source) (_ *submit.Job, err
 		return findSlurmPool(ctx, l.Opener, from, pool)
 	}
 	from.IsClusterOld = func(ctx context.Context) bool { return isClusterOld(ctx, l.Opener, from.StateDir) }
+	from.ListQueues = func(ctx context.Context) []string { return listQueues(ctx, l.Opener) }
 	from.LoadedImages = func(ctx context.Context) ([]*volleyv1.Image, error) { return listLoadedImages(ctx, l.Opener) }
 	from.AskCoordinator = func(ctx context.Context, ifNone error, ask func(*client.Client) error) error {
 		return l.Opener.AskExisting(ctx, ifNone, func(s *folder.Session) error { return ask(s.Client) })
@@ -73,6 +74,7 @@ func (l Launcher) LoadJob(ctx context.Context, from *Source) (_ *submit.Job, err
 		err = clusterErr
 	case from.PassesStdin:
 		from.Stdin, err = saveStdin(ctx, l, from)
+	case from.Script != nil: // a loop that submits scripts may be reading its list from there
 	case from.Command != nil && !from.IsReusableLine() && stdinHasData(l.Input):
 		ofStdin = finding.StdinNotRead.New("", "the task does not read standard input")
 	}

@@ -69,6 +69,17 @@ func isClusterOld(ctx context.Context, o *folder.Opener, stateDir string) (isOld
 	return isOld
 }
 
+func listQueues(ctx context.Context, o *folder.Opener) (names []string) {
+	_ = o.AskExisting(ctx, nil, func(s *folder.Session) error { // the submit reports a lasting error
+		queues, err := s.Queues(ctx)
+		for _, q := range queues {
+			names = append(names, q.GetQueue().GetName())
+		}
+		return err
+	})
+	return names
+}
+
 func listLoadedImages(ctx context.Context, o *folder.Opener) (images []*volleyv1.Image, err error) {
 	err = o.AskExisting(ctx, nil, func(s *folder.Session) (err error) {
 		images, err = s.LoadedImages(ctx)

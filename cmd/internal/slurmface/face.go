@@ -29,7 +29,10 @@ type Face struct {
 var Names = []string{"sacct", "sbatch", "scancel", "scontrol", "sinfo", "squeue", "srun"}
 
 // commands get their arguments without the name.
-var commands = map[string]func(ctx context.Context, f *Face, args []string) error{}
+var commands = map[string]func(ctx context.Context, f *Face, args []string) error{
+	"sbatch": runSbatch,
+	"srun":   runSrun,
+}
 
 // Run runs one of Names, and returns its exit status.
 func (f *Face) Run(ctx context.Context, name string, args []string) int {

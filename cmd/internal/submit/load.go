@@ -59,6 +59,13 @@ type Options struct {
 	CallerFindings []*volleyv1.Finding
 }
 
+// UseScript makes a batch script the source. Like a line, it runs every time and is named after its script.
+func (o *Options) UseScript(script *jobfile.Script) {
+	o.Script = script
+	o.Command = slices.Concat([]string{script.Path}, script.Args)
+	o.Line = &jobfile.Line{Program: script.Path}
+}
+
 // Job is a loaded job on its way to a coordinator.
 type Job struct {
 	*jobfile.Loaded
@@ -259,6 +266,8 @@ func (l *Loader) Load(ctx context.Context, o Options) (_ *Job, err error) {
 	switch {
 	case o.Definition != nil:
 		j.Loaded, err = jobfile.LoadDefinition(ctx, o.Definition, o.Command, o.Options)
+	case o.Script != nil:
+		j.Loaded, err = jobfile.LoadScript(ctx, o.Options)
 	case o.Command != nil: // the nodes of a cluster need not have this directory
 		j.Loaded, err = jobfile.LoadCommand(ctx, o.Command, !o.Remote, o.Options)
 	case o.File == "-":

@@ -75,6 +75,9 @@ func (l *Line) readCommand() {
 	if sub := findSubcommand(l.command, word); sub != nil {
 		l.command = sub
 		l.keepWords(1)
+		if sub.Flags().Lookup(SbatchFlag) != nil {
+			l.readScriptLine()
+		}
 		return
 	}
 	if word == "help" && !l.command.HasParent() { // the name of a command follows
@@ -92,6 +95,14 @@ func (l *Line) readCommand() {
 		l.replaceWords(1, slices.DeleteFunc(words, isFlag)...)
 	default:
 		l.replaceWords(1, words...)
+	}
+}
+
+// readScriptLine parts the flags from the arguments of a batch script, if the line names one.
+func (l *Line) readScriptLine() {
+	if arranged := arrangeScriptLine(l.command, l.unread); arranged != nil {
+		l.typed = slices.Concat(l.typed[:len(l.typed)-len(l.unread)], arranged)
+		l.unread = arranged
 	}
 }
 

@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package usualwords
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/volley-batch/volley/internal/job/batchscript"
+	"github.com/volley-batch/volley/internal/job/jobfile"
+)
+
+// SbatchFlag is the hidden flag of run and submit that gets the options of sbatch, one in each.
+const SbatchFlag = "sbatch-option"
+
+// flagsAfterArguments are Volley's even after the arguments of a script, since users add them to a line that they have.
+const flagsAfterArguments = "--on --keep-done --dry-run"
+
+// arrangeScriptLine returns the words after `run` or `submit` as FLAGS SCRIPT -- ARGS, or nil if they name no script.
+// Before the script, an option of sbatch may stand among the flags.
+func arrangeScriptLine(cmd *cobra.Command, words []string) []string {
+	var flags []string
+	for len(words) > 0 && isFlag(words[0]) && words[0] != "--" {
+		own, width := readFlagBeforeScript(cmd, words)
+		flags = append(flags, own...)
+		words = words[width:]
+	}
+	if len(words) == 0 || !jobfile.IsScript(words[0]) {
+		return nil
+	}
+	if slices.ContainsFunc(words, func(word string) bool { return strings.Contains(word, "{index}") }) {
+		return nil // that is a command without its `--`, since sbatch replaces nothing
+	}
+	script := words[0]
+	words = words[1:]
+	var args []string
+	for len(words) > 0 && words[0] != "--" {
+		name, _ := splitFlag(words[0])
+		isOwn := isFlag(words[0]) && findFlag(cmd, words[0]) != nil
+		if isOwn && (len(args) == 0 || hasWord(flagsAfterArguments, name)) {
+			width := countWordsOfFlag(cmd, words)
+			flags = append(flags, words[:width]...)
+			words = words[width:]
+			continue
+		}
+		args = append(args, words[0])
+		words = words[1:]
+	}
+	if len(args) == 0 && len(words) > 0 { // a later `--` is an argument
+		words = words[1:]
+	}
+	return slices.Concat(flags, []string{script, "--"}, args, words)
+}
+
+// readFlagBeforeScript returns Volley's words for the flag with which words begin, and how many words it has.
+func readFlagBeforeScript(cmd *cobra.Command, words []string) (own []string, width int) {
+	if findFlag(cmd, words[0]) != nil {
+		width = countWordsOfFlag(cmd, words)
+		return words[:width], width
+	}
+	for width = 1; width <= min(2, len(words)); width++ {
+		if options, rest, err := batchscript.ParseArgs("sbatch", words[:width]); err == nil && len(rest) == 0 {
+			for _, option := range batchscript.FormatOptions(options) {
+				own = append(own, "--"+SbatchFlag+"="+option)
+			}
+			return own, width
+		}
+	}
+	name, attached := splitFlag(words[0])
+	synonym, _ := findFlagSynonym(cmd, name)
+	if synonym.means != "" && attached == "" && takesNextWord(cmd, synonym.means) {
+		width = min(2, len(words))
+		return words[:width], width
+	}
+	return words[:1], 1
+}
+
+// countWordsOfFlag is for words that begin with a flag of cmd.
+func countWordsOfFlag(cmd *cobra.Command, words []string) int {
+	if takesNextWord(cmd, words[0]) {
+		return min(2, len(words))
+	}
+	return 1
+}
