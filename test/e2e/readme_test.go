@@ -33,6 +33,7 @@ func TestDocuments(t *testing.T) {
 		{"docs/jobfile.md", 4, 6},
 		{"docs/warnings.md", 2, 2},
 		{"docs/edition.md", 1, 3},
+		{"docs/batch-scripts.md", 1, 3},
 		{"docs/maps.md", 4, 8},
 		{"docs/results.md", 1, 4},
 		{"docs/records.md", 2, 4},
