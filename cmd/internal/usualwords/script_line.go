@@ -37,7 +37,7 @@ func arrangeScriptLine(cmd *cobra.Command, words []string) []string {
 	words = words[1:]
 	var args []string
 	for len(words) > 0 && words[0] != "--" {
-		name, _ := splitFlag(words[0])
+		name, _, _ := strings.Cut(words[0], "=")
 		isOwn := isFlag(words[0]) && findFlag(cmd, words[0]) != nil
 		if isOwn && (len(args) == 0 || hasWord(flagsAfterArguments, name)) {
 			width := countWordsOfFlag(cmd, words)

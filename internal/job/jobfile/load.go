@@ -185,7 +185,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 		addSlurmVariables(l.report, spec, root, base, inputs)
 	}
 	if l.o.Script == nil && l.o.singleCommand {
-		nameNewFormOfScript(l.report, spec, root, base)
+		nameNewFormOfScript(l.report, spec, base)
 	}
 	spec.HasFormats = sharding.HasFormats(spec)
 	spec.HasExtendedNames = hasExtendedNames(spec, l.report.late)

@@ -251,6 +251,7 @@ func listIndexesOfSweep(array string) (string, error) {
 // completeSpec adds what no key of a job file says.
 func (s *scriptLoader) completeSpec(ctx context.Context, file *File) error {
 	spec := file.Spec
+	report := file.doc.report
 	host, _ := os.Hostname() // it is only shown
 	umask := syscall.Umask(0o022)
 	syscall.Umask(umask)
@@ -275,7 +276,7 @@ func (s *scriptLoader) completeSpec(ctx context.Context, file *File) error {
 	}
 	if s.place == onOwnMachine && spec.GetPlacement().GetPool() == "" && s.o.FindMachineSize != nil {
 		if cut := cutToFit(spec, s.o.FindMachineSize()); cut != nil {
-			file.doc.report.warn(nil, cut)
+			report.warnings = append(report.warnings, cut)
 		}
 	}
 	if s.place != onRealSlurm {
@@ -283,7 +284,7 @@ func (s *scriptLoader) completeSpec(ctx context.Context, file *File) error {
 	}
 	spec.BatchScript.Options = batchscript.FormatOptions(s.options)
 	if names := s.listUnheeded(); len(names) > 0 {
-		file.doc.report.warn(nil, finding.DirectiveWithoutEffect.New(names[0], "without effect here: "+strings.Join(names, ", ")))
+		report.warnings = append(report.warnings, finding.DirectiveWithoutEffect.New(names[0], "without effect here: "+strings.Join(names, ", ")))
 	}
 	return s.addSubmitterEnv(ctx)
 }

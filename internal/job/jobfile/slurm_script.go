@@ -60,16 +60,19 @@ func addSlurmVariables(r *report, spec *volleyv1.JobSpec, root *node, base strin
 }
 
 // nameNewFormOfScript tells whoever types `-- bash job.sbatch` that its directives are comments there.
-func nameNewFormOfScript(r *report, spec *volleyv1.JobSpec, root *node, base string) {
+func nameNewFormOfScript(r *report, spec *volleyv1.JobSpec, base string) {
 	words := spec.GetCommand()
 	if len(words) > 1 && shellNameRE.MatchString(filepath.Base(words[0])) {
 		words = words[1:]
 	}
-	if len(words) == 0 || spec.GetSbatch() != nil {
+	isNamedAlready := slices.ContainsFunc(r.warnings, func(f *volleyv1.Finding) bool {
+		return finding.SbatchOptionIgnored.Is(f) || finding.SrunWithoutAllocation.Is(f)
+	})
+	if len(words) == 0 || spec.GetSbatch() != nil || isNamedAlready {
 		return
 	}
 	if batchscript.HasDirectives(string(readPrefix(pathFrom(base, words[0]), maxScriptBytes))) {
-		r.warn(programLocation(root), finding.ScriptRunAsCommand.NewWithRemedy("", "after `--`, the directives of "+words[0]+" are only comments",
+		r.warnings = append(r.warnings, finding.ScriptRunAsCommand.NewWithRemedy("", "after `--`, the directives of "+words[0]+" are only comments",
 			"`volley run "+sharding.ShellQuote(words[0])+"` runs it as its scheduler would"))
 	}
 }
