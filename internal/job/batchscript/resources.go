@@ -231,7 +231,8 @@ type taskResources struct {
 func parseTaskResources(list string) (resources taskResources, err error) {
 	for _, item := range splitList(strings.ReplaceAll(list, "=", ":")) {
 		if count, found := strings.CutPrefix(item, "cpu:"); found {
-			if resources.cpus, err = parseCount(count); err != nil {
+			resources.cpus, err = parseCount(count)
+			if err != nil {
 				return taskResources{}, err
 			}
 		}
