@@ -10,6 +10,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/companion"
 	"github.com/volley-batch/volley/cmd/internal/detached"
 	"github.com/volley-batch/volley/cmd/internal/folder"
+	"github.com/volley-batch/volley/internal/job/batchstep"
 	"github.com/volley-batch/volley/internal/job/visit"
 	_ "github.com/volley-batch/volley/internal/sys/firstgc" // short commands end before they collect garbage
 	"github.com/volley-batch/volley/internal/sys/proxyenv"
@@ -30,6 +31,9 @@ func main() {
 func mainExit() int {
 	if name, args, ok := findSlurmCommand(os.Args); ok {
 		return slurmMain(name, args)
+	}
+	if len(os.Args) > 1 && os.Args[1] == batchstep.Command {
+		return batchstep.Main(os.Args[2:])
 	}
 	if len(os.Args) > 1 && os.Args[1] == supervisorName {
 		return supervisorMain(os.Args[2:])

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/job/batchstep"
 	"github.com/volley-batch/volley/internal/job/resumeargs"
 	"github.com/volley-batch/volley/internal/sys/filerights"
 	"github.com/volley-batch/volley/internal/text/finding"
@@ -80,7 +81,13 @@ func (b *commandBuilder) setTaskEnv(c *execution, sock *tasksocket.Socket, rank 
 		b.env.Add(t.Image.submitDir)
 	}
 	b.addLimitTokens(t)
-	if rank != nil {
+	if b.prep.batchProgram != "" {
+		b.env.Add(describeBatchTask(c))
+	}
+	if rank != nil && b.prep.batchProgram != "" {
+		addBatchRankVariables(rank, b.env.Set)
+		b.addDefaults(multinode.NetworkDefaults(rank))
+	} else if rank != nil {
 		rank.AddVariables(func(name, value string) { b.env.Add(name + "=" + value) })
 		b.addDefaults(multinode.NetworkDefaults(rank))
 		b.addDefaults(multinode.TorchrunDefaults(rank, c.dir))
@@ -194,7 +201,9 @@ func (b *commandBuilder) expandCommand(c *execution) error {
 	p := b.prep
 	b.args = append(b.args[:0], p.entrypoint...)
 	scriptFile := ""
-	if p.shell != nil {
+	if p.batchProgram != "" {
+		b.args = append(b.args, p.batchProgram, batchstep.Command)
+	} else if p.shell != nil {
 		line, err := b.expand(p.shell, c)
 		if err == nil && len(c.resumeArgs) > 0 && p.script.File() == nil {
 			line, err = resumeargs.InsertIntoScript(line, c.resumeArgs)

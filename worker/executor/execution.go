@@ -45,6 +45,8 @@ type execution struct {
 	rights *filerights.Rights // for the files in dir: see ownerFinder.rightsInDirOf
 	uvDir  string             // see uvproject.Copies.ProjectDir; empty: none
 
+	batchToken string // see batchstep.Task.Token; empty: it has no batch script, or was adopted
+
 	proxyState []byte // see taskproxy.Job.Connect; nil: its job has no `proxy`
 
 	disk         *diskUse            // nil: it has not started, or is a warm program

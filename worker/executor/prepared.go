@@ -165,6 +165,10 @@ type Prepared struct {
 	sbatchEnv            []string
 	isSubmittedElsewhere bool
 
+	// batchProgram is this program for a job with a batch script, and batchEnv tells it of the job.
+	batchProgram string
+	batchEnv     []string
+
 	gpusByNumber bool // see GpuRequest.by_number
 
 	inputs           []*volleyv1.Input
@@ -378,6 +382,7 @@ func (p *Prepared) buildBaseEnv(j *Job, spec *volleyv1.JobSpec, worker *workerEn
 	p.baseEnv = append(p.baseEnv, login...)
 	p.baseEnv = append(p.baseEnv, base...)
 	p.baseEnv = append(p.baseEnv, p.sbatchEnv...)
+	p.baseEnv = append(p.baseEnv, p.batchEnv...)
 	p.baseEnv = append(p.baseEnv, multinode.BindingDefaults(spec)...)
 	for _, v := range p.baseEnv {
 		if path, ok := strings.CutPrefix(v, "PATH="); ok {
@@ -468,6 +473,9 @@ func (p *Prepared) templates() []*sharding.Template {
 // resolveProgram looks the program up once if it is the same for all tasks. After an error each task looks
 // again: the program may exist by then, and otherwise each task reports why it could not start.
 func (p *Prepared) resolveProgram(lookup *runner.Lookup, spec *volleyv1.JobSpec) {
+	if p.batchProgram != "" {
+		return // the step has an absolute path
+	}
 	if len(p.entrypoint) > 0 || p.inImage && p.shell == nil {
 		return // the sandbox looks in the image
 	}
@@ -532,7 +540,8 @@ func limitsOf(spec *volleyv1.JobSpec) runner.Limits {
 	return runner.Limits{
 		CPUMilli:    spec.GetResources().GetCpuMilli(),
 		MemoryBytes: spec.GetResources().GetMemoryBytes(),
-		// AWS Batch demands a limit of every job, and its users choose it by what the job really uses.
-		SampleMemory: awsid.RunsAsOnAws(spec) && spec.GetResources().GetMemoryBytes() > 0,
+		// AWS Batch demands a limit of every job, and its users choose it by what the job really uses. So it is with
+		// Slurm. RLIMIT_DATA would also count the stacks of threads.
+		SampleMemory: (awsid.RunsAsOnAws(spec) || spec.GetBatchScript() != nil) && spec.GetResources().GetMemoryBytes() > 0,
 	}
 }

@@ -124,6 +124,9 @@ func (p *preparer) prepareJob(ctx context.Context, j *Job, env *workerEnv) (_ *P
 	if err := prep.parseSpace(spec); err != nil {
 		return nil, err
 	}
+	if err := prepareBatchScript(ctx, p, j, prep); err != nil {
+		return nil, err
+	}
 	if err := prep.buildBaseEnv(j, spec, env); err != nil {
 		return nil, err
 	}

@@ -956,6 +956,9 @@ func (p *Processes) RecoverResult(t *Task, x, next *Adopted, r *Result) {
 	// One part of a bisected task says nothing about the whole, and neither does a failure that had yet to
 	// be bisected.
 	r.Lost = x.Exit.Lost || !x.isWholeTask() || x.count > 1 && r.mayBeOneRecord() || x.Result == nil && x.ownDir && requestsRequeue(t, x.dir, r)
+	if x.Result == nil && takeBatchRequeue(t, x.dir, p.cfg.owners.rightsInDirOf(t.job), r) {
+		r.Lost = true // it is queued again for that
+	}
 	// The last process of a task that has written records ahead does not tell its outcome. They are leftovers.
 	r.Lost = r.Lost || p.recordLogs.newestOf(x) != nil
 	if !r.Lost {

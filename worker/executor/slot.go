@@ -889,6 +889,7 @@ func (s *Slot) awaitExit(c *execution, proc process, began time.Time, r *Result)
 	r.Seq, r.Lost, c.stragglers = exit.seq, exit.lost, exit.Stragglers || t.MultiNode != nil && s.p.sandbox != nil
 	s.closeOutput(c, r, false) // an escaped process holds only a pipe that nobody reads
 	r.setExit(&exit.Result)
+	endBatchStep(s, c, r)
 	s.awaitSharedSignal(t, r)
 	s.p.explainFailure(t, c.outputRef(), r)
 	s.gpuRemark = remarkOnGPUs(s.p.cfg.Devices, t, c.index, r)

@@ -5,7 +5,6 @@ package executor
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"os"
 	"slices"
 	"strconv"
@@ -21,18 +20,12 @@ var rankCountVariables = []string{"SLURM_NTASKS", "SLURM_NPROCS", "SLURM_NTASKS_
 
 // prepareSbatch heeds JobSpec.sbatch. It needs the parsed command, and blocks as addSecrets does.
 func prepareSbatch(ctx context.Context, j *Job, cfg *Config, prep *Prepared) error {
-	if j.Spec.GetSbatch() == nil || !cfg.Launched || os.Getenv("SLURM_JOB_ID") == "" || j.Spec.GetContainer() != nil {
+	if !runsInSlurm(j.Spec, cfg) {
 		return nil
 	}
-	var submitter []string
-	if j.hasSecret(sbatch.EnvSecret) {
-		packed, err := j.awaitCredentials(ctx, sbatch.EnvSecret)
-		if err == nil {
-			submitter, err = sbatch.UnpackSubmitterEnv(packed)
-		}
-		if err != nil {
-			return fmt.Errorf("the submitter's variables: %w", err)
-		}
+	submitter, err := readSubmitterEnv(ctx, j)
+	if err != nil {
+		return err
 	}
 	// Without --task-user=none, the account of the pool may not be the submitter's.
 	isOwnAccount := cfg.Sandbox == nil || cfg.Sandbox.User.None
@@ -50,7 +43,7 @@ func prepareSbatch(ctx context.Context, j *Job, cfg *Config, prep *Prepared) err
 // sbatch sets and the job does not (Slurm 23.02, sbatch(1), "OUTPUT ENVIRONMENT VARIABLES"). In a job of
 // Slurm, sbatchEnv has the real ones, which are not imitated.
 func withSlurmVariables(spec *volleyv1.JobSpec, node string, sbatchEnv []string) []*volleyv1.EnvVar {
-	if !spec.GetSlurmEnv() {
+	if !spec.GetSlurmEnv() || spec.GetBatchScript() != nil { // the batch step sets them
 		return spec.GetEnv()
 	}
 	isReal := func(name string) bool {

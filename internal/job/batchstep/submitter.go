@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package batchstep
+
+import (
+	"maps"
+	"slices"
+	"strings"
+)
+
+// heldBackPrefix precedes the name of a variable that counts only in the submitter's own folder. It does not begin with
+// VOLLEY_, because the worker writes such variables into the note of a failed task.
+const heldBackPrefix = "BATCH_SUBMITTER_"
+
+// These name places and sessions of a machine, which another machine does not have unless it shares the files.
+var (
+	machineNames = strings.Fields(`PATH HOME USER LOGNAME SHELL MAIL HOST TMP TEMP TMPDIR DISPLAY XAUTHORITY LD_LIBRARY_PATH LD_PRELOAD
+		LIBRARY_PATH CPATH PKG_CONFIG_PATH MANPATH INFOPATH PYTHONHOME VIRTUAL_ENV JAVA_HOME CUDA_HOME CUDA_PATH BASH_ENV ENV
+		SSL_CERT_FILE SSL_CERT_DIR REQUESTS_CA_BUNDLE CURL_CA_BUNDLE LOADEDMODULES _LMFILES_
+		BASH_FUNC_module%% BASH_FUNC__module_raw%% BASH_FUNC_ml%% BASH_FUNC_conda%%`)
+	machinePrefixes = strings.Fields(`CONDA_ _CONDA_ _CE_ MAMBA_ PYENV_ XDG_ DBUS_ SSH_ DYLD_ MODULE LMOD_ __LMOD_ _ModuleTable BASH_FUNC___conda`)
+)
+
+func describesMachine(name string) bool {
+	return slices.Contains(machineNames, name) || hasAnyPrefix(name, machinePrefixes...)
+}
+
+// HoldBackMachineVariables returns the submitter's variables, NAME=VALUE, for a task that starts in a copy of the
+// project. Those that describe a machine get other names, which the step undoes if it works in the submitter's folder.
+func HoldBackMachineVariables(submitter []string) []string {
+	variables := slices.Clone(submitter)
+	for i, variable := range variables {
+		if name, _, _ := strings.Cut(variable, "="); describesMachine(name) {
+			variables[i] = heldBackPrefix + variable
+		}
+	}
+	return variables
+}
+
+// takeHeldBack removes the variables that were held back from env, and returns them under their own names.
+func takeHeldBack(env environment) environment {
+	heldBack := environment{}
+	maps.DeleteFunc(env, func(name, value string) bool {
+		ownName, isHeldBack := strings.CutPrefix(name, heldBackPrefix)
+		if isHeldBack {
+			heldBack[ownName] = value
+		}
+		return isHeldBack
+	})
+	return heldBack
+}
+
+// ListExportedValues returns the items of --export that have a value, as NAME=VALUE. A comma between quotes is part of
+// a value.
+func ListExportedValues(export string) (variables []string) {
+	var item []byte
+	var quote byte
+	for _, c := range []byte(export + ",") {
+		switch {
+		case quote != 0 && c == quote:
+			quote = 0
+		case quote == 0 && (c == '"' || c == '\''):
+			quote = c
+		case quote == 0 && c == ',':
+			if slices.Index(item, '=') > 0 {
+				variables = append(variables, string(item))
+			}
+			item = item[:0]
+		default:
+			item = append(item, c)
+		}
+	}
+	return variables
+}
