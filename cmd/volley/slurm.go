@@ -14,6 +14,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/plainerror"
 	"github.com/volley-batch/volley/cmd/internal/slurmface"
 	"github.com/volley-batch/volley/cmd/internal/submit"
+	"github.com/volley-batch/volley/internal/job/batchstep"
 	"github.com/volley-batch/volley/internal/sys/proxyenv"
 )
 
@@ -30,6 +31,10 @@ func findSlurmCommand(line []string) (name string, args []string, ok bool) {
 
 // slurmMain runs one of Slurm's commands. It bypasses cobra, since the options are Slurm's.
 func slurmMain(name string, args []string) int {
+	asksAboutCommand := len(args) == 1 && slices.Contains([]string{"-h", "--help", "--usage", "-V", "--version"}, args[0])
+	if name == "srun" && batchstep.IsInJob() && !asksAboutCommand {
+		return batchstep.RunSrun(args)
+	}
 	a := newApp()
 	a.proxiedEnv = proxyenv.UndoInProcess()
 	ctx, stop := a.signals.interruptible(context.Background())

@@ -27,7 +27,7 @@ const (
 // controlRequest is the first message on a connection to the step. One of its fields is set.
 type controlRequest struct {
 	Describe bool
-	// Attach is Describe for what takes the place of an empty script. Its exitStatus follows.
+	// Attach is Describe for an srun from outside. Its exitStatus follows.
 	Attach bool
 	// Claim waits for CPUs and GPUs, which are taken until the connection ends. Further replies have signals for the ranks.
 	Claim   *claim

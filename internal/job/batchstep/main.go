@@ -27,7 +27,7 @@ var errUsage = errors.New("usage: volley batch-step signal SIGNAL [script|ranks|
 //
 //	signal SIGNAL [script|ranks|all]    see SignalOwnJob; the default is all
 //	requeue                             see RequeueOwnJob
-//	attach SRUN_ARGS                    srun for a task whose script is empty, which then ends with it
+//	attach SRUN_ARGS                    srun in the task; one whose script is empty ends with the first of these
 func Main(args []string) int {
 	status, err := runCommand(args)
 	if err != nil {
@@ -70,7 +70,7 @@ func runSignal(args []string) error {
 	return SignalOwnJob(number, args[1] != "ranks", args[1] != "script")
 }
 
-// runAttached takes the place of the script.
+// runAttached is an srun with the variables and the folder of the script.
 func runAttached(args []string) (exitStatus, error) {
 	link, reply, err := callStep(&controlRequest{Attach: true})
 	if err != nil {
@@ -89,8 +89,9 @@ func runAttached(args []string) (exitStatus, error) {
 	if err := os.Chdir(reply.Description.StartDir); err != nil {
 		return exitStatus{}, err
 	}
-	status := exitStatus{Code: RunSrun(args)}
-	return status, link.send(status)
+	status := exitStatus{Code: RunSrun(append([]string{"--overlap"}, args...))}
+	_ = link.send(status) // the task has ended before
+	return status, nil
 }
 
 // openLinks are safe from the garbage collector, which would close them.

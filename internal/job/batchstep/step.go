@@ -134,11 +134,14 @@ func (s *step) holdResources(listener net.Listener) exitStatus {
 }
 
 func (s *step) endUnlessAttached(status exitStatus) (hasEnded bool) {
-	if s.setup.command != nil || s.isAttached.Swap(true) {
+	if s.setup.command != nil {
 		return false
 	}
-	s.ended <- status
-	return true
+	wasAttached := s.isAttached.Swap(true)
+	if !wasAttached {
+		s.ended <- status
+	}
+	return !wasAttached
 }
 
 // supervise blocks until the script has ended. It also returns how long to wait for the output of its other processes:
@@ -271,16 +274,19 @@ func (s *step) describe() *description {
 	}
 }
 
+// serveAttached ends a task without a script when the first caller ends. Others are visitors, as `srun --jobid` is.
 func (s *step) serveAttached(caller *link) {
-	if s.setup.command != nil || s.isAttached.Swap(true) {
-		_ = caller.send(&controlReply{Error: "the job has a script or an srun already"})
-		return
+	isInPlaceOfScript := false
+	if s.setup.command == nil {
+		isInPlaceOfScript = !s.isAttached.Swap(true)
 	}
 	_ = caller.send(&controlReply{Description: s.describe()})
 	status := exitStatus{Code: exitBySignal + int(syscall.SIGHUP)}
-	for caller.receive(&status) == nil { // until it has exited
+	_ = caller.receive(&status)       // without one, it has hung up
+	_ = caller.receive(new(struct{})) // until it has exited
+	if isInPlaceOfScript {
+		s.ended <- status
 	}
-	s.ended <- status
 }
 
 func (s *step) serveSrun(srun *link, c *claim) {
