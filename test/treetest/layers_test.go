@@ -78,7 +78,7 @@ var layers = []layer{
 		reason: "commands and the embedded coordinator compare what tasks have missed with the project",
 	},
 	{
-		folder: "internal/job/jobfile", allow: []string{"internal/job/batchscript", "internal/job/missedreads", "internal/job/launcher", "internal/job/bestpoints", "internal/data/export", "internal/job/configfile", "internal/job/wandb", "internal/job/tpe", "proto", "internal/data/delivery", "internal/data/inventory", "sharding", "internal", "internal/job/resumeargs", "internal/job/flow", "internal/job/binding", "internal/job/outputpaths", "internal/job/definition", "internal/job/project", "internal/job/pyenv", "internal/data/destination", "internal/data/tablefolder", "internal/data/dataset", "internal/data/dataset/remote"},
+		folder: "internal/job/jobfile", allow: []string{"internal/job/batchscript", "internal/job/batchstep", "internal/job/missedreads", "internal/job/launcher", "internal/job/bestpoints", "internal/data/export", "internal/job/configfile", "internal/job/wandb", "internal/job/tpe", "proto", "internal/data/delivery", "internal/data/inventory", "sharding", "internal", "internal/job/resumeargs", "internal/job/flow", "internal/job/binding", "internal/job/outputpaths", "internal/job/definition", "internal/job/project", "internal/job/pyenv", "internal/data/destination", "internal/data/tablefolder", "internal/data/dataset", "internal/data/dataset/remote"},
 		reason: "the job file becomes a JobSpec; what happens to it then is the coordinator's business",
 	},
 	{folder: "internal/job/query", allow: []string{"internal/data/export", "proto", "sharding", "internal"}, reason: "results in, results out; it makes no call"},

@@ -13,7 +13,10 @@ import (
 	"github.com/volley-batch/volley/internal/sys/bootid"
 )
 
-// FolderIdentity returns a text that is the same wherever the very folder dir is seen, for BatchScript.folder_identity.
+// onNetwork ends the identity of a folder on a network file system.
+const onNetwork = "on the network"
+
+// FolderIdentity returns a text by which other machines know the very folder dir, for BatchScript.folder_identity.
 // It is empty if that cannot be told.
 func FolderIdentity(dir string) string {
 	var stat unix.Stat_t
@@ -21,7 +24,7 @@ func FolderIdentity(dir string) string {
 		return ""
 	}
 	if isOnNetwork(dir) { // each machine numbers such a device in its own way
-		return fmt.Sprintf("inode %d on the network", stat.Ino)
+		return fmt.Sprintf("inode %d %s", stat.Ino, onNetwork)
 	}
 	boot := bootid.Read()
 	if boot == "" {
@@ -53,7 +56,15 @@ func chooseFolders(job *Job, taskDir, chdir string) folders {
 }
 
 func canWorkIn(dir, identity string) bool {
-	return identity != "" && FolderIdentity(dir) == identity && unix.Access(dir, unix.W_OK|unix.X_OK) == nil
+	return isSameFolder(FolderIdentity(dir), identity) && unix.Access(dir, unix.W_OK|unix.X_OK) == nil
+}
+
+// isSameFolder compares two results of FolderIdentity for one path. A file server has on its own disk what others mount.
+func isSameFolder(a, b string) bool {
+	inodeOfA, _, _ := strings.Cut(a, " on ")
+	inodeOfB, _, _ := strings.Cut(b, " on ")
+	isMounted := strings.HasSuffix(a, onNetwork) || strings.HasSuffix(b, onNetwork)
+	return a != "" && inodeOfA == inodeOfB && (a == b || isMounted)
 }
 
 func (f folders) isCopy() bool { return f.top != f.submitted }

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 
 	"github.com/volley-batch/volley/internal/job/batchscript"
@@ -64,8 +65,20 @@ func openScriptStreams(t *taskSetup) (*scriptStreams, error) {
 		}
 		return path
 	}
-	outputPattern := cmp.Or(t.request.Output, batchscript.DefaultOutput(t.job.Script.GetScheduler(), t.allocation.Task.IsArray))
-	outputPath, errorPath := locate(outputPattern), locate(cmp.Or(t.request.Error, outputPattern))
+	scheduler := t.job.Script.GetScheduler()
+	defaultOutput := batchscript.DefaultOutput(scheduler, t.allocation.Task.IsArray)
+	// locateLog also takes a folder, as PBS and Grid Engine do.
+	locateLog := func(pattern, defaultName string) string {
+		if info, err := os.Stat(locate(pattern)); err == nil && info.IsDir() && scheduler != "" {
+			return locate(filepath.Join(pattern, defaultName))
+		}
+		return locate(pattern)
+	}
+	outputPath := locateLog(cmp.Or(t.request.Output, defaultOutput), defaultOutput)
+	errorPath := outputPath
+	if t.request.Error != "" {
+		errorPath = locateLog(t.request.Error, strings.NewReplacer(".out", ".err", ".o", ".e").Replace(defaultOutput))
+	}
 	appends := t.request.OpenMode == "append" || (t.request.OpenMode == "" && t.task.Attempt > 1)
 
 	s := &scriptStreams{}

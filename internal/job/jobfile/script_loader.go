@@ -16,6 +16,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/volley-batch/volley/internal/job/batchscript"
+	"github.com/volley-batch/volley/internal/job/batchstep"
 	"github.com/volley-batch/volley/internal/job/sbatch"
 	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -257,7 +258,7 @@ func (s *scriptLoader) completeSpec(ctx context.Context, file *File) error {
 	syscall.Umask(umask)
 	spec.BatchScript = &volleyv1.BatchScript{
 		Text: []byte(s.script.Text), Args: s.script.Args, Scheduler: s.directives.Scheduler,
-		SubmitHost: host, StateDir: s.o.StateDir, Umask: new(uint32(umask)),
+		SubmitHost: host, FolderIdentity: batchstep.FolderIdentity(s.dir), StateDir: s.o.StateDir, Umask: new(uint32(umask)),
 	}
 	if s.script.Path != "" {
 		spec.BatchScript.Path = pathFrom(s.dir, s.script.Path)
