@@ -30,9 +30,6 @@ func main() {
 // mainExit is main for tests, which have their own way to exit.
 func mainExit() int {
 	if name, args, ok := findSlurmCommand(os.Args); ok {
-		if name == "srun" && batchstep.IsInJob() {
-			return batchstep.RunSrun(args)
-		}
 		return slurmMain(name, args)
 	}
 	if len(os.Args) > 1 && os.Args[1] == batchstep.Command {
