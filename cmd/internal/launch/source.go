@@ -38,7 +38,7 @@ func (s *Source) IsFile() bool { return s.Command == nil && s.DefinitionName == 
 
 // findSlurmPool is jobfile.Options.FindSlurmPool. The pools of a cluster do not count: they have another's account.
 func findSlurmPool(ctx context.Context, o *folder.Opener, from *Source, poolOfJob string) *jobfile.SlurmPool {
-	found := &jobfile.SlurmPool{Provider: from.Target.GetProvider()}
+	found := &jobfile.SlurmPool{Provider: from.Target.GetProvider(), Scaling: from.Target.GetScaling()}
 	if name := cmp.Or(from.Pool, poolOfJob); found.Provider != nil {
 		found.IsNew = true
 		found.IsElsewhere = from.SendData
@@ -46,7 +46,11 @@ func findSlurmPool(ctx context.Context, o *folder.Opener, from *Source, poolOfJo
 		_ = o.AskExisting(ctx, nil, func(s *folder.Session) error { // the submit reports a lasting error
 			info, err := pools.Find(ctx, s.Client, name)
 			found.Provider = info.GetPool().GetProvider()
+			found.Scaling = info.GetPool().GetScaling()
 			found.IsElsewhere = !s.IsLocal()
+			// A copy would get round what its owner has decided.
+			isRestricted := info.GetPool().GetDisabled() || (found.Scaling != nil && found.Scaling.BudgetPerDay != nil)
+			found.MayBeCopied = s.IsLocal() && from.Target != nil && !isRestricted
 			return err
 		})
 	}

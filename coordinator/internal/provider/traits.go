@@ -22,6 +22,9 @@ type Traits struct {
 	Hosts int
 	// HasFixedCPUs and HasFixedGPUs say that a launch gets all of its resizable offer, however few it asks for.
 	HasFixedCPUs, HasFixedGPUs bool
+	// QueuesAll says that a machine runs one task only, so launches wait in the provider's queue side by side, where
+	// they gain priority with age.
+	QueuesAll bool
 	// KnowsPrices says that the offers have prices without --price.
 	KnowsPrices bool
 	// SharesBudget: the budget of a pool that `--on` has made counts all such pools of its user.

@@ -19,6 +19,9 @@ import (
 // rest of the need goes to the next pool.
 const queueBacklog, queuePatience = 4, time.Minute
 
+// wholeBacklog is queueBacklog for a pool with Traits.QueuesAll. It is the size of the largest array in a default Slurm.
+const wholeBacklog = 1000
+
 // bid is what one pool does for one need.
 type bid struct {
 	pool *poolPlan
@@ -91,7 +94,11 @@ func (b *bid) awaitsNews() bool {
 	if len(b.pool.starts) >= b.pool.mostStarts {
 		return true
 	}
-	return !b.pool.isForecast && (b.awaitsFirst || b.awaitsLimits() || b.queued >= queueBacklog)
+	isQueueFull := b.queued >= queueBacklog
+	if b.pool.traits.QueuesAll {
+		isQueueFull = b.queued >= wholeBacklog
+	}
+	return !b.pool.isForecast && (b.awaitsFirst || b.awaitsLimits() || isQueueFull)
 }
 
 // awaitsLimits reports whether the newest machine has yet to show that the job's limits let more tasks run.

@@ -12,13 +12,13 @@ import (
 	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/spotpolicy"
+	"github.com/volley-batch/volley/internal/job/builtin"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const (
-	defaultMaxMachines = 10
-	defaultIdleTime    = 30 * time.Second
+	defaultIdleTime = 30 * time.Second
 	// shortIdleTime is for launches that are queued or in the way. It bridges the gap between two steps of a flow.
 	shortIdleTime = 5 * time.Second
 	// A machine starts only if the budget pays for all machines for leastPaidTime, and all end when it
@@ -105,7 +105,7 @@ func newPoolPlan(in Input, pool PoolInput) *poolPlan {
 	p.zone, p.labels = readPlaceFlags(settings.GetWorkerArgs())
 	p.traits = providerKindOf(settings).traits
 	p.traits.HasFixedGPUs = p.traits.HasFixedGPUs || settings.GetSize().GetGpu() > 0
-	p.most.machines = int64(cmp.Or(p.traits.Hosts, max(defaultMaxMachines, int(scaling.GetMinMachines()))))
+	p.most.machines = int64(cmp.Or(p.traits.Hosts, max(builtin.MaxMachines, int(scaling.GetMinMachines()))))
 	if scaling.MaxMachines != nil {
 		p.most.machines = int64(scaling.GetMaxMachines())
 	}

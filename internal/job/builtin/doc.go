@@ -11,6 +11,8 @@ const (
 	Queue = "default"
 	// Pool has all nodes. Tasks run in it unless their queue or their job names another.
 	Pool = "volley"
+	// MaxMachines is the maximum of a pool that has none of its own, and no list of hosts.
+	MaxMachines = 10
 	// StoreLabel is the label of a node whose store is a directory. Its value is the absolute path.
 	// For the bucket of a pool, the value is its URL.
 	StoreLabel = "volley.store"

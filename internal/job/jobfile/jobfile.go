@@ -134,6 +134,8 @@ type Loaded struct {
 	Spec *volleyv1.JobSpec
 	// SbatchOptions are the #SBATCH lines of its script that a new pool of Slurm takes.
 	SbatchOptions []string
+	// ScriptPool, which has no name, takes the place of the Slurm pool of --on for a batch script. nil: that stays.
+	ScriptPool *volleyv1.Pool
 	// Definition is what to register. It is nil without Options.Register.
 	Definition *volleyv1.Definition
 	// Schedule is what the key `schedule` says, with the name of the job and without a spec; nil without the key.

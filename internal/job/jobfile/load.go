@@ -157,7 +157,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	var inputs []*inputItem
 	if ok && (spec.Container == nil || !l.report.failed()) { // the image decides what paths mean
 		var err error
-		if inputs, err = l.loadInputs(ctx, root, base); err != nil {
+		if inputs, err = l.loadInputs(ctx, root, base, findInheritedVariables(l.o, spec, root, onSlurm)); err != nil {
 			return nil, err
 		}
 	}
@@ -178,6 +178,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	if onSlurm != nil {
 		sbatchOptions = onSlurm.completeSpec(ctx, inputs)
 	}
+	scriptPool := planScriptOnSlurm(ctx, l)
 	if l.report.failed() {
 		return nil, l.report.error()
 	}
@@ -219,6 +220,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	out.GetsShell = getsShell
 	out.Submit = l.doc.submit
 	out.SbatchOptions = sbatchOptions
+	out.ScriptPool = scriptPool
 	spec.FindsOpened = true
 	for _, it := range withLitter {
 		spec.Inputs = append(spec.Inputs, it.input)
@@ -392,13 +394,14 @@ func (l *loader) deferMap(ctx context.Context, root *node, m *volleyv1.Map) erro
 
 // loadInputs finds and hashes the inputs, and returns them sorted by name.
 // base is the directory that paths in the command are relative to.
-func (l *loader) loadInputs(ctx context.Context, root *node, base string) ([]*inputItem, error) {
+func (l *loader) loadInputs(ctx context.Context, root *node, base string, variables inheritedVariables) ([]*inputItem, error) {
 	realDir, err := filepath.EvalSymlinks(l.dir)
 	if err != nil {
 		return nil, fmt.Errorf("find the directory of %s: %w", l.Name, err)
 	}
 	dir := &projectDir{o: l.o, dir: l.dir, realDir: realDir, base: base, jobFile: l.abs, inPlace: l.Spec.Workdir != "", isMap: l.Spec.GetSpace().GetMap() != nil}
 	dir.container, dir.imagePath = l.Spec.GetContainer(), l.imagePath
+	dir.variables = variables
 	dir.records = l.data.dataSet()
 	dir.resultTable = l.Spec.GetResults().GetTo()
 	inputs := &inputSet{projectDir: dir, report: l.report, items: map[string]*inputItem{}}

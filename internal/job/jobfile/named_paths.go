@@ -13,7 +13,9 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/project"
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/job/shellenv"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/secretvar"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -38,6 +40,8 @@ type pathNamer struct {
 	paths map[string]*namedPath // by absolute path
 	// fileNames has the last elements of the inputs' paths, and whether any text has them.
 	fileNames map[string]bool
+	// startedFiles has the paths of listStartedWords. It is nil until isShellScript needs it.
+	startedFiles map[string]bool
 	// settingsBytes is the size of the configurations that were read.
 	settingsBytes int64
 	// ignoresHome leaves out the paths that begin with ~ or $HOME, which is another folder in an image.
@@ -232,7 +236,7 @@ func (pn *pathNamer) addFileTexts(abs string, size int64) {
 	if isSettings {
 		pn.settingsBytes += size
 	}
-	if !isSettings && !pn.isProgram(abs, size) {
+	if !isSettings && !pn.isProgram(abs, size) && !pn.isShellScript(abs, size) {
 		return
 	}
 	isInPlace := isSettings && (pn.inPlace || !pn.contains(abs)) // so tasks find what lies beside it
@@ -253,6 +257,22 @@ func (pn *pathNamer) addFileTexts(abs string, size int64) {
 			}
 		}
 	}
+}
+
+// isShellScript reports whether a file is a script although its name is not that of a program: it ends as those for a
+// scheduler do, or the job starts it or gives it to a shell.
+func (pn *pathNamer) isShellScript(abs string, size int64) bool {
+	if size > maxScriptBytes {
+		return false
+	}
+	if pn.startedFiles == nil {
+		pn.startedFiles = map[string]bool{}
+		for _, word := range listStartedWords(pn.spec) {
+			pn.startedFiles[pathFrom(pn.base, word)] = true
+		}
+	}
+	isText := func() bool { return !strings.Contains(pn.files().text(abs), "\x00") }
+	return slices.Contains(shellExtensions, filepath.Ext(abs)) || (pn.startedFiles[abs] && isText())
 }
 
 // fileTexts is what a program or a configuration says.
@@ -297,7 +317,19 @@ func mayHaveAbsolutePath(line string) bool {
 			return true
 		}
 	}
-	return strings.Contains(line, "/") && strings.ContainsAny(line, "$@") || strings.Contains(line, "HOME") || strings.Contains(line, "~")
+	if strings.Contains(line, "/") && strings.ContainsAny(line, "$@") {
+		return true
+	}
+	return slices.ContainsFunc(variableSigns, func(sign string) bool { return strings.Contains(line, sign) }) || hasShellVariable(line)
+}
+
+// variableSigns are in a line that may make a path of the home directory, or of a variable.
+var variableSigns = []string{"HOME", "~", "environ", "getenv", "ENV["}
+
+var shellVariableRE = lazyregexp.New(`\$\{?[A-Z]`)
+
+func hasShellVariable(line string) bool {
+	return strings.Contains(line, "$") && shellVariableRE.MatchString(line)
 }
 
 // unknownPart matches what is filled in later: variables, placeholders and the verbs of printf.
@@ -346,26 +378,75 @@ func (pn *pathNamer) expandVariables(text string) string {
 	if _, err := os.Lstat(text); err == nil && filepath.IsAbs(text) {
 		return text
 	}
-	return unknownPart.ReplaceAllStringFunc(text, func(part string) string {
-		name, isVariable := strings.CutPrefix(part, "$")
-		if !isVariable {
-			return "*"
+	var expanded strings.Builder
+	end := 0
+	for _, at := range unknownPart.FindAllStringIndex(text, -1) {
+		expanded.WriteString(text[end:at[0]])
+		end = at[1]
+		value := "*"
+		if name, isVariable := strings.CutPrefix(text[at[0]:end], "$"); isVariable {
+			value = pn.lookUpVariable(strings.Trim(name, "{}"), expanded.String())
 		}
-		name = strings.Trim(name, "{}")
-		if name == "VOLLEY_SUBMIT_DIR" {
-			return pn.spec.GetSubmitDir()
+		expanded.WriteString(value)
+	}
+	return expanded.String() + text[end:]
+}
+
+// lookUpVariable returns the value that tasks get, or `*`. before is the part of the path that precedes it.
+func (pn *pathNamer) lookUpVariable(name, before string) string {
+	if name == "VOLLEY_SUBMIT_DIR" {
+		return pn.spec.GetSubmitDir()
+	}
+	for _, v := range slices.Backward(pn.spec.GetEnv()) {
+		if v.GetName() == name {
+			return unknownPart.ReplaceAllString(v.GetValue(), "*")
 		}
-		for _, v := range slices.Backward(pn.spec.GetEnv()) {
-			if v.GetName() == name {
-				return unknownPart.ReplaceAllString(v.GetValue(), "*")
-			}
-		}
-		value := ""
-		if name == "HOME" && !pn.ignoresHome || name == "USER" { // tasks get no other variables of the shell that stand in paths
-			value, _ = pn.o.Getenv(name)
-		}
+	}
+	value, _ := pn.o.Getenv(name)
+	if (name == "HOME" && !pn.ignoresHome) || name == "USER" { // all tasks get these
 		return cmp.Or(value, "*")
-	})
+	}
+	if exported, ok := pn.variables.exported[name]; ok {
+		value = exported
+	} else if !pn.variables.hasShell || localVariableRE.MatchString(name) || !shellenv.CanCount(name) {
+		return "*"
+	}
+	// Watched paths are stored in the clear. A value that is in the name of a file gives nothing away, and any other
+	// may be a secret whose variable does not look like one.
+	isSecret := secretvar.IsSecret(name, value) || hasVariable(pn.spec, name)
+	isLiteral := value != "" && !strings.ContainsAny(value, `*?[{$%\`)
+	if !isLiteral || isSecret || !beginsExistingPath(pathFrom(pn.base, before+value)) {
+		return "*"
+	}
+	return value
+}
+
+func beginsExistingPath(prefix string) bool {
+	_, err := os.Lstat(prefix)
+	return err == nil || len(project.Glob(prefix+"*")) > 0
+}
+
+// inheritedVariables are those that tasks get although the job does not name them.
+type inheritedVariables struct {
+	// hasShell says that they get those of the submitter's shell.
+	hasShell bool
+	// exported is what sbatch adds to these.
+	exported map[string]string
+}
+
+// findInheritedVariables takes nil for a job that does not run as under sbatch.
+func findInheritedVariables(o Options, spec *volleyv1.JobSpec, root *node, onSlurm *sbatchLoader) inheritedVariables {
+	v := inheritedVariables{hasShell: (wantsShellEnv(root) && canGetShell(o, spec)) || inheritsThisShell(o, spec)}
+	if onSlurm == nil || onSlurm.pool.IsElsewhere {
+		return v
+	}
+	v.hasShell = true
+	v.exported = map[string]string{"SLURM_SUBMIT_DIR": spec.GetSubmitDir()}
+	for _, item := range onSlurm.listExported() {
+		name, value, _ := strings.Cut(item, "=")
+		v.exported[name] = value
+	}
+	return v
 }
 
 // addPath merges one more mention of a path with the earlier ones.

@@ -56,6 +56,7 @@ type projectDir struct {
 	container *volleyv1.Container
 	imagePath string
 	outputs   outputFilter
+	variables inheritedVariables
 
 	ignored map[string]*ignoreRules // of isIgnored, by directory
 }

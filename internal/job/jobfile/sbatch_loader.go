@@ -5,12 +5,13 @@ package jobfile
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/volley-batch/volley/internal/job/batchscript"
+	"github.com/volley-batch/volley/internal/job/builtin"
 	"github.com/volley-batch/volley/internal/job/sbatch"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
@@ -22,10 +23,13 @@ import (
 // SlurmPool is a pool of Slurm whose jobs run in the submitter's own account.
 type SlurmPool struct {
 	Provider *volleyv1.Provider
+	Scaling  *volleyv1.Scaling
 	// IsNew says that it is made for this submit, and takes Loaded.SbatchOptions.
 	IsNew bool
 	// IsElsewhere says that this machine is not its login node, so it has no use for this folder and shell.
 	IsElsewhere bool
+	// MayBeCopied says that it is a named pool, and that a batch script may run in a new one with its settings.
+	MayBeCopied bool
 }
 
 var shebangOptionRE = lazyregexp.New(`^#![ \t]*\S*/(\w*sh)[ \t]+(-\S+)[ \t]*\r?\n`)
@@ -44,6 +48,9 @@ type sbatchLoader struct {
 // newSbatchLoader returns nil unless the job runs such a script. It may add `workdir` to the job file.
 func newSbatchLoader(ctx context.Context, l *loader) *sbatchLoader {
 	spec, root, base := l.Spec, l.doc.root, l.dir
+	if spec.GetBatchScript() != nil { // see planScriptOnSlurm
+		return nil
+	}
 	key := root.get("sbatch")
 	if key != nil && !new(decoder).boolean(key, "sbatch") || spec.GetMultiNode() != nil || spec.GetContainer() != nil || l.o.Register {
 		return nil
@@ -52,9 +59,6 @@ func newSbatchLoader(ctx context.Context, l *loader) *sbatchLoader {
 		base = pathFrom(base, workdir.text)
 	}
 	s := &sbatchLoader{loader: l, script: findSlurmScript(spec, base)}
-	if l.o.Script != nil {
-		s.script = cmp.Or(l.o.Script.Text, "\n")
-	}
 	command := strings.Join(spec.GetCommand(), " ") + spec.GetRun()
 	if s.script == "" && key == nil && !sbatch.SrunCall.MatchString(command) {
 		return nil
@@ -77,9 +81,7 @@ func newSbatchLoader(ctx context.Context, l *loader) *sbatchLoader {
 		return nil
 	}
 	var err error
-	if l.o.Script != nil {
-		s.directives = batchscript.ParseOptions(spec.GetBatchScript().GetOptions())
-	} else if s.directives, err = sbatch.ParseDirectives(s.script); err != nil {
+	if s.directives, err = sbatch.ParseDirectives(s.script); err != nil {
 		s.warn(finding.SbatchOptionIgnored.NewWithRemedy("", "the #SBATCH lines are ignored: "+err.Error(), ""))
 	}
 	texts := []string{command, s.script}
@@ -139,19 +141,26 @@ func (s *sbatchLoader) completeSpec(ctx context.Context, inputs []*inputItem) []
 	if m, words := shebangOptionRE.FindStringSubmatch(s.script), spec.GetCommand(); m != nil && len(words) > 1 && filepath.Base(words[0]) == m[1] && !strings.HasPrefix(words[1], "-") {
 		spec.Sbatch.ShellOption = m[2]
 	}
-	for item := range strings.SplitSeq(s.directives["--export"], ",") {
-		if strings.Contains(item, "=") {
-			spec.Sbatch.Env = append(spec.Sbatch.Env, item)
-		}
-	}
+	spec.Sbatch.Env = s.listExported()
 	if name := s.directives["--job-name"]; name != "" && s.doc.root.get("name") == nil {
 		spec.Sbatch.Env = append(spec.Sbatch.Env, "SLURM_JOB_NAME="+name)
 	}
-	if !s.pool.IsElsewhere && s.o.Script == nil {
+	if !s.pool.IsElsewhere {
 		s.addSubmitterEnv(ctx, inputs)
 	}
 	s.tellPlan(plan)
+	s.compareWithSbatch(plan)
 	return plan.PoolOptions
+}
+
+// listExported returns the NAME=VALUE of --export.
+func (s *sbatchLoader) listExported() (variables []string) {
+	for item := range strings.SplitSeq(s.directives["--export"], ",") {
+		if strings.Contains(item, "=") {
+			variables = append(variables, item)
+		}
+	}
+	return variables
 }
 
 // addSubmitterEnv sends all variables as a secret, which is no part of a result's identity. So it also records the
@@ -202,4 +211,36 @@ func (s *sbatchLoader) tellPlan(plan sbatch.Plan) {
 	if plan.SharesJobID {
 		s.warn(finding.SlurmJobIDShared.New("", "tasks in one allocation have the same SLURM_JOB_ID"))
 	}
+}
+
+// compareWithSbatch says where the tasks of a script are worse off than the indexes of an array under sbatch.
+func (s *sbatchLoader) compareWithSbatch(plan sbatch.Plan) {
+	spec := s.Spec
+	if s.script == "" || s.size < 2 || spec.GetSpace().GetMap() != nil {
+		return
+	}
+	newForm := "`volley run " + s.nameScript() + " --on slurm`"
+	hasOwnAnswer := spec.GetCheckpoint() != nil || spec.GetEstimateMs() > 0
+	if !spec.GetSbatch().GetOwnAllocation() && !hasOwnAnswer {
+		s.warn(finding.SlurmAllocationShared.NewWithRemedy("", "tasks share allocations, so one may be stopped before its --time is over, and start again",
+			newForm+" gives each index of the script's --array its whole time"))
+	}
+	wanted := min(s.size, cmp.Or(spec.GetConcurrency(), s.size))
+	most := plan.TasksAtOnce * uint64(max(builtin.MaxMachines, s.pool.Scaling.GetMinMachines()))
+	isMaximumChosen := s.pool.Provider == nil || (s.pool.Scaling != nil && s.pool.Scaling.MaxMachines != nil)
+	if most > 0 && most < wanted && !isMaximumChosen {
+		needed := (wanted + plan.TasksAtOnce - 1) / plan.TasksAtOnce
+		s.warn(finding.SlurmArrayHeldBack.NewWithRemedy("", fmt.Sprintf("only %d of %d tasks run at once, since the pool has no --max", most, wanted),
+			fmt.Sprintf("give the pool --max %d, as in --on 'slurm --max %[1]d'; %s runs all indexes of the script's --array at once", needed, newForm)))
+	}
+}
+
+// nameScript returns the word of the command that is the script, for a hint.
+func (s *sbatchLoader) nameScript() string {
+	for _, word := range listStartedWords(s.Spec) {
+		if string(readPrefix(pathFrom(s.dir, word), maxScriptBytes)) == s.script {
+			return word
+		}
+	}
+	return "SCRIPT"
 }

@@ -6,10 +6,12 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/volley-batch/volley/internal/text/finding/findingtest"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 func TestScriptOnSlurm(t *testing.T) {
@@ -52,6 +54,38 @@ func TestScriptOnSlurm(t *testing.T) {
 		got := fmt.Sprintf("%s %s %d %s", l.Spec.GetWorkdir(), l.Spec.GetSbatch().GetShellOption(), len(l.Spec.GetSecrets()), names)
 		if warnings := strings.ReplaceAll(findingtest.Lines(l.Warnings...), dir, "DIR"); strings.ReplaceAll(got, dir, "DIR") != tt.want || !strings.Contains(warnings, tt.warning) {
 			t.Errorf("%q, %q: %q with %s, want %q with %q", tt.job, tt.line, got, warnings, tt.want, tt.warning)
+		}
+	}
+}
+
+func TestScriptInSharedAllocationsIsComparedWithSbatch(t *testing.T) {
+	t.Parallel()
+	const shared, heldBack = "[slurm-allocation-shared]", "[slurm-array-held-back]"
+	for _, tt := range []struct {
+		keys, script string
+		most         *uint32
+		want         []string
+	}{
+		{"", "-c 1", nil, nil},
+		{"array: 10", "-c 1", nil, []string{shared, "`volley run job.sbatch --on slurm`"}},
+		{"array: 12", "-c 1", nil, []string{shared, heldBack, "only 10 of 12", "--max 12"}},
+		{"array: 12", "--gres=gpu:1", nil, []string{shared, heldBack}},
+		{"array: 12", "-c 1", new(uint32(2)), []string{shared}},
+		{"array: 12\nconcurrency: 10", "-c 1", nil, []string{shared}},
+		{"array: 12\nestimate: 1m", "-t 10", nil, nil},
+		{"array: 12", "-n 2", nil, []string{heldBack}},
+	} {
+		dir := tree(t, map[string]string{"job.yaml": "command: [bash, job.sbatch]\n" + tt.keys, "job.sbatch": "#SBATCH " + tt.script + "\n"})
+		pool := &SlurmPool{Provider: &volleyv1.Provider{}, Scaling: &volleyv1.Scaling{MaxMachines: tt.most}, IsNew: true}
+		l, err := Load(t.Context(), filepath.Join(dir, "job.yaml"), Options{FindSlurmPool: func(context.Context, string) *SlurmPool { return pool }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := findingtest.Lines(l.Warnings...)
+		for _, part := range append([]string{shared, heldBack}, tt.want...) {
+			if strings.Contains(got, part) != slices.Contains(tt.want, part) {
+				t.Errorf("%q, %q: %s\nwant %q", tt.keys, tt.script, got, tt.want)
+			}
 		}
 	}
 }

@@ -302,7 +302,9 @@ func spellTaskReference(id string) string {
 // listUnheeded names what the script asks for and does not get.
 func (s *scriptLoader) listUnheeded() []string {
 	var names []string
-	if s.place != onRealSlurm { // which gets them all
+	if s.place == onRealSlurm {
+		names = sbatch.ListLost(s.options)
+	} else {
 		for _, name := range batchscript.ListOfSite(s.options) {
 			if isQueue := name == "--partition" && s.queue != ""; !isQueue {
 				names = append(names, strings.TrimSuffix(name+"="+s.options[name], "="))

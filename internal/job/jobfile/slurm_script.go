@@ -124,17 +124,25 @@ func findSlurmScript(spec *volleyv1.JobSpec, base string) string {
 	if sbatchLineRE.MatchString(spec.GetRun()) {
 		return spec.GetRun()
 	}
+	for _, word := range listStartedWords(spec) {
+		if text := string(readPrefix(pathFrom(base, word), maxScriptBytes)); sbatchLineRE.MatchString(text) || filepath.Ext(word) == ".sbatch" || filepath.Ext(word) == ".slurm" {
+			return text
+		}
+	}
+	return ""
+}
+
+// listStartedWords returns the words of a job that it starts or gives to a shell.
+func listStartedWords(spec *volleyv1.JobSpec) (started []string) {
 	isRun := true
 	for _, word := range slices.Concat(spec.GetCommand(), shellWords(spec.GetRun())) {
 		if isRun && strings.HasPrefix(word, "-") {
 			continue
 		}
-		if isRun || spec.GetRun() != "" && strings.HasPrefix(word, "./") {
-			if text := string(readPrefix(pathFrom(base, word), maxScriptBytes)); sbatchLineRE.MatchString(text) || filepath.Ext(word) == ".sbatch" || filepath.Ext(word) == ".slurm" {
-				return text
-			}
+		if isRun || (spec.GetRun() != "" && strings.HasPrefix(word, "./")) {
+			started = append(started, word)
 		}
 		isRun = shellNameRE.MatchString(filepath.Base(word))
 	}
-	return ""
+	return started
 }

@@ -19,13 +19,17 @@ type Name struct {
 	Suffix bool
 }
 
+const appendedPath = `["']?[\])}]+(?:\s*[,+/]\s*f?["']/?|/)((?:[^\s"',]+["']\s*[,+/]\s*f?["'])*[^\s"',]+)`
+
 var (
 	// nameToken matches a quoted string, an operator, or a word with the braces of its variables.
 	nameToken = lazyregexp.New(`"(?:[^"\\]|\\.)*"|'[^']*'|>>?|[+:=;|]|(?:\$?\{[\w.:]+\}|\\ |[^\s"',:=\[\](){}<>;|&` + "`" + `])+`)
 	// belowHome matches what a program or configuration appends to the home directory, in pieces that
 	// pathJoint separates: os.path.join(os.environ["HOME"], "data", "x"), ${oc.env:HOME}/data/x.
-	belowHome = lazyregexp.New(`(?:[^$\w{]HOME|["']~)["']?[\])}]+(?:\s*[,+/]\s*f?["']/?|/)((?:[^\s"',]+["']\s*[,+/]\s*f?["'])*[^\s"',]+)`)
-	pathJoint = lazyregexp.New(`/?["']\s*[,+/]\s*f?["']/?`)
+	belowHome = lazyregexp.New(`(?:[^$\w{]HOME|["']~)` + appendedPath)
+	// belowVariable is the same for any variable, and has its name.
+	belowVariable = lazyregexp.New(`(?i:environ(?:\.get)?|env)[(\[:]["']?([A-Z]\w*)` + appendedPath)
+	pathJoint     = lazyregexp.New(`/?["']\s*[,+/]\s*f?["']/?`)
 	// attachedPath matches what stands before a path in one word: -I/include, @arguments.
 	attachedPath = lazyregexp.New(`^(?:-[A-Za-z]|@)(/.*)$|^@(.+)$`)
 	// lineValue matches the unquoted rest of a line after a key or a dash.
@@ -48,6 +52,8 @@ func NamesIn(text, key string) []Name {
 		names = appendTokens(names, line, key)
 		if m := belowHome.FindStringSubmatch(line); m != nil {
 			names = append(names, Name{Text: "~/" + pathJoint.ReplaceAllString(m[1], "/")})
+		} else if m := belowVariable.FindStringSubmatch(line); m != nil {
+			names = append(names, Name{Text: "$" + m[1] + "/" + pathJoint.ReplaceAllString(m[2], "/")})
 		}
 	}
 	return names

@@ -6,5 +6,7 @@
 // [PackSubmitterEnv]. The variables travel with the job, because the coordinator that submits the workers may
 // belong to another shell. The worker calls [TaskEnv].
 //
+// A job with JobSpec.batch_script has [NewScriptPlan] instead, which gives each task a job of Slurm to itself.
+//
 // syntax.go also serves qsub, which writes options, sizes and times alike.
 package sbatch

@@ -35,6 +35,8 @@ var (
 		`SLURM_(JOB_NAME|SUBMIT_DIR|WHOLE|MPI_TYPE|KILL_BAD_EXIT))=`)
 	// nodeVariable is what Slurm sets for a job, whatever the submitter has.
 	nodeVariable = lazyregexp.New(`^(SLURMD?_\w+|HOSTNAME|TMPDIR)=`)
+	// gpuVariable names the GPUs of an allocation.
+	gpuVariable = lazyregexp.New(`^((CUDA|ROCR)_VISIBLE_DEVICES|GPU_DEVICE_ORDINAL)=`)
 	// srunSetting is what sites and users export for srun.
 	srunSetting = lazyregexp.New(`^SLURM_(MPI_TYPE|HINT|CPU_BIND|KILL_BAD_EXIT|UNBUFFEREDIO|EXACT|OVERLAP|EXPORT_ENV)=`)
 	// sizeVariable describes the whole of an allocation.
@@ -116,6 +118,9 @@ func TaskEnv(spec *volleyv1.JobSpec, submitter, worker []string, passesAll bool)
 		}
 	}
 	env = append(env, s.GetEnv()...)
+	if s.GetOwnAllocation() && spec.GetBatchScript() != nil { // the allocation is the script's own, down to its GPUs
+		return append(env, slices.DeleteFunc(slices.Clone(worker), func(v string) bool { return !gpuVariable.MatchString(v) })...)
+	}
 	ranks := max(int64(s.GetRanksPerNode()), 1)
 	cpus := fmt.Sprint(max(spec.GetResources().GetCpuMilli()/1000/ranks, 1))
 	if ranks > 1 { // the default is that of the whole task

@@ -4,6 +4,7 @@ package sbatch
 
 import (
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -56,4 +57,13 @@ func TestExportOfSomeVariables(t *testing.T) {
 	}
 	wantVariables(t, throughSecret(t, "A,C=3", "HOME="+home, "A=1", "B=2"), "SITE=login A=1 B=")
 	wantVariables(t, throughSecret(t, "all,C=3", "HOME="+home, "A=1", "B=2"), "SITE= A=1 B=2")
+}
+
+func TestScriptHasTheVariablesOfItsOwnAllocation(t *testing.T) {
+	t.Parallel()
+	spec := &volleyv1.JobSpec{Sbatch: &volleyv1.Sbatch{OwnAllocation: true, RanksPerNode: 2}, BatchScript: &volleyv1.BatchScript{}}
+	got := TaskEnv(spec, []string{"LR=1"}, []string{"SLURM_NTASKS=2", "CUDA_VISIBLE_DEVICES=2,3", "VOLLEY_TOKEN=a"}, false)
+	if want := []string{"LR=1", "SLURM_NTASKS=2", "CUDA_VISIBLE_DEVICES=2,3"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }

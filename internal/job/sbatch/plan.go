@@ -75,6 +75,8 @@ type Plan struct {
 	PoolOptions, Ignored []string
 	// SharesJobID says that the script reads a job id that several of its tasks have.
 	SharesJobID bool
+	// TasksAtOnce is how many tasks fit into an allocation. 0: the pool sizes allocations for the tasks that wait.
+	TasksAtOnce uint64
 }
 
 // NewPlan gives each task an allocation of its own where sharing one would show: in the ranks that srun starts,
@@ -107,6 +109,7 @@ func NewPlan(j Job) Plan {
 	taskCPUs := max(divideUp(r.CpuMilli, 1000), 1)
 	switch {
 	case !j.OwnsPool:
+		p.TasksAtOnce = countFitting(givenSize, r)
 		defaults.remove(slices.Concat(cpuOptions, gpuOptions, []string{"--ntasks", "--ntasks-per-node", "--exclusive"})...)
 		p.Ignored = append(p.Ignored, slices.Sorted(maps.Keys(defaults))...)
 		return p
@@ -120,7 +123,29 @@ func NewPlan(j Job) Plan {
 		defaults["--nodes"] = "1"
 	}
 	p.PoolOptions = defaults.args()
+	p.TasksAtOnce = countFitting(size, r)
+	if isOwn {
+		p.TasksAtOnce = 1
+	}
 	return p
+}
+
+// countFitting returns Plan.TasksAtOnce for one node, which is what a pool's maximum counts.
+func countFitting(node Size, task *volleyv1.Resources) uint64 {
+	var counts []int64
+	if task.GetExclusive() {
+		counts = append(counts, 1)
+	}
+	if node.CPUs > 0 && !node.WholeNodes {
+		counts = append(counts, 1000*node.CPUs/cmp.Or(task.GetCpuMilli(), 1000))
+	}
+	if node.GPUs > 0 && task.GetGpu() > 0 {
+		counts = append(counts, node.GPUs/task.GetGpu())
+	}
+	if len(counts) == 0 {
+		return 0
+	}
+	return uint64(slices.Min(counts))
 }
 
 // givenValues returns what wins over a script: the options of a pool, and its flags as options.

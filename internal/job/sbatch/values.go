@@ -56,6 +56,16 @@ func (v Values) remove(names ...string) {
 	}
 }
 
+// override sets options, each in place of all of its kind.
+func (v Values) override(with Values) {
+	for _, kind := range [][]string{cpuOptions, memoryOptions, gpuOptions, timeOptions} {
+		if with.HasAny(kind...) {
+			v.remove(kind...)
+		}
+	}
+	maps.Copy(v, with)
+}
+
 func (v Values) HasAny(names ...string) bool {
 	return slices.ContainsFunc(names, func(name string) bool { _, ok := v[name]; return ok })
 }
@@ -84,6 +94,18 @@ func (v Values) Size() (s Size) {
 	s.Memory = cmp.Or(ParseMebibytes(v["--mem"], "m"), s.MemoryPerCPU*s.CPUs, s.MemoryPerGPU*s.GPUs)
 	s.Seconds = ParseTime(cmp.Or(v["--time-min"], v["--time"]))
 	s.WholeNodes = v.HasAny("--exclusive") && v["--exclusive"] == ""
+	return s
+}
+
+// SizeOfScript is what the task of a batch script takes of its worker, and so what that offers. GPUs that Slurm may
+// spread over nodes as it likes do not count, since the worker may see fewer.
+func (v Values) SizeOfScript() Size {
+	s := v.Size()
+	s.CPUs = max(s.CPUs, 1)
+	isOnOneNode := v["--nodes"] == "1" || (s.Nodes == 0 && s.Ranks <= 1)
+	if !isOnOneNode && CountGPUs(v["--gres"]) == 0 && !v.HasAny("--gpus-per-node") {
+		s.GPUs = 0
+	}
 	return s
 }
 

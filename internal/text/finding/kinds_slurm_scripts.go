@@ -39,6 +39,18 @@ var (
 		Meaning:  "The job calls srun, but its tasks have no allocation for that.",
 		Remedy:   "with `sbatch: true`, or --set sbatch=true, it runs in that of the task",
 	})
+	SlurmAllocationShared = define(topicJobFiles, &Kind{
+		Name:     "slurm-allocation-shared",
+		Severity: Warning,
+		Meaning:  "The tasks of an sbatch script follow each other in an allocation. One that is still running at its end is stopped, and starts again from the beginning.",
+		Remedy:   "`volley run SCRIPT --on slurm` gives each index its whole time; with `estimate`, no task starts where less than that is left",
+	})
+	SlurmArrayHeldBack = define(topicJobFiles, &Kind{
+		Name:     "slurm-array-held-back",
+		Severity: Warning,
+		Meaning:  "The pool has at most 10 allocations, so fewer tasks of an sbatch script run at once than under sbatch.",
+		Remedy:   "give the pool a --max, or use `volley run SCRIPT --on slurm`",
+	})
 	SlurmJobIDShared = define(topicJobFiles, &Kind{
 		Name:     "slurm-job-id-shared",
 		Severity: Warning,

@@ -24,6 +24,9 @@ import (
 // defaultSeconds is the time of an allocation where the partition allows more.
 const defaultSeconds = 24 * 60 * 60
 
+// leastSeconds is the shortest allocation: a worker takes no task in its last minute.
+const leastSeconds = 120
+
 // batchSystem is what differs between Slurm and PBS.
 type batchSystem interface {
 	readSite(ctx context.Context) (*site, error)
@@ -67,7 +70,7 @@ func New(cfg provider.Config) (_ provider.Provider, err error) {
 	p.binary, p.filePrefix = cmp.Or(cfg.Settings.GetBinary(), own), filepath.Join(cache, "volley", "pilots", p.namePrefix)
 	p.hasGPUOption = p.options.gpus > 0
 	p.options.allocation = p.options.withDefaults(allocationOf(cfg.Settings.GetSize(), 0, cfg.Settings.GetMaxRuntimeMs()))
-	if seconds := p.options.seconds; seconds > 0 && seconds < 120 {
+	if seconds := p.options.seconds; seconds > 0 && seconds < leastSeconds {
 		return nil, fmt.Errorf("a time of %ds: want at least 2 minutes, since a worker takes no task in its last minute", seconds)
 	}
 	return p, nil

@@ -18,7 +18,7 @@ const siteCommands = `#!/bin/sh
 refuse() { echo "$1: Job violates accounting/QOS policy" >&2; exit 1; }
 case "${0##*/} $*" in
 sinfo*) printf '%s|1|60\n' 'cpu*|8|8|64000|(null)' 'gpu|8|8|64000|gpu:v100:2(S:0,1)' 'gpu|8|8|64000|gpu:a100:2,shard:8' 'lab|8|8|64000|gpu:3090:1,gpu:1g.10gb:7' 'old|8|8|64000|gpu:2' ;;
-scontrol*config) printf 'DefMemPerCPU     = 1000\nMaxMemPerNode    = UNLIMITED\n' ;;
+scontrol*config) printf 'DefMemPerCPU     = 1000\nMaxMemPerNode    = UNLIMITED\nJobSubmitPlugins = (null)\nAccountingStorageEnforce = %s\n' "${ENFORCE:-none}" ;;
 scontrol*) printf 'PartitionName=%s\n' 'cpu MaxMemPerNode=4000' 'gpu DefMemPerNode=UNLIMITED' 'lab DefMemPerNode=32000' 'old MaxMemPerCPU=2000' ;;
 sbatch*--mem=*) refuse QOSMaxMemoryPerJob ;;
 sbatch*--gres*) ;;
@@ -92,6 +92,29 @@ func TestJobHasWholeNeed(t *testing.T) {
 		counted, _, _ = strings.Cut(counted, "\n")
 		if fmt.Sprint(types) != c.offers || !strings.Contains(fmt.Sprint(submit), "--cpus-per-task=4 "+c.asked) || counted != c.counted {
 			t.Errorf("%s, %v: offers %v, job %v, the worker is told %q", c.options, c.gpu, types, submit, counted)
+		}
+	}
+}
+
+func TestJobOfScriptAsksForItsOptionsAlone(t *testing.T) {
+	for _, c := range []struct{ options, enforced, added string }{
+		{"", "", ""},
+		{"-p gpu --exclusive --gres=gpu:1", "", ""},
+		{"-t 59", "", "--time=60"},
+		{"-t 60", "", ""}, // the partition's limit
+		{"-t 30 --time-min=10", "", ""},
+		{"-t 30", "limits", ""},
+		{"-t 1", "limits", "--time=2"},
+	} {
+		t.Setenv("ENFORCE", c.enforced)
+		settings := slurmWith(c.options)
+		settings.GetSlurm().OneWorker = true
+		settings.GetSlurm().ForBatchScripts = true
+		p, offers := openSite(t, settings)
+		submit, _ := p.buildJob(requestFor(offers[0], offers[0].GetSize()))
+		_, got, _ := strings.Cut(strings.Join(submit, " "), "--output="+os.DevNull)
+		if want := strings.Fields(c.options + " " + c.added); !slices.Equal(strings.Fields(got), want) || slices.Contains(submit, "--no-requeue") {
+			t.Errorf("%q with %q enforced: %v, want %v", c.options, c.enforced, submit, want)
 		}
 	}
 }

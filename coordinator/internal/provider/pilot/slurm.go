@@ -23,6 +23,10 @@ type slurm struct {
 	given  userOptions
 	// hasOneWorker is PilotProvider.one_worker.
 	hasOneWorker bool
+	// isForScripts is PilotProvider.for_batch_scripts.
+	isForScripts bool
+	// mayAddMinute is set when the site is known to treat a script's job alike if it is a minute longer.
+	mayAddMinute atomic.Bool
 	// ignoresMemory is set when sinfo shows nodes without RealMemory, which refuse any --mem.
 	ignoresMemory atomic.Bool
 }
@@ -39,11 +43,19 @@ func newSlurm(settings *volleyv1.PilotProvider) (batchSystem, userOptions, error
 		return nil, userOptions{}, fmt.Errorf("--nodes %s: want one number; --max bounds the machines of the pool", values["--nodes"])
 	}
 	size := values.Size()
+	if settings.GetForBatchScripts() {
+		size = values.SizeOfScript()
+		size.WholeNodes = false // its one task has them, whatever the worker offers
+		if size.Seconds > 0 {
+			size.Seconds = max(size.Seconds, leastSeconds)
+		}
+	}
 	s := &slurm{args: settings.GetOptions(), values: values, hasOneWorker: settings.GetOneWorker(), given: userOptions{
 		allocation:   allocation{size.CPUs, size.Memory, size.GPUs, size.Nodes, size.Seconds},
 		memoryPerCPU: size.MemoryPerCPU, memoryPerGPU: size.MemoryPerGPU, wholeNodes: size.WholeNodes, hasOutput: values.HasAny("--output", "--error"),
 		gpuType: givenGPUType(values),
 	}}
+	s.isForScripts = settings.GetForBatchScripts()
 	if s.hasOneWorker {
 		s.given.nodes = 1 // to the pool it is one machine, over however many nodes Slurm spreads it
 	}
@@ -105,6 +117,8 @@ func (s *slurm) readSite(ctx context.Context) (*site, error) {
 	for i := range kinds {
 		kinds[i].seconds = seconds
 	}
+	isBelowLimit := seconds == 0 || seconds > s.given.seconds
+	s.mayAddMinute.Store(isBelowLimit && len(lacksOwnRules.FindAllString(config, -1)) == 2)
 	if len(kinds) == 0 {
 		err = fmt.Errorf("%w: Slurm has no partition %s: give `-- -p NAME` one of %s", provider.ErrSettings, cmp.Or(wanted, "by default"), strings.Join(slices.Compact(names), ", "))
 	}
@@ -112,6 +126,9 @@ func (s *slurm) readSite(ctx context.Context) (*site, error) {
 }
 
 func (s *slurm) submitCommand(name string, a jobRequest) []string {
+	if s.isForScripts {
+		return s.submitCommandOfScript(name, a)
+	}
 	// The last of an option counts. A job that Slurm ran again would find its token revoked.
 	args := []string{"sbatch", "--parsable", "--job-name=" + name, "--no-requeue", "--output=" + os.DevNull}
 	askFor := func(format string, amount int64, isGiven bool) {
@@ -132,6 +149,28 @@ func (s *slurm) submitCommand(name string, a jobRequest) []string {
 		args = append(args, "--mem=0") // all of it
 	}
 	return append(args, s.args...)
+}
+
+// submitCommandOfScript leaves to the site's defaults what the script does. So it may also requeue its job, which the
+// pool then cancels and replaces.
+func (s *slurm) submitCommandOfScript(name string, a jobRequest) []string {
+	args := []string{"sbatch", "--parsable", "--job-name=" + name, "--output=" + os.DevNull}
+	if a.disk > 0 {
+		args = append(args, fmt.Sprintf("--tmp=%dM", a.disk))
+	}
+	args = append(args, s.args...)
+	asked := sbatch.ParseTime(s.values["--time"])
+	if asked == 0 {
+		return args
+	}
+	seconds := asked
+	if s.mayAddMinute.Load() && !s.values.HasAny("--time-min", "--deadline", "--reservation") {
+		seconds += 60 // for the start of the worker
+	}
+	if seconds = max(seconds, leastSeconds); seconds != asked {
+		args = append(args, fmt.Sprint("--time=", seconds/60)) // the last of an option counts
+	}
+	return args
 }
 
 func (s *slurm) trySubmit(ctx context.Context, submit []string) error {
@@ -169,6 +208,9 @@ func (*slurm) spawnCommand() string {
 
 // sizeFlags leaves the memory to the worker, which reads it from Slurm's variables.
 func (s *slurm) sizeFlags(a allocation) string {
+	if s.isForScripts {
+		return fmt.Sprintf("--cpus %d --memory= --gpus %d", s.given.cpus, s.given.gpus)
+	}
 	if s.hasOneWorker && !s.given.wholeNodes { // its task must fit, even if some of the CPUs are on other nodes
 		return fmt.Sprintf(`--cpus %d --memory= --gpus "${SLURM_GPUS_ON_NODE:-%d}"`, a.cpus, a.gpus)
 	}

@@ -13,7 +13,9 @@ import (
 )
 
 var (
-	typedGPU      = lazyregexp.New(`^gpu:([^:(]*[a-zA-Z][^:(]*|\d+:)`)
+	typedGPU = lazyregexp.New(`^gpu:([^:(]*[a-zA-Z][^:(]*|\d+:)`)
+	// lacksOwnRules matches twice unless a site has limits beside those of its partitions, or sorts jobs by a plugin.
+	lacksOwnRules = lazyregexp.New(`(?m)^(AccountingStorageEnforce *= none|JobSubmitPlugins *= \(null\))`)
 	memorySetting = lazyregexp.New(`\b((?:Def|Max)MemPer(?:CPU|Node)) *= *(\d+)`)
 )
 

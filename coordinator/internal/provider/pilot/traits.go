@@ -15,5 +15,6 @@ func TraitsOf(settings *volleyv1.Provider) provider.Traits {
 	return provider.Traits{
 		LeastListInterval: 5 * time.Second, MostListInterval: time.Minute,
 		HasFixedCPUs: o.wholeNodes || o.cpus > 0, HasFixedGPUs: o.wholeNodes || o.gpus > 0,
+		QueuesAll: settings.GetSlurm().GetForBatchScripts(),
 	}
 }
