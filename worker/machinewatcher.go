@@ -162,7 +162,12 @@ func (w *machineWatcher) handleNotices(n *notices) time.Duration {
 	}
 	w.sched.handBackAll()
 	reason := "its machine is about to go"
+	awaitsSlurm := false
 	for _, s := range w.sched.slots {
+		if s.lease != nil && endsWithAllocation(s.task.Spec) && !n.isReclaimed() {
+			awaitsSlurm = true
+			continue
+		}
 		if s.lease == nil || s.held.Stopping() {
 			continue
 		}
@@ -179,7 +184,9 @@ func (w *machineWatcher) handleNotices(n *notices) time.Duration {
 		}
 	}
 	w.wakeReporter()
-	if n.hasTimeLimit() && (w.sched.busy == 0 && len(w.sched.core.Leases()) == 0 || left <= endMargin/2) {
+	isIdle := w.sched.busy == 0 && len(w.sched.core.Leases()) == 0
+	isLate := left <= endMargin/2 && !awaitsSlurm
+	if n.hasTimeLimit() && (isIdle || isLate) {
 		w.overOnce.Do(func() { close(w.timeOver) })
 	}
 	return time.Second

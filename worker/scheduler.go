@@ -646,6 +646,9 @@ func (sc *scheduler) addToReport(l *lease, s *slot, r *Result) {
 	if r.Lost && r.Reason != "" && !l.Dropped() {
 		sc.log.Warn("task is queued again", "job", t.JobID, "index", t.Index, "attempt", t.Attempt, "reason", r.Reason)
 	}
+	if s.isEndedBySlurm {
+		s.held.ForgetMove() // the worker leaves for the same reason
+	}
 	var result core.Result
 	r.ToReport(&result)
 	result.EndedBeforeStop = s.held.Stopping() && t.HasEndedBeforeStop()

@@ -21,6 +21,8 @@ type slot struct {
 	// At most one is set: it is the slot's first task.
 	adopted *executor.Adopted
 	rescue  *saver.Rescue
+	// isEndedBySlurm says that the last result is what Slurm has decided. It belongs to the slot's goroutine.
+	isEndedBySlurm bool
 
 	// Guarded by the state lock.
 	lease    *lease    // nil: idle
@@ -57,6 +59,7 @@ func (s *slot) loop() {
 		if r.StartedAt.IsZero() {
 			r.StartedAt = time.Now().Add(-r.Duration)
 		}
+		s.isEndedBySlurm = s.sched.cfg.Launch != "" && endsWithAllocation(s.task.Spec) && askSlurm(s.sched.log).applyTo(&r)
 		if !s.sched.finishTask(s, &r, runner.Warm()) && !s.awaitTask(runner) {
 			return
 		}

@@ -46,6 +46,13 @@ func (t *Task) Stop(cause StopCause) {
 	}
 }
 
+// ForgetMove has a task that was stopped as Moved reported with its own result after all.
+func (t *Task) ForgetMove() {
+	if t.stopCause == Moved {
+		t.stopCause = NotStopped
+	}
+}
+
 // Stopping reports whether Stop was called.
 func (t *Task) Stopping() bool { return t.stopCause != NotStopped }
 
