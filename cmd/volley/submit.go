@@ -44,6 +44,9 @@ with the next run, wait or dev in this directory. A flow starts at once, in a ba
 process that lasts until it has ended. So does a SCRIPT, any job with -d, and one with "edition: 2027",
 whose file also reuses results unless --reuse=false is given.
 
+On a login node, --on slurm and --on pbs start the job at once too. The background process
+submits the allocations, and goes on after you log out.
+
 With --on ssh:HOST,HOST or --on slurm:LOGIN the job starts at once and needs this machine
 no longer: the coordinator of .volley moves to the first host, or to the login node. Later
 commands in this directory reach it by ssh. The other hosts must reach the first one.
@@ -79,7 +82,7 @@ to each file; with --key, repeating the command submits those that are missing.
 	c.Flags().BoolVar(&o.from.Reuse, "reuse", false, "reuse the results of tasks that succeeded in earlier jobs of the same name and project, and join one that is doing the same work")
 	c.Flags().BoolVar(&o.from.KeepDone, "keep-done", false, "--reuse, and "+keepDoneHelp)
 	c.Flags().StringVar(&o.key, "key", "", "idempotency `key`: submitting again with the same key returns the first job")
-	c.Flags().Var((*nonEmptyString)(&o.on), "on", "run on this `pool`, or on ssh:HOST,HOST, slurm:LOGIN, pbs:LOGIN or ec2, with the flags of volley pool create")
+	c.Flags().Var((*nonEmptyString)(&o.on), "on", "run on this `pool`, or on ssh:HOST,HOST, slurm[:LOGIN], pbs[:LOGIN] or ec2, with the flags of volley pool create")
 	c.Flags().BoolVarP(&o.yes, "yes", "y", false, yesHelp)
 	registerFlagCompleter(a, c, "on", offerListedPools)
 	return c

@@ -94,6 +94,13 @@ func (l *Launch) staysHere() bool {
 	return l.follows() || (l.request.Detached != nil && l.hosts == nil)
 }
 
+// stayInBackground makes a submit do as with -d, since a process must keep its pool while the job lasts.
+func (l *Launch) stayInBackground() {
+	if !l.staysHere() && l.launcher.Opener.UsesFolder() {
+		l.request.Detached = &folder.WorkerOptions{}
+	}
+}
+
 // Load reads all jobs, so that a mistake in one starts none.
 func (l *Launch) Load(ctx context.Context) (err error) {
 	go warmUp()
@@ -108,8 +115,11 @@ func (l *Launch) Load(ctx context.Context) (err error) {
 		return err
 	}
 	startsMachinesHere := l.hosts == nil && l.target.GetProvider() != nil
+	if isOnLoginNode := startsMachinesHere && pools.SharesFiles(l.target.GetProvider()); isOnLoginNode {
+		l.stayInBackground()
+	}
 	if startsMachinesHere && !l.staysHere() {
-		return usagef("--on: submit takes the name of a pool or, with .volley, ssh:HOST,HOST, slurm:LOGIN, pbs:LOGIN or ec2 without a launch template; `volley run --on` takes all providers")
+		return usagef("--on: submit takes the name of a pool or, with .volley, ssh:HOST,HOST, slurm[:LOGIN], pbs[:LOGIN] or ec2 without a launch template; `volley run --on` takes all providers")
 	}
 	from.On = l.request.On
 	from.FindMachineSize = cmp.Or(l.request.Worker, l.request.Detached, &folder.WorkerOptions{}).FindMachineSize
@@ -144,6 +154,9 @@ func (l *Launch) loadJob(ctx context.Context) error {
 		return err
 	}
 	l.Jobs = append(l.Jobs, j)
+	if j.ScriptPool != nil && l.hosts == nil { // also the copy of a named pool
+		l.stayInBackground()
+	}
 	j.Submit.Start = j.Submit.Start || l.request.Detached != nil
 	if l.request.Detached != nil && j.Spec.GetProvenance() != nil {
 		j.Spec.Provenance.StartsAtSubmit = true
