@@ -5,9 +5,11 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -16,17 +18,18 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/internal/job/batchstep"
 	"github.com/volley-batch/volley/internal/sys/proxyenv"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // findSlurmCommand returns the command of Slurm that a whole command line names, as `squeue` or `volley slurm squeue`.
 func findSlurmCommand(line []string) (name string, args []string, ok bool) {
-	if name := filepath.Base(line[0]); slices.Contains(slurmface.Names, name) {
+	if name := filepath.Base(line[0]); slurmface.IsCommand(name) {
 		return name, line[1:], true
 	}
 	if len(line) < 3 || line[1] != "slurm" {
 		return "", nil, false
 	}
-	return line[2], line[3:], slices.Contains(slurmface.Names, line[2])
+	return line[2], line[3:], slurmface.IsCommand(line[2])
 }
 
 // slurmMain runs one of Slurm's commands. It bypasses cobra, since the options are Slurm's.
@@ -67,5 +70,46 @@ func newSlurmCommand(a *app) *cobra.Command {
 scripts and tools that call them run unchanged. "volley slurm install" puts these
 commands into a folder. "volley slurm NAME ARGS" runs one without that.`,
 		Example: "  volley slurm install ~/.local/bin\n  volley slurm sbatch --array 1-10 job.sbatch\n  volley slurm squeue --me",
-	})
+	}, newSlurmInstallCommand(a))
+}
+
+func newSlurmInstallCommand(a *app) *cobra.Command {
+	var mayShadow, withAccounts bool
+	c := &cobra.Command{
+		Use:   "install FOLDER",
+		Short: "Put sbatch, squeue and the other commands into a folder",
+		Long: `Create links to this program in FOLDER, named sbatch, srun, squeue, sacct, scancel,
+sinfo and scontrol. No other file is replaced. To undo it, delete the links.`,
+		Example: "  volley slurm install ~/.local/bin",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(_ *cobra.Command, args []string) error {
+			links := slurmface.Installation{Folder: args[0], SearchPath: a.getenv("PATH"), Names: slurmface.Names, MayShadow: mayShadow}
+			if withAccounts {
+				links.Names = slices.Concat(links.Names, slurmface.AccountNames)
+			}
+			return installSlurmCommands(a, links)
+		},
+	}
+	c.Flags().BoolVar(&mayShadow, "force", false, "install the links even if they hide a real Slurm")
+	c.Flags().BoolVar(&withAccounts, "with-accounts", false, "add sacctmgr and sshare, for tools that check their account before they submit")
+	return c
+}
+
+func installSlurmCommands(a *app, links slurmface.Installation) (err error) {
+	if links.Program, err = os.Executable(); err != nil {
+		return fmt.Errorf("path of this program: %w", err)
+	}
+	if links.Folder, err = filepath.Abs(links.Folder); err != nil {
+		return err
+	}
+	if err := links.Install(); errors.Is(err, slurmface.ErrRefused) {
+		return refusedf("%v", err)
+	} else if err != nil {
+		return err
+	}
+	a.printf("%s are in %s\n", strings.Join(links.Names, ", "), links.Folder)
+	if !links.IsOnPath() {
+		a.printf("that folder is not on PATH: add this line to ~/.profile, and run it now\n  export PATH=%s:\"$PATH\"\n", sharding.ShellQuote(links.Folder))
+	}
+	return nil
 }

@@ -365,6 +365,14 @@ func (s *Session) ContinueOnClose(ids ...string) {
 	}
 }
 
+// ContinueStartedOnClose is ContinueOnClose for all jobs of StartJob that have not ended. They lack a worker after a kill
+// or a reboot.
+func (s *Session) ContinueStartedOnClose(ctx context.Context) {
+	if s.LacksWorker() {
+		s.ContinueOnClose(pruneStartedJobs(ctx, s)...)
+	}
+}
+
 // ContinueNow is ContinueOnClose for started jobs whose command wants to see them begin. If they need a background
 // process, it leaves the folder to that, and returns another session in place of s. After an error s is closed.
 func (s *Session) ContinueNow(ctx context.Context, options WorkerOptions, ids ...string) (*Session, error) {

@@ -30,11 +30,21 @@ var Names = []string{"sacct", "sbatch", "scancel", "scontrol", "sinfo", "squeue"
 
 // commands get their arguments without the name.
 var commands = map[string]func(ctx context.Context, f *Face, args []string) error{
-	"sbatch": runSbatch,
-	"srun":   runSrun,
+	"sacct":    withOptions(sacctUsage, sacctOptions, runSacct),
+	"sacctmgr": runSacctmgr,
+	"sbatch":   runSbatch,
+	"scancel":  withOptions(scancelUsage, scancelOptions, runScancel),
+	"scontrol": withOptions(scontrolUsage, scontrolOptions, runScontrol),
+	"sinfo":    withOptions(sinfoUsage, sinfoOptions, runSinfo),
+	"squeue":   withOptions(squeueUsage, squeueOptions, runSqueue),
+	"srun":     runSrun,
+	"sshare":   listNoAccounts,
 }
 
-// Run runs one of Names, and returns its exit status.
+// IsCommand reports whether the face answers to a name.
+func IsCommand(name string) bool { return commands[name] != nil }
+
+// Run runs a command, and returns its exit status.
 func (f *Face) Run(ctx context.Context, name string, args []string) int {
 	err := f.run(ctx, name, args)
 	if err == nil {
@@ -69,11 +79,22 @@ func (f *Face) run(ctx context.Context, name string, args []string) error {
 }
 
 func (f *Face) printError(name string, err error) {
-	text := err.Error()
-	if f.DescribeError != nil {
-		text = f.DescribeError(err)
+	for line := range strings.SplitSeq(f.describe(err), "\n") {
+		fmt.Fprintf(f.Err, "%s: error: %s\n", name, line)
 	}
-	fmt.Fprintf(f.Err, "%s: error: %s\n", name, strings.TrimRight(text, "\n"))
+}
+
+func (f *Face) describe(err error) string {
+	if f.DescribeError == nil {
+		return err.Error()
+	}
+	return strings.TrimRight(f.DescribeError(err), "\n")
+}
+
+// failPlainly prints one of the messages that Slurm gives without the command's name, and returns an error with status 1.
+func failPlainly(w io.Writer, format string, args ...any) error {
+	fmt.Fprintf(w, format+"\n", args...)
+	return &exitError{status: 1}
 }
 
 const (

@@ -3,6 +3,7 @@
 package slurmface
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -44,4 +45,15 @@ func findUserState() (string, error) {
 		base = filepath.Join(home, ".local", "state")
 	}
 	return filepath.Join(base, "volley", "slurm", ".volley"), nil
+}
+
+// withQueue calls do, unless there is neither a cluster nor a state directory yet. Users of Slurm only poll, so it also
+// brings back the background process if started jobs have lost it.
+func withQueue(ctx context.Context, f *Face, do func(*folder.Session) error) error {
+	opener := *f.Launcher.Opener
+	opener.Notices.Note = func(string) {} // clients parse all that is printed
+	return opener.AskExisting(ctx, nil, func(s *folder.Session) error {
+		defer s.ContinueStartedOnClose(ctx)
+		return do(s)
+	})
 }
