@@ -30,12 +30,14 @@ const arrayIndexParameter = "array_index"
 // prepareBatchScript makes the batch step the command of a job with JobSpec.batch_script, and gives its tasks the
 // submitter's variables. It follows prepareSbatch, and blocks as addSecrets does.
 func prepareBatchScript(ctx context.Context, p *preparer, j *Job, prep *Prepared) error {
-	spec, script := j.Spec, j.Spec.GetBatchScript()
+	spec := j.Spec
+	script := j.Spec.GetBatchScript()
 	if script == nil {
 		return nil
 	}
 	var err error
-	if prep.batchProgram, err = findBatchProgram(p); err != nil {
+	prep.batchProgram, err = findBatchProgram(p)
+	if err != nil {
 		return err
 	}
 	if err := p.prepareTools(spec, prep); err != nil {
@@ -46,7 +48,8 @@ func prepareBatchScript(ctx context.Context, p *preparer, j *Job, prep *Prepared
 	}
 	isInSlurm := runsInSlurm(spec, p.cfg)
 	if !isInSlurm {
-		if prep.sbatchEnv, err = readSubmitterEnv(ctx, j); err != nil {
+		prep.sbatchEnv, err = readSubmitterEnv(ctx, j)
+		if err != nil {
 			return err
 		}
 	}

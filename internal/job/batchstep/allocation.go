@@ -40,7 +40,8 @@ func newAllocation(job *Job, task *Task, options batchscript.Options, request *b
 	if options.HasAny("--ntasks-per-node") {
 		a.RanksPerNode = request.RanksPerNode
 	}
-	names, cpus := nameLocalNodes(job.Host, request.Nodes), job.CPUs/request.Nodes
+	names := nameLocalNodes(job.Host, request.Nodes)
+	cpus := job.CPUs / request.Nodes
 	if task.Nodes != nil {
 		names = nameNodes(task.Nodes, lookUpHost)
 		cpus = job.CPUs
@@ -118,7 +119,8 @@ func summarizeArray(array string) (s arraySummary) {
 	for item := range strings.SplitSeq(array, ",") {
 		bounds, stepText, _ := strings.Cut(item, ":")
 		firstText, lastText, _ := strings.Cut(bounds, "-")
-		first, step := number(firstText), max(number(stepText), 1)
+		first := number(firstText)
+		step := max(number(stepText), 1)
 		steps := (max(number(lastText), first) - first) / step
 		s.step = 1
 		if s.count == 0 {

@@ -131,7 +131,8 @@ func dialStep() (*link, error) {
 
 // dialOwnNode also works with the variables that the worker has given to the task, before the step has changed them.
 func dialOwnNode() (conn net.Conn, err error) {
-	paths, deadline := []string{os.Getenv(socketVariable)}, time.Now()
+	paths := []string{os.Getenv(socketVariable)}
+	deadline := time.Now()
 	if paths[0] == "" {
 		var task Task
 		if json.Unmarshal([]byte(os.Getenv(taskVariable)), &task) != nil {

@@ -7,6 +7,22 @@
 // script's output to the log files, and ends as the script has ended. It shares its process group with the script, so
 // both get the worker's signals.
 //
-// [Main] is a whole program: it changes the process's folder, umask and signal handlers. The functions for the worker
-// are safe for concurrent use, and only [ResolveOwnHost] blocks.
+// The step listens on a socket in its private folder, for signals, a requeue and srun (controlRequest in control.go).
+//
+// # srun
+//
+//	script ── srun ─┬─ volley batch-step ranks ── ranks of this node
+//	           │    └─ volley rsh … volley batch-step ranks ── ranks of another node
+//	          step
+//
+// srun waits until the step has granted it CPUs and GPUs (tryToGrant in ledger.go). For each node it then starts a
+// program that runs the ranks there, and kills them when its input ends. So no rank outlives srun, however that dies.
+// All input and output of ranks passes through srun, whose node also has their files. Ranks that share an input get it
+// at the pace of the slowest. Signals never wait behind it.
+//
+// When a worker stops a task, ranks on other nodes and those of an srun from outside have two seconds instead of the
+// job's grace, as all programs beside a task have.
+//
+// [Main] and [RunSrun] are whole programs: they change the process's signal handlers, and Main its folder and umask. The
+// functions for the worker are safe for concurrent use. Of these, [ResolveOwnHost] may wait for a name server.
 package batchstep

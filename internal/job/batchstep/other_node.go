@@ -72,7 +72,8 @@ func belongsToNode(name string) bool {
 // adaptLaunch gives ranks the variables of their own node, with what the script has changed in those of the first. It
 // replaces the first node's folders with `top` and dir.
 func adaptLaunch(launch *nodeLaunch, own environment, top string, dir privateDir) {
-	main, caller := newEnvironment(launch.MainNode.NodeEnv), newEnvironment(launch.Env)
+	main := newEnvironment(launch.MainNode.NodeEnv)
+	caller := newEnvironment(launch.Env)
 	pairs := []string{launch.MainNode.PrivateDir, string(dir), launch.MainNode.TopDir, top}
 	if main["PATH"] != "" {
 		pairs = append([]string{main["PATH"], own["PATH"]}, pairs...)

@@ -169,7 +169,8 @@ type rank struct {
 }
 
 func (r *rank) start(command []string, env environment) error {
-	streams, attributes := [3]*os.File{}, &syscall.SysProcAttr{Setpgid: true}
+	streams := [3]*os.File{}
+	attributes := &syscall.SysProcAttr{Setpgid: true}
 	defer func() {
 		for _, file := range streams {
 			_ = file.Close() // it may be nil, or there twice

@@ -22,10 +22,13 @@ func openLogFile(path string, appends bool) (*os.File, error) {
 		flags |= os.O_TRUNC
 	}
 	file, err := os.OpenFile(path, flags, 0o666)
-	if errors.Is(err, os.ErrNotExist) && os.MkdirAll(filepath.Dir(path), 0o777) == nil {
-		return os.OpenFile(path, flags, 0o666)
+	if !errors.Is(err, os.ErrNotExist) {
+		return file, err
 	}
-	return file, err
+	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
+		return nil, err
+	}
+	return os.OpenFile(path, flags, 0o666)
 }
 
 // logWriter writes to a log file and to a stream of the task. It is safe for concurrent use.
@@ -83,16 +86,19 @@ func openScriptStreams(t *taskSetup) (*scriptStreams, error) {
 
 	s := &scriptStreams{}
 	var err error
-	if s.files[1], err = s.addLog(outputPath, appends, os.Stdout); err != nil {
+	s.files[1], err = s.addLog(outputPath, appends, os.Stdout)
+	if err != nil {
 		return nil, fmt.Errorf("--output: %w", err)
 	}
 	s.files[2] = s.files[1] // one pipe keeps the order of both
 	if errorPath != outputPath || errorPath == os.DevNull {
-		if s.files[2], err = s.addLog(errorPath, appends, os.Stderr); err != nil {
+		s.files[2], err = s.addLog(errorPath, appends, os.Stderr)
+		if err != nil {
 			return nil, fmt.Errorf("--error: %w", err)
 		}
 	}
-	if s.files[0], err = os.Open(locate(cmp.Or(t.request.Input, os.DevNull))); err != nil {
+	s.files[0], err = os.Open(locate(cmp.Or(t.request.Input, os.DevNull)))
+	if err != nil {
 		return nil, fmt.Errorf("--input: %w", err)
 	}
 	return s, nil

@@ -75,7 +75,8 @@ type nodeEvent struct {
 
 func runSrun(args []string) (code int, err error) {
 	s := &srun{env: newEnvironment(os.Environ()), events: make(chan nodeEvent), signals: make(chan os.Signal, 16), failures: map[failure][]int{}}
-	if s.plan, err = parseSrun(args, s.env); err != nil {
+	s.plan, err = parseSrun(args, s.env)
+	if err != nil {
 		return 0, err
 	}
 	reply, err := askStep(&controlRequest{Describe: true})
@@ -154,7 +155,8 @@ func (s *srun) receiveSignals(stepLink *link) {
 
 // prepareNodes opens the files for output.
 func (s *srun) prepareNodes() error {
-	a, nodeEnv := s.job.Allocation, newEnvironment(s.job.NodeEnv)
+	a := s.job.Allocation
+	nodeEnv := newEnvironment(s.job.NodeEnv)
 	dir, err := os.Getwd()
 	if err != nil {
 		return err
@@ -204,7 +206,8 @@ func (s *srun) describeRank(stepNode, rank int) batchscript.Task {
 
 // openInputs returns what ranks read, by rankOrder.Rank.
 func (s *srun) openInputs() (map[int]io.Reader, error) {
-	inputs, value := map[int]io.Reader{}, s.plan.request.Input
+	inputs := map[int]io.Reader{}
+	value := s.plan.request.Input
 	if s.hasTerminal {
 		value = "0"
 	}
@@ -216,7 +219,8 @@ func (s *srun) openInputs() (map[int]io.Reader, error) {
 			if !isSelected {
 				continue
 			}
-			receiver, input := allRanks, os.Stdin
+			receiver := allRanks
+			input := os.Stdin
 			if isFile {
 				var err error
 				if input, err = os.Open(s.files.locate(value, s.describeRank(i, rank.Number))); err != nil {

@@ -83,7 +83,8 @@ func selectsRank(value string, rank int) (isSelected, isFile bool) {
 
 // openOutputs returns the writers for the standard output and error of a rank.
 func (f *srunFiles) openOutputs(rank batchscript.Task) (writers [2]*rankWriter, err error) {
-	request, ranks := &f.plan.request, f.plan.countRanks()
+	request := &f.plan.request
+	ranks := f.plan.countRanks()
 	own := [2]*os.File{os.Stdout, os.Stderr}
 	for i, value := range []string{request.Output, cmp.Or(request.Error, request.Output)} {
 		w := &rankWriter{to: own[i], isUnbuffered: f.plan.options.HasAny("--unbuffered") || ranks == 1}
@@ -96,7 +97,8 @@ func (f *srunFiles) openOutputs(rank batchscript.Task) (writers [2]*rankWriter, 
 			w.to = io.Discard
 		}
 		if isFile {
-			if w.to, err = f.openLog(f.locate(value, rank)); err != nil {
+			w.to, err = f.openLog(f.locate(value, rank))
+			if err != nil {
 				return writers, err
 			}
 		}
@@ -110,7 +112,8 @@ func (f *srunFiles) locate(pattern string, rank batchscript.Task) string {
 }
 
 func (f *srunFiles) openLog(path string) (file *os.File, err error) {
-	if file = f.logs[path]; file != nil {
+	file = f.logs[path]
+	if file != nil {
 		return file, nil
 	}
 	appends := f.plan.request.OpenMode == "append" || (f.plan.request.OpenMode == "" && f.isRestart)
@@ -140,7 +143,8 @@ type failure struct {
 // describeFailure returns the line of Slurm's srun.
 func describeFailure(f failure, ranks []int) string {
 	slices.Sort(ranks)
-	noun, numbers := "task", strconv.Itoa(ranks[0])
+	noun := "task"
+	numbers := strconv.Itoa(ranks[0])
 	if len(ranks) > 1 {
 		names := make([]string, len(ranks))
 		for i, rank := range ranks {

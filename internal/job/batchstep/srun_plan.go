@@ -157,7 +157,8 @@ func (p *srunPlan) setStepVariables(env environment, a *allocation, g *grant) {
 	for _, place := range g.Places {
 		names = append(names, a.Nodes[place.Node].Name)
 	}
-	ranks, nodes := strconv.Itoa(p.countRanks()), strconv.Itoa(len(names))
+	ranks := strconv.Itoa(p.countRanks())
+	nodes := strconv.Itoa(len(names))
 	env.set(strconv.Itoa(g.Step), "SLURM_STEP_ID", "SLURM_STEPID")
 	env.set(batchscript.CompressHostList(names), "SLURM_STEP_NODELIST")
 	env.set(nodes, "SLURM_STEP_NUM_NODES")
@@ -178,7 +179,8 @@ func (p *srunPlan) setStepVariables(env environment, a *allocation, g *grant) {
 
 // listRanks describes the ranks on the node with a number in the step.
 func (p *srunPlan) listRanks(a *allocation, g *grant, stepNode int) []rankLaunch {
-	first, place := 0, g.Places[stepNode]
+	first := 0
+	place := g.Places[stepNode]
 	for _, count := range p.ranksOfNodes[:stepNode] {
 		first += count
 	}

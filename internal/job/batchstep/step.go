@@ -59,7 +59,8 @@ func runStep() (exitStatus, error) {
 	s := &step{signals: catchTermination(), messages: os.Stderr, ended: make(chan exitStatus, 1), sruns: map[*link]int{}}
 	_ = syscall.Setpgid(0, 0) // a worker has done so already; a requeue must not reach the caller of any other
 	var err error
-	if s.setup, err = readTaskSetup(os.Environ()); err != nil {
+	s.setup, err = readTaskSetup(os.Environ())
+	if err != nil {
 		return exitStatus{}, err
 	}
 	if s.setup.task.NodeIndex > 0 {
@@ -67,7 +68,8 @@ func runStep() (exitStatus, error) {
 		return exitStatus{}, nil
 	}
 	s.limit = newTimeLimit(s.setup)
-	if s.dir, err = makePrivateDir(os.Getenv("TMPDIR"), s.setup.task.Token); err != nil {
+	s.dir, err = makePrivateDir(os.Getenv("TMPDIR"), s.setup.task.Token)
+	if err != nil {
 		return exitStatus{}, err
 	}
 	defer s.dir.remove()

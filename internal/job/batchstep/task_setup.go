@@ -35,14 +35,16 @@ type taskSetup struct {
 func readTaskSetup(environ []string) (*taskSetup, error) {
 	t := &taskSetup{nodeEnv: newEnvironment(environ)}
 	var err error
-	if t.job, t.task, err = takeHandover(t.nodeEnv); err != nil {
+	t.job, t.task, err = takeHandover(t.nodeEnv)
+	if err != nil {
 		return nil, err
 	}
 	if t.job.Script.Umask != nil {
 		syscall.Umask(int(t.job.Script.GetUmask()))
 	}
 	t.options = batchscript.ParseOptions(t.job.Script.GetOptions())
-	if t.request, err = batchscript.NewRequest(t.options); err != nil {
+	t.request, err = batchscript.NewRequest(t.options)
+	if err != nil {
 		return nil, err
 	}
 	t.folders = chooseFolders(&t.job, t.nodeEnv["VOLLEY_WORKDIR"], t.request.Chdir)
@@ -91,7 +93,8 @@ func (t *taskSetup) prepareScript(dir privateDir) (err error) {
 	t.nodeEnv[socketVariable] = dir.path(socketName)
 	t.allocation = newAllocation(&t.job, &t.task, t.options, &t.request, t.folders.top, t.nodeEnv)
 	if t.job.Script.GetScheduler() != "" {
-		if t.allocation.Task.NodeFile, err = dir.writeFile("nodes", formatNodeFile(t.allocation)); err != nil {
+		t.allocation.Task.NodeFile, err = dir.writeFile("nodes", formatNodeFile(t.allocation))
+		if err != nil {
 			return err
 		}
 	}
