@@ -26,6 +26,9 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	if _, _, isLink := findSlurmCommand(os.Args[:1]); isLink { // as the tasks of a batch script have them
+		os.Exit(mainExit())
+	}
 	testscript.Main(m, map[string]func(){"volley": func() {
 		if os.Getenv("PATIENT_COMPLETION") != "" {
 			completionTimeout = waittest.Patience
