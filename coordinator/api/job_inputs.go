@@ -43,6 +43,11 @@ func checkJobInputs(ctx context.Context, eng Engine, blobs *BlobService, op *jou
 	if err != nil {
 		return err
 	}
+	if spec.GetBatchScript() != nil {
+		if steps, err = listDependenciesOfScript(ctx, eng, op, outputs); err != nil {
+			return err
+		}
+	}
 	for _, f := range jobspec.JobInputFiles(spec) {
 		for ; !outputs[string(f.GetDigest())] && len(steps) > 0; steps = steps[1:] {
 			if err := jobresults.AddFilesOfJob(ctx, eng, blobs, steps[0], outputs); err != nil {
@@ -54,6 +59,24 @@ func checkJobInputs(ctx context.Context, eng Engine, blobs *BlobService, op *jou
 		}
 	}
 	return nil
+}
+
+// listDependenciesOfScript returns the jobs whose written files a batch script may get without naming them. It adds the
+// digests of the files that those were given.
+func listDependenciesOfScript(ctx context.Context, eng Engine, op *journalv1.Submit, digests map[string]bool) (jobs []uint64, _ error) {
+	err := eng.View(ctx, func(st *state.State) {
+		for _, dependency := range op.GetDependsOn() {
+			j := st.Job(dependency.GetJob())
+			if j == nil || request.RightsOf(ctx).AccessTo(st, j) < request.ReadJob {
+				continue
+			}
+			jobs = append(jobs, j.ID)
+			for _, f := range j.Spec.GetJobInputs().GetCommon() {
+				digests[string(f.GetDigest())] = true
+			}
+		}
+	})
+	return jobs, request.ToStatus(err)
 }
 
 // listWritingSteps returns the jobs in the flow of a step whose written files it may get without naming them.

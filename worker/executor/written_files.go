@@ -118,7 +118,10 @@ func collectWritten(s *Slot, c *execution, r *Result) {
 	}
 	// The records that a shard has done before a failure are not run again.
 	isOfShard := c.mapTask != nil && c.mapTask.tracker.Len() > 1 && s.prep.tracksRecords
-	if !isOfShard && (!keepsOutputs(t, r) || requestsRequeue(t, c.dir, r)) {
+	// As in a shared folder, the log and the files of a batch script stay although it has failed.
+	isOfScript := t.Spec.GetBatchScript() != nil && !r.Lost && !r.Abandoned
+	isKept := (keepsOutputs(t, r) || isOfScript) && !requestsRequeue(t, c.dir, r)
+	if !isOfShard && !isKept {
 		return
 	}
 	var listed []*volleyv1.OutputFile

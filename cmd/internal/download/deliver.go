@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -45,8 +46,8 @@ func Delivers(spec *volleyv1.JobSpec) bool {
 	return spec.GetKeepsWritten() && filepath.IsLocal(to) && !destination.IsURL(to)
 }
 
-// Deliver puts what the succeeded tasks of a job have written into its project. A step stands for its whole flow. The
-// report is nil if there is nothing to say.
+// Deliver puts what the succeeded tasks of a job, or all tasks of a batch script, have written into its project. A step
+// stands for its whole flow. The report is nil if there is nothing to say.
 func Deliver(ctx context.Context, d Delivery, id string) (*Report, error) {
 	job, err := d.Client.Job(ctx, client.Ref{ID: id})
 	if of := job.GetSpec().GetStepOf(); of != nil {
@@ -90,16 +91,26 @@ func Deliver(ctx context.Context, d Delivery, id string) (*Report, error) {
 
 // ListUndelivered returns the sorted paths that a job, which may be nil, has written, unless it was delivered.
 func ListUndelivered(ctx context.Context, c *client.Client, job *volleyv1.JobDetail) []string {
+	files, _ := ReadUndelivered(ctx, c, job) // it is only for a warning
+	return slices.Sorted(maps.Keys(files))
+}
+
+// ReadUndelivered returns the files of ListUndelivered by their paths. The map is nil if the job was delivered, or never is.
+func ReadUndelivered(ctx context.Context, c *client.Client, job *volleyv1.JobDetail) (byPath map[string]*volleyv1.OutputFile, _ error) {
 	spec := job.GetSpec()
 	if !Delivers(spec) || spec.GetStepOf() != nil || delivery.ReadLedger(spec.GetSubmitDir(), delivery.LedgerNameOf(spec)).HasJob(job.GetJob().GetCreatedAt()) {
-		return nil
+		return byPath, nil
 	}
 	files, err := readWrittenFiles(ctx, c, job)
 	if err != nil {
-		return nil // it is only for a warning
+		return nil, err
 	}
+	byPath = map[string]*volleyv1.OutputFile{}
 	single, _ := files.versions.Split()
-	return single
+	for _, path := range single {
+		byPath[path] = files.versions[path][0].File
+	}
+	return byPath, nil
 }
 
 // projectPlace is the folder of a job file: where it was at the submit, and where it is now.

@@ -89,12 +89,15 @@ func (w *writtenFiles) addJob(ctx context.Context, c *client.Client, job *volley
 
 // listResultsWithFiles is for a job with keeps_written. Such files belong to its tasks, even if it names others for its records.
 func listResultsWithFiles(ctx context.Context, c *client.Client, job *volleyv1.JobDetail) Results {
-	succeeded := []volleyv1.JobState{volleyv1.JobState_JOB_STATE_SUCCEEDED}
+	states := []volleyv1.JobState{volleyv1.JobState_JOB_STATE_SUCCEEDED}
+	if job.GetSpec().GetBatchScript() != nil {
+		states = append(states, volleyv1.JobState_JOB_STATE_FAILED)
+	}
 	var requests []*volleyv1.ListResultsRequest
 	if sharding.HasRecordOutputs(job.GetSpec()) {
-		requests = append(requests, &volleyv1.ListResultsRequest{JobId: job.GetJob().GetId(), States: succeeded, Records: true})
+		requests = append(requests, &volleyv1.ListResultsRequest{JobId: job.GetJob().GetId(), States: states, Records: true})
 	}
-	requests = append(requests, &volleyv1.ListResultsRequest{JobId: job.GetJob().GetId(), States: succeeded, OnlyWithFiles: true})
+	requests = append(requests, &volleyv1.ListResultsRequest{JobId: job.GetJob().GetId(), States: states, OnlyWithFiles: true})
 	return func(yield func(*volleyv1.Child, error) bool) {
 		for _, req := range requests {
 			for result, err := range c.Results(ctx, req) {

@@ -69,6 +69,9 @@ func findLiveJobsOfNames(ctx context.Context, c *client.Client, jobs []*submit.J
 	var calls errgroup.Group
 	calls.SetLimit(callsAtOnce)
 	for i, j := range jobs {
+		if j.Spec.GetBatchScript() != nil && !j.Reuses() { // loops submit one script with other variables each time
+			continue
+		}
 		calls.Go(func() error {
 			live[i] = findLiveJobOfName(ctx, c, j.Spec.GetName())
 			return nil

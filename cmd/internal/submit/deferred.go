@@ -32,6 +32,11 @@ func finishSpec(ctx context.Context, c *client.Client, j *Job, dependencies []*v
 			return nil, err
 		}
 	}
+	if j.Spec.GetBatchScript() != nil && j.Spec.GetJobInputs() == nil {
+		if err := passFilesToScript(ctx, c, j.Spec, dependencies); err != nil {
+			return nil, err
+		}
+	}
 	if err := chooseInputs(ctx, c, j.Spec, dependencies); err != nil {
 		return nil, err
 	}

@@ -291,7 +291,9 @@ func (s *Submitter) warnOfMistakes(ctx context.Context, j *Job) {
 		s.prepared = map[string]*volleyv1.JobSpec{}
 		s.queueWarnings = map[string]*volleyv1.Finding{}
 	}
-	j.AddWarnings(earlyReadWarnings(ctx, s.Client, j.Loaded, j.options, s.prepared)...)
+	if !getsFilesOfDependencies(j.Spec) {
+		j.AddWarnings(earlyReadWarnings(ctx, s.Client, j.Loaded, j.options, s.prepared)...)
+	}
 	warnOfStaleOutputs(j)
 	queue := j.Spec.GetQueue()
 	if _, isChecked := s.queueWarnings[queue]; !isChecked {

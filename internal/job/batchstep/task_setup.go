@@ -56,6 +56,11 @@ func readTaskSetup(environ []string) (*taskSetup, error) {
 			t.restoreToolsDir()
 		}
 	}
+	for name, function := range heldBack { // where the node has its own `module` or `conda`, that one fits its files
+		if strings.HasPrefix(name, "BASH_FUNC_") && t.nodeEnv[name] == "" {
+			t.nodeEnv[name] = function
+		}
+	}
 	if _, err := os.Stat(t.job.Script.GetStateDir()); err == nil {
 		t.nodeEnv[stateDirVariable] = t.job.Script.GetStateDir()
 	}

@@ -69,6 +69,9 @@ func LoadScript(ctx context.Context, o Options) (*Loaded, error) {
 		return nil, err
 	}
 	s.findPlace(ctx)
+	if info, err := os.Stat(pathFrom(s.dir, s.request.Chdir)); s.worksInPlace && (err != nil || !info.IsDir()) {
+		return nil, s.script.refuse("--chdir="+clip(s.request.Chdir, 200)+": no such directory", "")
+	}
 	file, err := s.decodeJob()
 	if err != nil {
 		return nil, err
@@ -275,6 +278,9 @@ func (s *scriptLoader) completeSpec(ctx context.Context, file *File) error {
 	for _, d := range s.request.Dependencies {
 		spec.DependsOn = append(spec.DependsOn, &volleyv1.Dependency{JobId: spellTaskReference(d.GetJobId()), Type: d.GetType()})
 	}
+	if s.place == onPool && spec.GetWorkdir() == "" && startsAfterDependencies(spec) {
+		spec.Deferred = cmp.Or(spec.Deferred, &volleyv1.Deferred{}) // until their files can be passed on
+	}
 	if s.place == onOwnMachine && spec.GetPlacement().GetPool() == "" && s.o.FindMachineSize != nil {
 		if cut := cutToFit(spec, s.o.FindMachineSize()); cut != nil {
 			report.warnings = append(report.warnings, cut)
@@ -288,6 +294,14 @@ func (s *scriptLoader) completeSpec(ctx context.Context, file *File) error {
 		report.warnings = append(report.warnings, finding.DirectiveWithoutEffect.New(names[0], "without effect here: "+strings.Join(names, ", ")))
 	}
 	return s.addSubmitterEnv(ctx)
+}
+
+// startsAfterDependencies reports whether a job has dependencies, and no task starts before all of them have ended.
+func startsAfterDependencies(spec *volleyv1.JobSpec) bool {
+	mayOverlap := func(d *volleyv1.Dependency) bool {
+		return pairsTasks(d) || d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_STARTED
+	}
+	return len(spec.GetDependsOn()) > 0 && !slices.ContainsFunc(spec.GetDependsOn(), mayOverlap)
 }
 
 // spellTaskReference turns 17_3, and the SLURM_JOB_ID of that task, into 17:3.
