@@ -10,11 +10,15 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/folder"
+	"github.com/volley-batch/volley/internal/job/batchstep"
 )
 
 // stateVariable names the state directory of the commands. Tasks of a batch script have it.
 const stateVariable = "VOLLEY_SLURM_DIR"
+
+var errNoAccess = errors.New("this node cannot reach the queue of its job: it has neither that .volley nor a context of `volley login`")
 
 // chooseState sets the directory that the opener uses unless there is a cluster. It creates nothing.
 func chooseState(o *folder.Opener) error {
@@ -23,6 +27,10 @@ func chooseState(o *folder.Opener) error {
 	}
 	if dir := os.Getenv(stateVariable); dir != "" {
 		o.Dir = dir
+		return nil
+	}
+	if batchstep.IsInJob() { // a queue of this node's own would take jobs that nobody sees
+		o.FindCluster = func() (client.Options, error) { return client.Options{}, errNoAccess }
 		return nil
 	}
 	if _, err := o.FindDir(false); !errors.Is(err, fs.ErrNotExist) {
