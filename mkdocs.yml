@@ -61,6 +61,7 @@ nav:
           - From a laptop to other machines: hosts.md
           - Train on two hosts: two-hosts.md
           - Run a batch script: batch-scripts.md
+          - Use Slurm's commands: slurm-commands.md
           - Use Slurm or PBS: slurm.md
           - Rent EC2 Spot instances: ec2.md
           - Run on Kubernetes: kubernetes.md

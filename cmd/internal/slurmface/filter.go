@@ -3,6 +3,7 @@
 package slurmface
 
 import (
+	"cmp"
 	"context"
 	"os/user"
 	"slices"
@@ -52,7 +53,7 @@ func newFilter(line *commandLine, ids []string) (f *filter, err error) {
 	return f, err
 }
 
-// findJobs returns the jobs that may have records which pass. With ids it reads no others.
+// findJobs returns the jobs that may have records which pass, oldest first. With ids it reads no others.
 func (f *filter) findJobs(ctx context.Context, s *folder.Session) ([]*job, error) {
 	// On a cluster, the jobs of $USER have the name in the certificate.
 	if slices.Contains(f.users, credential.LoginName()) {
@@ -68,13 +69,13 @@ func (f *filter) findJobs(ctx context.Context, s *folder.Session) ([]*job, error
 	for _, id := range f.ids {
 		ids = append(ids, id.job)
 	}
-	slices.Sort(ids)
 	if len(ids) == 0 {
 		var err error
 		if ids, err = listJobIDs(ctx, s.Client, f.endedSince, func(j *volleyv1.Job) bool { return allows(f.users, j.GetUser()) }); err != nil {
 			return nil, err
 		}
 	}
+	slices.SortFunc(ids, func(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b)) })
 	return describeJobs(ctx, s.Client, slices.Compact(ids))
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/folder"
+	"github.com/volley-batch/volley/internal/job/batchstep"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -48,6 +49,7 @@ func findJob(ctx context.Context, c *client.Client, id jobID) (*job, error) {
 }
 
 // listJobIDs returns the wanted jobs that have not ended, and unless endedSince is zero those that have ended since then.
+// One may be among both.
 func listJobIDs(ctx context.Context, c *client.Client, endedSince time.Time, isWanted func(*volleyv1.Job) bool) ([]string, error) {
 	// In this order, a job that ends meanwhile is not missed.
 	requests := []*volleyv1.ListJobsRequest{{States: folder.UnfinishedStates}}
@@ -65,8 +67,7 @@ func listJobIDs(ctx context.Context, c *client.Client, endedSince time.Time, isW
 			}
 		}
 	}
-	slices.Sort(ids)
-	return slices.Compact(ids), nil
+	return ids, nil
 }
 
 var endedTaskStates = []volleyv1.JobState{volleyv1.JobState_JOB_STATE_SUCCEEDED, volleyv1.JobState_JOB_STATE_FAILED}
@@ -96,18 +97,13 @@ func (rr recordReader) read(ctx context.Context, j *job, indexes *sharding.Set) 
 
 func (rr recordReader) newRecord(j *job, task *volleyv1.Child) *record {
 	r := newRecord(j, task, rr.now)
-	// A script may ask for itself before its worker has reported the start.
-	if task.GetState() == volleyv1.JobState_JOB_STATE_STARTING && r.rawID() == os.Getenv("SLURM_JOB_ID") {
-		task.State = volleyv1.JobState_JOB_STATE_RUNNING
-		if attempt := lastAttempt(task); attempt == nil || attempt.GetDurationUs() > 0 {
-			task.Attempts = append(task.Attempts, &volleyv1.Attempt{Attempt: attempt.GetAttempt() + 1, Node: os.Getenv("SLURMD_NODENAME")})
-		}
-		if attempt := lastAttempt(task); attempt.GetStartedAt() == 0 {
-			attempt.StartedAt = rr.now.UnixMilli()
-		}
-		return newRecord(j, task, rr.now)
+	if task.GetState() != volleyv1.JobState_JOB_STATE_STARTING || !batchstep.IsOwnJob(r.id()) {
+		return r
 	}
-	return r
+	// A script has asked for itself before its worker has reported the start.
+	task.State = volleyv1.JobState_JOB_STATE_RUNNING
+	task.Attempts = []*volleyv1.Attempt{{Attempt: uint32(r.restarts() + 1), StartedAt: rr.now.UnixMilli(), Node: os.Getenv("SLURMD_NODENAME")}}
+	return newRecord(j, task, rr.now)
 }
 
 // summarizeAsTask stands in for the task of a job that has none of its own, such as a flow.

@@ -75,17 +75,10 @@ func runSacct(ctx context.Context, f *Face, line *commandLine) error {
 	if err != nil {
 		return err
 	}
-	var rows []sacctRow
-	for _, r := range records {
-		if !until.IsZero() && r.submitTime().Truncate(time.Second).After(until) {
-			continue
-		}
-		rows = append(rows, sacctRow{record: r, unit: report.unit})
-		if r.job.isScript() && r.attempt() != nil && !line.has("allocations") && wantsBatchStep(wanted.ids, r) {
-			rows = append(rows, sacctRow{record: r, unit: report.unit, isStep: true})
-		}
+	if !until.IsZero() {
+		records = slices.DeleteFunc(records, func(r *record) bool { return r.submitTime().Truncate(time.Second).After(until) })
 	}
-	return report.print(f.Out, rows)
+	return report.print(f.Out, report.listRows(records, wanted.ids))
 }
 
 // wantsBatchStep is false if the ids name only other steps of the job, as 17.0 does.
@@ -153,8 +146,8 @@ func parsePastTime(text string, now time.Time) (t time.Time, err error) {
 
 // report is how sacct prints its rows.
 type report struct {
-	fields     []sacctField
-	withHeader bool
+	fields                []sacctField
+	withHeader, withSteps bool
 	// separator is between the fields, and ending after the last. Both are a space if the fields have their widths.
 	separator, ending string
 	isParsable        bool
@@ -163,7 +156,8 @@ type report struct {
 }
 
 func newReport(line *commandLine) (*report, error) {
-	r := &report{withHeader: !line.has("noheader"), separator: " ", ending: " ", isParsable: line.has("parsable") || line.has("parsable2")}
+	r := &report{withHeader: !line.has("noheader"), withSteps: !line.has("allocations"), separator: " ", ending: " "}
+	r.isParsable = line.has("parsable") || line.has("parsable2")
 	if r.isParsable {
 		r.separator = cmp.Or(line.last("delimiter"), "|")
 		r.ending = r.separator
@@ -206,6 +200,17 @@ func parseSacctField(item string) (sacctField, error) {
 		field.width = int(width)
 	}
 	return field, nil
+}
+
+func (r *report) listRows(records []*record, ids []jobID) (rows []sacctRow) {
+	for _, one := range records {
+		rows = append(rows, sacctRow{record: one, unit: r.unit})
+		hasStep := one.job.isScript() && one.attempt() != nil
+		if hasStep && r.withSteps && wantsBatchStep(ids, one) {
+			rows = append(rows, sacctRow{record: one, unit: r.unit, isStep: true})
+		}
+	}
+	return rows
 }
 
 func (r *report) print(out io.Writer, rows []sacctRow) error {

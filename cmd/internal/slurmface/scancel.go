@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/internal/job/batchscript"
+	"github.com/volley-batch/volley/internal/job/batchstep"
 )
 
 const scancelUsage = `Usage: scancel [OPTIONS...] [JOB | JOB_INDEX | JOB_[INDEXES]]...
@@ -61,6 +63,8 @@ func runScancel(ctx context.Context, f *Face, line *commandLine) error {
 		if at := slices.IndexFunc(wanted.ids, func(id jobID) bool { return id.step != "" && id.step != "batch" }); at >= 0 {
 			return fmt.Errorf("%s: Volley cannot cancel one step: --signal=TERM reaches the ranks of all steps", ids[at])
 		}
+	} else if len(ids) == 1 && isOwnJob(wanted.ids[0]) { // its node may have no way to the coordinator
+		return batchstep.SignalOwnJob(signal.number, signal.toScript, signal.toRanks)
 	}
 	var live []*job
 	err = withQueue(ctx, f, func(s *folder.Session) (err error) {
@@ -167,7 +171,7 @@ func signalJob(ctx context.Context, f *Face, s *folder.Session, wanted *filter, 
 		return err
 	}
 	var errs []error
-	for _, r := range records {
+	for _, r := range moveOwnToEnd(records) {
 		var err error
 		if r.state == running {
 			err = tellBatchStep(ctx, f, r, order.formatArgs()...)
@@ -179,6 +183,21 @@ func signalJob(ctx context.Context, f *Face, s *folder.Session, wanted *filter, 
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// isOwnJob reports whether an id names the task in which this command runs, and no other.
+func isOwnJob(id jobID) bool {
+	text, _, _ := strings.Cut(id.text, ".")
+	return batchstep.IsOwnJob(text) && text != os.Getenv("SLURM_ARRAY_JOB_ID")
+}
+
+// moveOwnToEnd lets a command reach the other tasks of its array before it stops its own.
+func moveOwnToEnd(records []*record) []*record {
+	at := slices.IndexFunc(records, func(r *record) bool { return batchstep.IsOwnJob(r.id()) })
+	if at < 0 {
+		return records
+	}
+	return slices.Concat(records[:at], records[at+1:], records[at:at+1])
 }
 
 // tellBatchStep runs `volley batch-step ARGS` in the task of a running record.

@@ -17,6 +17,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/cmd/internal/launch"
 	"github.com/volley-batch/volley/internal/job/batchscript"
+	"github.com/volley-batch/volley/internal/job/batchstep"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -220,7 +221,15 @@ func requeueJobs(ctx context.Context, f *Face, words []string) error {
 	if err != nil {
 		return err
 	}
-	return forEachJob(ctx, f, ids, func(s *folder.Session, j *job, id jobID) error { return requeueJob(ctx, f, s, j, id) })
+	// The caller's own job goes last, since it ends with that. Its node may have no way to the coordinator.
+	others := slices.DeleteFunc(slices.Clone(ids), isOwnJob)
+	if len(others) > 0 {
+		err = forEachJob(ctx, f, others, func(s *folder.Session, j *job, id jobID) error { return requeueJob(ctx, f, s, j, id) })
+	}
+	if err == nil && len(others) < len(ids) {
+		err = batchstep.RequeueOwnJob()
+	}
+	return err
 }
 
 func requeueJob(ctx context.Context, f *Face, s *folder.Session, j *job, id jobID) error {
@@ -238,7 +247,7 @@ func requeueJob(ctx context.Context, f *Face, s *folder.Session, j *job, id jobI
 	if len(records) == 0 {
 		return errJobPending
 	}
-	for _, r := range records {
+	for _, r := range moveOwnToEnd(records) {
 		if r.state.hasEnded() {
 			err = rerun(ctx, s, j, &volleyv1.RerunJobRequest{JobId: j.refer(r.index).String(), FailedOnly: true})
 		} else {

@@ -62,7 +62,7 @@ func runSqueue(ctx context.Context, f *Face, line *commandLine) error {
 	if err != nil {
 		return err
 	}
-	compare, err := parseOrder(cmp.Or(line.last("sort"), order))
+	compare, err := parseOrder(order)
 	if err != nil {
 		return err
 	}
@@ -92,14 +92,14 @@ func runSqueue(ctx context.Context, f *Face, line *commandLine) error {
 }
 
 func chooseSqueueDefaults(line *commandLine) (format, order string, states []jobState) {
-	const usualOrder = "P,t,-p"
+	order = cmp.Or(line.last("sort"), "P,t,-p")
 	switch {
 	case line.has("start"):
-		return "%.18i %.9P %.8j %.8u %.2t %.19S %.6D %20Y %R", "S", []jobState{pending}
+		return "%.18i %.9P %.8j %.8u %.2t %.19S %.6D %20Y %R", cmp.Or(line.last("sort"), "S"), []jobState{pending}
 	case line.has("long"):
-		return "%.18i %.9P %.8j %.8u %.8T %.10M %.9l %.6D %R", usualOrder, unfinishedStates
+		return "%.18i %.9P %.8j %.8u %.8T %.10M %.9l %.6D %R", order, unfinishedStates
 	}
-	return "%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R", usualOrder, unfinishedStates
+	return "%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R", order, unfinishedStates
 }
 
 func unfoldAll(records []*record) (unfolded []*record) {
