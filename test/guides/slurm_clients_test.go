@@ -54,8 +54,8 @@ func TestSlurmClients(t *testing.T) {
 		w := open(t)
 		followSlurmExample(w, "Snakefile")
 		w.run("volley slurm install --with-accounts ~/bin")
-		w.run("snakemake --executor slurm --jobs 1 --force a.txt --default-resources slurm_account=lab --slurm-status-command sacct" +
-			" --slurm-init-seconds-before-status-checks 1 --seconds-between-status-checks 1")
+		w.run("snakemake --executor slurm --jobs 1 --force a.txt --default-resources slurm_account=lab --slurm-status-command squeue" +
+			" --slurm-init-seconds-before-status-checks 1")
 		awaitAccounts(w, "Account,State", "|COMPLETED\n|COMPLETED\n|COMPLETED\nlab|COMPLETED")
 	})
 }
