@@ -287,6 +287,7 @@ func (c *connector) applyGrants(m *volleyv1.ConnectResponse) {
 	for _, j := range m.GetJobs() {
 		c.sched.jobs[j.GetJob()].SetSecrets(j)
 	}
+	applyTimeouts(c.sched.jobs, m)
 	for _, g := range m.GetGrants() {
 		c.sched.grant(g)
 	}

@@ -50,7 +50,8 @@
 // # Timeouts
 //
 // The worker enforces them: it knows when a process started, and needs no message to end it. The
-// coordinator watches workers, not attempts.
+// coordinator watches workers, not attempts. When it changes the timeout of a job, the processes that run follow
+// (applyTimeouts in job.go).
 //
 // # What a task sees
 //

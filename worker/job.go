@@ -69,3 +69,20 @@ func (j *job) noteDuration(d time.Duration, t *Task) {
 
 // canStart reports whether all that its tasks need is here.
 func (j *job) canStart() bool { return j.ready && !j.awaitsImage }
+
+// applyTimeouts changes the time limits that a message names. Its jobs have been added.
+func applyTimeouts(jobs map[uint64]*job, m *volleyv1.ConnectResponse) {
+	for _, t := range m.GetJobTimeouts() {
+		if j := jobs[t.GetJob()]; j != nil {
+			j.Timeout.Set(time.Duration(t.GetTimeoutMs()) * time.Millisecond)
+		}
+	}
+	for _, added := range m.GetJobs() {
+		jobs[added.GetJob()].Timeout.Confirm()
+	}
+	if m.GetWelcome() != nil { // it comes with the changes of the jobs that the worker holds
+		for _, j := range jobs {
+			j.Timeout.Confirm()
+		}
+	}
+}

@@ -250,7 +250,7 @@ func withScoreGroups(ctx context.Context, s *session, job *volleyv1.Job, spec *v
 func addFailures(ctx context.Context, a *app, s *session, r *progress.Report, spec *volleyv1.JobSpec, e *volleyv1.ExplainJobResponse) {
 	r.Failures, r.LastLines = e.GetFailures(), readLastLines(ctx, s, r.Job, e.GetFailures())
 	r.Hint = failureHint(ctx, a.getenv, s, r.Job, spec, e.GetFailures())
-	if len(r.Failures) == 1 && r.Failures[0].GetStatusReason() == why.Dependency && e.GetState() == volleyv1.JobState_JOB_STATE_FAILED {
+	if len(r.Failures) == 1 && why.IsDependency(r.Failures[0].GetStatusReason()) && e.GetState() == volleyv1.JobState_JOB_STATE_FAILED {
 		r.Hint = e.GetReason() // it names the dependency
 	}
 }

@@ -31,6 +31,7 @@ var publicFields = map[protoreflect.Name][]protoreflect.Name{
 		"priority", "successor", "stale_results", "lost_attempts", "labels", "task_ms", "cancelled", "finished_attempts", "nodes",
 		"ranks_per_node", "gang_attempt", "multi_node", "multi_node_sweep", "sweep_task", "user", "interruptions", "cost", "kept_done", "records", "image_wait", "waits", "silence",
 		"group", "unix_account", "hidden", "read_only", "cancelled_by", "terminated", "flow", "flow_id", "pinned", "ages_at", "has_unpublished_parts", "stage_times",
+		"held", "timeout_ms",
 	},
 	"Event": {
 		"id", "time", "job_id", "job_name", "queue", "user", "index", "count", "state", "previous_state", "attempt", "node", "exit_code",
@@ -85,7 +86,7 @@ func redactMessage(m protoreflect.Message) protoreflect.Message {
 
 // fixedStatuses are the status reasons that quote nothing.
 var fixedStatuses = []string{
-	why.Exited, why.NotStarted, why.TimedOut, why.Dependency, why.TasksFailed, why.StoppedEarly, why.Silent,
+	why.Exited, why.NotStarted, why.TimedOut, why.Dependency, why.NeverSatisfied, why.TasksFailed, why.StoppedEarly, why.Silent,
 	"All records failed", "Cancelled by user", "Terminated by user", "Interrupted by user", "Preempted",
 }
 

@@ -66,7 +66,7 @@ func firstJobsOf(st *state.State, c *state.Contender, queue string, matches func
 		}
 	}
 	slices.SortFunc(jobs, func(a, b uint64) int {
-		return cmp.Or(cmp.Compare(st.Job(b).Spec.GetPriority(), st.Job(a).Spec.GetPriority()), cmp.Compare(a, b))
+		return cmp.Or(cmp.Compare(st.Job(b).Priority(), st.Job(a).Priority()), cmp.Compare(a, b))
 	})
 	return jobs[:min(len(jobs), limit)]
 }

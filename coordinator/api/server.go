@@ -188,7 +188,6 @@ type driver interface {
 
 // jobService implements JobService and SubmitService, with one type for each group of calls.
 type jobService struct {
-	jobUpdater
 	// Not the Unimplemented type, whose methods would collide with those below.
 	// A call that none of them implements is a compile error.
 	volleyv1.UnsafeJobServiceServer
@@ -196,6 +195,7 @@ type jobService struct {
 
 	*submitter
 	*jobController
+	jobUpdater
 	*jobRerunner
 	*jobDescriber
 	*jobLister
@@ -244,6 +244,7 @@ func New(c Config) *Server {
 		Blobs: blobs, Outputs: &OutputStore{outputs, blobs}, Watches: watches, Aws: awsCache, hub: hub, points: cache,
 		jobs: jobService{
 			submitter:     &submitter{engine: c.Engine, workers: c.Workers, planner: plans, blobs: blobs, outputs: outputs, secrets: c.Secrets, aws: awsJobs},
+			jobUpdater:    jobUpdater{engine: c.Engine},
 			jobController: &jobController{engine: c.Engine, blobs: blobs, workerFiles: c.WorkerFiles},
 			jobDescriber:  &jobDescriber{warnings: warnings, secrets: c.Secrets, engine: c.Engine, workers: c.Workers, live: c.Histories, waits: waits, images: c.Images, points: cache, outputs: outputs, logs: fetcher, brief: brief, results: results, ageLimit: c.AgeLimit},
 			jobLister:     &jobLister{secrets: c.Secrets, engine: c.Engine, waits: waits, images: c.Images, ageLimit: c.AgeLimit},

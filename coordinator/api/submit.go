@@ -501,6 +501,7 @@ func (s *submitter) resolveDependencies(ctx context.Context, spec *volleyv1.JobS
 		finding.AddToSpec(spec, found...)
 		for n, d := range spec.GetDependsOn() {
 			dep := &journalv1.Depend{Type: d.GetType(), AnyOutcome: d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_ENDED}
+			dep.HasNewerType = state.IsNewerDependencyType(d.GetType())
 			if dep.Type == volleyv1.DependencyType_DEPENDENCY_TYPE_UNSPECIFIED {
 				dep.Type = volleyv1.DependencyType_DEPENDENCY_TYPE_WHOLE
 			}

@@ -127,6 +127,8 @@ func auditObject(m any) string {
 		return "jobs " + truncate(strings.Join(m.GetJobIds(), " "))
 	case *volleyv1.ForgetAnswersRequest:
 		return fmt.Sprintf("limit %s, all users: %t", truncate(m.GetLimit()), m.GetAllUsers())
+	case *volleyv1.UpdateJobRequest:
+		return describeUpdate(m)
 	case *volleyv1.PinJobRequest:
 		return fmt.Sprintf("job %s, pinned: %t", truncate(m.GetJobId()), !m.GetUnpin())
 	case *volleyv1.CreateTokenRequest:
@@ -301,4 +303,22 @@ func describeQuota(q *volleyv1.Quota) string {
 		}
 	}
 	return b.String()
+}
+
+// describeUpdate names the job and the fields that are set.
+func describeUpdate(m *volleyv1.UpdateJobRequest) string {
+	text := "job " + truncate(m.GetJobId())
+	if m.Held != nil {
+		text += fmt.Sprintf(" held=%t", m.GetHeld())
+	}
+	if m.TimeoutMs != nil {
+		text += fmt.Sprintf(" timeout_ms=%d", m.GetTimeoutMs())
+	}
+	if m.Priority != nil {
+		text += fmt.Sprintf(" priority=%d", m.GetPriority())
+	}
+	if m.Concurrency != nil {
+		text += fmt.Sprintf(" concurrency=%d", m.GetConcurrency())
+	}
+	return text
 }

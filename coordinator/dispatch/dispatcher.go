@@ -272,6 +272,10 @@ func (d *Dispatcher) Release(st *state.State, effects []state.Effect) {
 			if e.Terminal {
 				d.multiNodeJobs.drop(e.Job)
 			}
+		case state.TimeoutEffect:
+			for _, s := range d.sessions {
+				s.announceTimeout(e)
+			}
 		case state.AccountsEffect:
 			for _, s := range d.sessions {
 				s.queue(func(m *volleyv1.ConnectResponse) { m.WantedAccounts = listWantedAccounts(st) })
@@ -362,9 +366,9 @@ func (d *Dispatcher) attach(st *state.State, e state.HelloEffect, pace uint32) {
 			m.WantedAccounts = wanted
 		}
 		for _, h := range s.hello.GetHeld() {
-			// The worker may have restarted, and it does not store secrets.
+			// The worker may have restarted, and it stores neither secrets nor a changed timeout.
 			if l := st.Lease(h.GetLeaseId()); l != nil && l.Worker == e.Worker {
-				if j := st.Job(l.Job); j != nil && len(j.Spec.GetSecrets()) > 0 {
+				if j := st.Job(l.Job); j != nil && (len(j.Spec.GetSecrets()) > 0 || j.HasChangedTimeout()) {
 					s.addJobSpec(m, j)
 				}
 			}

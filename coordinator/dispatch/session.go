@@ -138,6 +138,21 @@ func (s *session) addJobSpec(m *volleyv1.ConnectResponse, j *state.Job) {
 	m.Jobs = append(m.Jobs, &volleyv1.WorkerJob{
 		Job: j.ID, JobId: j.IDString(), Spec: j.Spec, Size: j.MaxSize(), Secrets: s.d.secretsOf(j), User: new(j.User), UnixAccount: j.Place.UnixAccount(),
 	})
+	if j.HasChangedTimeout() {
+		m.JobTimeouts = append(m.JobTimeouts, &volleyv1.JobTimeout{Job: j.ID, TimeoutMs: j.TimeoutMS()})
+	}
+}
+
+// announceTimeout tells the worker of a job's new time limit, if it may know the job.
+func (s *session) announceTimeout(e state.TimeoutEffect) {
+	s.mu.Lock()
+	mayKnow := s.jobs[e.Job] || e.Job <= s.lastJobBefore
+	s.mu.Unlock()
+	if mayKnow {
+		s.queue(func(m *volleyv1.ConnectResponse) {
+			m.JobTimeouts = append(m.JobTimeouts, &volleyv1.JobTimeout{Job: e.Job, TimeoutMs: e.TimeoutMS})
+		})
+	}
 }
 
 // forget tells the worker of those purged jobs that it may know, and of all deleted ones. purged is

@@ -583,6 +583,7 @@ func (c *Core) Tick(now time.Time) {
 		purgeOldDefinitions(c.state, propose, &c.opts, now)
 		forgetOldNodes(c.state, propose, &c.opts, now)
 		c.blocks.tick(c.state, propose, at)
+		beginDueJobs(c.state, propose, now)
 		c.polled.dropUnread(at)
 	}
 }

@@ -30,6 +30,9 @@ func ExplainWith(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1.
 		return explainCompanion(s, c, j.State())
 	}
 	r := explainState(s, j, task, h)
+	if isKeptWaiting(j, task, r.GetState()) {
+		return r
+	}
 	explainPreemption(s, s.Quotas().NextPool(j), task, h, r)
 	if j.Ready() > 0 && (task == nil || r.GetState() == volleyv1.JobState_JOB_STATE_RUNNABLE) {
 		waiting := cmp.Or(s.FirstWaitingPoint(j), j)
@@ -54,6 +57,10 @@ func explainState(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1
 	if task == nil && j.FatalWarning() != nil {
 		r.Reason = what + " has failed: " + finding.DescribeError(j.FatalWarning())
 		r.Remedy = "remove the cause or allow it, and run the job again; its tasks have kept their results"
+		return r
+	}
+	if isKeptWaiting(j, task, r.State) {
+		explainKeptWaiting(j, task, what, max(h.Now, s.Now()), r)
 		return r
 	}
 	if j.MultiNode() != nil {
@@ -320,6 +327,8 @@ func explainDependencies(s *state.State, j *state.Job, task *uint64, what string
 			if st := dep.TaskState(s, *task); st != volleyv1.JobState_JOB_STATE_SUCCEEDED {
 				waits = append(waits, fmt.Sprintf("task %s:%d, which is %s (N_TO_N)", dep.IDString(), *task, stateName(st)))
 			}
+		case d.GetHasNewerType():
+			waits = append(waits, describeAwaitedEvent(s, dependency{dep, d.Index}, d.GetType()))
 		case d.Index != nil:
 			waits = append(waits, fmt.Sprintf("task %s:%d, which is %s", dep.IDString(), d.GetIndex(), stateName(dep.TaskState(s, d.GetIndex()))))
 		default:
@@ -331,6 +340,9 @@ func explainDependencies(s *state.State, j *state.Job, task *uint64, what string
 	if len(waits) == 0 {
 		r.Reason = what + " waits for tasks of its own job"
 		return
+	}
+	if len(waits) > maxNamedDependencies && j.Spec.GetBatchScript() != nil {
+		waits = append(waits[:maxNamedDependencies], fmt.Sprintf("%d more", len(waits)-maxNamedDependencies))
 	}
 	r.Reason = what + " waits for " + strings.Join(waits, " and ")
 	if j.Spec.GetDeferred().GetRecords() != nil {
@@ -353,8 +365,11 @@ func explainRunnable(s *state.State, j *state.Job, what, waits string, h Hints, 
 
 func explainConcurrency(j *state.Job, what, waits string, r *volleyv1.ExplainJobResponse) {
 	r.Tier = volleyv1.WaitTier_WAIT_TIER_LIMIT
-	r.Reason = fmt.Sprintf("%s %s: the job's own `concurrency: %d` is used up", what, waits, j.Spec.GetConcurrency())
+	r.Reason = fmt.Sprintf("%s %s: the job's own `concurrency: %d` is used up", what, waits, j.Concurrency())
 	r.Remedy = "raise `concurrency` in the job file"
+	if j.Concurrency() != j.Spec.GetConcurrency() {
+		r.Remedy = fmt.Sprintf("raise it with `volley update %d -j N`", j.ID)
+	}
 	r.AtOwnConcurrency = true
 }
 

@@ -43,10 +43,46 @@ func (d dependency) hasEnded(s *state.State) bool {
 	return taskState == volleyv1.JobState_JOB_STATE_SUCCEEDED || taskState == volleyv1.JobState_JOB_STATE_FAILED
 }
 
+// maxNamedDependencies is how many of the jobs that a batch script waits for an explanation names. It may have thousands.
+const maxNamedDependencies = 5
+
+// describeAwaitedEvent says what a dependency of the type FAILED or STARTED waits for.
+func describeAwaitedEvent(s *state.State, d dependency, kind volleyv1.DependencyType) string {
+	now := d.job.State()
+	if d.task != nil {
+		now = d.job.TaskState(s, *d.task)
+	}
+	event := "the start of"
+	switch {
+	case kind == volleyv1.DependencyType_DEPENDENCY_TYPE_FAILED:
+		event = "the failure of"
+	case d.task == nil && d.job.Array:
+		event = "the start of all tasks of"
+	}
+	return fmt.Sprintf("%s %s, which is %s", event, d, stateName(now))
+}
+
+// findUnwantedSuccess returns what has succeeded although the job waits for its failure. false: nothing has.
+func findUnwantedSuccess(s *state.State, j *state.Job) (dependency, bool) {
+	for n, d := range j.Depends() {
+		dep := dependency{s.Job(d.GetJob()), d.Index}
+		isAwaited := d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_FAILED && dep.job != nil && !j.Satisfied(n)
+		if isAwaited && dep.hasEnded(s) && !dep.job.Satisfies(d) {
+			return dep, true
+		}
+	}
+	return dependency{}, false
+}
+
 // explainFailedDependency replaces the explanation of a job or task that has failed only because of what
 // it depends on. It names that, and the first failure of a chain.
 func explainFailedDependency(s *state.State, j *state.Job, task *uint64, what string, r *volleyv1.ExplainJobResponse) {
 	if r.GetState() != volleyv1.JobState_JOB_STATE_FAILED || !j.FailedByDependency(task) {
+		return
+	}
+	if dep, found := findUnwantedSuccess(s, j); found {
+		r.Reason = fmt.Sprintf("%s has not run: it waits for the failure of %s, which has succeeded", what, dep)
+		r.Remedy = "nothing is wrong if it is only meant for that failure"
 		return
 	}
 	rerun := fmt.Sprintf("`volley rerun %s --failed`", rerunTarget(j))
@@ -95,6 +131,8 @@ func failedDependencies(s *state.State, j *state.Job, task *uint64) (list []depe
 				continue
 			}
 			dep = dependency{j, &first}
+		case d.GetHasNewerType():
+			continue
 		case dep.job == nil || j.Satisfied(n) || d.GetAnyOutcome():
 			continue
 		case d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N:
@@ -116,6 +154,7 @@ func failedDependencies(s *state.State, j *state.Job, task *uint64) (list []depe
 func BlockingDependency(s *state.State, j *state.Job, task *uint64) (*state.Job, *uint64) {
 	var blockers []dependency
 	switch c := j.Counts(); {
+	case j.IsKeptWaiting():
 	case task != nil && j.TaskState(s, *task) == volleyv1.JobState_JOB_STATE_PENDING,
 		task == nil && !j.Terminal() && c.Runnable+c.Starting+c.Running == 0:
 		blockers = awaitedDependencies(s, j, task)

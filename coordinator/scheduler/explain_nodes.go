@@ -251,7 +251,7 @@ func (n *nodeSurvey) formatNextRoom(s *state.State, j *state.Job) string {
 		}
 		if addRoom(&room, e); room.Fits(j.Shape) > 0 {
 			until := formatUntil(s, e.at)
-			if holder := s.Job(e.lease.Job); until != "" && f.estimate(holder) == holder.Spec.GetTimeoutMs() {
+			if holder := s.Job(e.lease.Job); until != "" && f.estimate(holder) == holder.TimeoutMS() {
 				until += " at the latest" // nothing better than its timeout is known
 			}
 			return until

@@ -145,7 +145,7 @@ func (a *workAhead) addContender(c *state.Contender, higherTier bool) (competes 
 func (a *workAhead) addOwnJobs(c *state.Contender) {
 	for _, class := range c.Classes() {
 		before := class.Jobs()
-		switch priority := a.j.Spec.GetPriority(); {
+		switch priority := a.j.Priority(); {
 		case class.Key.Priority < priority:
 			continue
 		case class.Key.Priority == priority:

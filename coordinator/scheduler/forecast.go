@@ -20,8 +20,8 @@ func Estimate(s *state.State, j *state.Job) int64 {
 	switch {
 	case j.Spec.GetEstimateMs() > 0:
 		return j.Spec.GetEstimateMs()
-	case j.Spec.GetTimeoutMs() > 0:
-		return j.Spec.GetTimeoutMs()
+	case j.TimeoutMS() > 0:
+		return j.TimeoutMS()
 	case j.MeanDuration() > 0:
 		return int64(j.MeanDuration()+999) / 1000
 	}

@@ -73,7 +73,7 @@ func (pf *prefetcher) lastJobOfBacklog(holder *state.Lease, w *state.Worker, che
 	if e := drainer.drainOn(w); e != nil && !isShort(e.class) || drainer.isSpokenFor(w) || pf.isSlotClaimed(holder, w, oddSlotBacklogs*pf.target) {
 		return 0
 	}
-	higherWaits := len(s.Classes()) > 0 && s.Classes()[0].Key.Priority > s.Job(holder.Job).Spec.GetPriority()
+	higherWaits := len(s.Classes()) > 0 && s.Classes()[0].Key.Priority > s.Job(holder.Job).Priority()
 	if !checkAges && !higherWaits {
 		return math.MaxUint64
 	}

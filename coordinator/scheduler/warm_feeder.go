@@ -95,7 +95,7 @@ func (f warmFeeder) missingTasks(j *state.Job, l *state.Lease) uint64 {
 
 // mayExtend reports whether the job's next tasks could run under the lease. A retry cannot, so the lease runs out for it.
 func (f warmFeeder) mayExtend(j *state.Job, l *state.Lease, w *state.Worker) bool {
-	if w.HasFullDisk() {
+	if w.HasFullDisk() || j.ExceedsConcurrency() {
 		return false
 	}
 	s := f.r.s
@@ -110,8 +110,8 @@ func (f warmFeeder) goesBefore(c *state.Class, j *state.Job) bool {
 	switch {
 	case c.Tier() != tier:
 		return c.Tier() > tier
-	case c.Key.Priority != j.Spec.GetPriority():
-		return c.Key.Priority > j.Spec.GetPriority()
+	case c.Key.Priority != j.Priority():
+		return c.Key.Priority > j.Priority()
 	}
 	return c.Jobs()[0] < j.ID
 }

@@ -223,7 +223,7 @@ func (c *capturer) batchOf(j *state.Job) int {
 
 func (c *capturer) newBatch(j *state.Job, owner *state.Account, tasks uint64) batch {
 	b := batch{
-		owner: c.accountOf(owner), tier: c.s.Queue(j.Spec.GetQueue()).GetTier(), priority: j.Spec.GetPriority(), job: j.ID,
+		owner: c.accountOf(owner), tier: c.s.Queue(j.Spec.GetQueue()).GetTier(), priority: j.Priority(), job: j.ID,
 		durations: c.history.durationsOf(j, j.Leased() > 0),
 	}
 	if tasks > 0 && j.Shape.UseKind() == c.kind && !j.WaitsForPermits() {

@@ -76,7 +76,7 @@ func newHistory(s *state.State, kind state.UseKind) *history {
 
 // durationsOf says how long the tasks of a job take. Only with measure does it look at single tasks.
 func (h *history) durationsOf(j *state.Job, measure bool) durations {
-	d := durations{spread: -1, timeout: float64(j.Spec.GetTimeoutMs()) / 1e3}
+	d := durations{spread: -1, timeout: float64(j.TimeoutMS()) / 1e3}
 	if ended, mean := j.UninterruptedAttempts(); ended > 0 {
 		d.typical, d.doubt = []float64{max(mean.Seconds(), 1e-6)}, 0.4/math.Sqrt(float64(ended))
 		if measure {

@@ -34,9 +34,12 @@ func PointsWanted(j *Job) uint64 {
 	if undrawn.Count == 0 || !j.Live() || j.IsDeferred() || j.UnsatisfiedDependencies() > 0 {
 		return 0
 	}
+	if j.IsKeptWaiting() {
+		return 0
+	}
 	sweep, open := j.Spec.GetSpace().GetSweep(), j.ready.Len()+j.leased
 	startup := min(sweep.GetStartupPoints(), sweep.GetPoints()) * (j.Size / max(sweep.GetPoints(), 1))
-	switch most := j.Spec.GetConcurrency(); {
+	switch most := j.Concurrency(); {
 	case undrawn.First < startup:
 		return startup - undrawn.First
 	case most > 0:

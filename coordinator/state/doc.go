@@ -57,12 +57,13 @@
 // # The states of a task
 //
 //	from       to         when
-//	(submit)   PENDING    it waits for a dependency
+//	(submit)   PENDING    it waits for a dependency, a release or its time
 //	           RUNNABLE   it waits only for a slot
 //	           SUCCEEDED  its result is reused from an earlier job
 //	PENDING    RUNNABLE   its dependencies have succeeded
 //	           FAILED     a dependency has failed, or it is cancelled
 //	RUNNABLE   STARTING   it is granted a slot
+//	           PENDING    its job is held
 //	           FAILED     it is cancelled
 //	STARTING   RUNNING    it is reported as started
 //	           RUNNABLE   it is handed back, or the grant or the worker is lost before the start
@@ -91,6 +92,13 @@
 // lease. Rarer data (earlier attempts, outputs, metrics, GPU use, checkpoints) is kept
 // beside the records of the chunk. Outputs stay there until a StoreOutputs entry moves
 // them to a blob: see package jobresults.
+//
+// # Holds and updates
+//
+// A spec never changes, so a job keeps its updates beside it: ask Job.TimeoutMS, Job.Priority and Job.Concurrency, and not
+// the spec. A job that is held, or waits for JobSpec.not_before, has no ready task. Whatever becomes ready in it, such as
+// a retry or a task that a worker hands back, is pending again by the end of the entry (withdrawReady in job_updates.go).
+// So nothing that plans, reserves or starts machines needs to know of holds. A hold ends with its job.
 //
 // # Events
 //

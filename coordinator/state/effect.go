@@ -76,6 +76,14 @@ type LimitEffect struct {
 	Limit *volleyv1.Limit
 }
 
+// TimeoutEffect says that a job has another time limit, also for the attempts that run.
+type TimeoutEffect struct {
+	Job       uint64
+	TimeoutMS int64
+}
+
+func (TimeoutEffect) effect() {}
+
 // PostponedEffect says that tasks were postponed.
 type PostponedEffect struct{}
 

@@ -190,6 +190,13 @@ func (er *eventRecorder) taskBecomesReady(j *Job, i uint64) {
 	}
 }
 
+// readyTasksBecomePending records that tasks may not be granted any more.
+func (er *eventRecorder) readyTasksBecomePending(j *Job, tasks *sharding.Set) {
+	if er.comparing != j {
+		er.appendEventsOfSet(j, tasks, stateRunnable, taskGroup{state: statePending})
+	}
+}
+
 // waitingTasksFail records that tasks which no lease holds fail. Call it before they are removed from
 // Job.ready.
 func (er *eventRecorder) waitingTasksFail(j *Job, tasks *sharding.Set, reason string) {

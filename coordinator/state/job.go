@@ -109,7 +109,7 @@ func newJob(op *journalv1.Submit, id, epoch uint64, now int64, progress *jobProg
 	j.points, j.flow = newSweepPoints(spec), newFlowRun(op.GetFlowRun())
 	j.drawnPoints = slices.Clip(op.GetDrawnPoints())
 	if m := spec.GetMultiNode(); sharding.TasksAreRanks(spec) {
-		j.multiNode = &MultiNode{spec: m, key: multiNodeKey(spec)}
+		j.multiNode = &MultiNode{spec: m, key: multiNodeKey(spec, spec.GetTimeoutMs())}
 	}
 	return j
 }
@@ -124,6 +124,50 @@ func (j *Job) Tags() []*volleyv1.Tag {
 	}
 	return j.Spec.GetTags()
 }
+
+// TimeoutMS is the time limit that the job's attempts have now, in milliseconds; 0: none.
+func (j *Job) TimeoutMS() int64 {
+	if j.HasChangedTimeout() {
+		return j.updates.GetTimeoutMs()
+	}
+	return j.Spec.GetTimeoutMs()
+}
+
+// HasChangedTimeout reports whether an update has given the job a time limit, of which its spec says nothing.
+func (j *Job) HasChangedTimeout() bool { return j.updates != nil && j.updates.TimeoutMs != nil }
+
+// Priority that the job has now.
+func (j *Job) Priority() int32 {
+	if j.updates != nil && j.updates.Priority != nil {
+		return j.updates.GetPriority()
+	}
+	return j.Spec.GetPriority()
+}
+
+// Concurrency that the job has now; 0: no bound. After an update more tasks than that may still run.
+func (j *Job) Concurrency() uint64 {
+	if j.hasChangedConcurrency() {
+		return j.updates.GetConcurrency()
+	}
+	return j.Spec.GetConcurrency()
+}
+
+func (j *Job) hasChangedConcurrency() bool { return j.updates != nil && j.updates.Concurrency != nil }
+
+// ExceedsConcurrency reports whether its leases have more slots than an update has left it.
+func (j *Job) ExceedsConcurrency() bool { return j.Concurrency() > 0 && j.slots > j.Concurrency() }
+
+// IsHeld reports whether the job waits for a user to release it. MultiNodeHeld is something else.
+func (j *Job) IsHeld() bool { return j.updates.GetHeld() }
+
+// IsHeldByOperator reports whether only an operator may release the job.
+func (j *Job) IsHeldByOperator() bool { return j.updates.GetByOperator() }
+
+// IsTooEarly reports whether the job waits for JobSpec.not_before.
+func (j *Job) IsTooEarly() bool { return j.updates.GetTooEarly() }
+
+// IsKeptWaiting reports whether the job is held or too early. Then its waiting tasks are pending.
+func (j *Job) IsKeptWaiting() bool { return j.IsHeld() || j.IsTooEarly() }
 
 // IDString is the public job id.
 func (j *Job) IDString() string { return strconv.FormatUint(j.ID, 10) }
@@ -312,7 +356,7 @@ func (j *Job) MayShareSlot() bool { return j.Size == 1 && j.needsOnlyRoom() }
 
 // MayQueueAsArray reports whether the job's leases may be in a SlotQueue of arrays.
 func (j *Job) MayQueueAsArray() bool {
-	return j.Size > 1 && j.Spec.GetConcurrency() == 0 && j.needsOnlyRoom() && !sharding.IsAdaptive(j.Spec)
+	return j.Size > 1 && j.Concurrency() == 0 && j.needsOnlyRoom() && !sharding.IsAdaptive(j.Spec)
 }
 
 // needsOnlyRoom reports whether each task is one process, which needs nothing but room to start.
@@ -329,15 +373,15 @@ func (j *Job) Queued() bool {
 
 // ConcurrencyLeft is how many more tasks the job's own concurrency allows.
 func (j *Job) ConcurrencyLeft() uint64 {
-	if j.Spec.GetConcurrency() == 0 {
+	if j.Concurrency() == 0 {
 		return math.MaxUint32
 	}
-	return j.Spec.GetConcurrency() - min(j.slots, j.Spec.GetConcurrency())
+	return j.Concurrency() - min(j.slots, j.Concurrency())
 }
 
 // Class is the key of the class that the job is in when it has work.
 func (j *Job) Class() ClassKey {
-	k := ClassKey{Owner: j.Owner(), Priority: j.Spec.GetPriority(), Queue: j.Spec.GetQueue(), Shape: j.Shape, Place: j.Place.key}
+	k := ClassKey{Owner: j.Owner(), Priority: j.Priority(), Queue: j.Spec.GetQueue(), Shape: j.Shape, Place: j.Place.key}
 	if j.multiNode != nil {
 		k.MultiNode = j.multiNode.key
 	}
@@ -381,7 +425,7 @@ func (j *Job) TimeNeededOn(w *Worker) int64 {
 	if w.Hello.GetLaunchId() == "" || j.Spec.GetCheckpoint() != nil || j.Spec.GetEstimateMs() > 0 {
 		return j.TimeNeeded()
 	}
-	ms := j.Spec.GetTimeoutMs()
+	ms := j.TimeoutMS()
 	if us := j.MeanDuration(); us > 0 {
 		ms = int64(us / 1000)
 	}
@@ -454,7 +498,7 @@ func (j *Job) Dependents() []uint64 { return j.dependents }
 
 // Satisfied reports whether the n-th dependency is satisfied. That does not change when the
 // dependency is rerun.
-func (j *Job) Satisfied(n int) bool { return j.satisfied>>n&1 == 1 }
+func (j *Job) Satisfied(n int) bool { return j.isSatisfied(n) }
 
 // Satisfies reports whether a dependency on the job, or on one of its tasks, is satisfied now.
 func (j *Job) Satisfies(d *journalv1.Depend) bool {
@@ -473,7 +517,7 @@ func (j *Job) IsDeferred() bool { return j.Spec.GetDeferred() != nil && j.Size >
 func (j *Job) UnsatisfiedDependencies() int {
 	n := b2i(j.heldByOverlap)
 	for i, d := range j.depends {
-		if d.GetJob() != 0 && d.GetType() != nToN && j.satisfied>>i&1 == 0 {
+		if d.GetJob() != 0 && d.GetType() != nToN && !j.isSatisfied(i) {
 			n++
 		}
 	}
@@ -487,6 +531,28 @@ func (j *Job) FailedByDependency(task *uint64) bool {
 		return j.depFailed.Contains(*task)
 	}
 	return j.failed > 0 && j.depFailed.Len() == j.failed
+}
+
+// dependencyReason is the status reason of the tasks in depFailed.
+func (j *Job) dependencyReason() string {
+	if slices.ContainsFunc(j.depends, func(d *journalv1.Depend) bool { return d.GetType() == afterFailure }) {
+		return reasonNeverSatisfied // it may be for a success
+	}
+	return reasonDependency
+}
+
+// hasStarted reports whether a task, or all of them if task is nil, runs or has ended.
+func (j *Job) hasStarted(task *uint64) bool {
+	switch {
+	case j.terminal:
+		return true
+	case task != nil:
+		_, r := j.recordOf(*task)
+		return r.phase() == phaseRunning || j.taskSucceeded(*task) || j.taskFailed(*task)
+	case j.multiNode != nil:
+		return j.multiNode.Phase == MultiNodeRunning
+	}
+	return j.running+j.succeeded+j.failed == j.Size
 }
 
 // BeforeFailedSequence returns the task before the consecutive tasks, i among them, that have failed because
@@ -633,7 +699,7 @@ func (j *Job) taskStatusReason(i uint64, r *record) string {
 	case j.cancelled.Contains(i):
 		return j.cancelReasonOf(i)
 	case j.depFailed.Contains(i):
-		return reasonDependency
+		return j.dependencyReason()
 	case r.phase().terminal():
 		return j.reasons[r.reason].status
 	case j.multiNode != nil && j.terminal:
@@ -1142,7 +1208,7 @@ func (j *Job) Proto() *volleyv1.Job {
 		Id: j.IDString(), Name: j.Name(), Queue: j.Spec.GetQueue(), User: j.User, UnixAccount: j.Place.unixAccount, Group: j.Spec.GetGroup(), State: j.State(), Size: j.Size, Array: j.Array, ArrayIndexes: j.Spec.GetArrayIndexes(),
 		Counts: j.Counts(), Deferred: j.IsDeferred(),
 		CreatedAt: j.Created, StartedAt: j.Started, StoppedAt: j.Stopped,
-		Priority: j.Spec.GetPriority(), StaleResults: j.stale, LostAttempts: j.lostRuns,
+		Priority: j.Priority(), StaleResults: j.stale, LostAttempts: j.lostRuns,
 		Labels: j.Spec.GetLabels(), Metric: j.Spec.GetMetric(), TaskMs: j.taskUS / 1000, StageTimes: j.stageTimes, Cancelled: j.cancel,
 		FinishedAttempts: j.attempts, KeptDone: j.KeptDone, Pinned: j.Pinned, Records: j.RecordCounts(),
 		Definition: j.Spec.GetOrigin().GetDefinition(), Tags: j.Tags(), Terminated: j.terminate, ShareIdentifier: j.Spec.GetAws().GetShareIdentifier(),
@@ -1151,6 +1217,8 @@ func (j *Job) Proto() *volleyv1.Job {
 		p.MultiNode, p.Nodes, p.GangAttempt, p.RanksPerNode = true, multi.Nodes, multi.Attempt, uint32(multi.RanksPerNode())
 	}
 	p.Flow = j.IsFlow()
+	p.Held = j.IsHeld()
+	p.TimeoutMs = j.TimeoutMS()
 	if of := j.Spec.GetStepOf(); of != nil {
 		p.FlowId = strconv.FormatUint(of.GetJob(), 10)
 	}
@@ -1184,7 +1252,7 @@ func (j *Job) statusReason() string {
 	case j.Size == 0:
 		return j.whyEmpty()
 	case j.depFailed.Len() == j.Size:
-		return reasonDependency
+		return j.dependencyReason()
 	case j.IsFlow():
 		return flowReason(j)
 	case j.Array && j.failed > 0:
@@ -1231,7 +1299,7 @@ func (j *Job) Failures() []*volleyv1.FailureGroup {
 		}
 	}
 	list := j.groupByReason(blocks, j.reasons, func(r *record) bool { return r.phase() == phaseFailed })
-	for _, u := range append(j.groupByCancelReason(j.cancelled), taskGroup{tasks: j.depFailed, reason: reasonDependency}) {
+	for _, u := range append(j.groupByCancelReason(j.cancelled), taskGroup{tasks: j.depFailed, reason: j.dependencyReason()}) {
 		if u.tasks.Empty() {
 			continue
 		}
@@ -1309,6 +1377,8 @@ func (j *Job) snapshot() *journalv1.SnapshotJob {
 	for _, r := range j.reasons {
 		m.Reasons = append(m.Reasons, r.status, r.detail)
 	}
+	m.Updates = j.updates
+	m.MoreSatisfied = j.moreSatisfied
 	snapshotFindings(m, j)
 	return m
 }
@@ -1333,6 +1403,10 @@ func readJob(m *journalv1.SnapshotJob, epoch uint64) (*Job, error) {
 			cost: money{m.GetCost(), m.GetCostAgain(), m.GetCostOnDemand(), m.GetCostIdleGpus(), m.GetPricedUs()}, timedSaves: m.GetTimedSaves(), savingMS: m.GetSavingMs(),
 		},
 		taskRecords: taskRecords{chunks: map[uint64]*chunk{}, origins: unpackOrigins(m.GetTaken())},
+	}
+	j.updates = m.GetUpdates()
+	if len(j.depends) > dependsPerWord {
+		j.moreSatisfied = m.GetMoreSatisfied()
 	}
 	for _, d := range j.depends {
 		j.sequential = j.sequential || d.GetJob() == 0

@@ -26,6 +26,8 @@ type jobLifecycle struct {
 	changedParts sharding.Set
 	// endedRuns has the jobs of schedules that the entry has ended, for State.finishParts.
 	endedRuns sharding.Set
+	// tooEarly has the jobs that wait for JobSpec.not_before.
+	tooEarly sharding.Set
 
 	step      *applyContext
 	limits    *Limits
@@ -54,6 +56,9 @@ func (lc *jobLifecycle) jobChanged(j *Job) {
 		lc.multiNode.advance(j)
 		over = j.multiNode.Done()
 	}
+	if j.IsKeptWaiting() && !j.ready.Empty() {
+		withdrawReady(j, &lc.step.events)
+	}
 	lc.updateLists(j)
 	if j.points != nil || j.IsPointJob() || j.IsFlow() || j.Spec.GetStepOf() != nil {
 		lc.changedParts.Add(j.ID)
@@ -64,6 +69,7 @@ func (lc *jobLifecycle) jobChanged(j *Job) {
 	if !j.terminal && over && lc.jobs.liveCompanion(j) == nil {
 		j.terminal, j.hostOutcomes = true, nil
 		j.Stopped = lc.step.now
+		setReasonsToWait(lc, j, false, false)
 		j.fatalWarning = judgeWarnings(j)
 		lc.countLive(j, -1)
 		if !j.IsPointJob() {
@@ -81,6 +87,25 @@ func (lc *jobLifecycle) jobChanged(j *Job) {
 		return
 	}
 	lc.step.emit(JobEffect{Job: j.ID})
+	lc.satisfyAwaitedStarts(j)
+}
+
+// satisfyAwaitedStarts updates the jobs that wait for the start of j, or of one of its tasks.
+func (lc *jobLifecycle) satisfyAwaitedStarts(j *Job) {
+	for _, id := range j.dependents {
+		d := lc.jobs.byID[id]
+		if d == nil || d.terminal {
+			continue
+		}
+		for n, dep := range d.depends {
+			isAwaited := dep.GetType() == afterStart && dep.GetJob() == j.ID && !d.isSatisfied(n)
+			if isAwaited && j.hasStarted(dep.Index) {
+				d = lc.jobs.writable(id)
+				lc.jobDependencyChanged(d, j, n)
+				lc.jobChanged(d)
+			}
+		}
+	}
 }
 
 // startCompanion gives a job a companion, unless it has had one of that kind since its submit or last rerun.
@@ -166,6 +191,7 @@ func (lc *jobLifecycle) submitWithHold(op *journalv1.Submit, isHeld bool) (Resul
 	j := newJob(op, lc.jobs.nextID, lc.jobs.epoch, lc.step.now, lc.jobs.progressOfNewJob(op.GetTally()))
 	j.Place.requireAccount(lc.bindings.AccountOf(j.User))
 	j.heldByOverlap = isHeld
+	setReasonsToWait(lc, j, j.Spec.GetHeld(), j.Spec.GetNotBefore() > lc.step.now)
 	lc.jobs.nextID++
 	for _, r := range op.GetReuse() {
 		reuseResults(lc.jobs, j, r, op.GetOrigins())
@@ -620,6 +646,7 @@ func (lc *jobLifecycle) reopen(j *Job) {
 	j.terminal, j.cancel, j.terminate = false, false, false
 	j.Stopped, j.otherReasons, j.partsReleased = 0, nil, false
 	j.fatalWarning = nil
+	setReasonsToWait(lc, j, j.IsHeld(), j.Spec.GetNotBefore() > lc.step.now)
 	renewBudget(j)
 	companions := j.companions
 	j.jobLinks = j.withCompanions(nil, "")
@@ -755,7 +782,7 @@ func (lc *jobLifecycle) registerDependencies(j *Job) {
 // purged job counts as satisfied, since its outcome is no longer known.
 func (lc *jobLifecycle) checkJobDependencies(j *Job) {
 	for i, d := range j.depends {
-		if d.GetJob() == 0 || d.GetType() == nToN || j.satisfied>>i&1 == 1 {
+		if d.GetJob() == 0 || d.GetType() == nToN || j.isSatisfied(i) {
 			continue
 		}
 		dep := lc.jobs.byID[d.GetJob()]
@@ -764,7 +791,7 @@ func (lc *jobLifecycle) checkJobDependencies(j *Job) {
 			ok, failed = jobDependencyState(dep, d)
 		}
 		if ok {
-			j.satisfied |= 1 << i
+			j.satisfy(i)
 		}
 		if failed {
 			lc.failUnstarted(j)
@@ -775,6 +802,9 @@ func (lc *jobLifecycle) checkJobDependencies(j *Job) {
 // jobDependencyState says whether the job or task that d names has ended as d asks, or
 // in another way.
 func jobDependencyState(dep *Job, d *journalv1.Depend) (ok, failed bool) {
+	if d.GetType() == afterStart {
+		return dep.hasStarted(d.Index), false
+	}
 	ok, failed = dep.terminal && dep.allSucceeded(), dep.terminal && !dep.allSucceeded()
 	if d.Index != nil {
 		ok, failed = dep.taskSucceeded(d.GetIndex()), dep.taskFailed(d.GetIndex())
@@ -786,6 +816,9 @@ func jobDependencyState(dep *Job, d *journalv1.Depend) (ok, failed bool) {
 	if d.GetAnyOutcome() {
 		return ok || failed, false
 	}
+	if d.GetType() == afterFailure {
+		return failed, ok
+	}
 	return ok, failed
 }
 
@@ -794,6 +827,9 @@ func jobDependencyState(dep *Job, d *journalv1.Depend) (ok, failed bool) {
 // stay as they are.
 func (lc *jobLifecycle) releaseReady(j *Job) {
 	if j.cancel || j.IsFlow() || j.UnsatisfiedDependencies() > 0 || j.multiNode != nil && j.multiNode.Phase != MultiNodeWaiting {
+		return
+	}
+	if j.IsKeptWaiting() {
 		return
 	}
 	if j.IsDeferred() {
@@ -889,11 +925,11 @@ func (lc *jobLifecycle) jobEnded(j *Job) {
 func (lc *jobLifecycle) jobDependencyChanged(d, j *Job, n int) {
 	ok, failed := jobDependencyState(j, d.depends[n])
 	switch {
-	case d.satisfied>>n&1 == 1:
+	case d.isSatisfied(n):
 	case failed:
 		lc.failUnstarted(d)
 	case ok:
-		d.satisfied |= 1 << n
+		d.satisfy(n)
 		lc.releaseReady(d)
 	}
 }
@@ -908,6 +944,7 @@ func (lc *jobLifecycle) updateTaskReady(j *Job, i uint64) {
 	switch ok, failed := lc.jobs.taskDependencyState(j, i); {
 	case failed:
 		lc.dependencyFailed(j, sharding.NewSet(sharding.Run{First: i, Count: 1}))
+	case j.IsKeptWaiting():
 	case ok && !j.cancel && j.UnsatisfiedDependencies() == 0 && !j.postponed.contains(i) && i < TasksWithoutPoint(j).First:
 		lc.step.events.taskBecomesReady(j, i)
 		j.ready.Add(i)
@@ -944,7 +981,7 @@ func (lc *jobLifecycle) markDependencyFailed(j *Job, hit *sharding.Set) {
 	if hit.Empty() {
 		return
 	}
-	lc.step.events.waitingTasksFail(j, hit, reasonDependency)
+	lc.step.events.waitingTasksFail(j, hit, j.dependencyReason())
 	j.ready.Subtract(hit)
 	j.postponed.remove(hit)
 	j.depFailed.Union(hit)
@@ -969,7 +1006,7 @@ func (lc *jobLifecycle) dependentFailed(d, j *Job, hit *sharding.Set) {
 	for n, dep := range d.depends {
 		switch {
 		case dep.GetJob() != j.ID:
-		case dep.GetAnyOutcome():
+		case dep.GetAnyOutcome(), dep.GetHasNewerType():
 			lc.jobDependencyChanged(d, j, n)
 		case dep.GetType() == nToN && hit.Len() == 1:
 			lc.updateTaskReady(d, first)
@@ -1003,6 +1040,9 @@ func (lc *jobLifecycle) restore(m *journalv1.SnapshotJob) (*Job, error) {
 		return nil, fmt.Errorf("job %d: %w", j.ID, err)
 	}
 	lc.jobs.add(j)
+	if j.IsTooEarly() {
+		lc.tooEarly.Add(j.ID)
+	}
 	if !j.terminal {
 		lc.countLive(j, 1)
 	}
@@ -1105,7 +1145,7 @@ func (lc *jobLifecycle) checkJob(j *Job) error {
 			return err
 		}
 	}
-	if err := cmp.Or(j.checkCheckpoints(), j.records.check(j)); err != nil {
+	if err := cmp.Or(j.checkCheckpoints(), j.records.check(j), checkUpdates(lc, j)); err != nil {
 		return err
 	}
 	var succeeded, failed, skipped uint64
@@ -1150,7 +1190,7 @@ func (lc *jobLifecycle) checkJob(j *Job) error {
 	} else if j.terminal != (succeeded+failed == j.Size && !j.AwaitsRecords() && lc.jobs.liveCompanion(j) == nil) {
 		return fmt.Errorf("terminal is %v with %d of %d ended", j.terminal, succeeded+failed, j.Size)
 	}
-	if c := j.Spec.GetConcurrency(); c > 0 && j.slots > c {
+	if c := j.Spec.GetConcurrency(); c > 0 && j.slots > c && !j.hasChangedConcurrency() {
 		return fmt.Errorf("%d slots exceed its concurrency %d", j.slots, c)
 	}
 	return nil

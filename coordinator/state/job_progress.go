@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -39,6 +40,8 @@ type jobProgress struct {
 	fatalWarning *volleyv1.Finding
 	// heldByOverlap: it repairs a run of a schedule, and waits for another run to end.
 	heldByOverlap bool
+	// updates override the spec, see mergeUpdates; nil: there are none. They are replaced, and never written to.
+	updates *journalv1.JobUpdate
 
 	// reads is what workers have seen its tasks use; nil: none has said. It is replaced, and never written to.
 	reads *volleyv1.Reads
@@ -88,7 +91,7 @@ func newJobProgress(countInterruptions bool) *jobProgress {
 
 // isBlank reports whether p says the same as newJobProgress(true).
 func (p *jobProgress) isBlank() bool {
-	if p.fatalWarning != nil || len(p.findings)+p.reasonsWithFindings > 0 {
+	if p.fatalWarning != nil || p.updates != nil || len(p.findings)+p.reasonsWithFindings > 0 {
 		return false
 	}
 	return p.reads == nil && len(p.nodeFacts) == 0 && p.points == nil && p.flow == nil && len(p.drawnPoints) == 0 && p.leases.Len() == 0 && len(p.chunks) == 0 && len(p.origins) == 0 && len(p.reasons) == 1 && p.reasons[0] == reason{} &&

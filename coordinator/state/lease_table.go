@@ -167,8 +167,12 @@ func (t *leaseTable) takeBack(op *journalv1.TakeBack) (Result, error) {
 
 // recall asks the worker to return the unstarted tasks of a lease if the worker is drained, a
 // device of the lease is out of use, or the job's tasks turned out to need more than the lease has.
+// So it does if the job is held, or above a lowered concurrency.
 // After the deadline of a drain it stops the running tasks too. It is repeated after every Hello.
 func (t *leaseTable) recall(w *Worker, l *Lease) {
+	if j := t.jobs.byID[l.Job]; j.multiNode == nil && (j.IsHeld() || j.ExceedsConcurrency()) {
+		t.askBackUnstarted(l)
+	}
 	if w.drain == nil && w.DevicesUsable(l) && !t.jobs.byID[l.Job].needsMoreThan(l) || l.remaining.Empty() {
 		return
 	}

@@ -173,7 +173,7 @@ func (m *MultiNode) snapshot() *journalv1.SnapshotGang {
 }
 
 // multiNodeKey is equal for multi-node jobs that the scheduler may treat alike but for their age.
-func multiNodeKey(spec *volleyv1.JobSpec) string {
+func multiNodeKey(spec *volleyv1.JobSpec, timeoutMS int64) string {
 	m := spec.GetMultiNode()
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d-%d*%d %t", sharding.MinNodes(m), m.GetNodes(), sharding.RanksPerNode(m), m.GetShareWorkers())
@@ -185,7 +185,7 @@ func multiNodeKey(spec *volleyv1.JobSpec) string {
 	}
 	// The duration, rounded to a quarter of a power of two: it decides whether a job can be
 	// backfilled.
-	if ms := uint64(max(spec.GetEstimateMs(), spec.GetTimeoutMs(), 0)); ms > 0 {
+	if ms := uint64(max(spec.GetEstimateMs(), timeoutMS, 0)); ms > 0 {
 		fmt.Fprintf(&b, " 2^%d/%d", bits.Len64(ms), ms<<bits.LeadingZeros64(ms)>>61&3)
 	}
 	return b.String()
@@ -221,7 +221,7 @@ func multiNodeReason(j *Job) string {
 	case j.cancel:
 		return j.cancelReason
 	case j.depFailed.Len() > 0:
-		return reasonDependency
+		return j.dependencyReason()
 	default:
 		return j.multiNode.end.status
 	}

@@ -220,7 +220,7 @@ func (mn *multiNodeJobs) restore(j *Job, m *journalv1.SnapshotGang) error {
 		return fmt.Errorf("a multi-node job of %d ranks, phase %d, %d nodes in a job of size %d", n, m.GetPhase(), m.GetNodes(), j.Size)
 	}
 	j.multiNode = &MultiNode{
-		key:     multiNodeKey(j.Spec),
+		key:     multiNodeKey(j.Spec, j.TimeoutMS()),
 		Attempt: m.GetAttempt(), Nodes: m.GetNodes(), Since: m.GetSince(), Passed: max(m.GetPassed(), 0), spec: j.Spec.GetMultiNode(), uncounted: m.GetBase(), lost: m.GetLost(),
 		end: multiNodeEnd{status: m.GetStatus(), detail: m.GetReason(), exit: uint16(m.GetExit()), rank: m.GetRank(), uncharged: m.GetUncharged(), final: m.GetFinal(), host: m.GetHost(), forJob: m.GetForJob()},
 	}

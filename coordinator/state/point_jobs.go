@@ -34,12 +34,16 @@ func (pj *pointJobs) startReady(sweep *Job) {
 	tasks, points := sweep.ready.Clone(), sweep.points
 	tasks.Subtract(points.live)
 	for i := range tasks.All() {
-		if most := sweep.Spec.GetConcurrency(); most > 0 && points.live.Len() >= most {
+		if most := sweep.Concurrency(); most > 0 && points.live.Len() >= most {
 			return
 		}
 		points.live.Add(i)
 		if point := pj.jobs.writable(points.jobs[i]); point != nil {
 			sweep.addPointTotals(point, -1) // they come again with its next end
+			setUpdates(pj.lifecycle, point, updatesOfPoint(sweep))
+			if point.HasChangedTimeout() { // its workers may know an earlier one
+				pj.step.emit(TimeoutEffect{Job: point.ID, TimeoutMS: point.TimeoutMS()})
+			}
 			pj.lifecycle.restart(point, false)
 			continue
 		}
@@ -54,6 +58,7 @@ func (pj *pointJobs) submit(sweep *Job, i uint64) {
 	op := &journalv1.Submit{Spec: pointSpec(sweep, i), Size: sharding.Ranks(sweep.Spec.GetMultiNode()), User: sweep.User, ShownReasons: sweep.shownReasons}
 	j := newJob(op, pj.jobs.nextID, pj.jobs.epoch, pj.step.now, newJobProgress(sweep.countInterruptions))
 	j.Place.requireAccount(sweep.Place.unixAccount)
+	setUpdates(lc, j, updatesOfPoint(sweep))
 	pj.jobs.nextID++
 	pj.jobs.add(j)
 	lc.countLive(j, 1)
@@ -73,6 +78,8 @@ func pointSpec(sweep *Job, i uint64) *volleyv1.JobSpec {
 	spec.Space, spec.Concurrency, spec.DependsOn = nil, 0, nil // these and the next are about the sweep as a whole
 	spec.MaxFailures, spec.Results, spec.Deferred = nil, nil, nil
 	spec.Budget = nil
+	spec.Held = false
+	spec.NotBefore = 0
 	spec.StepOf, spec.NextInScoreGroup = nil, nil
 	return spec
 }
@@ -147,6 +154,8 @@ func (pj *pointJobs) updateTask(point *Job) {
 // taskStateOfPoint is the state that a point job gives its task. That runs once the main rank has started.
 func taskStateOfPoint(point *Job) volleyv1.JobState {
 	switch _, r := point.recordOf(shownRank(point)); {
+	case point.multiNode.Phase == MultiNodeWaiting && point.IsHeld():
+		return stateRunnable // see withdrawReady
 	case point.multiNode.Phase == MultiNodeWaiting || point.multiNode.Done():
 		return multiNodeState(point)
 	case r.phase() >= phaseRunning:

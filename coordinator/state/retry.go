@@ -14,20 +14,21 @@ import (
 // Status reasons, in AWS Batch's words where it has them: clients match on
 // these texts.
 const (
-	reasonExited     = why.Exited
-	reasonNotStarted = why.NotStarted
-	reasonTimedOut   = why.TimedOut
-	reasonSilent     = why.Silent
-	reasonDependency = why.Dependency
-	reasonAllRecords = "All records failed"
-	reasonTask       = why.TasksFailed
-	reasonCancelled  = "Cancelled by user"
-	reasonTerminated = "Terminated by user"
-	reasonHandedBack = "Handed back before all ranks had started"
-	reasonStopped    = "Stopped by its worker"
-	reasonReleased   = "Not all ranks were ready in time"
-	reasonReused     = "Done before by job " // and its id
-	reasonUnneeded   = "Not part of the last attempt"
+	reasonExited         = why.Exited
+	reasonNotStarted     = why.NotStarted
+	reasonTimedOut       = why.TimedOut
+	reasonSilent         = why.Silent
+	reasonDependency     = why.Dependency
+	reasonNeverSatisfied = why.NeverSatisfied
+	reasonAllRecords     = "All records failed"
+	reasonTask           = why.TasksFailed
+	reasonCancelled      = "Cancelled by user"
+	reasonTerminated     = "Terminated by user"
+	reasonHandedBack     = "Handed back before all ranks had started"
+	reasonStopped        = "Stopped by its worker"
+	reasonReleased       = "Not all ranks were ready in time"
+	reasonReused         = "Done before by job " // and its id
+	reasonUnneeded       = "Not part of the last attempt"
 	// AWS Batch's reason for a container that ran out of memory.
 	reasonDeviceMemory = "OutOfMemoryError: GPU memory"
 	reasonPreempted    = "Preempted"

@@ -106,7 +106,8 @@ func (t slotQueueTable) check(leases map[uint64]*Lease, jobs *jobTable) error {
 				case n > 0 && q.leases[n-1].ID >= l.ID:
 					return fmt.Errorf("queue of slot %d is out of order at lease %d", q.id, l.ID)
 				case hasGainedHosts(j, l), hasGainedHosts(jobs.byID[q.Holder().Job], q.Holder()): // their classes were alike at the grant
-				case !mayFollow(j, jobs.byID[q.Holder().Job]) || l.queued && l.Parallel != 1:
+				case j.hasChangedConcurrency(), jobs.byID[q.Holder().Job].hasChangedConcurrency():
+				case !mayFollowAtAnyPriority(j, jobs.byID[q.Holder().Job]) || l.queued && l.Parallel != 1:
 					return fmt.Errorf("job %d cannot share slot %d with job %d", j.ID, q.id, q.Holder().Job)
 				}
 			}
@@ -124,10 +125,17 @@ func (t slotQueueTable) check(leases map[uint64]*Lease, jobs *jobTable) error {
 
 // mayFollow reports whether a lease of the job may get the slot of a lease of another.
 func mayFollow(j, ahead *Job) bool {
+	return mayFollowAtAnyPriority(j, ahead) && (j.MayQueueAsArray() || j.Priority() == ahead.Priority())
+}
+
+// mayFollowAtAnyPriority is the part of mayFollow that still holds after the priority of a job in the queue has changed.
+func mayFollowAtAnyPriority(j, ahead *Job) bool {
 	if j.MayQueueAsArray() {
 		return ahead.MayQueueAsArray() && j.Class().SameDemand(ahead.Class())
 	}
-	return j.MayShareSlot() && ahead.MayShareSlot() && j.Class().InAnyQueue() == ahead.Class().InAnyQueue()
+	key := j.Class().InAnyQueue()
+	key.Priority = ahead.Priority()
+	return j.MayShareSlot() && ahead.MayShareSlot() && key == ahead.Class().InAnyQueue()
 }
 
 // checkQueuedGrant refuses a grant that cannot be queued behind the lease that it names, which may be nil.

@@ -313,6 +313,8 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 		return releaseParts(s, op.ReleaseParts)
 	case *journalv1.Entry_JobPin:
 		return pinJob(s, op.JobPin)
+	case *journalv1.Entry_JobUpdate:
+		return updateJob(&s.lifecycle, op.JobUpdate)
 	case *journalv1.Entry_Purge:
 		return Result{}, purgeJobs(s, op.Purge)
 	case *journalv1.Entry_DeviceChange:
@@ -473,7 +475,7 @@ func (s *State) grant(op *journalv1.Grant) (Result, error) {
 	s.leases.changed(j, l)
 	s.lifecycle.jobChanged(j)
 	g := &volleyv1.Grant{
-		LeaseId: l.ID, Job: j.ID, Attempt: l.Attempt, Parallel: op.GetParallel(), Runs: op.GetRuns(), Priority: j.Spec.GetPriority(),
+		LeaseId: l.ID, Job: j.ID, Attempt: l.Attempt, Parallel: op.GetParallel(), Runs: op.GetRuns(), Priority: j.Priority(),
 		Saved: j.requiredCheckpoints(set, l.Attempt), DoneRecords: j.grantedDoneRecords(set), Slot: l.slotID(), Pool: l.grantedPool(),
 		AddedRecords: j.grantedAddedRecords(set),
 	}
@@ -550,7 +552,7 @@ func (s *State) multiNodeGrant(op *journalv1.GangGrant) (Result, error) {
 		w.chargeDevices(l, 1)
 		s.leases.changed(j, l)
 		grant := &volleyv1.Grant{
-			LeaseId: l.ID, Job: j.ID, Attempt: l.Attempt, Parallel: uint32(l.Parallel), Runs: l.remaining.AppendPacked(nil), Priority: j.Spec.GetPriority(),
+			LeaseId: l.ID, Job: j.ID, Attempt: l.Attempt, Parallel: uint32(l.Parallel), Runs: l.remaining.AppendPacked(nil), Priority: j.Priority(),
 			Gang: &volleyv1.Gang{Nodes: multi.Nodes, Numbers: l.Numbers}, Saved: saved, Pool: l.grantedPool(),
 		}
 		l.nameDevices(w, grant)
@@ -882,6 +884,16 @@ func (s *State) Class(key ClassKey) *Class {
 // HeldMultiNodeJobs lists the jobs that have workers and whose ranks have not all started,
 // ascending.
 func (s *State) HeldMultiNodeJobs() []uint64 { return slices.Sorted(maps.Keys(s.multiNode.held)) }
+
+// JobsDueToBegin lists the jobs that are too early although their time has come by now, in Unix milliseconds.
+func (s *State) JobsDueToBegin(now int64) (due []uint64) {
+	for id := range s.lifecycle.tooEarly.All() {
+		if s.Job(id).Spec.GetNotBefore() <= now {
+			due = append(due, id)
+		}
+	}
+	return due
+}
 
 // OutputsMoved is how many bytes of outputs and rows have left the state since the last snapshot.
 func (s *State) OutputsMoved() uint64 { return s.results.outputsMoved }

@@ -12,10 +12,28 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-const nToN = volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N
+const (
+	nToN         = volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N
+	afterFailure = volleyv1.DependencyType_DEPENDENCY_TYPE_FAILED
+	afterStart   = volleyv1.DependencyType_DEPENDENCY_TYPE_STARTED
+)
 
-// maxDepends is the number of bits in jobLinks.satisfied.
-const maxDepends = 64
+// maxDependsOfScript bounds the dependencies of a batch script, which may name hundreds of jobs. Its format is one
+// that has jobLinks.moreSatisfied.
+const maxDependsOfScript = 4096
+
+// MaxDepends is how many dependencies a job may have.
+func MaxDepends(spec *volleyv1.JobSpec) int {
+	if spec.GetBatchScript() != nil {
+		return maxDependsOfScript
+	}
+	return dependsPerWord
+}
+
+// IsNewerDependencyType reports whether a Depend of that type needs has_newer_type.
+func IsNewerDependencyType(t volleyv1.DependencyType) bool {
+	return t == afterFailure || t == afterStart
+}
 
 // maxSize is the largest number of tasks: indexes are below 2^63.
 const maxSize = 1<<63 - 1
@@ -31,13 +49,19 @@ func checkSubmit(jobs *jobTable, limits *Limits, op *journalv1.Submit) error {
 	if op.GetSpec().GetCompanion() != nil {
 		return fmt.Errorf("%w: companion is set, which only the coordinator may do", ErrInvalid)
 	}
-	if n := len(op.GetDependsOn()); n > maxDepends {
-		return fmt.Errorf("%w: dependsOn has %d entries, at most %d are allowed", ErrInvalid, n, maxDepends)
+	if n := len(op.GetDependsOn()); n > MaxDepends(op.GetSpec()) {
+		return fmt.Errorf("%w: dependsOn has %d entries, at most %d are allowed", ErrInvalid, n, MaxDepends(op.GetSpec()))
+	}
+	if spec := op.GetSpec(); spec.GetFlow() != nil && (spec.GetHeld() || spec.GetNotBefore() != 0) {
+		return fmt.Errorf("%w: a flow cannot be held or begin later", ErrInvalid)
 	}
 	for i, d := range op.GetDependsOn() {
 		sequential := d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_SEQUENTIAL
 		if sequential && d.GetJob() == 0 {
 			continue
+		}
+		if d.GetHasNewerType() != IsNewerDependencyType(d.GetType()) {
+			return fmt.Errorf("dependsOn[%d]: %w: has_newer_type is %v with the type %s", i, ErrInvalid, d.GetHasNewerType(), d.GetType())
 		}
 		dep := jobs.byID[d.GetJob()]
 		if dep == nil || dep.IsCompanion() {

@@ -39,7 +39,7 @@ func taskGroups(j *Job) (groups []taskGroup) {
 	for _, g := range j.groupByCancelReason(j.cancelled) {
 		add(g)
 	}
-	add(taskGroup{state: stateFailed, tasks: j.depFailed, reason: reasonDependency})
+	add(taskGroup{state: stateFailed, tasks: j.depFailed, reason: j.dependencyReason()})
 	add(taskGroup{state: stateFailed, tasks: failed, hasRun: true})
 	add(taskGroup{state: stateRunnable, tasks: j.ready})
 	if j.multiNode != nil && j.multiNode.Done() {

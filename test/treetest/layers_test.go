@@ -45,6 +45,7 @@ var layers = []layer{
 	{folder: "internal/data/inventory", allow: []string{"proto", "sharding", "internal"}, reason: "the coordinator plans with it, and must not bring what opens a table"},
 	{folder: "internal/job/tablespec", allow: []string{"proto", "sharding", "internal"}, reason: "pure: a spec in, its description for a table's folder out"},
 	{folder: "internal/job/jobchecks", allow: []string{"proto", "sharding", "internal", "internal/job/tablespec"}, reason: "commands and the console find the same warnings"},
+	{folder: "internal/job/timelimit", allow: []string{}, reason: "a worker and its tasks share this request"},
 	{folder: "internal/job/tpe", allow: []string{"proto", "sharding"}, reason: "pure: results in, points out"},
 	{folder: "internal/job/batchscript", allow: []string{"proto", "sharding", "internal"}, reason: "pure: a script and arguments in, options of sbatch out"},
 	{folder: "internal/job/batchstep", allow: []string{"proto", "internal", "internal/job/batchscript"}, reason: "it runs inside a task, and knows neither worker nor client"},

@@ -38,6 +38,8 @@ type Job struct {
 	Supervised bool
 	// IsShort: the job's last process ended before it could be sampled, so the supervisor need not send pids.
 	IsShort atomic.Bool
+	// Timeout replaces that of Spec.
+	Timeout JobTimeout
 
 	// recorder has what its tasks have read. The first task makes it.
 	recorder     *taskreads.Recorder
@@ -83,6 +85,7 @@ func NewJob(m *volleyv1.WorkerJob) *Job {
 		isArray: m.GetSpec().GetSpace() != nil, secretsKnown: make(chan struct{}), crawlLimit: crawlLimitOf(m.GetSpec()),
 		proxy: taskproxy.NewJob(m.GetJobId(), m.GetSpec().GetProxy()),
 	}
+	j.Timeout.limit = time.Duration(j.Spec.GetTimeoutMs()) * time.Millisecond
 	if j.hasSecret(remote.CredentialsSecret) {
 		j.s3 = remote.NewClient(j.s3Credentials)
 	}

@@ -43,6 +43,8 @@ type process interface {
 	stop(reason string)
 	// kill sends SIGKILL. It does not block.
 	kill(reason string)
+	// setTimeout replaces the timeout, which counts from the start; 0: none. It does not block.
+	setTimeout(timeout time.Duration) error
 	// wait blocks until the process has ended, and calls onPID if it learns the pid meanwhile. After an
 	// error the outcome is unknown.
 	wait(onPID func(pid int)) (processExit, error)
@@ -103,6 +105,11 @@ func (p *localProcess) pid() int { return p.task.PID() }
 func (p *localProcess) stop(reason string) { p.task.Stop(reason) }
 
 func (p *localProcess) kill(reason string) { p.task.Kill(reason) }
+
+func (p *localProcess) setTimeout(timeout time.Duration) error {
+	p.task.SetTimeout(timeout)
+	return nil
+}
 
 func (p *localProcess) wait(func(int)) (processExit, error) {
 	return processExit{Result: p.task.Wait()}, nil
@@ -312,6 +319,10 @@ func (p *supervisedProcess) kill(reason string) {
 
 func (p *supervisedProcess) pauseTimeout(paused bool) {
 	_ = p.client.PauseTimeout(p.launcher.slot, paused)
+}
+
+func (p *supervisedProcess) setTimeout(timeout time.Duration) error {
+	return p.client.SetTimeout(p.launcher.slot, p.seq, timeout)
 }
 
 func (p *supervisedProcess) wait(onPID func(int)) (processExit, error) {

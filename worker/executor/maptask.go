@@ -384,7 +384,7 @@ func (m *mapTask) awaitAdopted(x *adoptedProcess, r *Result) {
 	s.answers.BeginProcess(describeProgram(c)) // its records are known now
 	s.outputs.addProcess(c, m.offsets)
 	m.followRows()
-	s.awaitExit(c, x.process, s.resumeSaver(c), r)
+	s.awaitExit(c, x.process, cmp.Or(s.resumeSaver(c), x.RunsSince), r)
 	m.part.stage(c, r, true)
 	if x.Result == nil {
 		s.outputs.saveOfTask(c, r)

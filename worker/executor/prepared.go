@@ -186,10 +186,11 @@ type Prepared struct {
 	// failed fused task itself.
 	bisectOnFailure bool
 
-	limits         runner.Limits
-	maxOutput      int64 // bytes kept of each stream
-	timeout, grace time.Duration
-	stopSignal     syscall.Signal
+	limits     runner.Limits
+	maxOutput  int64 // bytes kept of each stream
+	timeout    *JobTimeout
+	grace      time.Duration
+	stopSignal syscall.Signal
 	// groups has one entry for each node group of a multi-node job.
 	groups []*Prepared
 

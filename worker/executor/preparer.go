@@ -91,7 +91,7 @@ func (p *preparer) prepareJob(ctx context.Context, j *Job, env *workerEnv) (_ *P
 	prep := &Prepared{
 		written: new(writtenHistory),
 		owner:   *owner,
-		timeout: time.Duration(spec.GetTimeoutMs()) * time.Millisecond,
+		timeout: &j.Timeout,
 		grace:   time.Duration(spec.GetGraceMs()) * time.Millisecond,
 
 		stopSignal:      stopSignalOf(spec),

@@ -17,7 +17,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -655,7 +654,7 @@ func (p *Processes) openDownloader(j *Job) (*limit.Downloader, error) {
 	requester.Answers = &answers.Keeper{Store: p.Answers}
 	requester.Answers.BeginProcess(answers.Program{})
 	agent := crawlUserAgent(p.cfg.Version, variableOf(j.Spec, contactVariable))
-	return limit.NewDownloader(p.proxy, requester, name, agent, time.Duration(j.Spec.GetTimeoutMs())*time.Millisecond)
+	return limit.NewDownloader(p.proxy, requester, name, agent, j.Timeout.Get())
 }
 
 // asker identifies the task in its requests for permits.

@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/internal/aws/awsid"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/job/envbuild"
+	"github.com/volley-batch/volley/internal/job/timelimit"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	"github.com/volley-batch/volley/internal/sys/filerights"
 	"github.com/volley-batch/volley/internal/text/finding"
@@ -651,7 +652,7 @@ func (s *Slot) buildCommand(c *execution) error {
 		Env:     b.env.Env(),
 		Dir:     startDir,
 		Limits:  limits,
-		Timeout: p.timeout,
+		Timeout: p.timeout.Get(),
 		Clock:   &s.waits.Clock,
 
 		MaxOutput:  p.maxOutput,
@@ -744,6 +745,13 @@ func (s *Slot) setDeviceEnv(t *Task, visible devices.Assignment, hasHidden bool)
 func (s *Slot) setSocketTask(t *Task) {
 	s.sock.SetTask(s.asker(t), s.p.remoteShellOf(t))
 	t.socket.Store(s.sock)
+	t.timeLeft.process.Store(nil)
+	s.offerTimeLimit(t)
+}
+
+// offerTimeLimit lets the task ask for its time limit on the slot's socket.
+func (s *Slot) offerTimeLimit(t *Task) {
+	s.sock.SetTimeLimit(func() (timelimit.Status, error) { return t.timeLeft.read(t.job) })
 }
 
 // externalFiles yields the files and directories of the machine that the task uses in place.
@@ -863,10 +871,9 @@ func (s *Slot) awaitExit(c *execution, proc process, began time.Time, r *Result)
 	sv := cmp.Or(s.saver, c.ownersSaver)
 	t.trackMetrics(s.p.Output, s.sock, c.metricFiles, sv != nil && !sv.BeganEmpty())
 	t.setOnStop(s.saveBeforeStop(proc.stop), proc.kill)
-	defer s.saveBeforeTimeout(began)()
-	if p, ok := proc.(*supervisedProcess); ok && t.Spec.GetTimeoutMs() > 0 {
-		s.waits.ForwardPauses(p.pauseTimeout)
-		defer s.waits.ForwardPauses(nil)
+	defer followTimeout(s, t, proc, began).end()
+	if s.sock != nil {
+		s.offerTimeLimit(t) // that of an adopted task has none yet
 	}
 	s.setHost(t, proc)
 	t.setProcessPlace(placeOfProcess(s, c, proc, nil))
@@ -1373,14 +1380,6 @@ func (s *Slot) saveBeforeStop(stop func(reason string)) func(reason string) {
 	return func(reason string) { sv.BeforeStop(func() { stop(reason) }) }
 }
 
-// saveBeforeTimeout has the task save shortly before its timeout. The returned function cancels that.
-func (s *Slot) saveBeforeTimeout(startedAt time.Time) (cancel func() bool) {
-	if s.saver == nil {
-		return func() bool { return false }
-	}
-	return s.saver.BeforePausableTimeout(&s.waits.Clock, startedAt)
-}
-
 // runHook runs a shell line beside the task and returns nil if it exits with 0. Its output goes to the
 // task's standard error.
 func (s *Slot) runHook(ctx context.Context, t *Task, line string) error {
@@ -1517,7 +1516,7 @@ func (s *Slot) awaitAdopted(t *Task, x *Adopted, r *Result) {
 		// The results of the earlier parts are unknown.
 		proc.kill("its worker was restarted while it took records apart")
 	}
-	s.awaitExit(c, proc, s.resumeSaver(c), r)
+	s.awaitExit(c, proc, cmp.Or(s.resumeSaver(c), x.RunsSince), r)
 	if ownsNodeDir(t) {
 		_ = s.p.cfg.Agent.AwaitPrepared(s.p.outputsCtx, t) // by then the guests are adopted too; an error comes again below
 		awaitGuests(s, c, r)

@@ -90,7 +90,8 @@ type Task struct {
 	pid     atomic.Int64                // of the first process; 0: unknown, or there is none
 	saver   atomic.Pointer[saver.Saver] // nil: the task has no checkpoints
 	// socket is that of its slot, once the task has it.
-	socket atomic.Pointer[tasksocket.Socket]
+	socket   atomic.Pointer[tasksocket.Socket]
+	timeLeft timeLeft
 	// permitWaits is that of its slot, likewise.
 	permitWaits atomic.Pointer[limit.Waits]
 	answers     atomic.Pointer[answers.Keeper] // likewise

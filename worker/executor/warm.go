@@ -503,14 +503,14 @@ func (x *warmRun) serveWithProcess(w *WarmProgram) *processEnd {
 			w.end()
 		case left > 0:
 			// Without records it may get some at any time, and then has the job's timeout, or is probed.
-			if x.lines && s.prep.timeout == 0 {
+			if x.lines && s.prep.timeout.Get() == 0 {
 				left = min(left, skipProbe)
 			}
 			if !x.lines {
 				x.noteStall(w, st)
 				left = min(left, stallTime/2) // the session does not tell when a stall begins
 			}
-			timer.Reset(min(max(left, clock.RecheckPause), cmp.Or(s.prep.timeout, askTimeout), nextTurn))
+			timer.Reset(min(max(left, clock.RecheckPause), cmp.Or(s.prep.timeout.Get(), askTimeout), nextTurn))
 		case probe:
 			probedAt, x.probedSince = w.session.Clock.Now(), st.Since
 			w.session.End()
@@ -554,7 +554,7 @@ func (x *warmRun) noteStall(w *WarmProgram, st warm.Status) {
 
 // waitLimit returns how long the program may stay as it is. With probe, its input is closed after that time.
 func (x *warmRun) waitLimit(st warm.Status, probed bool) (limit time.Duration, probe bool) {
-	timeout := x.slot.prep.timeout
+	timeout := x.slot.prep.timeout.Get()
 	switch {
 	case st.Ended && st.InDoubt: // it may still be working on the last record
 		return cmp.Or(timeout, lastRowTimeout), false
@@ -569,7 +569,7 @@ func (x *warmRun) waitLimit(st warm.Status, probed bool) (limit time.Duration, p
 			return wait, true
 		}
 	}
-	if !probed && x.slot.prep.timeout == 0 && x.history.flushes.Load() {
+	if !probed && x.slot.prep.timeout.Get() == 0 && x.history.flushes.Load() {
 		if wait := max(skipProbe, skipProbeFactor*time.Duration(x.history.slowRow.Load())); wait < timeout {
 			return wait, true
 		}

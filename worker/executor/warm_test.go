@@ -97,7 +97,7 @@ func TestProgramThatSkipsARecordIsProbed(t *testing.T) {
 		{probed: true, want: askTimeout},
 		{timeout: time.Minute, want: time.Minute},
 	} {
-		x := &warmRun{slot: &Slot{prep: &Prepared{timeout: tc.timeout}}, history: &warmHistory{}, lines: true}
+		x := &warmRun{slot: &Slot{prep: &Prepared{timeout: &JobTimeout{limit: tc.timeout}}}, history: &warmHistory{}, lines: true}
 		x.history.flushes.Store(true)
 		x.history.slowRow.Store(int64(tc.slowRow))
 		for _, answered := range []bool{true, false} { // the second process gets the record first

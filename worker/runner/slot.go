@@ -198,10 +198,10 @@ func (s *Slot) start(spec *Spec, sharer Sharer) (*Task, error) {
 	}
 	t.pipes.closeWriteEnds()
 	s.r.orphans.begin(t)
+	t.clock = spec.Clock
+	t.clockStart = spec.Clock.Now()
 	if spec.Timeout > 0 {
-		t.mu.Lock()
-		t.stopTimeout = spec.Clock.AfterFunc(spec.Timeout, t.onTimeout)
-		t.mu.Unlock()
+		t.SetTimeout(spec.Timeout)
 	}
 	if sampleMemory {
 		// No lock is needed: the task is not shared yet.

@@ -30,6 +30,9 @@ type Task struct {
 	starter    Starter  // nil: it runs in no image
 	holdsCPU   bool     // the thread of its slot does: see cpuHold
 	startedAt  time.Time
+	// clock measures the timeout, from clockStart.
+	clock      *clock.Pausable
+	clockStart time.Time
 	grace      time.Duration
 	stopSignal syscall.Signal
 	user       *syscall.Credential // nil: the worker's
@@ -114,6 +117,19 @@ func (t *Task) signal(sig syscall.Signal) {
 		for b := range t.beside {
 			b.Signal(sig)
 		}
+	}
+}
+
+// SetTimeout replaces Spec.Timeout. It counts from the start, so a task that has run for longer is stopped now.
+func (t *Task) SetTimeout(timeout time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.stopTimeout != nil {
+		t.stopTimeout()
+		t.stopTimeout = nil
+	}
+	if timeout > 0 && !t.exited {
+		t.stopTimeout = t.clock.AfterFunc(timeout-t.clock.Now().Sub(t.clockStart), t.onTimeout)
 	}
 }
 

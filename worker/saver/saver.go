@@ -859,12 +859,16 @@ func (s *Saver) BeforeTimeout(startedAt time.Time) (cancel func() bool) {
 // BeforePausableTimeout arranges for the trigger to fire one grace period before the timeout of a task that
 // was started at the given time, not counting the pauses of taskClock. The returned function cancels that.
 func (s *Saver) BeforePausableTimeout(taskClock *clock.Pausable, startedAt time.Time) (cancel func() bool) {
-	timeout := time.Duration(s.task.Spec.GetTimeoutMs()) * time.Millisecond
+	return s.BeforeTimeLimit(taskClock, time.Duration(s.task.Spec.GetTimeoutMs())*time.Millisecond, time.Since(startedAt))
+}
+
+// BeforeTimeLimit is BeforePausableTimeout for a task that has used up so much of a timeout, which need not be that of its spec.
+func (s *Saver) BeforeTimeLimit(taskClock *clock.Pausable, timeout, elapsed time.Duration) (cancel func() bool) {
 	if s.trigger == nil || timeout <= 0 {
 		return func() bool { return false }
 	}
 	early := min(s.task.Grace, timeout/2)
-	return taskClock.AfterFunc(time.Until(startedAt.Add(timeout-early)), func() { s.triggerFinalSave(early) })
+	return taskClock.AfterFunc(timeout-early-elapsed, func() { s.triggerFinalSave(early) })
 }
 
 // finalSaveTime is how long a triggered save may take before the task is stopped: its grace, or half

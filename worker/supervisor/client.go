@@ -261,6 +261,14 @@ func (c *Client) Stop(slot int, seq uint64, kill bool, reason string) error {
 	return c.send(kindStop, &supervisorv1.Stop{Slot: uint32(slot), Seq: seq, Kill: kill, Reason: reason})
 }
 
+// SetTimeout replaces the timeout of task seq of a slot, counted from its start; 0: none.
+func (c *Client) SetTimeout(slot int, seq uint64, timeout time.Duration) error {
+	if !c.welcome.GetSetsTimeouts() {
+		return errors.New("the supervisor is that of an older version of volley, which is replaced when it has no tasks")
+	}
+	return c.send(kindSetTimeout, &supervisorv1.SetTimeout{Slot: uint32(slot), Seq: seq, TimeoutNs: int64(timeout)})
+}
+
 // PauseTimeout stops or restarts the clock for the timeouts of a slot. An older supervisor lets it run.
 func (c *Client) PauseTimeout(slot int, paused bool) error {
 	if !c.welcome.GetPausesTimeouts() {

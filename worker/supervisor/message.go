@@ -204,11 +204,16 @@ type Task struct {
 	PID int
 	// PermitsRenewed is when its permits were last renewed.
 	PermitsRenewed clock.Moment
+	// RunsSince is when its process was started; zero if that does not run, or the supervisor is older.
+	RunsSince time.Time
 }
 
 func (t *Task) toProto() *supervisorv1.Task {
 	m := &supervisorv1.Task{
 		Slot: uint32(t.Slot), Seq: t.Seq, Record: t.Record, Result: t.Result, Pid: uint32(t.PID), PermitsRenewed: int64(t.PermitsRenewed),
+	}
+	if !t.RunsSince.IsZero() {
+		m.StartedUnixMs = t.RunsSince.UnixMilli()
 	}
 	if t.Exit != nil {
 		m.Exit = t.Exit.toProto(&supervisorv1.Exit{})
@@ -223,6 +228,9 @@ func taskFromProto(m *supervisorv1.Task) (Task, error) {
 	t := Task{
 		Slot: int(m.GetSlot()), Seq: m.GetSeq(), Record: m.GetRecord(), Result: m.GetResult(),
 		PID: int(m.GetPid()), PermitsRenewed: clock.Moment(m.GetPermitsRenewed()),
+	}
+	if ms := m.GetStartedUnixMs(); ms != 0 {
+		t.RunsSince = time.UnixMilli(ms)
 	}
 	if m.GetExit() != nil {
 		exit := exitFromProto(m.GetExit())

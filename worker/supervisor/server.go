@@ -324,7 +324,7 @@ func (s *server) refuse(conn net.Conn, reason string) {
 func (s *server) newWelcome(h *hello) *supervisorv1.Welcome {
 	return &supervisorv1.Welcome{
 		Version: h.version(), Generation: s.generation, Pid: uint32(os.Getpid()), Identity: s.cfg.Identity, Program: s.cfg.Program,
-		HidesDevices: new(s.runner.HidesNodes()), Images: s.cfg.Images, PausesTimeouts: true, KnowsOwners: true,
+		HidesDevices: new(s.runner.HidesNodes()), Images: s.cfg.Images, PausesTimeouts: true, KnowsOwners: true, SetsTimeouts: true,
 	}
 }
 
@@ -472,6 +472,8 @@ func (s *server) handleControl(f frame) error {
 		return handle(s, f, s.renewPermits)
 	case kindPauseTimeout:
 		return handle(s, f, s.pauseTimeout)
+	case kindSetTimeout:
+		return handle(s, f, s.setTimeout)
 	case kindShutdown:
 		go s.shutdown() // this goroutine keeps reading until shutdown wakes it
 		return nil
@@ -506,6 +508,13 @@ func (s *server) stopTask(m *supervisorv1.Stop) {
 func (s *server) pauseTimeout(m *supervisorv1.PauseTimeout) {
 	if m.GetSlot() <= maxSlot {
 		s.slot(int(m.GetSlot())).clock.SetPaused(m.GetPaused())
+	}
+}
+
+// setTimeout is called under mu.
+func (s *server) setTimeout(m *supervisorv1.SetTimeout) {
+	if m.GetSlot() <= maxSlot {
+		s.slot(int(m.GetSlot())).setTimeout(m)
 	}
 }
 

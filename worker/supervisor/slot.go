@@ -40,7 +40,9 @@ type slot struct {
 	lost    bool // the supervisor has stopped the running task: see Exit.Lost
 	ended   []*taskEntry
 	// pendingStop is kept because a Stop may come before its Spawn, or before the process runs.
-	pendingStop  stopRequest
+	pendingStop stopRequest
+	// newTimeout is the last SetTimeout, kept for the same reason; nil: none.
+	newTimeout   *supervisorv1.SetTimeout
 	hasGoroutine bool
 }
 
@@ -167,6 +169,8 @@ func (sl *slot) execute(run *runner.Slot, spawn *Spawn, c *slotConn) runner.Resu
 	sl.server.mu.Lock()
 	sl.process = t
 	sl.running.task.PID = t.PID()
+	sl.running.task.RunsSince = t.StartedAt()
+	sl.applyNewTimeout()
 	if sl.server.shuttingDown {
 		t.Kill("supervisor ends")
 	}
@@ -217,6 +221,7 @@ func (sl *slot) endTask(e *taskEntry, res runner.Result) {
 	defer s.mu.Unlock()
 	e.exit = Exit{Seq: e.task.Seq, Result: res, Lost: sl.lost || s.shuttingDown}
 	e.task.Exit, e.task.PID = &e.exit, 0
+	e.task.RunsSince = time.Time{}
 	sl.running, sl.process, sl.lost = nil, nil, false
 	s.changed.Broadcast()
 	sl.ended = append(sl.ended, e)
@@ -265,6 +270,19 @@ func (sl *slot) stop(seq uint64, kill bool, reason string) {
 	sl.server.changed.Broadcast()
 	if sl.process != nil && sl.running.task.Seq == seq {
 		sl.applyPendingStop(sl.process)
+	}
+}
+
+// setTimeout changes the timeout of a task, even if its Spawn has not arrived yet. Called under mu.
+func (sl *slot) setTimeout(m *supervisorv1.SetTimeout) {
+	sl.newTimeout = m
+	sl.applyNewTimeout()
+}
+
+// applyNewTimeout gives newTimeout to the process that runs, if it is meant for that. Called under mu.
+func (sl *slot) applyNewTimeout() {
+	if m := sl.newTimeout; m != nil && sl.process != nil && sl.running.task.Seq == m.GetSeq() {
+		sl.process.SetTimeout(time.Duration(m.GetTimeoutNs()))
 	}
 }
 

@@ -57,6 +57,7 @@ const (
 	kindRenewPermits = 13
 	kindPauseTimeout = 14
 	kindReadStacks   = 15 // also of its answer
+	kindSetTimeout   = 16
 )
 
 var errMalformed = errors.New("supervisor: malformed message")

@@ -21,6 +21,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/cluster/rsh"
 	"github.com/volley-batch/volley/internal/data/metrichistory"
+	"github.com/volley-batch/volley/internal/job/timelimit"
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
 	"github.com/volley-batch/volley/worker/limit"
 	"github.com/volley-batch/volley/worker/saver"
@@ -77,15 +78,16 @@ type Socket struct {
 	lines, commits atomic.Int64
 
 	mu        sync.Mutex
-	open      bool            // a task is running
-	persist   bool            // the task can outlive this process, so its lines go to linesPath
-	linesSize int             // bytes in linesPath; negative: unknown
-	asker     limit.Requester // of the current or last task
-	saver     *saver.Saver    // of the current task; nil: it has no checkpoints
-	saverAway bool            // the task is passing from one worker process to the next
-	rows      Rows            // of the current task; nil: it is not of a map
-	rowsLate  bool            // the task was running before SetRows could be called
-	session   *warm.Session   // of the current process; nil: it is not a warm program
+	open      bool                             // a task is running
+	persist   bool                             // the task can outlive this process, so its lines go to linesPath
+	linesSize int                              // bytes in linesPath; negative: unknown
+	asker     limit.Requester                  // of the current or last task
+	saver     *saver.Saver                     // of the current task; nil: it has no checkpoints
+	saverAway bool                             // the task is passing from one worker process to the next
+	rows      Rows                             // of the current task; nil: it is not of a map
+	rowsLate  bool                             // the task was running before SetRows could be called
+	session   *warm.Session                    // of the current process; nil: it is not a warm program
+	timeLimit func() (timelimit.Status, error) // of the current or last task; nil: not known yet
 	openData  func(context.Context) DataServer
 	report    selfreport.Report
 	conns     map[net.Conn]struct{}
@@ -125,6 +127,28 @@ func (s *Socket) SetTask(asker limit.Requester, shell RemoteShell) {
 		s.rsh.ctx, s.rsh.cancel = context.WithCancel(context.Background())
 		s.rsh.conns = make(map[net.Conn]struct{})
 	}
+}
+
+// SetTimeLimit sets what answers the current task's requests for its time limit.
+func (s *Socket) SetTimeLimit(read func() (timelimit.Status, error)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.timeLimit = read
+}
+
+// answerTimeLimit reports whether the answer was written.
+func (s *Socket) answerTimeLimit(conn net.Conn) bool {
+	s.mu.Lock()
+	read := s.timeLimit
+	s.mu.Unlock()
+	if read == nil {
+		return writeError(conn, errors.New("the time limit is not known yet: ask again"))
+	}
+	status, err := read()
+	if err != nil {
+		return writeError(conn, err)
+	}
+	return writeLine(conn, timelimit.FormatAnswer(status))
 }
 
 // SetSaver sets the saver that serves the current task's requests for checkpoints; nil: there is none.
@@ -363,6 +387,10 @@ func (s *Socket) serve(conn net.Conn, openData func(context.Context) DataServer)
 			if err != nil {
 				break
 			}
+			continue
+		}
+		if !isWarm && timelimit.IsRequest(line) { // it is no sign of progress
+			mute = mute || !s.answerTimeLimit(conn)
 			continue
 		}
 		s.lines.Add(1)

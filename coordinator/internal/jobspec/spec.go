@@ -16,6 +16,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
+	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/metrichistory"
 	"github.com/volley-batch/volley/internal/image/imagespec"
@@ -198,6 +199,11 @@ func checkVariable(field string, n int, name string) error {
 	return nil
 }
 
+// CheckUpdate refuses values that a new job could not have either.
+func CheckUpdate(req *volleyv1.UpdateJobRequest) error {
+	return checkBounds(&volleyv1.JobSpec{TimeoutMs: req.GetTimeoutMs(), Priority: req.GetPriority(), Concurrency: req.GetConcurrency()})
+}
+
 func checkBounds(spec *volleyv1.JobSpec) error {
 	for _, f := range []struct {
 		field      string
@@ -210,6 +216,7 @@ func checkBounds(spec *volleyv1.JobSpec) error {
 		{"estimate_ms", spec.GetEstimateMs(), maxMillis},
 		{"deadline.after_ms", spec.GetDeadline().GetAfterMs(), maxMillis},
 		{"deadline.at", spec.GetDeadline().GetAt(), math.MaxInt64},
+		{"not_before", spec.GetNotBefore(), math.MaxInt64},
 		{"priority", int64(spec.GetPriority()), maxPriority},
 		{"retry.attempts", int64(spec.GetRetry().GetAttempts()), MaxAttempts},
 	} {
@@ -280,8 +287,8 @@ func checkRetry(spec *volleyv1.JobSpec) error {
 }
 
 func checkDepends(spec *volleyv1.JobSpec) error {
-	if n := len(spec.GetDependsOn()); n > MaxDepends {
-		return request.Invalid("dependsOn has %d entries, at most %d are allowed", n, MaxDepends)
+	if n := len(spec.GetDependsOn()); n > state.MaxDepends(spec) {
+		return request.Invalid("dependsOn has %d entries, at most %d are allowed", n, state.MaxDepends(spec))
 	}
 	what := "a single job"
 	if spec.GetMultiNode() != nil {
@@ -290,6 +297,10 @@ func checkDepends(spec *volleyv1.JobSpec) error {
 	for n, d := range spec.GetDependsOn() {
 		switch d.GetType() {
 		case volleyv1.DependencyType_DEPENDENCY_TYPE_UNSPECIFIED, volleyv1.DependencyType_DEPENDENCY_TYPE_WHOLE, volleyv1.DependencyType_DEPENDENCY_TYPE_ENDED:
+		case volleyv1.DependencyType_DEPENDENCY_TYPE_FAILED, volleyv1.DependencyType_DEPENDENCY_TYPE_STARTED:
+			if d.GetGivesRecords() {
+				return request.Invalid("dependsOn[%d]: a job whose results this one reads must have succeeded or ended, and the type is %s", n, d.GetType())
+			}
 		case volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N:
 			if spec.GetSpace() == nil {
 				return request.Invalid("dependsOn[%d]: N_TO_N is for array jobs, and this is %s", n, what)

@@ -92,7 +92,8 @@ func newJobFacts(st *state.State, who request.Caller, spec *volleyv1.JobSpec) *r
 		}
 		dependency := describeDependency(st, job, task, d.GetType())
 		dependency.Digest, dependency.CompleteAt = identifyResults(st, job, task, dependency.PairsTasks)
-		if d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_ENDED && dependency.CompleteAt == reuse.Never {
+		acceptsFailure := d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_ENDED || state.IsNewerDependencyType(d.GetType())
+		if acceptsFailure && dependency.CompleteAt == reuse.Never {
 			dependency.CompleteAt = dependency.Stopped // its failure is a result too
 		}
 		recorded := &volleyv1.Upstream{Digest: dependency.Digest, Pending: dependency.CompleteAt == reuse.Never}

@@ -83,6 +83,11 @@ var sharedUsages = []Usage{
 }
 
 var coordinatorUsages = []Usage{
+	{11, "`dependsOn` with the type FAILED or STARTED", func(s *volleyv1.JobSpec) bool {
+		return slices.ContainsFunc(s.GetDependsOn(), func(d *volleyv1.Dependency) bool {
+			return d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_FAILED || d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_STARTED
+		})
+	}},
 	{9, "{args:negatable} and {args:explicit}", func(s *volleyv1.JobSpec) bool {
 		return s.GetHasFormats() && (hasFormatForFalse(s.GetRun()) || slices.ContainsFunc(s.GetCommand(), hasFormatForFalse))
 	}},

@@ -78,6 +78,14 @@ func CheckMaxima(q *volleyv1.Queue, spec *volleyv1.JobSpec) error {
 	return nil
 }
 
+// CheckTimeout is CheckMaxima for the new timeout of a job, in milliseconds. q may be nil.
+func CheckTimeout(q *volleyv1.Queue, ms int64) error {
+	if l := Of(q)[timeout]; l.Max != 0 && (ms == 0 || ms > l.Max) {
+		return fmt.Errorf("queue %q allows a timeout of at most %s, and the job would have %s", q.GetName(), l.FormatValue(l.Max), l.FormatValue(ms))
+	}
+	return nil
+}
+
 // DescribeGiven lists the values that a job has from its queue; empty: it has none.
 func DescribeGiven(spec *volleyv1.JobSpec) string {
 	if !hasValuesFromQueue(spec) {

@@ -124,7 +124,7 @@ func OwnKinds(j *volleyv1.Job, groups []*volleyv1.FailureGroup) (kinds []*volley
 	byPattern := map[string]*volleyv1.FailureGroup{}
 	for _, g := range groups {
 		switch pattern := ErrorPattern(g); {
-		case IsSecondary(j, g.GetStatusReason()), g.GetStatusReason() == why.Dependency:
+		case IsSecondary(j, g.GetStatusReason()), why.IsDependency(g.GetStatusReason()):
 		case byPattern[pattern] != nil:
 			byPattern[pattern].Count += g.GetCount()
 		default:

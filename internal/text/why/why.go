@@ -16,6 +16,8 @@ const (
 	TimedOut    = "Job attempt duration exceeded timeout"
 	Dependency  = "Dependent Job failed"
 	TasksFailed = "Array Child Job failed"
+	// NeverSatisfied takes the place of Dependency in a job that waits for a failure.
+	NeverSatisfied = "Dependency can never be satisfied"
 	// OutOfMemory is an attempt's detail, not its status reason.
 	OutOfMemory  = "OutOfMemoryError: Container killed due to memory usage"
 	deviceMemory = "OutOfMemoryError: GPU memory"
@@ -62,6 +64,8 @@ func Plain(status string) string {
 		return "ran longer than its timeout"
 	case Dependency:
 		return "a job that it depends on has failed"
+	case NeverSatisfied:
+		return "a job that it depends on has ended in another way than it asks for"
 	case TasksFailed:
 		return "some tasks failed"
 	case OutOfMemory:
@@ -200,3 +204,6 @@ func isExitCodeSaid(exit int32, detail, status string) bool {
 	isOfRestore := remark == RestoredOutputs || remark == RestoredDirectory
 	return hasFailedRecords || (followsCode && isOfRestore)
 }
+
+// IsDependency reports whether a status reason says that a task has not run because of what it depends on.
+func IsDependency(status string) bool { return status == Dependency || status == NeverSatisfied }

@@ -4361,7 +4361,9 @@ type JobUpdate struct {
 	Priority    *int32                 `protobuf:"varint,4,opt,name=priority,proto3,oneof" json:"priority,omitempty"`
 	Concurrency *uint64                `protobuf:"varint,5,opt,name=concurrency,proto3,oneof" json:"concurrency,omitempty"`
 	// An operator changes another user's job, whose owner then cannot release it.
-	ByOperator    bool `protobuf:"varint,6,opt,name=by_operator,json=byOperator,proto3" json:"by_operator,omitempty"`
+	ByOperator bool `protobuf:"varint,6,opt,name=by_operator,json=byOperator,proto3" json:"by_operator,omitempty"`
+	// JobSpec.not_before has not come. The submit sets it, and the leader clears it.
+	TooEarly      *bool `protobuf:"varint,7,opt,name=too_early,json=tooEarly,proto3,oneof" json:"too_early,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4434,6 +4436,13 @@ func (x *JobUpdate) GetConcurrency() uint64 {
 func (x *JobUpdate) GetByOperator() bool {
 	if x != nil {
 		return x.ByOperator
+	}
+	return false
+}
+
+func (x *JobUpdate) GetTooEarly() bool {
+	if x != nil && x.TooEarly != nil {
+		return *x.TooEarly
 	}
 	return false
 }
@@ -5939,6 +5948,8 @@ type SnapshotJob struct {
 	SavingMs   uint64 `protobuf:"varint,44,opt,name=saving_ms,json=savingMs,proto3" json:"saving_ms,omitempty"`
 	// What updates have changed in it. Unset: nothing.
 	Updates *JobUpdate `protobuf:"bytes,1170,opt,name=updates,proto3" json:"updates,omitempty"`
+	// Continues `satisfied` for the dependencies after the first 64.
+	MoreSatisfied []uint64 `protobuf:"varint,1171,rep,packed,name=more_satisfied,json=moreSatisfied,proto3" json:"more_satisfied,omitempty"`
 	// The origins of reused results, four numbers per run: the first index in
 	// this job, the count, the job that ran them, and the first index there.
 	Taken []uint64 `protobuf:"varint,45,rep,packed,name=taken,proto3" json:"taken,omitempty"`
@@ -6373,6 +6384,13 @@ func (x *SnapshotJob) GetSavingMs() uint64 {
 func (x *SnapshotJob) GetUpdates() *JobUpdate {
 	if x != nil {
 		return x.Updates
+	}
+	return nil
+}
+
+func (x *SnapshotJob) GetMoreSatisfied() []uint64 {
+	if x != nil {
+		return x.MoreSatisfied
 	}
 	return nil
 }
@@ -8030,7 +8048,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\tR\x03job\">\n" +
 	"\x06JobPin\x12\x16\n" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\tR\x03job\x12\x1c\n" +
-	"\x06pinned\x18\x02 \x01(\bB\x04\x80\xd3\x18\tR\x06pinned\"\x9c\x02\n" +
+	"\x06pinned\x18\x02 \x01(\bB\x04\x80\xd3\x18\tR\x06pinned\"\xd2\x02\n" +
 	"\tJobUpdate\x12\x16\n" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\vR\x03job\x12\x1d\n" +
 	"\x04held\x18\x02 \x01(\bB\x04\x80\xd3\x18\vH\x00R\x04held\x88\x01\x01\x12(\n" +
@@ -8039,11 +8057,14 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\bpriority\x18\x04 \x01(\x05B\x04\x80\xd3\x18\vH\x02R\bpriority\x88\x01\x01\x12+\n" +
 	"\vconcurrency\x18\x05 \x01(\x04B\x04\x80\xd3\x18\vH\x03R\vconcurrency\x88\x01\x01\x12%\n" +
 	"\vby_operator\x18\x06 \x01(\bB\x04\x80\xd3\x18\vR\n" +
-	"byOperatorB\a\n" +
+	"byOperator\x12&\n" +
+	"\ttoo_early\x18\a \x01(\bB\x04\x80\xd3\x18\vH\x04R\btooEarly\x88\x01\x01B\a\n" +
 	"\x05_heldB\r\n" +
 	"\v_timeout_msB\v\n" +
 	"\t_priorityB\x0e\n" +
-	"\f_concurrency\"p\n" +
+	"\f_concurrencyB\f\n" +
+	"\n" +
+	"_too_early\"p\n" +
 	"\x05Purge\x12\x12\n" +
 	"\x04jobs\x18\x01 \x03(\x04R\x04jobs\x12\x16\n" +
 	"\x06delete\x18\x02 \x01(\bR\x06delete\x12;\n" +
@@ -8169,7 +8190,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1a\n" +
 	"\bstopping\x18\x04 \x01(\bR\bstopping\x12\x1b\n" +
 	"\tpassed_ms\x18\x05 \x01(\x03R\bpassedMsB\x0e\n" +
-	"\f_deadline_ms\"\xe6\x15\n" +
+	"\f_deadline_ms\"\x94\x16\n" +
 	"\vSnapshotJob\x12$\n" +
 	"\n" +
 	"companions\x18x \x03(\x04B\x04\x80\xd3\x18\bR\n" +
@@ -8241,7 +8262,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\vtimed_saves\x18+ \x01(\x04R\n" +
 	"timedSaves\x12\x1b\n" +
 	"\tsaving_ms\x18, \x01(\x04R\bsavingMs\x12=\n" +
-	"\aupdates\x18\x92\t \x01(\v2\x1c.volley.journal.v1.JobUpdateB\x04\x80\xd3\x18\vR\aupdates\x12\x1a\n" +
+	"\aupdates\x18\x92\t \x01(\v2\x1c.volley.journal.v1.JobUpdateB\x04\x80\xd3\x18\vR\aupdates\x12,\n" +
+	"\x0emore_satisfied\x18\x93\t \x03(\x04B\x04\x80\xd3\x18\vR\rmoreSatisfied\x12\x1a\n" +
 	"\x05taken\x18- \x03(\x04B\x04\x80\xd3\x18\aR\x05taken\x12)\n" +
 	"\rshown_reasons\x18. \x01(\bB\x04\x80\xd3\x18\aR\fshownReasons\x12+\n" +
 	"\x0ereuses_details\x18< \x01(\bB\x04\x80\xd3\x18\bR\rreusesDetails\x12!\n" +

@@ -51,7 +51,9 @@ type Welcome struct {
 	// Whether it accepts PauseTimeout.
 	PausesTimeouts bool `protobuf:"varint,395,opt,name=pauses_timeouts,json=pausesTimeouts" json:"pauses_timeouts,omitempty"`
 	// Whether it heeds Spawn.owner.
-	KnowsOwners   bool `protobuf:"varint,6900,opt,name=knows_owners,json=knowsOwners" json:"knows_owners,omitempty"`
+	KnowsOwners bool `protobuf:"varint,6900,opt,name=knows_owners,json=knowsOwners" json:"knows_owners,omitempty"`
+	// Whether it accepts SetTimeout.
+	SetsTimeouts  bool `protobuf:"varint,1170,opt,name=sets_timeouts,json=setsTimeouts" json:"sets_timeouts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -156,6 +158,13 @@ func (x *Welcome) GetKnowsOwners() bool {
 	return false
 }
 
+func (x *Welcome) GetSetsTimeouts() bool {
+	if x != nil {
+		return x.SetsTimeouts
+	}
+	return false
+}
+
 // Task is a process that runs, or whose exit is not acknowledged. It is also an entry of the
 // supervisor's spool.
 type Task struct {
@@ -171,8 +180,10 @@ type Task struct {
 	Pid uint32 `protobuf:"varint,6,opt,name=pid" json:"pid,omitempty"`
 	// The moment at which its permits were last renewed.
 	PermitsRenewed int64 `protobuf:"varint,7,opt,name=permits_renewed,json=permitsRenewed" json:"permits_renewed,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// When its process was started. 0: it does not run, or the supervisor is older.
+	StartedUnixMs int64 `protobuf:"varint,1170,opt,name=started_unix_ms,json=startedUnixMs" json:"started_unix_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
@@ -250,6 +261,13 @@ func (x *Task) GetPid() uint32 {
 func (x *Task) GetPermitsRenewed() int64 {
 	if x != nil {
 		return x.PermitsRenewed
+	}
+	return 0
+}
+
+func (x *Task) GetStartedUnixMs() int64 {
+	if x != nil {
+		return x.StartedUnixMs
 	}
 	return 0
 }
@@ -1118,6 +1136,68 @@ func (x *PauseTimeout) GetPaused() bool {
 	return false
 }
 
+// SetTimeout replaces Spawn.timeout_ns of a task, whose Spawn may still be on its way.
+type SetTimeout struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Slot  uint32                 `protobuf:"varint,1,opt,name=slot" json:"slot,omitempty"`
+	Seq   uint64                 `protobuf:"varint,2,opt,name=seq" json:"seq,omitempty"`
+	// From the start of the process. 0: none.
+	TimeoutNs     int64 `protobuf:"varint,3,opt,name=timeout_ns,json=timeoutNs" json:"timeout_ns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetTimeout) Reset() {
+	*x = SetTimeout{}
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetTimeout) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetTimeout) ProtoMessage() {}
+
+func (x *SetTimeout) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetTimeout.ProtoReflect.Descriptor instead.
+func (*SetTimeout) Descriptor() ([]byte, []int) {
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *SetTimeout) GetSlot() uint32 {
+	if x != nil {
+		return x.Slot
+	}
+	return 0
+}
+
+func (x *SetTimeout) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
+func (x *SetTimeout) GetTimeoutNs() int64 {
+	if x != nil {
+		return x.TimeoutNs
+	}
+	return 0
+}
+
 // ReadStacks is the only request on its connection, and the answer is a volley.v1.TaskStacks. An
 // older supervisor closes the connection.
 type ReadStacks struct {
@@ -1132,7 +1212,7 @@ type ReadStacks struct {
 
 func (x *ReadStacks) Reset() {
 	*x = ReadStacks{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[10]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1144,7 +1224,7 @@ func (x *ReadStacks) String() string {
 func (*ReadStacks) ProtoMessage() {}
 
 func (x *ReadStacks) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[10]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1157,7 +1237,7 @@ func (x *ReadStacks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStacks.ProtoReflect.Descriptor instead.
 func (*ReadStacks) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{10}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ReadStacks) GetGeneration() uint64 {
@@ -1186,7 +1266,7 @@ type SaveResult struct {
 
 func (x *SaveResult) Reset() {
 	*x = SaveResult{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[11]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1198,7 +1278,7 @@ func (x *SaveResult) String() string {
 func (*SaveResult) ProtoMessage() {}
 
 func (x *SaveResult) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[11]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1211,7 +1291,7 @@ func (x *SaveResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveResult.ProtoReflect.Descriptor instead.
 func (*SaveResult) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{11}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SaveResult) GetSlot() uint32 {
@@ -1246,7 +1326,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[12]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1258,7 +1338,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[12]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1271,7 +1351,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{12}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Ack) GetSlots() []uint32 {
@@ -1301,7 +1381,7 @@ type RenewLease struct {
 
 func (x *RenewLease) Reset() {
 	*x = RenewLease{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[13]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1313,7 +1393,7 @@ func (x *RenewLease) String() string {
 func (*RenewLease) ProtoMessage() {}
 
 func (x *RenewLease) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[13]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1326,7 +1406,7 @@ func (x *RenewLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLease.ProtoReflect.Descriptor instead.
 func (*RenewLease) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{13}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RenewLease) GetAt() int64 {
@@ -1354,7 +1434,7 @@ type RenewPermits struct {
 
 func (x *RenewPermits) Reset() {
 	*x = RenewPermits{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[14]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1366,7 +1446,7 @@ func (x *RenewPermits) String() string {
 func (*RenewPermits) ProtoMessage() {}
 
 func (x *RenewPermits) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[14]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1379,7 +1459,7 @@ func (x *RenewPermits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewPermits.ProtoReflect.Descriptor instead.
 func (*RenewPermits) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{14}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RenewPermits) GetAt() int64 {
@@ -1398,7 +1478,7 @@ type Shutdown struct {
 
 func (x *Shutdown) Reset() {
 	*x = Shutdown{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[15]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1410,7 +1490,7 @@ func (x *Shutdown) String() string {
 func (*Shutdown) ProtoMessage() {}
 
 func (x *Shutdown) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[15]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1423,7 +1503,7 @@ func (x *Shutdown) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shutdown.ProtoReflect.Descriptor instead.
 func (*Shutdown) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{15}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{16}
 }
 
 // RunBeside asks for a program beside a running process. It is the first message of a connection
@@ -1446,7 +1526,7 @@ type RunBeside struct {
 
 func (x *RunBeside) Reset() {
 	*x = RunBeside{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[16]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1458,7 +1538,7 @@ func (x *RunBeside) String() string {
 func (*RunBeside) ProtoMessage() {}
 
 func (x *RunBeside) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[16]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1471,7 +1551,7 @@ func (x *RunBeside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunBeside.ProtoReflect.Descriptor instead.
 func (*RunBeside) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{16}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RunBeside) GetGeneration() uint64 {
@@ -1526,7 +1606,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[17]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1538,7 +1618,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[17]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1551,7 +1631,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{17}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Signal) GetNumber() uint32 {
@@ -1611,7 +1691,7 @@ type TaskRecord struct {
 
 func (x *TaskRecord) Reset() {
 	*x = TaskRecord{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[18]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1623,7 +1703,7 @@ func (x *TaskRecord) String() string {
 func (*TaskRecord) ProtoMessage() {}
 
 func (x *TaskRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[18]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1636,7 +1716,7 @@ func (x *TaskRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskRecord.ProtoReflect.Descriptor instead.
 func (*TaskRecord) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{18}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *TaskRecord) GetJob() uint64 {
@@ -1852,7 +1932,7 @@ type TaskResult struct {
 
 func (x *TaskResult) Reset() {
 	*x = TaskResult{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[19]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1864,7 +1944,7 @@ func (x *TaskResult) String() string {
 func (*TaskResult) ProtoMessage() {}
 
 func (x *TaskResult) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[19]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1877,7 +1957,7 @@ func (x *TaskResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskResult.ProtoReflect.Descriptor instead.
 func (*TaskResult) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{19}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TaskResult) GetReason() string {
@@ -1989,7 +2069,7 @@ var File_volley_supervisor_v1_supervisor_proto protoreflect.FileDescriptor
 
 const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\n" +
-	"%volley/supervisor/v1/supervisor.proto\x12\x14volley.supervisor.v1\x1a\x15volley/v1/image.proto\x1a\x16volley/v1/worker.proto\"\xe8\x02\n" +
+	"%volley/supervisor/v1/supervisor.proto\x12\x14volley.supervisor.v1\x1a\x15volley/v1/image.proto\x1a\x16volley/v1/worker.proto\"\x8e\x03\n" +
 	"\aWelcome\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x1e\n" +
 	"\n" +
@@ -2002,7 +2082,8 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\rhides_devices\x18\a \x01(\bB\x05\xaa\x01\x02\b\x01R\fhidesDevices\x12/\n" +
 	"\x06images\x18\b \x01(\v2\x17.volley.v1.ImageSupportR\x06images\x12(\n" +
 	"\x0fpauses_timeouts\x18\x8b\x03 \x01(\bR\x0epausesTimeouts\x12\"\n" +
-	"\fknows_owners\x18\xf45 \x01(\bR\vknowsOwners\"\x8b\x02\n" +
+	"\fknows_owners\x18\xf45 \x01(\bR\vknowsOwners\x12$\n" +
+	"\rsets_timeouts\x18\x92\t \x01(\bR\fsetsTimeouts\"\xb4\x02\n" +
 	"\x04Task\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x128\n" +
@@ -2010,7 +2091,8 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\x06result\x18\x04 \x01(\v2 .volley.supervisor.v1.TaskResultR\x06result\x12.\n" +
 	"\x04exit\x18\x05 \x01(\v2\x1a.volley.supervisor.v1.ExitR\x04exit\x12\x10\n" +
 	"\x03pid\x18\x06 \x01(\rR\x03pid\x12'\n" +
-	"\x0fpermits_renewed\x18\a \x01(\x03R\x0epermitsRenewed\"\xdf\a\n" +
+	"\x0fpermits_renewed\x18\a \x01(\x03R\x0epermitsRenewed\x12'\n" +
+	"\x0fstarted_unix_ms\x18\x92\t \x01(\x03R\rstartedUnixMs\"\xdf\a\n" +
 	"\x05Spawn\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x128\n" +
 	"\x06record\x18\x02 \x01(\v2 .volley.supervisor.v1.TaskRecordR\x06record\x12\x16\n" +
@@ -2099,7 +2181,13 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\":\n" +
 	"\fPauseTimeout\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x16\n" +
-	"\x06paused\x18\x02 \x01(\bR\x06paused\">\n" +
+	"\x06paused\x18\x02 \x01(\bR\x06paused\"Q\n" +
+	"\n" +
+	"SetTimeout\x12\x12\n" +
+	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x10\n" +
+	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x1d\n" +
+	"\n" +
+	"timeout_ns\x18\x03 \x01(\x03R\ttimeoutNs\">\n" +
 	"\n" +
 	"ReadStacks\x12\x1e\n" +
 	"\n" +
@@ -2202,7 +2290,7 @@ func file_volley_supervisor_v1_supervisor_proto_rawDescGZIP() []byte {
 	return file_volley_supervisor_v1_supervisor_proto_rawDescData
 }
 
-var file_volley_supervisor_v1_supervisor_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_volley_supervisor_v1_supervisor_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_volley_supervisor_v1_supervisor_proto_goTypes = []any{
 	(*Welcome)(nil),           // 0: volley.supervisor.v1.Welcome
 	(*Task)(nil),              // 1: volley.supervisor.v1.Task
@@ -2214,37 +2302,38 @@ var file_volley_supervisor_v1_supervisor_proto_goTypes = []any{
 	(*Exit)(nil),              // 7: volley.supervisor.v1.Exit
 	(*Stop)(nil),              // 8: volley.supervisor.v1.Stop
 	(*PauseTimeout)(nil),      // 9: volley.supervisor.v1.PauseTimeout
-	(*ReadStacks)(nil),        // 10: volley.supervisor.v1.ReadStacks
-	(*SaveResult)(nil),        // 11: volley.supervisor.v1.SaveResult
-	(*Ack)(nil),               // 12: volley.supervisor.v1.Ack
-	(*RenewLease)(nil),        // 13: volley.supervisor.v1.RenewLease
-	(*RenewPermits)(nil),      // 14: volley.supervisor.v1.RenewPermits
-	(*Shutdown)(nil),          // 15: volley.supervisor.v1.Shutdown
-	(*RunBeside)(nil),         // 16: volley.supervisor.v1.RunBeside
-	(*Signal)(nil),            // 17: volley.supervisor.v1.Signal
-	(*TaskRecord)(nil),        // 18: volley.supervisor.v1.TaskRecord
-	(*TaskResult)(nil),        // 19: volley.supervisor.v1.TaskResult
-	(*v1.ImageSupport)(nil),   // 20: volley.v1.ImageSupport
-	(*v1.Mount)(nil),          // 21: volley.v1.Mount
-	(v1.Outcome)(0),           // 22: volley.v1.Outcome
-	(*v1.ReasonFindings)(nil), // 23: volley.v1.ReasonFindings
+	(*SetTimeout)(nil),        // 10: volley.supervisor.v1.SetTimeout
+	(*ReadStacks)(nil),        // 11: volley.supervisor.v1.ReadStacks
+	(*SaveResult)(nil),        // 12: volley.supervisor.v1.SaveResult
+	(*Ack)(nil),               // 13: volley.supervisor.v1.Ack
+	(*RenewLease)(nil),        // 14: volley.supervisor.v1.RenewLease
+	(*RenewPermits)(nil),      // 15: volley.supervisor.v1.RenewPermits
+	(*Shutdown)(nil),          // 16: volley.supervisor.v1.Shutdown
+	(*RunBeside)(nil),         // 17: volley.supervisor.v1.RunBeside
+	(*Signal)(nil),            // 18: volley.supervisor.v1.Signal
+	(*TaskRecord)(nil),        // 19: volley.supervisor.v1.TaskRecord
+	(*TaskResult)(nil),        // 20: volley.supervisor.v1.TaskResult
+	(*v1.ImageSupport)(nil),   // 21: volley.v1.ImageSupport
+	(*v1.Mount)(nil),          // 22: volley.v1.Mount
+	(v1.Outcome)(0),           // 23: volley.v1.Outcome
+	(*v1.ReasonFindings)(nil), // 24: volley.v1.ReasonFindings
 }
 var file_volley_supervisor_v1_supervisor_proto_depIdxs = []int32{
 	1,  // 0: volley.supervisor.v1.Welcome.tasks:type_name -> volley.supervisor.v1.Task
-	20, // 1: volley.supervisor.v1.Welcome.images:type_name -> volley.v1.ImageSupport
-	18, // 2: volley.supervisor.v1.Task.record:type_name -> volley.supervisor.v1.TaskRecord
-	19, // 3: volley.supervisor.v1.Task.result:type_name -> volley.supervisor.v1.TaskResult
+	21, // 1: volley.supervisor.v1.Welcome.images:type_name -> volley.v1.ImageSupport
+	19, // 2: volley.supervisor.v1.Task.record:type_name -> volley.supervisor.v1.TaskRecord
+	20, // 3: volley.supervisor.v1.Task.result:type_name -> volley.supervisor.v1.TaskResult
 	7,  // 4: volley.supervisor.v1.Task.exit:type_name -> volley.supervisor.v1.Exit
-	18, // 5: volley.supervisor.v1.Spawn.record:type_name -> volley.supervisor.v1.TaskRecord
+	19, // 5: volley.supervisor.v1.Spawn.record:type_name -> volley.supervisor.v1.TaskRecord
 	5,  // 6: volley.supervisor.v1.Spawn.container:type_name -> volley.supervisor.v1.Container
 	3,  // 7: volley.supervisor.v1.Spawn.owner:type_name -> volley.supervisor.v1.Owner
 	4,  // 8: volley.supervisor.v1.Owner.account:type_name -> volley.supervisor.v1.Account
-	21, // 9: volley.supervisor.v1.Container.mounts:type_name -> volley.v1.Mount
-	22, // 10: volley.supervisor.v1.Exit.outcome:type_name -> volley.v1.Outcome
-	23, // 11: volley.supervisor.v1.Exit.findings:type_name -> volley.v1.ReasonFindings
-	19, // 12: volley.supervisor.v1.SaveResult.result:type_name -> volley.supervisor.v1.TaskResult
-	22, // 13: volley.supervisor.v1.TaskResult.outcome:type_name -> volley.v1.Outcome
-	23, // 14: volley.supervisor.v1.TaskResult.findings:type_name -> volley.v1.ReasonFindings
+	22, // 9: volley.supervisor.v1.Container.mounts:type_name -> volley.v1.Mount
+	23, // 10: volley.supervisor.v1.Exit.outcome:type_name -> volley.v1.Outcome
+	24, // 11: volley.supervisor.v1.Exit.findings:type_name -> volley.v1.ReasonFindings
+	20, // 12: volley.supervisor.v1.SaveResult.result:type_name -> volley.supervisor.v1.TaskResult
+	23, // 13: volley.supervisor.v1.TaskResult.outcome:type_name -> volley.v1.Outcome
+	24, // 14: volley.supervisor.v1.TaskResult.findings:type_name -> volley.v1.ReasonFindings
 	15, // [15:15] is the sub-list for method output_type
 	15, // [15:15] is the sub-list for method input_type
 	15, // [15:15] is the sub-list for extension type_name
@@ -2263,7 +2352,7 @@ func file_volley_supervisor_v1_supervisor_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_supervisor_v1_supervisor_proto_rawDesc), len(file_volley_supervisor_v1_supervisor_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
