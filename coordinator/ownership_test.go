@@ -249,6 +249,7 @@ var jobCalls = map[string]jobCall{
 	"ReleaseParts":  {changes, false, func(id string) proto.Message { return &volleyv1.ReleasePartsRequest{JobId: id} }},
 	"CancelJob":     {changes, false, func(id string) proto.Message { return &volleyv1.CancelJobRequest{JobId: id} }},
 	"TerminateJob":  {changes, false, func(id string) proto.Message { return &volleyv1.TerminateJobRequest{JobId: id} }},
+	"UpdateJob":     {changes, false, func(id string) proto.Message { return &volleyv1.UpdateJobRequest{JobId: id, Held: new(true)} }},
 	"RerunJob":      {changes, false, func(id string) proto.Message { return &volleyv1.RerunJobRequest{JobId: id} }},
 	"ChangeTags": {changes, false, func(id string) proto.Message {
 		return &volleyv1.ChangeTagsRequest{Kind: volleyv1.ResourceKind_RESOURCE_KIND_JOB, Name: id, Add: []*volleyv1.Tag{{Key: "k"}}}

@@ -90,7 +90,7 @@ func runLs(ctx context.Context, a *app, args []string, o lsOptions) error {
 					}
 				}
 			})
-			warnNoWorker(a.err, s, listed...)
+			warnNoWorker(a.err, s, noteHeldJobs(a, listed)...)
 			return err
 		}
 		ref, err := resolveJob(ctx, s, a.err, args[0])
@@ -206,6 +206,7 @@ func jobListing(now time.Time) render.Listing[*volleyv1.Job] {
 			{Name: "STARTED", Wide: true, Cell: func(j *volleyv1.Job) string { return render.Time(j.StartedAt) }},
 			{Name: "STOPPED", Wide: true, Cell: func(j *volleyv1.Job) string { return render.Time(j.StoppedAt) }},
 			{Name: "TAGS", Wide: true, Sparse: true, Cell: func(j *volleyv1.Job) string { return strings.Join(assignments(j.GetTags()), " ") }},
+			{Name: "HELD", Sparse: true, Cell: heldCell},
 			{Name: "PINNED", Sparse: true, Cell: func(j *volleyv1.Job) string { return pinnedCell(j.GetPinned()) }},
 			{Name: "BEST", Right: true, Wide: true, Sparse: true, Cell: bestCell},
 			{Name: "REASON", Wide: true, Sparse: true, Cell: jobReasonCell},

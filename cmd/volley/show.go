@@ -214,6 +214,7 @@ func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) err
 	if due := d.Spec.GetDeadline(); due != nil {
 		f.add("deadline", "%s", render.Time(cmp.Or(due.GetAt(), d.Job.GetCreatedAt()+due.GetAfterMs())))
 	}
+	addHoldFacts(&f, d)
 	if n := d.Spec.GetConcurrency(); n > 0 {
 		f.add("concurrency", "%s", render.Count(n))
 	}
@@ -271,6 +272,10 @@ func dependencyText(d *volleyv1.Dependency) string {
 		return d.JobId + ", task by task (N_TO_N)"
 	case volleyv1.DependencyType_DEPENDENCY_TYPE_ENDED:
 		return d.JobId + ", however it ends (ENDED)"
+	case volleyv1.DependencyType_DEPENDENCY_TYPE_FAILED:
+		return d.JobId + ", if it fails (FAILED)"
+	case volleyv1.DependencyType_DEPENDENCY_TYPE_STARTED:
+		return d.JobId + ", once it has started (STARTED)"
 	}
 	return d.JobId
 }

@@ -58,6 +58,7 @@ func FuzzApply(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(records)
+	f.Add(updateSeed(f, s.jobs.nextID))
 	crawl := recordsSubmit(1, 1, false)
 	crawl.GetSubmit().Spec.Space.GetMap().Grow = &volleyv1.Grow{MaxRecords: 3}
 	added := &journalv1.Entry_AddRecords{AddRecords: &journalv1.AddRecords{Job: s.jobs.nextID, Size: 1, Records: []string{"{}"}, ReadVersion: 1}}

@@ -376,6 +376,11 @@ func TestMultiNodeJobs(t *testing.T) {
 			"rerun": func(t *rapid.T) {
 				_, _ = g.apply(&journalv1.Entry{Op: &journalv1.Entry_Rerun{Rerun: &journalv1.Rerun{Job: job(t), FailedOnly: rapid.Bool().Draw(t, "failed")}}})
 			},
+			"update": func(t *rapid.T) {
+				op := &journalv1.JobUpdate{Job: job(t), Held: new(rapid.Bool().Draw(t, "held")), Priority: new(rapid.Int32Range(0, 1).Draw(t, "priority"))}
+				op.TimeoutMs = new(rapid.Int64Range(0, 2).Draw(t, "timeout"))
+				_, _ = g.apply(updateEntry(op))
+			},
 			"snapshot": func(t *rapid.T) {
 				a := write(t, g.st.Freeze())
 				st, err := Read(bytes.NewReader(a))
@@ -396,6 +401,9 @@ func TestMultiNodeJobs(t *testing.T) {
 			}
 		}
 		t.Repeat(actions)
+		for _, id := range g.st.JobIDs() {
+			_, _ = g.apply(updateEntry(&journalv1.JobUpdate{Job: id, Held: new(false)})) // refused for point jobs and ended ones
+		}
 		g.finish(names)
 		twin := New()
 		for _, data := range g.log {

@@ -188,6 +188,8 @@ func (a args) entry(s *script, cmd string) *journalv1.Entry {
 		return &journalv1.Entry{Op: &journalv1.Entry_TakeBack{TakeBack: &journalv1.TakeBack{LeaseId: a.num(0), Runs: a.runsOf("runs")}}}
 	case "releaseparts":
 		return &journalv1.Entry{Op: &journalv1.Entry_ReleaseParts{ReleaseParts: &journalv1.ReleaseParts{Job: a.num(0)}}}
+	case "update": // update 1 hold|unhold|begin [operator] timeout=MS priority=N concurrency=N
+		return &journalv1.Entry{Op: &journalv1.Entry_JobUpdate{JobUpdate: a.jobUpdate()}}
 	case "pin", "unpin":
 		return &journalv1.Entry{Op: &journalv1.Entry_JobPin{JobPin: &journalv1.JobPin{Job: a.num(0), Pinned: cmd == "pin"}}}
 	case "purge":
@@ -202,6 +204,26 @@ func (a args) entry(s *script, cmd string) *journalv1.Entry {
 		return &journalv1.Entry{Op: &journalv1.Entry_Init{Init: &journalv1.Init{ClusterId: a.pos[0]}}}
 	}
 	return a.deviceEntry(s, cmd)
+}
+
+func (a args) jobUpdate() *journalv1.JobUpdate {
+	op := &journalv1.JobUpdate{Job: a.num(0), ByOperator: a.flag("operator")}
+	if a.flag("hold") || a.flag("unhold") {
+		op.Held = new(a.flag("hold"))
+	}
+	if a.flag("begin") {
+		op.TooEarly = new(false)
+	}
+	if ms, ok := a.get("timeout"); ok {
+		op.TimeoutMs = new(int64(a.parse(ms)))
+	}
+	if n, ok := a.get("priority"); ok {
+		op.Priority = new(int32(a.parse(n)))
+	}
+	if n, ok := a.get("concurrency"); ok {
+		op.Concurrency = new(a.parse(n))
+	}
+	return op
 }
 
 func (a args) epoch(s *script) uint64 {
@@ -225,6 +247,10 @@ func (a args) submit() *journalv1.Submit {
 	if a.flag("deferred") {
 		op.Spec.Deferred = &volleyv1.Deferred{}
 	}
+	op.Spec.Held = a.flag("held")
+	if ms := a.numOf("notbefore", 0); ms > 0 {
+		op.Spec.NotBefore = epochMS + int64(ms)
+	}
 	op.Tally = a.flag("tally")
 	if kinds, ok := a.get("errors"); ok {
 		op.Spec.WarningRules = &volleyv1.WarningRules{Error: strings.Split(kinds, ",")}
@@ -240,6 +266,10 @@ func (a args) submit() *journalv1.Submit {
 				d.Type = volleyv1.DependencyType_DEPENDENCY_TYPE_SEQUENTIAL
 			case strings.HasPrefix(p, "e"):
 				d.Type, d.AnyOutcome = volleyv1.DependencyType_DEPENDENCY_TYPE_ENDED, true
+				d.Job, d.Index = args{t: a.t, d: a.d, line: a.line, pos: []string{p[1:]}}.task(0)
+			case strings.HasPrefix(p, "f"), strings.HasPrefix(p, "s"):
+				d.Type = map[byte]volleyv1.DependencyType{'f': afterFailure, 's': afterStart}[p[0]]
+				d.HasNewerType = true
 				d.Job, d.Index = args{t: a.t, d: a.d, line: a.line, pos: []string{p[1:]}}.task(0)
 			case strings.HasPrefix(p, "n"):
 				d.Type, d.Job = volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N, a.parse(p[1:])

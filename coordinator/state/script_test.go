@@ -167,6 +167,8 @@ func (s *script) effect(e Effect) string {
 		return text
 	case AckEffect:
 		return fmt.Sprintf("ack to %s: %d", name(e.Worker), e.Seq)
+	case TimeoutEffect:
+		return fmt.Sprintf("timeout of job %d: %d ms", e.Job, e.TimeoutMS)
 	case LostEffect:
 		return "lost: " + name(e.Worker)
 	case ForgetEffect:

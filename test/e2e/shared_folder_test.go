@@ -45,6 +45,9 @@ var stories = []story{
 		0 submit endless.yaml --set name=NAME -o name
 		0 show JOB => NAME
 		0 why JOB
+		0 hold JOB => held
+		0 update JOB --timeout 2h --priority 1 => timeout 2h
+		0 release JOB
 		0 cancel JOB --terminate
 		1 wait JOB
 		0 rm JOB

@@ -48,7 +48,7 @@ var layers = []layer{
 	{folder: "internal/job/timelimit", allow: []string{}, reason: "a worker and its tasks share this request"},
 	{folder: "internal/job/tpe", allow: []string{"proto", "sharding"}, reason: "pure: results in, points out"},
 	{folder: "internal/job/batchscript", allow: []string{"proto", "sharding", "internal"}, reason: "pure: a script and arguments in, options of sbatch out"},
-	{folder: "internal/job/batchstep", allow: []string{"proto", "internal", "internal/job/batchscript"}, reason: "it runs inside a task, and knows neither worker nor client"},
+	{folder: "internal/job/batchstep", allow: []string{"proto", "internal", "internal/job/batchscript", "internal/job/timelimit"}, reason: "it runs inside a task, and knows neither worker nor client"},
 	{folder: "internal/job/bestpoints", allow: []string{"proto", "sharding", "internal", "internal/job/tpe"}, reason: "pure: ranked results in, the points of a sweep out"},
 	{folder: "internal/job/wandb", allow: []string{"proto", "sharding"}, reason: "pure: a point in, what W&B's agent makes of it out"},
 	{folder: "internal/job/configfile", allow: []string{"proto", "sharding", "internal"}, reason: "pure: a file and a point in, a file out"},

@@ -60,7 +60,7 @@ func prepareBatchScript(ctx context.Context, p *preparer, j *Job, prep *Prepared
 
 	job := batchstep.Job{
 		Script: script, ID: cmp.Or(spec.GetSweepPoint().GetJob(), j.Number), SubmitDir: spec.GetSubmitDir(), Queue: spec.GetQueue(),
-		HasWorkdir: spec.GetWorkdir() != "", CPUs: int(spec.GetResources().GetCpuMilli() / 1000), Timeout: prep.timeout, Grace: Grace(spec),
+		HasWorkdir: spec.GetWorkdir() != "", CPUs: int(spec.GetResources().GetCpuMilli() / 1000), Timeout: prep.timeout.Get(), Grace: Grace(spec),
 		Host: batchstep.ResolveOwnHost(), ToolsDir: prep.toolsDir, IsInSlurm: isInSlurm,
 		HasDefaultThreads: !slices.ContainsFunc(prep.sbatchEnv, func(v string) bool { return strings.HasPrefix(v, "OMP_NUM_THREADS=") }),
 	}

@@ -244,7 +244,8 @@ func runUntilIdle(ctx context.Context, s *Session, keeper *poolKeeper, options W
 		if _, err := s.instance().PrepareClose(over, !isStuck, func() {}); err == nil {
 			// A command may have counted on this process until just now.
 			isNew := func(id string) bool { return !slices.Contains(started, id) }
-			s.background = &backgroundOrder{isNeeded: slices.ContainsFunc(pruneStartedJobs(ctx, s), isNew), options: options}
+			isNeeded := slices.ContainsFunc(pruneStartedJobs(ctx, s), isNew) || hasLiveStartedJob(ctx, s) // such as a released one
+			s.background = &backgroundOrder{isNeeded: isNeeded, options: options}
 			return nil
 		}
 	}

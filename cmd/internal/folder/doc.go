@@ -30,6 +30,7 @@
 // it, so [Session.WarnOfInheritedSettings] tells the user where those are not her own.
 //
 // A job of [Session.StartJob] belongs to no command: whoever has run the tasks leaves a background process for it.
+// That does not stay for a held job, and [Session.UpdateJob] has it started again after a release.
 // One such process holds the pools of these jobs, even while another command runs the tasks, and sees their machines end.
 //
 // # Blocking

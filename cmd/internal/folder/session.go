@@ -12,6 +12,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -41,6 +43,8 @@ type Session struct {
 	isTemporary bool
 	// background, unless nil, is started once the folder is unlocked.
 	background *backgroundOrder
+	// hasEndedHold: it has released or cancelled a held job, for which no background process has stayed.
+	hasEndedHold atomic.Bool
 }
 
 func newSession(ctx context.Context, o *Opener, state *stateDir, first *attachment, needs Needs) *Session {
@@ -423,14 +427,60 @@ func (s *Session) ContinueAllOnClose(ctx context.Context) {
 	}
 }
 
+// UpdateJob is that of the client. After a release, Close starts the background process again for the started jobs.
+func (s *Session) UpdateJob(ctx context.Context, req *volleyv1.UpdateJobRequest) error {
+	err := s.Client.UpdateJob(ctx, req)
+	isRelease := req.Held != nil && !req.GetHeld()
+	if err == nil && isRelease {
+		s.hasEndedHold.Store(true)
+	}
+	return err
+}
+
+// Cancel is that of the client. If the job was held, the started jobs that wait for its end go on as after a release.
+func (s *Session) Cancel(ctx context.Context, id, reason string) error {
+	s.noteIfHeld(ctx, id)
+	return s.Client.Cancel(ctx, id, reason)
+}
+
+// Terminate is that of the client, and goes on as Cancel does.
+func (s *Session) Terminate(ctx context.Context, id, reason string) error {
+	s.noteIfHeld(ctx, id)
+	return s.Client.Terminate(ctx, id, reason)
+}
+
+func (s *Session) noteIfHeld(ctx context.Context, id string) {
+	job, _, _ := strings.Cut(id, ":")
+	if s.IsLocal() && hasStartedJobs(s.Dir()) && isHeld(ctx, s.Client, job) {
+		s.hasEndedHold.Store(true)
+	}
+}
+
+// continueAfterHold orders a background process for the started jobs, if a hold has ended and none has them.
+func (s *Session) continueAfterHold() {
+	if !s.hasEndedHold.Load() || !s.IsLocal() || !hasStartedJobs(s.Dir()) {
+		return
+	}
+	if s.LacksWorker() || len(listStartedPools(s.Dir())) > 0 {
+		s.background = cmp.Or(s.background, &backgroundOrder{options: WorkerOptions{startsAtOnce: true}})
+		s.background.isNeeded = true
+		s.background.hasStarted = false
+	}
+}
+
 // ContinuesOnClose reports whether Close will start a background process.
-func (s *Session) ContinuesOnClose() bool { return s.background != nil && s.background.isNeeded }
+func (s *Session) ContinuesOnClose() bool {
+	s.continueAfterHold()
+	return s.background != nil && s.background.isNeeded
+}
 
 // Close leaves the folder, or closes the connection to a cluster.
 func (s *Session) Close() error {
 	if s.conn == nil {
 		return s.Client.Close()
 	}
+	continues := s.ContinuesOnClose()
+	s.hasEndedHold.Store(false)
 	s.logs.files.Close()
 	dir, lostErr := s.conn.dir.findPath()
 	err := s.conn.close()
@@ -438,7 +488,7 @@ func (s *Session) Close() error {
 		err = errors.Join(err, os.RemoveAll(s.Dir()))
 	}
 	switch {
-	case !s.ContinuesOnClose():
+	case !continues:
 	case lostErr != nil:
 		s.opener.Notices.OnWarnings(finding.StateDirectoryLost.New(s.Dir(), lostErr.Error()))
 	default:

@@ -68,7 +68,7 @@ func listStartedPools(dir string) (pools []string) {
 func hasLiveStartedJob(ctx context.Context, s *Session) bool {
 	return slices.ContainsFunc(pruneStartedJobs(ctx, s), func(id string) bool {
 		e, _ := s.Client.Explain(ctx, client.Ref{ID: id}) // in doubt, jobs go on
-		return !needsUser(e)
+		return !needsUser(e) && !awaitsRelease(ctx, s.Client, id, e)
 	})
 }
 
@@ -78,4 +78,27 @@ func needsUser(e *volleyv1.ExplainJobResponse) bool {
 		e = cause
 	}
 	return e.GetTier() == volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED
+}
+
+// awaitsRelease reports whether a job is held, or waits for one that is, and no task of that job runs.
+func awaitsRelease(ctx context.Context, c *client.Client, id string, e *volleyv1.ExplainJobResponse) bool {
+	if cause := e.GetCause(); cause.GetExplanation() != nil {
+		id, _, _ = strings.Cut(cause.GetJobId(), ":")
+		e = cause.GetExplanation()
+	}
+	if e.GetTier() != volleyv1.WaitTier_WAIT_TIER_HELD { // also the tier of a job whose pool is disabled
+		return false
+	}
+	d, _ := c.Job(ctx, client.Ref{ID: id}) // in doubt, jobs go on
+	return d.GetJob().GetHeld() && !HasActiveTasks(d.GetJob())
+}
+
+func isHeld(ctx context.Context, c *client.Client, id string) bool {
+	d, _ := c.Job(ctx, client.Ref{ID: id}) // the call that follows has the error
+	return d.GetJob().GetHeld()
+}
+
+func hasStartedJobs(dir string) bool {
+	marks, _ := os.ReadDir(filepath.Join(dir, startedDir)) // most folders have none
+	return len(marks) > 0
 }

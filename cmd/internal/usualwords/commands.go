@@ -46,8 +46,8 @@ var commandSynonyms = []commandSynonym{
 
 	{typed: "continue", advice: "`volley rerun JOB` runs what has failed or was stopped, and `volley wait JOB` continues a job that has not ended"},
 	{typed: "restart resubmit", advice: "`volley rerun JOB` runs the failed tasks again, and with --all every task"},
-	{typed: "update modify scontrol", advice: "a job cannot be changed: `volley stop JOB` ends it, and its line with the new flags and --keep-done runs what is left"},
-	{typed: "pause suspend hold release", advice: "`volley cancel --terminate JOB` stops a job, and `volley rerun JOB` runs what is left"},
+	{typed: "modify scontrol", advice: "`volley update JOB` changes a job's timeout, priority or concurrency, and `volley hold JOB` keeps it waiting"},
+	{typed: "pause suspend", advice: "`volley hold JOB` keeps its waiting tasks from starting; `volley cancel --terminate JOB` stops it, and `volley rerun JOB` runs what is left"},
 	{typed: "watch progress monitor", advice: "`volley wait` shows a job's progress, `volley logs -f` what it prints, and `volley top` the machines"},
 	{typed: "output cat", advice: "`volley logs` has what tasks printed, `volley results` what they reported, and `volley get` their files"},
 	{typed: "clean cleanup prune purge gc", advice: "`volley rm --older-than 7d` or `volley rm --all` deletes jobs that have ended, and `volley du` shows what takes space"},

@@ -2,11 +2,20 @@
 
 package batchstep
 
-import "time"
+import (
+	"context"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"github.com/volley-batch/volley/internal/job/timelimit"
+)
 
 const (
 	// limitPollTime is how soon a step notices that its time limit has changed.
 	limitPollTime = time.Second
+	// askPatience bounds the wait for the worker's answer.
+	askPatience = time.Second
 	// latestFirstWarning delays a warning that is due from the start, so that the script can set its handler. Slurm looks
 	// at time limits twice a minute.
 	latestFirstWarning = 30 * time.Second
@@ -18,10 +27,27 @@ type timeLimit struct {
 	left func() (time.Duration, bool)
 }
 
+// newTimeLimit asks the worker each time, since the limit may change. While that does not answer, the last limit holds.
 func newTimeLimit(t *taskSetup) *timeLimit {
-	began := time.Now()
+	var end atomic.Pointer[time.Time] // nil: no limit
+	if t.job.Timeout > 0 {
+		end.Store(new(time.Now().Add(t.job.Timeout)))
+	}
+	socket := os.Getenv("VOLLEY_SOCKET")
 	return &timeLimit{left: func() (time.Duration, bool) {
-		return t.job.Timeout - time.Since(began), t.job.Timeout > 0
+		ctx, cancel := context.WithTimeout(context.Background(), askPatience)
+		defer cancel()
+		switch status, err := timelimit.Ask(ctx, socket); {
+		case err != nil:
+		case status.Limit == 0:
+			end.Store(nil)
+		default:
+			end.Store(new(time.Now().Add(status.Left)))
+		}
+		if at := end.Load(); at != nil {
+			return time.Until(*at), true
+		}
+		return 0, false
 	}}
 }
 

@@ -229,6 +229,9 @@ func (c *checker) checkDependencies(i int) error {
 		if !isStep {
 			continue
 		}
+		if kind := d.GetType(); kind == volleyv1.DependencyType_DEPENDENCY_TYPE_FAILED || kind == volleyv1.DependencyType_DEPENDENCY_TYPE_STARTED {
+			return fmt.Errorf("step %s: dependsOn[%d]: the types FAILED and STARTED are not for steps of the same flow: write a condition such as `after: %s.failed`", c.Names[i], at, c.Names[n])
+		}
 		needed := succeeded
 		if task != "" || d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_ENDED {
 			needed |= failed

@@ -84,7 +84,12 @@ func readJobInputs(d *decoder, spec *volleyv1.JobSpec, root *node) {
 		}
 		job := item.get("job").text
 		n := dependOn(spec, job)
-		in.Dependency, in.OnlyFiles = uint32(n), n >= written || spec.DependsOn[n].GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_ENDED
+		kind := spec.DependsOn[n].GetType()
+		if kind == volleyv1.DependencyType_DEPENDENCY_TYPE_STARTED {
+			d.errorf(item, at, "remove `type: STARTED` from that dependency", "%s: the files of job %s are chosen when it has ended", at, job)
+		}
+		in.Dependency = uint32(n)
+		in.OnlyFiles = n >= written || kind == volleyv1.DependencyType_DEPENDENCY_TYPE_ENDED || kind == volleyv1.DependencyType_DEPENDENCY_TYPE_FAILED
 		if in.Of == volleyv1.InputChoice_INPUT_CHOICE_ALL {
 			in.To = cmp.Or(in.To, job+"/{index}")
 		}

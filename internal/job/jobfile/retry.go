@@ -100,12 +100,13 @@ var dependencyFields = []field[*volleyv1.Dependency]{
 		},
 	},
 	{
-		key: "type", typ: "WHOLE | ENDED | N_TO_N | SEQUENTIAL", def: "WHOLE",
-		doc:     "WHOLE waits until the job has succeeded, ENDED until it has ended in any way. N_TO_N: task i waits for task i of a job of the same size. SEQUENTIAL: task i waits for task i-1 of this job.",
+		key: "type", typ: "WHOLE | ENDED | FAILED | STARTED | N_TO_N | SEQUENTIAL", def: "WHOLE",
+		doc:     "WHOLE waits until the job has succeeded, ENDED until it has ended in any way. FAILED waits until it has failed or was cancelled, and this job fails if it succeeds. STARTED waits until all its tasks have started or ended. N_TO_N: task i waits for task i of a job of the same size. SEQUENTIAL: task i waits for task i-1 of this job.",
 		example: "type: N_TO_N",
 		read: func(d *decoder, n *node, path string, dep *volleyv1.Dependency) {
-			dep.Type, _ = oneOf(d, n, path, true, []string{"WHOLE", "ENDED", "N_TO_N", "SEQUENTIAL"}, []volleyv1.DependencyType{
+			dep.Type, _ = oneOf(d, n, path, true, []string{"WHOLE", "ENDED", "FAILED", "STARTED", "N_TO_N", "SEQUENTIAL"}, []volleyv1.DependencyType{
 				volleyv1.DependencyType_DEPENDENCY_TYPE_WHOLE, volleyv1.DependencyType_DEPENDENCY_TYPE_ENDED,
+				volleyv1.DependencyType_DEPENDENCY_TYPE_FAILED, volleyv1.DependencyType_DEPENDENCY_TYPE_STARTED,
 				volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N, volleyv1.DependencyType_DEPENDENCY_TYPE_SEQUENTIAL,
 			})
 		},
