@@ -256,7 +256,7 @@ func (a *workAhead) explain(waits string, r *volleyv1.ExplainJobResponse) bool {
 		r.Remedy = "wait for them, or add a node; `volley queue ls` shows the tiers and who may use them"
 	case a.own.jobs > 0:
 		r.Reason = fmt.Sprintf("%s behind %s of the same user with %s", waits, plural(a.own.jobs, "older or higher-priority job"), a.own.formatTasks())
-		r.Remedy = "wait, or cancel it and submit it again with a higher `priority`"
+		r.Remedy = "wait, or raise its priority with `volley update JOB --priority N`"
 		if len(a.users) > 0 {
 			r.Remedy += ", which puts it before these, but not before other users"
 		}

@@ -151,7 +151,8 @@ func (s *Session) ReadTaskLogs(ctx context.Context, ref client.Ref, task *volley
 // of a killed process.
 func (s *Session) Explain(ctx context.Context, ref client.Ref) (*volleyv1.ExplainJobResponse, error) {
 	e, err := s.Client.Explain(ctx, ref)
-	if err == nil && !client.Terminal(e.State) && s.LacksWorker() {
+	lacksWorker := err == nil && !client.Terminal(e.State) && s.LacksWorker()
+	if lacksWorker && !awaitsRelease(ctx, s.Client, ref.ID, e) {
 		e.Tier = volleyv1.WaitTier_WAIT_TIER_NO_WORKERS
 		e.Cause = nil
 		e.Reason = "no task is running, because no worker runs in " + s.Dir()

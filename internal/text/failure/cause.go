@@ -103,7 +103,8 @@ func OfStep(s *volleyv1.StepStatus) *volleyv1.Cause {
 // step because of which another one waits or was skipped.
 func LeadingCause(e *volleyv1.ExplainJobResponse) (c *volleyv1.Cause, isOfOther bool) {
 	own := e.GetFailure()
-	if own != nil && own.GetError() != why.Plain(why.Dependency) {
+	isOfDependency := own.GetError() == why.Plain(why.Dependency) || own.GetError() == why.Plain(why.NeverSatisfied)
+	if own != nil && !isOfDependency {
 		return own, false
 	}
 	root := e.GetCause().GetExplanation().GetFailure()
