@@ -356,7 +356,8 @@ func (j *Job) MayShareSlot() bool { return j.Size == 1 && j.needsOnlyRoom() }
 
 // MayQueueAsArray reports whether the job's leases may be in a SlotQueue of arrays.
 func (j *Job) MayQueueAsArray() bool {
-	return j.Size > 1 && j.Concurrency() == 0 && j.needsOnlyRoom() && !sharding.IsAdaptive(j.Spec)
+	isUnboundedArray := j.Size > 1 && j.Concurrency() == 0
+	return isUnboundedArray && j.needsOnlyRoom() && !sharding.IsAdaptive(j.Spec)
 }
 
 // needsOnlyRoom reports whether each task is one process, which needs nothing but room to start.

@@ -107,7 +107,7 @@ func (t slotQueueTable) check(leases map[uint64]*Lease, jobs *jobTable) error {
 					return fmt.Errorf("queue of slot %d is out of order at lease %d", q.id, l.ID)
 				case hasGainedHosts(j, l), hasGainedHosts(jobs.byID[q.Holder().Job], q.Holder()): // their classes were alike at the grant
 				case j.hasChangedConcurrency(), jobs.byID[q.Holder().Job].hasChangedConcurrency():
-				case !mayFollowAtAnyPriority(j, jobs.byID[q.Holder().Job]) || l.queued && l.Parallel != 1:
+				case !mayFollowAtAnyPriority(j, jobs.byID[q.Holder().Job]) || (l.queued && l.Parallel != 1):
 					return fmt.Errorf("job %d cannot share slot %d with job %d", j.ID, q.id, q.Holder().Job)
 				}
 			}
