@@ -32,7 +32,8 @@ beyond it. The job keeps the changes if it is run again with volley rerun.`,
 		Args:              requireJob(a, cobra.ExactArgs(1)),
 		ValidArgsFunction: completeJob(a, 1),
 		RunE: func(cmd *cobra.Command, names []string) error {
-			req, flags := &volleyv1.UpdateJobRequest{}, cmd.Flags()
+			req := &volleyv1.UpdateJobRequest{}
+			flags := cmd.Flags()
 			if flags.Changed("priority") {
 				req.Priority = &priority
 			}

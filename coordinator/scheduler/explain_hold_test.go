@@ -18,7 +18,8 @@ func TestHeldJobIsPassedOver(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, Options{})
 	c.node("a", 2)
-	large, small := c.job(1, cpus2(2)), c.job(2, nil)
+	large := c.job(1, cpus2(2))
+	small := c.job(2, nil)
 	updateJob(c, &journalv1.JobUpdate{Job: large, Held: new(true), ByOperator: true})
 	c.plan(true)
 	if got := [2]uint64{c.st.Job(large).Leased(), c.st.Job(small).Leased()}; got != [2]uint64{0, 2} {
@@ -33,7 +34,8 @@ func TestHeldJobIsPassedOver(t *testing.T) {
 func TestUpdatesChangeTheOrder(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, Options{})
-	older, newer := c.job(4, nil), c.job(4, &volleyv1.JobSpec{TimeoutMs: 1000})
+	older := c.job(4, nil)
+	newer := c.job(4, &volleyv1.JobSpec{TimeoutMs: 1000})
 	updateJob(c, &journalv1.JobUpdate{Job: newer, Priority: new(int32(1)), Concurrency: new(uint64(2)), TimeoutMs: new(int64(5000))})
 	c.node("a", 3)
 	c.plan(true)
