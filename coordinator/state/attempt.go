@@ -151,6 +151,16 @@ func applyRequeue(j *Job, c *chunk, k uint16, i uint64, e *attemptEnd) {
 	e.status, e.uncharged, e.requeued = reasonRequeued, true, true
 }
 
+// applyRequeueOfRank is applyRequeue for a multi-node job, all of whose ranks then start again. Only a batch script can ask.
+func applyRequeueOfRank(j *Job, e *attemptEnd) {
+	hasAsked := e.outcome == volleyv1.Outcome_OUTCOME_REQUEUED && e.status == ""
+	if hasAsked && !j.cancel && j.multiNode.uncounted < maxRequeued {
+		e.status = reasonRequeued
+		e.uncharged = true
+		e.requeued = true
+	}
+}
+
 func attemptProto(workers *workerTable, j *Job, c *chunk, k uint16, r *record) *volleyv1.Attempt {
 	a := &volleyv1.Attempt{}
 	j.fillAttempt(a, r)

@@ -230,8 +230,10 @@ func (rr *resultRecorder) finishRank(j *Job, l *Lease, w *Worker, i uint64, e *a
 	multi := j.multiNode
 	_, _, r := recordAttempt(j, l, w, i, e)
 	rr.applyDeviceFailure(j, l, w, i, e)
+	applyRequeueOfRank(j, e)
 	killed := e.outcome == volleyv1.Outcome_OUTCOME_KILLED
-	lost := e.uncharged && !e.drained || e.outcome == volleyv1.Outcome_OUTCOME_DEVICE_FAILED && len(l.devices) > 0
+	hasLostNode := e.uncharged && !e.drained && !e.requeued
+	lost := hasLostNode || (e.outcome == volleyv1.Outcome_OUTCOME_DEVICE_FAILED && len(l.devices) > 0)
 	status, detail := endStatus(j, w, i, e), e.detail
 	switch {
 	case multi.Phase == MultiNodeEnding && multi.end.status == reasonSilent:
