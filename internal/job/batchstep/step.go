@@ -182,10 +182,10 @@ func (s *step) awaitOwnTermination() (graceEnd time.Time) {
 
 // noteTermination passes a SIGTERM on to those who are not in the step's process group.
 func (s *step) noteTermination() {
+	s.signalRanks(syscall.SIGTERM, syscall.Getpgrp())
 	if !s.isRequeued.Load() && s.limit.hasPassed() {
 		s.reportCancellation("TIME LIMIT")
 	}
-	s.signalRanks(syscall.SIGTERM, syscall.Getpgrp())
 	s.endUnlessAttached(terminated)
 }
 
