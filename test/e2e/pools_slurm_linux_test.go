@@ -117,7 +117,7 @@ func TestSbatchScriptThroughLoginNode(t *testing.T) {
 	t.Parallel()
 	lab := hoststest.New(t)
 	lab.AddSlurm("login").WriteFile(hoststest.Home+"/.profile", "module() { LOADED=$2; }; export -f module")
-	u := newHostsUser(t, "slurm", append(lab.Env, "OF_LAPTOP=wrong"))
+	u := newHostsUser(t, "slurm", append(lab.Env, "OF_LAPTOP=laptop"))
 	u.write("data.txt", "sent\n")
 	u.write("job.sbatch", `#!/bin/bash -e
 #SBATCH -p short
@@ -128,4 +128,8 @@ echo $LOADED $OF_LAPTOP $(srun cat data.txt) $(squeue -h -j $SLURM_JOB_ID -o %P)
 	u.runEmbedded("command: [bash, job.sbatch]\n", "slurm:login")
 	u.addr = ""
 	u.wantOutput("mpi/4 sent short\n", "logs", "1")
+
+	// As a batch script it has the variables of this shell too.
+	u.mustRun("run", u.write("own.sbatch", "#SBATCH -p short\nmodule load mpi/4\necho $LOADED $OF_LAPTOP $HOME\n"), "--on", "slurm:login"+u.workerFlags)
+	u.wantOutput("mpi/4 laptop "+hoststest.Home+"\n", "logs", "2")
 }

@@ -25,6 +25,9 @@ func appendEnvDefaults(env []string, spec *volleyv1.JobSpec) []string {
 	if hasAllCPUs || spec.GetMultiNode() != nil { // for ranks see multinode.Rank.AddVariables
 		return env
 	}
+	if spec.GetBatchScript() != nil && spec.GetSbatch().GetOwnAllocation() { // Slurm may give it more CPUs than it has named
+		return env
+	}
 	// Otherwise each task starts a thread for every CPU of the node. OpenBLAS and MKL read this variable too. Their
 	// own ones are left unset, because they would overrule a program that sets this one.
 	return append(env, "OMP_NUM_THREADS="+strconv.FormatInt(max(1, resources.GetCpuMilli()/1000), 10))

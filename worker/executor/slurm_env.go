@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/job/batchstep"
 	"github.com/volley-batch/volley/internal/job/builtin"
 	"github.com/volley-batch/volley/internal/job/sbatch"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -29,7 +30,12 @@ func prepareSbatch(ctx context.Context, j *Job, cfg *Config, prep *Prepared) err
 	}
 	// Without --task-user=none, the account of the pool may not be the submitter's.
 	isOwnAccount := cfg.Sandbox == nil || cfg.Sandbox.User.None
-	prep.sbatchEnv = sbatch.TaskEnv(j.Spec, submitter, os.Environ(), submitter == nil && isOwnAccount)
+	needsLogin := submitter == nil
+	if j.Spec.GetBatchScript() != nil && j.Spec.GetWorkdir() == "" { // it comes from a machine without the site's modules
+		submitter = batchstep.HoldBackMachineVariables(submitter)
+		needsLogin = true
+	}
+	prep.sbatchEnv = sbatch.TaskEnv(j.Spec, submitter, os.Environ(), needsLogin && isOwnAccount)
 	prep.isSubmittedElsewhere = submitter == nil
 	if option := j.Spec.GetSbatch().GetShellOption(); option != "" && len(prep.words) > 0 {
 		word, err := parseTemplate(j.Spec, sharding.EscapeTemplate(option))

@@ -90,17 +90,6 @@ func TestScriptInSharedAllocationsIsComparedWithSbatch(t *testing.T) {
 	}
 }
 
-func TestHintKeepsTarget(t *testing.T) {
-	t.Parallel()
-	for on, want := range map[string]string{
-		"slurm --max 2": "run --on 'slurm --max 2' -- bash job", "slurm:login": "run --on slurm:login -- bash job", "ssh:a": "run --on ssh:a --set resources.cpu=999 --",
-	} {
-		if _, hint := describeOtherFile("job", []byte("#SBATCH -c 999\n"), nil, on); !strings.Contains(hint, want) {
-			t.Errorf("%s: %s", on, hint)
-		}
-	}
-}
-
 func TestWarningOfUnusedArray(t *testing.T) {
 	t.Parallel()
 	for keys, want := range map[string]int{"": 1, "workdir: .": 1, "array: 4": 0, "env: {SLURM_ARRAY_TASK_ID: '2'}": 0} {

@@ -14,8 +14,12 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/provider"
 	"github.com/volley-batch/volley/internal/job/sbatch"
+	"github.com/volley-batch/volley/internal/sys/clock"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
+
+// exitTime lets a worker that has said goodbye end its job, so that sacct does not list a script's job as cancelled.
+const exitTime = time.Second
 
 type slurm struct {
 	args   []string
@@ -198,6 +202,11 @@ func (s *slurm) listJobs(ctx context.Context) (jobs []provider.Status, err error
 }
 
 func (s *slurm) cancelJob(ctx context.Context, name string) error {
+	if s.isForScripts {
+		if err := clock.Sleep(ctx, exitTime); err != nil {
+			return err
+		}
+	}
 	_, err := s.runOnCluster(ctx, "scancel", "--quiet", fmt.Sprint("--user=", os.Getuid()), "--name="+name)
 	return err
 }
