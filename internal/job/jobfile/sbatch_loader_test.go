@@ -82,6 +82,9 @@ func TestScriptInSharedAllocationsIsComparedWithSbatch(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := findingtest.Lines(l.Warnings...)
+		for _, w := range l.Warnings {
+			got += "[" + w.GetKind() + "]"
+		}
 		for _, part := range append([]string{shared, heldBack}, tt.want...) {
 			if strings.Contains(got, part) != slices.Contains(tt.want, part) {
 				t.Errorf("%q, %q: %s\nwant %q", tt.keys, tt.script, got, tt.want)
