@@ -34,6 +34,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/fields"
 	"github.com/volley-batch/volley/internal/job/inputtree"
 	"github.com/volley-batch/volley/internal/job/queuelimits"
+	"github.com/volley-batch/volley/internal/text/indexlist"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -1032,15 +1033,19 @@ func (c *Client) Job(ctx context.Context, ref Ref) (*volleyv1.JobDetail, error) 
 // noSuchTask returns the message for a ref to a task that the job does not
 // have.
 func noSuchTask(j *volleyv1.Job, ref Ref) string {
+	first := Ref{ID: ref.ID, Child: true}
+	if own := j.GetArrayIndexes(); len(own) > 0 {
+		first.Index = own[0].GetFirst()
+	}
 	switch n := j.GetSize(); {
 	case j.GetMultiNode():
 		return fmt.Sprintf("there is no %s: job %s has the ranks 0 to %d", ref, j.GetId(), n-1)
 	case ref.Rank && j.GetMultiNodeSweep():
-		return fmt.Sprintf("there is no %s: job %s is a sweep, whose ranks are written %[2]s:0#%d", ref, j.GetId(), ref.Index)
+		return fmt.Sprintf("there is no %s: job %s is a sweep, whose ranks are written %s#%d", ref, j.GetId(), first, ref.Index)
 	case ref.Rank:
-		return fmt.Sprintf("there is no %s: job %s is not a multi-node job, its tasks are written %s", ref, j.GetId(), Ref{ID: ref.ID, Index: 0, Child: true})
+		return fmt.Sprintf("there is no %s: job %s is not a multi-node job, its tasks are written %s", ref, j.GetId(), first)
 	default:
-		return fmt.Sprintf("there is no %s: job %s has the indexes 0 to %d", ref, j.GetId(), n-1)
+		return fmt.Sprintf("there is no %s: job %s has %s", ref, j.GetId(), indexlist.Describe(j.GetArrayIndexes(), n))
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/internal/text/indexlist"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -37,11 +38,17 @@ func SplitEvent(e *volleyv1.Event) iter.Seq[*volleyv1.Event] {
 			yield(e)
 			return
 		}
-		for n := range e.GetCount() {
-			one, index := proto.CloneOf(e), e.GetIndex()+n
-			one.Id, one.Index, one.Count = e.GetId()+"-"+strconv.FormatUint(index, 10), &index, 1
-			if !yield(one) {
-				return
+		common := proto.CloneOf(e)
+		common.Indexes = nil
+		common.Count = 1
+		for _, r := range indexlist.OfEvent(e) {
+			for index := r.GetFirst(); index <= r.GetLast(); index += max(r.GetStep(), 1) {
+				one := proto.CloneOf(common)
+				one.Id = e.GetId() + "-" + strconv.FormatUint(index, 10)
+				one.Index = new(index)
+				if !yield(one) {
+					return
+				}
 			}
 		}
 	}

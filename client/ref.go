@@ -3,6 +3,7 @@
 package client
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 
@@ -35,6 +36,20 @@ func (r Ref) String() string {
 // job itself if it is a single job.
 func ChildRef(j *volleyv1.Job, index uint64) Ref {
 	return Ref{ID: j.GetId(), Index: index, Child: j.GetArray() || j.GetMultiNode(), Rank: j.GetMultiNode()}
+}
+
+// StoredAs returns the job and the position under which nodes and stores keep what a task of a job has left. For a reused
+// result these are those of the task that ran.
+func StoredAs(job string, task *volleyv1.Child) (storedJob string, position uint64) {
+	position = task.GetIndex()
+	if task != nil && task.ReusedIndex != nil {
+		job = cmp.Or(task.GetReusedFrom(), job)
+		position = task.GetReusedIndex()
+	}
+	if task != nil && task.StoredPosition != nil {
+		position = task.GetStoredPosition()
+	}
+	return job, position
 }
 
 func parseRef(s string) (Ref, error) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // maxFailedTabStops is how many cells with failures the Tab key visits. The table of tasks has all.
@@ -36,7 +37,7 @@ func newHeatMap(h *jobHeader, ranges []*volleyv1.TaskRange) heatMap {
 		mostFailed = max(mostFailed, countFailed(r))
 	}
 	m.First, m.TasksPerCell = ranges[0].GetFirstIndex(), ranges[0].GetCounts()[0]
-	m.Last = m.First + m.Counts[""] - 1
+	m.Last = lastIndexOf(h.Job, m.First, m.Counts[""])
 	var cells strings.Builder
 	tabStops := 0
 	for _, r := range ranges {
@@ -54,6 +55,11 @@ func newHeatMap(h *jobHeader, ranges []*volleyv1.TaskRange) heatMap {
 	return m
 }
 
+// lastIndexOf returns the index of the last of count successive tasks.
+func lastIndexOf(job *volleyv1.Job, first, count uint64) uint64 {
+	return sharding.IndexAt(job.GetArrayIndexes(), sharding.PositionFrom(job.GetArrayIndexes(), first)+count-1)
+}
+
 func countFailed(r *volleyv1.TaskRange) uint64 {
 	return r.GetCounts()[volleyv1.TaskCategory_TASK_CATEGORY_FAILED]
 }
@@ -66,7 +72,7 @@ func describeCell(h *jobHeader, r *volleyv1.TaskRange) (class, address, title st
 			class, parts = cmp.Or(class, name), append(parts, render.Count(n)+" "+h.T(name))
 		}
 	}
-	first, end := r.GetFirstIndex(), r.GetFirstIndex()+r.GetCounts()[0]
+	first, end := r.GetFirstIndex(), lastIndexOf(h.Job, r.GetFirstIndex(), r.GetCounts()[0])+1
 	if end == first+1 {
 		return class, taskAddress(h.Job, first), fmt.Sprintf("%d: %s", first, h.T(class))
 	}

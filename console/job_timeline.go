@@ -12,6 +12,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // A timelineBar is an attempt. Its times are Unix milliseconds.
@@ -40,12 +41,13 @@ func drawTimeline(job *volleyv1.Job, tasks []*volleyv1.Child) template.HTML {
 		fmt.Fprintf(&svg, `<line x1="%[1]d%%" x2="%[1]d%%" y2="100%%"/><text class="x" x="%[1]d%%" y="100%%">%s</text>`,
 			100*i/ticks, render.Duration(timeSpent(start, end)/ticks*time.Duration(i)))
 	}
-	first, last := tasks[0].GetIndex(), tasks[len(tasks)-1].GetIndex()
+	positionOf := func(c *volleyv1.Child) uint64 { return sharding.PositionFrom(job.GetArrayIndexes(), c.GetIndex()) }
+	first, last := positionOf(tasks[0]), positionOf(tasks[len(tasks)-1])
 	scale, height := 100/float64(end-start), 100/float64(max(last-first+1, minRows))
 	for _, b := range bars {
 		index := tasks[b.row].GetIndex()
 		svg.WriteString(string(formatHTML(`<a href="%s" tabindex="-1"><rect class="fill %s" x="%.1f%%" y="%.1f%%" width="%.1f%%" height="%.1f%%"/><title>%d · %s · %s</title></a>`,
-			taskAddress(job, index), b.class, scale*float64(b.start-start), height*float64(index-first), max(scale*float64(b.end-b.start), minWidthPercent), max(0.75*height, 1),
+			taskAddress(job, index), b.class, scale*float64(b.start-start), height*float64(positionOf(tasks[b.row])-first), max(scale*float64(b.end-b.start), minWidthPercent), max(0.75*height, 1),
 			index, b.attempt.GetNode(), render.Duration(timeSpent(b.start, b.end)))))
 	}
 	return template.HTML(svg.String()) //nolint:gosec // formatHTML has escaped all text

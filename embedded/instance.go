@@ -3,7 +3,6 @@
 package embedded
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -285,10 +284,7 @@ func (in *Instance) FindWorkdirs(ref client.Ref, c *volleyv1.Child) {
 	if c == nil || in.HasWorker() {
 		return
 	}
-	job, index := ref.ID, c.GetIndex()
-	if c.ReusedIndex != nil {
-		job, index = cmp.Or(c.GetReusedFrom(), job), c.GetReusedIndex()
-	}
+	job, index := client.StoredAs(ref.ID, c)
 	if c.GetPointJob() != "" {
 		job, index = c.GetPointJob(), c.GetPointRank()
 	}

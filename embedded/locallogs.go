@@ -21,6 +21,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/silence"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/output"
 )
 
@@ -64,6 +65,7 @@ func (l *LogFiles) ReadTask(ctx context.Context, ref client.Ref, c *volleyv1.Chi
 }
 
 // FillKeptStacks replaces the error of kept stacks that the coordinator could not read, if the files have them.
+// The index of task must be its position.
 func (l *LogFiles) FillKeptStacks(task *volleyv1.TaskStacks) {
 	if !task.GetKept() || task.GetTakenAt() != 0 {
 		return
@@ -104,7 +106,7 @@ func (l *LogFiles) readJob(ctx context.Context, ref client.Ref, req *volleyv1.Re
 		return l.readRanks(ctx, d.Job, req, yield)
 	}
 	if d.Child == nil {
-		return &client.Error{Kind: client.Invalid, Msg: fmt.Sprintf("job %s is an array: name one of its tasks, as in %s:0", ref.ID, ref.ID)}
+		return &client.Error{Kind: client.Invalid, Msg: fmt.Sprintf("job %s is an array: name one of its tasks, as in %[1]s:%d", ref.ID, sharding.IndexAt(d.Job.GetArrayIndexes(), 0))}
 	}
 	return l.readTask(ctx, ref, d.Child, req, yield)
 }
@@ -133,13 +135,10 @@ func (l *LogFiles) readTask(ctx context.Context, ref client.Ref, c *volleyv1.Chi
 		}
 		return e
 	}
-	id, index := ref.ID, ref.Index
-	if c.ReusedFrom != "" {
-		if c.ReusedIndex == nil {
-			return none(nil)
-		}
-		id, index = c.ReusedFrom, *c.ReusedIndex // the task that made the result
+	if c.ReusedFrom != "" && c.ReusedIndex == nil {
+		return none(nil)
 	}
+	id, index := client.StoredAs(ref.ID, c)
 	if c.PointJob != "" {
 		id, index = c.PointJob, c.PointRank
 	}

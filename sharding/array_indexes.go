@@ -21,6 +21,38 @@ const (
 	maxInterleaved = 1 << 22
 )
 
+// IndexesOf returns the own indexes of a job's tasks, or nil. The job that runs the ranks of a sweep's task has those of
+// the sweep in its spec, and they do not number its ranks.
+func IndexesOf(spec *volleyv1.JobSpec) []*volleyv1.IndexRange {
+	if spec.GetSpace() == nil {
+		return nil
+	}
+	return spec.GetArrayIndexes()
+}
+
+// HaveSameIndexes reports whether two jobs list the same own indexes, however they spell them, or both have none.
+func HaveSameIndexes(a, b *volleyv1.JobSpec) bool {
+	x, y := IndexesOf(a), IndexesOf(b)
+	var inX, inY uint64 // positions within x[0] and y[0]
+	for len(x) > 0 && len(y) > 0 {
+		// Both rise in equal steps for so many tasks, so the ends decide.
+		count := min(countRange(x[0])-inX, countRange(y[0])-inY)
+		if IndexAt(x, inX) != IndexAt(y, inY) || IndexAt(x, inX+count-1) != IndexAt(y, inY+count-1) {
+			return false
+		}
+		x, inX = dropPassedRange(x, inX+count)
+		y, inY = dropPassedRange(y, inY+count)
+	}
+	return len(x) == len(y)
+}
+
+func dropPassedRange(ranges []*volleyv1.IndexRange, position uint64) (rest []*volleyv1.IndexRange, positionInRest uint64) {
+	if position == countRange(ranges[0]) {
+		return ranges[1:], 0
+	}
+	return ranges, position
+}
+
 // IndexAt returns the own index of the task at a position, which counts from 0. Without ranges that is the
 // position. Positions beyond the last task get the indexes after the last, so that the order is kept.
 func IndexAt(ranges []*volleyv1.IndexRange, position uint64) uint64 {
@@ -54,6 +86,56 @@ func PositionOf(ranges []*volleyv1.IndexRange, index uint64) (position uint64, o
 	return 0, false
 }
 
+// PositionFrom returns the position of the first task whose index is not below index, which is also the number of
+// tasks before it. It turns the bounds of a range of indexes into those of their positions.
+func PositionFrom(ranges []*volleyv1.IndexRange, index uint64) (position uint64) {
+	if len(ranges) == 0 {
+		return index
+	}
+	for _, r := range ranges {
+		switch {
+		case index <= r.GetFirst():
+			return position
+		case index <= r.GetLast():
+			return position + (index-r.GetFirst()-1)/stepOf(r) + 1
+		}
+		position += countRange(r)
+	}
+	return position
+}
+
+// IndexesAt returns the indexes of the tasks at a run of positions.
+func IndexesAt(ranges []*volleyv1.IndexRange, positions Run) (indexes []*volleyv1.IndexRange) {
+	if len(ranges) == 0 && positions.Count > 0 {
+		return []*volleyv1.IndexRange{{First: positions.First, Last: positions.End() - 1}}
+	}
+	skip, left := positions.First, positions.Count
+	for _, r := range ranges {
+		skipped := min(skip, countRange(r))
+		if count := min(left, countRange(r)-skipped); count > 0 {
+			first := r.GetFirst() + skipped*stepOf(r)
+			indexes = append(indexes, &volleyv1.IndexRange{First: first, Last: first + (count-1)*stepOf(r), Step: r.GetStep()})
+			left -= count
+		}
+		if left == 0 {
+			break
+		}
+		skip -= skipped
+	}
+	return indexes
+}
+
+// SetEventTasks makes e the event of the tasks at some positions of ranges.
+func SetEventTasks(e *volleyv1.Event, ranges []*volleyv1.IndexRange, positions Run) {
+	first, last := IndexAt(ranges, positions.First), IndexAt(ranges, positions.End()-1)
+	e.Index = &first
+	e.Count = positions.Count
+	e.Indexes = nil
+	if hasGaps := last-first >= positions.Count; hasGaps {
+		e.Indexes = IndexesAt(ranges, positions)
+	}
+}
+
 // CountIndexes returns the number of indexes in ranges that have passed CheckIndexes.
 func CountIndexes(ranges []*volleyv1.IndexRange) (count uint64) {
 	for _, r := range ranges {
@@ -85,6 +167,8 @@ func CheckIndexes(ranges []*volleyv1.IndexRange) error {
 		switch {
 		case r.GetLast() >= math.MaxInt64:
 			return fmt.Errorf("the index %d is too large: at most 2^63-2 is possible", r.GetLast())
+		case r.GetStep() > math.MaxInt64:
+			return fmt.Errorf("the step %d is too large: at most 2^63-1 is possible", r.GetStep())
 		case r.GetLast() < r.GetFirst():
 			return fmt.Errorf("the range %d-%d does not rise", r.GetFirst(), r.GetLast())
 		case (r.GetLast()-r.GetFirst())%stepOf(r) != 0:
@@ -94,22 +178,6 @@ func CheckIndexes(ranges []*volleyv1.IndexRange) error {
 		}
 	}
 	return nil
-}
-
-// FormatIndexes returns the text that ParseIndexes reads, such as "1-9:2,20".
-func FormatIndexes(ranges []*volleyv1.IndexRange) string {
-	items := make([]string, len(ranges))
-	for i, r := range ranges {
-		switch {
-		case r.GetFirst() == r.GetLast():
-			items[i] = strconv.FormatUint(r.GetFirst(), 10)
-		case stepOf(r) == 1:
-			items[i] = fmt.Sprintf("%d-%d", r.GetFirst(), r.GetLast())
-		default:
-			items[i] = fmt.Sprintf("%d-%d:%d", r.GetFirst(), r.GetLast(), r.GetStep())
-		}
-	}
-	return strings.Join(items, ",")
 }
 
 // ParseIndexes reads a list of indexes as Slurm spells it: "1-9:2,20". The items may come in any order, and an
@@ -198,7 +266,7 @@ func uniteIndexRanges(ranges []*volleyv1.IndexRange) (united []*volleyv1.IndexRa
 		}
 		oneByOne += countRange(r)
 		if oneByOne > maxInterleaved {
-			return nil, fmt.Errorf("the range %s is too long to overlap with another", FormatIndexes([]*volleyv1.IndexRange{r}))
+			return nil, fmt.Errorf("the range %d-%d:%d is too long to overlap with another", r.GetFirst(), r.GetLast(), r.GetStep())
 		}
 		for i := range countRange(r) {
 			set.Add(r.GetFirst() + i*r.GetStep())

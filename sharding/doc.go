@@ -36,6 +36,13 @@
 //   - Start points come before the draws, and take the place of the last ones.
 //     What a start point lacks is drawn from the seed and its own values.
 //
+// # Own indexes
+//
+// A position counts the tasks of a job from 0. It is also their index, unless the job lists its own
+// (JobSpec.array_indexes, see [ParseIndexes]). [IndexAt] and [PositionOf] translate, at a cost that grows with the
+// ranges of the list and not with its tasks. Users, programs and the public API see indexes. Spaces, sets of
+// tasks and all that workers store have positions.
+//
 // # Extending a sweep
 //
 // A point is known by its parameters (see ParamsIdentity), not by its index, so

@@ -304,7 +304,7 @@ func appendField[T string | []byte](b []byte, field T) []byte {
 
 // Place is the position of a task among the tasks of its job.
 type Place struct {
-	// Index of the task, the number of tasks, and the number of its first record.
+	// The own index of the task, the number of tasks, and the number of its first record.
 	Index, Size, First uint64
 }
 

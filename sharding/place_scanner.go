@@ -44,10 +44,11 @@ func PlaceUseOf(spec *volleyv1.JobSpec) *volleyv1.PlaceUse {
 		_, _ = scan.Write([]byte(t)) // never fails
 		scan.AddTo(use)
 	}
-	if spec.GetSpace().GetArray() > 0 && !use.GetIndex() {
+	isCountOfTasks := spec.GetSpace().GetArray() > 0 && len(spec.GetArrayIndexes()) == 0 && spec.GetBatchScript() == nil
+	if isCountOfTasks && !use.GetIndex() {
 		// Tasks of an array differ only in their index. If nothing known reads
 		// it, an installed program does, which cannot be scanned and may also
-		// divide its data by the size.
+		// divide its data by the size. A list of indexes names pieces of work instead.
 		use.Size = true
 	}
 	return use

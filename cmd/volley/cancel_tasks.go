@@ -13,6 +13,7 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/data/export"
 	"github.com/volley-batch/volley/internal/job/query"
+	"github.com/volley-batch/volley/internal/text/indexlist"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -72,13 +73,13 @@ func selectTasks(ctx context.Context, a *app, s *session, arg, where string) (se
 	if d.Job.GetMultiNode() {
 		return selection, usagef("job %q: the ranks of a multi-node job belong together: cancel takes the whole job, as in %s", arg, d.Job.Id)
 	}
-	indexes := sharding.NewSet(sharding.Run{Count: d.Job.GetSize()})
+	positions := sharding.NewSet(sharding.Run{Count: d.Job.GetSize()})
 	if hasIndexes {
-		if indexes, err = parseIndexes(list, d.Job.GetSize()); err != nil {
+		if positions, err = parsePositions(list, d.Job); err != nil {
 			return selection, usagef("job %q: %w", arg, err)
 		}
 	}
-	tasks := describeTasks(ctx, s, d.Job, indexes)
+	tasks := describeTasks(ctx, s, d.Job, positions)
 	if where != "" {
 		t, err := query.Load(tasks, export.Tasks, d.Job.GetMetric())
 		if err != nil {
@@ -104,13 +105,13 @@ func selectTasks(ctx context.Context, a *app, s *session, arg, where string) (se
 	return selection, nil
 }
 
-// describeTasks returns tasks by index, running ones with their latest values. It empties indexes.
-func describeTasks(ctx context.Context, s *session, job *volleyv1.Job, indexes *sharding.Set) iter.Seq2[*volleyv1.Child, error] {
+// describeTasks returns tasks by index, running ones with their latest values. It empties positions.
+func describeTasks(ctx context.Context, s *session, job *volleyv1.Job, positions *sharding.Set) iter.Seq2[*volleyv1.Child, error] {
 	return func(yield func(*volleyv1.Child, error) bool) {
-		for !indexes.Empty() {
+		for !positions.Empty() {
 			var ids []string
-			for i := range sharding.NewSet(indexes.PopFront(describeBatch)...).All() {
-				ids = append(ids, client.ChildRef(job, i).String())
+			for i := range sharding.NewSet(positions.PopFront(describeBatch)...).All() {
+				ids = append(ids, refAt(job, i).String())
 			}
 			details, err := s.Describe(ctx, false, ids...)
 			if err != nil {
@@ -126,28 +127,32 @@ func describeTasks(ctx context.Context, s *session, job *volleyv1.Job, indexes *
 	}
 }
 
-// parseIndexes reads "3", "10-19,25" or "100-" for a job of that size.
-func parseIndexes(list string, size uint64) (*sharding.Set, error) {
-	indexes := sharding.NewSet()
+// parsePositions reads "3", "10-19,25" or "100-" for a job. A range takes those of its indexes that the job has.
+func parsePositions(list string, job *volleyv1.Job) (*sharding.Set, error) {
+	positions, own := sharding.NewSet(), job.GetArrayIndexes()
+	highest := sharding.IndexAt(own, job.GetSize()-1)
 	for part := range strings.SplitSeq(list, ",") {
 		from, to, isRange := strings.Cut(part, "-")
 		if !isRange {
 			to = from
 		}
 		first, errFirst := strconv.ParseUint(from, 10, 64)
-		last, errLast := strconv.ParseUint(cmp.Or(to, strconv.FormatUint(max(size-1, first), 10)), 10, 64)
+		last, errLast := strconv.ParseUint(cmp.Or(to, strconv.FormatUint(max(highest, first), 10)), 10, 64)
+		begin, end := sharding.PositionFrom(own, first), sharding.PositionFrom(own, min(last, highest)+1)
 		switch {
 		case errFirst != nil, errLast != nil, first > last:
 			return nil, fmt.Errorf("%q: want an index or a range, as in 3, 10-19,25 or 100-", part)
-		case last >= size:
-			return nil, fmt.Errorf("there is no index %d: the last is %d", last, size-1)
+		case len(own) == 0 && last >= job.GetSize():
+			return nil, fmt.Errorf("there is no index %d: the last is %d", last, highest)
+		case begin >= end:
+			return nil, fmt.Errorf("there is no index %s: the job has %s", part, indexlist.Describe(own, job.GetSize()))
 		}
-		indexes.AddRange(first, last-first+1)
+		positions.AddRange(begin, end-begin)
 	}
-	return indexes, nil
+	return positions, nil
 }
 
-// formatIndexes is the reverse of parseIndexes.
+// formatIndexes writes a list that parsePositions reads.
 func formatIndexes(indexes []uint64) string {
 	set := sharding.NewSet()
 	for _, i := range indexes {

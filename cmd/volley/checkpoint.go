@@ -96,7 +96,7 @@ func withCheckpoints(ctx context.Context, a *app, store, name string, do func(*s
 // singleTask returns the history of the selected task. It fails for a whole array.
 func (l *checkpointSet) singleTask(command string) (taskHistory, error) {
 	if l.job.GetArray() && len(l.histories) != 1 {
-		return taskHistory{}, usagef("job %s is an array: name a task, as in `volley checkpoint %s %s:0`", l.job.GetId(), command, l.job.GetId())
+		return taskHistory{}, usagef("job %s is an array: name a task, as in `volley checkpoint %s %s`", l.job.GetId(), command, refAt(l.job, 0))
 	}
 	for _, h := range l.histories {
 		return h, nil
@@ -200,7 +200,8 @@ func listAllCheckpoints(ctx context.Context, a *app, store string, format render
 				continue
 			}
 			l := setOf(task.job)
-			l.histories[task.index], l.job.Array = taskHistory{storedTask: task}, l.job.GetArray() || task.index > 0
+			l.histories[refAt(l.job, task.index).Index] = taskHistory{storedTask: task}
+			l.job.Array = l.job.GetArray() || task.index > 0
 		}
 		hasHistories := map[string]bool{}
 		for _, task := range tasks {

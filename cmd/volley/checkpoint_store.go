@@ -18,7 +18,8 @@ import (
 
 // storedTask names a task that has run, and so may have checkpoints under its name.
 type storedTask struct {
-	job   string
+	job string
+	// index is its position.
 	index uint64
 }
 
@@ -31,10 +32,11 @@ type taskHistory struct {
 
 // historyOf returns the history of a task of a job. That of a reused result is with the task that ran it.
 func historyOf(job string, c *volleyv1.Child) taskHistory {
+	var h taskHistory
+	h.job, h.index = client.StoredAs(job, c)
 	if c == nil || c.ReusedIndex == nil {
-		return taskHistory{storedTask: storedTask{job, c.GetIndex()}}
+		return h
 	}
-	h := taskHistory{storedTask: storedTask{c.GetReusedFrom(), c.GetReusedIndex()}}
 	if n := len(c.GetAttempts()); n > 0 && c.GetAttempts()[n-1].GetAttempt() == c.GetSaved().GetAttempt() {
 		h.last = c.GetSaved().GetNumber()
 	}
@@ -102,7 +104,7 @@ func (c *clusterCheckpoints) historiesOf(ctx context.Context, s *session, job *v
 	}
 	histories := map[uint64]taskHistory{}
 	for _, task := range own {
-		histories[task.index] = taskHistory{storedTask: task}
+		histories[refAt(job, task.index).Index] = taskHistory{storedTask: task}
 	}
 	if job.GetCounts().GetSkipped() == 0 {
 		return histories, nil

@@ -46,14 +46,18 @@ func TestIndexes(t *testing.T) {
 		{"x", 30, ""},
 		{"9223372036854775807", 1 << 62, ""},
 	} {
-		if got := strings.Join(indexesWithPrefix(tt.typed, tt.size), " "); got != tt.want {
+		if got := strings.Join(indexesWithPrefix(tt.typed, tt.size, nil), " "); got != tt.want {
 			t.Errorf("%q of %d: %s, want %s", tt.typed, tt.size, got, tt.want)
 		}
 	}
-	if n := len(indexesWithPrefix("", 1<<62)); n != maxCompletions {
+	own := []*volleyv1.IndexRange{{First: 1, Last: 1}, {First: 5, Last: 25, Step: 5}}
+	if got := strings.Join(indexesWithPrefix("1", 6, own), " "); got != "1 10 15" {
+		t.Errorf("of own indexes: %s", got)
+	}
+	if n := len(indexesWithPrefix("", 1<<62, nil)); n != maxCompletions {
 		t.Errorf("%d of very many, want %d", n, maxCompletions)
 	}
-	if n := len(indexesWithPrefix("1", 1<<62)); n != maxCompletions {
+	if n := len(indexesWithPrefix("1", 1<<62, nil)); n != maxCompletions {
 		t.Errorf("%d of very many that begin with 1, want %d", n, maxCompletions)
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 const (
@@ -108,7 +109,7 @@ func offerTasks(ctx context.Context, s *session, args []string, name, typed stri
 	if typed[:1] != sep || !d.Job.Array && !d.Job.MultiNode {
 		return nil, nil
 	}
-	for _, index := range indexesWithPrefix(typed[1:], d.Job.Size) {
+	for _, index := range indexesWithPrefix(typed[1:], d.Job.Size, d.Job.ArrayIndexes) {
 		if word := name + sep + index; !slices.Contains(args, word) {
 			list = append(list, cobra.CompletionWithDesc(word, about+render.Clean(d.Job.Name)))
 		}
@@ -116,9 +117,10 @@ func offerTasks(ctx context.Context, s *session, args []string, name, typed stri
 	return list, nil
 }
 
-// indexesWithPrefix returns the first numbers below size that begin with what was typed: for "1"
+// indexesWithPrefix returns the first indexes of a job that begin with what was typed: for "1"
 // these are 1, 10 to 19, 100 to 199.
-func indexesWithPrefix(typed string, size uint64) (list []string) {
+func indexesWithPrefix(typed string, tasks uint64, own []*volleyv1.IndexRange) (list []string) {
+	size := sharding.IndexAt(own, tasks) // above all indexes
 	from, to := uint64(0), size
 	if typed != "" {
 		n, err := strconv.ParseUint(typed, 10, 63)
@@ -128,8 +130,9 @@ func indexesWithPrefix(typed string, size uint64) (list []string) {
 		from, to = n, n+1
 	}
 	for from < size {
-		for n := from; n < min(to, size); n++ {
-			if list = append(list, strconv.FormatUint(n, 10)); len(list) == maxCompletions {
+		for n := sharding.PositionFrom(own, from); n < sharding.PositionFrom(own, min(to, size)); n++ {
+			list = append(list, strconv.FormatUint(sharding.IndexAt(own, n), 10))
+			if len(list) == maxCompletions {
 				return list
 			}
 		}

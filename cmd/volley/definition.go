@@ -17,6 +17,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/coordinator/awsbatch"
 	"github.com/volley-batch/volley/internal/job/definition"
+	"github.com/volley-batch/volley/internal/text/indexlist"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -245,6 +246,8 @@ func definitionFacts(d *volleyv1.Definition, style render.Style) *facts {
 		f.add("map", "%s of %s", render.Plural(space.GetMap().GetData().GetRecords(), "record"), render.Clean(space.GetMap().GetOver()))
 	case space.GetSweep() != nil:
 		f.add("sweep", "%s", strings.ToLower(render.Enum(space.GetSweep().GetSampler())))
+	case len(spec.GetArrayIndexes()) > 0:
+		f.add("array", "%s with %s", render.Plural(space.GetArray(), "task"), indexlist.Describe(spec.GetArrayIndexes(), space.GetArray()))
 	case space != nil:
 		f.add("array", "%s", render.Plural(space.GetArray(), "task"))
 	}

@@ -290,7 +290,7 @@ func taskFiles(ctx context.Context, s *session, job *volleyv1.Job, isLocal bool)
 	if isLocal && !job.GetMultiNodeSweep() {
 		return localFiles(ctx, s, job)
 	}
-	d, err := s.Job(ctx, client.ChildRef(job, 0))
+	d, err := s.Job(ctx, refAt(job, 0))
 	if isLocal && s.TaskFiles(cmp.Or(d.GetChild().GetPointJob(), job.Id)) == "" {
 		return ""
 	}
@@ -314,7 +314,7 @@ func findTaskWithFilesInPool(ctx context.Context, s *session, job *volleyv1.Job)
 	defer cancel()
 	size := job.GetSize()
 	for n := uint64(0); n < size; n += (size + sample - 1) / sample {
-		if d, err := s.DescribePlaces(ctx, client.ChildRef(job, size-1-n).String()); err == nil && len(d) == 1 && isInLaunchDir(d[0].GetChild().GetWorkdir()) {
+		if d, err := s.DescribePlaces(ctx, refAt(job, size-1-n).String()); err == nil && len(d) == 1 && isInLaunchDir(d[0].GetChild().GetWorkdir()) {
 			return d[0]
 		}
 	}

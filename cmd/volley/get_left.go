@@ -101,9 +101,11 @@ func getLeftFiles(ctx context.Context, a *app, s *session, selection download.Se
 func selectTasksWithFiles(ctx context.Context, a *app, s *session, selection download.Selection, o getOptions) (ids []string, _ error) {
 	job := selection.Job.GetJob()
 	if selection.Index != nil || job.GetSize() == 1 && o.best == 0 && o.where == "" {
-		ref := client.ChildRef(job, *cmp.Or(selection.Index, new(uint64)))
+		ref := client.ChildRef(job, *cmp.Or(selection.Index, new(refAt(job, 0).Index)))
 		d, err := s.Job(ctx, ref)
-		if err != nil || ref.Index >= job.GetSize() || !o.left && !client.Terminal(d.GetChild().GetState()) {
+		isBeyond := sharding.PositionFrom(job.GetArrayIndexes(), ref.Index) >= job.GetSize()
+		isTooEarly := !o.left && !client.Terminal(d.GetChild().GetState())
+		if err != nil || isBeyond || isTooEarly {
 			return nil, err
 		}
 		return []string{ref.String()}, nil

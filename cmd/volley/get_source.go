@@ -69,9 +69,9 @@ func chooseSourceTasks(ctx context.Context, s *session, d *volleyv1.JobDetail, r
 	case ref.Child && !job.GetMultiNode() && ref.Index > 0:
 		return nil, &client.Error{Kind: client.NotFound, Msg: fmt.Sprintf("job %s has only one task", ref.ID)}
 	case hasOneResult:
-		return []uint64{0}, nil
+		return []uint64{refAt(job, 0).Index}, nil
 	case best == 0:
-		return nil, usagef("--source is for one result: name it as in %s:0, or add --best 1", ref.ID)
+		return nil, usagef("--source is for one result: name it as in %s, or add --best 1", refAt(job, 0))
 	}
 	for row, err := range s.Results(ctx, &volleyv1.ListResultsRequest{
 		JobId: ref.ID, Records: job.GetRecords() != nil, States: []volleyv1.JobState{volleyv1.JobState_JOB_STATE_SUCCEEDED},

@@ -59,7 +59,7 @@ func (j *jobSource) registerKeyFlags(cmd *cobra.Command) {
 }
 
 func (j *jobSource) registerArrayFlag(cmd *cobra.Command) {
-	cmd.Flags().Var((*nonEmptyString)(&j.keys.Array), "array", "run this `number` of tasks; {index} counts them from 0, or takes the numbers of 1-100, 1-9:2 or 1,3")
+	cmd.Flags().Var((*nonEmptyString)(&j.keys.Array), "array", "run this `number` of tasks; {index} counts them from 0; or run the indexes 1-100, 1-9:2 or 1,3")
 }
 
 // applyKeyFlags turns the flags of registerKeyFlags into settings.

@@ -122,7 +122,7 @@ func checkTasksAreNamed(j *volleyv1.Job, ref client.Ref, wantsManyTasks bool) er
 	case ref.Child, isAlwaysWhole, j.Array == wantsManyTasks:
 		return nil
 	case j.Array:
-		return usagef("job %s is an array of %d: name a task, as in `volley logs %[1]s:0`, or add --all or --failed", j.Id, j.Size)
+		return usagef("job %s is an array of %d: name a task, as in `volley logs %s`, or add --all or --failed", j.Id, j.Size, refAt(j, 0))
 	}
 	return usagef("--all and --failed are for array jobs; %s is one task", ref)
 }

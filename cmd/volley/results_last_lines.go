@@ -64,7 +64,7 @@ func readLastNumbers(ctx context.Context, s *session, job *volleyv1.Job, spec *v
 	if len(names) == 0 {
 		return nil, nil
 	}
-	tails, err := readLastLinesOfTasks(ctx, s, job, job.GetSize())
+	tails, err := readLastLinesOfTasks(ctx, s, job, refAt(job, job.GetSize()).Index)
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/text/indexlist"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -23,7 +24,7 @@ func printRunReasons(w io.Writer, style render.Style, spec *volleyv1.JobSpec, p 
 	if len(runs) == 0 || p.GetPreviousJobId() == "" || p.GetTotal() == 1 {
 		return nil
 	}
-	toRun := p.GetTotal() - p.GetReused()
+	toRun, own := p.GetTotal()-p.GetReused(), sharding.IndexesOf(spec)
 	t := render.Table{Header: []string{"INDEX", "RUNS BECAUSE"}, Style: style}
 	if sweep := spec.GetSpace().GetSweep(); sweep != nil && !sharding.IsAdaptive(spec) && toRun <= maxReasonRows {
 		space, err := sharding.NewSpace(sweep)
@@ -32,23 +33,21 @@ func printRunReasons(w io.Writer, style render.Style, spec *volleyv1.JobSpec, p 
 		}
 		t.Header = []string{"INDEX", "POINT", "RUNS BECAUSE"}
 		for _, run := range runs {
-			for i := run.GetFirst(); i < run.GetFirst()+run.GetCount(); i++ {
+			first := sharding.PositionFrom(own, run.GetFirst())
+			for i := first; i < first+run.GetCount(); i++ {
 				point, err := space.At(i)
 				if err != nil {
 					return err
 				}
-				t.Add(fmt.Sprint(i), pointText(point), render.Clean(run.GetReason()))
+				t.Add(fmt.Sprint(sharding.IndexAt(own, i)), pointText(point), render.Clean(run.GetReason()))
 			}
 		}
 		fmt.Fprintln(w)
 		return t.Write(w)
 	}
 	for _, run := range runs[:min(len(runs), maxReasonRows)] {
-		indexes := fmt.Sprint(run.GetFirst())
-		if run.GetCount() > 1 {
-			indexes += fmt.Sprint("-", run.GetFirst()+run.GetCount()-1)
-		}
-		t.Add(indexes, render.Clean(run.GetReason()))
+		indexes := sharding.IndexesAt(own, sharding.Run{First: sharding.PositionFrom(own, run.GetFirst()), Count: run.GetCount()})
+		t.Add(render.Truncate(indexlist.Format(indexes), 60), render.Clean(run.GetReason()))
 		toRun -= run.GetCount()
 	}
 	fmt.Fprintln(w)

@@ -134,9 +134,9 @@ func locateShell(ctx context.Context, a *app, s *session, name string, req *visi
 	case job.GetFlow():
 		return nil, nil, flowNeedsStep("shell", d)
 	case d.GetChild() == nil && job.GetSize() == 1:
-		return locateShell(ctx, a, s, client.ChildRef(job, 0).String(), req)
+		return locateShell(ctx, a, s, refAt(job, 0).String(), req)
 	case d.GetChild() == nil:
-		return nil, nil, usagef("job %s has %d tasks: name one, as in %s", ref.ID, job.GetSize(), client.ChildRef(job, 0))
+		return nil, nil, usagef("job %s has %d tasks: name one, as in %s", ref.ID, job.GetSize(), refAt(job, 0))
 	}
 	found, err := s.DescribePlaces(ctx, ref.String())
 	if err != nil {

@@ -32,7 +32,7 @@ func readBestPerValue(ctx context.Context, l *resultLister, job uint64) (all []*
 	r.limitPerValue = 1
 	winners, err := r.rankByMetric(ctx, score.MaxListedValues)
 	for _, task := range winners {
-		best := &volleyv1.Best{Index: task.Index, Value: task.Value, Params: new(r.points.RankingValue(task.Index))}
+		best := &volleyv1.Best{Index: r.points.IndexAt(task.Index), Value: task.Value, Params: new(r.points.RankingValue(task.Index))}
 		isComplete := !task.Stopped
 		if group := r.groups[task.Index]; group != nil {
 			best.Value = group.GetMean()

@@ -31,6 +31,11 @@ type briefID struct {
 	task, rank    bool
 }
 
+// isIn reports whether the job has the task or rank.
+func (id briefID) isIn(j *state.Job) bool {
+	return j.PositionOf(id.index) < j.Size && (!id.rank || j.MultiNode() != nil)
+}
+
 // parseBriefIDs returns the valid ids, and the numbers of their jobs without repetition.
 func parseBriefIDs(texts []string) (ids []briefID, jobs []uint64) {
 	ids, places := make([]briefID, 0, len(texts)), map[uint64]uint32{}
@@ -66,7 +71,7 @@ func (bd *briefDescriber) describe(ctx context.Context, req *volleyv1.DescribeJo
 	if err := bd.engine.ViewJobs(ctx, numbers, func(jobs []*state.BriefJob) {
 		for _, id := range ids {
 			j, job, d := jobs[id.job], &described[id.job], &volleyv1.JobDetail{}
-			if j == nil || id.task && (id.index >= j.Size || id.rank && j.MultiNode() == nil) {
+			if j == nil || (id.task && !id.isIn(j.Job)) {
 				continue
 			}
 			if !job.seen {
@@ -79,7 +84,7 @@ func (bd *briefDescriber) describe(ctx context.Context, req *volleyv1.DescribeJo
 				job.seen, job.key = true, explanationKey{j.ID, d.Job.GetState(), d.Job.GetHidden()}
 			}
 			if id.task || !j.Array && j.MultiNode() == nil {
-				d.Child = j.DescribeTask(id.index)
+				d.Child = j.DescribeTask(j.PositionOf(id.index))
 			}
 			if attempts := d.GetChild().GetAttempts(); id.rank && len(attempts) > 0 && d.GetChild().GetState() == volleyv1.JobState_JOB_STATE_RUNNING {
 				attempts[len(attempts)-1].Address = bd.findNodeAddress(j.ID, uint32(id.index/j.MultiNode().RanksPerNode()))

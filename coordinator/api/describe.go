@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -173,7 +174,7 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 		if p, err := jd.points.Get(jobs[n], specs[n]); err == nil {
 			_ = p.OpenData(ctx, jd.outputs.Blobs) // without it the task has no parameters
 			p.SetAdded(addedRecords[n])
-			d.Child.Params = p.Params(d.Child.GetIndex())
+			d.Child.Params = p.ParamsOf(d.Child)
 			p.Close()
 		}
 	}
@@ -237,13 +238,26 @@ func dependenciesWithIDs(spec *volleyv1.JobSpec, resolved []*journalv1.Depend) [
 		switch {
 		case d.GetJob() == 0:
 		case d.Index != nil:
-			dep.JobId = fmt.Sprintf("%d:%d", d.GetJob(), d.GetIndex())
+			dep.JobId = fmt.Sprintf("%d:%d", d.GetJob(), indexInDependency(spec, n, d.GetIndex()))
 		default:
 			dep.JobId = request.FormatID(d.GetJob())
 		}
 		out = append(out, dep)
 	}
 	return out
+}
+
+// indexInDependency returns the index of the task at the position that dependency n names. It is read from the spec,
+// because the other job may be gone.
+func indexInDependency(spec *volleyv1.JobSpec, n int, position uint64) uint64 {
+	if n >= len(spec.GetDependsOn()) {
+		return position
+	}
+	_, written, _ := strings.Cut(spec.GetDependsOn()[n].GetJobId(), ":")
+	if index, err := strconv.ParseUint(written, 10, 64); err == nil {
+		return index
+	}
+	return position
 }
 
 const (
@@ -257,20 +271,21 @@ const (
 
 // locateAttempts returns where each attempt of a task ran, in order.
 func locateAttempts(st *state.State, j *state.Job, c *volleyv1.Child) []attemptLocation {
-	source, ran := j.RanBy(c.GetIndex())
+	position := j.PositionOf(c.GetIndex())
+	source, ran := j.RanBy(position)
 	places := make([]attemptLocation, len(c.GetAttempts()))
 	for i, a := range c.GetAttempts() {
 		at := &places[i]
 		var ok bool
-		if at.worker, at.attempt, ok = j.AttemptNode(c.GetIndex(), a.GetAttempt()); ok {
+		if at.worker, at.attempt, ok = j.AttemptNode(position, a.GetAttempt()); ok {
 			w := st.Worker(at.worker)
-			at.job, at.index, at.node, at.name = j.ID, c.GetIndex(), w.NodeID(), w.Name()
+			at.job, at.index, at.node, at.name = j.ID, position, w.NodeID(), w.Name()
 			at.login, at.isLaunched = w.Hello.GetLogin(), w.IsLaunched()
 		}
 		if c.GetReusedFrom() != "" && ran {
 			at.job, at.index = source.Job, source.Index // the files of a reused result are with the task that produced it
 		}
-		if rank, ok := st.PointRank(j, c.GetIndex()); ok {
+		if rank, ok := st.PointRank(j, position); ok {
 			at.job, at.index = rank.Job, rank.Index
 		}
 	}

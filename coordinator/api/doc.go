@@ -34,7 +34,11 @@
 // public API has those: Child.index, references such as 17:3, bounds such as first_index,
 // events, and sentences. So clients print and send what they get. The state, the journal,
 // workers and what they store know a task by its position, which counts from 0.
-// state.Job.IndexAt and PositionOf translate, and state.Job.TaskID spells a reference.
+//
+// In the coordinator, a bare number is therefore a position, and a message of the API has
+// the index from the moment it is made. Indexes come in through request.LookupJob, and go
+// out through state.Job.IndexAt and TaskID. Only the fields that say where something is
+// stored have positions: Child.stored_position, TaskPlace, ReusedTasks and CheckpointSource.
 //
 // # Ownership
 //

@@ -28,7 +28,7 @@ type eventReader struct {
 
 	// query is that of the next page. Its Until is set once the end of the call is known.
 	query eventlog.Query
-	// task is set if the request names one task of an array or a multi-node job.
+	// task is a position, and set if the request names one task of an array or a multi-node job.
 	task *uint64
 	// first has the fields of the first response; nil once that is made.
 	first *volleyv1.ListEventsResponse
@@ -71,7 +71,34 @@ func (r *eventReader) resolveRequest(ctx context.Context) error {
 	if ended || !r.req.GetFollow() {
 		r.query.Until = &newest
 	}
-	return nil
+	return r.resolveTaskInAfter(ctx)
+}
+
+// resolveTaskInAfter replaces the own index in the id of a task's event by its position, which the log has.
+func (r *eventReader) resolveTaskInAfter(ctx context.Context) error {
+	if r.query.After == nil {
+		return nil
+	}
+	index, isOfTask := r.query.After.Task()
+	if !isOfTask {
+		return nil
+	}
+	job := r.log.JobAt(*r.query.After)
+	var indexes []*volleyv1.IndexRange
+	err := r.engine.View(ctx, func(st *state.State) {
+		if j := st.Job(job); j != nil {
+			indexes = j.Indexes()
+		}
+	})
+	if summary := r.log.Purged(job); summary != nil {
+		indexes = summary.Indexes()
+	}
+	position, ok := sharding.PositionOf(indexes, index)
+	if !ok {
+		return request.Invalid("after %q: job %d has no index %d", r.req.GetAfter(), job, index)
+	}
+	r.query.After = new(r.query.After.OfTask(position))
+	return request.ToStatus(err)
 }
 
 func (r *eventReader) resolveJob(ctx context.Context) (ended bool, err error) {
@@ -82,13 +109,17 @@ func (r *eventReader) resolveJob(ctx context.Context) (ended bool, err error) {
 	err = request.ViewJob(ctx, r.engine, id, func(st *state.State, j *state.Job, task *uint64) {
 		r.query.Job, r.first.JobId, r.earliest = j.ID, j.IDString(), max(r.earliest, j.Created)
 		if task != nil && (j.Array || j.MultiNode() != nil) {
-			r.task, r.first.JobId = task, indexedID(j, *task)
+			r.task, r.first.JobId = task, j.TaskID(*task)
 		}
 		ended = r.hasEnded(st)
 	})
 	if job, index, task, ok := state.ParseID(id); ok && status.Code(err) == codes.NotFound && r.log.Purged(job) != nil {
 		if r.query.Job, r.first.JobId = job, id; task {
-			r.task = &index
+			position, exists := sharding.PositionOf(r.log.Purged(job).Indexes(), index)
+			if !exists {
+				return false, err
+			}
+			r.task = &position
 		}
 		return true, nil
 	}

@@ -90,7 +90,7 @@ func (e *explainer) explainOne(ctx context.Context, req *volleyv1.ExplainJobRequ
 			question = starttime.Question{Job: j.ID, Ready: j.Ready()}
 			out.Waits, imageWait = waits, e.images.Wait(st, j)
 			if task != nil {
-				subject = request.TaskNoun(j) + " " + indexedID(j, *task)
+				subject = request.TaskNoun(j) + " " + j.TaskID(*task)
 			} else if j.Size == 1 || len(waits) == 1 && out.GetState() != volleyv1.JobState_JOB_STATE_RUNNING && j.Counts().GetRunning() == 0 {
 				subject = "job " + j.IDString()
 			}
@@ -183,7 +183,7 @@ func explainEarlyStop(out *volleyv1.ExplainJobResponse, j *state.Job, task *uint
 		return
 	}
 	if stop := state.EarlyStopOf(j, *task); stop != nil {
-		out.Reason = fmt.Sprintf("task %s was stopped early %s", indexedID(j, *task), render.EarlyStop(stop, j.Spec.GetMetric().GetName()))
+		out.Reason = fmt.Sprintf("task %s was stopped early %s", j.TaskID(*task), render.EarlyStop(stop, j.Spec.GetMetric().GetName()))
 		out.Remedy = "to let stopped tasks finish, run the job again without `stop`; stop.minStep and stop.maxStep limit where it acts"
 	}
 }

@@ -63,7 +63,7 @@ func (f *causeFinder) findRootCause(start chainLink) *volleyv1.RootCause {
 	}
 	cause.JobId, cause.Name = link.job.IDString(), f.nameOf(link)
 	if link.task != nil {
-		cause.JobId = indexedID(link.job, *link.task)
+		cause.JobId = link.job.TaskID(*link.task)
 	}
 	return cause
 }
@@ -79,7 +79,7 @@ func (f *causeFinder) nameOf(l chainLink) string {
 	case f.isReadableFlow(l.job):
 		return l.job.Name() + "." + l.job.Spec.GetFlow().GetSteps()[*l.task].GetName()
 	}
-	return l.job.Name() + ":" + strconv.FormatUint(*l.task, 10)
+	return l.job.Name() + ":" + strconv.FormatUint(l.job.IndexAt(*l.task), 10)
 }
 
 // nextLink returns what l waits for, or has failed or was skipped because of. Its job is nil if there is none.

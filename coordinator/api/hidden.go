@@ -27,17 +27,17 @@ var everyField = []protoreflect.Name{"*"}
 var publicFields = map[protoreflect.Name][]protoreflect.Name{
 	"JobDetail": {"job", "child", "spec", "depends_on", "spot_advice", "reused", "point_jobs"},
 	"Job": {
-		"id", "name", "queue", "state", "status_reason", "size", "array", "deferred", "counts", "summary", "created_at", "started_at", "stopped_at",
+		"id", "name", "queue", "state", "status_reason", "size", "array", "array_indexes", "deferred", "counts", "summary", "created_at", "started_at", "stopped_at",
 		"priority", "successor", "stale_results", "lost_attempts", "labels", "task_ms", "cancelled", "finished_attempts", "nodes",
 		"ranks_per_node", "gang_attempt", "multi_node", "multi_node_sweep", "sweep_task", "user", "interruptions", "cost", "kept_done", "records", "image_wait", "waits", "silence",
 		"group", "unix_account", "hidden", "read_only", "cancelled_by", "terminated", "flow", "flow_id", "pinned", "ages_at", "has_unpublished_parts", "stage_times",
 		"held", "timeout_ms",
 	},
 	"Event": {
-		"id", "time", "job_id", "job_name", "queue", "user", "index", "count", "state", "previous_state", "attempt", "node", "exit_code",
+		"id", "time", "job_id", "job_name", "queue", "user", "index", "count", "indexes", "state", "previous_state", "attempt", "node", "exit_code",
 		"status_reason", "cancelled", "terminated", "counts", "array", "multi_node", "hidden",
 	},
-	"Child":        {"index", "state", "attempts", "reused_from", "reused_index", "point_job", "point_rank", "status_reason", "saving", "terminated"},
+	"Child":        {"index", "state", "attempts", "reused_from", "reused_index", "stored_position", "point_job", "point_rank", "status_reason", "saving", "terminated"},
 	"Attempt":      {"attempt", "started_at", "duration_us", "exit_code", "status_reason", "node", "peak_memory_bytes", "cpu_ms", "gpu"},
 	"Wait":         {"kind", "limit", "rate", "spent", "since", "until", "node", "tasks"},
 	"FailureGroup": {"count", "status_reason", "exit_code", "examples"},
@@ -111,7 +111,7 @@ func redactExplanation(e *volleyv1.ExplainJobResponse, j *state.Job, task *uint6
 	if failed || multi != nil && multi.Phase == state.MultiNodeFailed {
 		switch {
 		case task != nil && failed:
-			e.Reason = fmt.Sprintf("%s %s has failed", request.TaskNoun(j), indexedID(j, *task))
+			e.Reason = fmt.Sprintf("%s %s has failed", request.TaskNoun(j), j.TaskID(*task))
 		case j.Proto().GetCancelled():
 			e.Reason = "job " + j.IDString() + " was stopped"
 			if user := j.Proto().GetCancelledBy(); user != "" {

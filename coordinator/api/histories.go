@@ -18,6 +18,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/metrichistory"
 	"github.com/volley-batch/volley/internal/job/score"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // historyService implements HistoryService.
@@ -46,7 +47,7 @@ func (s *historyService) ListHistories(req *volleyv1.ListHistoriesRequest, strea
 	})
 	if attempt := req.GetUsageOfAttempt(); err == nil && attempt > 0 {
 		if scan.end-scan.next != 1 {
-			return request.Invalid("usage_of_attempt is for one task: name it, as in %d:0", job)
+			return request.Invalid("usage_of_attempt is for one task: name it, as in %d:%d", job, sharding.IndexAt(sharding.IndexesOf(spec), 0))
 		}
 		return stream.Send(&volleyv1.ListHistoriesResponse{Usage: s.usage.Samples(taskusage.Key{Job: job, Index: scan.next, Attempt: attempt, Created: created})})
 	}
@@ -84,7 +85,7 @@ func (s *historyService) ListHistories(req *volleyv1.ListHistoriesRequest, strea
 			if len(out.Series) == 0 {
 				continue
 			}
-			out.Task.Params = params.Params(out.Task.GetIndex())
+			out.Task.Params = params.ParamsOf(out.Task)
 			if err := stream.Send(out); err != nil {
 				return err
 			}

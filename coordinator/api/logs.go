@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"strconv"
 
@@ -21,6 +22,7 @@ import (
 	"github.com/volley-batch/volley/internal/cluster/secret"
 	"github.com/volley-batch/volley/internal/job/builtin"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // logService serves the standard output and error of tasks. It locates their
@@ -178,7 +180,7 @@ func (s *logService) ReadJobLogs(req *volleyv1.ReadJobLogsRequest, stream grpc.S
 		}}
 	}
 	r := &jobLogs{
-		engine: s.engine, fetcher: s.fetcher, states: req.GetStates(), next: req.GetFirstIndex(), end: req.GetEndIndex(), send: stream.Send, reportsMissing: req.GetReportMissing(),
+		engine: s.engine, fetcher: s.fetcher, states: req.GetStates(), send: stream.Send, reportsMissing: req.GetReportMissing(),
 		each: &volleyv1.ReadLogsRequest{JobId: req.GetJobId(), Attempt: req.GetAttempt(), Streams: req.GetStreams(), TailBytes: req.GetTailBytes()},
 	}
 	if err := checkLogs(r.each); err != nil {
@@ -192,6 +194,8 @@ func (s *logService) ReadJobLogs(req *volleyv1.ReadJobLogsRequest, stream grpc.S
 	defer func() { end() }()
 	if err := request.ViewWholeJobFor(ctx, s.engine, request.ReadJob, req.GetJobId(), func(_ *state.State, j *state.Job) {
 		r.job, r.more = j.ID, true
+		r.next = sharding.PositionFrom(j.Indexes(), req.GetFirstIndex())
+		r.end = sharding.PositionFrom(j.Indexes(), cmp.Or(req.GetEndIndex(), math.MaxUint64))
 		end = s.followers.begin(j.ID, nil)
 	}); err != nil {
 		return err
@@ -347,12 +351,14 @@ type attemptLocation struct {
 	// reused is set if the result was reused. job and index then name the task
 	// that produced it.
 	reused bool
+	// ownIndex is that of the task in an id, whereas index is its position. Only locateAttempt sets it.
+	ownIndex uint64
 }
 
 // id names the job or task by number.
 func (at attemptLocation) id() string {
 	if at.task {
-		return request.FormatID(at.job) + ":" + strconv.FormatUint(at.index, 10)
+		return request.FormatID(at.job) + ":" + strconv.FormatUint(at.ownIndex, 10)
 	}
 	return request.FormatID(at.job)
 }
@@ -361,13 +367,14 @@ func (at attemptLocation) id() string {
 // has not started but still may.
 func locateAttempt(st *state.State, j *state.Job, task *uint64, req *volleyv1.ReadLogsRequest, after uint32) (at attemptLocation, wait bool, err error) {
 	if task == nil && j.Array {
-		return at, false, request.Invalid("job_id %q has %d tasks: name one, as in %s:0", request.Clip(req.GetJobId()), j.Size, j.IDString())
+		return at, false, request.Invalid("job_id %q has %d tasks: name one, as in %s", request.Clip(req.GetJobId()), j.Size, j.TaskID(0))
 	}
 	at.job = j.ID
 	name := request.Clip(req.GetJobId())
 	if task != nil {
 		at.index, at.task = *task, true
-		name = indexedID(j, *task)
+		at.ownIndex = j.IndexAt(*task)
+		name = j.TaskID(*task)
 	}
 	index := at.index
 	source, ok := j.RanBy(at.index)
@@ -387,9 +394,11 @@ func locateAttempt(st *state.State, j *state.Job, task *uint64, req *volleyv1.Re
 		at.departed = w.Status == state.NodeGone || at.storeDir != "" && (w.Status == state.NodeLeft || w.Status == state.NodeLost)
 		if at.reused {
 			at.job, at.index = source.Job, source.Index
+			at.ownIndex = st.ReusedIndex(j, index)
 		}
 		if rank, ok := st.PointRank(j, index); ok {
 			at.job, at.index = rank.Job, rank.Index
+			at.ownIndex = rank.Index
 		}
 		return at, false, nil
 	}

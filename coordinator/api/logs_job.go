@@ -33,10 +33,10 @@ type jobLogs struct {
 	states  []volleyv1.JobState
 	// each is the request that applies to every task.
 	each *volleyv1.ReadLogsRequest
-	// next is the first index of the next page, if there are more.
+	// next is the first position of the next page, if there are more.
 	next uint64
 	more bool
-	// end is the first index that is not wanted; 0: all are.
+	// end is the first position that is not wanted.
 	end uint64
 	// reportsMissing is ReadJobLogsRequest.report_missing.
 	reportsMissing bool
@@ -54,8 +54,9 @@ type loggedTask struct {
 	// deleted: its result is reused from a job that no longer exists. Other tasks may well have no output
 	// of their own, if they shared a process.
 	deleted bool
-	index   uint64
-	at      attemptLocation
+	// index is the task's own.
+	index uint64
+	at    attemptLocation
 	// lost is why the output cannot be located. It is reported for reused
 	// results.
 	lost error
@@ -69,12 +70,13 @@ func (r *jobLogs) locate(ctx context.Context) (tasks []loggedTask, err error) {
 			if scanned&0x3ff == 0 {
 				r.next = j.NextTouched(r.next)
 			}
-			if r.more = r.next < j.Size && (r.end == 0 || r.next < r.end); !r.more {
+			r.more = r.next < j.Size && r.next < r.end
+			if !r.more {
 				return
 			}
 			if len(r.states) == 0 || slices.Contains(r.states, j.TaskState(st, r.next)) {
-				t := loggedTask{index: r.next}
-				t.at, _, t.lost = locateAttempt(st, j, &t.index, r.each, 0)
+				t := loggedTask{index: j.IndexAt(r.next)}
+				t.at, _, t.lost = locateAttempt(st, j, new(r.next), r.each, 0)
 				if t.lost == nil && !nodes[t.at.worker] {
 					if len(nodes) == logPageNodes {
 						return

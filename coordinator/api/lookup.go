@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"google.golang.org/grpc/codes"
@@ -19,20 +18,11 @@ import (
 
 // taskID returns the id that users see for a task. For a single job it is the
 // job's id.
-func taskID(j *state.Job, index uint64) string {
+func taskID(j *state.Job, position uint64) string {
 	if !j.Array && j.MultiNode() == nil {
 		return j.IDString()
 	}
-	return indexedID(j, index)
-}
-
-// indexedID returns the id of a task, "17:3", or of a rank, "17#3".
-func indexedID(j *state.Job, index uint64) string {
-	sep := ":"
-	if j.MultiNode() != nil {
-		sep = "#"
-	}
-	return j.IDString() + sep + strconv.FormatUint(index, 10)
+	return j.TaskID(position)
 }
 
 const succeeded = volleyv1.JobState_JOB_STATE_SUCCEEDED

@@ -83,7 +83,8 @@ func (l *resultLister) SummarizeTasks(ctx context.Context, req *volleyv1.Summari
 	}
 	defer r.points.Close()
 	s := &taskSummarizer{rows: r}
-	if err := s.countRanges(ctx, req.GetFirstIndex(), cmp.Or(req.GetEndIndex(), math.MaxUint64)); err != nil {
+	first, end := r.points.PositionFrom(req.GetFirstIndex()), r.points.PositionFrom(cmp.Or(req.GetEndIndex(), math.MaxUint64))
+	if err := s.countRanges(ctx, first, end); err != nil {
 		return nil, err
 	}
 	out := &volleyv1.SummarizeTasksResponse{Ranges: s.ranges}
@@ -125,7 +126,7 @@ func (l *resultLister) ListResults(req *volleyv1.ListResultsRequest, stream grpc
 	case req.GetFirstIndex() > 0 && req.GetOrder() == volleyv1.ResultOrder_RESULT_ORDER_METRIC:
 		return request.Invalid("first_index does not go with the order by metric")
 	case !req.GetRecords():
-		r.next = req.GetFirstIndex()
+		r.next = r.points.PositionFrom(req.GetFirstIndex())
 		r.onlyWithFiles = req.GetOnlyWithFiles()
 	case points.DataOf(r.points.Spec) == nil:
 		return request.Invalid("job %d has no records to list: it is not a map, or an older volley submitted it", r.job)
@@ -259,7 +260,7 @@ func (r *rowReader) read(ctx context.Context, limit int) ([]*volleyv1.Child, err
 			}
 			if len(r.states) == 0 || slices.Contains(r.states, j.TaskState(st, r.next)) {
 				c := st.Task(j, r.next)
-				c.ScoreGroup = r.groups.groupOf(j, c.GetIndex())
+				c.ScoreGroup = r.groups.groupOf(j, r.next)
 				size += len(c.GetOutput()) + stored.Add(j, c)
 				out = append(out, c)
 			}
@@ -293,7 +294,7 @@ func leasesOfRunning(st *state.State, j *state.Job, tasks []*volleyv1.Child) map
 	}
 	all, found := runningTasks(st, j), map[*volleyv1.Child]leasedTask{}
 	for _, c := range tasks {
-		if t, ok := all[c.GetIndex()]; ok {
+		if t, ok := all[j.PositionOf(c.GetIndex())]; ok {
 			found[c] = leasedTask{worker: t.Lease.Worker, ref: dispatch.TaskRef{Lease: t.Lease.ID, Index: t.Index}}
 		}
 	}
@@ -303,7 +304,7 @@ func leasesOfRunning(st *state.State, j *state.Job, tasks []*volleyv1.Child) map
 // renderParams renders the parameters, outside of the engine.
 func (r *rowReader) renderParams(tasks []*volleyv1.Child) {
 	for _, c := range tasks {
-		c.Params = r.points.Params(c.GetIndex())
+		c.Params = r.points.ParamsOf(c)
 	}
 }
 
@@ -323,7 +324,7 @@ func (r *rowReader) ranked(ctx context.Context, limit uint64) (func(context.Cont
 			size := 0
 			for len(best) > 0 && len(out) < limit && size < jobresults.RowBytes {
 				c := st.Task(j, best[0].Index)
-				c.ScoreGroup = r.groups.groupOf(j, c.GetIndex())
+				c.ScoreGroup = r.groups.groupOf(j, best[0].Index)
 				best = best[1:]
 				// After a concurrent rerun the task is no longer ranked.
 				if c.Metric != nil && c.GetState() == succeeded {

@@ -38,9 +38,10 @@ func (s *scoreSteps) findHistories(st *state.State, j *state.Job, tasks []*volle
 	}
 	running := runningTasks(st, j)
 	for _, c := range tasks {
-		t, runs := running[c.GetIndex()]
+		position := j.PositionOf(c.GetIndex())
+		t, runs := running[position]
 		if !runs {
-			t = state.Task{Job: j, Index: c.GetIndex()}
+			t = state.Task{Job: j, Index: position}
 		}
 		histories = append(histories, taskHistory{c, jobresults.HistorySourceOf(st, t.Job, t.Index, t.Lease)})
 	}

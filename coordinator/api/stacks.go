@@ -42,6 +42,7 @@ type stackSources struct {
 	running, kept []state.AttemptRef
 	leftOut       int
 	names         map[state.AttemptRef]string
+	indexes       map[state.AttemptRef]uint64
 	places        map[state.AttemptRef]attemptLocation
 }
 
@@ -60,7 +61,7 @@ func listJobsWithProcesses(st *state.State, j *state.Job, task *uint64) (jobs []
 }
 
 func findStackSources(st *state.State, j *state.Job, task *uint64) stackSources {
-	s := stackSources{names: map[state.AttemptRef]string{}, places: map[state.AttemptRef]attemptLocation{}}
+	s := stackSources{names: map[state.AttemptRef]string{}, indexes: map[state.AttemptRef]uint64{}, places: map[state.AttemptRef]attemptLocation{}}
 	for _, job := range listJobsWithProcesses(st, j, task) {
 		s.running = append(s.running, state.ListRunningAttempts(st, job)...)
 		s.kept = append(s.kept, state.ListSilentAttempts(job)...)
@@ -71,6 +72,7 @@ func findStackSources(st *state.State, j *state.Job, task *uint64) stackSources 
 		s.leftOut += len(all) - len(*list)
 		for _, a := range *list {
 			s.names[a] = taskID(st.Job(a.Job), a.Index)
+			s.indexes[a] = st.Job(a.Job).IndexAt(a.Index)
 			s.places[a], _, _ = locateAttempt(st, st.Job(a.Job), &a.Index, &volleyv1.ReadLogsRequest{Attempt: a.Attempt}, 0) // it has started
 		}
 	}
@@ -89,6 +91,7 @@ func (r stackReader) readStacks(ctx context.Context, id string) (*volleyv1.Stack
 	size := 0
 	for i, a := range slices.Concat(sources.running, sources.kept) {
 		tasks[i].Task = sources.names[a]
+		tasks[i].Index = sources.indexes[a]
 		tasks[i].Node = sources.places[a].name
 		size += proto.Size(tasks[i])
 		if size > maxStackBytes {

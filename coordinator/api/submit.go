@@ -535,6 +535,10 @@ func (s *submitter) resolveDependencies(ctx context.Context, spec *volleyv1.JobS
 				refused = request.Invalid("dependsOn[%d]: %q names one rank, and a multi-node job ends as a whole: name the job, %d", n, request.Clip(d.GetJobId()), job)
 				return
 			}
+			if task && index >= st.Job(job).Size && len(st.Job(job).Indexes()) > 0 { // the state could not name the index
+				refused = request.Invalid("dependsOn[%d]: %s", n, request.DescribeMissingTask(st.Job(job), d.GetJobId()))
+				return
+			}
 			if task {
 				dep.Index = &index
 			}

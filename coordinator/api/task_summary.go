@@ -70,7 +70,7 @@ func (s *taskSummarizer) countRanges(ctx context.Context, first, end uint64) err
 	return s.viewInSteps(ctx, (end-first-1)/size+1, func(_ *state.State, j *state.Job, i uint64) {
 		from := first + i*size
 		counts := s.counter.Count(j, sharding.Run{First: from, Count: min(size, end-from)})
-		s.ranges = append(s.ranges, &volleyv1.TaskRange{FirstIndex: from, Counts: counts[:]})
+		s.ranges = append(s.ranges, &volleyv1.TaskRange{FirstIndex: j.IndexAt(from), Counts: counts[:]})
 	})
 }
 
@@ -93,10 +93,10 @@ func (s *taskSummarizer) pickTasks(ctx context.Context, pick *volleyv1.TaskPick)
 	positions := choosePositions(pick, before[len(s.ranges)])
 	err := s.viewInSteps(ctx, uint64(len(positions)), func(st *state.State, j *state.Job, i uint64) {
 		next, _ := slices.BinarySearch(before, positions[i]+1)
-		run := sharding.Run{First: s.ranges[next-1].GetFirstIndex(), Count: s.ranges[next-1].GetCounts()[0]}
+		run := sharding.Run{First: j.PositionOf(s.ranges[next-1].GetFirstIndex()), Count: s.ranges[next-1].GetCounts()[0]}
 		index, found := s.counter.Find(j, run, pick.GetCategory(), positions[i]-before[next-1])
 		// Tasks may have changed their category since they were counted.
-		if found && index < j.Size && (len(tasks) == 0 || index > tasks[len(tasks)-1].GetIndex()) {
+		if found && index < j.Size && (len(tasks) == 0 || j.IndexAt(index) > tasks[len(tasks)-1].GetIndex()) {
 			tasks = append(tasks, st.Task(j, index))
 		}
 	})
@@ -104,7 +104,7 @@ func (s *taskSummarizer) pickTasks(ctx context.Context, pick *volleyv1.TaskPick)
 		c.Output, c.Files, c.Attempts = "", nil, c.Attempts[max(0, len(c.Attempts)-maxPickedAttempts):]
 		if s.rows.hidden {
 			tasks[i] = redact(c)
-		} else if params := s.rows.points.Params(c.GetIndex()); len(params) <= maxPickedParamBytes {
+		} else if params := s.rows.points.ParamsOf(c); len(params) <= maxPickedParamBytes {
 			c.Params = params
 		}
 	}

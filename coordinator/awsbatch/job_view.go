@@ -10,6 +10,7 @@ import (
 	"github.com/volley-batch/volley/internal/aws/awsid"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 const (
@@ -221,12 +222,13 @@ func (v jobView) areAllChildrenWaiting() bool {
 // no dependency on a whole job is left.
 func (v jobView) explainPendingChild() string {
 	var tasks []string
+	position := sharding.PositionFrom(v.job.GetArrayIndexes(), v.task.GetIndex())
 	for _, d := range v.job.dependsOn {
 		switch index := v.task.GetIndex(); {
 		case d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N:
 			tasks = append(tasks, d.GetJobId()+":"+strconv.FormatUint(index, 10)+" (N_TO_N)")
-		case d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_SEQUENTIAL && index > 0:
-			tasks = append(tasks, v.job.GetId()+":"+strconv.FormatUint(index-1, 10)+" (SEQUENTIAL)")
+		case d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_SEQUENTIAL && position > 0:
+			tasks = append(tasks, v.job.GetId()+":"+strconv.FormatUint(sharding.IndexAt(v.job.GetArrayIndexes(), position-1), 10)+" (SEQUENTIAL)")
 		}
 	}
 	return "task " + v.taskID() + " waits for the success of task " + strings.Join(tasks, " and task ")

@@ -237,6 +237,21 @@ type Query struct {
 	Job uint64
 }
 
+// JobAt returns the job of the event that a position points into, or 0 if no such event is kept.
+func (l *Log) JobAt(p Position) uint64 {
+	l.loadSaved()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	event := p.OfTask(all)
+	n := l.first + uint64(sort.Search(int(l.next-l.first), func(i int) bool {
+		return l.entryAt(l.first+uint64(i)).Position().Compare(event) >= 0
+	}))
+	if n == l.next || l.entryAt(n).Position() != event {
+		return 0
+	}
+	return l.entryAt(n).Job
+}
+
 // Page is the result of a Read.
 type Page struct {
 	// Entries has the notes of purges, too.

@@ -49,6 +49,9 @@ func (p Position) String() string {
 // OfTask returns the position of one task in the event at p.
 func (p Position) OfTask(index uint64) Position { return Position{p.record, p.number, index} }
 
+// Task returns the task that p is behind; false: it is behind a whole event.
+func (p Position) Task() (task uint64, ok bool) { return p.task, p.task != all }
+
 // Compare returns -1 if p is before o, 0 if they are equal, and else 1.
 func (p Position) Compare(o Position) int {
 	return cmp.Or(cmp.Compare(p.record, o.record), cmp.Compare(p.number, o.number), cmp.Compare(p.task, o.task))

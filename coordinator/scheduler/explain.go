@@ -49,7 +49,7 @@ func explainState(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1
 	what := "job " + j.IDString()
 	if task != nil {
 		r.State = j.TaskState(s, *task)
-		what = fmt.Sprintf("task %s:%d", j.IDString(), *task)
+		what = fmt.Sprintf("task %s:%d", j.IDString(), j.IndexAt(*task))
 	}
 	if task == nil && j.Counts().GetFailed() > 0 {
 		r.Failures = j.Failures() // even while the job runs: it may be worth stopping
@@ -271,7 +271,7 @@ func explainFailure(s *state.State, j *state.Job, task *uint64, what string, r *
 		}
 		// An attempt without an exit code may never have run, and then has no logs.
 		if a.ExitCode != nil {
-			r.Remedy = fmt.Sprintf("look at the output with `volley logs %s:%d`; then %s", j.IDString(), *task, again)
+			r.Remedy = fmt.Sprintf("look at the output with `volley logs %s:%d`; then %s", j.IDString(), c.GetIndex(), again)
 		}
 	}
 }
@@ -320,17 +320,17 @@ func explainDependencies(s *state.State, j *state.Job, task *uint64, what string
 		switch {
 		case d.GetJob() == 0:
 			if task != nil && *task > 0 {
-				waits = append(waits, fmt.Sprintf("task %s:%d (SEQUENTIAL)", j.IDString(), *task-1))
+				waits = append(waits, fmt.Sprintf("task %s:%d (SEQUENTIAL)", j.IDString(), j.IndexAt(*task-1)))
 			}
 		case dep == nil || j.Satisfied(n):
 		case d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N && task != nil:
 			if st := dep.TaskState(s, *task); st != volleyv1.JobState_JOB_STATE_SUCCEEDED {
-				waits = append(waits, fmt.Sprintf("task %s:%d, which is %s (N_TO_N)", dep.IDString(), *task, stateName(st)))
+				waits = append(waits, fmt.Sprintf("task %s:%d, which is %s (N_TO_N)", dep.IDString(), dep.IndexAt(*task), stateName(st)))
 			}
 		case d.GetHasNewerType():
 			waits = append(waits, describeAwaitedEvent(s, dependency{dep, d.Index}, d.GetType()))
 		case d.Index != nil:
-			waits = append(waits, fmt.Sprintf("task %s:%d, which is %s", dep.IDString(), d.GetIndex(), stateName(dep.TaskState(s, d.GetIndex()))))
+			waits = append(waits, fmt.Sprintf("task %s:%d, which is %s", dep.IDString(), dep.IndexAt(d.GetIndex()), stateName(dep.TaskState(s, d.GetIndex()))))
 		default:
 			c := dep.Counts()
 			waits = append(waits, fmt.Sprintf("job %s (%s), which is %s with %d of %d tasks ended",

@@ -23,7 +23,7 @@ type dependency struct {
 // ref is the dependency as commands take it.
 func (d dependency) ref() string {
 	if d.task != nil && d.job.Array {
-		return fmt.Sprintf("%s:%d", d.job.IDString(), *d.task)
+		return fmt.Sprintf("%s:%d", d.job.IDString(), d.job.IndexAt(*d.task))
 	}
 	return d.job.IDString()
 }

@@ -62,7 +62,9 @@ func (b *BriefJob) nodeName(worker uint32) string {
 // DescribeTask is State.Task without output, metric, checkpoint and the use of GPUs.
 func (b *BriefJob) DescribeTask(i uint64) *volleyv1.Child {
 	c, r := b.recordOf(i)
-	p := &volleyv1.Child{Index: i, State: b.taskState(i, &r, b), StatusReason: b.taskStatusReason(i, &r)}
+	p := b.newChild(i)
+	p.State = b.taskState(i, &r, b)
+	p.StatusReason = b.taskStatusReason(i, &r)
 	p.Terminated = b.isTaskTerminated(i, p.GetStatusReason())
 	if c == nil || r.phase() == phaseNone || b.IsFlow() {
 		return p
@@ -83,7 +85,7 @@ func (b *BriefJob) DescribeTask(i uint64) *volleyv1.Child {
 	}
 	add(&r)
 	if r.phase() == phaseReused { // such a job is never copied
-		b.live.describeReuse(p, b.Job)
+		b.live.describeReuse(p, b.Job, i)
 	}
 	return p
 }

@@ -19,7 +19,7 @@ func CurrentRemarks(j *Job, isKept bool) (groups []*volleyv1.FailureGroup) {
 			})
 		})...)
 	}
-	return groups
+	return j.withIndexes(groups)
 }
 
 func isAboutGPUUse(f *volleyv1.Finding) bool {

@@ -79,7 +79,7 @@ func (e *Event) Proto(jobID string, j JobSummary, node string) *volleyv1.Event {
 		StatusReason: e.Reason, Cancelled: e.Cancelled, Terminated: e.Terminated, Counts: e.Counts(),
 	}
 	if e.Tasks.Count > 0 {
-		p.Index = new(e.Tasks.First)
+		sharding.SetEventTasks(p, j.Indexes(), e.Tasks)
 	}
 	if code, ok := e.ExitCode(); ok {
 		p.ExitCode = &code
@@ -94,7 +94,7 @@ func (e *Event) Saved() *journalv1.SavedEvent {
 		Exit: uint32(e.exit), From: e.From(), To: e.To(), Cancelled: e.Cancelled, Terminated: e.Terminated, Counts: e.Counts(),
 	}
 	if j := e.Purged(); j != nil {
-		m.Purged = &journalv1.PurgedJob{User: j.User, Group: j.Group, Name: j.Name, Queue: j.Queue, Array: j.Array, MultiNode: j.MultiNode, Shared: j.Shared}
+		m.Purged = &journalv1.PurgedJob{User: j.User, Group: j.Group, Name: j.Name, Queue: j.Queue, Array: j.Array, MultiNode: j.MultiNode, Shared: j.Shared, ArrayIndexes: j.Indexes()}
 	}
 	return m
 }
@@ -108,6 +108,7 @@ func EventOfSaved(m *journalv1.SavedEvent) Event {
 	if j := m.GetPurged(); j != nil {
 		e.extra = &eventExtra{purged: &JobSummary{
 			Owner: Owner{User: j.GetUser(), Group: j.GetGroup()}, Name: j.GetName(), Queue: j.GetQueue(), Array: j.GetArray(), MultiNode: j.GetMultiNode(), Shared: j.GetShared(),
+			indexes: pointToIndexes(j.GetArrayIndexes()),
 		}}
 	} else if m.GetCounts() != nil {
 		e.extra = &eventExtra{counts: m.GetCounts()}
@@ -120,9 +121,29 @@ type JobSummary struct {
 	Owner
 	Name, Queue              string
 	Array, MultiNode, Shared bool
+	// indexes is nil without own indexes. It is a pointer because the type was released as a comparable one.
+	indexes *[]*volleyv1.IndexRange
+}
+
+// Indexes is Job.Indexes.
+func (j JobSummary) Indexes() []*volleyv1.IndexRange {
+	if j.indexes == nil {
+		return nil
+	}
+	return *j.indexes
+}
+
+func pointToIndexes(ranges []*volleyv1.IndexRange) *[]*volleyv1.IndexRange {
+	if len(ranges) == 0 {
+		return nil
+	}
+	return new(ranges)
 }
 
 // SummaryOf returns the summary of a job.
 func SummaryOf(j *Job) JobSummary {
-	return JobSummary{Owner: j.Owner(), Name: j.Name(), Queue: j.Spec.GetQueue(), Array: j.Array, MultiNode: j.multiNode != nil, Shared: j.Spec.GetShared()}
+	return JobSummary{
+		Owner: j.Owner(), Name: j.Name(), Queue: j.Spec.GetQueue(), Array: j.Array, MultiNode: j.multiNode != nil, Shared: j.Spec.GetShared(),
+		indexes: pointToIndexes(j.Indexes()),
+	}
 }

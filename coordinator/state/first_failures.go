@@ -26,7 +26,7 @@ func FirstFailures(j *Job) (list []*volleyv1.FailureGroup) {
 			if r.phase() != phaseFailed {
 				continue
 			}
-			g := &volleyv1.FailureGroup{Count: 1, StatusReason: j.reasons[r.reason].status, Reason: j.reasons[r.reason].detail, Examples: []uint64{base<<chunkBits + uint64(k)}}
+			g := &volleyv1.FailureGroup{Count: 1, StatusReason: j.reasons[r.reason].status, Reason: j.reasons[r.reason].detail, Examples: []uint64{j.IndexAt(base<<chunkBits + uint64(k))}}
 			if r.exit != noExit {
 				g.ExitCode = new(int32(r.exit))
 			}

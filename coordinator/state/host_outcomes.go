@@ -102,7 +102,7 @@ func WarnOfFailingHosts(s *State, j *Job) (found []*volleyv1.Finding) {
 		if t.failed >= 2 && t.failed*succeededElsewhere > oddsRatio*t.succeeded*max(failedElsewhere, 1) && (t.failed >= SuspectAfter || failedElsewhere == 0) {
 			f := finding.HostFailsOften.New(host, fmt.Sprintf(
 				"%d of %d attempts failed on %s, and %d of %d on other nodes", t.failed, t.failed+t.succeeded, host, failedElsewhere, failedElsewhere+succeededElsewhere))
-			f.Examples = []uint64{t.example}
+			f.Examples = []uint64{j.IndexAt(t.example)}
 			found = append(found, f)
 		}
 	}

@@ -1031,9 +1031,51 @@ func (j *Job) IsPointJob() bool { return j.Spec.GetSweepPoint() != nil }
 // SweepTask is the id of the task that a point job runs; empty for other jobs.
 func (j *Job) SweepTask() string {
 	if at := j.Spec.GetSweepPoint(); at != nil {
-		return fmt.Sprintf("%d:%d", at.GetJob(), at.GetIndex())
+		return fmt.Sprintf("%d:%d", at.GetJob(), sharding.IndexAt(j.Spec.GetArrayIndexes(), at.GetIndex()))
 	}
 	return ""
+}
+
+// Indexes returns the job's own indexes; nil: they are the positions of its tasks.
+func (j *Job) Indexes() []*volleyv1.IndexRange { return sharding.IndexesOf(j.Spec) }
+
+// IndexAt returns the index that users see for the task at a position.
+func (j *Job) IndexAt(position uint64) uint64 { return sharding.IndexAt(j.Indexes(), position) }
+
+// PositionOf undoes IndexAt. For an index that the job lacks it returns Size or more.
+func (j *Job) PositionOf(index uint64) uint64 {
+	if position, ok := sharding.PositionOf(j.Indexes(), index); ok {
+		return position
+	}
+	return math.MaxUint64
+}
+
+// TaskID returns the id of the task at a position, "17:3", or of a rank, "17#3".
+func (j *Job) TaskID(position uint64) string {
+	separator := ":"
+	if j.multiNode != nil {
+		separator = "#"
+	}
+	return j.IDString() + separator + strconv.FormatUint(j.IndexAt(position), 10)
+}
+
+// newChild begins the description of the task at a position.
+func (j *Job) newChild(position uint64) *volleyv1.Child {
+	c := &volleyv1.Child{Index: j.IndexAt(position)}
+	if c.Index != position {
+		c.StoredPosition = new(position)
+	}
+	return c
+}
+
+// withIndexes replaces the positions in the examples of groups by their indexes.
+func (j *Job) withIndexes(groups []*volleyv1.FailureGroup) []*volleyv1.FailureGroup {
+	for _, g := range groups {
+		for n, position := range g.Examples {
+			g.Examples[n] = j.IndexAt(position)
+		}
+	}
+	return groups
 }
 
 // PointJobs lists the point jobs whose logs the job's tasks show. Those of reused results may have been purged.
@@ -1206,7 +1248,7 @@ func (j *Job) MeanDuration() uint64 {
 // Proto renders the job for the public API.
 func (j *Job) Proto() *volleyv1.Job {
 	p := &volleyv1.Job{
-		Id: j.IDString(), Name: j.Name(), Queue: j.Spec.GetQueue(), User: j.User, UnixAccount: j.Place.unixAccount, Group: j.Spec.GetGroup(), State: j.State(), Size: j.Size, Array: j.Array, ArrayIndexes: j.Spec.GetArrayIndexes(),
+		Id: j.IDString(), Name: j.Name(), Queue: j.Spec.GetQueue(), User: j.User, UnixAccount: j.Place.unixAccount, Group: j.Spec.GetGroup(), State: j.State(), Size: j.Size, Array: j.Array, ArrayIndexes: j.Indexes(),
 		Counts: j.Counts(), Deferred: j.IsDeferred(),
 		CreatedAt: j.Created, StartedAt: j.Started, StoppedAt: j.Stopped,
 		Priority: j.Priority(), StaleResults: j.stale, LostAttempts: j.lostRuns,
@@ -1232,7 +1274,7 @@ func (j *Job) Proto() *volleyv1.Job {
 		p.CancelledBy = j.cancelledBy
 	}
 	if j.best.OK {
-		p.Best = &volleyv1.Best{Index: j.best.Index, Value: j.best.Value}
+		p.Best = &volleyv1.Best{Index: j.IndexAt(j.best.Index), Value: j.best.Value}
 	}
 	if j.terminal {
 		p.StatusReason = j.statusReason()
@@ -1313,7 +1355,7 @@ func (j *Job) Failures() []*volleyv1.FailureGroup {
 		list = append(list, g)
 	}
 	sortGroups(list)
-	return list[:min(len(list), maxReasons)] // each task may have been cancelled with a reason of its own
+	return j.withIndexes(list[:min(len(list), maxReasons)]) // each task may have been cancelled with a reason of its own
 }
 
 // clone copies everything that an entry may write to, see jobTable.writable.

@@ -624,7 +624,7 @@ func (lc *jobLifecycle) rerunTask(j *Job, i uint64) (Result, error) {
 		return Result{}, fmt.Errorf("%w: job %d or some of its tasks were ended early, so its failed tasks run again together: use `volley rerun %[2]d`", ErrConflict, j.ID)
 	}
 	if _, r := j.recordOf(i); r.phase() != phaseFailed {
-		return Result{}, fmt.Errorf("%w: task %d:%d has not failed", ErrConflict, j.ID, i)
+		return Result{}, fmt.Errorf("%w: task %s has not failed", ErrConflict, j.TaskID(i))
 	}
 	if err := lc.checkRestart(j, true); err != nil {
 		return Result{}, err

@@ -11,8 +11,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/job/notifykind"
+	"github.com/volley-batch/volley/internal/text/indexlist"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // maxPending bounds the occurrences of an outbox; further ones are only counted. Those of tasks get half of the
@@ -125,7 +127,7 @@ func (b *Outbox) seal(op *journalv1.OutboxSeal, now int64) error {
 	if rest > 0 {
 		b.Pending[0] = proto.CloneOf(b.Pending[0])
 		tasks := b.Pending[0].GetEvent()
-		tasks.Index, tasks.Count = new(tasks.GetIndex()+rest), tasks.GetCount()-rest
+		sharding.SetEventTasks(tasks, indexlist.OfEvent(tasks), sharding.Run{First: rest, Count: tasks.GetCount() - rest})
 	}
 	if op.GetMessage() != nil {
 		b.Sealed = op

@@ -898,10 +898,13 @@ func (s *State) JobsDueToBegin(now int64) (due []uint64) {
 // OutputsMoved is how many bytes of outputs and rows have left the state since the last snapshot.
 func (s *State) OutputsMoved() uint64 { return s.results.outputsMoved }
 
-// Task renders one index for the public API, without its parameters.
+// Task renders the task at a position for the public API, without its parameters.
 func (s *State) Task(j *Job, i uint64) *volleyv1.Child {
 	c, r := j.recordOf(i)
-	p := &volleyv1.Child{Index: i, State: j.TaskState(s, i), StatusReason: j.taskStatusReason(i, &r), Saved: j.checkpointOf(i).proto()}
+	p := j.newChild(i)
+	p.State = j.TaskState(s, i)
+	p.StatusReason = j.taskStatusReason(i, &r)
+	p.Saved = j.checkpointOf(i).proto()
 	p.Terminated = j.isTaskTerminated(i, p.GetStatusReason())
 	if rank, ok := s.PointRank(j, i); ok {
 		p.PointJob, p.PointRank = strconv.FormatUint(rank.Job, 10), rank.Index
@@ -920,7 +923,7 @@ func (s *State) Task(j *Job, i uint64) *volleyv1.Child {
 	p.Attempts = append(p.Attempts, last)
 	p.Stopped = EarlyStopOf(j, i)
 	if r.phase() == phaseReused {
-		s.describeReuse(p, j)
+		s.describeReuse(p, j, i)
 	}
 	if c.output != nil {
 		SetResult(p, c.output[k])
@@ -956,15 +959,33 @@ func (s *State) FirstWaitingPoint(j *Job) *Job {
 	return nil
 }
 
-// describeReuse adds where a reused result comes from to a task that has its attempts.
-func (s *State) describeReuse(p *volleyv1.Child, j *Job) {
+// ReusedIndex returns the own index of the task that Job.RanBy names.
+func (s *State) ReusedIndex(j *Job, i uint64) uint64 {
+	made, _ := j.RanBy(i)
+	switch from := s.jobs.byID[made.Job]; {
+	case from != nil:
+		return from.IndexAt(made.Index)
+	case j.Spec.GetSpace().GetArray() > 0, len(j.Indexes()) > 0: // they only take results of the same index
+		return j.IndexAt(i)
+	}
+	return made.Index
+}
+
+// describeReuse adds where a reused result comes from to task i, which has its attempts.
+func (s *State) describeReuse(p *volleyv1.Child, j *Job, i uint64) {
 	last := p.GetAttempts()[len(p.GetAttempts())-1]
 	p.ReusedFrom, last.Reason = legacy.SplitReusedReason(last.GetReason())
-	if made, ok := j.RanBy(p.GetIndex()); ok {
-		p.ReusedFrom, p.ReusedIndex = strconv.FormatUint(made.Job, 10), &made.Index
+	if made, ok := j.RanBy(i); ok {
+		index := s.ReusedIndex(j, i)
+		p.ReusedFrom = strconv.FormatUint(made.Job, 10)
+		p.ReusedIndex = &index
+		p.StoredPosition = nil
+		if index != made.Index {
+			p.StoredPosition = &made.Index
+		}
 	}
 	for _, a := range p.GetAttempts() {
-		a.StartedAt = s.jobs.ranAt(j, p.GetIndex(), a.GetAttempt())
+		a.StartedAt = s.jobs.ranAt(j, i, a.GetAttempt())
 	}
 }
 

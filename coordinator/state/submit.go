@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/volley-batch/volley/internal/text/indexlist"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -79,6 +80,10 @@ func checkSubmit(jobs *jobTable, limits *Limits, op *journalv1.Submit) error {
 		if d.GetType() == nToN {
 			if d.Index != nil {
 				return fmt.Errorf("dependsOn[%d]: %w: N_TO_N names a whole job, not one task", i, ErrInvalid)
+			}
+			if !sharding.HaveSameIndexes(dep.Spec, op.GetSpec()) {
+				return fmt.Errorf("dependsOn[%d]: %w: N_TO_N needs two arrays with the same indexes; job %d has %s, this one %s",
+					i, ErrInvalid, dep.ID, indexlist.Describe(dep.Indexes(), dep.Size), indexlist.Describe(sharding.IndexesOf(op.GetSpec()), size))
 			}
 			if dep.Size != size {
 				return fmt.Errorf("dependsOn[%d]: %w: N_TO_N needs two arrays of the same size; job %d has %d tasks, this one %d",

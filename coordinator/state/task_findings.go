@@ -63,7 +63,7 @@ func groupTasksWithRemarks(j *Job) (groups []*reasonGroup) {
 			}
 			g.count++
 			if len(g.examples) < groupExamples {
-				g.examples = append(g.examples, base<<chunkBits+uint64(k))
+				g.examples = append(g.examples, j.IndexAt(base<<chunkBits+uint64(k)))
 			}
 		}
 	}

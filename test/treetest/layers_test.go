@@ -154,7 +154,7 @@ var layers = []layer{
 	},
 	{folder: "cmd/internal/taskshell", allow: []string{"proto", "sharding", "internal", "client"}, reason: "it starts programs with the user's login, and knows no worker"},
 	{
-		folder: "cmd/internal/tasklog", allow: []string{"proto", "internal", "client"},
+		folder: "cmd/internal/tasklog", allow: []string{"proto", "sharding", "internal", "client"},
 		reason: "it reads output through the client, as any other program would",
 	},
 	{
@@ -162,7 +162,7 @@ var layers = []layer{
 		reason: "the live view watches a job through the client, as any other program would",
 	},
 	{
-		folder: "coordinator/awsbatch", allow: []string{"proto", "internal/job/definition", "internal"},
+		folder: "coordinator/awsbatch", allow: []string{"proto", "sharding", "internal/job/definition", "internal"},
 		testsAbove: []string{"worker", "worker/output", "coordinator", "coordinator/api", "coordinator/internal/provider"}, tests: []string{"client", "internal/aws/awsstack"},
 		reason: "a second face on the same commands, never a second engine",
 	},
@@ -214,7 +214,7 @@ var layers = []layer{
 	{
 		folder: "coordinator/internal/notify",
 		allow: []string{
-			"coordinator/internal/jobwarnings", "proto", "internal", "coordinator/state", "coordinator/engine", "coordinator/auth",
+			"coordinator/internal/jobwarnings", "proto", "sharding", "internal", "coordinator/state", "coordinator/engine", "coordinator/auth",
 			"coordinator/internal/request", "coordinator/internal/jobspec", "coordinator/internal/reconcile", "coordinator/internal/notify/channel",
 		},
 		tests:  []string{"coordinator/journal"},
@@ -513,7 +513,7 @@ var layers = []layer{
 	},
 	{
 		folder: "cmd/internal/folder",
-		allow:  []string{"proto", "cmd/internal/download", "internal", "client", "worker", "worker/logs", "worker/runner", "embedded", "console", "cmd/internal/pools", "cmd/internal/detached"},
+		allow:  []string{"proto", "sharding", "cmd/internal/download", "internal", "client", "worker", "worker/logs", "worker/runner", "embedded", "console", "cmd/internal/pools", "cmd/internal/detached"},
 		reason: "it alone knows who has .volley; it knows no job file, command or terminal",
 	},
 	{

@@ -53,7 +53,7 @@ type commandBuilder struct {
 func (b *commandBuilder) setTaskEnv(c *execution, sock *tasksocket.Socket, rank *multinode.Rank) {
 	t := c.task
 	b.env.Reset()
-	index := strconv.FormatUint(sharding.IndexAt(t.Spec.GetArrayIndexes(), c.index+c.indexOffset), 10)
+	index := strconv.FormatUint(t.IndexAt(c.index+c.indexOffset), 10)
 	attempt := strconv.FormatUint(uint64(t.Attempt), 10)
 	b.env.Add("VOLLEY_INDEX=" + index)
 	b.env.Add("VOLLEY_ATTEMPT=" + attempt)
@@ -280,7 +280,7 @@ func (b *commandBuilder) expand(t *sharding.Template, c *execution) (string, err
 	builtin := func(dst []byte, name string) ([]byte, bool) {
 		switch name {
 		case nameIndex:
-			return strconv.AppendUint(dst, sharding.IndexAt(c.task.Spec.GetArrayIndexes(), c.index), 10), true
+			return strconv.AppendUint(dst, c.task.IndexAt(c.index), 10), true
 		case nameAttempt:
 			return strconv.AppendUint(dst, uint64(c.task.Attempt), 10), true
 		case nameJob:

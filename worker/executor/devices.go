@@ -24,7 +24,7 @@ func monitoredTask(t *Task, index uint64, pid int) gpu.Task {
 	case t.MultiNode != nil:
 		name += "#" + strconv.FormatUint(index, 10)
 	case t.job != nil && t.job.isArray:
-		name += ":" + strconv.FormatUint(index, 10)
+		name += ":" + strconv.FormatUint(t.IndexAt(index), 10)
 	}
 	return gpu.Task{
 		Key: deviceKey(t, index), Attempt: t.Attempt, Name: name, PID: pid,

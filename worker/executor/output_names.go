@@ -24,9 +24,10 @@ func expandOutputs(templates *outputpaths.Templates, c *execution) (outputpaths.
 
 func outputValues(c *execution, index uint64) outputpaths.Values {
 	if point := c.task.Spec.GetSweepPoint(); point != nil { // the outputs are those of the sweep's task
-		return outputpaths.Values{Point: c.parameters, Job: strconv.FormatUint(point.GetJob(), 10), Index: point.GetIndex()}
+		ofSweep := sharding.IndexAt(c.task.Spec.GetArrayIndexes(), point.GetIndex())
+		return outputpaths.Values{Point: c.parameters, Job: strconv.FormatUint(point.GetJob(), 10), Index: ofSweep}
 	}
-	return outputpaths.Values{Point: c.parameters, Job: c.task.JobID, Index: index, First: c.records.First}
+	return outputpaths.Values{Point: c.parameters, Job: c.task.JobID, Index: c.task.IndexAt(index), First: c.records.First}
 }
 
 // expandOutputsOfNode returns the names of all ranks that share the directory of c, with the destination of the main rank.

@@ -55,7 +55,7 @@ func ownPaths(c *execution) (paths []string) {
 		text, err := template.AppendPoint(nil, c.parameters, func(dst []byte, name string) ([]byte, bool) {
 			switch name {
 			case "index":
-				return strconv.AppendUint(dst, c.index, 10), true
+				return strconv.AppendUint(dst, c.task.IndexAt(c.index), 10), true
 			case "attempt":
 				return strconv.AppendUint(dst, uint64(c.task.Attempt), 10), true
 			}

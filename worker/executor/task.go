@@ -554,3 +554,9 @@ func (s socketReports) Interim() tasksample.InterimResult {
 	r := s.socket.Interim(s.metric)
 	return tasksample.InterimResult{Output: string(r.Output), Metric: r.Metric, HasMetric: r.HasMetric}
 }
+
+// IndexAt returns the index that programs and users see for a position of the task's job. All else in a worker, such
+// as Task.Index, is a position.
+func (t *Task) IndexAt(position uint64) uint64 {
+	return sharding.IndexAt(sharding.IndexesOf(t.Spec), position)
+}

@@ -28,6 +28,7 @@ import (
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // Session is a command's client. The methods beyond the client's are for what a folder does by itself when no worker
@@ -164,10 +165,17 @@ func (s *Session) Explain(ctx context.Context, ref client.Ref) (*volleyv1.Explai
 // ExplainWithStacks reads kept stacks from the folder's files if no worker runs.
 func (s *Session) ExplainWithStacks(ctx context.Context, ref client.Ref) (*volleyv1.ExplainJobResponse, error) {
 	e, err := s.Client.ExplainWithStacks(ctx, ref)
-	if s.conn != nil {
-		for _, task := range e.GetStacks().GetTasks() {
-			s.logs.files.FillKeptStacks(task)
+	if s.conn == nil || len(e.GetStacks().GetTasks()) == 0 {
+		return e, err
+	}
+	d, err := s.Client.Job(ctx, ref)
+	for _, task := range e.GetStacks().GetTasks() {
+		index := task.GetIndex()
+		if d.GetJob().GetArray() && !d.GetJob().GetMultiNodeSweep() { // else it is a rank
+			task.Index = sharding.PositionFrom(d.GetJob().GetArrayIndexes(), index)
 		}
+		s.logs.files.FillKeptStacks(task)
+		task.Index = index
 	}
 	return e, err
 }

@@ -72,7 +72,7 @@ func TestFlagsBecomeSettings(t *testing.T) {
 	o := jobfile.Options{Set: []string{"timeout=2h"}}
 	err := Flags{Array: "0-99%8", GPUs: "8", Memory: "4g", Retries: "2"}.CompleteOptions(&o, []string{"torchrun", "train.py"})
 	got := strings.Join(o.Set, " ") + " " + strings.Join(o.Env, " ")
-	const want = `array=100 concurrency=8 resources.gpu=8 resources.memory="4GiB" retry.attempts=3 timeout=2h PET_NPROC_PER_NODE=8`
+	const want = `array="0-99" concurrency=8 resources.gpu=8 resources.memory="4GiB" retry.attempts=3 timeout=2h PET_NPROC_PER_NODE=8`
 	if got != want || err != nil || o.DefaultEdition == "" {
 		t.Errorf("got %s, edition %q and %v, want %s", got, o.DefaultEdition, err, want)
 	}

@@ -26,9 +26,9 @@ var (
 )
 
 // CompleteOptions adds the keys of the flags, before those that o sets already. A command that has one of the flags
-// becomes a job of the edition. words are nil for a job file or a definition. Their {index} may be renamed.
+// becomes a job of the edition. words are nil for a job file or a definition.
 func (f Flags) CompleteOptions(o *jobfile.Options, words []string) error {
-	settings, err := f.listSettings(&command{words: words, env: o.Env})
+	settings, err := f.listSettings(&command{words: words})
 	if err != nil || len(settings) == 0 {
 		return err
 	}

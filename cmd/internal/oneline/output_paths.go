@@ -82,11 +82,12 @@ func WarnOfSharedOutput(ctx context.Context, l *jobfile.Loaded, words []string) 
 			if err != nil { // it has {index}, which no two tasks share
 				break
 			}
+			index := sharding.IndexAt(sharding.IndexesOf(l.Spec), i)
 			first, isTaken := firstTasks[string(file)]
 			if _, err := os.Lstat(string(file)); isTaken && err != nil { // one that exists may be an input
-				return finding.OutputNameShared.New(string(file), fmt.Sprintf("tasks %d and %d both get %s, so one would overwrite the other's file", first, i, file))
+				return finding.OutputNameShared.New(string(file), fmt.Sprintf("tasks %d and %d both get %s, so one would overwrite the other's file", first, index, file))
 			}
-			firstTasks[string(file)] = i
+			firstTasks[string(file)] = index
 		}
 	}
 	return nil

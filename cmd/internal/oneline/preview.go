@@ -18,7 +18,8 @@ import (
 // are not known before the job runs.
 func PreviewCommands(ctx context.Context, l *jobfile.Loaded, most uint64) (lines []string) {
 	for i, point := range listPoints(ctx, l, most) {
-		line, err := spellCommand(l.Spec, point, map[string]string{"index": strconv.FormatUint(i, 10), "size": strconv.FormatUint(l.Size, 10), "attempt": "1", "job": "JOB"})
+		index := sharding.IndexAt(sharding.IndexesOf(l.Spec), i)
+		line, err := spellCommand(l.Spec, point, map[string]string{"index": strconv.FormatUint(index, 10), "size": strconv.FormatUint(l.Size, 10), "attempt": "1", "job": "JOB"})
 		if err != nil {
 			break
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/job/batchscript"
+	"github.com/volley-batch/volley/internal/text/indexlist"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -101,14 +102,14 @@ func formatIndexes(indexes *sharding.Set) string {
 	if count := indexes.Len(); count > 5 && last-first > 10 {
 		whole := []*volleyv1.IndexRange{{First: first, Last: last, Step: (last - first) / (count - 1)}}
 		if collectIndexes(whole, count).Equal(indexes) {
-			return sharding.FormatIndexes(whole)
+			return indexlist.Format(whole)
 		}
 	}
 	var ranges []*volleyv1.IndexRange
 	for run := range indexes.Ranges() {
 		ranges = append(ranges, &volleyv1.IndexRange{First: run.First, Last: run.End() - 1})
 	}
-	return sharding.FormatIndexes(ranges)
+	return indexlist.Format(ranges)
 }
 
 // resolveJobID returns the job or the one task that an id names, or errInvalidJobID.

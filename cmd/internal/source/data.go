@@ -51,7 +51,7 @@ func (l *dataLister) listData() []Data {
 	p := l.spec.GetProvenance()
 	l.decided = map[string]bool{}
 	for _, w := range p.GetWatched() {
-		l.decided[provenance.AbsolutePath(l.spec, w.GetPath())] = !isReadByTask(p, w, l.task.Index)
+		l.decided[provenance.AbsolutePath(l.spec, w.GetPath())] = !isReadByTask(p, w, l.task.position())
 	}
 	for _, in := range l.inputs {
 		l.addInput(in)

@@ -201,8 +201,8 @@ func (e *exporter) addProjectEntry(file entry) {
 func (e *exporter) addOutputsOfOtherJobs() {
 	inputs := e.task.Spec.GetJobInputs()
 	files := inputs.GetCommon()
-	if e.task.Index < uint64(len(inputs.GetTasks())) {
-		files = slices.Concat(files, inputs.GetTasks()[e.task.Index].GetFiles())
+	if e.task.position() < uint64(len(inputs.GetTasks())) {
+		files = slices.Concat(files, inputs.GetTasks()[e.task.position()].GetFiles())
 	}
 	names := map[string]bool{}
 	for _, f := range files {

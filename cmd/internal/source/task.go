@@ -61,6 +61,9 @@ func FindTask(ctx context.Context, c *client.Client, named *volleyv1.JobDetail, 
 	return t, t.readObservations(ctx, c, client.Ref{ID: t.Job.GetId(), Index: t.Index, Child: t.Job.GetArray()})
 }
 
+// position counts the tasks of Job from 0.
+func (t *Task) position() uint64 { return sharding.PositionFrom(t.Job.GetArrayIndexes(), t.Index) }
+
 // readObservations sets Reads, and NodeFacts as those of a task or a whole job.
 func (t *Task) readObservations(ctx context.Context, c *client.Client, ref client.Ref) error {
 	e, err := c.Explain(ctx, client.Ref{ID: ref.ID})
@@ -116,7 +119,7 @@ func (t *Task) findPoint() (sharding.Point, error) {
 	case err != nil:
 		return sharding.Point{}, err
 	case !sharding.IsAdaptive(t.Spec):
-		return space.At(t.Index)
+		return space.At(t.position())
 	case t.Child.GetParams() == "":
 		return sharding.Point{}, newRefusal("the point of task %s is not drawn yet", t.Name)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 const (
@@ -44,7 +45,7 @@ type OrderedPrinter struct {
 
 	writer *attemptWriter
 	job    *volleyv1.JobDetail
-	// next is the first task that is not printed to its end.
+	// next is the position of the first task that is not printed to its end.
 	next uint64
 	// absentNodes are those that were waited for in vain, by name.
 	absentNodes map[string]bool
@@ -91,7 +92,7 @@ func (p *OrderedPrinter) WriteError() error { return p.writer.err }
 func (p *OrderedPrinter) ReadError() error {
 	switch {
 	case p.err != nil:
-		return fmt.Errorf("the output from task %d on is missing: %w", p.next, p.err)
+		return fmt.Errorf("the output from task %d on is missing: %w", p.indexAt(p.next), p.err)
 	case p.incomplete > 0:
 		return fmt.Errorf("the output of %s is not whole: %w", render.Plural(p.incomplete, "task"), p.firstLoss)
 	}
@@ -127,17 +128,25 @@ func (p *OrderedPrinter) printDueTasks(ctx context.Context) error {
 		return err
 	case len(unfinished) == 0:
 		return p.printEndedTasks(ctx, math.MaxUint64)
-	case unfinished[0].GetIndex() > p.next:
-		return p.printEndedTasks(ctx, unfinished[0].GetIndex())
+	case p.positionOf(unfinished[0].GetIndex()) > p.next:
+		return p.printEndedTasks(ctx, p.positionOf(unfinished[0].GetIndex()))
 	case p.canFollow(unfinished[0]):
 		return p.copyAttempt(ctx, unfinished[0])
 	}
 	return nil
 }
 
+func (p *OrderedPrinter) indexAt(position uint64) uint64 {
+	return sharding.IndexAt(p.job.GetJob().GetArrayIndexes(), position)
+}
+
+func (p *OrderedPrinter) positionOf(index uint64) uint64 {
+	return sharding.PositionFrom(p.job.GetJob().GetArrayIndexes(), index)
+}
+
 // listTasks lists tasks from the next one on. Without states it lists all.
 func (p *OrderedPrinter) listTasks(ctx context.Context, limit uint64, states ...volleyv1.JobState) (tasks []*volleyv1.Child, _ error) {
-	for task, err := range p.source.Results(ctx, &volleyv1.ListResultsRequest{JobId: p.job.GetJob().GetId(), FirstIndex: p.next, Limit: limit, States: states}) {
+	for task, err := range p.source.Results(ctx, &volleyv1.ListResultsRequest{JobId: p.job.GetJob().GetId(), FirstIndex: p.indexAt(p.next), Limit: limit, States: states}) {
 		if err != nil {
 			return nil, err
 		}
@@ -153,7 +162,7 @@ func (p *OrderedPrinter) canFollow(task *volleyv1.Child) bool {
 	return task.GetState() == volleyv1.JobState_JOB_STATE_RUNNING && p.job.GetSpec().GetRetry().GetAttempts() <= 1
 }
 
-// printEndedTasks prints the tasks before the index end.
+// printEndedTasks prints the tasks before the position end.
 func (p *OrderedPrinter) printEndedTasks(ctx context.Context, end uint64) error {
 	for p.next < end && p.writer.err == nil {
 		tasks, err := p.listTasks(ctx, min(maxBatchTasks, end-p.next))
@@ -188,7 +197,7 @@ func (p *OrderedPrinter) skipCancelledTasks(ctx context.Context, end uint64) err
 	}
 	p.next = max(p.next, min(end, p.job.GetJob().GetSize()))
 	if len(found) > 0 {
-		p.next = min(p.next, found[0].GetIndex())
+		p.next = min(p.next, p.positionOf(found[0].GetIndex()))
 	}
 	return nil
 }
@@ -202,18 +211,19 @@ func (p *OrderedPrinter) printBatch(ctx context.Context, tasks []*volleyv1.Child
 			return err
 		}
 	}
-	endTasksBefore := func(index uint64) {
-		for p.next < index {
+	endTasksBefore := func(position uint64) {
+		for p.next < position {
 			p.endTask(tasks[p.next-first], nil)
 		}
 	}
-	req := &volleyv1.ReadJobLogsRequest{JobId: p.job.GetJob().GetId(), FirstIndex: p.next, EndIndex: end, ReportMissing: true}
+	req := &volleyv1.ReadJobLogsRequest{JobId: p.job.GetJob().GetId(), FirstIndex: p.indexAt(p.next), EndIndex: p.indexAt(end), ReportMissing: true}
 	for part, err := range p.source.JobLogs(ctx, req) {
 		if err != nil || p.writer.err != nil {
 			return err
 		}
-		endTasksBefore(part.Index)
-		task := tasks[part.Index-first]
+		position := p.positionOf(part.Index)
+		endTasksBefore(position)
+		task := tasks[position-first]
 		if part.Err == nil {
 			p.writer.setAttempt(lastAttempt(task).GetAttempt())
 			p.writer.write(part.Stream, part.Data)

@@ -71,7 +71,7 @@ func LineByHand(d *volleyv1.JobDetail) string {
 func pointOf(d *volleyv1.JobDetail) sharding.Point {
 	if sweep := d.GetSpec().GetSpace().GetSweep(); sweep != nil && !sharding.IsAdaptive(d.GetSpec()) {
 		if space, err := sharding.NewSpace(sweep); err == nil {
-			point, _ := space.At(d.GetChild().GetIndex())
+			point, _ := space.At(sharding.PositionFrom(d.GetJob().GetArrayIndexes(), d.GetChild().GetIndex()))
 			return point
 		}
 	}

@@ -4,7 +4,6 @@ package causes
 
 import (
 	"cmp"
-	"fmt"
 
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -157,12 +156,12 @@ func (f Finder) newCause(j *state.Job, end *volleyv1.FailureGroup) *volleyv1.Cau
 	c := &volleyv1.Cause{JobId: j.IDString(), JobName: j.Name()}
 	failure.SetError(c, end)
 	if len(end.GetExamples()) > 0 {
-		index := end.GetExamples()[0]
-		if _, attempt, _ := j.AttemptNode(index, 0); attempt > 1 {
+		position := j.PositionOf(end.GetExamples()[0])
+		if _, attempt, _ := j.AttemptNode(position, 0); attempt > 1 {
 			c.Attempts = attempt
 		}
 		if end.ExitCode != nil { // otherwise it may never have run
-			c.ExampleTask = nameTask(j, index)
+			c.ExampleTask = nameTask(j, position)
 		}
 	}
 	addFiring(c, j)
@@ -172,12 +171,9 @@ func (f Finder) newCause(j *state.Job, end *volleyv1.FailureGroup) *volleyv1.Cau
 	return c
 }
 
-func nameTask(j *state.Job, index uint64) string {
-	switch {
-	case j.MultiNode() != nil:
-		return fmt.Sprintf("%d#%d", j.ID, index)
-	case j.Array:
-		return fmt.Sprintf("%d:%d", j.ID, index)
+func nameTask(j *state.Job, position uint64) string {
+	if j.Array || j.MultiNode() != nil {
+		return j.TaskID(position)
 	}
 	return j.IDString()
 }

@@ -311,7 +311,7 @@ func (c *comparer) askPlanner(ctx context.Context, n int, written *volleyv1.JobS
 
 // tasksOf returns the parts of a stored spec that say which tasks it has and which is the best, without the records of a map.
 func tasksOf(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
-	tasks := &volleyv1.JobSpec{Space: spec.GetSpace(), Metric: spec.GetMetric(), JobInputs: spec.GetJobInputs()}
+	tasks := &volleyv1.JobSpec{Space: spec.GetSpace(), ArrayIndexes: spec.GetArrayIndexes(), Metric: spec.GetMetric(), JobInputs: spec.GetJobInputs()}
 	if m := spec.GetSpace().GetMap(); m != nil {
 		tasks.Space = &volleyv1.Space{Kind: &volleyv1.Space_Map{Map: &volleyv1.Map{Over: m.GetOver()}}}
 	}

@@ -73,7 +73,7 @@ func (r *valueReader) readValues(ctx context.Context, job uint64) (map[string]sh
 		return nil, err
 	}
 	if spec.GetSpace() != nil {
-		addFields(values, "", r.readParams(ctx, job, spec, added, task.GetIndex()))
+		addFields(values, "", r.readParams(ctx, job, spec, added, task))
 	}
 	if stored.Length > 0 {
 		reader := r.Outputs.NewReader()
@@ -88,7 +88,7 @@ func (r *valueReader) readValues(ctx context.Context, job uint64) (map[string]sh
 	return values, nil
 }
 
-func (r *valueReader) readParams(ctx context.Context, job uint64, spec *volleyv1.JobSpec, added []string, index uint64) []byte {
+func (r *valueReader) readParams(ctx context.Context, job uint64, spec *volleyv1.JobSpec, added []string, task *volleyv1.Child) []byte {
 	p, err := r.Points.Get(job, spec)
 	if err != nil {
 		return nil
@@ -96,7 +96,7 @@ func (r *valueReader) readParams(ctx context.Context, job uint64, spec *volleyv1
 	defer p.Close()
 	_ = p.OpenData(ctx, r.Outputs.Blobs) // without it the task has no parameters
 	p.SetAdded(added)
-	return []byte(cmp.Or(p.Params(index), fmt.Sprintf(`{"index":%d}`, index)))
+	return []byte(cmp.Or(p.ParamsOf(task), fmt.Sprintf(`{"index":%d}`, task.GetIndex())))
 }
 
 // addFields adds the fields of a JSON object whose keys are not taken.

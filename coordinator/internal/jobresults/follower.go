@@ -106,7 +106,7 @@ func (f *follower) sendNewTasks(ctx context.Context, progress *Progress, _ bool)
 			return err
 		}
 		for _, task := range batch {
-			task.Params = f.points.Params(task.GetIndex())
+			task.Params = f.points.ParamsOf(task)
 		}
 		if err := SendRows(f.stream, batch, 0); err != nil {
 			return err

@@ -319,7 +319,7 @@ type storedRow struct {
 // Add remembers a row if its output is in a blob, and returns the bytes
 // that it will have beside Child.output.
 func (l *StoredOutputs) Add(j *state.Job, c *volleyv1.Child) int {
-	at, ok := j.StoredOutput(c.GetIndex())
+	at, ok := j.StoredOutput(j.PositionOf(c.GetIndex()))
 	if ok {
 		*l = append(*l, storedRow{c, at})
 	}

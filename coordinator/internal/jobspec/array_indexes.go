@@ -14,8 +14,11 @@ func checkArrayIndexes(spec *volleyv1.JobSpec, size uint64) error {
 	if len(ranges) == 0 {
 		return nil
 	}
-	if spec.GetSpace().GetArray() == 0 {
-		return request.Invalid("array_indexes is for arrays")
+	if spec.GetSpace().GetArray() == 0 && !sharding.IsMultiNodeSweep(spec) {
+		return request.Invalid("array_indexes is for arrays, and for sweeps with multi_node")
+	}
+	if sharding.IsAdaptive(spec) || len(spec.GetMetric().GetOver()) > 0 {
+		return request.Invalid("array_indexes goes neither with the sampler tpe nor with metric.over")
 	}
 	if err := sharding.CheckIndexes(ranges); err != nil {
 		return request.Invalid("array_indexes: %v", err)

@@ -70,6 +70,11 @@ func TestCheckNamesTheMistake(t *testing.T) {
 		{`limits {name: "web"} limits {name: "web"}`, "is there twice"},
 		{`limits {name: "web" spacing_ms: 1}`, "no key is named"},
 		{`space {}`, "space is empty"},
+		{`array_indexes {first: 1 last: 1}`, "array_indexes is for arrays"},
+		{`space {array: 2} array_indexes {first: 1 last: 3}`, "has 3 indexes, but the job has 2 tasks"},
+		{`space {array: 2} array_indexes {first: 3 last: 1}`, "the range 3-1 does not rise"},
+		{`space {array: 2} array_indexes {first: 1 last: 4 step: 2}`, "steps of 2 do not lead from 1 to 4"},
+		{`space {array: 2} array_indexes {first: 3 last: 3} array_indexes {first: 3 last: 3}`, "the ranges must rise"},
 	} {
 		_, err := Check(specWith(t, tt.fields))
 		if status.Code(err) != codes.InvalidArgument || !strings.Contains(err.Error(), tt.want) {

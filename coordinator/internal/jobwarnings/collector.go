@@ -50,7 +50,7 @@ func (c Collector) OfTask(j *state.Job, index uint64) *List {
 	l := OfSpec(j.Spec)
 	addTaskFindings(l, "", state.FindingsOfTask(j, index))
 	for _, w := range c.LiveWarnings(j) {
-		if w.GetTask() == "" || w.GetIndex() == index {
+		if w.GetTask() == "" || w.GetIndex() == j.IndexAt(index) {
 			l.Add("", w.GetFinding())
 		}
 	}

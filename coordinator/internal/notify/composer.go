@@ -16,9 +16,11 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/notify/channel"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/text/indexlist"
 	"github.com/volley-batch/volley/internal/text/render"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 const (
@@ -178,7 +180,7 @@ func (c *composer) singleEvents(from, to uint64) (events []*volleyv1.Event, type
 			e := proto.CloneOf(o.GetEvent())
 			e.Id = c.idOf(o.GetType(), o.GetTime(), offset)
 			if e.Index != nil {
-				e.Index, e.Count = new(e.GetIndex()+offset-first), 1
+				sharding.SetEventTasks(e, indexlist.OfEvent(e), sharding.Run{First: offset - first, Count: 1})
 			}
 			events, types = append(events, e), append(types, o.GetType())
 		}

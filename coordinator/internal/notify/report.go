@@ -10,6 +10,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/text"
 	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/indexlist"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -44,8 +45,10 @@ type report struct {
 	User    string `json:"user,omitempty"`
 	Queue   string `json:"queue,omitempty"`
 	// Index is the first of Count tasks that have changed alike.
-	Index    *uint64           `json:"index,omitempty"`
-	Count    uint64            `json:"count,omitempty"`
+	Index *uint64 `json:"index,omitempty"`
+	Count uint64  `json:"count,omitempty"`
+	// Indexes lists those tasks if there are gaps between them: "5,10-30:10".
+	Indexes  string            `json:"indexes,omitempty"`
 	Counts   *volleyv1.Counts  `json:"counts,omitempty"`
 	Attempt  uint32            `json:"attempt,omitempty"`
 	Node     string            `json:"node,omitempty"`
@@ -86,7 +89,7 @@ func newReport(id string, o *journalv1.Occurrence) *report {
 	r := &report{
 		occurrence: o, ID: id, Type: o.GetType(), Time: time.UnixMilli(o.GetTime()).UTC(), Name: o.GetName(), Reason: cleanLine(o.GetText()),
 		JobID: e.JobId, JobName: e.JobName, User: e.User, Queue: e.Queue, Index: e.Index, Count: e.Count, Counts: e.Counts,
-		Attempt: e.Attempt, Node: e.Node, ExitCode: e.ExitCode,
+		Indexes: indexlist.Format(e.Indexes), Attempt: e.Attempt, Node: e.Node, ExitCode: e.ExitCode,
 	}
 	if e.State == volleyv1.JobState_JOB_STATE_FAILED && r.Name == "" { // the reason of a step may quote its output
 		r.Reason = cmp.Or(r.Reason, cleanLine(why.Full(e.ExitCode, "", e.StatusReason)))

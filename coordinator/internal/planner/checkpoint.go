@@ -16,6 +16,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/text/indexlist"
 	"github.com/volley-batch/volley/internal/text/spelling"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -85,6 +86,10 @@ func (o *NamedCheckpoint) SourcesFor(p *points.Points) ([]*volleyv1.CheckpointSo
 		o.sources[0].Count = size
 	case !byParams && len(c.GetMatchParams()) > 0:
 		return nil, request.Invalid("checkpoint.match names parameters, so this job and job %d must both be sweeps", o.job)
+	case !byParams && !sharding.HaveSameIndexes(o.spec, p.Spec):
+		theirs := sharding.IndexesOf(o.spec)
+		return nil, request.Invalid("checkpoint.from: job %d has %s, this one %s: name one of its tasks, as in %[1]d:%[4]d",
+			o.job, indexlist.Describe(theirs, o.size), indexlist.Describe(sharding.IndexesOf(p.Spec), size), sharding.IndexAt(theirs, 0))
 	case !byParams && o.size != size && (!c.GetMatchIndex() || o.size < size):
 		return nil, request.Invalid("checkpoint.from: job %d has %d tasks, this one %d: name one of them, as in %d:0", o.job, o.size, size, o.job)
 	case len(o.sources) > maxSourceRuns:
@@ -225,11 +230,13 @@ func ResolveCheckpoint(ctx context.Context, eng request.Engine, spec *volleyv1.J
 		case task && j.MultiNode() != nil:
 			refused = request.Invalid("checkpoint.from: ranks save together: name the job, %d", job)
 		case !task && j.Array && sharding.TasksAreRanks(spec):
-			refused = request.Invalid("checkpoint.from: job %d is a sweep: name one of its tasks, as in %[1]d:0", job)
+			refused = request.Invalid("checkpoint.from: job %d is a sweep: name one of its tasks, as in %s", job, j.TaskID(0))
+		case task && index >= j.Size && len(j.Indexes()) > 0:
+			refused = request.Invalid("checkpoint.from: %s", request.DescribeMissingTask(j, id))
 		case task && index >= j.Size:
 			refused = request.Invalid("checkpoint.from: job %d has %d tasks, there is no index %d", job, j.Size, index)
 		case numbered && !task && j.Array:
-			refused = request.Invalid("checkpoint.from: job %d is an array, and each of its tasks has its own numbers: name one, as in %d:0@%s", job, job, number)
+			refused = request.Invalid("checkpoint.from: job %d is an array, and each of its tasks has its own numbers: name one, as in %s@%s", job, j.TaskID(0), number)
 		}
 		o.job, o.shared, o.size = job, task || !j.Array, j.Size
 		o.spec, o.drawn = j.Spec, j.AddedRecords()
@@ -237,7 +244,7 @@ func ResolveCheckpoint(ctx context.Context, eng request.Engine, spec *volleyv1.J
 			o.locate(st, j, index)
 		}
 		if c.From = request.FormatID(job); task {
-			c.From += fmt.Sprint(":", index)
+			c.From += fmt.Sprint(":", j.IndexAt(index))
 		}
 		if numbered {
 			c.From += "@" + request.FormatID(o.number)

@@ -14,6 +14,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	"github.com/volley-batch/volley/internal/job/binding"
+	"github.com/volley-batch/volley/internal/text/indexlist"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -98,6 +99,7 @@ func (c *comparison) workKeyOf(j *earlierJob) (workKey, error) {
 	for _, point := range j.drawnPoints {
 		space = append(space, point...)
 	}
+	space = append(space, indexlist.Format(j.Spec.GetArrayIndexes())...)
 	program := c.program
 	if !c.keepDone { // with keepDone any program counts
 		program = j.program
@@ -120,9 +122,17 @@ func (c *comparison) workIdentity(p *points.Points, i uint64, id sharding.ID) sh
 	return id.At(c.use, p.Place(i))
 }
 
-// isWorkOf reports whether every index means the same in e as in the new job.
+// isWorkOf reports whether every position means the same in e as in the new job.
 func (c *comparison) isWorkOf(e *earlierWork) bool {
-	return !sharding.IsAdaptive(c.Spec) && c.Size() == e.size && c.program == e.program && proto.Equal(c.Spec.GetSpace(), spaceWithoutRows(e.spec))
+	if sharding.IsAdaptive(c.Spec) {
+		return false
+	}
+	return c.Size() == e.size && c.program == e.program && c.hasTasksOf(e.spec)
+}
+
+// hasTasksOf reports whether an earlier job has the same space and indexes.
+func (c *comparison) hasTasksOf(earlier *volleyv1.JobSpec) bool {
+	return proto.Equal(c.Spec.GetSpace(), spaceWithoutRows(earlier)) && sharding.HaveSameIndexes(c.Spec, earlier)
 }
 
 // each calls f with the identities of all known points of p, until ctx ends.

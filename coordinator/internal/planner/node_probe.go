@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	"github.com/volley-batch/volley/internal/job/nodefacts"
 	"github.com/volley-batch/volley/internal/text/finding"
@@ -22,7 +20,8 @@ func askForProbe(out *volleyv1.PlanJobResponse, now *comparison, jobs []*earlier
 	subject := ""
 	for _, j := range jobs {
 		v := j.verdict
-		if v.NeedsProbe == "" && j.Succeeded && v.Same && v.NodeChange == "" && proto.Equal(now.Spec.GetSpace(), spaceWithoutRows(j.Spec)) {
+		isCurrent := v.NeedsProbe == "" && v.Same && v.NodeChange == ""
+		if isCurrent && j.Succeeded && now.hasTasksOf(j.Spec) {
 			break // older jobs have nothing to add
 		}
 		if v.NeedsProbe != "" && subject == "" {

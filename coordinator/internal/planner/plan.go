@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -60,7 +61,7 @@ func (p *plan) explainAll(reason string, tasks *sharding.Set) {
 }
 
 // listRunReasons completes the response. Tasks that were not explained get the reasons of the whole plan.
-func (p *plan) listRunReasons() {
+func (p *plan) listRunReasons(now *points.Points) {
 	r := p.response
 	if r.GetRecords() != nil && len(p.runReasons) == 0 {
 		return
@@ -73,7 +74,7 @@ func (p *plan) listRunReasons() {
 		tasks.Intersect(rest)
 		rest.Subtract(tasks)
 		for run := range tasks.Ranges() {
-			r.RunReasons = append(r.RunReasons, &volleyv1.RunReason{First: run.First, Count: run.Count, Reason: reason})
+			r.RunReasons = append(r.RunReasons, &volleyv1.RunReason{First: now.IndexAt(run.First), Count: run.Count, Reason: reason})
 		}
 	}
 	for _, reason := range slices.Sorted(maps.Keys(p.runReasons)) {

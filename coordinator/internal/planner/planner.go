@@ -138,7 +138,7 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, removed *rem
 	now := &comparison{Points: p, use: sharding.PlaceUseOf(p.Spec), keepDone: keepDone, removed: removed}
 	if !forSubmit {
 		out.runReasons = map[string]*sharding.Set{}
-		defer out.listRunReasons()
+		defer out.listRunReasons(p)
 	}
 	jobs, err := pl.listEarlierJobs(ctx, now, out)
 	if err != nil {

@@ -103,7 +103,7 @@ func (c newestJobCase) needsOlderVerdicts() bool {
 
 func (c newestJobCase) hasOtherTasks() bool {
 	j := c.jobs[0]
-	return j.Size != c.now.Size() || !proto.Equal(j.Spec.GetSpace(), c.now.Spec.GetSpace())
+	return j.Size != c.now.Size() || !proto.Equal(j.Spec.GetSpace(), c.now.Spec.GetSpace()) || !sharding.HaveSameIndexes(j.Spec, c.now.Spec)
 }
 
 func (c newestJobCase) lacksResults() bool {

@@ -247,6 +247,21 @@ func (p *Points) Params(i uint64) string {
 	return ""
 }
 
+// ParamsOf is Params for a task as the API has it.
+func (p *Points) ParamsOf(task *volleyv1.Child) string {
+	return p.Params(p.PositionFrom(task.GetIndex()))
+}
+
+// IndexAt returns the own index of the task at a position.
+func (p *Points) IndexAt(position uint64) uint64 {
+	return sharding.IndexAt(sharding.IndexesOf(p.Spec), position)
+}
+
+// PositionFrom returns the position of the first task whose own index is not below index.
+func (p *Points) PositionFrom(index uint64) uint64 {
+	return sharding.PositionFrom(sharding.IndexesOf(p.Spec), index)
+}
+
 // RankingValue returns the value of Metric.per among which a task ranks; empty: the job has one ranking.
 func (p *Points) RankingValue(i uint64) string {
 	if !score.IsPerValue(p.Spec.GetMetric()) {
@@ -264,7 +279,7 @@ func (p *Points) SetDestinations(job string, c *volleyv1.Child) {
 	v := outputpaths.Values{Job: job, Index: c.GetIndex()}
 	switch {
 	case p.space != nil:
-		v.Point, _ = p.sweepPoint(v.Index)
+		v.Point, _ = p.sweepPoint(p.PositionFrom(v.Index))
 	case p.outputs.OfRecords && p.Records != nil:
 		v.Point, _ = p.Records.Point(v.Index)
 	default:
@@ -282,7 +297,7 @@ func (p *Points) SetDestinations(job string, c *volleyv1.Child) {
 
 // OutputPaths returns those of a task, in a job that has outputs and is no map. It may be called concurrently.
 func (p *Points) OutputPaths(i uint64) (_ outputpaths.Paths, err error) {
-	v := outputpaths.Values{Job: "0", Index: i} // only `to` can name the job
+	v := outputpaths.Values{Job: "0", Index: p.IndexAt(i)} // only `to` can name the job
 	if p.space != nil {
 		if v.Point, err = p.sweepPoint(i); err != nil {
 			return outputpaths.Paths{}, err
@@ -332,7 +347,7 @@ func (p *Points) Identity(i uint64) (id sharding.ID, err error) {
 		}
 		return p.Identities.ofShard(p.recordsOf(i))
 	case p.Spec.GetSpace() != nil:
-		binary.LittleEndian.PutUint64(id[:], i)
+		binary.LittleEndian.PutUint64(id[:], p.IndexAt(i))
 		return id, nil
 	default:
 		return sharding.ParamsIdentity(sharding.Point{}), nil
@@ -341,7 +356,7 @@ func (p *Points) Identity(i uint64) (id sharding.ID, err error) {
 
 // Place returns the position of a task in the job.
 func (p *Points) Place(i uint64) sharding.Place {
-	at := sharding.Place{Index: i, Size: p.Size()}
+	at := sharding.Place{Index: p.IndexAt(i), Size: p.Size()}
 	if p.shards != nil && i < p.shards.Len() {
 		at.First = p.shards.At(i).First
 	} else if p.Set != nil && i < at.Size {

@@ -15,10 +15,11 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/aws/awsid"
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/text/indexlist"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// ViewJob runs f in a view with the job, and the task if any, that id names. If
+// ViewJob runs f in a view with the job that id names, and the position of the task if any. If
 // it returns an error, f may or may not have run.
 func ViewJob(ctx context.Context, eng Engine, id string, f func(st *state.State, j *state.Job, task *uint64)) error {
 	var err error
@@ -35,11 +36,11 @@ func ViewJob(ctx context.Context, eng Engine, id string, f func(st *state.State,
 			return
 		}
 		if index >= j.Size {
-			err = status.Errorf(codes.NotFound, "job %d has %s: there is no %s %d", job, describeTasks(j), indexNoun(j), index)
+			err = status.Error(codes.NotFound, DescribeMissingTask(j, id))
 			return
 		}
 		if j.MultiNode() == nil && strings.Contains(id, "#") {
-			err = status.Errorf(codes.NotFound, "job %d is not a multi-node job, so it has no ranks: its tasks are %d:0, %d:1, …", job, job, job)
+			err = status.Errorf(codes.NotFound, "job %d is not a multi-node job, so it has no ranks: its tasks are %s, %s, …", job, j.TaskID(0), j.TaskID(1))
 			return
 		}
 		f(st, j, &index)
@@ -75,19 +76,22 @@ func ViewJobByNumber(ctx context.Context, eng Engine, job uint64, f func(st *sta
 // LookupJobInProject is LookupJob for an id in a spec. A name means the caller's newest job of the same
 // project, if there is one. If the spec has recorded the meaning of the name, that holds. In a spec that has a day,
 // the name of a schedule means its run for that day.
-func LookupJobInProject(st *state.State, who Caller, id string, spec *volleyv1.JobSpec) (job, index uint64, task, ok bool) {
-	job, index, task, ok = lookupNewestInProject(st, who, id, spec)
+func LookupJobInProject(st *state.State, who Caller, id string, spec *volleyv1.JobSpec) (job, position uint64, task, ok bool) {
+	job, index, task, ok := lookupNewestInProject(st, who, id, spec)
 	if name := state.JobOfReference(id); ok && st.Job(job).Name() == name && state.MeaningOfName(spec, name).GetJob() == 0 {
 		job = findJobOfSameRun(st, st.Job(job), spec).ID
 	}
-	return job, index, task, ok
+	if ok && task {
+		position = st.Job(job).PositionOf(index)
+	}
+	return job, position, task, ok
 }
 
 func lookupNewestInProject(st *state.State, who Caller, id string, spec *volleyv1.JobSpec) (job, index uint64, task, ok bool) {
 	if state.MeaningOfName(spec, state.JobOfReference(id)) != nil {
 		return lookupRecordedName(st, who, id, spec)
 	}
-	job, index, task, ok = LookupJob(st, who, id)
+	job, index, task, ok = lookupJobAndIndex(st, who, id)
 	if _, _, _, isNumber := parseJobID(st, id); !ok || isNumber || spec.GetProvenance() == nil {
 		return job, index, task, ok
 	}
@@ -103,8 +107,16 @@ func lookupNewestInProject(st *state.State, who Caller, id string, spec *volleyv
 }
 
 // LookupJob resolves id, id:index, name or name:index. For names see
-// caller.JobNamed. Ranks are written with '#'.
-func LookupJob(st *state.State, who Caller, id string) (job, index uint64, task, ok bool) {
+// caller.JobNamed. Ranks are written with '#'. The position is not below the job's size if it lacks the index.
+func LookupJob(st *state.State, who Caller, id string) (job, position uint64, task, ok bool) {
+	job, index, task, ok := lookupJobAndIndex(st, who, id)
+	if ok && task {
+		position = st.Job(job).PositionOf(index)
+	}
+	return job, position, task, ok
+}
+
+func lookupJobAndIndex(st *state.State, who Caller, id string) (job, index uint64, task, ok bool) {
 	if job, index, task, ok := parseJobID(st, id); ok {
 		return job, index, task, st.Job(job) != nil
 	}
@@ -136,6 +148,11 @@ func parseJobID(st *state.State, id string) (job, index uint64, task, ok bool) {
 // FormatID returns the id that users see for a job.
 func FormatID(job uint64) string { return strconv.FormatUint(job, 10) }
 
+// DescribeMissingTask says that a job lacks the task that id names.
+func DescribeMissingTask(j *state.Job, id string) string {
+	return fmt.Sprintf("job %d has %s: there is no %s %s", j.ID, describeTasks(j), indexNoun(j), Clip(id[strings.IndexAny(id, ":#")+1:]))
+}
+
 // indexNoun returns "rank" or "index", for error messages.
 func indexNoun(j *state.Job) string {
 	if j.MultiNode() != nil {
@@ -157,6 +174,8 @@ func describeTasks(j *state.Job) string {
 	switch {
 	case j.MultiNode() != nil && j.Size > 1:
 		return fmt.Sprintf("the ranks 0 to %d", j.Size-1)
+	case len(j.Indexes()) > 0:
+		return indexlist.Describe(j.Indexes(), j.Size)
 	case j.Size == 1:
 		return "1 task, 0"
 	}

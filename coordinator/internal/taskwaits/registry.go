@@ -4,7 +4,6 @@ package taskwaits
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"sync"
 
@@ -124,6 +123,7 @@ func (r *Registry) WarningsOf(st *state.State, j *state.Job) (list []*volleyv1.T
 			}
 			named := proto.CloneOf(w)
 			named.Task = nameOfTask(st.Job(l.Job), w.GetIndex())
+			named.Index = st.Job(l.Job).IndexAt(w.GetIndex())
 			named.Node = st.Worker(l.Worker).Name()
 			named.Finding.Values = append(named.Finding.Values, &volleyv1.FindingValue{Name: "task", Value: named.Task}, &volleyv1.FindingValue{Name: "node", Value: named.Node})
 			list = append(list, named)
@@ -132,12 +132,9 @@ func (r *Registry) WarningsOf(st *state.State, j *state.Job) (list []*volleyv1.T
 	return list
 }
 
-func nameOfTask(j *state.Job, index uint64) string {
-	switch {
-	case j.MultiNode() != nil:
-		return fmt.Sprintf("%d#%d", j.ID, index)
-	case j.Array:
-		return fmt.Sprintf("%d:%d", j.ID, index)
+func nameOfTask(j *state.Job, position uint64) string {
+	if j.Array || j.MultiNode() != nil {
+		return j.TaskID(position)
 	}
 	return j.IDString()
 }

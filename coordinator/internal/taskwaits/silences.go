@@ -179,7 +179,7 @@ func (s *Silences) DescribeJob(st *state.State, j *state.Job, task *uint64) *vol
 	})
 	name := cmp.Or(a.Job.Proto().GetSweepTask(), a.Job.IDString())
 	if a.Job.Array {
-		name += ":" + strconv.FormatUint(a.Clock.GetIndex(), 10)
+		name += ":" + strconv.FormatUint(a.Job.IndexAt(a.Clock.GetIndex()), 10)
 	}
 	return &volleyv1.Silence{
 		Task: name, Attempt: a.Lease.Attempt, SilentMs: a.SilentMS, LongestPauseMs: a.Clock.GetLongestPauseMs(),

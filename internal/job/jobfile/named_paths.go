@@ -172,7 +172,7 @@ func (pn *pathNamer) addTextsOfTasks(texts []jobText, size uint64) bool {
 		}
 		builtin := func(name string) (string, bool) {
 			if name == "index" && pn.spec.GetMultiNode() == nil {
-				return strconv.FormatUint(i, 10), true
+				return strconv.FormatUint(sharding.IndexAt(pn.spec.GetArrayIndexes(), i), 10), true
 			}
 			return "*", true
 		}

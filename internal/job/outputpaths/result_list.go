@@ -18,9 +18,11 @@ type resultList struct {
 	space   *sharding.Space
 	records *dataset.Reader
 	shards  *sharding.Layout
+	indexes []*volleyv1.IndexRange
 }
 
 func newResultList(ctx context.Context, spec *volleyv1.JobSpec, set *dataset.Set) (l resultList, err error) {
+	l.indexes = sharding.IndexesOf(spec)
 	switch sweep := spec.GetSpace().GetSweep(); {
 	case sweep != nil:
 		if l.space, err = sharding.NewSpace(sweep); err == nil {
@@ -39,7 +41,7 @@ func newResultList(ctx context.Context, spec *volleyv1.JobSpec, set *dataset.Set
 }
 
 func (l resultList) valuesOf(i uint64) (v Values, err error) {
-	v = Values{Index: i, Job: "0"}
+	v = Values{Index: sharding.IndexAt(l.indexes, i), Job: "0"}
 	switch {
 	case l.space != nil:
 		v.Point, err = l.space.At(i)
@@ -55,10 +57,11 @@ func (l resultList) describe(i uint64) string {
 	if l.records != nil {
 		return l.records.Describe(i)
 	}
-	if v, _ := l.valuesOf(i); v.Point.Len() > 0 {
-		return fmt.Sprintf("task %d %.200s", i, v.Point.AppendWritten(nil))
+	v, _ := l.valuesOf(i)
+	if v.Point.Len() > 0 {
+		return fmt.Sprintf("task %d %.200s", v.Index, v.Point.AppendWritten(nil))
 	}
-	return fmt.Sprintf("task %d", i)
+	return fmt.Sprintf("task %d", v.Index)
 }
 
 func (l resultList) close() {

@@ -4,9 +4,9 @@ package render
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/text/indexlist"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -65,11 +65,7 @@ func EventSubject(e *volleyv1.Event) string {
 	if e.GetMultiNode() {
 		separator = "#"
 	}
-	id := e.GetJobId() + separator + strconv.FormatUint(e.GetIndex(), 10)
-	if e.GetCount() > 1 {
-		id += "-" + strconv.FormatUint(e.GetIndex()+e.GetCount()-1, 10)
-	}
-	return id
+	return e.GetJobId() + separator + indexlist.Format(indexlist.OfEvent(e))
 }
 
 func eventDetail(e *volleyv1.Event) string {

@@ -1,0 +1,2 @@
+command: [/bin/true]
+array: 1-9,7-3
