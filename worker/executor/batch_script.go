@@ -20,7 +20,6 @@ import (
 	"github.com/volley-batch/volley/internal/job/sbatch"
 	"github.com/volley-batch/volley/internal/sys/filerights"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/multinode"
 )
 
@@ -116,7 +115,7 @@ func describeBatchTask(c *execution) string {
 	t := c.task
 	c.batchToken = rand.Text()[:16]
 	task := batchstep.Task{
-		Index: sharding.IndexAt(t.Spec.GetArrayIndexes(), c.index), Attempt: t.Attempt, Token: c.batchToken,
+		Index: t.IndexAt(c.index), Attempt: t.Attempt, Token: c.batchToken,
 		RequeueFile: batchRequeueFile(t, c.dir),
 	}
 	for name, value := range c.parameters.All() {

@@ -24,8 +24,6 @@ type job struct {
 	// options and request are empty unless the job is a batch script.
 	options batchscript.Options
 	request batchscript.Request
-	// sweptIndexes are those of an array on several nodes. That is a sweep, whose tasks the API counts from 0.
-	sweptIndexes []*volleyv1.IndexRange
 }
 
 func newJob(d *volleyv1.JobDetail) *job {
@@ -35,9 +33,6 @@ func newJob(d *volleyv1.JobDetail) *job {
 	}
 	j.options = batchscript.ParseOptions(j.spec.GetBatchScript().GetOptions())
 	j.request, _ = batchscript.NewRequest(j.options) // the submit has checked them
-	if j.GetMultiNodeSweep() && len(j.GetArrayIndexes()) == 0 {
-		_, j.sweptIndexes, _ = sharding.ParseIndexes(j.request.Array)
-	}
 	return j
 }
 
@@ -47,9 +42,6 @@ func (j *job) hasEnded() bool { return client.Terminal(j.GetState()) }
 
 // indexes returns those of all tasks, as Slurm's commands show them.
 func (j *job) indexes() *sharding.Set {
-	if j.sweptIndexes != nil {
-		return collectIndexes(j.sweptIndexes, j.GetSize())
-	}
 	return collectIndexes(j.GetArrayIndexes(), j.GetSize())
 }
 
@@ -63,12 +55,8 @@ func (j *job) selectIndexes(wanted *sharding.Set) *sharding.Set {
 	return indexes
 }
 
-// showIndex translates an index of the API.
-func (j *job) showIndex(index uint64) uint64 { return sharding.IndexAt(j.sweptIndexes, index) }
-
 // refer returns the API's name for the task with one of the job's indexes.
 func (j *job) refer(index uint64) client.Ref {
-	index, _ = sharding.PositionOf(j.sweptIndexes, index)
 	return client.ChildRef(j.Job, index)
 }
 

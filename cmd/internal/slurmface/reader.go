@@ -200,7 +200,7 @@ func (rr recordReader) readArray(ctx context.Context, j *job) ([]*record, error)
 }
 
 // removeEnded takes the tasks that have ended out of indexes. It asks for counts by range, and looks closer only at
-// ranges in which some have. first and end are indexes of the API, and an end of 0 is that of the array.
+// ranges in which some have. An end of 0 is that of the array.
 func (rr recordReader) removeEnded(ctx context.Context, j *job, indexes *sharding.Set, first, end uint64) error {
 	summary, err := rr.client.SummarizeTasks(ctx, &volleyv1.SummarizeTasksRequest{JobId: j.GetId(), FirstIndex: first, EndIndex: end})
 	if err != nil {
@@ -213,7 +213,7 @@ func (rr recordReader) removeEnded(ctx context.Context, j *job, indexes *shardin
 		first := part.GetFirstIndex()
 		switch ended, all := countEnded(part); {
 		case ended == all:
-			indexes.RemoveRange(j.showIndex(first), j.showIndex(end)-j.showIndex(first))
+			indexes.RemoveRange(first, end-first)
 		case ended > 0:
 			if err := rr.removeEnded(ctx, j, indexes, first, end); err != nil {
 				return err

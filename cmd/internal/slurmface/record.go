@@ -33,7 +33,7 @@ type record struct {
 }
 
 func newRecord(j *job, task *volleyv1.Child, now time.Time) *record {
-	r := &record{job: j, task: task, state: translateState(j.Job, task), index: j.showIndex(task.GetIndex()), now: now}
+	r := &record{job: j, task: task, state: translateState(j.Job, task), index: task.GetIndex(), now: now}
 	r.addNode(r.attempt())
 	return r
 }

@@ -237,17 +237,16 @@ func (s *scriptLoader) nameJob() string {
 
 func listIndexesOfSweep(array string) (string, error) {
 	const mostPoints = 10_000
-	var values []string
-	for part := range strings.SplitSeq(array, ",") {
-		span, stepText, _ := strings.Cut(part, ":")
-		firstText, lastText, _ := strings.Cut(span, "-")
-		last := sbatch.LeadingNumber(cmp.Or(lastText, firstText))
-		for i := sbatch.LeadingNumber(firstText); i <= last; i += max(sbatch.LeadingNumber(stepText), 1) {
-			if len(values) == mostPoints {
-				return "", fmt.Errorf("--array=%s: an array with several nodes may have %d indexes", clip(array, 100), mostPoints)
-			}
-			values = append(values, strconv.FormatInt(i, 10))
-		}
+	count, ranges, err := sharding.ParseIndexes(array)
+	if err != nil {
+		return "", fmt.Errorf("--array=%s: %w", clip(array, 100), err)
+	}
+	if count > mostPoints {
+		return "", fmt.Errorf("--array=%s: an array with several nodes may have %d indexes", clip(array, 100), mostPoints)
+	}
+	values := make([]string, count)
+	for position := range count {
+		values[position] = strconv.FormatUint(sharding.IndexAt(ranges, position), 10)
 	}
 	return "[" + strings.Join(values, ", ") + "]", nil
 }
@@ -265,6 +264,9 @@ func (s *scriptLoader) completeSpec(ctx context.Context, file *File) error {
 	}
 	if s.script.Path != "" {
 		spec.BatchScript.Path = pathFrom(s.dir, s.script.Path)
+	}
+	if s.request.Array != "" && sharding.IsMultiNodeSweep(spec) {
+		_, spec.ArrayIndexes, _ = sharding.ParseIndexes(s.request.Array) // listIndexesOfSweep has checked it
 	}
 	spec.SlurmEnv = spec.GetMultiNode() == nil
 	spec.Held = s.request.Hold
