@@ -64,7 +64,8 @@ func isSameFolder(a, b string) bool {
 	inodeOfA, _, _ := strings.Cut(a, " on ")
 	inodeOfB, _, _ := strings.Cut(b, " on ")
 	isMounted := strings.HasSuffix(a, onNetwork) || strings.HasSuffix(b, onNetwork)
-	return a != "" && inodeOfA == inodeOfB && (a == b || isMounted)
+	hasSameInode := a != "" && inodeOfA == inodeOfB
+	return hasSameInode && (a == b || isMounted)
 }
 
 func (f folders) isCopy() bool { return f.top != f.submitted }
