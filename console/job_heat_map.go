@@ -72,7 +72,8 @@ func describeCell(h *jobHeader, r *volleyv1.TaskRange) (class, address, title st
 			class, parts = cmp.Or(class, name), append(parts, render.Count(n)+" "+h.T(name))
 		}
 	}
-	first, end := r.GetFirstIndex(), lastIndexOf(h.Job, r.GetFirstIndex(), r.GetCounts()[0])+1
+	first := r.GetFirstIndex()
+	end := lastIndexOf(h.Job, r.GetFirstIndex(), r.GetCounts()[0]) + 1
 	if end == first+1 {
 		return class, taskAddress(h.Job, first), fmt.Sprintf("%d: %s", first, h.T(class))
 	}

@@ -42,7 +42,8 @@ func drawTimeline(job *volleyv1.Job, tasks []*volleyv1.Child) template.HTML {
 			100*i/ticks, render.Duration(timeSpent(start, end)/ticks*time.Duration(i)))
 	}
 	positionOf := func(c *volleyv1.Child) uint64 { return sharding.PositionFrom(job.GetArrayIndexes(), c.GetIndex()) }
-	first, last := positionOf(tasks[0]), positionOf(tasks[len(tasks)-1])
+	first := positionOf(tasks[0])
+	last := positionOf(tasks[len(tasks)-1])
 	scale, height := 100/float64(end-start), 100/float64(max(last-first+1, minRows))
 	for _, b := range bars {
 		index := tasks[b.row].GetIndex()

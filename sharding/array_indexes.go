@@ -32,7 +32,8 @@ func IndexesOf(spec *volleyv1.JobSpec) []*volleyv1.IndexRange {
 
 // HaveSameIndexes reports whether two jobs list the same own indexes, however they spell them, or both have none.
 func HaveSameIndexes(a, b *volleyv1.JobSpec) bool {
-	x, y := IndexesOf(a), IndexesOf(b)
+	x := IndexesOf(a)
+	y := IndexesOf(b)
 	var inX, inY uint64 // positions within x[0] and y[0]
 	for len(x) > 0 && len(y) > 0 {
 		// Both rise in equal steps for so many tasks, so the ends decide.
@@ -109,7 +110,8 @@ func IndexesAt(ranges []*volleyv1.IndexRange, positions Run) (indexes []*volleyv
 	if len(ranges) == 0 && positions.Count > 0 {
 		return []*volleyv1.IndexRange{{First: positions.First, Last: positions.End() - 1}}
 	}
-	skip, left := positions.First, positions.Count
+	skip := positions.First
+	left := positions.Count
 	for _, r := range ranges {
 		skipped := min(skip, countRange(r))
 		if count := min(left, countRange(r)-skipped); count > 0 {
@@ -127,7 +129,8 @@ func IndexesAt(ranges []*volleyv1.IndexRange, positions Run) (indexes []*volleyv
 
 // SetEventTasks makes e the event of the tasks at some positions of ranges.
 func SetEventTasks(e *volleyv1.Event, ranges []*volleyv1.IndexRange, positions Run) {
-	first, last := IndexAt(ranges, positions.First), IndexAt(ranges, positions.End()-1)
+	first := IndexAt(ranges, positions.First)
+	last := IndexAt(ranges, positions.End()-1)
 	e.Index = &first
 	e.Count = positions.Count
 	e.Indexes = nil
@@ -236,7 +239,8 @@ func mergeIndexRanges(ranges []*volleyv1.IndexRange) ([]*volleyv1.IndexRange, er
 	slices.SortStableFunc(ranges, func(a, b *volleyv1.IndexRange) int { return cmp.Compare(a.GetFirst(), b.GetFirst()) })
 	var merged []*volleyv1.IndexRange
 	for len(ranges) > 0 {
-		n, last := 1, ranges[0].GetLast()
+		n := 1
+		last := ranges[0].GetLast()
 		for ; n < len(ranges) && ranges[n].GetFirst() <= last; n++ {
 			last = max(last, ranges[n].GetLast())
 		}

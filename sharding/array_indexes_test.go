@@ -81,7 +81,8 @@ func drawIndexes(t *rapid.T) (text string, indexes []uint64) {
 	var items []string
 	named := map[uint64]bool{}
 	for range rapid.IntRange(1, 4).Draw(t, "items") {
-		first, step := rapid.Uint64Range(0, 30).Draw(t, "first"), rapid.Uint64Range(1, 4).Draw(t, "step")
+		first := rapid.Uint64Range(0, 30).Draw(t, "first")
+		step := rapid.Uint64Range(1, 4).Draw(t, "step")
 		last := first + rapid.Uint64Range(0, 9).Draw(t, "length")
 		items = append(items, fmt.Sprintf("%d-%d:%d", first, last, step))
 		for i := first; i <= last; i += step {
@@ -96,7 +97,8 @@ func TestIndexesAgainstList(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text, want := drawIndexes(t)
 		spec := arrayWithIndexes(t, text)
-		ranges, size := IndexesOf(spec), spec.GetSpace().GetArray()
+		ranges := IndexesOf(spec)
+		size := spec.GetSpace().GetArray()
 		if size != uint64(len(want)) || IndexAt(ranges, size) != want[size-1]+1 {
 			t.Fatalf("%s has %d indexes, and the next is %d", text, size, IndexAt(ranges, size))
 		}
@@ -124,7 +126,8 @@ func TestIndexesAgainstList(t *testing.T) {
 func TestDifferentIndexes(t *testing.T) {
 	t.Parallel()
 	for _, pair := range [][2]string{{"0-2", "1-3"}, {"1-3", "1-4"}, {"1-9:4", "1,6,9"}, {"1-7:2", "1-4"}, {"1-3,9", "1,7-9"}} {
-		a, b := arrayWithIndexes(t, pair[0]), arrayWithIndexes(t, pair[1])
+		a := arrayWithIndexes(t, pair[0])
+		b := arrayWithIndexes(t, pair[1])
 		if HaveSameIndexes(a, b) || HaveSameIndexes(b, a) {
 			t.Errorf("%s and %s count as the same", pair[0], pair[1])
 		}

@@ -129,7 +129,8 @@ func describeTasks(ctx context.Context, s *session, job *volleyv1.Job, positions
 
 // parsePositions reads "3", "10-19,25" or "100-" for a job. A range takes those of its indexes that the job has.
 func parsePositions(list string, job *volleyv1.Job) (*sharding.Set, error) {
-	positions, own := sharding.NewSet(), job.GetArrayIndexes()
+	positions := sharding.NewSet()
+	own := job.GetArrayIndexes()
 	highest := sharding.IndexAt(own, job.GetSize()-1)
 	for part := range strings.SplitSeq(list, ",") {
 		from, to, isRange := strings.Cut(part, "-")
@@ -138,7 +139,8 @@ func parsePositions(list string, job *volleyv1.Job) (*sharding.Set, error) {
 		}
 		first, errFirst := strconv.ParseUint(from, 10, 64)
 		last, errLast := strconv.ParseUint(cmp.Or(to, strconv.FormatUint(max(highest, first), 10)), 10, 64)
-		begin, end := sharding.PositionFrom(own, first), sharding.PositionFrom(own, min(last, highest)+1)
+		begin := sharding.PositionFrom(own, first)
+		end := sharding.PositionFrom(own, min(last, highest)+1)
 		switch {
 		case errFirst != nil, errLast != nil, first > last:
 			return nil, fmt.Errorf("%q: want an index or a range, as in 3, 10-19,25 or 100-", part)

@@ -24,7 +24,8 @@ func printRunReasons(w io.Writer, style render.Style, spec *volleyv1.JobSpec, p 
 	if len(runs) == 0 || p.GetPreviousJobId() == "" || p.GetTotal() == 1 {
 		return nil
 	}
-	toRun, own := p.GetTotal()-p.GetReused(), sharding.IndexesOf(spec)
+	toRun := p.GetTotal() - p.GetReused()
+	own := sharding.IndexesOf(spec)
 	t := render.Table{Header: []string{"INDEX", "RUNS BECAUSE"}, Style: style}
 	if sweep := spec.GetSpace().GetSweep(); sweep != nil && !sharding.IsAdaptive(spec) && toRun <= maxReasonRows {
 		space, err := sharding.NewSpace(sweep)

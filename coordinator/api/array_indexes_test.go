@@ -125,7 +125,8 @@ func TestReuseByOwnIndex(t *testing.T) {
 	} {
 		for _, keepDone := range []bool{false, true} {
 			name := fmt.Sprintf("a%d-%t", n, keepDone)
-			before, now := arrayOf(t, name, tt.before), arrayOf(t, name, tt.now)
+			before := arrayOf(t, name, tt.before)
+			now := arrayOf(t, name, tt.now)
 			before.Command = []string{"work", tt.reads}
 			now.Command = before.GetCommand()
 			c.ended(c.submit(before))

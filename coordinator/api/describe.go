@@ -277,9 +277,13 @@ func locateAttempts(st *state.State, j *state.Job, c *volleyv1.Child) []attemptL
 	for i, a := range c.GetAttempts() {
 		at := &places[i]
 		var ok bool
-		if at.worker, at.attempt, ok = j.AttemptNode(position, a.GetAttempt()); ok {
+		at.worker, at.attempt, ok = j.AttemptNode(position, a.GetAttempt())
+		if ok {
 			w := st.Worker(at.worker)
-			at.job, at.index, at.node, at.name = j.ID, position, w.NodeID(), w.Name()
+			at.job = j.ID
+			at.index = position
+			at.node = w.NodeID()
+			at.name = w.Name()
 			at.login, at.isLaunched = w.Hello.GetLogin(), w.IsLaunched()
 		}
 		if c.GetReusedFrom() != "" && ran {

@@ -109,7 +109,8 @@ func (r *eventReader) resolveJob(ctx context.Context) (ended bool, err error) {
 	err = request.ViewJob(ctx, r.engine, id, func(st *state.State, j *state.Job, task *uint64) {
 		r.query.Job, r.first.JobId, r.earliest = j.ID, j.IDString(), max(r.earliest, j.Created)
 		if task != nil && (j.Array || j.MultiNode() != nil) {
-			r.task, r.first.JobId = task, j.TaskID(*task)
+			r.task = task
+			r.first.JobId = j.TaskID(*task)
 		}
 		ended = r.hasEnded(st)
 	})

@@ -83,7 +83,8 @@ func (l *resultLister) SummarizeTasks(ctx context.Context, req *volleyv1.Summari
 	}
 	defer r.points.Close()
 	s := &taskSummarizer{rows: r}
-	first, end := r.points.PositionFrom(req.GetFirstIndex()), r.points.PositionFrom(cmp.Or(req.GetEndIndex(), math.MaxUint64))
+	first := r.points.PositionFrom(req.GetFirstIndex())
+	end := r.points.PositionFrom(cmp.Or(req.GetEndIndex(), math.MaxUint64))
 	if err := s.countRanges(ctx, first, end); err != nil {
 		return nil, err
 	}

@@ -96,7 +96,8 @@ func (s *taskSummarizer) pickTasks(ctx context.Context, pick *volleyv1.TaskPick)
 		run := sharding.Run{First: j.PositionOf(s.ranges[next-1].GetFirstIndex()), Count: s.ranges[next-1].GetCounts()[0]}
 		index, found := s.counter.Find(j, run, pick.GetCategory(), positions[i]-before[next-1])
 		// Tasks may have changed their category since they were counted.
-		if found && index < j.Size && (len(tasks) == 0 || j.IndexAt(index) > tasks[len(tasks)-1].GetIndex()) {
+		isAfterLast := len(tasks) == 0 || j.IndexAt(index) > tasks[len(tasks)-1].GetIndex()
+		if found && index < j.Size && isAfterLast {
 			tasks = append(tasks, st.Task(j, index))
 		}
 	})
