@@ -377,7 +377,7 @@ var layers = []layer{
 	{folder: "worker/internal/taskdisk", allow: []string{"proto", "internal", "worker/diskspace", "worker/proctree"}, reason: "it counts files; where those of a task are, it is told"},
 	{folder: "worker/imagestore", allow: []string{"proto", "internal", "worker/diskspace"}, reason: "it unpacks images; which job needs one, and which peer has it, it is told"},
 	{
-		folder: "worker/tasksocket", allow: []string{"proto", "internal", "worker/limit", "worker/saver", "worker/selfreport", "worker/warm"},
+		folder: "worker/tasksocket", allow: []string{"internal/job/timelimit", "proto", "internal", "worker/limit", "worker/saver", "worker/selfreport", "worker/warm"},
 		reason: "it serves the lines of a task, and knows no process or job",
 	},
 	{folder: "worker/internal/gpuwatch", allow: []string{"proto", "internal", "worker/gpu", "worker/proctree"}, reason: "it judges how tasks use GPUs, and ends none"},
@@ -394,7 +394,7 @@ var layers = []layer{
 			"worker/selfreport", "worker/inputcheck", "worker/retention", "worker/diskspace", "worker/internal/taskdisk", "worker/tasksocket", "worker/tasksample", "worker/limit", "worker/internal/taskmetrics",
 			"worker/internal/metricfiles", "worker/warm", "worker/saver", "worker/checkpoint", "worker/multinode", "worker/peer", "worker/devices", "worker/gpu", "worker/core", "worker/records",
 			"worker/internal/pystack", "worker/internal/gpuwatch", "worker/internal/progressclock", "worker/imagestore", "worker/taskfile", "worker/uvproject", "internal/job/envbuild", "internal/job/pyenv",
-			"internal/job/batchscript", "internal/job/batchstep",
+			"internal/job/batchscript", "internal/job/batchstep", "internal/job/timelimit",
 		},
 		reason: "it runs the tasks that it is given; leases, sessions and reports are the agent's business",
 	},
