@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -22,6 +23,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/detached"
 	"github.com/volley-batch/volley/cmd/internal/plainerror"
 	"github.com/volley-batch/volley/cmd/internal/taskshell"
+	"github.com/volley-batch/volley/internal/job/batchstep"
 	"github.com/volley-batch/volley/internal/job/visit"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
@@ -61,7 +63,7 @@ func runShell(ctx context.Context, a *app, name string, command, ports []string)
 
 func runInTask(ctx context.Context, a *app, name string, command, ports []string, withTerminal bool) error {
 	var route *taskshell.Route
-	req := visit.Request{Args: command}
+	req := visit.Request{Args: command, NeedsNoLogin: slices.Index(command, batchstep.Command) == 1} // the step has its own
 	// A route of the user's own needs no session, which therefore ends first: a shell may stay open for days.
 	err := a.withSession(ctx, func(s *session) (err error) {
 		var task *volleyv1.JobDetail

@@ -48,7 +48,7 @@ var layers = []layer{
 	{folder: "internal/job/timelimit", allow: []string{}, reason: "a worker and its tasks share this request"},
 	{folder: "internal/job/tpe", allow: []string{"proto", "sharding"}, reason: "pure: results in, points out"},
 	{folder: "internal/job/batchscript", allow: []string{"proto", "sharding", "internal"}, reason: "pure: a script and arguments in, options of sbatch out"},
-	{folder: "internal/job/batchstep", allow: []string{"proto", "internal", "internal/job/batchscript", "internal/job/timelimit"}, reason: "it runs inside a task, and knows neither worker nor client"},
+	{folder: "internal/job/batchstep", allow: []string{"proto", "sharding", "internal", "internal/job/batchscript", "internal/job/timelimit"}, reason: "it runs inside a task, and knows neither worker nor client"},
 	{folder: "internal/job/bestpoints", allow: []string{"proto", "sharding", "internal", "internal/job/tpe"}, reason: "pure: ranked results in, the points of a sweep out"},
 	{folder: "internal/job/wandb", allow: []string{"proto", "sharding"}, reason: "pure: a point in, what W&B's agent makes of it out"},
 	{folder: "internal/job/configfile", allow: []string{"proto", "sharding", "internal"}, reason: "pure: a file and a point in, a file out"},
@@ -327,7 +327,7 @@ var layers = []layer{
 	{folder: "worker/spot", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/internal/answers", allow: []string{"proto", "sharding", "internal"}, reason: "it keeps responses, and knows neither permits nor tasks"},
 	{folder: "worker/limit", allow: []string{"proto", "internal", "worker/internal/robots", "worker/internal/tokenmeter", "worker/internal/answers"}, apart: true, reason: "one concern each: the agent wires them"},
-	{folder: "cmd/internal/usualwords", allow: []string{"sharding", "internal", "internal/job/jobfile"}, reason: "words in, words out; it asks the loader for its keys, and runs no command"},
+	{folder: "cmd/internal/usualwords", allow: []string{"sharding", "internal", "internal/job/batchscript", "internal/job/jobfile"}, reason: "words in, words out; it asks the loader for its keys, and runs no command"},
 	{folder: "cmd/internal/packagediff", allow: []string{"proto", "sharding", "internal", "internal/job/pyenv"}, reason: "a spec and the disk in, changes out; it makes no call"},
 	{
 		folder: "cmd/internal/taskclient", allow: []string{"internal", "client", "worker/limit"},

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/job/batchscript"
+	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/internal/job/builtin"
 )
 
@@ -110,25 +111,10 @@ func (a *allocation) findNode(name string) int {
 // arraySummary has the values of SLURM_ARRAY_TASK_MIN, MAX, STEP and COUNT.
 type arraySummary struct{ first, last, step, count uint64 }
 
-// summarizeArray reads Request.Array. As in Slurm, the step is 1 unless the indexes are one range.
+// summarizeArray reads Request.Array.
 func summarizeArray(array string) (s arraySummary) {
-	number := func(text string) uint64 {
-		n, _ := strconv.ParseUint(text, 10, 64) // 0 for a part that is left out
-		return n
-	}
-	for item := range strings.SplitSeq(array, ",") {
-		bounds, stepText, _ := strings.Cut(item, ":")
-		firstText, lastText, _ := strings.Cut(bounds, "-")
-		first := number(firstText)
-		step := max(number(stepText), 1)
-		steps := (max(number(lastText), first) - first) / step
-		s.step = 1
-		if s.count == 0 {
-			s.first = first
-			s.step = step
-		}
-		s.last = first + steps*step
-		s.count += steps + 1
-	}
+	count, ranges, _ := sharding.ParseIndexes(array) // the job was made from it
+	s.count = count
+	s.first, s.last, s.step = sharding.IndexBounds(ranges, count)
 	return s
 }

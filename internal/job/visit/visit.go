@@ -45,6 +45,8 @@ type Request struct {
 	IsRunning bool
 	// Args replace the interactive shell.
 	Args []string
+	// NeedsNoLogin says that Args do not read the variables of the task's login, so nothing warns of missing ones.
+	NeedsNoLogin bool `json:",omitempty"`
 }
 
 // Encode returns one word that no shell changes.

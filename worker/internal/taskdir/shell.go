@@ -66,7 +66,9 @@ func runShell(r visit.Request) (int, error) {
 }
 
 func startShell(r visit.Request, note *Note) (int, error) {
-	warnUser(note.AddLoginValues(os.Environ()))
+	if missing := note.AddLoginValues(os.Environ()); !r.NeedsNoLogin {
+		warnUser(missing)
+	}
 	args, env := r.Args, shellEnv(note)
 	if len(args) == 0 {
 		// Without rc files, which would put another Python first in PATH.
