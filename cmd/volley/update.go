@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"time"
 
@@ -104,6 +105,7 @@ func updateJob(ctx context.Context, a *app, s *session, names []string, req *vol
 		return err
 	}
 	req.JobId = ids[0]
+	outlastsSlurm := false
 	if change != nil {
 		d, err := s.Job(ctx, client.Ref{ID: req.GetJobId()})
 		if err != nil {
@@ -114,12 +116,22 @@ func updateJob(ctx context.Context, a *app, s *session, names []string, req *vol
 			return err
 		}
 		req.TimeoutMs = &ms
+		outlastsSlurm = mayOutlastAllocation(d.GetSpec(), ms)
 	}
 	if err := s.UpdateJob(ctx, req); err != nil {
 		return err
 	}
 	a.printf("job %s: %s\n", req.GetJobId(), describeUpdate(req))
+	if outlastsSlurm {
+		fmt.Fprintln(a.err, "Slurm still ends its allocations at the time that they ask for, also those that have not started: for more, submit it again with a longer --time")
+	}
 	return nil
+}
+
+// mayOutlastAllocation reports whether a job that runs as under sbatch is given more time than it was submitted with.
+// timeoutMs is 0 for no limit.
+func mayOutlastAllocation(spec *volleyv1.JobSpec, timeoutMs int64) bool {
+	return spec.GetSbatch() != nil && (timeoutMs == 0 || timeoutMs > spec.GetTimeoutMs())
 }
 
 func describeUpdate(req *volleyv1.UpdateJobRequest) string {

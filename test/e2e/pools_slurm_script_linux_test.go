@@ -32,6 +32,7 @@ echo $SLURM_JOB_ID > id.$SLURM_ARRAY_TASK_ID
 squeue -h -j $SLURM_JOB_ID -o '%P %l %C'
 `)
 	login.Run(shell + "volley pool create hpc slurm" + withoutNotices + " -- -p short -t 2 -c 2; volley submit job.sbatch --on hpc")
+	login.wantOutput("cd work; volley update 2 --timeout 1h 2>&1", "Slurm still ends")
 	login.Run("cd work; touch go; until [ -s out.3 -a -s out.5 ]; do sleep 0.2; done; volley wait 2")
 	login.wantOutput("cd work; cat out.3 out.5; sort -u id.* | wc -l", "short 6:00 1\nshort 6:00 1\n2\n")
 	awaitEndOfWorkers(t, login.nodes...)
