@@ -67,7 +67,8 @@ type ScriptPlan struct {
 
 // NewScriptPlan leaves it to sbatch to refuse options.
 func NewScriptPlan(s Script) ScriptPlan {
-	options, ofPool := ForAllocation(s.Options), givenValues(s.Pool.GetProvider())
+	options := ForAllocation(s.Options)
+	ofPool := givenValues(s.Pool.GetProvider())
 	options.override(listOverrides(s, options))
 	if s.IsNamed { // its allocations are sized for many tasks
 		ofPool.remove(slices.Concat(cpuOptions, memoryOptions, gpuOptions, rankOptions)...)
@@ -114,7 +115,8 @@ func listOverrides(s Script, options Values) Values {
 
 // newScriptPool returns a copy of a pool that submits with the options.
 func newScriptPool(from *volleyv1.Pool, options Values) *volleyv1.Pool {
-	provider, scaling := proto.CloneOf(from.GetProvider()), cmp.Or(proto.CloneOf(from.GetScaling()), &volleyv1.Scaling{})
+	provider := proto.CloneOf(from.GetProvider())
+	scaling := cmp.Or(proto.CloneOf(from.GetScaling()), &volleyv1.Scaling{})
 	provider.Kind = &volleyv1.Provider_Slurm{Slurm: &volleyv1.PilotProvider{Options: options.args(), OneWorker: true, ForBatchScripts: true}}
 	provider.Size = nil // it is in the options, and so is the time
 	provider.MaxRuntimeMs = 0
