@@ -98,7 +98,10 @@ func (b *bid) awaitsNews() bool {
 	if b.pool.traits.QueuesAll {
 		isQueueFull = b.queued >= wholeBacklog
 	}
-	return !b.pool.isForecast && (b.awaitsFirst || b.awaitsLimits() || isQueueFull)
+	if b.pool.isForecast {
+		return false
+	}
+	return b.awaitsFirst || b.awaitsLimits() || isQueueFull
 }
 
 // awaitsLimits reports whether the newest machine has yet to show that the job's limits let more tasks run.

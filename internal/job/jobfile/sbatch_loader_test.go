@@ -60,7 +60,8 @@ func TestScriptOnSlurm(t *testing.T) {
 
 func TestScriptInSharedAllocationsIsComparedWithSbatch(t *testing.T) {
 	t.Parallel()
-	const shared, heldBack = "[slurm-allocation-shared]", "[slurm-array-held-back]"
+	const shared = "[slurm-allocation-shared]"
+	const heldBack = "[slurm-array-held-back]"
 	for _, tt := range []struct {
 		keys, script string
 		most         *uint32

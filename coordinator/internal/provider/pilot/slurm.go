@@ -171,7 +171,8 @@ func (s *slurm) submitCommandOfScript(name string, a jobRequest) []string {
 	if s.mayAddMinute.Load() && !s.values.HasAny("--time-min", "--deadline", "--reservation") {
 		seconds += 60 // for the start of the worker
 	}
-	if seconds = max(seconds, leastSeconds); seconds != asked {
+	seconds = max(seconds, leastSeconds)
+	if seconds != asked {
 		args = append(args, fmt.Sprint("--time=", seconds/60)) // the last of an option counts
 	}
 	return args
