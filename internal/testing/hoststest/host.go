@@ -90,6 +90,12 @@ func (h *Host) Install(program string) {
 	h.RunAsRoot("ln -sf /home/software/* /usr/local/bin")
 }
 
+// HideSlurm makes the commands of Slurm unusable, which the host has from this machine.
+func (h *Host) HideSlurm() {
+	h.lab.t.Helper()
+	h.RunAsRoot("cd /usr/bin; for name in sbatch srun squeue sacct scancel sinfo scontrol; do [ ! -e $name ] || mount --bind /dev/null $name; done")
+}
+
 func (h *Host) copyTo(path string, content io.Reader) {
 	h.lab.t.Helper()
 	command := h.CommandAsRoot

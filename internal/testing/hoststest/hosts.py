@@ -310,7 +310,7 @@ class Lab(contextlib.ExitStack):
             names = [f"{'127.0.1.1' if other is reader else other.addr} {other_name}" for other_name, other in self.hosts.items()]
             write_files(reader.folder, {"etc/hosts": "\n".join(["127.0.0.1 localhost", *names])})
 
-    def add_slurm(self, login: str) -> None:
+    def add_slurm(self, login: str, settings: str = "") -> None:
         daemons = {login: "slurmctld", "n1": "slurmd", "n2": "slurmd"}
         for name in daemons:
             self.add_host(name, home_of=login)
@@ -331,6 +331,7 @@ class Lab(contextlib.ExitStack):
                 ReturnToService=2
                 SlurmdParameters=config_overrides
                 NodeName=DEFAULT CPUs=2 RealMemory=2000
+                {settings}
                 NodeName=n1 NodeAddr={self.hosts["n1"].addr}
                 NodeName=n2 NodeAddr={self.hosts["n2"].addr}
                 EnforcePartLimits=ALL

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"strings"
 	"sync"
 	"testing"
 
@@ -74,12 +75,13 @@ func (l *Lab) AddHostSharingHome(name string, other *Host) *Host {
 
 // AddSlurm starts a login node, which it returns, and the nodes n1 and n2 with two CPUs each. The three share
 // only /home. The partitions are main, the default, with four hours, and short with ten minutes.
-func (l *Lab) AddSlurm(login string) *Host {
+// Settings are further lines of slurm.conf, such as "NodeName=DEFAULT CPUs=8".
+func (l *Lab) AddSlurm(login string, settings ...string) *Host {
 	l.t.Helper()
 	if _, err := os.Stat("/usr/sbin/slurmd"); err != nil {
 		envtest.Missing(l.t, "it needs Slurm (make deps)")
 	}
-	call[any](l.Host(login), "add_slurm")
+	call[any](l.Host(login), "add_slurm", strings.Join(settings, "\n"))
 	return l.Host(login)
 }
 
