@@ -446,6 +446,7 @@ var layers = []layer{
 		folder: "test/growth", tests: []string{"internal", "coordinator/journal", "coordinator/state", "coordinator/engine"},
 		reason: "it starts the binary, and replays its journal to see how large a snapshot would be",
 	},
+	{folder: "test/sbatch", tests: []string{"internal"}, reason: "it uses only the commands that Volley and Slurm both have"},
 	{folder: "test/soak", tests: []string{"internal"}, reason: "it starts the binary, and measures it from outside"},
 	{folder: "test/treetest", reason: "it reads the sources, and runs none of them"},
 	{
