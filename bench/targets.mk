@@ -63,6 +63,10 @@ bench-map: deps ## Compare `volley map` with xargs and GNU parallel, and measure
 	$(GO) test ./bench -run '^$$' -bench MapLines/lines -benchtime 3x -timeout 60m -args -map-lines 10000 $(MAP)
 	$(GO) test ./bench -run '^$$' -bench MapLines/memory -benchtime 1x -timeout 60m -args -map-memory-lines 1000000 $(MAP)
 
+.PHONY: bench-sbatch
+bench-sbatch: deps ## Time an array of 1,000 scripts and 200 calls of sbatch beside a real Slurm (root; SBATCH='-sbatch-tasks 100')
+	test/own-network $(GO) test ./bench -run '^$$' -bench Sbatch -benchtime 1x -timeout 60m -args -sbatch-tasks 1000 -sbatch-calls 200 $(SBATCH)
+
 # Each target has an environment of its own, since its size is part of what is measured.
 BENCH_PYTHON = .bench/venvs/$@/bin/python
 
