@@ -23,9 +23,6 @@ import (
 	"github.com/volley-batch/volley/worker/multinode"
 )
 
-// arrayIndexParameter has the index of an array on several nodes, which is a sweep.
-const arrayIndexParameter = "array_index"
-
 // prepareBatchScript makes the batch step the command of a job with JobSpec.batch_script, and gives its tasks the
 // submitter's variables. It follows prepareSbatch, and blocks as addSecrets does.
 func prepareBatchScript(ctx context.Context, p *preparer, j *Job, prep *Prepared) error {
@@ -119,7 +116,7 @@ func describeBatchTask(c *execution) string {
 		RequeueFile: batchRequeueFile(t, c.dir),
 	}
 	for name, value := range c.parameters.All() {
-		if name == arrayIndexParameter {
+		if name == batchscript.ArrayIndexParameter {
 			task.Index, _ = strconv.ParseUint(string(value.AppendText(nil)), 10, 64) // the loader has written it
 		}
 	}

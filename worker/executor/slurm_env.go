@@ -79,14 +79,6 @@ func withSlurmVariables(spec *volleyv1.JobSpec, node string, sbatchEnv []string)
 	if spec.GetSpace().GetArray() > 0 { // a point of a sweep is reused under another index
 		set("{index}", "SLURM_ARRAY_TASK_ID")
 	}
-	// Other jobs have those of these that they name in JobSpec.env, so that they count for reuse.
-	if size := spec.GetSpace().GetArray(); size > 0 && spec.GetBatchScript() != nil {
-		first, last, step := sharding.IndexBounds(spec.GetArrayIndexes(), size)
-		set(strconv.FormatUint(first, 10), "SLURM_ARRAY_TASK_MIN")
-		set(strconv.FormatUint(last, 10), "SLURM_ARRAY_TASK_MAX")
-		set(strconv.FormatUint(step, 10), "SLURM_ARRAY_TASK_STEP")
-		set(strconv.FormatUint(size, 10), "SLURM_ARRAY_TASK_COUNT")
-	}
 	if spec.GetContainer() == nil {
 		set(sharding.EscapeTemplate(spec.GetSubmitDir()), "SLURM_SUBMIT_DIR")
 	}

@@ -139,9 +139,13 @@ func (o *Opener) IsOnEC2() bool {
 	return o.UsesFolder() && err == nil && o.Hosts(dir).IsOnEC2()
 }
 
-// FindDir returns the absolute path of Dir, else of the nearest .volley, else with create of a new one here.
+// FindDir returns the absolute path of Dir, else of the user's queue if this folder is tied to it, else of the nearest
+// .volley, else with create of a new one here.
 func (o *Opener) FindDir(create bool) (string, error) {
 	dir := o.Dir
+	if dir == "" {
+		dir = findTiedQueue()
+	}
 	if dir == "" {
 		found, err := embedded.Find(".")
 		if err == nil {

@@ -38,6 +38,9 @@ func (w *WorkerOptions) FindMachineSize() *volleyv1.Resources {
 	return size
 }
 
+// ReadNodeID returns the id of a state directory's own worker, or "".
+func ReadNodeID(dir string) string { return worker.ReadNodeID(filepath.Join(dir, "worker")) }
+
 // Worker is the worker of this process.
 type Worker struct {
 	instance *embedded.Instance

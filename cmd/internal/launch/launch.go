@@ -122,7 +122,10 @@ func (l *Launch) Load(ctx context.Context) (err error) {
 		return usagef("--on: submit takes the name of a pool or, with .volley, ssh:HOST,HOST, slurm[:LOGIN], pbs[:LOGIN] or ec2 without a launch template; `volley run --on` takes all providers")
 	}
 	from.On = l.request.On
-	from.FindMachineSize = cmp.Or(l.request.Worker, l.request.Detached, &folder.WorkerOptions{}).FindMachineSize
+	from.FindMachineSize = func(ctx context.Context, wanted *volleyv1.Resources) *volleyv1.Resources {
+		own := cmp.Or(l.request.Worker, l.request.Detached, &folder.WorkerOptions{}).FindMachineSize()
+		return findMachineSize(ctx, l.launcher.Opener, from.StateDir, own, wanted)
+	}
 	from.Pool = l.target.GetName()
 	from.SendData = l.hosts != nil || (l.target != nil && !l.sharesFiles())
 	if l.request.Files == nil {

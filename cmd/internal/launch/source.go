@@ -73,6 +73,27 @@ func isClusterOld(ctx context.Context, o *folder.Opener, stateDir string) (isOld
 	return isOld
 }
 
+// findMachineSize is jobfile.Options.FindMachineSize. own is what this process may use, which in a task is only the
+// task's part. So a worker that runs already has the last word.
+func findMachineSize(ctx context.Context, o *folder.Opener, stateDir string, own, wanted *volleyv1.Resources) *volleyv1.Resources {
+	fits := wanted.GetCpuMilli() <= own.GetCpuMilli() && wanted.GetMemoryBytes() <= own.GetMemoryBytes()
+	if fits || !embedded.MayHaveOwner(stateDir) {
+		return own
+	}
+	size := own
+	_ = o.AskExisting(ctx, nil, func(s *folder.Session) error { // the submit reports a lasting error
+		nodes, err := s.Nodes(ctx)
+		for _, n := range nodes {
+			isLocalWorker := n.GetId() == folder.ReadNodeID(stateDir) && n.GetState() == volleyv1.NodeState_NODE_STATE_READY
+			if isLocalWorker {
+				size = n.GetCapacity()
+			}
+		}
+		return err
+	})
+	return size
+}
+
 func listQueues(ctx context.Context, o *folder.Opener) (names []string) {
 	_ = o.AskExisting(ctx, nil, func(s *folder.Session) error { // the submit reports a lasting error
 		queues, err := s.Queues(ctx)

@@ -136,6 +136,9 @@ func submitScript(ctx context.Context, launcher launch.Launcher, script *jobfile
 	source := new(launch.Source)
 	source.UseScript(script)
 	return withLaunch(ctx, launcher, source, func(l *launch.Launch) error {
+		if err := l.Session.TieFolderToUserQueue(); err != nil {
+			return err
+		}
 		submitted, err := l.SubmitAll(ctx)
 		if err == nil {
 			err = l.Detach(ctx)

@@ -5,10 +5,8 @@ package slurmface
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/folder"
@@ -36,23 +34,9 @@ func chooseState(o *folder.Opener) error {
 	if _, err := o.FindDir(false); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	dir, err := findUserState()
+	dir, err := folder.FindUserQueue()
 	o.Dir = dir
 	return err
-}
-
-// findUserState returns the one state directory for all folders that have no .volley, since users of Slurm expect one
-// queue. It is not ~/.volley, which `volley run` would find from every project.
-func findUserState() (string, error) {
-	base := os.Getenv("XDG_STATE_HOME")
-	if !filepath.IsAbs(base) {
-		home, err := os.UserHomeDir()
-		if err != nil {
-			return "", fmt.Errorf("find the folder of the queue: %w; %s names one", err, stateVariable)
-		}
-		base = filepath.Join(home, ".local", "state")
-	}
-	return filepath.Join(base, "volley", "slurm", ".volley"), nil
 }
 
 // withQueue calls do, unless there is neither a cluster nor a state directory yet. Users of Slurm only poll, so it also

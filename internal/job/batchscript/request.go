@@ -9,6 +9,9 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
+// ArrayIndexParameter has the index in an array on several nodes, which is a sweep.
+const ArrayIndexParameter = "array_index"
+
 // Request is the meaning of Options. A zero field was not asked for, unless its comment says otherwise.
 type Request struct {
 	Name, Partition, Account, QOS, Constraint, Comment string

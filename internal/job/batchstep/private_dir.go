@@ -25,15 +25,15 @@ var profileRE = lazyregexp.New(`(?m)(^|[\s;&|])(source|\.)\s+\S*(profile|bashrc|
 // program. Whoever has made it removes it.
 type privateDir string
 
-// listPrivateDirs returns the places that the folder with a token can have, the best first.
+// listPrivateDirs returns the places that the folder with a token can have, the best first. Scripts clear their TMPDIR.
 func listPrivateDirs(tempDir, token string) []privateDir {
 	name := "volley-step-" + token
-	fallback := privateDir(filepath.Join("/tmp", name))
+	dirs := []privateDir{privateDir(filepath.Join("/tmp", name))}
 	fitsInPath := filepath.IsAbs(tempDir) && !strings.ContainsAny(tempDir, ": ")
 	if !fitsInPath || len(tempDir) > maxTempDirBytes {
-		return []privateDir{fallback}
+		return dirs
 	}
-	return []privateDir{privateDir(filepath.Join(tempDir, name)), fallback}
+	return append(dirs, privateDir(filepath.Join(tempDir, name)))
 }
 
 // RemovePrivateDir removes the temporary folder of a step that was killed. It needs the TMPDIR of its task.

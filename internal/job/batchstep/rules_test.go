@@ -95,7 +95,7 @@ func TestMayResetPath(t *testing.T) {
 
 func TestSummarizeArray(t *testing.T) {
 	t.Parallel()
-	for array, want := range map[string][4]uint64{"7-7": {7, 7, 1, 1}, "0-9:3": {0, 9, 3, 4}, "1-9:2,20": {1, 20, 1, 6}} {
+	for array, want := range map[string][4]uint64{"7-7": {7, 7, 1, 1}, "0-9:3": {0, 9, 3, 4}, "1-9:2,20": {1, 20, 2, 6}} {
 		s := summarizeArray(array)
 		checkEqual(t, array, [4]uint64{s.first, s.last, s.step, s.count}, want)
 	}

@@ -13,7 +13,10 @@ import (
 	"sync"
 
 	"github.com/volley-batch/volley/internal/job/batchscript"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
+
+var jobIDInPatternRE = lazyregexp.New(`%\d*[jJA]`)
 
 // openLogFile makes the folders of a file, and opens it. Several tasks may write to it.
 func openLogFile(path string, appends bool) (*os.File, error) {
@@ -82,7 +85,10 @@ func openScriptStreams(t *taskSetup) (*scriptStreams, error) {
 	if t.request.Error != "" {
 		errorPath = locateLog(t.request.Error, strings.NewReplacer(".out", ".err", ".o", ".e").Replace(defaultOutput))
 	}
-	appends := t.request.OpenMode == "append" || (t.request.OpenMode == "" && t.task.Attempt > 1)
+	// A log that has the job's id exists only if the ids have begun anew, in another .volley. It is not this job's to clear.
+	isNamedAfterJob := jobIDInPatternRE.MatchString(cmp.Or(t.request.Output, defaultOutput))
+	mayHaveOlderText := t.task.Attempt > 1 || isNamedAfterJob
+	appends := t.request.OpenMode == "append" || (t.request.OpenMode == "" && mayHaveOlderText)
 
 	s := &scriptStreams{}
 	var err error

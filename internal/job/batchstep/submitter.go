@@ -4,6 +4,7 @@ package batchstep
 
 import (
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -35,6 +36,25 @@ func HoldBackMachineVariables(submitter []string) []string {
 		}
 	}
 	return variables
+}
+
+// defaultThreadsVariable has the value of OMP_NUM_THREADS that Volley has chosen for a task.
+const defaultThreadsVariable = "VOLLEY_BATCH_THREADS"
+
+// DropOwnVariables returns the variables, NAME=VALUE, without what a step has set for its own task. A job that a script
+// submits must not get that: it has another size, and outlives the step's folder.
+func DropOwnVariables(environ []string) []string {
+	env := newEnvironment(environ)
+	if env[socketVariable] == "" {
+		return environ
+	}
+	dir := filepath.Dir(env[socketVariable])
+	env["PATH"] = strings.Join(slices.DeleteFunc(filepath.SplitList(env["PATH"]), func(entry string) bool { return entry == dir }), ":")
+	maps.DeleteFunc(env, func(_, value string) bool { return strings.Contains(value, dir) })
+	if env["OMP_NUM_THREADS"] == env[defaultThreadsVariable] {
+		delete(env, "OMP_NUM_THREADS")
+	}
+	return env.list()
 }
 
 // takeHeldBack removes the variables that were held back from env, and returns them under their own names.

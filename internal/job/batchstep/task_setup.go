@@ -96,6 +96,9 @@ func (t *taskSetup) prepareScript(dir privateDir) (err error) {
 		return err
 	}
 	t.nodeEnv[socketVariable] = dir.path(socketName)
+	if t.job.HasDefaultThreads {
+		t.nodeEnv[defaultThreadsVariable] = t.nodeEnv["OMP_NUM_THREADS"]
+	}
 	t.allocation = newAllocation(&t.job, &t.task, t.options, &t.request, t.folders.top, t.nodeEnv)
 	if t.job.Script.GetScheduler() != "" {
 		t.allocation.Task.NodeFile, err = dir.writeFile("nodes", formatNodeFile(t.allocation))

@@ -35,8 +35,9 @@ type Options struct {
 	Line *Line
 	// Script is what LoadScript loads, and nil for other jobs.
 	Script *Script
-	// FindMachineSize returns the CPUs and the memory that tasks can get on this machine. Default: no Script is cut to fit.
-	FindMachineSize func() *volleyv1.Resources
+	// FindMachineSize returns the CPUs and the memory that tasks can get on this machine, or at least those wanted.
+	// Default: no Script is cut to fit.
+	FindMachineSize func(ctx context.Context, wanted *volleyv1.Resources) *volleyv1.Resources
 	// ListQueues returns the names of the cluster's queues, for the partition of a Script. Default: it has none.
 	ListQueues func(context.Context) []string
 	// DefaultEdition is the `edition` of a job that has none. Empty: none.
@@ -120,8 +121,8 @@ type Options struct {
 	// typedAs has Setting.Typed for some items of Set.
 	typedAs map[string]string
 
-	// submitterEnv is the secret with the variables of a Script. It is added after those that the user has named.
-	submitterEnv *volleyv1.Secret
+	// scriptSecrets have the variables of a Script. They are added after those that the user has named.
+	scriptSecrets []*volleyv1.Secret
 
 	sharesCache   bool // other jobs have Cache too
 	singleCommand bool // set by LoadCommand: it runs every time, so little is worth watching

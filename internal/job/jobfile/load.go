@@ -125,9 +125,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	} else if spec.GetJobInputs() != nil {
 		l.report.errorf(root.get("inputs"), "inputs", "submit the job file itself", "a definition cannot take the outputs of a job")
 	}
-	if l.o.submitterEnv != nil {
-		spec.Secrets = append(spec.Secrets, l.o.submitterEnv)
-	}
+	spec.Secrets = append(spec.Secrets, l.o.scriptSecrets...)
 	checkGPUVariables(l.report, spec, root)
 	resolveResultTable(l.report, spec, root)
 	checkRecordKeys(l.report, spec, root)

@@ -53,6 +53,7 @@ func Schema() ([]byte, error) {
 	root := b.describeValue("", "mapping")
 	root.Draft, root.Title = "http://json-schema.org/draft-07/schema#", "Volley job file"
 	describeWarningRules(root.Properties["warnings"])
+	root.Properties["array"].Pattern = `^[0-9][0-9,: -]*$`
 	shareKeysWithSteps(root, root.Properties["steps"].OtherKeys.(*jsonSchema))
 	return json.MarshalIndent(root, "", "  ")
 }

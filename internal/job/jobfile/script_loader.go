@@ -23,12 +23,8 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-const (
-	// arrayIndexParameter has the index in an array of multi-node jobs, which is a sweep.
-	arrayIndexParameter = "array_index"
-	// maxInlineScriptBytes bounds a script that stands in the command of its job.
-	maxInlineScriptBytes = 64 << 10
-)
+// maxInlineScriptBytes bounds a script that stands in the command of its job.
+const maxInlineScriptBytes = 64 << 10
 
 // scriptPlace is the kind of machines for which a script is loaded.
 type scriptPlace int
@@ -189,7 +185,7 @@ func (s *scriptLoader) listSettings() (settings []Setting, _ error) {
 		settings = append(settings, Setting{Typed: strings.TrimSuffix(option+"="+s.options[option], "="), Key: key, Value: value})
 	}
 	set("--job-name", "name", strconv.Quote(s.nameJob()))
-	set("--export", "shellEnv", "false") // see addSubmitterEnv
+	set("--export", "shellEnv", "false") // see packScriptVariables
 	if s.worksInPlace {
 		set("--chdir", "workdir", strconv.Quote(cmp.Or(r.Chdir, ".")))
 	}
@@ -203,7 +199,7 @@ func (s *scriptLoader) listSettings() (settings []Setting, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		set("--array", "sweep.params."+arrayIndexParameter, values)
+		set("--array", "sweep.params."+batchscript.ArrayIndexParameter, values)
 	case r.Array != "":
 		set("--array", "array", strconv.Quote(r.Array))
 	}
@@ -284,18 +280,23 @@ func (s *scriptLoader) completeSpec(ctx context.Context, file *File) error {
 		spec.Deferred = cmp.Or(spec.Deferred, &volleyv1.Deferred{}) // until their files can be passed on
 	}
 	if s.place == onOwnMachine && spec.GetPlacement().GetPool() == "" && s.o.FindMachineSize != nil {
-		if cut := cutToFit(spec, s.o.FindMachineSize()); cut != nil {
+		if cut := cutToFit(spec, s.o.FindMachineSize(ctx, spec.GetResources())); cut != nil {
 			report.warnings = append(report.warnings, cut)
 		}
 	}
 	if s.place != onRealSlurm {
 		s.options = batchscript.Merge(s.options, listGrantedOptions(s.request, s.place, spec.GetResources()))
 	}
+	secrets, err := packScriptVariables(ctx, s.o.environ, s.options, s.worksInPlace)
+	if err != nil {
+		return s.script.refuse(err.Error(), "")
+	}
+	s.o.scriptSecrets = secrets
 	spec.BatchScript.Options = batchscript.FormatOptions(s.options)
 	if names := s.listUnheeded(); len(names) > 0 {
 		report.warnings = append(report.warnings, finding.DirectiveWithoutEffect.New(names[0], "without effect here: "+strings.Join(names, ", ")))
 	}
-	return s.addSubmitterEnv(ctx)
+	return nil
 }
 
 // startsAfterDependencies reports whether a job has dependencies, and no task starts before all of them have ended.
@@ -332,18 +333,4 @@ func (s *scriptLoader) listUnheeded() []string {
 		names = append(names, "the type of GPU "+s.request.GPUType)
 	}
 	return append(names, s.directives.Untranslated...)
-}
-
-// addSubmitterEnv sends the variables and exported functions as a secret, to whichever node runs the script.
-func (s *scriptLoader) addSubmitterEnv(ctx context.Context) error {
-	environ := s.o.environ
-	if environ == nil {
-		environ = os.Environ()
-	}
-	packed, err := sbatch.PackSubmitterEnv(ctx, environ, s.request.Export)
-	if err != nil {
-		return s.script.refuse(err.Error(), "")
-	}
-	s.o.submitterEnv = &volleyv1.Secret{Name: sbatch.EnvSecret, Value: packed}
-	return nil
 }

@@ -69,6 +69,9 @@ func describeScriptJob(l *Loaded) string {
 	for _, d := range spec.GetDependsOn() {
 		words = append(words, "after="+d.GetJobId())
 	}
+	for _, secret := range spec.GetSecrets() {
+		words = append(words, "secret="+secret.GetName())
+	}
 	for _, w := range l.Warnings {
 		words = append(words, "["+w.GetKind()+"]")
 	}
@@ -77,7 +80,9 @@ func describeScriptJob(l *Loaded) string {
 
 func TestLoadScript(t *testing.T) {
 	t.Parallel()
-	laptop := Options{FindMachineSize: func() *volleyv1.Resources { return &volleyv1.Resources{CpuMilli: 4000, MemoryBytes: 8 << 30} }}
+	laptop := Options{FindMachineSize: func(context.Context, *volleyv1.Resources) *volleyv1.Resources {
+		return &volleyv1.Resources{CpuMilli: 4000, MemoryBytes: 8 << 30}
+	}}
 	hosts := Options{Remote: true, StateDir: "/state"}
 	cluster := Options{Remote: true, ListQueues: func(context.Context) []string { return []string{"default", "gpu"} }}
 	withOverride := laptop
@@ -100,6 +105,7 @@ func TestLoadScript(t *testing.T) {
 		{"queue", "-p big,gpu", cluster, "queue=gpu", "[directive-without-effect]"},
 		{"no such queue", "-p big", cluster, "queue= [directive-without-effect]", ""},
 		{"array", "-a 5,10-30:10%2 --hold", laptop, "size=4 atOnce=2 held=true", ""},
+		{"a token is a secret", "--export=ALL,SEED=1,HF_TOKEN=hf_abcdefgh", laptop, "--export=ALL,SEED=1 secret=HF_TOKEN", "hf_abcdefgh"},
 		{"dependencies", "-d afterok:3:4_7,afterany:50000002", laptop, "after=3 after=4:7 after=5:2", ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

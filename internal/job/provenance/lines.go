@@ -5,6 +5,7 @@ package provenance
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/volley-batch/volley/internal/job/shellenv"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -25,6 +26,11 @@ func listGivenVariables(spec *volleyv1.JobSpec) map[string]string {
 	for _, v := range spec.GetEnv() {
 		if !shellenv.IsDigest(v.GetName()) {
 			given[v.GetName()] = v.GetValue()
+		}
+	}
+	for _, option := range spec.GetBatchScript().GetOptions() {
+		if name, value, _ := strings.Cut(option, "="); name == "--export" {
+			given[name] = value
 		}
 	}
 	return given
