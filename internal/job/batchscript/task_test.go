@@ -10,14 +10,14 @@ import (
 
 var (
 	plainTask = Task{JobID: "17", Name: "a%j", User: "ann", Node: "n1.site", SubmitDir: "/w", NodeFile: "/nodes", Step: -1}
-	arrayTask = Task{JobID: "170000013", ArrayJobID: "17", Name: "a", Node: "n1", IsArray: true, Index: 13, FirstIndex: 1, LastIndex: 19, IndexStep: 2, NodeIndex: 1, Rank: 3, Step: 2}
+	arrayTask = Task{JobID: "170022045", ArrayJobID: "17", Name: "a", Node: "n1", IsArray: true, Index: 13, FirstIndex: 1, LastIndex: 19, IndexStep: 2, NodeIndex: 1, Rank: 3, Step: 2}
 )
 
 func TestExpandPattern(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ pattern, plain, ofArray string }{
 		{"%A_%a", "17_4294967294", "17_13"},
-		{"%j %J %s", "17 17 batch", "170000013 170000013.2 2"},
+		{"%j %J %s", "17 17 batch", "170022045 170022045.2 2"},
 		{"%N %n %t %u %x", "n1 0 0 ann a%j", "n1 1 3  a"},
 		{"%4A %03t %9N %b", "0017 000 n1 4", "0017 003 n1 3"},
 		{"%99999999999999999999A", "0000000017", "0000000017"},
@@ -38,8 +38,8 @@ func TestDefaultOutput(t *testing.T) {
 
 func TestTaskJobID(t *testing.T) {
 	t.Parallel()
-	checkEqual(t, "17_13", 170000013, TaskJobID(17, 13))
-	for id, want := range map[uint64][]any{170000013: {uint64(17), uint64(13), true}, 9999999: {uint64(0), uint64(0), false}} {
+	checkEqual(t, "17_13", 170022045, TaskJobID(17, 13))
+	for id, want := range map[uint64][]any{170022045: {uint64(17), uint64(13), true}, 9999999: {uint64(0), uint64(0), false}} {
 		job, index, ok := SplitTaskJobID(id)
 		checkEqual(t, "SplitTaskJobID", want, []any{job, index, ok})
 	}

@@ -91,6 +91,9 @@ func runSrun(args []string) (code int, err error) {
 		return 0, nil
 	}
 	s.warnOfMissingPMI()
+	if err := s.checkPlacement(); err != nil {
+		return 0, err
+	}
 	s.plan.claim.ProcessGroup = syscall.Getpgrp()
 	stepLink, reply, err := callStep(&controlRequest{Claim: &s.plan.claim})
 	if err != nil {
@@ -128,6 +131,20 @@ func runSrun(args []string) (code int, err error) {
 	}
 	err = s.awaitRanks()
 	return s.highestCode, err
+}
+
+// checkPlacement names the options that would put ranks on other nodes than srun does, which fills one after the other.
+func (s *srun) checkPlacement() error {
+	if len(s.job.Allocation.Nodes) == 1 {
+		return nil
+	}
+	if s.plan.options.HasAny("--nodefile") {
+		return errors.New("--nodefile is not supported by Volley: name the nodes with --nodelist")
+	}
+	if method, _, _ := strings.Cut(s.plan.options["--distribution"], ":"); !slices.Contains([]string{"", "*", "block"}, method) {
+		fmt.Fprintf(os.Stderr, "srun: warning: --distribution=%s has no effect here: the ranks fill one node after the other\n", method)
+	}
+	return nil
 }
 
 // warnOfMissingPMI warns once in a task.
@@ -285,7 +302,8 @@ func (s *srun) sendInput(input io.Reader, rank int) {
 }
 
 func (s *srun) awaitRanks() (err error) {
-	var timeUp, graceUp, reportDue <-chan time.Time
+	var timeUp, graceUp, reportDue, waitUp <-chan time.Time
+	waitSeconds, _ := strconv.Atoi(s.plan.options["--wait"]) // 0: no limit
 	if s.plan.request.Time > 0 {
 		timeUp = time.After(s.plan.request.Time)
 	}
@@ -306,6 +324,10 @@ func (s *srun) awaitRanks() (err error) {
 			if eventErr != nil || (s.highestCode != 0 && s.killsOnBadExit()) {
 				terminate()
 			}
+			isEndOfRank := event.rankEvent != nil && event.Exit != nil
+			if isEndOfRank && waitSeconds > 0 && waitUp == nil {
+				waitUp = time.After(time.Duration(waitSeconds) * time.Second)
+			}
 			if len(s.failures) > 0 && reportDue == nil && !s.hasTerminal {
 				reportDue = time.After(failureDelay)
 			}
@@ -317,6 +339,9 @@ func (s *srun) awaitRanks() (err error) {
 		case <-timeUp:
 			fmt.Fprintf(os.Stderr, "slurmstepd: error: *** STEP %s.%d ON %s CANCELLED AT %s DUE TO TIME LIMIT ***\n",
 				s.job.Allocation.Task.JobID, s.grant.Step, s.nodes[0].name, time.Now().Format(slurmTimeLayout))
+			terminate()
+		case <-waitUp:
+			fmt.Fprintf(os.Stderr, "srun: First task exited %ds ago\n", waitSeconds)
 			terminate()
 		case <-graceUp:
 			s.sendToNodes(&rankOrder{Signal: syscall.SIGKILL})
