@@ -45,7 +45,8 @@ func TestSlurmClients(t *testing.T) {
 		w := open(t)
 		program, err := filepath.Abs("testdata/slurm_clients/requeue.py")
 		w.must(err)
-		if got, want := w.run("python "+program), "(2, '1')\n32 (2, '1')"; got != want {
+		const want = "(2, '1')\n32 (2, '1')"
+		if got := w.run("python " + program); got != want {
 			t.Errorf("the results are\n%s\nwant each function resumed once from its checkpoint:\n%s", got, want)
 		}
 		awaitAccounts(w, "JobID,State,Restarts", "1|COMPLETED|1\n2_0|COMPLETED|0\n2_1|COMPLETED|1")
