@@ -96,10 +96,12 @@ sinfo and scontrol. No other file is replaced. To undo it, delete the links.`,
 }
 
 func installSlurmCommands(a *app, links slurmface.Installation) (err error) {
-	if links.Program, err = os.Executable(); err != nil {
+	links.Program, err = os.Executable()
+	if err != nil {
 		return fmt.Errorf("path of this program: %w", err)
 	}
-	if links.Folder, err = filepath.Abs(links.Folder); err != nil {
+	links.Folder, err = filepath.Abs(links.Folder)
+	if err != nil {
 		return err
 	}
 	if err := links.Install(); errors.Is(err, slurmface.ErrRefused) {

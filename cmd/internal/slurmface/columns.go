@@ -52,7 +52,8 @@ var (
 func parsePercentFormat[Row any](fields []field[Row], format string) (layout[Row], error) {
 	var l layout[Row]
 	for _, match := range percentItem.FindAllStringSubmatch(format, -1) {
-		item, dot, digits, letter := match[0], match[1], match[2], match[3]
+		item := match[0]
+		letter := match[3]
 		if letter == "" {
 			l.addText(strings.Replace(item, "%%", "%", 1))
 			continue
@@ -61,8 +62,8 @@ func parsePercentFormat[Row any](fields []field[Row], format string) (layout[Row
 		if !ok || strings.HasPrefix(format, "%all") {
 			return l, fmt.Errorf("the field %s of the format %q is not supported by Volley", item, format)
 		}
-		width, _ := strconv.Atoi(digits) // 0 without digits
-		l.columns = append(l.columns, column[Row]{field: f, width: width, isRightAlign: dot != ""})
+		width, _ := strconv.Atoi(match[2]) // 0 without digits
+		l.columns = append(l.columns, column[Row]{field: f, width: width, isRightAlign: match[1] != ""})
 	}
 	return l, nil
 }
@@ -135,7 +136,8 @@ func pad(text string, width int, isRightAlign bool) string {
 
 // chooseLayout takes the format from the options, else from the variables that begin with prefix, else the usual one.
 func chooseLayout[Row any](fields []field[Row], line *commandLine, prefix, usual string) (layout[Row], error) {
-	percent, named := line.last("format"), line.last("Format")
+	percent := line.last("format")
+	named := line.last("Format")
 	hasOwnFormat := line.has("long") || line.has("start") || line.has("summarize")
 	if percent+named == "" && !hasOwnFormat {
 		percent = os.Getenv(prefix + "_FORMAT")

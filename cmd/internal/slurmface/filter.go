@@ -41,10 +41,12 @@ func newFilter(line *commandLine, ids []string) (f *filter, err error) {
 	if line.has("me") {
 		f.users = append(f.users, credential.LoginName())
 	}
-	if f.ids, err = parseJobIDs(ids); err != nil {
+	f.ids, err = parseJobIDs(ids)
+	if err != nil {
 		return nil, err
 	}
-	if f.states, err = parseStates(line.list("states")); err != nil {
+	f.states, err = parseStates(line.list("states"))
+	if err != nil {
 		return nil, err
 	}
 	if line.has("nodelist") {

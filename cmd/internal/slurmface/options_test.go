@@ -80,7 +80,8 @@ func TestJobIDs(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", text, got, want)
 		}
 	}
-	if got, want := splitList("16,17_[1,3] 18"), []string{"16", "17_[1,3]", "18"}; !slices.Equal(got, want) {
+	want := []string{"16", "17_[1,3]", "18"}
+	if got := splitList("16,17_[1,3] 18"); !slices.Equal(got, want) {
 		t.Errorf("a list is split into %q, want %q", got, want)
 	}
 }

@@ -154,7 +154,8 @@ func (r *record) dependencies() string {
 
 // exitStatus has either a code or a signal.
 func (r *record) exitStatus() (code, signal int32) {
-	const signalBase, maxSignal = 128, 64
+	const signalBase = 128
+	const maxSignal = 64
 	code = r.attempt().GetExitCode()
 	switch {
 	case r.state == outOfMemory:

@@ -39,7 +39,10 @@ type sacctField struct {
 func (f sacctField) format(row sacctRow) string {
 	// A job that is no script has no step, so its own row has the measurements.
 	isMeasured := row.isStep || (!row.job.isScript() && row.attempt() != nil)
-	if (f.rows == inJobRows && row.isStep) || (f.rows == inStepRows && !isMeasured) {
+	if f.rows == inStepRows && !isMeasured {
+		return ""
+	}
+	if f.rows == inJobRows && row.isStep {
 		return ""
 	}
 	return f.value(row)

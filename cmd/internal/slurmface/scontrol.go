@@ -161,7 +161,7 @@ func parseUpdate(words []string) (ids []string, change jobChange, err error) {
 	for _, word := range words {
 		key, value, _ := strings.Cut(word, "=")
 		number, numberErr := strconv.ParseInt(value, 10, 32)
-		switch key = strings.ToLower(key); key {
+		switch key := strings.ToLower(key); key {
 		case "jobid", "job":
 			ids = append(ids, value)
 		case "timelimit", "time":

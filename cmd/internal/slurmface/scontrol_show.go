@@ -120,7 +120,8 @@ func showJobs(ctx context.Context, f *Face, ids string, withDetails bool) (block
 	if ids != "" {
 		wanted.endedSince = time.UnixMilli(1)
 	}
-	if wanted.ids, err = parseJobIDs(splitList(ids)); err != nil {
+	wanted.ids, err = parseJobIDs(splitList(ids))
+	if err != nil {
 		return nil, err
 	}
 	err = withQueue(ctx, f, func(s *folder.Session) error {
@@ -237,7 +238,8 @@ func showNodes(ctx context.Context, f *Face, list string) (blocks []block, err e
 }
 
 func describeNode(n node, partitions []string) (b block) {
-	memory, usedMemory := n.GetCapacity().GetMemoryBytes()>>20, n.GetUsed().GetMemoryBytes()>>20
+	memory := n.GetCapacity().GetMemoryBytes() >> 20
+	usedMemory := n.GetUsed().GetMemoryBytes() >> 20
 	b.addf("NodeName=%s CoresPerSocket=1 ", n.GetName())
 	b.addf("CPUAlloc=%d CPUEfctv=%d CPUTot=%[2]d CPULoad=N/A", n.usedCPUs(), n.cpus())
 	b.addf("AvailableFeatures=%s", n.features())

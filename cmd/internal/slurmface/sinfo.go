@@ -104,7 +104,8 @@ func selectNodes(line *commandLine, partitions []partition) (singles []*nodeGrou
 }
 
 func chooseSinfoFormat(line *commandLine, singles []*nodeGroup) string {
-	partitionWidth, nodeWidth := len("PARTITION"), len("NODELIST ")
+	partitionWidth := len("PARTITION")
+	nodeWidth := len("NODELIST ")
 	for _, g := range singles {
 		partitionWidth = max(partitionWidth, len(formatPartition(g)))
 		nodeWidth = max(nodeWidth, len(g.first().GetName()))
