@@ -46,7 +46,7 @@ var commandSynonyms = []commandSynonym{
 
 	{typed: "continue", advice: "`volley rerun JOB` runs what has failed or was stopped, and `volley wait JOB` continues a job that has not ended"},
 	{typed: "restart resubmit", advice: "`volley rerun JOB` runs the failed tasks again, and with --all every task"},
-	{typed: "modify scontrol", advice: "`volley update JOB` changes a job's timeout, priority or concurrency, and `volley hold JOB` keeps it waiting"},
+	{typed: "modify", advice: "`volley update JOB` changes a job's timeout, priority or concurrency, and `volley hold JOB` keeps it waiting"},
 	{typed: "pause suspend", advice: "`volley hold JOB` keeps its waiting tasks from starting; `volley cancel --terminate JOB` stops it, and `volley rerun JOB` runs what is left"},
 	{typed: "watch progress monitor", advice: "`volley wait` shows a job's progress, `volley logs -f` what it prints, and `volley top` the machines"},
 	{typed: "output cat", advice: "`volley logs` has what tasks printed, `volley results` what they reported, and `volley get` their files"},
@@ -55,6 +55,7 @@ var commandSynonyms = []commandSynonym{
 	{typed: "plot", advice: "`volley results --plot sweep.svg` draws a job, and `volley console` shows charts in a browser"},
 	{typed: "exec ssh", advice: "`volley shell JOB` opens a terminal in a task, and `volley run -- COMMAND` starts a job"},
 	{typed: "start launch apply", advice: "write `volley run job.yaml` or `volley run -- COMMAND`; with -d it returns at once"},
+	{typed: "scontrol", advice: "`volley show`, `volley hold` and `volley update` do its work, and `volley slurm scontrol` takes Slurm's words"},
 	{typed: "srun", advice: "write `volley run -- COMMAND`, or `volley slurm srun` with Slurm's options"},
 	{typed: "sbatch qsub bsub", advice: "write `volley submit SCRIPT`; `volley slurm install FOLDER` gives you Slurm's own commands"},
 	{typed: "array", advice: "write `volley run --array 10 -- COMMAND {index}`"},
