@@ -13,6 +13,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/finding/terminal"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -22,6 +23,9 @@ import (
 // project's job.
 func resolveJob(ctx context.Context, s *session, stderr io.Writer, name string) (client.Ref, error) {
 	ref, other, err := resolveWithOwner(ctx, s, name)
+	if client.Kind(err) == client.NotFound && slurmTaskRE.MatchString(name) {
+		return resolveJob(ctx, s, stderr, strings.Replace(name, "_", ":", 1))
+	}
 	if other != nil {
 		fmt.Fprintln(stderr, render.Clean(why.NameOfOther(other)))
 	} else if err == nil {
@@ -29,6 +33,9 @@ func resolveJob(ctx context.Context, s *session, stderr io.Writer, name string) 
 	}
 	return ref, explainMissingStep(ctx, s, name, err)
 }
+
+// slurmTaskRE matches a task as squeue prints it.
+var slurmTaskRE = lazyregexp.New(`^\d+_\d+$`)
 
 // maxNamesakes is how many jobs of a name are searched for one of the current folder. Each costs its spec.
 const maxNamesakes = 20

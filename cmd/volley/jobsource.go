@@ -26,8 +26,8 @@ has "edition: 2027", and may be a line for the shell in one pair of quotes.
 In a folder that "volley get --source" has written, no argument is needed.
 
 SCRIPT is a shell script, or one with directives for Slurm, PBS, Grid Engine or LSF. It runs
-every time, as under sbatch, whose options may stand before it. Volley's flags go before
-the first of ARGS, except that --on, --keep-done and --dry-run may follow them.
+every time, as under sbatch, whose options may stand before it. The words after it are the
+script's, unless all are flags of Volley; --on, --keep-done and --dry-run may stand anywhere.
 All words after SCRIPT -- are the script's.
 
 --definition takes the job and its files from "volley definition register" instead; a
@@ -86,7 +86,8 @@ func (j *jobSource) applyKeyFlags() error {
 
 // loadJobs is Launch.Load with onLoad. It also provides for the files that a line's tasks seem to write.
 func (j *jobSource) loadJobs(ctx context.Context, a *app, l *launch.Launch) error {
-	hasManyTasks := j.IsReusableLine() || (j.Line != nil && j.keys.Array != "" && j.Script == nil)
+	isArrayLine := j.Line != nil && j.keys.Array != "" && j.Script == nil
+	hasManyTasks := j.IsReusableLine() || isArrayLine
 	if hasManyTasks && !j.DryRun { // before the load, so that copies of the project have them
 		j.NewFolders = oneline.CreateOutputFolders(j.Command)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/internal/job/batchstep"
 	"github.com/volley-batch/volley/internal/sys/proxyenv"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -50,6 +51,9 @@ func slurmMain(name string, args []string) int {
 			err = reportRefusal(a, refusal)
 		}
 		return plainerror.Describe(err)
+	}
+	face.Deliver = func(ctx context.Context, s *session, job *volleyv1.Job) error {
+		return deliverEndedJobs(ctx, a, s, job)
 	}
 	face.RunInTask = func(ctx context.Context, task string, command []string, withTerminal bool) (int, error) {
 		a.dir = face.Launcher.Opener.Dir

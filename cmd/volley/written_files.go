@@ -37,7 +37,8 @@ func deliverEndedJobs(ctx context.Context, a *app, s *session, jobs ...*volleyv1
 	specs := make([]*volleyv1.JobSpec, len(jobs))
 	failures := make([]error, len(jobs))
 	callConcurrently(len(jobs), func(i int) error {
-		if client.Terminal(jobs[i].GetState()) && hasResults(jobs[i]) {
+		mayHaveFiles := hasResults(jobs[i]) || jobs[i].GetFinishedAttempts() > 0 // a batch script keeps those of a failure
+		if client.Terminal(jobs[i].GetState()) && mayHaveFiles {
 			d, _ := s.Job(ctx, client.Ref{ID: jobs[i].GetId()}) // it may have been removed meanwhile
 			specs[i] = d.GetSpec()
 		}

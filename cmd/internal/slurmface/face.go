@@ -11,7 +11,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/cmd/internal/launch"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // Face has what Slurm's commands get from the program.
@@ -21,6 +23,8 @@ type Face struct {
 	Out, Err io.Writer
 	// RunInTask is `volley shell TASK -- COMMAND`, and returns the command's exit status.
 	RunInTask func(ctx context.Context, task string, command []string, withTerminal bool) (status int, err error)
+	// Deliver puts what an ended job has written on other machines into its folder.
+	Deliver func(context.Context, *folder.Session, *volleyv1.Job) error
 	// DescribeError puts an error into words for the user. If it is nil, the error's own text is printed.
 	DescribeError func(error) string
 }

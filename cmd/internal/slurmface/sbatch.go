@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 
-	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/cmd/internal/launch"
 	"github.com/volley-batch/volley/internal/job/batchscript"
@@ -71,7 +70,7 @@ func runSbatch(ctx context.Context, f *Face, args []string) error {
 		if !all.HasAny("--wait") {
 			return nil
 		}
-		return awaitExitStatus(ctx, s.Client, id)
+		return awaitExitStatus(ctx, f, s, id)
 	})
 }
 
@@ -166,20 +165,23 @@ func testScript(ctx context.Context, f *Face, script *jobfile.Script) error {
 }
 
 // awaitExitStatus waits for a job's end. Its error has the highest exit code of the tasks, or 1 if they have none.
-func awaitExitStatus(ctx context.Context, c *client.Client, id string) error {
+func awaitExitStatus(ctx context.Context, f *Face, s *folder.Session, id string) error {
 	var ended *volleyv1.Job
-	for job, err := range c.Watch(ctx, id, 0) {
+	for job, err := range s.Watch(ctx, id, 0) {
 		if err != nil {
 			return err
 		}
 		ended = job
+	}
+	if err := f.Deliver(ctx, s, ended); err != nil {
+		return err
 	}
 	if ended.GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED {
 		return nil
 	}
 	status := 1
 	failed := &volleyv1.ListChildrenRequest{JobId: id, States: []volleyv1.JobState{volleyv1.JobState_JOB_STATE_FAILED}}
-	for task, err := range c.Children(ctx, failed) {
+	for task, err := range s.Children(ctx, failed) {
 		if err != nil {
 			return err
 		}

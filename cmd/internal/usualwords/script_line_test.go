@@ -18,7 +18,10 @@ func TestScriptLine(t *testing.T) {
 	for typed, want := range map[string]string{
 		"S":                             "S --",
 		"S a --lr 1 -j 2 --fresh":       "S -- a --lr 1 -j 2 --fresh",
-		"S --gpus 1 -y --lr 1 --gpus 2": "--gpus 1 -y S -- --lr 1 --gpus 2",
+		"S --gpus 1 -y --lr 1 --gpus 2": "S -- --gpus 1 -y --lr 1 --gpus 2",
+		"S --gpus 1 -y":                 "--gpus 1 -y S --",
+		"S -j 2 -- -j 3":                "-j 2 S -- -j 3",
+		"-d afterok:2 -o x.log S":       "--sbatch-option=--dependency=afterok:2 --sbatch-option=--output=x.log S --",
 		"S a --on slurm b --keep-done":  "--on slurm --keep-done S -- a b",
 		"S -- --on slurm":               "S -- --on slurm",
 		"S a -- --on slurm":             "S -- a -- --on slurm",

@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/job/batchscript"
-	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/internal/job/builtin"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // allocation is what a task has, as Slurm would describe it.

@@ -59,11 +59,14 @@ func canWorkIn(dir, identity string) bool {
 	return isSameFolder(FolderIdentity(dir), identity) && unix.Access(dir, unix.W_OK|unix.X_OK) == nil
 }
 
+// IsOnNetwork reports whether a result of FolderIdentity is that of a folder on a network file system.
+func IsOnNetwork(identity string) bool { return strings.HasSuffix(identity, onNetwork) }
+
 // isSameFolder compares two results of FolderIdentity for one path. A file server has on its own disk what others mount.
 func isSameFolder(a, b string) bool {
 	inodeOfA, _, _ := strings.Cut(a, " on ")
 	inodeOfB, _, _ := strings.Cut(b, " on ")
-	isMounted := strings.HasSuffix(a, onNetwork) || strings.HasSuffix(b, onNetwork)
+	isMounted := IsOnNetwork(a) || IsOnNetwork(b)
 	hasSameInode := a != "" && inodeOfA == inodeOfB
 	return hasSameInode && (a == b || isMounted)
 }

@@ -57,7 +57,7 @@ type scriptStreams struct {
 	files [3]*os.File // for the script
 	pipes []*outputPipe
 	// messages is where its standard error goes.
-	messages io.Writer
+	messages *logWriter
 }
 
 func openScriptStreams(t *taskSetup) (*scriptStreams, error) {

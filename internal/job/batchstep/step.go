@@ -35,6 +35,8 @@ type step struct {
 	signals <-chan os.Signal // SIGTERM
 	// messages is where the script's standard error goes. It is set before any request is served.
 	messages io.Writer
+	// logFile is the file among those places.
+	logFile io.Writer
 	// ended gets the status of the script, or of what has attached.
 	ended chan exitStatus
 
@@ -56,7 +58,7 @@ func catchTermination() <-chan os.Signal {
 }
 
 func runStep() (exitStatus, error) {
-	s := &step{signals: catchTermination(), messages: os.Stderr, ended: make(chan exitStatus, 1), sruns: map[*link]int{}}
+	s := &step{signals: catchTermination(), messages: os.Stderr, logFile: os.Stderr, ended: make(chan exitStatus, 1), sruns: map[*link]int{}}
 	_ = syscall.Setpgid(0, 0) // a worker has done so already; a requeue must not reach the caller of any other
 	var err error
 	s.setup, err = readTaskSetup(os.Environ())
@@ -102,6 +104,7 @@ func (s *step) runScript(listener net.Listener) (exitStatus, error) {
 		return exitStatus{}, err
 	}
 	s.messages = streams.messages
+	s.logFile = streams.messages.file
 	if len(s.signals) > 0 {
 		return terminated, nil
 	}
@@ -189,10 +192,11 @@ func (s *step) noteTermination() {
 	s.endUnlessAttached(terminated)
 }
 
-// reportCancellation writes the line of slurmstepd, for which people and programs search their logs.
+// reportCancellation writes the line of slurmstepd, for which people and programs search their logs. Volley's own log
+// lacks it, because its time and node would part equal failures in a summary.
 func (s *step) reportCancellation(cause string) {
 	task := &s.setup.allocation.Task
-	fmt.Fprintf(s.messages, "slurmstepd: error: *** JOB %s ON %s CANCELLED AT %s DUE TO %s ***\n", task.JobID, task.Node, time.Now().Format(slurmTimeLayout), cause)
+	fmt.Fprintf(s.logFile, "slurmstepd: error: *** JOB %s ON %s CANCELLED AT %s DUE TO %s ***\n", task.JobID, task.Node, time.Now().Format(slurmTimeLayout), cause)
 }
 
 func (s *step) warnOfTimeLimit() {

@@ -86,7 +86,8 @@ func IsScript(path string) bool {
 	text := strings.TrimPrefix(string(src), "\ufeff")
 	isForScheduler := batchscript.HasDirectives(text) || slices.Contains([]string{".sbatch", ".slurm", ".pbs", ".qsub", ".bsub"}, extension)
 	isForShell := shellNameRE.MatchString(interpreter(path, text))
-	return (isForScheduler || isForShell) && !isExecutable(src) && !readsAsJobFile(path, src)
+	looksLikeScript := (isForScheduler || isForShell) && !isExecutable(src)
+	return looksLikeScript && !readsAsJobFile(path, src)
 }
 
 // readsAsJobFile is true of every text that loads as a job file, and of most that are meant to.

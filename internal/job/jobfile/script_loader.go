@@ -276,7 +276,9 @@ func (s *scriptLoader) completeSpec(ctx context.Context, file *File) error {
 	for _, d := range s.request.Dependencies {
 		spec.DependsOn = append(spec.DependsOn, &volleyv1.Dependency{JobId: spellTaskReference(d.GetJobId()), Type: d.GetType()})
 	}
-	if s.place == onPool && spec.GetWorkdir() == "" && startsAfterDependencies(spec) {
+	// Nodes most likely share a folder that is on the network. On Slurm, passing files would take an allocation.
+	mayWorkInCopy := spec.GetWorkdir() == "" && s.place != onRealSlurm && !batchstep.IsOnNetwork(spec.GetBatchScript().GetFolderIdentity())
+	if mayWorkInCopy && startsAfterDependencies(spec) {
 		spec.Deferred = cmp.Or(spec.Deferred, &volleyv1.Deferred{}) // until their files can be passed on
 	}
 	if s.place == onOwnMachine && spec.GetPlacement().GetPool() == "" && s.o.FindMachineSize != nil {
