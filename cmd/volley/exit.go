@@ -59,6 +59,7 @@ var exitStatuses = func() map[string][]int {
 		"submit": ofJob, "ls": ofJob, "show": ofJob, "logs": ofJob, "events": ofJob, "cancel": ofJob, "rerun": ofJob, "rm": ofJob, "why": ofJob, "results": ofJob,
 		"doctor": {exitOK, exitFailed, exitUsage, exitUnreachable, exitInterrupted}, "node": ofJob, "node drain": ofJob, "node preempt": ofJob, "node resume": ofJob, "node rm": ofJob,
 		"mark": ofJob, "event": ofJob, "event send": ofJob, "get": ofJob, "compare": ofJob, "gpu": ofJob, "gpu ls": ofJob, "gpu cordon": ofJob, "gpu uncordon": ofJob, "top": ofJob, "console": ofJob,
+		"hold": ofJob, "release": ofJob, "update": ofJob,
 		"shell": ofJob, "pin": ofJob, "unpin": ofJob, "du": asks, "usage": asks,
 		"table": ofFolder, "table show": ofFolder, "table restore": ofFolder,
 		"image": ofJob, "image ls": asks, "image pull": asks, "image load": asks, "image rm": ofJob,

@@ -17,7 +17,7 @@ func TestSavedEvent(t *testing.T) {
 	t.Parallel()
 	for _, extra := range []*eventExtra{nil, {counts: &volleyv1.Counts{Failed: 1}}, {purged: &JobSummary{Owner{"ann", "lab"}, "name", "queue", true, true, true, nil}}} {
 		e := Event{1, sharding.Run{First: 2, Count: 3}, 4, "reason", extra, 5, 6, noExit, uint8(stateRunning), uint8(stateFailed), true, true}
-		if d := cmp.Diff(e, EventOfSaved(e.Saved()), cmp.AllowUnexported(Event{}, eventExtra{}), protocmp.Transform()); d != "" {
+		if d := cmp.Diff(e, EventOfSaved(e.Saved()), cmp.AllowUnexported(Event{}, eventExtra{}, JobSummary{}), protocmp.Transform()); d != "" {
 			t.Errorf("(-saved +read)\n%s", d)
 		}
 	}

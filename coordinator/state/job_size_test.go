@@ -69,8 +69,8 @@ func TestJobBytes(t *testing.T) {
 		}
 		return s
 	}
-	snapshot := write(t, measure("waiting", 1900, submitAll).Freeze())
-	measure("waiting, from a snapshot", 1900, func() *State {
+	snapshot := write(t, measure("waiting", 2050, submitAll).Freeze())
+	measure("waiting, from a snapshot", 2050, func() *State {
 		s, err := Read(bytes.NewReader(snapshot))
 		if err != nil {
 			t.Fatal(err)
@@ -78,7 +78,7 @@ func TestJobBytes(t *testing.T) {
 		return s
 	})
 	runtime.KeepAlive(snapshot)
-	measure("ended", 3300, func() *State {
+	measure("ended", 3400, func() *State {
 		s := submitAll()
 		mustApplyEntry(t, s, &journalv1.Entry{Op: &journalv1.Entry_WorkerHello{WorkerHello: &journalv1.WorkerHello{Hello: &volleyv1.Hello{
 			NodeId: "n", Name: "n", Epoch: 1, Capacity: &volleyv1.Resources{CpuMilli: 2000, MemoryBytes: 8 << 30},

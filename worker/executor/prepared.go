@@ -536,11 +536,18 @@ func (p *Prepared) HoldsFiles() bool {
 
 func paramVariable(name string) string { return "VOLLEY_PARAM_" + strings.ToUpper(name) + "=" }
 
+// batchStepBytes is the memory of a batch step, and of an srun for each CPU. They are in the task, but are not the script's.
+const batchStepBytes = 32 << 20
+
 // limitsOf returns the resource limits to enforce. CPU is limited only if the job asks for a number of CPUs.
 func limitsOf(spec *volleyv1.JobSpec) runner.Limits {
+	memory := spec.GetResources().GetMemoryBytes()
+	if spec.GetBatchScript() != nil && memory > 0 {
+		memory += batchStepBytes * (1 + spec.GetResources().GetCpuMilli()/1000)
+	}
 	return runner.Limits{
 		CPUMilli:    spec.GetResources().GetCpuMilli(),
-		MemoryBytes: spec.GetResources().GetMemoryBytes(),
+		MemoryBytes: memory,
 		// AWS Batch demands a limit of every job, and its users choose it by what the job really uses. So it is with
 		// Slurm. RLIMIT_DATA would also count the stacks of threads.
 		SampleMemory: (awsid.RunsAsOnAws(spec) || spec.GetBatchScript() != nil) && spec.GetResources().GetMemoryBytes() > 0,

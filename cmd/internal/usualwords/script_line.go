@@ -101,7 +101,8 @@ func readFlagBeforeScript(cmd *cobra.Command, words []string) (own []string, wid
 	}
 	name, attached := splitFlag(words[0])
 	synonym, _ := findFlagSynonym(cmd, name)
-	if synonym.means != "" && attached == "" && takesNextWord(cmd, synonym.means) {
+	takesValue := synonym.means != "" && (strings.HasSuffix(synonym.means, "…") || takesNextWord(cmd, synonym.means))
+	if takesValue && attached == "" {
 		width = min(2, len(words))
 		return words[:width], width
 	}

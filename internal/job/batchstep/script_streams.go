@@ -85,20 +85,16 @@ func openScriptStreams(t *taskSetup) (*scriptStreams, error) {
 	if t.request.Error != "" {
 		errorPath = locateLog(t.request.Error, strings.NewReplacer(".out", ".err", ".o", ".e").Replace(defaultOutput))
 	}
-	// A log that has the job's id exists only if the ids have begun anew, in another .volley. It is not this job's to clear.
-	isNamedAfterJob := jobIDInPatternRE.MatchString(cmp.Or(t.request.Output, defaultOutput))
-	mayHaveOlderText := t.task.Attempt > 1 || isNamedAfterJob
-	appends := t.request.OpenMode == "append" || (t.request.OpenMode == "" && mayHaveOlderText)
 
 	s := &scriptStreams{}
 	var err error
-	s.files[1], err = s.addLog(outputPath, appends, os.Stdout)
+	s.files[1], err = s.addLog(outputPath, appendsToLog(t, cmp.Or(t.request.Output, defaultOutput)), os.Stdout)
 	if err != nil {
 		return nil, fmt.Errorf("--output: %w", err)
 	}
 	s.files[2] = s.files[1] // one pipe keeps the order of both
 	if errorPath != outputPath || errorPath == os.DevNull {
-		s.files[2], err = s.addLog(errorPath, appends, os.Stderr)
+		s.files[2], err = s.addLog(errorPath, appendsToLog(t, t.request.Error), os.Stderr)
 		if err != nil {
 			return nil, fmt.Errorf("--error: %w", err)
 		}
@@ -108,6 +104,15 @@ func openScriptStreams(t *taskSetup) (*scriptStreams, error) {
 		return nil, fmt.Errorf("--input: %w", err)
 	}
 	return s, nil
+}
+
+// appendsToLog reports whether what a log has already stays. One that is named after the job's id is there before the first
+// attempt only if the ids have begun anew, in another .volley, so it is not this job's to clear.
+func appendsToLog(t *taskSetup, pattern string) bool {
+	if t.request.OpenMode != "" {
+		return t.request.OpenMode == "append"
+	}
+	return t.task.Attempt > 1 || jobIDInPatternRE.MatchString(pattern)
 }
 
 // addLog returns a pipe that leads to a log file and to a stream. The one that is added last gets the messages.

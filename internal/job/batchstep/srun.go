@@ -142,7 +142,7 @@ func (s *srun) checkPlacement() error {
 		return errors.New("--nodefile is not supported by Volley: name the nodes with --nodelist")
 	}
 	if method, _, _ := strings.Cut(s.plan.options["--distribution"], ":"); !slices.Contains([]string{"", "*", "block"}, method) {
-		fmt.Fprintf(os.Stderr, "srun: warning: --distribution=%s has no effect here: the ranks fill one node after the other\n", method)
+		fmt.Fprintf(os.Stderr, "srun: --distribution=%s has no effect here: the ranks fill one node after the other\n", method)
 	}
 	return nil
 }
@@ -154,7 +154,7 @@ func (s *srun) warnOfMissingPMI() {
 		return
 	}
 	if err := os.Mkdir(privateDir(s.job.PrivateDir).path("warned-of-pmi"), 0o700); !errors.Is(err, os.ErrExist) {
-		fmt.Fprintf(os.Stderr, "srun: warning: --mpi=%s has no effect here, so the ranks of an MPI program do not find each other; start it with mpirun\n", kind)
+		fmt.Fprintf(os.Stderr, "srun: --mpi=%s has no effect here, so the ranks of an MPI program do not find each other; start it with mpirun\n", kind)
 	}
 }
 

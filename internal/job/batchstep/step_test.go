@@ -136,13 +136,13 @@ echo not reached`, "--array=1-5:2", "--job-name=my job", "--cpus-per-task=2", "-
 }
 
 func TestLogsOfRestart(t *testing.T) {
-	k := newTestTask(t, `cat; echo "restart $SLURM_RESTART_COUNT" >&2`, "--output=logs/%j.out", "--error=logs/%j.err", "--input=in")
+	k := newTestTask(t, `cat; echo "restart $SLURM_RESTART_COUNT" >&2`, "--output=logs/out", "--error=logs/%j.err", "--input=in")
 	k.check(os.WriteFile(filepath.Join(k.dir, "in"), []byte("input\n"), 0o600))
 	for _, attempt := range []uint32{1, 1, 2} {
 		k.task.Attempt = attempt
 		k.run(succeeds)
 	}
-	checkEqual(t, "logs", k.read("logs/17.out")+k.read("logs/17.err"), "input\ninput\nrestart \nrestart 1\n")
+	checkEqual(t, "logs", k.read("logs/out")+k.read("logs/17.err"), "input\ninput\nrestart \nrestart \nrestart 1\n")
 	checkEqual(t, "standard error", k.stderr.String(), "restart \nrestart \nrestart 1\n")
 }
 
