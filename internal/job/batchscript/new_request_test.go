@@ -188,7 +188,7 @@ func TestDependencies(t *testing.T) {
 
 func TestErrorNamesOptionAndValue(t *testing.T) {
 	t.Parallel()
-	for _, arg := range strings.Fields(`
+	for arg := range strings.FieldsSeq(`
 		--ntasks=0 --ntasks=$N --ntasks=99999999999999999999 --cpus-per-task=-1 --nodes=4-2 --nodes=x --ntasks-per-node=
 		--mem=1.5G --mem=4X --mem= --mem=9999999999999T --gpus=a100 --gres=gpu:a100:x --gres=gpu: --gres=gpu:-1 --gres=gpu:$N
 		--time=1h --time=1:2:3:4 --time= --time=999999999-0 --signal=NOPE --signal=X:USR1 --signal=USR1@65536 --signal=0

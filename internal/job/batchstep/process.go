@@ -75,7 +75,7 @@ func startProcess(command []string, env environment, streams [3]*os.File, attrib
 func awaitProcess(pid int) exitStatus {
 	for {
 		var status syscall.WaitStatus
-		switch _, err := syscall.Wait4(pid, &status, 0, nil); err { //nolint:errorlint // an Errno
+		switch _, err := syscall.Wait4(pid, &status, 0, nil); err {
 		case nil:
 			return exitStatusOf(status)
 		case syscall.EINTR:

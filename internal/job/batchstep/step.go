@@ -83,7 +83,7 @@ func runStep() (exitStatus, error) {
 	if err != nil {
 		return exitStatus{}, err
 	}
-	defer listener.Close()
+	defer func() { _ = listener.Close() }() // its folder is removed anyway
 
 	var status exitStatus
 	if s.setup.command == nil {
