@@ -83,6 +83,9 @@ func Deliver(ctx context.Context, d Delivery, id string) (*Report, error) {
 	if len(d.Names) > 0 {
 		outcome.Outdated = nil // the job may have them too
 	}
+	if job.GetSpec().GetBatchScript() != nil {
+		outcome.Outdated = nil // each job of a script has logs of its own, and often other work
+	}
 	for _, path := range shared {
 		report.addShared(project.locate(path), files.writerOf(path).GetJob().GetId())
 	}

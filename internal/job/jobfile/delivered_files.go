@@ -17,9 +17,10 @@ import (
 )
 
 // readLedger returns what the earlier jobs of this name have delivered. The steps of a flow share one ledger, since they
-// get each other's files from the coordinator. late may be nil.
+// get each other's files from the coordinator. A batch script has none: as in a shared folder, it finds what it wrote
+// before. late may be nil.
 func readLedger(spec *volleyv1.JobSpec, late *lateNames) *delivery.Ledger {
-	if spec.GetWorkdir() != "" {
+	if spec.GetWorkdir() != "" || spec.GetBatchScript() != nil {
 		return nil
 	}
 	name := delivery.LedgerNameOf(spec)

@@ -200,6 +200,7 @@ func (s *scriptLoader) listSettings() (settings []Setting, _ error) {
 			return nil, err
 		}
 		set("--array", "sweep.params."+batchscript.ArrayIndexParameter, values)
+		set("--array", "warnings."+finding.ParameterUnused.Name, "ignore") // the script reads a variable
 	case r.Array != "":
 		set("--array", "array", strconv.Quote(r.Array))
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/volley-batch/volley/internal/job/batchscript"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -72,7 +73,7 @@ func describeScriptJob(l *Loaded) string {
 	for _, secret := range spec.GetSecrets() {
 		words = append(words, "secret="+secret.GetName())
 	}
-	for _, w := range l.Warnings {
+	for _, w := range finding.ApplyRules(spec.GetWarningRules(), l.Warnings) {
 		words = append(words, "["+w.GetKind()+"]")
 	}
 	return " " + strings.Join(append(words, spec.GetBatchScript().GetOptions()...), " ") + " "
@@ -101,7 +102,7 @@ func TestLoadScript(t *testing.T) {
 		{"override", "-c 16 -t 10", withOverride, "cpu=1 minutes=10 --cpus-per-task=1", "[script-cut-to-fit]"},
 		{"site", "-p gpu -A lab", laptop, "queue= [directive-without-effect]", ""},
 		{"hosts", "-N 2 --ntasks-per-node=2 -c 16 --gres=gpu:a100:2", hosts, "inPlace=false nodes=2 cpu=32 gpu=2 model=a100", "[script-cut-to-fit]"},
-		{"array of two nodes", "-N 2 -a 1-5:2", hosts, "nodes=2 size=3", ""},
+		{"array of two nodes", "-N 2 -a 1-5:2", hosts, "nodes=2 size=3", "[parameter-unused]"},
 		{"queue", "-p big,gpu", cluster, "queue=gpu", "[directive-without-effect]"},
 		{"no such queue", "-p big", cluster, "queue= [directive-without-effect]", ""},
 		{"array", "-a 5,10-30:10%2 --hold", laptop, "size=4 atOnce=2 held=true", ""},
