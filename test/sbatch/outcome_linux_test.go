@@ -23,6 +23,9 @@ var (
 	nodeName = regexp.MustCompile(`\bn[12]\b`)
 	hostName = regexp.MustCompile(hostPattern)
 	hostList = regexp.MustCompile(`\bn\[1-2\]|` + hostPattern + "," + hostPattern)
+	// lateSignalLine is in a log by chance. Slurm sends several signals for one, and complains if the script has
+	// ended between them.
+	lateSignalLine = regexp.MustCompile(`(?m)^slurmstepd\S*: error: .*[Ss]ignal.*No such process\n`)
 )
 
 // outcome is what an example has left.
@@ -88,6 +91,7 @@ func matchJobIDs(slurm, volley []job) (inSlurm, inVolley map[string]string) {
 // comparableFiles returns the files with other job ids, and without the names of hosts.
 func (o outcome) comparableFiles(jobIDs map[string]string) map[string]string {
 	replace := func(text string) string {
+		text = lateSignalLine.ReplaceAllString(text, "")
 		text = number.ReplaceAllStringFunc(text, func(digits string) string {
 			if id, ok := jobIDs[digits]; ok {
 				return id
