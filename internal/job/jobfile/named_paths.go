@@ -157,7 +157,7 @@ func (pn *pathNamer) addTextsOfTasks(texts []jobText, size uint64) bool {
 	}
 	var names []varyingName
 	for _, t := range texts {
-		for _, name := range t.names(t.text) {
+		for _, name := range pn.withoutWorkAreas(t.names(t.text), t.text, false) {
 			if template, err := sharding.ParseTemplate(name.Text); err == nil && len(template.Names()) > 0 {
 				names = append(names, varyingName{name, t.why, template})
 			} else {
@@ -224,7 +224,7 @@ func (t jobText) names(text string) []project.Name {
 
 // addText adds the paths in a text of the job file. task is the one that has this text; nil: all do.
 func (pn *pathNamer) addText(t jobText, text string, task *uint64) {
-	for _, name := range t.names(text) {
+	for _, name := range pn.withoutWorkAreas(t.names(text), text, false) {
 		pn.addName(name, t.why, true, task)
 	}
 }
@@ -236,7 +236,8 @@ func (pn *pathNamer) addFileTexts(abs string, size int64) {
 	if isSettings {
 		pn.settingsBytes += size
 	}
-	if !isSettings && !pn.isProgram(abs, size) && !pn.isShellScript(abs, size) {
+	isOtherFile := !isSettings && !pn.isProgram(abs, size)
+	if isOtherFile && !pn.isShellScript(abs, size) {
 		return
 	}
 	isInPlace := isSettings && (pn.inPlace || !pn.contains(abs)) // so tasks find what lies beside it
@@ -246,7 +247,7 @@ func (pn *pathNamer) addFileTexts(abs string, size int64) {
 	}
 	why := "named in " + pn.nameOf(abs)
 	pn.noteFileNames(texts.words)
-	for _, name := range texts.names {
+	for _, name := range pn.withoutWorkAreas(texts.names, texts.whole, isOtherFile) {
 		if _, err := os.Lstat(name.Text); err != nil && project.IsDotenv(abs) {
 			continue // a secret may look like a path
 		}
@@ -392,20 +393,29 @@ func (pn *pathNamer) expandVariables(text string) string {
 	return expanded.String() + text[end:]
 }
 
-// lookUpVariable returns the value that tasks get, or `*`. before is the part of the path that precedes it.
-func (pn *pathNamer) lookUpVariable(name, before string) string {
+// lookUpOwnVariable returns a variable that the job sets, or that all tasks get.
+func (pn *pathNamer) lookUpOwnVariable(name string) (value string, isOwn bool) {
 	if name == "VOLLEY_SUBMIT_DIR" {
-		return pn.spec.GetSubmitDir()
+		return pn.spec.GetSubmitDir(), true
 	}
 	for _, v := range slices.Backward(pn.spec.GetEnv()) {
 		if v.GetName() == name {
-			return unknownPart.ReplaceAllString(v.GetValue(), "*")
+			return unknownPart.ReplaceAllString(v.GetValue(), "*"), true
 		}
 	}
-	value, _ := pn.o.Getenv(name)
-	if (name == "HOME" && !pn.ignoresHome) || name == "USER" { // all tasks get these
-		return cmp.Or(value, "*")
+	if (name == "HOME" && !pn.ignoresHome) || name == "USER" {
+		value, _ = pn.o.Getenv(name)
+		return cmp.Or(value, "*"), true
 	}
+	return "", false
+}
+
+// lookUpVariable returns the value that tasks get, or `*`. before is the part of the path that precedes it.
+func (pn *pathNamer) lookUpVariable(name, before string) string {
+	if value, isOwn := pn.lookUpOwnVariable(name); isOwn {
+		return value
+	}
+	value, _ := pn.o.Getenv(name)
 	if exported, ok := pn.variables.exported[name]; ok {
 		value = exported
 	} else if !pn.variables.hasShell || localVariableRE.MatchString(name) || !shellenv.CanCount(name) {
