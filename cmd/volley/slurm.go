@@ -87,7 +87,7 @@ sinfo and scontrol. No other file is replaced. To undo it, delete the links.`,
 		Example: "  volley slurm install ~/.local/bin",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			links := slurmface.Installation{Folder: args[0], SearchPath: a.getenv("PATH"), Names: slurmface.Names, MayShadow: mayShadow}
+			links := slurmface.Installation{Folder: args[0], SearchPath: a.getenv("PATH"), Names: batchstep.CommandNames, MayShadow: mayShadow}
 			if withAccounts {
 				links.Names = slices.Concat(links.Names, slurmface.AccountNames)
 			}

@@ -29,9 +29,6 @@ type Face struct {
 	DescribeError func(error) string
 }
 
-// Names are those of Slurm's commands.
-var Names = []string{"sacct", "sbatch", "scancel", "scontrol", "sinfo", "squeue", "srun"}
-
 // commands get their arguments without the name.
 var commands = map[string]func(ctx context.Context, f *Face, args []string) error{
 	"sacct":    withOptions(sacctUsage, sacctOptions, runSacct),

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/volley-batch/volley/internal/job/batchstep"
 )
 
 func TestInstall(t *testing.T) {
@@ -36,7 +38,7 @@ func TestInstall(t *testing.T) {
 			for file := range strings.FieldsSeq("v1/volley " + tt.files) {
 				createTestFile(t, root, file)
 			}
-			in := Installation{Folder: root + "/to", Program: root + "/v1/volley", Names: Names, MayShadow: tt.mayShadow}
+			in := Installation{Folder: root + "/to", Program: root + "/v1/volley", Names: batchstep.CommandNames, MayShadow: tt.mayShadow}
 			for dir := range strings.FieldsSeq(tt.searchPath) {
 				in.SearchPath += filepath.Join(root, dir) + ":"
 			}

@@ -58,6 +58,12 @@ func runScontrol(ctx context.Context, f *Face, line *commandLine) error {
 		if err != nil {
 			return err
 		}
+		if len(change.withoutEffect) > 0 {
+			fmt.Fprintln(f.Err, "scontrol: without effect here: "+strings.Join(change.withoutEffect, ", "))
+		}
+		if change.isEmpty() {
+			return nil
+		}
 		return changeJobs(ctx, f, ids, change.newRequest)
 	case "requeue":
 		return requeueJobs(ctx, f, rest)
@@ -155,6 +161,12 @@ type jobChange struct {
 	isRelative  bool
 	priority    *int32
 	concurrency *uint64
+	// withoutEffect are the words that only label a job or ask for mail. A script need not fail for those.
+	withoutEffect []string
+}
+
+func (c *jobChange) isEmpty() bool {
+	return c.timeLimit == nil && c.priority == nil && c.concurrency == nil
 }
 
 func parseUpdate(words []string) (ids []string, change jobChange, err error) {
@@ -177,6 +189,8 @@ func parseUpdate(words []string) (ids []string, change jobChange, err error) {
 		case "arraytaskthrottle":
 			change.concurrency = new(uint64)
 			*change.concurrency, err = strconv.ParseUint(value, 10, 32)
+		case "jobname", "name", "comment", "mailtype", "mailuser":
+			change.withoutEffect = append(change.withoutEffect, word)
 		default:
 			return nil, change, fmt.Errorf("%s: Volley can update only TimeLimit, Priority, Nice and ArrayTaskThrottle of a JobId", word)
 		}
@@ -184,7 +198,7 @@ func parseUpdate(words []string) (ids []string, change jobChange, err error) {
 			return nil, change, fmt.Errorf("%s: the value is not valid", word)
 		}
 	}
-	if change == (jobChange{}) {
+	if change.isEmpty() && change.withoutEffect == nil {
 		return nil, change, errors.New("no changes are given, as in: scontrol update JobId=17 TimeLimit=+30")
 	}
 	return ids, change, nil

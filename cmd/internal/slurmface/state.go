@@ -13,9 +13,6 @@ import (
 	"github.com/volley-batch/volley/internal/job/batchstep"
 )
 
-// stateVariable names the state directory of the commands. Tasks of a batch script have it.
-const stateVariable = "VOLLEY_SLURM_DIR"
-
 var errNoAccess = errors.New("this node cannot reach the queue of its job: it has neither that .volley nor a context of `volley login`")
 
 // chooseState sets the directory that the opener uses unless there is a cluster. It creates nothing.
@@ -23,7 +20,7 @@ func chooseState(o *folder.Opener) error {
 	if o.Dir != "" || !o.UsesFolder() {
 		return nil
 	}
-	if dir := os.Getenv(stateVariable); dir != "" {
+	if dir := os.Getenv(batchstep.StateDirVariable); dir != "" {
 		o.Dir = dir
 		return nil
 	}

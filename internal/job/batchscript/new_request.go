@@ -72,9 +72,7 @@ func NewRequest(options Options) (Request, error) {
 		r.Signal = new(readOption(o, "--signal", parseWarningSignal))
 	}
 	readOption(o, "--begin", func(text string) (time.Time, error) { return ParseBegin(text, time.Time{}) })
-	array := readOption(o, "--array", parseArray)
-	r.Array = array.indexes
-	r.AtOnce = array.atOnce
+	r.Array = readOption(o, "--array", parseArray)
 	o.fail("--dependency", r.addDependencies(options["--dependency"]))
 	r.readResources(o)
 	if o.err != nil {

@@ -4,14 +4,10 @@ package batchscript
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
-
-	"pgregory.net/rapid"
 )
 
 func requestOf(t *testing.T, args string) Request {
@@ -26,10 +22,10 @@ func requestOf(t *testing.T, args string) Request {
 func TestRequestHasPlainOptions(t *testing.T) {
 	t.Parallel()
 	args := "--job-name=n --partition=p --account=a --qos=q --constraint=c --comment=x --exclusive --output=o --error=e --input=i " +
-		"--open-mode=append --chdir=d --export=NONE --hold --no-requeue --begin=noon --priority=7 --array=1-3%2"
+		"--open-mode=append --chdir=d --export=NONE --hold --no-requeue --begin=noon --priority=7 --array=0-2%2"
 	checkEqual(t, args, Request{
 		Name: "n", Partition: "p", Account: "a", QOS: "q", Constraint: "c", Comment: "x", Exclusive: true, Output: "o", Error: "e", Input: "i",
-		OpenMode: "append", Chdir: "d", Export: "NONE", Hold: true, NoRequeue: true, Begin: "noon", Priority: 7, Array: "1-3", AtOnce: 2,
+		OpenMode: "append", Chdir: "d", Export: "NONE", Hold: true, NoRequeue: true, Begin: "noon", Priority: 7, Array: Array{Size: 3, AtOnce: 2},
 		Nodes: 1, Ranks: 1, RanksPerNode: 1, CPUsPerRank: 1,
 	}, requestOf(t, args))
 	checkEqual(t, "--exclusive=user", false, requestOf(t, "--exclusive=user").Exclusive)
@@ -127,41 +123,10 @@ func TestArray(t *testing.T) {
 		"1-9:4,2-6:4":              "1-2,5-6,9",
 		"3-4:5":                    "3-3",
 		"0-4000000,1-4000000:3,17": "0-4000000",
-		"0-4000000:2,0-4000000:4":  "0-4000000:2",
-		"0-4000000:2,7":            "0-6:2,7,8-4000000:2",
+		"0-6:2,3,":                 "0,2-4,6",
 	} {
-		checkEqual(t, text, want, requestOf(t, "--array="+text).Array)
+		checkEqual(t, text, want, requestOf(t, "--array="+text).Array.String())
 	}
-}
-
-func TestUnitedRangesHaveEachIndexOnceInOrder(t *testing.T) {
-	t.Parallel()
-	expand := func(r indexRange) (indexes []int64) {
-		for i := r.first; i <= r.last; i += r.step {
-			indexes = append(indexes, i)
-		}
-		return indexes
-	}
-	rapid.Check(t, func(t *rapid.T) {
-		var ranges []indexRange
-		set := map[int64]bool{}
-		for range rapid.IntRange(1, 8).Draw(t, "ranges") {
-			first := rapid.Int64Range(0, 40).Draw(t, "first")
-			r := newIndexRange(first, rapid.Int64Range(first, 80).Draw(t, "limit"), rapid.Int64Range(1, 7).Draw(t, "step"))
-			ranges = append(ranges, r)
-			for _, i := range expand(r) {
-				set[i] = true
-			}
-		}
-		united, err := unite(ranges)
-		var got []int64
-		for _, r := range united {
-			got = append(got, expand(r)...)
-		}
-		if want := slices.Sorted(maps.Keys(set)); err != nil || !slices.Equal(got, want) {
-			t.Fatalf("got %v and the error %v, want %v", got, err, want)
-		}
-	})
 }
 
 func TestDependencies(t *testing.T) {

@@ -117,7 +117,7 @@ var optionTable = []option{
 	{"--mincpus", 0, required, both, honoured},
 	{"--mpi", 0, required, onlySrun, honoured},
 	{"--msg-timeout", 0, required, onlySrun, withoutEffect},
-	{"--multi-prog", 0, noValue, onlySrun, refused},
+	{"--multi-prog", 0, noValue, onlySrun, honoured},
 	{"--network", 0, required, both, withoutEffect},
 	{"--nice", 0, optional, both, withoutEffect},
 	{"--no-allocate", 'Z', noValue, onlySrun, refused},

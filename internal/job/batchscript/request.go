@@ -16,10 +16,7 @@ const ArrayIndexParameter = "array_index"
 type Request struct {
 	Name, Partition, Account, QOS, Constraint, Comment string
 
-	// Array are the indexes in the spelling of the key `array`, ascending and without repetition: 1-9:2,20. One index
-	// alone is written 7-7. AtOnce is the number after %.
-	Array  string
-	AtOnce int
+	Array Array
 
 	// Nodes, Ranks and CPUsPerRank are at least 1, and Ranks counts those of all nodes. RanksPerNode is the most on a node.
 	Nodes, Ranks, RanksPerNode, CPUsPerRank int

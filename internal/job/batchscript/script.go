@@ -129,7 +129,7 @@ func findDirectives(text string) (directives []directive) {
 }
 
 func readSlurmDirective(options Options, text string) error {
-	words, err := splitWords(text)
+	words, err := SplitWords(text)
 	if err != nil {
 		return err
 	}
@@ -144,8 +144,8 @@ func readSlurmDirective(options Options, text string) error {
 	return fmt.Errorf("%q is no option: put a value with spaces in quotes, and # before a comment", rest[0])
 }
 
-// splitWords knows quotes, the backslash, and # as the start of a comment, also in the middle of a word.
-func splitWords(text string) (words []string, err error) {
+// SplitWords knows quotes, the backslash, and # as the start of a comment, also in the middle of a word.
+func SplitWords(text string) (words []string, err error) {
 	var word []byte
 	var quote byte
 	var isInWord bool

@@ -164,8 +164,8 @@ func FuzzRead(f *testing.F) {
 		if !isPositive || r.Nodes*r.RanksPerNode < r.Ranks {
 			t.Errorf("%q asks for %+v", text, r)
 		}
-		if _, err := parseArray(r.Array); r.Array != "" && err != nil {
-			t.Errorf("%q has the array %q: %v", text, r.Array, err)
+		if _, err := parseArray(r.Array.String()); r.Array.Size > 0 && err != nil {
+			t.Errorf("%q has the array %v: %v", text, r.Array, err)
 		}
 		ExpandPattern(r.Output, Task{})
 		SchedulerVariables(script.Scheduler, r, Task{})

@@ -66,7 +66,7 @@ func translate(script Script, directives []directive) (Script, error) {
 	table := dialects[script.Scheduler]
 	t := &translation{Script: script, placeholders: table.placeholders}
 	for _, d := range directives {
-		words, err := splitWords(d.text)
+		words, err := SplitWords(d.text)
 		for err == nil && len(words) > 0 {
 			words, err = t.translateOption(table, d.prefix, words)
 		}

@@ -66,14 +66,11 @@ func newAllocation(job *Job, task *Task, options batchscript.Options, request *b
 		JobID: id, ArrayJobID: id, Name: request.Name, User: userName(env), Node: names[0], Step: -1,
 		SubmitDir: top, SubmitHost: job.Script.GetSubmitHost(), Queue: cmp.Or(request.Partition, job.Queue, builtin.Queue),
 	}
-	if request.Array != "" {
-		indexes := summarizeArray(request.Array)
+	if request.Array.Size > 0 {
 		a.Task.IsArray = true
 		a.Task.JobID = strconv.FormatUint(batchscript.TaskJobID(job.ID, task.Index), 10)
 		a.Task.Index = task.Index
-		a.Task.FirstIndex = indexes.first
-		a.Task.LastIndex = indexes.last
-		a.Task.IndexStep = indexes.step
+		a.Task.FirstIndex, a.Task.LastIndex, a.Task.IndexStep = sharding.IndexBounds(request.Array.Indexes, request.Array.Size)
 	}
 	if job.IsInSlurm {
 		a.Task.JobID = cmp.Or(env["SLURM_JOB_ID"], a.Task.JobID)
@@ -106,15 +103,4 @@ func (a *allocation) findNode(name string) int {
 		return node
 	}
 	return slices.IndexFunc(a.Nodes, func(node allocatedNode) bool { return strings.HasPrefix(node.Alias+".", name+".") })
-}
-
-// arraySummary has the values of SLURM_ARRAY_TASK_MIN, MAX, STEP and COUNT.
-type arraySummary struct{ first, last, step, count uint64 }
-
-// summarizeArray reads Request.Array.
-func summarizeArray(array string) (s arraySummary) {
-	count, ranges, _ := sharding.ParseIndexes(array) // the job was made from it
-	s.count = count
-	s.first, s.last, s.step = sharding.IndexBounds(ranges, count)
-	return s
 }

@@ -94,8 +94,10 @@ func adaptLaunch(launch *nodeLaunch, own environment, top string, dir privateDir
 		}
 	}
 	launch.Env = env.list()
-	for i, word := range launch.Command {
-		launch.Command[i] = paths.Replace(word)
+	for _, rank := range launch.Ranks {
+		for i, word := range rank.Command {
+			rank.Command[i] = paths.Replace(word)
+		}
 	}
 	launch.Dir[0] = movePath(launch.Dir[0], launch.MainNode.TopDir, top)
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // CommandNames are Slurm's commands, which this program is under these names.
-var CommandNames = []string{"sbatch", "srun", "squeue", "sacct", "scancel", "sinfo", "scontrol"}
+var CommandNames = []string{"sacct", "sbatch", "scancel", "scontrol", "sinfo", "squeue", "srun"}
 
 // maxTempDirBytes keeps the path of the socket below the 104 bytes that macOS allows.
 const maxTempDirBytes = 56

@@ -27,15 +27,16 @@ var gpuVariables = []string{"CUDA_VISIBLE_DEVICES", "NVIDIA_VISIBLE_DEVICES", "R
 // nodeLaunch is the first message from srun to `volley batch-step ranks`. Orders follow, and the end of them kills the ranks.
 type nodeLaunch struct {
 	// Dir has one item.
-	Command, Env, Dir rawStrings
-	Ranks             []rankLaunch
-	MainNode          *description
+	Env, Dir rawStrings
+	Ranks    []rankLaunch
+	MainNode *description
 	// IsOnOtherNode says that the receiver is started by `volley rsh`, with the variables and folder of the task there.
 	IsOnOtherNode bool
 }
 
 type rankLaunch struct {
-	Number int
+	Number  int
+	Command rawStrings
 	// Env is added to that of the node.
 	Env []string
 	// GPUs are positions among those of the task.
@@ -101,8 +102,8 @@ func runRanks(orders io.Reader, events io.WriteCloser) error {
 	for _, described := range launch.Ranks {
 		r := &rank{rankLaunch: described, srun: srun}
 		ranks = append(ranks, r)
-		err := r.start(launch.Command, listRankVariables(&launch, &described, nodeEnv))
-		running.Go(func() { r.await(launch.Command[0], err) })
+		err := r.start(listRankVariables(&launch, &described, nodeEnv))
+		running.Go(func() { r.await(err) })
 	}
 	go obeyOrders(srun, ranks)
 	running.Wait()
@@ -168,7 +169,7 @@ type rank struct {
 	pipes []*outputPipe
 }
 
-func (r *rank) start(command []string, env environment) error {
+func (r *rank) start(env environment) error {
 	streams := [3]*os.File{}
 	attributes := &syscall.SysProcAttr{Setpgid: true}
 	defer func() {
@@ -186,7 +187,7 @@ func (r *rank) start(command []string, env environment) error {
 	if err != nil {
 		return err
 	}
-	pid, err := startProcess(command, env, streams, attributes)
+	pid, err := startProcess(r.Command, env, streams, attributes)
 	r.pid.Store(int64(pid))
 	return err
 }
@@ -235,7 +236,7 @@ func (r *rank) openPipes(streams *[3]*os.File) (err error) {
 }
 
 // await reports the end of the rank, after its output. It needs the result of start.
-func (r *rank) await(program string, startErr error) {
+func (r *rank) await(startErr error) {
 	var status exitStatus
 	if startErr == nil {
 		status = awaitProcess(int(r.pid.Load()))
@@ -243,7 +244,7 @@ func (r *rank) await(program string, startErr error) {
 		errno, _ := errors.AsType[syscall.Errno](startErr)
 		status.Code = cmp.Or(int(errno), 1)
 		reason := startErr.Error()
-		fmt.Fprintf(eventWriter{r.srun, r.Number, 1}, "slurmstepd: error: execve(): %s: %s\n", program, strings.ToUpper(reason[:1])+reason[1:])
+		fmt.Fprintf(eventWriter{r.srun, r.Number, 1}, "slurmstepd: error: execve(): %s: %s\n", r.Command[0], strings.ToUpper(reason[:1])+reason[1:])
 	}
 	finishPipes(r.pipes, lingerTime)
 	r.signal(syscall.SIGKILL) // what it has left in the background

@@ -93,14 +93,6 @@ func TestMayResetPath(t *testing.T) {
 	}
 }
 
-func TestSummarizeArray(t *testing.T) {
-	t.Parallel()
-	for array, want := range map[string][4]uint64{"7-7": {7, 7, 1, 1}, "0-9:3": {0, 9, 3, 4}, "1-9:2,20": {1, 20, 2, 6}} {
-		s := summarizeArray(array)
-		checkEqual(t, array, [4]uint64{s.first, s.last, s.step, s.count}, want)
-	}
-}
-
 func TestNameNodes(t *testing.T) {
 	t.Parallel()
 	lookUp := func(name string) []string {
@@ -232,11 +224,11 @@ func TestAdaptLaunch(t *testing.T) {
 	launch := &nodeLaunch{
 		MainNode: &description{NodeEnv: rawStrings{"PATH=/p0:/bin0", "HOME=/h0", "GONE=1", "VOLLEY_SOCKET=s0"}, TopDir: "/copy0", PrivateDir: "/p0"},
 		Env:      rawStrings{"PATH=/copy0/bin:/p0:/bin0", "HOME=/h0", "VOLLEY_SOCKET=s0", "DATA=/copy0/data", "CUDA_VISIBLE_DEVICES=7"},
-		Command:  rawStrings{"/copy0/train", "-v"},
+		Ranks:    []rankLaunch{{Command: rawStrings{"/copy0/train", "-v"}}},
 		Dir:      rawStrings{"/copy0/sub"},
 	}
 	adaptLaunch(launch, environment{"PATH": "/p1:/bin1", "HOME": "/h1", "GONE": "1", "VOLLEY_SOCKET": "s1"}, "/copy1", "/p1")
-	checkEqual(t, "launch", slices.Concat(launch.Env, launch.Command, launch.Dir), rawStrings{
+	checkEqual(t, "launch", slices.Concat(launch.Env, launch.Ranks[0].Command, launch.Dir), rawStrings{
 		"DATA=/copy1/data", "HOME=/h1", "PATH=/copy1/bin:/p1:/bin1", "VOLLEY_SOCKET=s1", "/copy1/train", "-v", "/copy1/sub",
 	})
 }

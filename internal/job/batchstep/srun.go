@@ -182,6 +182,10 @@ func (s *srun) prepareNodes() error {
 	where.start = where.resolve(s.plan.request.Chdir)
 	s.files = srunFiles{plan: s.plan, folders: where, isRestart: s.env["SLURM_RESTART_COUNT"] != "", logs: map[string]*os.File{}}
 
+	commands, err := listCommands(s.plan.options, s.plan.command, s.plan.countRanks())
+	if err != nil {
+		return err
+	}
 	env := s.plan.selectExported(s.env, nodeEnv)
 	s.plan.setStepVariables(env, a, s.grant)
 	if s.job.HasDefaultThreads && env["OMP_NUM_THREADS"] == nodeEnv["OMP_NUM_THREADS"] {
@@ -190,11 +194,12 @@ func (s *srun) prepareNodes() error {
 	for i, place := range s.grant.Places {
 		node := &srunNode{name: a.Nodes[place.Node].Name, tookInput: map[int]chan struct{}{}, ended: make(chan struct{})}
 		node.launch = nodeLaunch{
-			Command: s.plan.command, Env: env.list(), Dir: rawStrings{where.start}, Ranks: s.plan.listRanks(a, s.grant, i), MainNode: s.job,
+			Env: env.list(), Dir: rawStrings{where.start}, Ranks: s.plan.listRanks(a, s.grant, i), MainNode: s.job,
 			IsOnOtherNode: a.Nodes[place.Node].ShellHost != "" && (place.Node > 0 || s.env[mainHostVariable] != ""),
 		}
 		for local := range node.launch.Ranks {
 			rank := &node.launch.Ranks[local]
+			rank.Command = commands[rank.Number]
 			writers, err := s.files.openOutputs(s.describeRank(i, rank.Number))
 			if err != nil {
 				return err

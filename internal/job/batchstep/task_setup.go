@@ -12,8 +12,8 @@ import (
 	"github.com/volley-batch/volley/internal/job/batchscript"
 )
 
-// stateDirVariable tells Slurm's commands in a task which .volley has its job.
-const stateDirVariable = "VOLLEY_SLURM_DIR"
+// StateDirVariable tells Slurm's commands in a task which .volley has its job.
+const StateDirVariable = "VOLLEY_SLURM_DIR"
 
 // taskSetup is a task on one of its nodes.
 type taskSetup struct {
@@ -62,7 +62,7 @@ func readTaskSetup(environ []string) (*taskSetup, error) {
 		}
 	}
 	if _, err := os.Stat(t.job.Script.GetStateDir()); err == nil {
-		t.nodeEnv[stateDirVariable] = t.job.Script.GetStateDir()
+		t.nodeEnv[StateDirVariable] = t.job.Script.GetStateDir()
 	}
 	return t, nil
 }

@@ -85,7 +85,7 @@ func listTaskVariables(t *taskSetup) environment {
 		env["SLURM_ARRAY_TASK_MIN"] = strconv.FormatUint(task.FirstIndex, 10)
 		env["SLURM_ARRAY_TASK_MAX"] = strconv.FormatUint(task.LastIndex, 10)
 		env["SLURM_ARRAY_TASK_STEP"] = strconv.FormatUint(task.IndexStep, 10)
-		env["SLURM_ARRAY_TASK_COUNT"] = strconv.FormatUint(summarizeArray(t.request.Array).count, 10)
+		env["SLURM_ARRAY_TASK_COUNT"] = strconv.FormatUint(t.request.Array.Size, 10)
 	}
 	return env
 }

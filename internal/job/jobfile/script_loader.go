@@ -23,8 +23,12 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// maxInlineScriptBytes bounds a script that stands in the command of its job.
-const maxInlineScriptBytes = 64 << 10
+const (
+	// maxInlineScriptBytes bounds a script that stands in the command of its job.
+	maxInlineScriptBytes = 64 << 10
+	// maxMultiNodeIndexes bounds an array with several nodes, which becomes a sweep that lists each index.
+	maxMultiNodeIndexes = 10_000
+)
 
 // scriptPlace is the kind of machines for which a script is loaded.
 type scriptPlace int
@@ -194,18 +198,16 @@ func (s *scriptLoader) listSettings() (settings []Setting, _ error) {
 		set("--nodes", "multiNode", fmt.Sprintf(`{nodes: %d, groups: [{nodes: "1:", hostOnly: true}]}`, r.Nodes))
 	}
 	switch {
-	case r.Array != "" && isMultiNode:
-		values, err := listIndexesOfSweep(r.Array)
-		if err != nil {
-			return nil, err
-		}
-		set("--array", "sweep.params."+batchscript.ArrayIndexParameter, values)
+	case r.Array.Size > maxMultiNodeIndexes && isMultiNode:
+		return nil, fmt.Errorf("--array=%s: an array with several nodes may have %d indexes", clip(r.Array.String(), 100), maxMultiNodeIndexes)
+	case r.Array.Size > 0 && isMultiNode:
+		set("--array", "sweep.params."+batchscript.ArrayIndexParameter, spellAsValues(r.Array))
 		set("--array", "warnings."+finding.ParameterUnused.Name, "ignore") // the script reads a variable
-	case r.Array != "":
-		set("--array", "array", strconv.Quote(r.Array))
+	case r.Array.Size > 0:
+		set("--array", "array", strconv.Quote(r.Array.String()))
 	}
-	if r.AtOnce > 0 {
-		set("--array", "concurrency", strconv.Itoa(r.AtOnce))
+	if r.Array.AtOnce > 0 {
+		set("--array", "concurrency", strconv.Itoa(r.Array.AtOnce))
 	}
 	if r.Time > 0 {
 		set("--time", "timeout", fmt.Sprintf("%ds", int64(r.Time.Seconds())))
@@ -232,20 +234,13 @@ func (s *scriptLoader) nameJob() string {
 	return defaultName(strings.ReplaceAll(s.request.Name, "/", "-") + ".name")
 }
 
-func listIndexesOfSweep(array string) (string, error) {
-	const mostPoints = 10_000
-	count, ranges, err := sharding.ParseIndexes(array)
-	if err != nil {
-		return "", fmt.Errorf("--array=%s: %w", clip(array, 100), err)
+// spellAsValues returns the indexes as the values of a sweep's parameter.
+func spellAsValues(array batchscript.Array) string {
+	values := make([]string, array.Size)
+	for position := range array.Size {
+		values[position] = strconv.FormatUint(sharding.IndexAt(array.Indexes, position), 10)
 	}
-	if count > mostPoints {
-		return "", fmt.Errorf("--array=%s: an array with several nodes may have %d indexes", clip(array, 100), mostPoints)
-	}
-	values := make([]string, count)
-	for position := range count {
-		values[position] = strconv.FormatUint(sharding.IndexAt(ranges, position), 10)
-	}
-	return "[" + strings.Join(values, ", ") + "]", nil
+	return "[" + strings.Join(values, ", ") + "]"
 }
 
 // completeSpec adds what no key of a job file says.
@@ -262,8 +257,8 @@ func (s *scriptLoader) completeSpec(ctx context.Context, file *File) error {
 	if s.script.Path != "" {
 		spec.BatchScript.Path = pathFrom(s.dir, s.script.Path)
 	}
-	if s.request.Array != "" && sharding.IsMultiNodeSweep(spec) {
-		_, spec.ArrayIndexes, _ = sharding.ParseIndexes(s.request.Array) // listIndexesOfSweep has checked it
+	if sharding.IsMultiNodeSweep(spec) {
+		spec.ArrayIndexes = s.request.Array.Indexes
 	}
 	spec.SlurmEnv = spec.GetMultiNode() == nil
 	spec.Held = s.request.Hold
