@@ -133,7 +133,8 @@ func continueOrAdviseWait(ctx context.Context, a *app, s *session, id string) {
 		s.ContinueAllOnClose(ctx)
 	}
 	if !s.LacksWorker() {
-		s.WarnOfInheritedSettings()
+		d, _ := s.Job(ctx, client.Ref{ID: id}) // without it, all settings are compared
+		s.WarnOfInheritedSettings(d.GetSpec())
 	} else if !s.ContinuesOnClose() {
 		fmt.Fprintf(a.err, "no worker runs in %s: `volley wait %s` runs it\n", s.Dir(), id)
 	}

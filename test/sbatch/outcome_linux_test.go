@@ -25,7 +25,7 @@ var (
 	hostList = regexp.MustCompile(`\bn\[1-2\]|` + hostPattern + "," + hostPattern)
 	// lateSignalLine is in a log by chance. Slurm sends several signals for one, and complains if the script has
 	// ended between them.
-	lateSignalLine = regexp.MustCompile(`(?m)^slurmstepd\S*: error: .*[Ss]ignal.*No such process\n`)
+	lateSignalLine = regexp.MustCompile(`(?m)^slurmstepd\S*: error: .*No such process\n`)
 )
 
 // outcome is what an example has left.

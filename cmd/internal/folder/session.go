@@ -330,7 +330,7 @@ func (s *Session) BuildEnvironments(ctx context.Context, specs []*volleyv1.JobSp
 
 // WarnOfInheritedSettings says where the tasks of this command get the niceness, CPUs or umask of another. It looks
 // now, and again after each change of owner.
-func (s *Session) WarnOfInheritedSettings() {
+func (s *Session) WarnOfInheritedSettings(spec *volleyv1.JobSpec) {
 	if !s.IsLocal() {
 		return
 	}
@@ -338,7 +338,7 @@ func (s *Session) WarnOfInheritedSettings() {
 		if s.IsOwner() && s.RunsTasks() {
 			return
 		}
-		s.opener.Notices.OnWarnings(checkInheritedSettings(embedded.TaskParents(s.Dir()), inherited.Current()))
+		s.opener.Notices.OnWarnings(checkInheritedSettings(embedded.TaskParents(s.Dir()), inherited.Current(), spec))
 	}
 	s.conn.setOnChange(warn)
 	warn()

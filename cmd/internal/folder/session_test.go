@@ -319,5 +319,14 @@ func TestMovedFolderIsNotContinued(t *testing.T) {
 
 func TestInheritedNicenessIsNamed(t *testing.T) {
 	t.Parallel()
-	findingtest.WantKind(t, finding.InheritedProcessSettings, checkInheritedSettings([]inherited.Settings{{}, {Niceness: 10}}, inherited.Settings{}))
+	findingtest.WantKind(t, finding.InheritedProcessSettings, checkInheritedSettings([]inherited.Settings{{}, {Niceness: 10}}, inherited.Settings{}, nil))
+}
+
+func TestBatchScriptInheritsNoUmask(t *testing.T) {
+	t.Parallel()
+	parents := []inherited.Settings{{Umask: 0o027}}
+	findingtest.WantKind(t, finding.InheritedProcessSettings, checkInheritedSettings(parents, inherited.Settings{}, &volleyv1.JobSpec{}))
+	if warning := checkInheritedSettings(parents, inherited.Settings{}, &volleyv1.JobSpec{BatchScript: &volleyv1.BatchScript{}}); warning != nil {
+		t.Errorf("got the warning %v", warning)
+	}
 }

@@ -58,8 +58,11 @@ func (w *Worker) Kill() int {
 }
 
 // checkInheritedSettings returns the warning for a command with own settings whose tasks one of parents starts, or nil.
-func checkInheritedSettings(parents []inherited.Settings, own inherited.Settings) *volleyv1.Finding {
+func checkInheritedSettings(parents []inherited.Settings, own inherited.Settings, spec *volleyv1.JobSpec) *volleyv1.Finding {
 	for _, parent := range parents {
+		if spec.GetBatchScript() != nil { // its umask travels with it
+			parent.Umask = own.Umask
+		}
 		if differences := parent.Differences(own); len(differences) > 0 {
 			text := fmt.Sprintf("process %d of another command starts the tasks of this folder, so they get %s", parent.PID, strings.Join(differences, ", "))
 			return finding.InheritedProcessSettings.New("", text, "pid", fmt.Sprint(parent.PID))

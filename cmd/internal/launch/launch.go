@@ -605,7 +605,7 @@ func (l *Launch) BuildsOnHosts() bool {
 
 func (l *Launch) warnOfInheritedSettings(spec *volleyv1.JobSpec) {
 	if !namesPool(spec) {
-		l.Session.WarnOfInheritedSettings()
+		l.Session.WarnOfInheritedSettings(spec)
 	}
 }
 
