@@ -52,13 +52,13 @@ func TestSqueueFormats(t *testing.T) {
 		`-S -i -o "%A",%K,%l,%L,%C,%m,%b,%e~100%%`: `
 "JOBID",ARRAY_TASK_ID,TIME_LIMIT,TIME_LEFT,CPUS,MIN_MEMORY,TRES_PER_NODE,END_TIME 100%
 "17",4-9%2,UNLIMITED,UNLIMITED,1,0,N/A,N/A 100%
-"170022035",3,UNLIMITED,UNLIMITED,1,0,N/A,2027-01-03T13:18:59 100%
+"10162035",3,UNLIMITED,UNLIMITED,1,0,N/A,2027-01-03T13:18:59 100%
 "9",N/A,10:00,8:55,3,4G,gres:gpu:2,2027-01-03T13:28:55 100%
 `,
 		"-S M -O jobid,name:.5,state:10|,exit_code:|,StdOut:": `
 JOBID                NAMESTATE     |EXIT_CODE|STDOUT
 17                   a.shPENDING   |0|/work/logs/a.sh-4294967294.out
-170022035            a.shFAILED    |768|/work/logs/a.sh-3.out
+10162035             a.shFAILED    |768|/work/logs/a.sh-3.out
 9                   longeRUNNING   |0|/work/slurm-9.out
 `,
 		"-o %i~%h":  `error: the field %h of the format "%i %h" is not supported by Volley`,
@@ -105,7 +105,7 @@ JobID           JobName  Partition    Account  AllocCPUS      State ExitCode $
 `,
 		"-nXp -o jobidraw,nodelist,elapsed,timelimit,reqmem,end": `
 9|n1|00:01:05|00:10:00|4G|Unknown|$
-170022035|n2|00:00:04|UNLIMITED|0|2027-01-03T13:18:59|$
+10162035|n2|00:00:04|UNLIMITED|0|2027-01-03T13:18:59|$
 17|None assigned|00:00:00|UNLIMITED|0|Unknown|$
 `,
 		"-j 17.batch -P --units=M --delimiter=; -o JobID,MaxRSS -o TotalCPU,Restarts": `

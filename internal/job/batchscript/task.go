@@ -11,8 +11,6 @@ import (
 )
 
 const (
-	// idsPerJob is above every index of an array.
-	idsPerJob = 10_000_000
 	// noIndex is what Slurm makes of %a outside of arrays.
 	noIndex = 4294967294
 	// maxPadding is the most digits to which Slurm fills a number.
@@ -41,21 +39,6 @@ func (t Task) wholeJobID() string {
 		return cmp.Or(t.ArrayJobID, t.JobID)
 	}
 	return t.JobID
-}
-
-// TaskJobID returns the SLURM_JOB_ID of an array's task.
-func TaskJobID(job, index uint64) uint64 { return job*idsPerJob + (index+shiftOfIDs(job))%idsPerJob }
-
-// shiftOfIDs gives neighbouring arrays other last digits, from which scripts and PyTorch Lightning make port numbers.
-func shiftOfIDs(job uint64) uint64 { return (job - 1) * 1377 % idsPerJob }
-
-// SplitTaskJobID undoes TaskJobID. It is not ok for an id that is too small to be a task's.
-func SplitTaskJobID(id uint64) (job, index uint64, ok bool) {
-	if id < idsPerJob {
-		return 0, 0, false
-	}
-	job = id / idsPerJob
-	return job, (id - shiftOfIDs(job)) % idsPerJob, true
 }
 
 // DefaultOutput returns the pattern for the log of a script that names none.

@@ -10,14 +10,14 @@ import (
 
 var (
 	plainTask = Task{JobID: "17", Name: "a%j", User: "ann", Node: "n1.site", SubmitDir: "/w", NodeFile: "/nodes", Step: -1}
-	arrayTask = Task{JobID: "170022045", ArrayJobID: "17", Name: "a", Node: "n1", IsArray: true, Index: 13, FirstIndex: 1, LastIndex: 19, IndexStep: 2, NodeIndex: 1, Rank: 3, Step: 2}
+	arrayTask = Task{JobID: "10162045", ArrayJobID: "17", Name: "a", Node: "n1", IsArray: true, Index: 13, FirstIndex: 1, LastIndex: 19, IndexStep: 2, NodeIndex: 1, Rank: 3, Step: 2}
 )
 
 func TestExpandPattern(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ pattern, plain, ofArray string }{
 		{"%A_%a", "17_4294967294", "17_13"},
-		{"%j %J %s", "17 17 batch", "170022045 170022045.2 2"},
+		{"%j %J %s", "17 17 batch", "10162045 10162045.2 2"},
 		{"%N %n %t %u %x", "n1 0 0 ann a%j", "n1 1 3  a"},
 		{"%4A %03t %9N %b", "0017 000 n1 4", "0017 003 n1 3"},
 		{"%99999999999999999999A", "0000000017", "0000000017"},
@@ -38,10 +38,24 @@ func TestDefaultOutput(t *testing.T) {
 
 func TestTaskJobID(t *testing.T) {
 	t.Parallel()
-	checkEqual(t, "17_13", 170022045, TaskJobID(17, 13))
-	for id, want := range map[uint64][]any{170022045: {uint64(17), uint64(13), true}, 9999999: {uint64(0), uint64(0), false}} {
+	checkEqual(t, "17_13", 10162045, TaskJobID(17, 13))
+	for id, want := range map[uint64][]any{10162045: {uint64(17), uint64(13), true}, 9999999: {uint64(0), uint64(0), false}} {
 		job, index, ok := SplitTaskJobID(id)
 		checkEqual(t, "SplitTaskJobID", want, []any{job, index, ok})
+	}
+}
+
+func TestTaskJobIDsAreShortAndDistinct(t *testing.T) {
+	t.Parallel()
+	for _, job := range []uint64{1, 430, maxJobOfShortIDs, maxJobOfShortIDs + 1, 9_999_999} {
+		for _, index := range []uint64{0, 9999, 10_000, maxArrayIndex} {
+			id := TaskJobID(job, index)
+			gotJob, gotIndex, _ := SplitTaskJobID(id)
+			checkEqual(t, "SplitTaskJobID", []uint64{job, index}, []uint64{gotJob, gotIndex})
+			if isShort := job <= maxJobOfShortIDs && index < 10_000; isShort && id >= 1<<31 {
+				t.Errorf("%d_%d has the id %d, which is no seed", job, index, id)
+			}
+		}
 	}
 }
 

@@ -258,10 +258,10 @@ func TestAwaitWarning(t *testing.T) {
 
 func TestIsOwnJob(t *testing.T) {
 	t.Setenv(socketVariable, os.DevNull)
-	t.Setenv("SLURM_JOB_ID", "170022035")
+	t.Setenv("SLURM_JOB_ID", "10162035")
 	t.Setenv("SLURM_ARRAY_JOB_ID", "17")
 	t.Setenv("SLURM_ARRAY_TASK_ID", "3")
-	for id, want := range map[string]bool{"17": true, "17_3": true, "170022035": true, "17_4": false, "18": false, "": false} {
+	for id, want := range map[string]bool{"17": true, "17_3": true, "10162035": true, "17_4": false, "18": false, "": false} {
 		checkEqual(t, id, IsOwnJob(id), want)
 	}
 }

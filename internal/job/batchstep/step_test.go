@@ -130,7 +130,7 @@ echo not reached`, "--array=1-5:2", "--job-name=my job", "--cpus-per-task=2", "-
 	k.job.Script.Umask = new(uint32(0o027))
 	k.task.Index = 3
 	k.run("exit status 3")
-	const want = "a b|my job|170022035|17 3 3\nunset unset unset 2 1024\n0027\n"
+	const want = "a b|my job|10162035|17 3 3\nunset unset unset 2 1024\n0027\n"
 	checkEqual(t, "log", k.read("slurm-17_3.out"), want)
 	checkEqual(t, "output", k.stdout.String(), want)
 }
