@@ -181,6 +181,8 @@ var formerPathRules = Rules[*pathCase, bool]{
 	{"input-is-gone", func(c *pathCase) bool { return c.job.namedInput(c.name) != nil }, true},
 	// Only reuse.watch has named it, and the user no longer wants it to count.
 	{"no-longer-in-reuse-watch", func(c *pathCase) bool { return c.was.GetAlwaysInput() }, false},
+	// Sites purge their scratch space. A new value of the variable, or an edit of the script, counts by itself.
+	{"indirect-path-is-gone", func(c *pathCase) bool { return c.was.GetIndirect() }, false},
 	// A client without provenance watches no path.
 	{"new-job-watches-nothing", func(c *pathCase) bool { return c.now.Spec.GetProvenance().GetWatchedAt() == 0 }, false},
 	// The path was removed, or a file that named it no longer does.

@@ -172,9 +172,15 @@ func pathRows() []row {
 		{"former-path-of-some-tasks", "+", jobs(first(ofOneTask(old())), last())},
 		{"input-is-gone", "-", jobs(withInput(first(), "a.py", "1"), last())},
 		{"no-longer-in-reuse-watch", "+", jobs(first(alwaysInput(old())), last())},
+		{"indirect-path-is-gone", "+", jobs(first(indirect(old())), last())},
 		{"new-job-watches-nothing", "+", jobs(first(old()), unrecorded(last()))},
 		{"watched-path-is-gone", "-", jobs(first(old()), last())},
 	}
+}
+
+func indirect(w *path) *path {
+	w.Indirect = true
+	return w
 }
 
 func stateRows() []row {
@@ -192,6 +198,8 @@ func stateRows() []row {
 		{"path-without-times", "-", jobs(withInput(first(), "a.py", "1"), withInput(last(), "a.py", "2"))},
 		{"recorded-by-older-client", "-", jobs(unrecorded(first()), withInput(last(copied), "a.py", "a"))},
 		{"unknown-to-older-client", "+", jobs(unrecorded(first()), last(old()))},
+		{"indirect-and-unrecorded", "+", jobs(first(), last(indirect(old())))},
+		{"indirect-and-unrecorded", "-", jobs(first(), last(indirect(edited(150))))},
 		{"did-not-exist", "-", jobs(first(), last(old()))},
 		{"newly-watched", "+", jobs(first(), last(alwaysInput(old())))},
 		{"folder-with-other-ignores", "+", jobs(first(old()), ignoring(last(edited(1)), "*.log"))},
@@ -202,6 +210,7 @@ func stateRows() []row {
 		{"other-content", "-", jobs(first(old()), last(missing()))},
 
 		{"changed-before-start", "+", jobs(first(), last(alwaysInput(edited(105))))},
+		{"indirect-and-new", "+", jobs(first(), last(indirect(folder("a", 150, 150))))},
 		{"last-written-by-job", "+", jobs(unrecorded(first()), last(mayWrite(edited(115))))},
 		{"last-written-by-dependent", "+", jobs(withDependent(unrecorded(first())), last(edited(135)))},
 		{"last-changed-while-running", "-", jobs(unrecorded(first()), last(edited(115)))},

@@ -59,6 +59,8 @@ var evidenceRules = Rules[*pathCase, evidence]{
 	{"recorded-by-older-client", func(c *pathCase) bool { return c.hasOlderClient() && (c.was != nil || c.is.GetCopied()) }, byHistory},
 	// They knew nothing of the others.
 	{"unknown-to-older-client", (*pathCase).hasOlderClient, byTime},
+	// The job's client may be one that did not look there.
+	{"indirect-and-unrecorded", func(c *pathCase) bool { return c.was == nil && c.is.GetIndirect() }, byTime},
 	// The job would have recorded the path if it had existed.
 	{"did-not-exist", func(c *pathCase) bool { return c.was == nil && c.wouldBeRecorded() }, byHistory},
 	// reuse.watch or reuse.ignore has changed since.
@@ -116,6 +118,8 @@ func (c *pathCase) hasSameInput() bool {
 var timeRules = Rules[*pathCase, observation]{
 	// No task of the job had begun.
 	{"changed-before-start", (*pathCase).isOlderThanTasks, observation{saw: presentState}},
+	// It was not there, and is most likely for tasks that the job did not have.
+	{"indirect-and-new", func(c *pathCase) bool { return c.is.GetIndirect() && c.is.GetCreatedAt() > c.job.earliestStart() }, observation{saw: presentState}},
 	// The job names it as a place to write, and it changed while a job of this name ran.
 	{"last-written-by-job", func(c *pathCase) bool { return c.isOwnWriting(c.is) }, observation{saw: presentState}},
 	// What a later job of a pipeline writes is not the input of an earlier one.

@@ -701,6 +701,7 @@ var table = []message{
 		{"copied", 8, nobody, 0, ""},
 		{"changed_entry", 8, nobody, 0, ""},
 		{"digest_with_litter", 6, nobody, 0, ""},
+		{"indirect", 6, nobody, 0, ""},
 	}},
 	{"Upstream", []row{
 		{"digest", 8, nobody, 0, ""},

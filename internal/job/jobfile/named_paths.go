@@ -29,6 +29,8 @@ type namedPath struct {
 	written, pinned bool
 	// expected says that the job file or a configuration names it, so that it counts while it is missing.
 	expected bool
+	// indirect says that only listIndirectPaths has found it.
+	indirect bool
 }
 
 // pathNamer collects the paths that a job names: in its command, variables and parameters, and in the
@@ -107,6 +109,9 @@ func (pn *pathNamer) addJobTexts(size uint64) {
 	var varying []jobText
 	for _, t := range textsOf(pn.spec) {
 		pn.noteFileNames(t.text)
+		if pn.hasInheritedPath(t.text, nil) {
+			pn.addIndirectPaths(t.key+" "+t.text, t.why, false)
+		}
 		text, err := sharding.Expand(t.text, func(string) (string, bool) { return "", false })
 		if err == nil {
 			pn.addText(t, text, nil)
@@ -157,7 +162,7 @@ func (pn *pathNamer) addTextsOfTasks(texts []jobText, size uint64) bool {
 	}
 	var names []varyingName
 	for _, t := range texts {
-		for _, name := range pn.withoutWorkAreas(t.names(t.text), t.text, false) {
+		for _, name := range t.names(t.text) {
 			if template, err := sharding.ParseTemplate(name.Text); err == nil && len(template.Names()) > 0 {
 				names = append(names, varyingName{name, t.why, template})
 			} else {
@@ -224,7 +229,7 @@ func (t jobText) names(text string) []project.Name {
 
 // addText adds the paths in a text of the job file. task is the one that has this text; nil: all do.
 func (pn *pathNamer) addText(t jobText, text string, task *uint64) {
-	for _, name := range pn.withoutWorkAreas(t.names(text), text, false) {
+	for _, name := range t.names(text) {
 		pn.addName(name, t.why, true, task)
 	}
 }
@@ -237,7 +242,12 @@ func (pn *pathNamer) addFileTexts(abs string, size int64) {
 		pn.settingsBytes += size
 	}
 	isOtherFile := !isSettings && !pn.isProgram(abs, size)
-	if isOtherFile && !pn.isShellScript(abs, size) {
+	why := "named in " + pn.nameOf(abs)
+	isIndirect := pn.items[abs] == nil && pn.paths[abs] != nil && pn.paths[abs].indirect
+	if isIndirect || (isOtherFile && pn.isShellScript(abs, size)) {
+		pn.addIndirectPaths(pn.files().text(abs), why, true)
+	}
+	if isIndirect || isOtherFile {
 		return
 	}
 	isInPlace := isSettings && (pn.inPlace || !pn.contains(abs)) // so tasks find what lies beside it
@@ -245,9 +255,11 @@ func (pn *pathNamer) addFileTexts(abs string, size int64) {
 	if it := pn.items[abs]; it != nil && it.incidental && isSettings && jobFileKey.MatchString(texts.whole) {
 		return // another job file, which came with the folder
 	}
-	why := "named in " + pn.nameOf(abs)
 	pn.noteFileNames(texts.words)
-	for _, name := range pn.withoutWorkAreas(texts.names, texts.whole, isOtherFile) {
+	if pn.hasInheritedPath(texts.whole, texts.names) {
+		pn.addIndirectPaths(texts.whole, why, false)
+	}
+	for _, name := range texts.names {
 		if _, err := os.Lstat(name.Text); err != nil && project.IsDotenv(abs) {
 			continue // a secret may look like a path
 		}
@@ -256,6 +268,15 @@ func (pn *pathNamer) addFileTexts(abs string, size int64) {
 			if _, err := os.Lstat(beside); err == nil {
 				pn.addName(project.Name{Text: beside, Written: name.Written}, why, false, nil)
 			}
+		}
+	}
+}
+
+// addIndirectPaths adds the results of listIndirectPaths.
+func (pn *pathNamer) addIndirectPaths(text, why string, takesAll bool) {
+	for _, abs := range pn.listIndirectPaths(text, takesAll) {
+		if pn.isWatchable(abs) {
+			pn.addPath(abs, namedPath{why: why, indirect: true})
 		}
 	}
 }
@@ -356,8 +377,7 @@ func (pn *pathNamer) addName(name project.Name, why string, mayBeRelative bool, 
 	abs := filepath.Clean(text)
 	mayBeInImage := isAbsolute && pn.container != nil
 	switch {
-	case !isAbsolute && dirContains(abs, pn.base), abs == pn.dir, abs == pn.base, provenance.IsGlob(strings.SplitN(abs, "/", 3)[1]):
-	case !dirContains(pn.dir, abs) && project.IsSystemPath(abs):
+	case !isAbsolute && dirContains(abs, pn.base), !pn.isWatchable(abs):
 	case mayBeInImage && !dirContains(pn.dir, abs) && !pn.isUsersOwn(provenance.FixedPartOf(abs)):
 	default:
 		named := namedPath{why: why, written: name.Written, expected: mayBeRelative && (isAbsolute || name.Written)}
@@ -368,8 +388,25 @@ func (pn *pathNamer) addName(name project.Name, why string, mayBeRelative bool, 
 	}
 }
 
-// expandVariables replaces ~ and variables in a path by their values, and what is unknown by `*`.
+// isWatchable is false for the project as a whole, for a glob that could match anywhere, and for the system's files.
+func (pn *pathNamer) isWatchable(abs string) bool {
+	if abs == pn.dir || abs == pn.base || provenance.IsGlob(strings.SplitN(abs, "/", 3)[1]) {
+		return false
+	}
+	return dirContains(pn.dir, abs) || !project.IsSystemPath(abs)
+}
+
+// expandVariables replaces ~ and the job's own variables in a path by their values, and what is unknown by `*`.
 func (pn *pathNamer) expandVariables(text string) string {
+	return pn.expandWith(text, func(string, string) string { return "*" })
+}
+
+// expandAllVariables also knows the variables that tasks inherit.
+func (pn *pathNamer) expandAllVariables(text string) string {
+	return pn.expandWith(text, pn.lookUpInheritedVariable)
+}
+
+func (pn *pathNamer) expandWith(text string, lookUpOther func(name, before string) string) string {
 	if rest, ok := strings.CutPrefix(text, "~/"); ok {
 		text = "$HOME/" + rest
 	}
@@ -386,7 +423,12 @@ func (pn *pathNamer) expandVariables(text string) string {
 		end = at[1]
 		value := "*"
 		if name, isVariable := strings.CutPrefix(text[at[0]:end], "$"); isVariable {
-			value = pn.lookUpVariable(strings.Trim(name, "{}"), expanded.String())
+			name = strings.Trim(name, "{}")
+			own, isOwn := pn.lookUpOwnVariable(name)
+			value = own
+			if !isOwn {
+				value = lookUpOther(name, expanded.String())
+			}
 		}
 		expanded.WriteString(value)
 	}
@@ -410,11 +452,8 @@ func (pn *pathNamer) lookUpOwnVariable(name string) (value string, isOwn bool) {
 	return "", false
 }
 
-// lookUpVariable returns the value that tasks get, or `*`. before is the part of the path that precedes it.
-func (pn *pathNamer) lookUpVariable(name, before string) string {
-	if value, isOwn := pn.lookUpOwnVariable(name); isOwn {
-		return value
-	}
+// lookUpInheritedVariable returns the value that tasks get, or `*`. before is the part of the path that precedes it.
+func (pn *pathNamer) lookUpInheritedVariable(name, before string) string {
 	value, _ := pn.o.Getenv(name)
 	if exported, ok := pn.variables.exported[name]; ok {
 		value = exported
@@ -464,6 +503,13 @@ func (pn *pathNamer) addPath(abs string, named namedPath) {
 	known := pn.paths[abs]
 	if known == nil {
 		pn.paths[abs] = &named
+		return
+	}
+	if named.indirect { // it adds nothing to what the job names directly
+		return
+	}
+	if known.indirect {
+		*known = named
 		return
 	}
 	known.written, known.pinned, known.expected = known.written || named.written, known.pinned || named.pinned, known.expected || named.expected

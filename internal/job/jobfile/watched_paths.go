@@ -144,7 +144,7 @@ func (w *pathWatcher) ignoreOwnDatabase() {
 
 // absolutePath resolves a path of the job file.
 func (w *pathWatcher) absolutePath(text string) string {
-	if text = w.expandVariables(text); filepath.IsAbs(text) {
+	if text = w.expandAllVariables(text); filepath.IsAbs(text) {
 		return filepath.Clean(text)
 	}
 	return filepath.Join(w.spec.GetSubmitDir(), text)
@@ -213,6 +213,8 @@ func (w *pathWatcher) watchNamed(ctx context.Context, abs string, named *namedPa
 	}
 	watched := w.newWatchedPath(abs, name, state)
 	watched.MayWrite, watched.AlwaysInput = !named.pinned && (named.written || watched.MayWrite), named.pinned
+	watched.Indirect = named.indirect
+	watched.MayWrite = watched.MayWrite || named.indirect // that the script only reads it is a guess
 	if named.tasks != nil {
 		watched.Tasks = named.tasks.AppendPacked(nil)
 	}

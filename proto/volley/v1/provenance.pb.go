@@ -449,8 +449,12 @@ type WatchedPath struct {
 	// 0.5.0 compute, which covers those files too. Empty: it is `digest`. Older
 	// coordinators may ignore it.
 	DigestWithLitter []byte `protobuf:"bytes,11,opt,name=digest_with_litter,json=digestWithLitter,proto3" json:"digest_with_litter,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Clients before 0.6.0 did not look at it: it begins with a variable that tasks
+	// inherit, or stands in a script such as job.sbatch. Its changes count, but not
+	// that it has come or gone. Older coordinators may ignore this.
+	Indirect      bool `protobuf:"varint,12,opt,name=indirect,proto3" json:"indirect,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WatchedPath) Reset() {
@@ -558,6 +562,13 @@ func (x *WatchedPath) GetDigestWithLitter() []byte {
 		return x.DigestWithLitter
 	}
 	return nil
+}
+
+func (x *WatchedPath) GetIndirect() bool {
+	if x != nil {
+		return x.Indirect
+	}
+	return false
 }
 
 // Upstream identifies the results that a job depends on.
@@ -737,7 +748,7 @@ const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\x10starts_at_submit\x18\x89\t \x01(\bR\x0estartsAtSubmit\"9\n" +
 	"\vVersionPart\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06digest\x18\x02 \x01(\tR\x06digest\"\xa4\x03\n" +
+	"\x06digest\x18\x02 \x01(\tR\x06digest\"\xc0\x03\n" +
 	"\vWatchedPath\x12\x18\n" +
 	"\x04path\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x04path\x12\x1c\n" +
 	"\x06digest\x18\x02 \x01(\fB\x04\x80\xd3\x18\bR\x06digest\x12#\n" +
@@ -752,7 +763,8 @@ const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\x06copied\x18\t \x01(\bB\x04\x80\xd3\x18\bR\x06copied\x12)\n" +
 	"\rchanged_entry\x18\n" +
 	" \x01(\tB\x04\x80\xd3\x18\bR\fchangedEntry\x12,\n" +
-	"\x12digest_with_litter\x18\v \x01(\fR\x10digestWithLitterB\f\n" +
+	"\x12digest_with_litter\x18\v \x01(\fR\x10digestWithLitter\x12\x1a\n" +
+	"\bindirect\x18\f \x01(\bR\bindirectB\f\n" +
 	"\n" +
 	"_file_size\"H\n" +
 	"\bUpstream\x12\x1c\n" +
