@@ -41,9 +41,10 @@ func locateTie() (queue, tie string, err error) {
 	return queue, filepath.Join(queue, tiesDir, fmt.Sprintf("%.16x", sha256.Sum256([]byte(dir)))), err
 }
 
-// findTiedQueue returns the user's queue if the current directory is tied to it and has no .volley, and otherwise "".
+// findTiedQueue returns the user's queue if the current directory is tied to it, and otherwise "". A .volley there that
+// has had a coordinator wins. One that has only the list of delivered files does not.
 func findTiedQueue() string {
-	if _, err := os.Stat(embedded.DirName); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(filepath.Join(embedded.DirName, "lock")); !errors.Is(err, fs.ErrNotExist) {
 		return ""
 	}
 	queue, tie, err := locateTie()
