@@ -114,12 +114,9 @@ func showConfig(out io.Writer) {
 	fmt.Fprintln(out)
 }
 
-// showJobs knows a job that is named for as long as Volley keeps it.
+// showJobs forgets a job as Slurm does, since scripts poll until it fails.
 func showJobs(ctx context.Context, f *Face, ids string, withDetails bool) (blocks []block, err error) {
 	wanted := &filter{endedSince: time.Now().Add(-minJobAge)}
-	if ids != "" {
-		wanted.endedSince = time.UnixMilli(1)
-	}
 	wanted.ids, err = parseJobIDs(splitList(ids))
 	if err != nil {
 		return nil, err
