@@ -27,7 +27,8 @@ var (
 )
 
 // arrangeScriptLine returns the words after `run` or `submit` as FLAGS SCRIPT -- ARGS, or nil if they name no script.
-// Before the script, an option of sbatch may stand among the flags. The words after it are its own, unless all are flags.
+// Before the script, an option of sbatch may stand among the flags. The words after it are its own, unless all are flags
+// and it would ignore them.
 func arrangeScriptLine(cmd *cobra.Command, words []string) []string {
 	var flags []string
 	for len(words) > 0 && isFlag(words[0]) && words[0] != "--" {
@@ -43,9 +44,10 @@ func arrangeScriptLine(cmd *cobra.Command, words []string) []string {
 	}
 	script := words[0]
 	own, args := partWordsAfterScript(cmd, words[1:], true)
-	if len(args) > 0 && args[0] != "--" {
+	isParted := len(args) > 0 && args[0] == "--"
+	if !isParted && (len(args) > 0 || jobfile.ReadsArguments(script)) {
 		own, args = partWordsAfterScript(cmd, words[1:], false)
-	} else if len(args) > 0 {
+	} else if isParted {
 		args = args[1:]
 	}
 	return slices.Concat(flags, own, []string{script, "--"}, args)

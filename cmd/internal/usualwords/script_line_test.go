@@ -46,3 +46,17 @@ func TestScriptLine(t *testing.T) {
 		}
 	}
 }
+
+func TestScriptThatTakesOptionsGetsThem(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{"#!/bin/sh\ntrain \"$@\"\n", "#!/bin/sh\nwhile getopts y x; do :; done\n", "#!/usr/bin/python3\n#SBATCH -t 5\n"} {
+		script := filepath.Join(t.TempDir(), "job")
+		if err := os.WriteFile(script, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		got := arrangeScriptLine(findSubcommand(newTree(), "run"), []string{script, "--gpus", "1", "--on", "slurm"})
+		if want := "--on slurm " + script + " -- --gpus 1"; strings.Join(got, " ") != want {
+			t.Errorf("%q: got %q, want %s", text, got, want)
+		}
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/job/batchscript"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
 // maxBatchScriptBytes bounds the text of a Script, which travels with its job.
@@ -88,6 +89,16 @@ func IsScript(path string) bool {
 	isForShell := shellNameRE.MatchString(interpreter(path, text))
 	looksLikeScript := (isForScheduler || isForShell) && !isExecutable(src)
 	return looksLikeScript && !readsAsJobFile(path, src)
+}
+
+// argumentUseRE matches where a shell script passes its arguments on or looks through them. Its $1 alone is a value.
+var argumentUseRE = lazyregexp.New(`(?m)^[^#\n]*(\$\{?[@*#]|\bgetopts\b|\bshift\b|\bcase\s+"?\$\{?1)`)
+
+// ReadsArguments reports whether a file of which IsScript is true may take options.
+func ReadsArguments(path string) bool {
+	text := strings.TrimPrefix(string(readPrefix(path, MaxFileBytes)), "\ufeff")
+	program := interpreter(path, text)
+	return (program != "" && !shellNameRE.MatchString(program)) || argumentUseRE.MatchString(text)
 }
 
 // readsAsJobFile is true of every text that loads as a job file, and of most that are meant to.
