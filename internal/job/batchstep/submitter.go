@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
 // heldBackPrefix precedes the name of a variable that counts only in the submitter's own folder. It does not begin with
@@ -70,24 +72,19 @@ func takeHeldBack(env environment) environment {
 	return heldBack
 }
 
-// ListExportedValues returns the items of --export that have a value, as NAME=VALUE. A comma between quotes is part of
-// a value.
+// exportItemRE matches an item of --export. A comma between quotes is part of it.
+var exportItemRE = lazyregexp.New(`("[^"]*"|'[^']*'|[^,])+`)
+
+// SplitExport returns the items of --export as they are written.
+func SplitExport(export string) []string { return exportItemRE.FindAllString(export, -1) }
+
+var quotedRE = lazyregexp.New(`"([^"]*)"|'([^']*)'`)
+
+// ListExportedValues returns the items of --export that have a value, as NAME=VALUE and without quotes.
 func ListExportedValues(export string) (variables []string) {
-	var item []byte
-	var quote byte
-	for _, c := range []byte(export + ",") {
-		switch {
-		case quote != 0 && c == quote:
-			quote = 0
-		case quote == 0 && (c == '"' || c == '\''):
-			quote = c
-		case quote == 0 && c == ',':
-			if slices.Index(item, '=') > 0 {
-				variables = append(variables, string(item))
-			}
-			item = item[:0]
-		default:
-			item = append(item, c)
+	for _, item := range SplitExport(export) {
+		if variable := quotedRE.ReplaceAllString(item, "$1$2"); strings.Index(variable, "=") > 0 {
+			variables = append(variables, variable)
 		}
 	}
 	return variables

@@ -106,6 +106,7 @@ func TestLoadScript(t *testing.T) {
 		{"queue", "-p big,gpu", cluster, "queue=gpu", "[directive-without-effect]"},
 		{"no such queue", "-p big", cluster, "queue= [directive-without-effect]", ""},
 		{"array", "-a 5,10-30:10%2 --hold", laptop, "size=4 atOnce=2 held=true", ""},
+		{"a quoted token", `'--export=HF_TOKEN=x,ALL,HF_TOKEN="a,hf_abcdefgh"'`, laptop, "--export=ALL secret=HF_TOKEN", "hf_abcdefgh"},
 		{"a token is a secret", "--export=ALL,SEED=1,HF_TOKEN=hf_abcdefgh", laptop, "--export=ALL,SEED=1 secret=HF_TOKEN", "hf_abcdefgh"},
 		{"dependencies", "-d afterok:3:4_7,afterany:10045510", laptop, "after=3 after=4:7 after=5:2", ""},
 	} {

@@ -24,7 +24,7 @@ func packScriptVariables(ctx context.Context, environ []string, options batchscr
 	}
 	environ = batchstep.DropOwnVariables(environ)
 	export := options["--export"]
-	names := strings.Split(cmp.Or(export, "ALL"), ",")
+	names := batchstep.SplitExport(cmp.Or(export, "ALL"))
 	exportsAll := slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, "ALL") })
 	if !exportsAll && !worksInPlace { // the login that counts is the node's
 		environ = slices.DeleteFunc(slices.Clone(environ), func(variable string) bool {
@@ -37,13 +37,25 @@ func packScriptVariables(ctx context.Context, environ []string, options batchscr
 	if err != nil {
 		return nil, err
 	}
-	for _, variable := range batchstep.ListExportedValues(options["--export"]) {
-		name, value, _ := strings.Cut(variable, "=")
-		items := strings.Split(options["--export"], ",")
-		if i := slices.Index(items, variable); i >= 0 && secretvar.IsSecret(name, value) {
-			secrets = append(secrets, &volleyv1.Secret{Name: name, Value: value})
-			options["--export"] = cmp.Or(strings.Join(slices.Delete(items, i, i+1), ","), "NONE")
+	names = slices.DeleteFunc(names, func(item string) bool { return findExportedSecret(item) != nil })
+	for _, item := range batchstep.SplitExport(options["--export"]) {
+		if secret := findExportedSecret(item); secret != nil {
+			secrets = slices.DeleteFunc(secrets, func(earlier *volleyv1.Secret) bool { return earlier.GetName() == secret.GetName() })
+			secrets = append(secrets, secret)
 		}
 	}
+	if secrets != nil {
+		options["--export"] = cmp.Or(strings.Join(names, ","), "NONE")
+	}
 	return append(secrets, &volleyv1.Secret{Name: sbatch.EnvSecret, Value: packed}), nil
+}
+
+// findExportedSecret returns nil unless an item of --export sets a variable that looks like a key.
+func findExportedSecret(item string) *volleyv1.Secret {
+	for _, variable := range batchstep.ListExportedValues(item) {
+		if name, value, _ := strings.Cut(variable, "="); secretvar.IsSecret(name, value) {
+			return &volleyv1.Secret{Name: name, Value: value}
+		}
+	}
+	return nil
 }
