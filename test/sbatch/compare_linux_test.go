@@ -80,7 +80,7 @@ func compareOutcomes(t *testing.T, siteName string, slurm, volley outcome) {
 		got, ok := gotFiles[path]
 		if strings.HasSuffix(path, ".env") {
 			want = comparableVariables(want, leftOutVariables)
-			got = comparableVariables(got, nil)
+			got = comparableVariables(got, addedVariables)
 		}
 		if ok && got != want {
 			t.Errorf("%s (-Slurm +%s):\n%s", path, siteName, cmp.Diff(strings.Split(want, "\n"), strings.Split(got, "\n")))

@@ -17,6 +17,9 @@ var leftOutVariables = []string{
 	"SLURM_TASK_PID",
 }
 
+// addedVariables are set by Volley, as by many sites, but not by a plain Slurm.
+var addedVariables = []string{"SLURM_TMPDIR"}
+
 // variablesWithOwnValues are set by both, to values that must differ.
 var variablesWithOwnValues = []string{"SLURM_CLUSTER_NAME", "SLURM_JOB_PARTITION"}
 

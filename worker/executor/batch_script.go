@@ -155,7 +155,7 @@ func endBatchStep(s *Slot, c *execution, r *Result) {
 	}
 	if c.batchToken != "" && !r.succeeded() && !s.p.cfg.tasksHaveOtherUser() { // a sandbox empties the temporary folders itself
 		tempDir, _ := s.command.env.Lookup("TMPDIR")
-		batchstep.RemovePrivateDir(tempDir, c.batchToken)
+		batchstep.RemoveTempDirs(tempDir, c.batchToken)
 	}
 }
 

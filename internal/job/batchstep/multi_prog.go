@@ -3,16 +3,20 @@
 package batchstep
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/job/batchscript"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/sharding"
 )
+
+// multiProgTokenRE matches a placeholder or #, and what is quoted and so hides those.
+var multiProgTokenRE = lazyregexp.New(`'[^']*'|\\.|%[to]|#`)
 
 // listCommands returns the command of each rank. With --multi-prog, the first word of srun's command names a file of them.
 func listCommands(options batchscript.Options, command []string, ranks int) ([][]string, error) {
@@ -46,33 +50,50 @@ func parseMultiProg(text string, args []string, ranks int) ([][]string, error) {
 	return commands, nil
 }
 
-// applyMultiProgLine fills in the ranks of a line. %t is the rank, and %o its position among those of the line.
+// applyMultiProgLine fills in the ranks of a line.
 func applyMultiProgLine(commands [][]string, line string, args []string) error {
-	words, err := batchscript.SplitWords(line)
-	if err != nil || len(words) == 0 {
-		return err
+	line = strings.TrimSpace(line)
+	if line == "" || line[0] == '#' {
+		return nil
 	}
-	if len(words) == 1 {
+	list := strings.Fields(line)[0]
+	if list == line {
 		return errors.New("want ranks such as 1-3, and then a program")
 	}
-	lastRank := uint64(len(commands) - 1)
-	count, indexes, err := sharding.ParseIndexes(strings.Replace(words[0], "*", fmt.Sprint("0-", lastRank), 1))
+	ranks, err := listRanksInOrder(list, uint64(len(commands)))
 	if err != nil {
 		return err
 	}
-	if last := sharding.IndexAt(indexes, count-1); last > lastRank {
-		return fmt.Errorf("there is no rank %d, since the step has %d", last, len(commands))
-	}
-	for position := range count {
-		rank := sharding.IndexAt(indexes, position)
+	for position, rank := range ranks {
 		if commands[rank] != nil {
 			continue
 		}
-		placeholders := strings.NewReplacer("%t", strconv.FormatUint(rank, 10), "%o", strconv.FormatUint(position, 10))
-		for _, word := range words[1:] {
-			commands[rank] = append(commands[rank], placeholders.Replace(word))
+		// %t is the rank, and %o its position in the list. A # in a line starts no comment.
+		values := map[string]string{"%t": fmt.Sprint(rank), "%o": fmt.Sprint(position), "#": `\#`}
+		words, err := batchscript.SplitWords(multiProgTokenRE.ReplaceAllStringFunc(line[len(list):], func(token string) string {
+			return cmp.Or(values[token], token)
+		}))
+		if err != nil {
+			return err
 		}
-		commands[rank] = append(commands[rank], args...)
+		commands[rank] = slices.Concat(words, args)
 	}
 	return nil
+}
+
+// listRanksInOrder reads 5,1-3, or * for all of a step's ranks.
+func listRanksInOrder(list string, size uint64) (ranks []uint64, _ error) {
+	for item := range strings.SplitSeq(strings.Replace(list, "*", fmt.Sprint("0-", size-1), 1), ",") {
+		count, indexes, err := sharding.ParseIndexes(item)
+		if err != nil {
+			return nil, err
+		}
+		if last := sharding.IndexAt(indexes, count-1); last >= size {
+			return nil, fmt.Errorf("there is no rank %d, since the step has %d", last, size)
+		}
+		for position := range count {
+			ranks = append(ranks, sharding.IndexAt(indexes, position))
+		}
+	}
+	return ranks, nil
 }

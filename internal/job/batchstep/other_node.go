@@ -41,6 +41,9 @@ func enterOtherNode(launch *nodeLaunch) (*otherNode, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := t.provideTempDir(); err != nil {
+		return nil, err
+	}
 	dir, err := makePrivateDir(os.Getenv("TMPDIR"), t.task.Token[:8]+"-"+strconv.Itoa(os.Getpid()))
 	if err != nil {
 		return nil, err
@@ -75,8 +78,10 @@ func adaptLaunch(launch *nodeLaunch, own environment, top string, dir privateDir
 	main := newEnvironment(launch.MainNode.NodeEnv)
 	caller := newEnvironment(launch.Env)
 	pairs := []string{launch.MainNode.PrivateDir, string(dir), launch.MainNode.TopDir, top}
-	if main["PATH"] != "" {
-		pairs = append([]string{main["PATH"], own["PATH"]}, pairs...)
+	for _, name := range []string{"PATH", "TMPDIR"} {
+		if main[name] != "" {
+			pairs = append([]string{main[name], own[name]}, pairs...)
+		}
 	}
 	paths := strings.NewReplacer(pairs...)
 

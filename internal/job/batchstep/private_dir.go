@@ -36,8 +36,9 @@ func listPrivateDirs(tempDir, token string) []privateDir {
 	return append(dirs, privateDir(filepath.Join(tempDir, name)))
 }
 
-// RemovePrivateDir removes the temporary folder of a step that was killed. It needs the TMPDIR of its task.
-func RemovePrivateDir(tempDir, token string) {
+// RemoveTempDirs removes the temporary folders of a step that was killed. It needs the TMPDIR that the step was given.
+func RemoveTempDirs(tempDir, token string) {
+	removeTempDir(tempDir, token)
 	for _, dir := range listPrivateDirs(tempDir, token) {
 		dir.remove()
 	}

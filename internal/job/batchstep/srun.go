@@ -90,7 +90,6 @@ func runSrun(args []string) (code int, err error) {
 	if s.plan.options.HasAny("--test-only") {
 		return 0, nil
 	}
-	s.warnOfMissingPMI()
 	if err := s.checkPlacement(); err != nil {
 		return 0, err
 	}
@@ -147,14 +146,24 @@ func (s *srun) checkPlacement() error {
 	return nil
 }
 
+// prepareMPI leaves the ranks of an MPI program to mpirun if all are on this machine. env is what they get.
+func (s *srun) prepareMPI(dir string, env environment) {
+	command := locateCommand(s.plan.command, dir, env["PATH"])
+	isMPI := usesMPI(command, dir)
+	_, launcherErr := findProgram("mpirun", env["PATH"])
+	isOnOneMachine := s.job.Allocation.Nodes[0].ShellHost == ""
+	switch {
+	case isMPI && isOnOneMachine && launcherErr == nil:
+		s.plan.leaveRanksToMPIRun(command, env)
+	case isMPI, strings.Contains(s.plan.options["--mpi"], "pmi") && s.plan.countRanks() > 1:
+		s.warnOfMissingPMI()
+	}
+}
+
 // warnOfMissingPMI warns once in a task.
 func (s *srun) warnOfMissingPMI() {
-	kind := s.plan.options["--mpi"]
-	if !strings.Contains(kind, "pmi") || s.plan.countRanks() == 1 {
-		return
-	}
 	if err := os.Mkdir(privateDir(s.job.PrivateDir).path("warned-of-pmi"), 0o700); !errors.Is(err, os.ErrExist) {
-		fmt.Fprintf(os.Stderr, "srun: --mpi=%s has no effect here, so the ranks of an MPI program do not find each other; start it with mpirun\n", kind)
+		fmt.Fprintln(os.Stderr, "srun: there is no PMI here, so the ranks of an MPI program do not find each other; start it with mpirun")
 	}
 }
 
@@ -182,16 +191,17 @@ func (s *srun) prepareNodes() error {
 	where.start = where.resolve(s.plan.request.Chdir)
 	s.files = srunFiles{plan: s.plan, folders: where, isRestart: s.env["SLURM_RESTART_COUNT"] != "", logs: map[string]*os.File{}}
 
-	commands, err := listCommands(s.plan.options, s.plan.command, s.plan.countRanks())
-	if err != nil {
-		return err
-	}
 	env := s.plan.selectExported(s.env, nodeEnv)
 	s.plan.setStepVariables(env, a, s.grant)
 	if s.job.HasDefaultThreads && env["OMP_NUM_THREADS"] == nodeEnv["OMP_NUM_THREADS"] {
 		env["OMP_NUM_THREADS"] = strconv.Itoa(max(s.grant.Places[0].CPUs/s.plan.ranksOfNodes[0], 1))
 	}
-	for i, place := range s.grant.Places {
+	s.prepareMPI(where.start, env)
+	commands, err := listCommands(s.plan.options, s.plan.command, s.plan.countRanks())
+	if err != nil {
+		return err
+	}
+	for i, place := range s.grant.Places[:len(s.plan.ranksOfNodes)] {
 		node := &srunNode{name: a.Nodes[place.Node].Name, tookInput: map[int]chan struct{}{}, ended: make(chan struct{})}
 		node.launch = nodeLaunch{
 			Env: env.list(), Dir: rawStrings{where.start}, Ranks: s.plan.listRanks(a, s.grant, i), MainNode: s.job,

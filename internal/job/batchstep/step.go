@@ -65,6 +65,10 @@ func runStep() (exitStatus, error) {
 	if err != nil {
 		return exitStatus{}, err
 	}
+	defer removeTempDir(s.setup.nodeEnv["TMPDIR"], s.setup.task.Token)
+	if err := s.setup.provideTempDir(); err != nil {
+		return exitStatus{}, err
+	}
 	if s.setup.task.NodeIndex > 0 {
 		hostRanks(s.signals)
 		return exitStatus{}, nil

@@ -95,6 +95,9 @@ func (k *testTask) finish(want string) {
 	if _, err := os.Stat(string(listPrivateDirs("", k.task.Token)[0])); err == nil {
 		k.t.Error("the private folder is left")
 	}
+	if _, err := os.Stat(listTempDirs("", k.task.Token)[0]); err == nil {
+		k.t.Error("the temporary folder is left")
+	}
 }
 
 func (k *testTask) run(want string) {
@@ -173,6 +176,17 @@ func TestRealAllocationKeepsItsVariables(t *testing.T) {
 	k.env = []string{"SLURM_JOB_ID=900", "SLURM_JOB_NODELIST=n7"}
 	k.run(succeeds)
 	checkEqual(t, "log", k.read("900"), "900 n7 4 unset /usr/bin:/bin\n")
+}
+
+func TestScriptHasItsOwnTempDir(t *testing.T) {
+	k := newTestTask(t, `test "$TMPDIR" = "$SLURM_TMPDIR" && dirname "$TMPDIR"; rm -rf "${TMPDIR:?}"/*; ln -s "$PWD" "$TMPDIR/link"; srun ls "$TMPDIR"`)
+	parent := t.TempDir()
+	k.check(os.WriteFile(filepath.Join(parent, "volley-notes"), nil, 0o600))
+	k.env = []string{"TMPDIR=" + parent}
+	k.run(succeeds)
+	checkEqual(t, "log", k.read("slurm-17.out"), parent+"\nlink\n")
+	left, _ := filepath.Glob(filepath.Join(parent, "*"))
+	checkEqual(t, "left", left, []string{filepath.Join(parent, "volley-notes")})
 }
 
 func TestNodeFileOfPBS(t *testing.T) {

@@ -63,7 +63,7 @@ func cutToFit(spec *volleyv1.JobSpec, machine *volleyv1.Resources) *volleyv1.Fin
 	}
 	message := "on this machine the script gets " + strings.Join(cuts, " and ") + " that it asks for"
 	if spec.GetTimeoutMs() > 0 {
-		message += ", so --time only warns"
+		message += ", so --time only warns, and no --signal is sent"
 	}
 	spec.BatchScript.IsCutToFit = true
 	spec.TimeoutMs = 0
