@@ -73,7 +73,8 @@ func (m mention) findRule() mentionRule {
 // isWholeStorage is true of $SCRATCH, /data/$USER and $SCRATCH/$UNKNOWN, but not of $SCRATCH/$KNOWN.
 func (m mention) isWholeStorage() bool {
 	found := storageRE.FindString(m.Text)
-	return found != "" && (!strings.Contains(found, "/$") || strings.Contains(found, "USER") || strings.HasSuffix(m.path, "/*"))
+	goesBelow := strings.Contains(found, "/$") && !strings.Contains(found, "USER") && !strings.HasSuffix(m.path, "/*")
+	return found != "" && !goesBelow
 }
 
 // listPaths takes the files of $SCRATCH/$SAMPLE.fq one by one if there is room, since a new sample changes no result.

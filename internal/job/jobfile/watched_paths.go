@@ -144,7 +144,8 @@ func (w *pathWatcher) ignoreOwnDatabase() {
 
 // absolutePath resolves a path of the job file.
 func (w *pathWatcher) absolutePath(text string) string {
-	if text = w.expandAllVariables(text); filepath.IsAbs(text) {
+	text = w.expandAllVariables(text)
+	if filepath.IsAbs(text) {
 		return filepath.Clean(text)
 	}
 	return filepath.Join(w.spec.GetSubmitDir(), text)
