@@ -16,12 +16,17 @@ import (
 // such as job.sbatch. Releases before 0.6.0 watched neither, and such scripts name many folders that other jobs change all
 // the time. So an indirect path counts only if the script seems to read it.
 
+// programStart matches what stands before the name of a program, but not before that of an option such as --rm.
+const programStart = "(?:^|[\\s(`/\"'])"
+
 var (
 	entersRE       = lazyregexp.New(`(?:^|\s|\()(?:cd|pushd)\s+["']?$`)
-	readsRE        = lazyregexp.New(`\b(?:ls|find|grep|cp|rsync|tar)\s`)
-	copiesRE       = lazyregexp.New(`\b(?:cp|mv|rsync|scp|ln|tee)\s`)
-	changesRE      = lazyregexp.New(`\b(?:rm|touch)\s`)
-	lastWordRE     = lazyregexp.New(`^["')]*\s*(?:\d?>.*|#.*)?$`)
+	readsRE        = lazyregexp.New(programStart + `(?:ls|find|grep|cp|rsync|tar)\s`)
+	copiesRE       = lazyregexp.New(programStart + `(?:cp|mv|rsync|scp|ln|tee)\s`)
+	changesRE      = lazyregexp.New(programStart + `(?:rm|rmdir|mkdir|touch|chmod|chgrp|chown)\s`)
+	lastOperandRE  = lazyregexp.New(`^["')]*(?:\s+--?\w\S*(?:\s+["'][^"']*["'])?)*\s*(?:\d?>.*|#.*)?$`)
+	targetOptionRE = lazyregexp.New(programStart + `(?:(?:cp|mv|ln)\s(?:.*\s)?(?:-[a-z]*t|--target-directory)|unzip\s(?:.*\s)?-d|` +
+		`tar\s(?:-?[a-z]*x[a-z]*|(?:.*\s)?(?:-[a-z]*x[a-z]*|--extract))\s(?:.*\s)?(?:-C|--directory))[\s=]*["']?$`)
 	dataKeyRE      = lazyregexp.New(`(?i)(?:data|input|source|image|corpus|(?:\b|_)(?:in|i|src|ref|reads)(?:\b|_))[\w-]*["']?\s*[=:, ]\s*["']?$`)
 	dataNameRE     = lazyregexp.New(`(?i)(?:data|input)[^/]*/?$|/datasets?/`)
 	storageRE      = lazyregexp.New(`(?i)(?:scratch|\bwork|\bprojects?|\$\{?USER)\}?(?:/|/\*|/\$\{?\w+\}?)?$`)
@@ -34,9 +39,15 @@ type mention struct {
 	project.Name
 	// before and after are the rest of its command.
 	before, after string
-	// path has the values of variables, and may be a glob. matches are its files and folders.
-	path    string
-	matches []string
+	// path has the values of variables, and may be a glob.
+	path string
+	pathMatches
+}
+
+// pathMatches are the files and folders of a path.
+type pathMatches struct {
+	matches   []string
+	hasFolder bool
 }
 
 // pathUse is what a mention says of its path.
@@ -57,10 +68,11 @@ type mentionRule struct {
 // mentionRules are in the order in which they win.
 var mentionRules = []mentionRule{
 	{"written", func(m mention) bool { return m.Written || changesRE.MatchString(m.before) }, isChanged},
-	{"target-of-copy", func(m mention) bool { return copiesRE.MatchString(m.before) && lastWordRE.MatchString(m.after) }, isChanged},
+	{"target-option", func(m mention) bool { return targetOptionRE.MatchString(m.before) }, isChanged},
+	{"target-of-copy", func(m mention) bool { return copiesRE.MatchString(m.before) && lastOperandRE.MatchString(m.after) }, isChanged},
 	{"of-one-run", func(m mention) bool { return runIDRE.MatchString(m.Text) }, unknownUse},
 	{"whole-storage", mention.isWholeStorage, unknownUse},
-	{"files", func(m mention) bool { return !slices.ContainsFunc(m.matches, isFolder) }, isRead},
+	{"files", func(m mention) bool { return !m.hasFolder }, isRead},
 	{"listed-or-copied", func(m mention) bool { return readsRE.MatchString(m.before) }, isRead},
 	{"called-data", func(m mention) bool { return dataKeyRE.MatchString(m.before) || dataNameRE.MatchString(m.Text) }, isRead},
 	{"other-folder", func(mention) bool { return true }, unknownUse},
@@ -99,6 +111,8 @@ type indirectFinder struct {
 	entered string
 	read    []string
 	changed map[string]bool
+	// globbed keeps a script that names a large folder on many lines from reading it each time.
+	globbed map[string]pathMatches
 }
 
 // listIndirectPaths returns the absolute paths and globs that a text seems to read, and not to change.
@@ -106,7 +120,7 @@ func (pn *pathNamer) listIndirectPaths(text string, takesAll bool) []string {
 	if pn.container != nil { // its paths are not those of this machine
 		return nil
 	}
-	f := indirectFinder{pathNamer: pn, takesAll: takesAll, changed: map[string]bool{}}
+	f := indirectFinder{pathNamer: pn, takesAll: takesAll, changed: map[string]bool{}, globbed: map[string]pathMatches{}}
 	for _, command := range listPlainCommands(text) {
 		if f.entered != "" || mayHaveAbsolutePath(command) {
 			f.readCommand(command)
@@ -125,7 +139,7 @@ func (f *indirectFinder) readCommand(command string) {
 		if m.path == "" {
 			continue
 		}
-		m.matches = project.GlobAll(m.path)
+		m.pathMatches = f.glob(m.path)
 		if len(m.matches) == 0 {
 			continue
 		}
@@ -139,6 +153,16 @@ func (f *indirectFinder) readCommand(command string) {
 		case unknownUse:
 		}
 	}
+}
+
+func (f *indirectFinder) glob(path string) pathMatches {
+	found, isKnown := f.globbed[path]
+	if !isKnown {
+		found.matches = project.GlobAll(path)
+		found.hasFolder = slices.ContainsFunc(found.matches, isFolder)
+		f.globbed[path] = found
+	}
+	return found
 }
 
 // enter takes "" for a folder that is not indirect. The files of the project count anyway.

@@ -20,6 +20,15 @@ func TestMentionRules(t *testing.T) {
 	for _, tt := range []struct{ command, path, want string }{
 		{"touch <$S/done>", file, "written"},
 		{`cp -r a "<$S/data>" 2> log`, folder, "target-of-copy"},
+		{"mkdir -p <$S/data>", folder, "written"},
+		{"docker run --rm image <$S/a.txt>", file, "files"},
+		{"cp a <$S/b/> -v", folder, "target-of-copy"},
+		{"rsync -a a <$S/b/> --delete --exclude '*.o'", folder, "target-of-copy"},
+		{"cp -rt <$S/b> a", folder, "target-option"},
+		{"tar xf a.tar -C <$S/b>", folder, "target-option"},
+		{`tar -z -xf a.tgz --directory="<$S/b>" --strip-components 1`, folder, "target-option"},
+		{"unzip a.zip -d <$S/data>", folder, "target-option"},
+		{"tar czf x.tgz -C <$S/b> .", folder, "listed-or-copied"},
 		{"cp -r <$S/a> b", folder, "listed-or-copied"},
 		{"cat <$S/job_$SLURM_JOB_ID/a>", file, "of-one-run"},
 		{"ls <$SCRATCH>", folder, "whole-storage"},
@@ -39,7 +48,7 @@ func TestMentionRules(t *testing.T) {
 	} {
 		before, rest, _ := strings.Cut(tt.command, "<")
 		text, after, _ := strings.Cut(rest, ">")
-		got := mention{project.Name{Text: text}, before, after, tt.path, []string{tt.path}}.findRule().name
+		got := mention{project.Name{Text: text}, before, after, tt.path, pathMatches{[]string{tt.path}, isFolder(tt.path)}}.findRule().name
 		if got != tt.want {
 			t.Errorf("%s: got the rule %s, want %s", tt.command, got, tt.want)
 		}
