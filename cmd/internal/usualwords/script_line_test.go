@@ -49,13 +49,24 @@ func TestScriptLine(t *testing.T) {
 
 func TestScriptThatTakesOptionsGetsThem(t *testing.T) {
 	t.Parallel()
-	for _, text := range []string{"#!/bin/sh\ntrain \"$@\"\n", "#!/bin/sh\nwhile getopts y x; do :; done\n", "#!/usr/bin/python3\n#SBATCH -t 5\n"} {
+	for text, takesOptions := range map[string]bool{
+		"#!/bin/sh\ntrain \"$@\"\n":                  true,
+		"#!/bin/sh\nwhile getopts y x; do :; done\n": true,
+		"#!/bin/sh\nfor a; do echo $a; done\n":       true,
+		"#!/usr/bin/python3\n#SBATCH -t 5\n":         true,
+		"#!/bin/bash\necho ${#FILES[@]}\n":           false,
+		"#!/bin/sh\nfor a in 1 2; do :; done\n":      false,
+	} {
 		script := filepath.Join(t.TempDir(), "job")
 		if err := os.WriteFile(script, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		got := arrangeScriptLine(findSubcommand(newTree(), "run"), []string{script, "--gpus", "1", "--on", "slurm"})
-		if want := "--on slurm " + script + " -- --gpus 1"; strings.Join(got, " ") != want {
+		want := "--gpus 1 --on slurm " + script + " --"
+		if takesOptions {
+			want = "--on slurm " + script + " -- --gpus 1"
+		}
+		if strings.Join(got, " ") != want {
 			t.Errorf("%q: got %q, want %s", text, got, want)
 		}
 	}

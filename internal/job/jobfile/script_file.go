@@ -92,7 +92,7 @@ func IsScript(path string) bool {
 }
 
 // argumentUseRE matches where a shell script passes its arguments on or looks through them. Its $1 alone is a value.
-var argumentUseRE = lazyregexp.New(`(?m)^[^#\n]*(\$\{?[@*#]|\bgetopts\b|\bshift\b|\bcase\s+"?\$\{?1)`)
+var argumentUseRE = lazyregexp.New(`(?m)^[^#\n]*(\$\{?[@*]|\$#|\$\{#\}|\bgetopts\b|\bshift\b|\bcase\s+"?\$\{?1)|^\s*for\s+\w+\s*(;|$|\sdo\b)`)
 
 // ReadsArguments reports whether a file of which IsScript is true may take options.
 func ReadsArguments(path string) bool {
