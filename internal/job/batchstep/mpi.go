@@ -42,7 +42,7 @@ func usesMPI(command []string, dir string) bool {
 	if err != nil {
 		return false
 	}
-	defer file.Close()
+	defer func() { _ = file.Close() }()      // only read
 	libraries, _ := file.ImportedLibraries() // none
 	return slices.ContainsFunc(libraries, mpiLibraryRE.MatchString)
 }

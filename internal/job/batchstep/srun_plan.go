@@ -137,7 +137,7 @@ func (p *srunPlan) countRanks() (ranks int) {
 
 // selectExported returns those of the caller's variables that --export gives to the ranks.
 func (p *srunPlan) selectExported(caller, node environment) environment {
-	items := strings.Split(cmp.Or(p.request.Export, "ALL"), ",")
+	items := SplitExport(cmp.Or(p.request.Export, "ALL"))
 	env := maps.Clone(caller)
 	if !slices.ContainsFunc(items, func(item string) bool { return strings.EqualFold(item, "ALL") }) {
 		maps.DeleteFunc(env, func(name, _ string) bool {
