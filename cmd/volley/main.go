@@ -35,6 +35,7 @@ func mainExit() int {
 	if len(os.Args) > 1 && os.Args[1] == batchstep.Command {
 		return batchstep.Main(os.Args[2:])
 	}
+	batchstep.LeaveTempDir()
 	if len(os.Args) > 1 && os.Args[1] == supervisorName {
 		return supervisorMain(os.Args[2:])
 	}

@@ -189,6 +189,17 @@ func TestScriptHasItsOwnTempDir(t *testing.T) {
 	checkEqual(t, "left", left, []string{filepath.Join(parent, "volley-notes")})
 }
 
+func TestLeaveTempDir(t *testing.T) {
+	for given, want := range map[string]string{
+		listTempDirs("/local", "0123456789")[0]: "/local",
+		"/local/volley-notes":                   "/local/volley-notes",
+	} {
+		t.Setenv("TMPDIR", given)
+		LeaveTempDir()
+		checkEqual(t, "TMPDIR", os.Getenv("TMPDIR"), want)
+	}
+}
+
 func TestNodeFileOfPBS(t *testing.T) {
 	k := newTestTask(t, `cat "$PBS_NODEFILE"`, "--nodes=2", "--ntasks=3", "--job-name=p")
 	k.job.Script.Scheduler = "pbs"
